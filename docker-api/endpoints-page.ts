@@ -21,6 +21,8 @@ Services that watch the swarm, such as Traefik, Portainer, or Prometheus with \`
 
     skep service create --constraint node.role==manager --mount type=bind,source=/run/skep/docker.sock,target=/var/run/docker.sock …
 
+A service has no address of its own in the ingress network. If it publishes ports, its \`VirtualIPs\` end with \`169.254.1.2\` for that network, where containers reach the published ports of their node. The entry is left out for services with Traefik's label \`lbswarm\`.
+
 cAdvisor also reads files of Docker's image store, so it shows control groups without the names of their containers.
 
 All images and containers share their unpacked layers, so \`GraphDriver.Data\` of an image is empty. For a running container it has \`MergedDir\`, the path of its files on the node.

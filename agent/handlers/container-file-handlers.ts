@@ -59,7 +59,8 @@ export function containerFileHandlers(engine: Engine, context: LocalContext) {
   const { clock } = context;
   const fileHelper = createFileHelper(engine.unpackBinaryPath);
   const find = (reference: string) => containerOnNode(context, reference);
-  const prepare = (reference: string) => prepareFileAccess(context, fileHelper, reference);
+  const prepare = (reference: string, pathToRead?: string) =>
+    prepareFileAccess(context, fileHelper, reference, pathToRead);
   return {
     diff: async ({ reference }, { signal }) => ({
       changes: await callWithRetry(
@@ -99,14 +100,14 @@ export function containerFileHandlers(engine: Engine, context: LocalContext) {
     statPath: ({ reference, path }, { signal }) =>
       callWithRetry(
         context,
-        () => prepare(reference),
+        () => prepare(reference, path),
         (container) => statContainerPath(fileHelper, container, path, signal),
         signal,
       ),
     copyFrom: async function* ({ reference, path }, { signal }) {
       yield* readWithRetry(
         context,
-        () => prepare(reference),
+        () => prepare(reference, path),
         (container) => copyFromContainer(fileHelper, container, path, signal),
         signal,
       );

@@ -10,7 +10,8 @@ export const SERVICE_NOTES: Notes = {
   extends: 'Takes the keys of another `service`, optionally from another `file`',
   label_file: 'Files with container labels',
   profiles: 'The service is only deployed if `--profile` or `COMPOSE_PROFILES` selects one of these',
-  expose: 'Not needed: services in the same network reach all ports of each other',
+  expose:
+    'Not needed: services in the same network reach all ports of each other. `skep compose` declares the ports, like `--expose`',
   tmpfs: 'Paths for tmpfs mounts',
   gpus: 'GPUs to reserve, as generic resources',
   network_mode:

@@ -1,6 +1,7 @@
 import type { ContainerSpec, Mount, SelinuxLabel } from '../../lib/domain/container-spec.ts';
-import type { PortBinding } from '../../lib/domain/local-container.ts';
+import type { LocalContainerSpec, PortBinding } from '../../lib/domain/local-container.ts';
 import { shortId } from '../../lib/identifiers.ts';
+import { allExposedPorts } from '../../lib/specification/exposed-ports.ts';
 import { MS_PER_SECOND } from '../../lib/text/units.ts';
 import type { ImageMessage, LocalContainerMessage } from '../../proto/messages.ts';
 import { healthJson } from '../json/health-json.ts';
@@ -9,6 +10,7 @@ import { timeText } from '../json/time-text.ts';
 import { type ContainerContext, containerLabels, mountPoints, sizesOf } from './container-summary.ts';
 import { endpointsJson } from './endpoint-json.ts';
 import { RUNTIME } from './rows.ts';
+import { writtenPart } from './written-container.ts';
 
 const DEFAULT_SHM_BYTES = 67_108_864;
 
@@ -163,8 +165,6 @@ const DEFAULTS = {
   CpuRealtimeRuntime: 0,
   IOMaximumIOps: 0,
   IOMaximumBandwidth: 0,
-  MaskedPaths: null,
-  ReadonlyPaths: null,
 };
 
 /** Formats the links. On the default bridge, Docker's format includes the container's name: `/db:/web/alias`. */
@@ -224,18 +224,24 @@ function hostConfigOf(container: LocalContainerMessage) {
     CgroupnsMode: spec.cgroupnsMode ?? 'private',
     Annotations: spec.annotations ?? {},
     VolumesFrom: orNull(spec.volumesFrom),
+    MaskedPaths: spec.showsMaskedPaths === true ? [] : null,
+    ReadonlyPaths: spec.hasWritableProc === true ? [] : null,
     ...resourceFields(container),
+    ...writtenPart(spec, 'HostConfig'),
   };
 }
 
 /** Returns the container's entrypoint and command, or those of the image. */
-function programOf({ command, args }: ContainerSpec, image: ImageMessage | undefined) {
+function programOf({ container, dropsEntrypoint }: LocalContainerSpec, image: ImageMessage | undefined) {
+  const { command, args } = container;
+  if (dropsEntrypoint === true) return { Cmd: [...command, ...args], Entrypoint: [] };
   if (command.length > 0) return { Cmd: orNull(args), Entrypoint: command };
   const { cmd = [], entrypoint = [] } = image?.config ?? {};
   return { Cmd: orNull(args.length === 0 ? cmd : args), Entrypoint: orNull(entrypoint) };
 }
 
-function environmentOf({ env }: ContainerSpec, image: ImageMessage | undefined): readonly string[] {
+/** Returns the variables of a container, then those of its image that it does not replace. */
+export function environmentOf({ env }: ContainerSpec, image: ImageMessage | undefined): readonly string[] {
   const settings = new Set(env.map((line) => line.split('=', 1)[0]));
   return [...env, ...(image?.config.env ?? []).filter((line) => !settings.has(line.split('=', 1)[0]))];
 }
@@ -244,11 +250,8 @@ function exposedPorts(
   { ports, spec }: LocalContainerMessage,
   image: ImageMessage | undefined,
 ): readonly string[] {
-  const exposed = (image?.config.exposedPorts ?? []).map((port) =>
-    port.includes('/') ? port : `${port}/tcp`,
-  );
   return [
-    ...exposed,
+    ...allExposedPorts(image?.config.exposedPorts ?? [], spec.exposedPorts),
     ...[...spec.ports, ...ports].map(({ containerPort, protocol }) => `${containerPort}/${protocol}`),
   ];
 }
@@ -270,7 +273,7 @@ function configOf(container: LocalContainerMessage, context: ContainerContext) {
     OpenStdin: containerSpec.openStdin === true,
     StdinOnce: spec.stdinOnce === true,
     Env: environmentOf(containerSpec, image),
-    ...programOf(containerSpec, image),
+    ...programOf(spec, image),
     Image: containerSpec.image,
     Volumes: null,
     WorkingDir: containerSpec.workdir ?? image?.config.workingDir ?? '',
@@ -280,6 +283,7 @@ function configOf(container: LocalContainerMessage, context: ContainerContext) {
     ...(containerSpec.stopSignal === undefined ? {} : { StopSignal: containerSpec.stopSignal }),
     StopTimeout: containerSpec.stopGracePeriodMs / MS_PER_SECOND,
     ...(health === undefined ? {} : { Healthcheck: healthJson(health) }),
+    ...writtenPart(spec, 'Config'),
   };
 }
 

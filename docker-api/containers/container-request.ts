@@ -1,10 +1,14 @@
 import type { ContainerSpec, HealthCheck, Mount } from '../../lib/domain/container-spec.ts';
 import type { LocalContainerSpec, LocalNetworkSpec, PortBinding } from '../../lib/domain/local-container.ts';
+import { tryOr } from '../../lib/errors.ts';
 import { blankLocalContainer } from '../../lib/services/blank-service.ts';
 import { containerFields } from '../../lib/specification/container-fields.ts';
+import { exposing } from '../../lib/specification/exposed-ports.ts';
 import { healthFields } from '../../lib/specification/health-fields.ts';
 import { parseExposedPort, parsePortBinding } from '../../lib/specification/port-binding.ts';
 import { CONTAINER_OF_RUN, runFields } from '../../lib/specification/run-fields.ts';
+import { systemPathsOf } from '../../lib/specification/system-paths.ts';
+import { quote } from '../../lib/text/requirements.ts';
 import { isNodeNetwork } from '../../lib/validation/local-container.ts';
 import type { Fields } from '../json/fields.ts';
 import { invalidField, type Warn } from '../swarm/field-values.ts';
@@ -81,13 +85,18 @@ function wordsOf(body: Fields, name: string): readonly string[] {
 }
 
 /** An `Entrypoint` of `[]` or `[""]` removes the image's entrypoint; null keeps it. */
+function dropsEntrypoint(config: Fields): boolean {
+  const [first = '', ...rest] = wordsOf(config, 'Entrypoint');
+  return config.has('Entrypoint') && first === '' && rest.length === 0;
+}
+
+/** As in Docker, `[""]` also removes the image's CMD, and `[]` keeps it. */
 function commandOf(config: Fields): Pick<ContainerSpec, 'command' | 'args'> {
   const entrypoint = wordsOf(config, 'Entrypoint');
   const args = wordsOf(config, 'Cmd');
-  const isEmpty = entrypoint.length === 0 || (entrypoint.length === 1 && entrypoint[0] === '');
-  const isRemoved = isEmpty && config.has('Entrypoint');
-  if (!isRemoved) return { command: entrypoint, args };
-  if (args.length === 0) throw invalidField(config, 'Entrypoint', 'it is empty, and no command is set');
+  if (!dropsEntrypoint(config)) return { command: entrypoint, args };
+  if (args.length === 0 && entrypoint.length > 0)
+    throw invalidField(config, 'Entrypoint', 'it is empty, and no command is set');
   return { command: args, args: [] };
 }
 
@@ -112,6 +121,23 @@ function portsOf(config: Fields, host: Fields): readonly PortBinding[] {
   const isPublished = (port: PortBinding) =>
     published.some((other) => other.containerPort === port.containerPort && other.protocol === port.protocol);
   return [...published, ...exposed.filter((port) => !isPublished(port))];
+}
+
+function exposedPortsOf(config: Fields, warn: Warn): readonly PortBinding[] {
+  return keysOf(config, 'ExposedPorts').flatMap((text) => {
+    const ports = tryOr(() => parseExposedPort(text), []);
+    if (ports.length === 0) warn(`ExposedPorts: ${quote(text)} is no port and has no effect`);
+    return ports;
+  });
+}
+
+/** An empty list removes the default paths, and null keeps them. `requireSupportedOptions` refuses other lists. */
+function openPathsOf(host: Fields): Pick<LocalContainerSpec, 'showsMaskedPaths' | 'hasWritableProc'> {
+  return {
+    ...(Array.isArray(host.raw('MaskedPaths')) ? { showsMaskedPaths: true } : {}),
+    ...(Array.isArray(host.raw('ReadonlyPaths')) ? { hasWritableProc: true } : {}),
+    ...systemPathsOf(host.texts('SecurityOpt')),
+  };
 }
 
 function parseLinks(endpoint: Fields): LocalContainerSpec['links'] {
@@ -206,8 +232,8 @@ const UNSUPPORTED: Readonly<Record<string, string>> = {
   StorageOpt: 'the size of container file systems cannot be limited',
   CpuRealtimePeriod: 'remove it',
   CpuRealtimeRuntime: 'remove it',
-  MaskedPaths: 'remove it, or run the container with --privileged',
-  ReadonlyPaths: 'remove it, or run the container with --privileged',
+  MaskedPaths: 'remove it, or use --security-opt systempaths=unconfined',
+  ReadonlyPaths: 'remove it, or use --security-opt systempaths=unconfined',
 };
 
 function isBlank(value: unknown): boolean {
@@ -265,5 +291,8 @@ export function parseContainer(
     ...networksOf(body, host),
     ...macAddressOf(body),
     ports: portsOf(body, host),
+    ...exposing(exposedPortsOf(body, warn)),
+    ...openPathsOf(host),
+    ...(dropsEntrypoint(body) ? { dropsEntrypoint: true } : {}),
   };
 }

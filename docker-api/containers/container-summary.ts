@@ -1,6 +1,7 @@
 import type { Mount } from '../../lib/domain/container-spec.ts';
 import type { PortBinding } from '../../lib/domain/local-container.ts';
 import type { Network, Task } from '../../lib/domain/objects.ts';
+import { exposedText } from '../../lib/specification/exposed-ports.ts';
 import { matchesLabel } from '../../lib/text/labels.ts';
 import { formatAge, formatSince, MS_PER_SECOND, parseBoolean } from '../../lib/text/units.ts';
 import type { ImageMessage, LocalContainerMessage } from '../../proto/messages.ts';
@@ -19,16 +20,19 @@ export function containerLabels(container: LocalContainerMessage, { image, task 
   return { ...image?.config.labels, ...container.spec.container.labels, ...swarmLabels(container, task) };
 }
 
-function unpublishedPorts({ ports }: LocalContainerMessage, image: ImageMessage | undefined) {
-  const published = ports.map(({ containerPort, protocol }) => `${containerPort}/${protocol}`);
-  return (image?.config.exposedPorts ?? []).flatMap((text) => {
+/** Returns the ports that a running container declares and does not publish, as bindings without a host port. */
+export function unpublishedPorts(container: LocalContainerMessage): readonly PortBinding[] {
+  const { pid, address, ports, exposedPorts = [] } = container;
+  if (pid === 0 || address === '') return [];
+  const published = new Set(ports.map(exposedText));
+  return exposedPorts.flatMap((text) => {
     const [port = '', protocol = 'tcp'] = text.split('/');
-    const isPublished = published.includes(`${port}/${protocol}`);
-    return isPublished ? [] : [{ PrivatePort: Number(port), Type: protocol }];
+    const binding = { protocol: protocol as PortBinding['protocol'], hostAddress: '', hostPort: 0 };
+    return published.has(text) ? [] : [{ ...binding, containerPort: Number(port) }];
   });
 }
 
-function portsJson(container: LocalContainerMessage, image: ImageMessage | undefined) {
+function portsJson(container: LocalContainerMessage) {
   // Without an address, the container has no reachable ports.
   if (container.pid === 0 || container.address === '') return [];
   const published = container.ports.map(({ hostAddress, hostPort, containerPort, protocol }) => ({
@@ -37,7 +41,11 @@ function portsJson(container: LocalContainerMessage, image: ImageMessage | undef
     PublicPort: hostPort,
     Type: protocol,
   }));
-  return [...published, ...unpublishedPorts(container, image)];
+  const others = unpublishedPorts(container).map((port) => ({
+    PrivatePort: port.containerPort,
+    Type: port.protocol,
+  }));
+  return [...published, ...others];
 }
 
 /** Formats a command in one line, quoting words with spaces as Docker does. */
@@ -61,7 +69,7 @@ export function containerSummary(container: LocalContainerMessage, context: Cont
     ImageID: imageId,
     Command: commandText(argv),
     Created: Math.floor(createdAtMs / MS_PER_SECOND),
-    Ports: portsJson(container, context.image),
+    Ports: portsJson(container),
     Labels: containerLabels(container, context),
     State: state,
     Status: containerStatus(container, nowMs),
@@ -175,7 +183,8 @@ export function containerFilters(
         (mount) => mount.target === value || (mount.kind !== 'tmpfs' && mount.source === value),
       ),
     publish: ({ ports }, value) => hasPort(ports, value, 'hostPort'),
-    expose: ({ ports }, value) => hasPort(ports, value, 'containerPort'),
+    expose: (container, value) =>
+      hasPort([...container.ports, ...unpublishedPorts(container)], value, 'containerPort'),
     'is-task': ({ taskId }, value) => (taskId !== '') === (parseBoolean(value) === true),
     before: ({ createdAtMs }, value) => createdAtMs < (creationTimeMs(value) ?? Number.NEGATIVE_INFINITY),
     since: ({ createdAtMs }, value) => createdAtMs > (creationTimeMs(value) ?? Number.POSITIVE_INFINITY),

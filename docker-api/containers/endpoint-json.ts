@@ -2,6 +2,7 @@ import type { Network } from '../../lib/domain/objects.ts';
 import { address6WithPrefix, addressWithPrefix } from '../../lib/network/ip-address.ts';
 import type { ContainerAttachmentMessage, LocalContainerMessage } from '../../proto/messages.ts';
 import { orNull } from '../json/json-text.ts';
+import { writtenPart } from './written-container.ts';
 
 function prefixLength(addressAndLength: string): number {
   return Number(addressAndLength.split('/')[1] ?? 0);
@@ -65,7 +66,10 @@ export function endpointsJson(
   const builtIn = BUILT_IN.includes(name) ? [{ networkId, network: name, address, aliases: [] }] : [];
   const endpoints = [...builtIn, ...attachments].map((attachment) => [
     attachment.network,
-    endpointJson(attachment, macAddress, networks),
+    {
+      ...endpointJson(attachment, macAddress, networks),
+      ...(BUILT_IN.includes(attachment.network) ? writtenPart(spec, 'Endpoint') : {}),
+    },
   ]);
   return Object.fromEntries(endpoints);
 }

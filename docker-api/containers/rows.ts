@@ -13,6 +13,7 @@ import {
 import type { AppendableField, Field, Lens, Refuse } from '../../lib/specification/field.ts';
 import type { Inputs } from '../../lib/specification/inputs.ts';
 import { CONTAINER_OF_RUN, runFields } from '../../lib/specification/run-fields.ts';
+import { opensSystemPaths } from '../../lib/specification/system-paths.ts';
 import type { TerminalSize } from '../../proto/messages.ts';
 import { type Fields, wrongKind } from '../json/fields.ts';
 import { fieldPath } from '../swarm/field-values.ts';
@@ -174,7 +175,9 @@ function tmpfs(fields: Fields, name: string): readonly string[] {
 const PRIVILEGES: readonly Row<ContainerSpec>[] = [
   listRow('CapDrop', containerFields.capabilityDrop),
   listRow('CapAdd', containerFields.capabilityAdd),
-  listRow('SecurityOpt', securityOptions),
+  listRow('SecurityOpt', securityOptions, (fields, name) =>
+    fields.texts(name).filter((option) => !opensSystemPaths(option)),
+  ),
   valueRow('Privileged', controlGroupFields.privileged),
   valueRow('PidMode', namespaces.pid),
   valueRow('IpcMode', namespaces.ipc),

@@ -10,11 +10,13 @@ import {
 import { formatPlatform, normalPlatform, platformRank } from '../../lib/images/platform.ts';
 import { passesLabelTest } from '../../lib/text/labels.ts';
 import { MS_PER_SECOND } from '../../lib/text/units.ts';
+import { CONTAINER_MODE, joinedReference } from '../../lib/validation/namespaces.ts';
 import type { ImageMessage, LocalContainerMessage } from '../../proto/messages.ts';
 import { containerInspection } from '../containers/container-inspection.ts';
 import { parseContainer } from '../containers/container-request.ts';
 import { containerLabels } from '../containers/container-summary.ts';
 import { applyRows, consoleSize, UPDATE_ROWS } from '../containers/rows.ts';
+import { writtenContainer } from '../containers/written-container.ts';
 import type { Answer, DockerRequest, Endpoint, NodeCalls, Route } from '../endpoint.ts';
 import { filtersOf, labelTests } from '../filters.ts';
 import { untilOf } from '../moment.ts';
@@ -73,7 +75,11 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   const warn = (warning: string) => warnings.push(warning);
   const spec = parseContainer(name, body, warn, image?.config.health);
   const size = consoleSize(body.fields('HostConfig'));
-  const created = await createContainer(spec, request, node);
+  const created = await createContainer(
+    { ...spec, writtenForm: writtenContainer(body, spec.network) },
+    request,
+    node,
+  );
   if (size !== undefined && spec.container.tty) node.sessions.firstSizes.add(created.id, size);
   return {
     kind: 'json',
@@ -82,8 +88,35 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   };
 }
 
+/** Replaces the name in a mode such as `container:web` with the ID, if that container exists. */
+async function modeWithId(mode: string, { call }: DockerRequest, { containers }: NodeCalls): Promise<string> {
+  const reference = joinedReference(mode);
+  if (reference === undefined) return mode;
+  const joined = await containers.inspect({ reference, size: false }, call).catch(() => undefined);
+  return joined === undefined ? mode : `${CONTAINER_MODE}${joined.id}`;
+}
+
+async function withJoinedIds(
+  found: LocalContainerMessage,
+  request: DockerRequest,
+  node: NodeCalls,
+): Promise<LocalContainerMessage> {
+  const { network, container } = found.spec;
+  const { ipcMode, pidMode } = container;
+  const modes = {
+    ...(ipcMode === undefined ? {} : { ipcMode: await modeWithId(ipcMode, request, node) }),
+    ...(pidMode === undefined ? {} : { pidMode: await modeWithId(pidMode, request, node) }),
+  };
+  const spec = { ...found.spec, network: await modeWithId(network, request, node) };
+  return { ...found, spec: { ...spec, container: { ...container, ...modes } } };
+}
+
 async function inspect(request: DockerRequest, node: NodeCalls): Promise<Answer> {
-  const found = await containerOf(request, node, request.query.flag('size'));
+  const found = await withJoinedIds(
+    await containerOf(request, node, request.query.flag('size')),
+    request,
+    node,
+  );
   const value = (await withContext([found], request, node)).map(({ container, context }) => {
     const { id, pid, startedAtMs = 0 } = container;
     const execs = pid === 0 ? [] : node.sessions.execs.ofContainer(id, startedAtMs);
@@ -251,7 +284,7 @@ export const CONTAINER_ROUTES: readonly Route[] = [
     method: 'POST',
     path: '/containers/create',
     answer: create,
-    missing: 'storage options, other runtimes and masked paths (rejected)',
+    missing: 'storage options, other runtimes and lists of masked paths (rejected)',
   },
   { method: 'POST', path: '/containers/prune', answer: prune },
   { method: 'GET', path: '/containers/{id}/json', answer: inspect },

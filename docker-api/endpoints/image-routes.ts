@@ -1,7 +1,12 @@
 import { arch } from 'node:os';
 import type { Platform } from '../../lib/domain/image.ts';
 import { invalidArgument, notFound, SkepError } from '../../lib/errors.ts';
-import { formatReference, parseReference, repositoryOf } from '../../lib/images/image-reference.ts';
+import {
+  formatReference,
+  parseReference,
+  parseReferenceOrNull,
+  repositoryOf,
+} from '../../lib/images/image-reference.ts';
 import { matchesNamePattern } from '../../lib/images/name-pattern.ts';
 import {
   formatPlatform,
@@ -284,9 +289,25 @@ async function prune({ query, call }: DockerRequest, { images }: NodeCalls): Pro
   };
 }
 
-async function save({ parameters, query, call }: DockerRequest, { images }: NodeCalls): Promise<Answer> {
-  const references = parameters.name === undefined ? query.texts('names') : [parameters.name];
-  if (references.length === 0) throw invalidArgument('specify the images to save: names=…');
+/** Returns all tags of a name without a tag. Any other text, such as an ID, stands for itself. */
+function withAllTags(text: string, stored: readonly string[]): readonly string[] {
+  const wanted = /[:@][^/]*$/.test(text) ? null : parseReferenceOrNull(text);
+  if (wanted === null) return [text];
+  const tags = stored.filter((name) => {
+    const reference = parseReferenceOrNull(name);
+    return reference?.digest === null && repositoryOf(reference) === repositoryOf(wanted);
+  });
+  return tags.length === 0 ? [text] : tags;
+}
+
+async function save(
+  { parameters, query, call }: DockerRequest,
+  { images, local }: NodeCalls,
+): Promise<Answer> {
+  const names = parameters.name === undefined ? query.texts('names') : [parameters.name];
+  if (names.length === 0) throw invalidArgument('specify the images to save: names=…');
+  const stored = (await local.listImages({}, call)).images.flatMap((image) => image.references);
+  const references = names.flatMap((name) => withAllTags(name, stored));
   const parts = dataOf(images.save({ references, format: '' }, call));
   return { kind: 'stream', contentType: TAR, head: 'with the first part', parts };
 }

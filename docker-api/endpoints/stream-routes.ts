@@ -1,29 +1,54 @@
 import { cpus } from 'node:os';
 import { parseDetachKeys } from '../../lib/containers/detach-keys.ts';
 import { failedPrecondition, invalidArgument } from '../../lib/errors.ts';
+import { logAttributes } from '../../lib/validation/local-log-options.ts';
 import type { ContainerUsage, LocalContainerMessage, LogsRequest } from '../../proto/messages.ts';
+import { environmentOf } from '../containers/container-inspection.ts';
 import { logLine, outputPart, outputType } from '../containers/log-frames.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
 import { nanoseconds } from '../json/json-text.ts';
 import { timeText } from '../json/time-text.ts';
 import type { StartRequest } from '../server/waiting-clients.ts';
+import { imageOf } from './container-list.ts';
 import { containerOf } from './container-routes.ts';
 import { joinStream } from './joined-stream.ts';
 import { jsonLine } from './json-lines.ts';
 import { logOptionsOf, outputsOf } from './log-options.ts';
 
+/** Escapes like Go's url.QueryEscape, which clients undo. */
+function queryEscape(text: string): string {
+  return new URLSearchParams({ '': text }).toString().slice(1);
+}
+
+/** Returns what the log options of a container select, or else its labels. */
+async function detailsOf(
+  { id, name, imageId, spec: { container } }: LocalContainerMessage,
+  request: DockerRequest,
+  node: NodeCalls,
+): Promise<readonly string[]> {
+  const image = await imageOf(imageId, request, node);
+  const labels = { ...image?.config.labels, ...container.labels };
+  const facts = { id, name, imageName: container.image, labels, env: environmentOf(container, image) };
+  const attributes = logAttributes(container.logDriver?.options ?? {}, facts);
+  if (attributes === undefined) return Object.entries(container.labels).map((pair) => pair.join('='));
+  return Object.entries(attributes).map((pair) => pair.map(queryEscape).join('='));
+}
+
 async function* logParts(
-  { query, call }: DockerRequest,
-  { containers }: NodeCalls,
-  { id, spec }: LocalContainerMessage,
+  request: DockerRequest,
+  node: NodeCalls,
+  container: LocalContainerMessage,
   outputs: readonly string[],
   options: LogsRequest['options'],
-  isPlain = spec.container.tty,
+  isPlain = container.spec.container.tty,
 ): AsyncGenerator<Uint8Array> {
-  const { labels } = spec.container;
-  const details = query.flag('details') ? Object.entries(labels).map((pair) => pair.join('=')) : [];
+  const { query, call } = request;
+  const details = query.flag('details') ? await detailsOf(container, request, node) : [];
   const shown = { timestamps: query.flag('timestamps'), details: details.toSorted().join(',') };
-  for await (const { lines } of containers.logs({ reference: id, ...options }, call)) {
+  for await (const { lines } of node.containers.logs(
+    { reference: container.id, ...options, endsAtExit: true },
+    call,
+  )) {
     const wanted = lines.filter(({ stream }) => outputs.includes(stream));
     const parts = wanted.map((line) => outputPart(isPlain, line.stream, logLine(line, shown)));
     if (parts.length > 0) yield Buffer.concat(parts);

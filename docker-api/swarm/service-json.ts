@@ -1,3 +1,4 @@
+import { HOST_GATEWAY } from '../../lib/defaults.ts';
 import type { Service, ServiceEndpoint, ServiceSpec, UpdateStatus } from '../../lib/domain/objects.ts';
 import { addressWithPrefix } from '../../lib/network/ip-address.ts';
 import { describeAccess } from '../../lib/network/port-access.ts';
@@ -16,12 +17,29 @@ function namedPortJson(port: ServiceEndpoint['ports'][number]): readonly Json[] 
   return portsJson([port]).map((json) => ({ ...name, ...json }));
 }
 
+/** With this label, Traefik sends requests to the container's port at any of the virtual addresses. */
+const TRAEFIK_USES_ADDRESS = /^traefik\.(?:docker|swarm)\.lbswarm$/i;
+
+/**
+ * Returns the entry of the ingress network, from which tools such as Prometheus make targets for the published ports.
+ * A service has no address of its own there, so this is the one at which every container reaches these ports.
+ */
+function ingressAddressJson({ spec, endpoint }: Service, networks: NetworksById): readonly Json[] {
+  if (endpoint?.mode !== 'vip' || !endpoint.ports.some(({ publishMode }) => publishMode === 'ingress'))
+    return [];
+  if (Object.keys(spec.labels).some((name) => TRAEFIK_USES_ADDRESS.test(name))) return [];
+  const ingress = [...networks.values()].find((network) => network.spec.ingress);
+  if (ingress === undefined || endpoint.vips.some(({ networkId }) => networkId === ingress.id)) return [];
+  return [{ NetworkID: ingress.id, Addr: `${HOST_GATEWAY}/32` }];
+}
+
 function endpointJson(service: Service, networks: NetworksById): Json {
   const { mode, ports, vips }: ServiceEndpoint = service.endpoint ?? { ...service.spec.endpoint, vips: [] };
-  const addresses = vips.flatMap(({ networkId, address }) => {
+  const own = vips.flatMap(({ networkId, address }) => {
     const network = networks.get(networkId);
     return network === undefined ? [] : [{ NetworkID: networkId, Addr: addressWithPrefix(address, network) }];
   });
+  const addresses = [...own, ...ingressAddressJson(service, networks)];
   return {
     Spec: { Mode: mode, ...(ports.length === 0 ? {} : { Ports: portsJson(service.spec.endpoint.ports) }) },
     ...(ports.length === 0 ? {} : { Ports: ports.flatMap(namedPortJson) }),

@@ -34,7 +34,9 @@ function attachmentsJson({ attachments, ports }: Task, networks: NetworksById): 
   return attachments.flatMap(({ networkId, address, address6 }) => {
     const network = networks.get(networkId);
     if (network === undefined || (network.spec.ingress && ports.length === 0)) return [];
-    const addresses = [addressWithPrefix(address, network), address6WithPrefix(address6, network)];
+    // Docker's ingress network has no IPv6, and Prometheus makes a target of each address.
+    const shown6 = network.spec.ingress ? '' : address6WithPrefix(address6, network);
+    const addresses = [addressWithPrefix(address, network), shown6];
     return [{ Network: attachedNetworkJson(network), Addresses: addresses.filter((text) => text !== '') }];
   });
 }

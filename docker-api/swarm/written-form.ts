@@ -16,6 +16,8 @@ interface WrittenForm {
   readonly unused: Json;
   /** True if `Networks` was at the top level instead of in `TaskTemplate`, as before API 1.25. */
   readonly hasNetworksBeside?: true;
+  /** The entries of `Env` without a value, which the specification does not have, with their positions. */
+  readonly bareVariables?: readonly (readonly [position: number, name: string])[];
   readonly previous?: WrittenForm;
 }
 
@@ -25,6 +27,7 @@ const UNUSED = [
   'TaskTemplate.Placement.Preferences',
   'TaskTemplate.Networks.*.DriverOpts',
   'Networks.*.DriverOpts',
+  'EndpointSpec.Ports.*.Name',
   'TaskTemplate.ContainerSpec.Mounts.*.VolumeOptions.Labels',
   'TaskTemplate.ContainerSpec.Mounts.*.VolumeOptions.DriverConfig',
 ];
@@ -75,6 +78,22 @@ function isFilledList(value: unknown): boolean {
   return Array.isArray(value) && value.length > 0;
 }
 
+const ENV_PATH = ['TaskTemplate', 'ContainerSpec', 'Env'];
+
+function environmentIn(spec: unknown): readonly string[] {
+  const [[, lines] = []] = valuesAt(spec, ENV_PATH);
+  return Array.isArray(lines) ? lines.filter((line) => typeof line === 'string') : [];
+}
+
+/** Restores the variables without a value, except those that have got one since. */
+function withBareVariables(spec: unknown, { bareVariables = [] }: WrittenForm): unknown {
+  if (bareVariables.length === 0) return spec;
+  const lines = [...environmentIn(spec)];
+  const names = new Set(lines.map((line) => line.split('=', 1)[0]));
+  for (const [position, name] of bareVariables) if (!names.has(name)) lines.splice(position, 0, name);
+  return withValueAt(spec, ENV_PATH, lines);
+}
+
 /** Returns the serialized `WrittenForm` of a request. `shown` is the complete specification. */
 export function writtenForm(written: unknown, shown: Json): string {
   const taskNetworks = entryOf(entryOf(written, 'TaskTemplate'), 'Networks');
@@ -84,12 +103,14 @@ export function writtenForm(written: unknown, shown: Json): string {
   const unused = paths
     .flatMap((path) => valuesAt(written, path.split('.')))
     .filter(([path]) => valuesAt(shown, path.split('.')).length === 0);
+  const bareVariables = [...environmentIn(written).entries()].filter(([, line]) => !line.includes('='));
   const form: WrittenForm = {
     leftOut: Object.fromEntries(
       omittedFields(hasNetworksBeside ? withTopLevelNetworks(shown) : shown, written),
     ),
     unused: Object.fromEntries(unused),
     ...(hasNetworksBeside ? { hasNetworksBeside } : {}),
+    ...(bareVariables.length === 0 ? {} : { bareVariables }),
   };
   return JSON.stringify(form);
 }
@@ -125,7 +146,8 @@ function withValueAt(value: unknown, [name = '', ...rest]: readonly string[], ne
 /** Returns the current specification as the client wrote it. `includeDefaults` adds the omitted fields. */
 export function asWritten(shown: Json, form: string | undefined, includeDefaults: boolean): Json {
   if (form === undefined || form === '') return shown;
-  const { leftOut, unused, hasNetworksBeside }: WrittenForm = JSON.parse(form);
+  const written: WrittenForm = JSON.parse(form);
+  const { leftOut, unused, hasNetworksBeside } = written;
   let result: unknown = hasNetworksBeside ? withTopLevelNetworks(shown) : shown;
   for (const [path, value] of includeDefaults ? [] : Object.entries(leftOut)) {
     const names = path.split('.');
@@ -139,7 +161,7 @@ export function asWritten(shown: Json, form: string | undefined, includeDefaults
     const hasItem = item < 0 || valuesAt(result, names.slice(0, item + 1)).length > 0;
     if (hasItem) result = withValueAt(result, names, value);
   }
-  return result as Json;
+  return withBareVariables(result, written) as Json;
 }
 
 /** The managers' fixed raft settings in Docker's format. */

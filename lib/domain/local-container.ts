@@ -65,6 +65,16 @@ export interface LocalContainerSpec {
   readonly stdinOnce?: boolean;
   /** Names for other containers, as `NAME:ALIAS`. */
   readonly links?: readonly string[];
+  /** Ports that the container declares in addition to those of its image, as `80/tcp`. */
+  readonly exposedPorts?: readonly string[];
+  /** True if no path of /proc and /sys is hidden. */
+  readonly showsMaskedPaths?: boolean;
+  /** True if no path of /proc is made read-only. */
+  readonly hasWritableProc?: boolean;
+  /** True if the entrypoint of the image is not used. Without a command, the container runs the image's CMD. */
+  readonly dropsEntrypoint?: boolean;
+  /** JSON with fields as a Docker client wrote them. Only shown by inspect. */
+  readonly writtenForm?: string;
 }
 
 export type LocalContainerState =

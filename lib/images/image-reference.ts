@@ -44,6 +44,11 @@ export function isDigest(text: string): boolean {
   return DIGEST.test(text);
 }
 
+/** Reports whether `text` is a complete image ID without `sha256:`. */
+export function isBareImageId(text: string): boolean {
+  return BARE_ID.test(text);
+}
+
 function looksLikeDomain(part: string): boolean {
   return /[.:A-Z]/.test(part) || part === 'localhost';
 }

@@ -184,6 +184,23 @@ export function formatPorts(ports: readonly PortBinding[]): string {
     .join(', ');
 }
 
+/** Formats ports that are not published: `80/tcp, 9000-9002/tcp`. */
+export function formatExposedPorts(ports: readonly PortBinding[]): string {
+  const ordered = [...ports].sort(
+    (left, right) => left.protocol.localeCompare(right.protocol) || left.containerPort - right.containerPort,
+  );
+  // Equal numbers on both sides make neighbours a range.
+  return rangesOf(
+    ordered.map((port) => ({ ...port, hostPort: port.containerPort })),
+    followsBinding,
+  )
+    .map(
+      ({ first, last }) =>
+        `${first.containerPort}${first === last ? '' : `-${last.containerPort}`}/${first.protocol}`,
+    )
+    .join(', ');
+}
+
 function hostPorts(ports: readonly PortConfig[]): string {
   return ports
     .filter(({ publishMode }) => publishMode === 'host')

@@ -46,6 +46,7 @@ import {
 import { fileReferencesField } from './file-reference.ts';
 import type { Inputs } from './inputs.ts';
 import { parseMount } from './mount.ts';
+import { opensSystemPaths } from './system-paths.ts';
 
 const lens = lensesOf<ContainerSpec>();
 
@@ -281,6 +282,8 @@ function parseSecurityOption(text: string): SecurityOption {
   if ((key === 'seccomp' || key === 'apparmor') && value !== undefined && value !== '')
     return { kind: key, value };
   if (key === 'label' && value !== undefined) return parseLabel(value);
+  if (opensSystemPaths(text))
+    throw new UsageError(`security option "${text}" is not supported for services`, 'use a single container');
   throw new UsageError(`security option "${text}" is not supported`, SECURITY_HELP);
 }
 
@@ -292,6 +295,7 @@ function isProfileFile(word: string): boolean {
 /** Returns the file names in options such as `seccomp=FILE`. Throws UsageError for invalid options. */
 export function securityFiles(options: readonly string[]): readonly string[] {
   return options
+    .filter((option) => !opensSystemPaths(option))
     .map(parseSecurityOption)
     .flatMap((option) => (option.kind === 'seccomp' && isProfileFile(option.value) ? [option.value] : []));
 }

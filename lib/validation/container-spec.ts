@@ -8,7 +8,7 @@ import type {
   SelinuxLabel,
 } from '../domain/container-spec.ts';
 import { SkepError } from '../errors.ts';
-import { isDigest, parseReference } from '../images/image-reference.ts';
+import { isBareImageId, isDigest, parseReference } from '../images/image-reference.ts';
 import { parseAddress } from '../network/ip-address.ts';
 import { DNS_NAME_HELP, isHostname, requireLabels } from '../text/names.ts';
 import {
@@ -20,6 +20,7 @@ import {
   requireShortList,
   requireText,
 } from '../text/requirements.ts';
+import { validateLocalLogDriver } from './local-log-options.ts';
 import { validateLogDriver } from './log-driver.ts';
 import { validateMounts } from './mount.ts';
 import { validateNamespaces } from './namespaces.ts';
@@ -152,7 +153,8 @@ export function validateContainerSpec(
   { isStandalone = false }: { readonly isStandalone?: boolean } = {},
 ): void {
   if (container.image === '') throw invalid(subject, 'the image is missing');
-  if (!isDigest(container.image)) parseReference(container.image);
+  const isId = isDigest(container.image) || (isStandalone && isBareImageId(container.image));
+  if (!isId) parseReference(container.image);
   if (container.imageId !== undefined && !isDigest(container.imageId)) {
     throw invalid(
       subject,
@@ -191,7 +193,7 @@ export function validateContainerSpec(
   for (const capability of container.capabilityDrop) requireCapability(subject, 'cap-drop', capability);
   validateProcessOptions(subject, container);
   if (container.devices !== undefined) validateDevices(subject, container.devices);
-  validateLogDriver(subject, container.logDriver);
+  (isStandalone ? validateLocalLogDriver : validateLogDriver)(subject, container.logDriver);
   validateNamespaces(subject, container, { allowContainer: isStandalone });
 }
 

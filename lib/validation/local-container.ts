@@ -52,6 +52,14 @@ function validatePort(subject: string, port: PortBinding): void {
   }
 }
 
+function validateExposedPorts(subject: string, { exposedPorts = [] }: LocalContainerSpec): void {
+  for (const text of exposedPorts) {
+    const port = Number(/^([1-9]\d{0,4})\/(?:tcp|udp|sctp)$/.exec(text)?.[1] ?? 0);
+    if (port === 0 || port > MAX_PORT)
+      throw invalid(subject, `invalid exposed port ${quote(text)}`, 'for example 80/tcp');
+  }
+}
+
 /** Returns the user-defined networks that a container joins, in order. */
 export function namedNetworks(
   spec: Pick<LocalContainerSpec, 'network' | 'networks'>,
@@ -132,6 +140,7 @@ export function validateLocalContainer(spec: LocalContainerSpec): void {
   validateNetworks(subject, spec);
   validateLinks(subject, spec.links);
   validateLocalOptions(subject, spec);
+  validateExposedPorts(subject, spec);
   requireShortList(subject, 'ports', ports);
   for (const port of ports) validatePort(subject, port);
   if (network.startsWith('container:') && (ports.length > 0 || publishAll)) {

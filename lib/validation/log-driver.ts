@@ -157,9 +157,12 @@ export function forwardsLogs(driverName: string): boolean {
 }
 
 /** Parses a log driver and its options. Throws INVALID_ARGUMENT, listing the allowed values. */
-export function parseLogDriver(subject: string, driver: LogDriver): LogPlan {
+export function parseLogDriver(
+  subject: string,
+  driver: LogDriver,
+  optionNames = logOptionNames(driver.name),
+): LogPlan {
   const { name, options } = driver;
-  const optionNames = logOptionNames(name);
   if (optionNames === undefined)
     throw invalid(subject, `unknown log driver ${quote(name)}`, `use ${listOr(LOG_DRIVER_NAMES)}`);
   for (const [option, value] of Object.entries(options)) {

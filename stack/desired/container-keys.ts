@@ -17,6 +17,7 @@ import { healthFields } from '../../lib/specification/health-fields.ts';
 import { runFields } from '../../lib/specification/run-fields.ts';
 import { serviceFields } from '../../lib/specification/service-fields.ts';
 import { listOr, quote } from '../../lib/text/requirements.ts';
+import { localLogOptionNames } from '../../lib/validation/local-log-options.ts';
 import { LOG_DRIVER_NAMES, logDriverNamed, logOptionNames } from '../../lib/validation/log-driver.ts';
 import {
   entriesOf,
@@ -156,7 +157,7 @@ const logging: KeyHandler = (value, context) => {
   const driver = valueAt(value, 'driver');
   const options = valueAt(value, 'options');
   const name = logDriverNamed(textOf(driver) ?? 'json-file');
-  const names = logOptionNames(name);
+  const names = (context.scope.isOneNode === true ? localLogOptionNames : logOptionNames)(name);
   if (names === undefined) {
     const help = `use ${listOr(LOG_DRIVER_NAMES)}; the node stores the logs`;
     warnAt(value, context, `unknown log driver ${quote(name)}`, help);

@@ -1,13 +1,16 @@
 import type { ContainerSpec, Mount } from '../../lib/domain/container-spec.ts';
 import type { LocalContainerSpec, LocalNetworkSpec, PortBinding } from '../../lib/domain/local-container.ts';
 import type { Labels, NetworkSpec, ServiceSpec } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { SkepError, tryOr } from '../../lib/errors.ts';
 import { EVERY_ADDRESS } from '../../lib/network/port-access.ts';
 import { blankServiceSpec } from '../../lib/services/blank-service.ts';
 import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../lib/services/file-versions.ts';
-import { controlGroupFields } from '../../lib/specification/container-fields.ts';
+import { controlGroupFields, securityOptions } from '../../lib/specification/container-fields.ts';
+import { exposing } from '../../lib/specification/exposed-ports.ts';
 import type { Field } from '../../lib/specification/field.ts';
+import { parseExposedPort } from '../../lib/specification/port-binding.ts';
 import { runFields } from '../../lib/specification/run-fields.ts';
+import { opensSystemPaths, systemPathsOf } from '../../lib/specification/system-paths.ts';
 import { quote } from '../../lib/text/requirements.ts';
 import { validateLocalContainer } from '../../lib/validation/local-container.ts';
 import { canBeDriver, LOCAL_DRIVER } from '../../lib/validation/volume-driver.ts';
@@ -55,7 +58,13 @@ const gpus: KeyHandler = (value, context) => {
 };
 
 const { restart: _restart, pull_policy: _policy, ...SHARED_HANDLERS } = SERVICE_HANDLERS;
-const HANDLERS = { ...SHARED_HANDLERS, gpus };
+/** Leaves `systempaths` to {@link projectService}, because it is no setting of services. */
+const securityOpt: KeyHandler = (value, context) => {
+  const others = itemsOf(value).filter((item) => !opensSystemPaths(textOf(item) ?? ''));
+  return listHandler(listInContainer(securityOptions))(list(others, value.place), context);
+};
+
+const HANDLERS = { ...SHARED_HANDLERS, gpus, security_opt: securityOpt };
 const { cpus, memory, pids } = DEPLOY_HANDLERS.resources.limits;
 const DEPLOY = {
   resources: {
@@ -261,22 +270,27 @@ function localSpec({ task }: ServiceSpec): LocalContainerSpec {
   };
 }
 
-/** Returns the command and arguments. If `entrypoint` is empty, the arguments replace the image's entrypoint. */
-function commandOf(
-  { command, args }: ContainerSpec,
-  service: Value,
-  { scope, path }: KeyContext,
-): Pick<ContainerSpec, 'command' | 'args'> {
+/** Applies an empty `entrypoint`: the container runs its `command`, or else the CMD of its image. */
+function withEntrypoint(spec: LocalContainerSpec, service: Value): LocalContainerSpec {
   const entrypoint = valueAt(service, 'entrypoint');
-  if (entrypoint === undefined || itemsOf(entrypoint).length > 0) return { command, args };
-  if (args.length === 0) {
-    scope.findings.warn(
-      entrypoint.place,
-      `${path}.entrypoint is empty: using the entrypoint of the image`,
-      'add a command',
-    );
-  }
-  return { command: args, args: [] };
+  if (entrypoint === undefined || itemsOf(entrypoint).length > 0) return spec;
+  const { args } = spec.container;
+  const container = { ...spec.container, command: args, args: [] };
+  return { ...spec, container, ...(args.length === 0 ? { dropsEntrypoint: true } : {}) };
+}
+
+function exposedPortsOf(service: Value, { scope, path }: KeyContext): readonly PortBinding[] {
+  return itemsOf(valueAt(service, 'expose')).flatMap((item) => {
+    const text = textOf(item) ?? '';
+    const ports = tryOr(() => parseExposedPort(text), []);
+    if (ports.length === 0)
+      scope.findings.warn(
+        item.place,
+        `${path}.expose: ${quote(text)} has no effect`,
+        'use PORT[-PORT][/PROTOCOL]',
+      );
+    return ports;
+  });
 }
 
 /** Returns a service of a project; undefined after an error. */
@@ -308,8 +322,9 @@ export function projectService(scope: Scope, key: string, entry: Entry): Project
   if (built === undefined || image === undefined) return undefined;
   const local = withLocalFields(complete(built), service, context);
   const spec = {
-    ...local,
-    container: { ...local.container, ...commandOf(local.container, service, context) },
+    ...withEntrypoint(local, service),
+    ...exposing(exposedPortsOf(service, context)),
+    ...systemPathsOf(textListOf(valueAt(service, 'security_opt'))),
   };
   const count = countOf(scope, service, path);
   if (count > 1 && valueAt(service, 'container_name') !== undefined) {

@@ -1,5 +1,5 @@
 import type { ServiceMode } from '../../lib/domain/objects.ts';
-import { formatReference, parseReference } from '../../lib/images/image-reference.ts';
+import { formatReference, isBareImageId, parseReference } from '../../lib/images/image-reference.ts';
 import { hashPassword } from '../../lib/ingress/password-hash.ts';
 import { blankServiceSpec } from '../../lib/services/blank-service.ts';
 import { securityFiles } from '../../lib/specification/container-fields.ts';
@@ -163,6 +163,7 @@ export function imageOf(scope: Scope, name: string, { value: service, keyPlace }
     return undefined;
   }
   if (/^sha256:/.test(reference)) return reference;
+  if (isBareImageId(reference)) return `sha256:${reference}`;
   return attempt(image?.place ?? keyPlace, `${path}.image`, scope.findings, () =>
     formatReference(parseReference(reference)),
   );

@@ -196,7 +196,7 @@ describe("container requests to Docker's API", { skip }, () => {
     for (const [User, more, owner] of [
       ['bee', '&copyUIDGID=true', '1000:1001'],
       ['5:6', '&copyUIDGID=1', '5:6'],
-      ['', '&copyUIDGID=true', '0:0'],
+      ['', '&copyUIDGID=true', '7:8'],
       ['bee', '', '7:8'],
     ] as const) {
       const id = await create('stat -c %u:%g /tmp/made/file', { User });

@@ -121,6 +121,10 @@ export interface ContainerRequest
   readonly files: readonly ContainerFile[];
   /** The complete set of `CAP_…` names. */
   readonly capabilities: readonly string[];
+  /** True if no path of /proc and /sys is hidden. */
+  readonly showsMaskedPaths?: boolean;
+  /** True if no path of /proc is made read-only. */
+  readonly hasWritableProc?: boolean;
   readonly network: ContainerNetwork;
   readonly nanoCpus: number | null;
   readonly memoryBytes: number | null;

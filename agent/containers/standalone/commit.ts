@@ -32,6 +32,7 @@ export function configOfContainer(image: ImageConfig, container: ContainerOnNode
     env: processSettings.env.filter((line) => knownNames.has(variableName(line))),
     workingDir: spec.workdir ?? image.workingDir,
     user: spec.user ?? image.user,
+    exposedPorts: [...new Set([...image.exposedPorts, ...(container.exposedPorts ?? [])])],
     labels: { ...image.labels, ...spec.labels },
     stopSignal: spec.stopSignal ?? image.stopSignal,
     ...(health === undefined ? {} : { health }),

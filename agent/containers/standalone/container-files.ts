@@ -186,7 +186,8 @@ export async function copyToContainer(
   }
   const access = await prepareAccess(container, true);
   const user = header.toUser === true ? container.processSettings.user : '';
-  const owner = header.keepOwner ? 'keep' : formatOwner(await findOwner(fileHelper, access, user, signal));
+  const keepsOwner = header.keepOwner || (header.toUser === true && user === '');
+  const owner = keepsOwner ? 'keep' : formatOwner(await findOwner(fileHelper, access, user, signal));
   const command = ['place', path, owner];
   const operation = `copy to ${container.name}:${path}`;
   await fileHelper.write([...access, ...command], operation, dataOf(requests), signal);

@@ -20,6 +20,25 @@ function isWrittenTo(record: LocalRecord): boolean {
   return !record.isGone && (record.busy || isRunningOrRestarting(record));
 }
 
+interface WatchedRun {
+  /** Returns when the run was found to have ended; infinity while it lasts. */
+  endMs(): number;
+  release(): void;
+}
+
+/** Watches the current run of a container. Between two runs, it has ended already. */
+function watchRun({ clock }: LocalContext, record: LocalRecord): WatchedRun {
+  const { exits } = record;
+  let endMs = Number.POSITIVE_INFINITY;
+  const check = () => {
+    const hasEnded = record.isGone || record.exits > exits || record.stored.runBy === '';
+    if (hasEnded) endMs = Math.min(endMs, clock.nowMs());
+  };
+  record.listeners.add(check);
+  check();
+  return { endMs: () => endMs, release: () => record.listeners.delete(check) };
+}
+
 export function localLogs(context: LocalContext): readonly LoggedContainer[] {
   return [...context.records.values()].map((record) => ({
     id: record.stored.id,
@@ -48,7 +67,14 @@ export async function* containerLogs(
     found.kind === 'local' ? found.record.stored.spec.container : mainContainerOf(found.entry.task.spec);
   requireLog(context, found.name, logDriver);
   const path = found.kind === 'local' ? logPathOf(context, id) : context.taskLogPath(id);
-  const isLive = () => (found.kind === 'local' ? isWrittenTo(found.record) : isTaskRunning(context, id));
+  const run =
+    found.kind === 'local' && request.follow && request.endsAtExit === true
+      ? watchRun(context, found.record)
+      : undefined;
+  const isLive = () => {
+    if (run !== undefined) return run.endMs() === Number.POSITIVE_INFINITY;
+    return found.kind === 'local' ? isWrittenTo(found.record) : isTaskRunning(context, id);
+  };
   const { follow, tail, sinceMs, untilMs } = request;
   const options = {
     follow,
@@ -56,7 +82,15 @@ export async function* containerLogs(
     ...(sinceMs === undefined ? {} : { sinceMs }),
     ...(untilMs === undefined ? {} : { untilMs }),
   };
-  for await (const records of readLog(path, options, { clock: context.clock, isLive, signal })) {
-    if (records.length > 0) yield { lines: records.map(toLine) };
+  try {
+    for await (const records of readLog(path, options, { clock: context.clock, isLive, signal })) {
+      // The next run may have written lines before the reader notices the end.
+      const ofRun =
+        run === undefined ? records : records.filter(({ timestampMs }) => timestampMs <= run.endMs());
+      if (ofRun.length > 0) yield { lines: ofRun.map(toLine) };
+      if (ofRun.length < records.length) return;
+    }
+  } finally {
+    run?.release();
   }
 }

@@ -14,6 +14,8 @@ export interface ContainerOnNode {
   readonly pid: number;
   readonly imageId: string;
   readonly spec: ContainerSpec;
+  /** The ports that it declares in addition to those of its image. */
+  readonly exposedPorts?: readonly string[];
   /** Unpacked layers, lowest first. */
   readonly layers: readonly string[];
   /** Contains `upper` and `work`, which may be missing before the first start. */

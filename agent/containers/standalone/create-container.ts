@@ -1,7 +1,7 @@
 import { isContainerVolumeName } from '../../../lib/containers/anonymous-volumes.ts';
 import type { ContainerSpec, Mount } from '../../../lib/domain/container-spec.ts';
 import type { LocalContainerSpec } from '../../../lib/domain/local-container.ts';
-import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, invalidArgument, SkepError } from '../../../lib/errors.ts';
 import { shortId } from '../../../lib/identifiers.ts';
 import { makeUpName } from '../../../lib/made-up-name.ts';
 import { version1Warnings } from '../../../lib/services/version-1-settings.ts';
@@ -12,6 +12,7 @@ import {
   splitVolumesFrom,
   validateLocalContainer,
 } from '../../../lib/validation/local-container.ts';
+import { logOptionWarnings } from '../../../lib/validation/local-log-options.ts';
 import { localOperatingSystem } from '../../../platform/operating-system.ts';
 import { argvOf } from '../request/container-request.ts';
 import { CONTAINER_ID_BYTES, type JoinedNetwork, newContainer } from './core/container-record.ts';
@@ -78,6 +79,22 @@ function hostnameOn(
   return network !== 'host' || isNamed ? {} : { hostname: context.facts.hostname };
 }
 
+/** Returns the program of a container that drops the entrypoint of its image. Throws if nothing is left to run. */
+function commandOf(
+  { dropsEntrypoint, container }: LocalContainerSpec,
+  imageCommand: readonly string[],
+): Partial<ContainerSpec> {
+  if (dropsEntrypoint !== true || container.command.length > 0) return {};
+  const command = container.args.length > 0 ? container.args : imageCommand;
+  if (command.length > 0) return { command, args: [] };
+  throw invalidArgument(
+    `no command specified: the entrypoint is empty, and image ${container.image} has no CMD`,
+    {
+      help: 'add a command',
+    },
+  );
+}
+
 /** Creates a container without starting it, and validates as much as is possible before the start. */
 export async function createContainer(
   context: LocalContext,
@@ -104,7 +121,16 @@ export async function createContainer(
   const keptVolumes = keptVolumesOf(context, spec);
   const stored = newContainer({
     id: hexOf(context.random.bytes(CONTAINER_ID_BYTES)),
-    spec: { ...spec, name, container: { ...container, ...hostnameOn(context, spec), imageId } },
+    spec: {
+      ...spec,
+      name,
+      container: {
+        ...container,
+        ...hostnameOn(context, spec),
+        ...commandOf(spec, image.image.config.cmd),
+        imageId,
+      },
+    },
     imageId,
     createdAtMs: context.clock.nowMs(),
     seenBy: context.keeperInstance(),
@@ -127,7 +153,14 @@ export async function createContainer(
     context.reservedNames.delete(name);
   }
   addRecord(context, record);
-  return { id: stored.id, warnings: [...warningsOf(spec, joined), ...(await nodeWarnings(spec))] };
+  return {
+    id: stored.id,
+    warnings: [
+      ...warningsOf(spec, joined),
+      ...logOptionWarnings(container.logDriver),
+      ...(await nodeWarnings(spec)),
+    ],
+  };
 }
 
 /** Returns the anonymous volumes that a container mounts by name, itself or through --volumes-from. */

@@ -4,6 +4,7 @@ import type { LocalContainerSpec } from '../../../lib/domain/local-container.ts'
 import { failedPrecondition, hasCode, tryOr } from '../../../lib/errors.ts';
 import { taskName } from '../../../lib/identifiers.ts';
 import { mainContainerOf, mainReservations } from '../../../lib/services/sidecars.ts';
+import { allExposedPorts } from '../../../lib/specification/exposed-ports.ts';
 import { hasSelinux } from '../../../platform/host-facts/security-facts.ts';
 import { textOrNull } from '../../../platform/host-facts/text-or-null.ts';
 import { runProgram } from '../../../platform/run-program.ts';
@@ -66,6 +67,7 @@ export function containerOnNode(context: LocalContext, reference: string): Conta
     pid,
     imageId: image,
     spec: spec.container,
+    exposedPorts: spec.exposedPorts ?? [],
     layers: context.images.resolve(image).layerFolders,
     writableFolder: writableFolderOf(context, found),
     stateFolder: join(context.stateFolder, id),
@@ -212,6 +214,7 @@ function localMessage(dependencies: LocalDependencies, record: LocalRecord): Loc
     address: stored.address,
     ...(isRunning && !isOnMacvlan(stored) ? macOf(id, stored.address, spec.macAddress) : {}),
     ports: stored.ports,
+    exposedPorts: allExposedPorts(configOf(dependencies.images, imageId).exposedPorts, spec.exposedPorts),
     argv: shownArgv(dependencies.images, imageId, subjectOf(stored)),
     logPath: logPathOf(dependencies, id),
     taskId: '',
@@ -269,6 +272,7 @@ function taskMessage(dependencies: LocalDependencies, entry: TaskContainer): Loc
     address: task.attachments[0]?.address ?? '',
     ...(exit === null ? macOf(task.id, task.attachments[0]?.address) : {}),
     ports: [],
+    exposedPorts: allExposedPorts(configOf(dependencies.images, imageId).exposedPorts),
     argv: shownArgv(dependencies.images, imageId, task),
     logPath: dependencies.taskLogPath(task.id),
     taskId: task.id,

@@ -5,7 +5,7 @@ import { pause } from '../../../platform/system-clock.ts';
 import { createBindSource } from '../executor/bind-sources.ts';
 import { networkFiles } from '../request/container-request.ts';
 import type { ContainerOnNode } from './container-on-node.ts';
-import { mountPointArguments } from './core/unpack-arguments.ts';
+import { containerPath, mountPointArguments } from './core/unpack-arguments.ts';
 import { containerOnNode } from './describe-container.ts';
 import { findOnNode } from './find-container.ts';
 import {
@@ -23,24 +23,28 @@ import { type FileHelper, prepareWritable } from './unpack-process.ts';
 const MAX_WAITS = 100;
 const WAIT_MS = 50;
 
-/** Writes the `/etc/hosts` and similar files that the next start would give the container. */
+/**
+ * Writes the `/etc/hosts` and similar files that the next start would give the container. Before the first start, that
+ * is only the file at `readPath`, so that copies of whole folders have the files of the image.
+ */
 async function writeNetworkFiles(
   context: LocalContext,
   { stored }: LocalRecord,
+  readPath: string | undefined,
 ): Promise<ReadonlyMap<string, string>> {
   const { network } = stored.spec;
-  // Before its first start a container has the files of its image.
-  if (stored.startedAtMs === null || network.startsWith('container:')) return new Map();
+  if (network.startsWith('container:')) return new Map();
   const kind = network === 'host' ? 'host' : 'none';
   const folder = join(context.files.folderOf(stored.id), 'etc');
-  await mkdir(folder, { recursive: true });
-  const written = networkFiles(subjectOf(stored), { kind }, context.facts).map(
-    async ({ target, content }) => {
-      const path = join(folder, basename(target));
-      await writeFile(path, content);
-      return [target, path] as const;
-    },
+  const files = networkFiles(subjectOf(stored), { kind }, context.facts).filter(
+    ({ target }) => stored.startedAtMs !== null || target === readPath,
   );
+  if (files.length > 0) await mkdir(folder, { recursive: true });
+  const written = files.map(async ({ target, content }) => {
+    const path = join(folder, basename(target));
+    await writeFile(path, content);
+    return [target, path] as const;
+  });
   return new Map(await Promise.all(written));
 }
 
@@ -52,7 +56,8 @@ async function createMountPoints(
   container: ContainerOnNode,
 ): Promise<void> {
   const { id, name, spec, volumeFolders } = container;
-  if (record.hasMountPoints || spec.mounts.length + volumeFolders.size === 0) return;
+  const lacksFiles = record.stored.startedAtMs === null && (container.networkFiles?.size ?? 0) > 0;
+  if (!lacksFiles && (record.hasMountPoints || spec.mounts.length + volumeFolders.size === 0)) return;
   await whileStopped(context, id, async () => {
     if (hasRunningProcess(record)) return;
     await prepareWritable(container);
@@ -66,6 +71,7 @@ export async function prepareFileAccess(
   context: LocalContext,
   fileHelper: FileHelper,
   reference: string,
+  pathToRead?: string,
 ): Promise<ContainerOnNode> {
   const found = findOnNode(context, reference);
   const container = containerOnNode(context, found.id);
@@ -76,9 +82,11 @@ export async function prepareFileAccess(
   for (const mount of withVolumes.spec.mounts) {
     if (mount.kind === 'bind' && mount.createMountpoint === true) await createBindSource(mount.source);
   }
-  await createMountPoints(context, fileHelper, record, withVolumes);
+  const readPath = pathToRead === undefined ? undefined : containerPath(pathToRead).path;
+  const files = await writeNetworkFiles(context, record, readPath);
+  await createMountPoints(context, fileHelper, record, { ...withVolumes, networkFiles: files });
   record.hasMountPoints = true;
-  return { ...containerOnNode(context, found.id), networkFiles: await writeNetworkFiles(context, record) };
+  return { ...containerOnNode(context, found.id), networkFiles: files };
 }
 
 /** How long to wait for the keeper to report a container's exit after its main process has ended. */

@@ -103,6 +103,8 @@ function runtimeOptionsOf(spec: LocalContainerSpec): Partial<ContainerRequest> {
     ...(cgroupnsMode === 'host' ? { seesAllGroups: true } : {}),
     ...(domainname === undefined ? {} : { domainname }),
     ...(umask === undefined ? {} : { umask }),
+    ...(spec.showsMaskedPaths === true ? { showsMaskedPaths: true } : {}),
+    ...(spec.hasWritableProc === true ? { hasWritableProc: true } : {}),
   };
 }
 
@@ -144,7 +146,7 @@ export async function prepareRun(context: LocalContext, record: LocalRecord): Pr
     holdVolumes(context, record, image.layerFolders),
     spec.autoRemove && startedAtMs !== null ? context.files.removeWork(id) : undefined,
   ]);
-  const exposed = image.image.config.exposedPorts;
+  const exposed = [...image.image.config.exposedPorts, ...(spec.exposedPorts ?? [])];
   const wanted =
     hasOwnAddress(spec) && !isOnMacvlan(record.stored)
       ? wantedBindings(spec.ports, spec.publishAll, exposed)

@@ -2,9 +2,10 @@ import {
   containerFilters,
   containerStatus,
   networkNames,
+  unpublishedPorts,
 } from '../../../docker-api/containers/container-summary.ts';
 import { shortId } from '../../../lib/identifiers.ts';
-import { formatPorts } from '../../../lib/network/ports.ts';
+import { formatExposedPorts, formatPorts } from '../../../lib/network/ports.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
 import type { LocalContainerMessage } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
@@ -81,6 +82,11 @@ function imageName(container: LocalContainerMessage): string {
   return container.spec.container.image === '' ? shortId(container.imageId) : container.spec.container.image;
 }
 
+function portsText(container: LocalContainerMessage): string {
+  const parts = [formatPorts(container.ports), formatExposedPorts(unpublishedPorts(container))];
+  return parts.filter((part) => part !== '').join(', ');
+}
+
 /** The columns of the `ps` table; other fields are only for templates. */
 const TABLE_FIELDS = ['ID', 'Image', 'Command', 'RunningFor', 'Status', 'Ports', 'Names'];
 
@@ -93,7 +99,7 @@ function containerColumns(nowMs: number, noTrunc: boolean): readonly Column<Loca
     createdAtColumn(({ createdAtMs }) => createdAtMs),
     { title: 'STATUS', field: 'Status', cell: (container) => containerStatus(container, nowMs) },
     { title: 'STATE', field: 'State', cell: ({ state }) => state },
-    { title: 'PORTS', field: 'Ports', cell: ({ ports }) => formatPorts(ports) },
+    { title: 'PORTS', field: 'Ports', cell: portsText },
     { title: 'NAMES', field: 'Names', cell: ({ name }) => name },
     { title: 'SIZE', field: 'Size', cell: ({ writableBytes = 0 }) => formatByteSize(writableBytes) },
     labelsColumn(({ spec }) => spec.container.labels),

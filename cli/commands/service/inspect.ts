@@ -94,7 +94,8 @@ async function serviceView(
   services: readonly Service[],
   { format }: InspectOptions,
 ): Promise<(service: Service) => TemplateObject> {
-  const needsNetworks = format !== undefined && services.some(({ endpoint }) => endpoint?.vips.length);
+  const needsNetworks =
+    format !== undefined && services.some(({ endpoint }) => endpoint?.vips.length || endpoint?.ports.length);
   const { networks } = needsNetworks ? await context.control().listNetworks({}) : { networks: [] };
   const byId = new Map(networks.map((network) => [network.id, network]));
   return (service) => inspected('service', service, serviceJson(service, byId));

@@ -94,6 +94,26 @@ describe("objects of the cluster in Docker's JSON", () => {
     assert.deepEqual([countWith([PORT]), countWith([])], [2, 1]);
   });
 
+  it('have one address in the ingress network, at which Prometheus finds a service or task', () => {
+    const ingress = {
+      ...NETWORK,
+      id: 'net2',
+      subnet6: 'fd00::/64',
+      spec: { ...NETWORK.spec, ingress: true },
+    };
+    const networks = new Map([...NETWORKS, [ingress.id, ingress]]);
+    const addressesOf = (service: Service) =>
+      (serviceJson(service, networks).Endpoint as { VirtualIPs?: unknown[] }).VirtualIPs?.slice(1);
+    assert.deepEqual(addressesOf(SERVICE), [{ NetworkID: 'net2', Addr: '169.254.1.2/32' }]);
+    const labels = { 'traefik.swarm.lbswarm': 'true' };
+    assert.deepEqual(addressesOf({ ...SERVICE, spec: { ...SERVICE.spec, labels } }), []);
+    const vips = SERVICE.endpoint?.vips ?? [];
+    assert.deepEqual(addressesOf({ ...SERVICE, endpoint: { mode: 'vip', ports: TASK.ports, vips } }), []);
+    const attachments = [{ networkId: 'net2', address: '10.0.0.10', address6: 'fd00::a', aliases: [] }];
+    const { NetworksAttachments } = taskJson({ ...TASK, attachments }, networks, false);
+    assert.deepEqual((NetworksAttachments as { Addresses: unknown }[])[0]?.Addresses, ['10.0.0.10/24']);
+  });
+
   it('include the version that an update has to specify', () => {
     const { Version, Spec } = serviceJson(SERVICE, NETWORKS);
     assert.deepEqual(Version, { Index: 7 });

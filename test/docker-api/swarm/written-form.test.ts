@@ -36,6 +36,21 @@ describe('a service after updates by a Docker client', () => {
   });
 });
 
+describe('variables without a value', () => {
+  const body = { Name: 'web', TaskTemplate: { ContainerSpec: { ...CONTAINER, Env: ['A', 'B=1', 'C'] } } };
+  const envOf = (shown: unknown) => (shown as typeof body).TaskTemplate.ContainerSpec.Env;
+
+  it('come back in their positions', () => assert.deepEqual(envOf(shownOf(body)), ['A', 'B=1', 'C']));
+
+  it('give way to a value from another program', () => {
+    const withValue = ({ task, ...spec }: ServiceSpec) => ({
+      ...spec,
+      task: { ...task, container: { ...task.container, env: ['B=1', 'C=2'] } },
+    });
+    assert.deepEqual(envOf(shownOf(body, withValue)), ['A', 'B=1', 'C=2']);
+  });
+});
+
 describe('a service created by a Docker client', () => {
   const required = {
     ...{ Name: 'web', Labels: {}, Mode: { Replicated: { Replicas: 1 } } },

@@ -37,10 +37,13 @@ const hostConfig = randomFields<Readonly<Record<string, unknown>>>({
   LogConfig: fc.constantFrom(
     { Type: 'json-file', Config: {} },
     { Type: 'json-file', Config: { 'max-size': '1m' } },
+    { Type: 'json-file', Config: { tag: '{{.Name}}', mode: 'non-blocking' } },
   ),
   PortBindings: fc.constantFrom({}, { '80/tcp': [{ HostIp: '', HostPort: '18080' }] }),
   Links: fc.constantFrom(null, ['k1:db'], ['k2']),
   Privileged: fc.boolean(),
+  Runtime: fc.constantFrom('', 'runc'),
+  VolumeDriver: fc.constantFrom('', 'local'),
   SecurityOpt: fc.constantFrom(null, ['no-new-privileges']),
 });
 
@@ -80,6 +83,7 @@ const command = fc.oneof(
       {},
       { Cmd: ['nosuch'] },
       { Entrypoint: [], Cmd: ['true'] },
+      { Entrypoint: [] },
       { Entrypoint: ['echo'], Cmd: ['x'] },
       { Entrypoint: ['true'] },
     ),

@@ -184,10 +184,6 @@ const CONTAINERS: readonly Documented[] = [
     own: /^"private"$/,
   },
   {
-    why: 'The attached streams are part of each request, and not of the container.',
-    where: /^container inspect \.Config\.Attach(?:Stdin|Stdout|Stderr)$/,
-  },
-  {
     why: 'The stop timeout is also shown if it is the default.',
     where: /^container inspect \.Config\.StopTimeout$/,
     real: /^undefined$/,
@@ -202,21 +198,6 @@ const CONTAINERS: readonly Documented[] = [
     why: 'A health check without a command is ignored with its times.',
     where: /\.Healthcheck\.Interval$/,
     own: /^undefined$/,
-  },
-  {
-    why: 'Binds and mounts are combined in one list.',
-    where: /^container inspect \.HostConfig\.(?:Binds|Mounts)/,
-  },
-  {
-    why: 'The size of a tmpfs is shown in bytes.',
-    where: /^container inspect \.HostConfig\.Tmpfs\./,
-    real: /^"size=3M"$/,
-    own: /^"size=3145728"$/,
-  },
-  {
-    why: 'A command that replaces the entrypoint is shown as the entrypoint.',
-    where: /^container inspect \.Config\.(?:Cmd|Entrypoint)$/,
-    real: /^(?:null|undefined|"true")$/,
   },
   {
     why: 'Capabilities have a prefix, as in newer engines.',

@@ -71,8 +71,16 @@ export function readOnlySteps(paths: readonly string[]): readonly Step[] {
   return paths.map((path): Step => ({ kind: 'readOnly', name: `make ${path} read-only`, path }));
 }
 
-/** Paths that are hidden or read-only in every container except privileged ones. */
-const PROTECTION: readonly Step[] = [...maskSteps(MASKED_PATHS), ...readOnlySteps(READ_ONLY_PATHS)];
+/** Hides paths of the kernel or makes them read-only, unless the request asks for them. */
+function protectionSteps(request: ContainerRequest, hiddenPaths: readonly string[]): readonly Step[] {
+  if (request.privileged === true) return [];
+  const isMasked = request.showsMaskedPaths !== true;
+  return [
+    ...maskSteps(isMasked ? MASKED_PATHS : []),
+    ...readOnlySteps(request.hasWritableProc === true ? [] : READ_ONLY_PATHS),
+    ...maskSteps(isMasked ? hiddenPaths : []),
+  ];
+}
 
 export const DEFAULT_DEVICES: readonly (readonly [path: string, major: number, minor: number])[] = [
   ['/dev/null', 1, 3],
@@ -300,7 +308,7 @@ export function planMounts(
       // The terminal must come from the container's own devpts, which the user's mounts may cover.
       ...planConsole(request),
       ...mounts.map((userMount) => userMount.rootStep),
-      ...(privileged ? [] : [...PROTECTION, ...maskSteps(hiddenPaths)]),
+      ...protectionSteps(request, hiddenPaths),
       ...(request.readOnlyRoot ? [{ kind: 'rootReadOnly' as const, name: 'make the root read-only' }] : []),
     ],
   };

@@ -1,4 +1,5 @@
 import type { LogDriver } from '../../../../lib/domain/container-spec.ts';
+import { localLogOptionNames } from '../../../../lib/validation/local-log-options.ts';
 import {
   expandLogTag,
   type LogReceiver,
@@ -30,7 +31,8 @@ export function logSettings(
   containerDriver: LogDriver | undefined,
   nodeDriver: LogDriver = DEFAULT_LOG_DRIVER,
 ): LogSettings {
-  const { files, receiver, tag } = parseLogDriver('log', effectiveLogDriver(containerDriver, nodeDriver));
+  const driver = effectiveLogDriver(containerDriver, nodeDriver);
+  const { files, receiver, tag } = parseLogDriver('log', driver, localLogOptionNames(driver.name));
   if (files === null) return { log: { kind: 'none' }, receiver, tag };
   return { log: { kind: 'json-file', ...files }, receiver, tag };
 }

@@ -7,8 +7,10 @@ import type {
 } from '../../../../lib/domain/local-container.ts';
 import { formatPlatform, platformRank } from '../../../../lib/images/platform.ts';
 import { blankLocalContainer } from '../../../../lib/services/blank-service.ts';
+import { exposing } from '../../../../lib/specification/exposed-ports.ts';
 import type { Inputs } from '../../../../lib/specification/inputs.ts';
 import { parseExposedPort, parsePortBinding } from '../../../../lib/specification/port-binding.ts';
+import { opensSystemPaths, systemPathsOf } from '../../../../lib/specification/system-paths.ts';
 import { isNodeNetwork } from '../../../../lib/validation/local-container.ts';
 import { type Flags, listFlag, textFlag } from '../../../flag-values.ts';
 import { applyFlags, checkContainerFlags } from '../../../specification/flag.ts';
@@ -86,7 +88,9 @@ export function specOfContainer(
   checkImageFlags(flags, inputs.platform);
   const blank = blankLocalContainer('', image);
   checkContainerFlags(blank.container, flags);
-  const spec = applyFlags(blank, RUN_FLAGS, flags, inputs);
+  const security = listFlag(flags, 'securityOpt');
+  const securityOpt = security.filter((option) => !opensSystemPaths(option));
+  const spec = applyFlags(blank, RUN_FLAGS, { ...flags, securityOpt }, inputs);
   checkConflicts(spec);
   const { network, networks } = networksOf(flags);
   return {
@@ -95,6 +99,8 @@ export function specOfContainer(
     network,
     ...(networks.length === 0 ? {} : { networks }),
     ports: portsOf(flags, network),
+    ...exposing(listFlag(flags, 'expose').flatMap(parseExposedPort)),
+    ...systemPathsOf(security),
   };
 }
 

@@ -80,7 +80,7 @@ const FILES: RunFlags = ofContainer(
 const NETWORK: RunFlags = [
   commandFlag('-p, --publish <port>', '[[ADDRESS:]PORT:]PORT_INSIDE[/tcp|udp|sctp]', 'repeated'),
   switchFlag('-P, --publish-all', 'Publish all exposed ports to random ports', runFields.publishAll),
-  commandFlag('--expose <port>', 'Expose a port, for --publish-all', 'repeated'),
+  commandFlag('--expose <port>', 'Declare a port or a range, like EXPOSE in an image', 'repeated'),
   commandFlag(
     '--network <network>',
     'Connect to bridge, host, none, container:NAME or another network (name=,alias=,ip=,ip6=)',
