@@ -18,6 +18,7 @@ import { createMembership, type Membership } from './cluster/membership.ts';
 import { openNodeContainers } from './cluster/node-containers.ts';
 import { lockDataRoot } from './engine/data-root-lock.ts';
 import { imageFolder, type StartedEngine, startEngine } from './engine/engine.ts';
+import { linkDockerSocket } from './entrances/docker-link.ts';
 import { openDockerSockets } from './entrances/docker-sockets.ts';
 import { openMetrics } from './entrances/open-metrics.ts';
 import { openSkepSocket } from './entrances/skep-socket.ts';
@@ -80,6 +81,8 @@ async function serveNode(
     ...seams,
   });
   cleanups.push(() => dashboard.close());
+  // Before containers start: one that mounts the missing path would create a folder there.
+  cleanups.push(await linkDockerSocket(options, log));
   await membership.resume();
   if (membership.isLocked()) engine.network.expectSwarm();
   containers.begin();

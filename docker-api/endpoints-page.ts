@@ -4,13 +4,13 @@ import type { MissingRoute, Route } from './endpoint.ts';
 const NEWEST = formatApiVersion(MAX_API_VERSION);
 const OLDEST = formatApiVersion(MIN_API_VERSION);
 
-const INTRODUCTION = `Every node supports Docker's API: the \`docker\` command line, and programs and scripts that use the API. On the node itself, clients need one setting:
+const INTRODUCTION = `Every node supports Docker's API: the \`docker\` command line, and programs and scripts that use the API. On the node itself, this setting selects it:
 
     export DOCKER_HOST=unix:///run/skep/docker.sock
     docker run --rm -it debian bash
 
 - **Access:** root and the members of the group \`skep\` can use the socket, which [makes them root](../operate/security.md#who-is-root).
-- **Docker's own path:** \`skepd --docker-socket /var/run/docker.sock\` creates a second socket, which clients find without a setting. If another daemon already uses that path, \`skepd\` does not start.
+- **Docker's own path:** on a node without Docker Engine, \`/var/run/docker.sock\` is a link to this socket while \`skepd\` runs, so clients need no setting. \`skepd\` never replaces a file at that path, and creates no link with \`--no-docker-link\` or another \`--run-root\`. \`--docker-socket PATH\` creates a second socket; if another daemon already uses that path, \`skepd\` does not start.
 - **Containers** get the socket with \`-v /run/skep/docker.sock:/var/run/docker.sock\`, and services with \`--mount type=bind,src=/run/skep/docker.sock,dst=/var/run/docker.sock\`. After a restart of \`skepd\`, the socket is a new file, and a container with the old one cannot connect any more. To avoid this, mount the folder instead (\`-v /run/skep:/run/skep -e DOCKER_HOST=unix:///run/skep/docker.sock\`), or let systemd keep the socket (see below).
 - **Playground:** \`skep playground exec h1 -- docker ps\` works without a setting.
 - **Versions:** Skep supports API versions ${OLDEST} to ${NEWEST}.
@@ -38,6 +38,18 @@ With [skepd-docker.socket](../skepd-docker.socket) in \`/etc/systemd/system/\`, 
     systemctl start skepd
 
 A request then also starts \`skepd\`. To stop both, run \`systemctl stop skepd-docker.socket skepd\`.
+
+## Clients over SSH
+
+    docker -H ssh://root@HOST service ls
+
+The client runs \`docker system dial-stdio\` on the node:
+
+| the node has | what answers |
+|---|---|
+| nothing of Docker | Skep. Its Debian package and its archive link \`/usr/bin/docker\` to a script with this one command. Installing Docker's client replaces the link, and removing Skep removes it. After an installation with npm, install Docker's client |
+| Docker's client | Skep, through the link at \`/var/run/docker.sock\` |
+| Docker Engine | Docker Engine. For Skep, add the path: \`ssh://root@HOST/run/skep/docker.sock\` |
 
 ## Clients on other machines
 

@@ -47,7 +47,7 @@ lay_out_common() {
   cp packaging/skepd.conf "$common/etc/skep/"
   # Settings that stop other programs from changing Skep's links, rules and routes.
   cp -R packaging/host/usr "$common/"
-  cp packaging/end-node.sh packaging/selinux.sh packaging/completion/complete "$library/packaging/"
+  cp packaging/end-node.sh packaging/selinux.sh packaging/docker packaging/docker-command.sh packaging/completion/complete "$library/packaging/"
   cp packaging/completion/skep.bash "$common/usr/share/bash-completion/completions/skep"
   cp packaging/completion/_skep "$common/usr/share/zsh/vendor-completions/"
   cp packaging/completion/skep.fish "$common/usr/share/fish/vendor_completions.d/"
@@ -84,7 +84,7 @@ lay_out() {
   write_copyright "$node" >"$root/usr/share/doc/skep/copyright"
   chmod -R u=rwX,go=rX "$root"
   chmod 755 "$root/usr/lib/skep/bin"/skep* "$root/usr/lib/skep/bin/node" "$root/usr/lib/skep/packaging/complete" \
-    "$root/usr/lib/skep/packaging/end-node.sh" "$root/usr/lib/skep/packaging/selinux.sh" "$root/usr/lib/skep/build"/*
+    "$root/usr/lib/skep/packaging"/docker* "$root/usr/lib/skep/packaging/end-node.sh" "$root/usr/lib/skep/packaging/selinux.sh" "$root/usr/lib/skep/build"/*
 }
 
 set_times() { find "$1" -exec touch --no-dereference --date="@$SOURCE_DATE_EPOCH" {} +; }

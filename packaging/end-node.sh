@@ -117,6 +117,8 @@ clear_sockets() {
   sed -n "s|^[^ ]* [^ ]* [^ ]* [^ ]* \($run/[^ ]*\) .*|\1|p" /proc/self/mountinfo | sort -r | while read -r folder; do
     umount "$folder" && echo "mount $folder"
   done
+  # A daemon that was killed leaves its link.
+  [ "$(readlink /run/docker.sock)" != "$run/docker.sock" ] || { rm /run/docker.sock && echo "link /run/docker.sock"; }
   [ -d "$run" ] && rm -rf "$run" && echo "folder $run"
 }
 

@@ -25,6 +25,8 @@ export interface DaemonOptions extends ImageOptions {
   readonly runRoot: string;
   /** An additional socket of Docker's API; empty = none. */
   readonly dockerSocket: string;
+  /** Whether /run/docker.sock may become a link to the node's socket. */
+  readonly linksDockerSocket: boolean;
   /** `host:port` of Docker's API for remote clients with a certificate, on managers; empty = none. */
   readonly dockerTcp: string;
   readonly dashboard: DashboardSettings;
@@ -119,6 +121,7 @@ export function daemonCommand(): Command {
     .option('--data-root <folder>', 'images, state and logs', '/var/lib/skep')
     .option('--run-root <folder>', 'sockets and locks', '/run/skep')
     .option('--docker-socket <path>', "additional socket for Docker's API: /var/run/docker.sock", '')
+    .option('--no-docker-link', "do not link /run/docker.sock to the socket of Docker's API")
     .option('--docker-tcp <address>', "address of Docker's API over TLS on managers: 0.0.0.0:2376", '')
     .option('--cgroup-parent <group>', 'parent control group of all containers', '/skep')
     .option('--listen-addr <address>', 'address of the cluster API', `0.0.0.0:${DEFAULT_API_PORT}`)
@@ -178,6 +181,7 @@ export function parseDaemonOptions(argv: readonly string[]): DaemonOptions {
     dataRoot: options.dataRoot,
     runRoot: options.runRoot,
     dockerSocket: options.dockerSocket,
+    linksDockerSocket: options.dockerLink,
     dockerTcp: options.dockerTcp,
     dashboard: dashboardSettingsOf(command),
     cgroupParent: options.cgroupParent,

@@ -26,6 +26,7 @@ cp "$here/remove.sh" "$root/usr/lib/skep/remove.sh"
 [ -z "$root" ] || exit 0
 
 getent group skep >/dev/null || groupadd --system skep
+/usr/lib/skep/packaging/docker-command.sh link || echo "install.sh: cannot link /usr/bin/docker" >&2
 /usr/lib/skep/packaging/selinux.sh load || echo "install.sh: cannot load the SELinux policy for Skep" >&2
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload

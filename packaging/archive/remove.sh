@@ -13,6 +13,7 @@ if [ -z "$root" ] && [ "${1:-}" != --files-only ]; then
   "$folder/packaging/end-node.sh" || true
   "$folder/packaging/selinux.sh" unload || true
 fi
+"$folder/packaging/docker-command.sh" unlink || true
 tr '\n' '\0' <"$folder/installed" | (cd "$root/" && xargs -0 rm -f)
 rm -rf "$folder" "$root/usr/share/doc/skep"
 if [ -z "$root" ] && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
