@@ -9,7 +9,7 @@ import type { ServiceStatus } from '../../proto/messages.ts';
 import { timeText } from '../json/time-text.ts';
 import { portsJson, serviceSpecJson } from '../service-spec.ts';
 import { type Json, metaJson, type NetworksById } from './object-json.ts';
-import { asWritten, previousForm } from './written-form.ts';
+import { asWritten, previousForm, withVolumeLabels } from './written-form.ts';
 
 /** Docker has no field for a restriction, so the name of the port describes it. */
 function namedPortJson(port: ServiceEndpoint['ports'][number]): readonly Json[] {
@@ -87,7 +87,9 @@ export function serviceJson(service: Service, networks: NetworksById, includeDef
   const { spec, previousSpec, updateStatus, writtenForm } = service;
   const status = updateStatus ?? idleStatus(service);
   const specJson = (shown: ServiceSpec, form: string | undefined) =>
-    withRuntime(asWritten(serviceSpecJson(shown), form, includeDefaults));
+    withRuntime(
+      asWritten(withVolumeLabels(serviceSpecJson(shown), service.volumeLabels), form, includeDefaults),
+    );
   return {
     ...metaJson(service),
     Spec: specJson(spec, writtenForm),

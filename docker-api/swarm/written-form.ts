@@ -1,4 +1,4 @@
-import type { ClusterSpec } from '../../lib/domain/objects.ts';
+import type { ClusterSpec, Service } from '../../lib/domain/objects.ts';
 import { isSameData } from '../../lib/same-data.ts';
 import { isRecord } from '../../lib/text/json-fields.ts';
 import type { Fields } from '../json/fields.ts';
@@ -141,6 +141,18 @@ function withValueAt(value: unknown, [name = '', ...rest]: readonly string[], ne
   const { [name]: current, ...others } = fields;
   const changed = rest.length === 0 ? next : withValueAt(current, rest, next);
   return changed === undefined ? others : { ...fields, [name]: changed };
+}
+
+/** Adds the labels of a stack file to the mounts of their volumes, where Docker's client would have put them. */
+export function withVolumeLabels(shown: Json, volumeLabels: Service['volumeLabels']): Json {
+  if (volumeLabels === undefined) return shown;
+  let result: unknown = shown;
+  for (const [path, source] of valuesAt(shown, ['TaskTemplate', 'ContainerSpec', 'Mounts', '*', 'Source'])) {
+    const labels = volumeLabels.items.find(({ volume }) => volume === source)?.labels;
+    const mount = path.split('.').slice(0, -1);
+    if (labels !== undefined) result = withValueAt(result, [...mount, 'VolumeOptions', 'Labels'], labels);
+  }
+  return result as Json;
 }
 
 /** Returns the current specification as the client wrote it. `includeDefaults` adds the omitted fields. */

@@ -6,11 +6,13 @@ import type {
 } from '../../lib/domain/container-spec.ts';
 import { containerFields } from '../../lib/specification/container-fields.ts';
 import { parseTmpfs, RELABELS } from '../../lib/specification/mount.ts';
+import { STACK_LABEL } from '../../lib/text/labels.ts';
 import { quote } from '../../lib/text/requirements.ts';
 import { canBeDriver, LOCAL_DRIVER, volumeDriver } from '../../lib/validation/volume-driver.ts';
 import { isTrue, itemsOf, textMapOf, textOf, type Value, valueAt } from '../text/tree.ts';
 import { attempt, type KeyContext, type KeyHandler, listInContainer, warnAt } from './key-handlers.ts';
-import { nameOf, type Scope } from './scope.ts';
+import type { DesiredService } from './objects.ts';
+import { clusterName, isExternal, nameOf, type Scope } from './scope.ts';
 import type { Item } from './steps.ts';
 
 const field = listInContainer(containerFields.mounts);
@@ -40,6 +42,20 @@ function driverOf(scope: Scope, key: string): VolumeDriver | undefined {
   if (size !== undefined)
     scope.findings.warn(size.place, `${name}: size has no effect, because volumes have no quota`);
   return volumeDriver(undefined, options);
+}
+
+/** Returns the labels that Docker's client gives the volumes of a service: those of the file, and the stack's. */
+export function volumeLabelsOf(scope: Scope, service: Value): Pick<DesiredService, 'volumeLabels'> {
+  const keys = itemsOf(valueAt(service, 'volumes'))
+    .filter((mount) => textOf(valueAt(mount, 'type')) === 'volume')
+    .flatMap((mount) => textOf(valueAt(mount, 'source')) ?? []);
+  const items = [...new Set(keys)].flatMap((key) => {
+    const volume = valueAt(scope.content, 'volumes', key);
+    if (volume === undefined || isExternal(volume)) return [];
+    const labels = { ...textMapOf(valueAt(volume, 'labels')), [STACK_LABEL]: scope.stack };
+    return [{ volume: clusterName(scope.stack, key, volume), labels }];
+  });
+  return items.length === 0 ? {} : { volumeLabels: { items } };
 }
 
 function warnOfUnused(value: Value | undefined, message: string, { scope }: KeyContext): void {

@@ -1,4 +1,4 @@
-import type { BackupSpec, Labels, NetworkSpec, ServiceSpec } from '../../lib/domain/objects.ts';
+import type { BackupSpec, Labels, NetworkSpec, Service, ServiceSpec } from '../../lib/domain/objects.ts';
 import type { Position } from '../text/position.ts';
 
 export interface FileReference {
@@ -28,6 +28,8 @@ export interface DesiredService {
   readonly secrets: readonly FileReference[];
   readonly configs: readonly FileReference[];
   readonly dependsOn: readonly Dependency[];
+  /** Absent if the service mounts no volume of the stack. */
+  readonly volumeLabels?: NonNullable<Service['volumeLabels']>;
   readonly place: Position;
 }
 

@@ -26,7 +26,7 @@ import { DEPLOY_HANDLERS, gpus, OLDER_LIMITS } from './deploy-keys.ts';
 import { fileReferences } from './files.ts';
 import { joinNetworks } from './joined-networks.ts';
 import { attempt, type KeyContext, type KeyHandler, listHandler } from './key-handlers.ts';
-import { tmpfs, volumes } from './mounts.ts';
+import { tmpfs, volumeLabelsOf, volumes } from './mounts.ts';
 import type { DesiredService } from './objects.ts';
 import type { Scope } from './scope.ts';
 import { extensionHandlers } from './setting-keys.ts';
@@ -219,6 +219,7 @@ function serviceWithoutSidecars(scope: Scope, name: string, entry: Entry): Desir
     secrets: fileReferences(scope, 'secrets', service),
     configs: fileReferences(scope, 'configs', service),
     dependsOn: dependencies(service, scope),
+    ...volumeLabelsOf(scope, service),
   };
   const imageLabel = textOf(valueAt(service, 'image')) ?? image ?? '';
   const labels = { [STACK_LABEL]: scope.stack, [IMAGE_LABEL]: imageLabel };

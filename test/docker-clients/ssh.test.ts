@@ -25,7 +25,11 @@ describe('docker -H ssh://', { skip: whyNoDocker() }, () => {
     const ssh = `#!/bin/sh\nPATH=\${PATH#*:} exec ${server.client} "$@"\n`;
     await writeFile(join(folder, 'client/ssh'), ssh, { mode: 0o755 });
     const settings = `-p ${BARE_PORT} -o SetEnv=PATH=${folder}/bare`;
-    const started = await runLine(cluster, 'h1', `/usr/sbin/sshd -f sshd.conf -E ${folder}/bare.log ${settings}`);
+    const started = await runLine(
+      cluster,
+      'h1',
+      `/usr/sbin/sshd -f sshd.conf -E ${folder}/bare.log ${settings}`,
+    );
     assert.equal(started.code, 0, started.output);
   }
 
@@ -43,7 +47,9 @@ describe('docker -H ssh://', { skip: whyNoDocker() }, () => {
     assert.equal(await docker(host, 'run -i --rm hello-web:1 wc -c', 'head -c 300000 /dev/zero |'), '300000');
   }
 
-  const hasEngine = ['/usr/bin', '/usr/sbin', '/usr/local/bin'].some((folder) => existsSync(`${folder}/dockerd`));
+  const hasEngine = ['/usr/bin', '/usr/sbin', '/usr/local/bin'].some((folder) =>
+    existsSync(`${folder}/dockerd`),
+  );
   it("works on a server with Docker's client", { skip: hasEngine && 'Docker Engine is installed' }, () =>
     assertServed(`root@${address}`),
   );

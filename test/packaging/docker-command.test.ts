@@ -9,7 +9,8 @@ import { projectRoot } from '../../platform/project.ts';
 describe('the command docker of the packages', () => {
   let root = '';
   const script = join(projectRoot(), 'packaging/docker-command.sh');
-  const apply = (action: string) => execFileSync(script, [action], { env: { ...process.env, DESTDIR: root } });
+  const apply = (action: string) =>
+    execFileSync(script, [action], { env: { ...process.env, DESTDIR: root } });
   const commands = () => readdir(join(root, 'usr/bin'));
   const docker = (...words: string[]) =>
     spawnSync(join(root, 'usr/bin/docker'), words, {
@@ -18,7 +19,8 @@ describe('the command docker of the packages', () => {
     });
   beforeEach(async () => {
     root = await mkdtemp(join(tmpdir(), 'skep-command-'));
-    for (const folder of ['usr/bin', 'usr/sbin', 'snap/bin']) await mkdir(join(root, folder), { recursive: true });
+    for (const folder of ['usr/bin', 'usr/sbin', 'snap/bin'])
+      await mkdir(join(root, folder), { recursive: true });
     await cp(join(projectRoot(), 'packaging/docker'), join(root, 'usr/lib/skep/packaging/docker'));
   });
   afterEach(() => rm(root, { recursive: true }));

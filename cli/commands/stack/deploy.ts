@@ -215,7 +215,12 @@ export async function stackRequest(
     services: stack.services.map((service) => {
       const spec = withFiles(service);
       const registryLogin = loginOfService(context, spec, logins);
-      return registryLogin === undefined ? { spec } : { spec, registryLogin };
+      const { volumeLabels } = service;
+      return {
+        spec,
+        ...(registryLogin === undefined ? {} : { registryLogin }),
+        ...(volumeLabels === undefined ? {} : { volumeLabels }),
+      };
     }),
     networks: stack.networks.map(({ spec }) => spec),
     externalNetworks: stack.externalNetworks.map(({ name }) => name),

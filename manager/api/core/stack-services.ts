@@ -13,7 +13,9 @@ import {
   mapContainers,
 } from '../../../lib/services/sidecars.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
+import { requireShortList } from '../../../lib/text/requirements.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
+import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type {
   CreateServiceRequest,
   DeployStackRequest,
@@ -22,6 +24,7 @@ import type {
 } from '../../../proto/messages.ts';
 import type { Draft } from '../../store/core/draft.ts';
 import { mayNeedFile, newestFiles } from '../../store/core/file-users.ts';
+import { commonFormat } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { decideAbout, type Outcome, type RuleContext, type Steps } from '../rule.ts';
 import { requireFreeDomains } from './domain-claims.ts';
@@ -243,6 +246,16 @@ function usesFile({ task }: ServiceSpec, kind: StackPart['kind'], name: string):
   return filesOfSpec(mainContainerOf(task), kind).some((reference) => reference.name === name);
 }
 
+/** The labels are no part of the specification, so a change of them alone replaces no task. */
+function storeVolumeLabels(draft: Draft, id: string, { volumeLabels }: CreateServiceRequest): void {
+  const service = draft.view.services.get(id);
+  if (service === undefined || volumeLabels === undefined || isSameData(service.volumeLabels, volumeLabels))
+    return;
+  requireShortList(`service "${service.spec.name}"`, 'labelled volumes', volumeLabels.items);
+  if (commonFormat(draft.view) >= FOURTH_FORMAT)
+    draft.add([{ kind: 'put', object: { ...service, volumeLabels } }]);
+}
+
 /** Deploys the services of a stack, one per step. Throws the first error. */
 export function* deployServices(
   draft: Draft,
@@ -290,6 +303,7 @@ export function* deployServices(
         ? { changes, isSkipped: false }
         : changesWithOrigin(draft.view, repository, deployed, changes);
     draft.add(stored.changes);
+    if (!stored.isSkipped) storeVolumeLabels(draft, next.id, service);
     const part = { kind: 'service', id: next.id, name: spec.name } as const;
     parts.set(spec.name, { ...part, outcome: stored.isSkipped ? 'unchanged' : outcome });
     warnings.push(...result.warnings.map((warning) => `${spec.name}: ${warning}`));

@@ -92,6 +92,7 @@ const FOURTH_FIELDS: FieldPaths = {
     ['sidecarTracking'],
     ['prunedUntilMs'],
     ['leavesAtMs'],
+    ['volumeLabels'],
   ],
   volume: [['identity'], ['lineage'], ['removedNodeName']],
   backup: [

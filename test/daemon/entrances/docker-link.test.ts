@@ -10,11 +10,15 @@ describe("the link at Docker's default path", () => {
   const at = (name: string) => join(folder, name);
   const target = () => readlink(at('link')).catch(() => 'none');
   const link = (changes: object = {}) =>
-    linkDockerSocket({ runRoot: at('run'), dockerSocket: '', linksDockerSocket: true, ...changes }, assert.fail, {
-      link: at('link'),
-      runRoot: at('run'),
-      engines: [at('dockerd')],
-    });
+    linkDockerSocket(
+      { runRoot: at('run'), dockerSocket: '', linksDockerSocket: true, ...changes },
+      assert.fail,
+      {
+        link: at('link'),
+        runRoot: at('run'),
+        engines: [at('dockerd')],
+      },
+    );
   beforeEach(async () => {
     folder = await mkdtemp(join(tmpdir(), 'skep-link-'));
   });

@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { describe, it } from 'node:test';
+import { projectRoot } from '../../../platform/project.ts';
+import { NODE_ADDRESS, startLocalNode } from '../../daemon/local-node.ts';
+import { duringSuite } from '../../harness/during-suite.ts';
+import { ask } from '../docker-client.ts';
+
+const skip = process.getuid?.() === 0 ? false : 'needs root';
+
+describe('the volumes of a service after skep stack deploy', { skip }, () => {
+  const node = duringSuite(startLocalNode);
+
+  function skep(...words: string[]): void {
+    const host = `unix://${dirname(node.dockerSocket)}/skep.sock`;
+    execFileSync(join(projectRoot(), 'bin/skep'), ['--host', host, ...words], { stdio: 'pipe' });
+  }
+
+  async function deploy(labels: object) {
+    const file = join(node.folder, 'stack.yaml');
+    const db = {
+      image: 'box',
+      deploy: { replicas: 0 },
+      volumes: ['data:/data', 'theirs:/theirs', 'bare:/bare'],
+    };
+    const volumes = { data: { labels }, theirs: { external: true }, bare: null };
+    await writeFile(file, JSON.stringify({ services: { db }, volumes }));
+    skep('stack', 'deploy', '--detach', '--resolve-image', 'never', '-c', file, 'shop');
+    return JSON.parse((await ask(node.dockerSocket, 'GET', '/services/shop_db')).text);
+  }
+
+  it('have the labels of the stack and the file, whose change is no new version', async () => {
+    skep('swarm', 'init', '--advertise-addr', NODE_ADDRESS);
+    const ofStack = { 'com.docker.stack.namespace': 'shop' };
+    for (const tier of ['gold', 'silver']) {
+      const { Spec, PreviousSpec } = await deploy({ tier });
+      const mounts: { Target: string; VolumeOptions?: { Labels: object } }[] =
+        Spec.TaskTemplate.ContainerSpec.Mounts;
+      assert.deepEqual(
+        Object.fromEntries(mounts.map(({ Target, VolumeOptions }) => [Target, VolumeOptions?.Labels])),
+        {
+          '/data': { tier, ...ofStack },
+          '/theirs': undefined,
+          '/bare': ofStack,
+        },
+      );
+      assert.equal(PreviousSpec, undefined);
+    }
+  });
+});
