@@ -1,9 +1,11 @@
 import { readFile } from 'node:fs/promises';
-import type { Task } from '../../lib/domain/objects.ts';
+import type { Task, TaskAttachment } from '../../lib/domain/objects.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
+import { DOCKER_RESOLVER_ADDRESS } from './core/names.ts';
 import { parseResolvers, type Resolver, resolversAt } from './dns/core/resolvers.ts';
+import type { NetworkedContainer } from './local/core/merge-network-state.ts';
 
 /** How often resolv.conf is read again. The file changes when the node moves to another network. */
 const REREAD_MS = 10_000;
@@ -31,7 +33,6 @@ export function createContainerResolvers(options: ContainerResolversOptions) {
   let { hostResolvConf } = options;
   let hostResolvers = parseResolvers(hostResolvConf, ownAddress);
   let ofTasks: ReadonlyMap<string, readonly Resolver[]> = new Map();
-  const containers = new Map<string, ContainerDns>();
   let ofContainers: ReadonlyMap<string, readonly Resolver[]> = new Map();
 
   async function reread(): Promise<void> {
@@ -43,9 +44,6 @@ export function createContainerResolvers(options: ContainerResolversOptions) {
     }
   }
 
-  const update = (): void => {
-    ofContainers = byAddress([...containers.values()]);
-  };
   return {
     /** Returns the servers for the container with this IPv4 address. */
     of: (client: string): readonly Resolver[] =>
@@ -53,13 +51,10 @@ export function createContainerResolvers(options: ContainerResolversOptions) {
     setTasks: (tasks: Iterable<Task>) => {
       ofTasks = byAddress([...tasks].map((task) => dnsOfTask(task, ownAddress)));
     },
-    /** Sets the addresses and name servers of a standalone container. With no `servers`, it uses those of the node. */
-    setContainer: (containerId: string, addresses: readonly string[], servers: readonly string[]) => {
-      containers.set(containerId, { addresses, resolvers: resolversAt(servers, ownAddress) });
-      update();
-    },
-    forgetContainer: (containerId: string) => {
-      if (containers.delete(containerId)) update();
+    setContainers: (containers: readonly Pick<NetworkedContainer, 'attachments' | 'dns'>[]) => {
+      ofContainers = byAddress(
+        containers.map(({ attachments, dns = [] }) => dnsOf(attachments, dns, ownAddress)),
+      );
     },
     /** Returns the last known resolv.conf of the node. */
     hostResolvConf: () => hostResolvConf,
@@ -71,10 +66,17 @@ function dnsOfTask(task: Task, ownAddress: string): ContainerDns {
   // Skip the addresses of an ended task, because they may have been reassigned.
   const addresses =
     task.status.state === 'RUNNING' || task.desiredState === 'RUNNING' ? task.attachments : [];
-  return {
-    addresses: addresses.map(({ address }) => address),
-    resolvers: resolversAt(mainContainerOf(task.spec).dns, ownAddress),
-  };
+  return dnsOf(addresses, mainContainerOf(task.spec).dns, ownAddress);
+}
+
+function dnsOf(
+  attachments: readonly TaskAttachment[],
+  servers: readonly string[],
+  ownAddress: string,
+): ContainerDns {
+  // Inside a container, Docker's address also stands for Skep's name server.
+  const others = servers.filter((server) => server !== DOCKER_RESOLVER_ADDRESS);
+  return { addresses: attachments.map(({ address }) => address), resolvers: resolversAt(others, ownAddress) };
 }
 
 function byAddress(all: readonly ContainerDns[]): ReadonlyMap<string, readonly Resolver[]> {

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import type { NetworkState } from '../../lib/domain/assignment.ts';
 import type { Task } from '../../lib/domain/objects.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
 import type { ContainerNetwork, Executor } from '../containers/executor/executor.ts';
@@ -9,12 +9,12 @@ import type { LocalNetwork } from '../containers/standalone/local-context.ts';
 import type { LinkMembership } from './container-links.ts';
 import { type ContainerResolvers, createContainerResolvers } from './container-resolvers.ts';
 import type { LocalPort } from './core/address.ts';
-import { GATEWAY_ADDRESS, OVERLAY_LINK } from './core/names.ts';
+import { DNS_PORT, GATEWAY_ADDRESS, OVERLAY_LINK } from './core/names.ts';
 import type { NodeFacts } from './core/node-plan.ts';
-import type { Resolver } from './dns/core/resolvers.ts';
-import { createDnsServer, type DnsServer } from './dns/dns-server.ts';
+import { chooseNameServerPort, createNodeDns, type NodeDns } from './dns/node-dns.ts';
 import { createEncryption, type Encryption } from './encryption/encryption.ts';
 import { type LocalPart, mergeNetworkState } from './local/core/merge-network-state.ts';
+import { movesQueries } from './mesh/mesh-table.ts';
 import { createNetwork, type Network } from './network.ts';
 
 /** The address of the node for all its containers: gateway and name server. */
@@ -89,6 +89,7 @@ interface NodeNetworkState {
   readonly options: NodeNetworkOptions;
   encryption: Encryption | null;
   readonly resolvers: ContainerResolvers;
+  readonly nameServerPort: number;
   current: OpenNetwork | null;
   facts: NodeFacts;
   /** The last network state from the managers; empty outside a swarm. */
@@ -111,6 +112,7 @@ function open(state: NodeNetworkState): OpenNetwork {
   const { executor, clock, log } = state.options;
   const network = createNetwork({
     ...state.facts,
+    nameServerPort: state.nameServerPort,
     send: executor.netlink,
     clock,
     log,
@@ -118,7 +120,6 @@ function open(state: NodeNetworkState): OpenNetwork {
   });
   network.publish(state.ports);
   const dns = createNodeDns({
-    address: RESOLVER_ADDRESS,
     network,
     networkState: () => state.networkState,
     resolvers: state.resolvers.of,
@@ -132,13 +133,15 @@ function open(state: NodeNetworkState): OpenNetwork {
 function apply(state: NodeNetworkState, networkState: NetworkState): void {
   const { network, dns } = open(state);
   state.managed = networkState;
+  const part = state.localPart?.();
   state.networkState =
-    state.localPart === null
+    part === undefined
       ? networkState
-      : mergeNetworkState(networkState, { nodeId: state.facts.nodeId, ...state.localPart() });
+      : mergeNetworkState(networkState, { nodeId: state.facts.nodeId, ...part });
+  state.resolvers.setContainers(part?.containers ?? []);
   state.hasNetworkState = true;
   network.apply(state.networkState);
-  dns.start();
+  dns.start(state.nameServerPort);
 }
 
 /**
@@ -147,9 +150,11 @@ function apply(state: NodeNetworkState, networkState: NetworkState): void {
  */
 async function prepareFirstState(state: NodeNetworkState, { network, dns }: OpenNetwork): Promise<void> {
   const kernel = await network.readState();
+  const isMoved = await movesQueries(state.options.executor.netlink);
   if (state.hasNetworkState) return network.applied();
   const hasOverlay = kernel.links.some(({ name }) => name === OVERLAY_LINK);
-  if (hasOverlay && (state.expectsSwarm || state.facts !== NO_SWARM)) return dns.start();
+  if (hasOverlay && (state.expectsSwarm || state.facts !== NO_SWARM))
+    return dns.start(isMoved ? state.nameServerPort : DNS_PORT);
   apply(state, EMPTY_NETWORK_STATE);
   return network.applied();
 }
@@ -223,7 +228,7 @@ async function leave(state: NodeNetworkState): Promise<void> {
   await encryption?.removeAll();
   if (current === null) return;
   if (state.links.size > 0) {
-    current.network.moveTo(NO_SWARM);
+    current.network.moveTo({ ...NO_SWARM, nameServerPort: state.nameServerPort });
     apply(state, EMPTY_NETWORK_STATE);
     return current.network.applied();
   }
@@ -248,6 +253,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     options,
     encryption: null,
     resolvers,
+    nameServerPort: await chooseNameServerPort(),
     current: null,
     facts: NO_SWARM,
     managed: EMPTY_NETWORK_STATE,
@@ -264,7 +270,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     join: (facts) => {
       state.facts = facts;
       const { network } = open(state);
-      network.moveTo(facts);
+      network.moveTo({ ...facts, nameServerPort: state.nameServerPort });
       const { executor, clock, log } = options;
       state.encryption ??= createEncryption({
         facts,
@@ -334,78 +340,6 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
       await state.encryption?.close();
       await state.current?.dns.close();
       await state.current?.network.close();
-    },
-  };
-}
-
-const DNS_PORT = 53;
-const RETRY_MS = 1_000;
-/** How long a DNS response waits for routes to reach the kernel, which usually takes milliseconds. */
-const MAX_ROUTE_WAIT_MS = 250;
-
-interface NodeDnsOptions {
-  readonly address: string;
-  readonly network: Network;
-  readonly networkState: () => NetworkState;
-  /** Returns the upstream name servers, for names outside the cluster. */
-  readonly resolvers: (client: string) => readonly Resolver[];
-  readonly clock: Clock;
-  readonly log: Log;
-}
-
-type NodeDns = ReturnType<typeof createNodeDns>;
-
-/** The name server starts when its address exists, and retries until it listens. */
-function createNodeDns(options: NodeDnsOptions) {
-  const { address, network, networkState, resolvers, clock, log } = options;
-  const closing = new AbortController();
-  let started = false;
-  let running: DnsServer | null = null;
-
-  const routesApplied = (): Promise<void> =>
-    new Promise((resolve) => {
-      const cancel = clock.schedule(MAX_ROUTE_WAIT_MS, resolve);
-      void network.applied().then(() => {
-        cancel();
-        resolve();
-      });
-    });
-
-  async function listen(): Promise<void> {
-    await network.applied();
-    while (!closing.signal.aborted) {
-      const server = createDnsServer({
-        address,
-        port: DNS_PORT,
-        networkState,
-        routesApplied,
-        resolvers,
-        clock,
-        log,
-      });
-      try {
-        await server.listen();
-        if (closing.signal.aborted) await server.close();
-        else running = server;
-        return;
-      } catch (thrown) {
-        log('warn', 'The name server could not start; retrying.', { error: describeError(thrown) });
-        await server.close();
-        await pause(clock, RETRY_MS);
-      }
-    }
-  }
-
-  return {
-    /** Called after a network state was applied, which creates the address that the server listens on. */
-    start() {
-      if (started) return;
-      started = true;
-      void listen();
-    },
-    async close() {
-      closing.abort();
-      await running?.close();
     },
   };
 }

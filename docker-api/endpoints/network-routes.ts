@@ -175,7 +175,8 @@ async function prune({ query, call }: DockerRequest, node: NodeCalls): Promise<A
 
 export const NETWORK_ROUTES: readonly Route[] = [
   { method: 'GET', path: '/networks', answer: list },
-  { method: 'POST', path: '/networks/create', answer: create },
+  // Docker returns 403 for a subnet that overlaps another. Compose takes 409 to mean that the network exists.
+  { method: 'POST', path: '/networks/create', answer: create, statuses: { FAILED_PRECONDITION: 403 } },
   { method: 'POST', path: '/networks/prune', answer: prune },
   { method: 'GET', path: '/networks/{id}', answer: inspect },
   // Docker returns 403 for a network that is in use or built in.

@@ -1,5 +1,6 @@
 import { describeError, SkepError } from '../../../lib/errors.ts';
 import { shortId } from '../../../lib/identifiers.ts';
+import { isHostname } from '../../../lib/text/names.ts';
 import type { LinkMembership } from '../../network/container-links.ts';
 import { chooseAddress, type UsedAddress } from '../../network/local/core/address-choice.ts';
 import type { NetworkedContainer } from '../../network/local/core/merge-network-state.ts';
@@ -20,6 +21,12 @@ export function membershipOf(stored: StoredContainer): LinkMembership {
   return { attachments: attachmentsOf(stored), local: isOnBridge(stored.spec), mac };
 }
 
+/** Returns the host name that the user has set, if other containers can look it up. */
+function hostnameOf({ spec }: StoredContainer): string | undefined {
+  const { hostname, utsMode } = spec.container;
+  return hostname !== undefined && utsMode !== 'host' && isHostname(hostname) ? hostname : undefined;
+}
+
 /** Returns the running and starting containers for the node's network state. */
 export function networkedContainers({
   records,
@@ -32,7 +39,10 @@ export function networkedContainers({
     const attachments = shownAttachments(stored, isLinked);
     if (stored.runBy === '' || attachments.length === 0) return [];
     const { name, macAddress } = spec;
+    const hostname = hostnameOf(stored);
     const options = {
+      ...(hostname === undefined ? {} : { hostname }),
+      ...(spec.container.dns.length === 0 ? {} : { dns: spec.container.dns }),
       ...(links.length === 0 ? {} : { links }),
       ...(macAddress === undefined ? {} : { macAddress }),
     };
@@ -123,11 +133,13 @@ export async function joinSwarmNetwork(
   joined: JoinedNetwork,
 ): Promise<JoinedNetwork> {
   const { wantedAddress, wantedAddress6, aliases, networkId } = joined;
+  const hostname = hostnameOf(stored);
   const { address, address6 } = await context.networks.attach({
     containerId: stored.id,
     containerName: stored.spec.name,
     network: networkId,
-    aliases,
+    // Other nodes learn the host name as an alias.
+    aliases: hostname === undefined ? aliases : [...new Set([...aliases, hostname])],
     ...(wantedAddress === undefined ? {} : { address: wantedAddress }),
     ...(wantedAddress6 === undefined ? {} : { address6: wantedAddress6 }),
   });

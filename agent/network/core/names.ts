@@ -10,6 +10,15 @@ export { OVERLAY_LINK, TASK_LINK_PREFIX };
 export const OVERLAY_LINK_INDEX = 0x53_4b_45_50;
 /** The next hop of every task. The node answers ARP and DNS there. */
 export const GATEWAY_ADDRESS = '169.254.1.1';
+/** The address of Docker's name server. Inside containers, it leads to `GATEWAY_ADDRESS`. */
+export const DOCKER_RESOLVER_ADDRESS = '127.0.0.11';
+export const DNS_PORT = 53;
+/**
+ * The port on which the name server really listens, so that other programs of the node can bind `DNS_PORT` on all
+ * addresses. Only root can bind it, and it is below the ports that NFS clients choose.
+ */
+export const NAME_SERVER_PORT = 293;
+export const LOOPBACK_INDEX = 1;
 /** The IPv6 next hop of every task: the node's end of its link. */
 export const LINK_GATEWAY6 = 'fe80::1';
 /**

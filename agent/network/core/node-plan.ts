@@ -25,6 +25,7 @@ import {
 } from './kernel-state.ts';
 import {
   GATEWAY_ADDRESS,
+  LOOPBACK_INDEX,
   MAIN_TABLE,
   OVERLAY_ID,
   OVERLAY_LINK,
@@ -41,7 +42,6 @@ import {
 import { encryptionStage, overlayDestination } from './underlay.ts';
 import { subnetsOf, usableNetworks } from './usable-networks.ts';
 
-const LOOPBACK_INDEX = 1;
 /** The kernel chooses the source address by the route. With an address that no device has, it would send nothing. */
 const ANY_SOURCE = '0.0.0.0';
 
@@ -56,6 +56,8 @@ export interface NodeFacts {
   readonly transferPort?: number;
   /** The port to which other nodes pass the requests for the dashboard's domain; absent or 0 = none. */
   readonly dashboardPort?: number;
+  /** The port on which the name server listens; absent = 53. */
+  readonly nameServerPort?: number;
 }
 
 export interface TaskAddress {

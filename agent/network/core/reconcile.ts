@@ -33,6 +33,7 @@ import {
   GATEWAY_ADDRESS,
   GATEWAY_ADDRESS6,
   LINK_GATEWAY6,
+  LOOPBACK_INDEX,
   MAIN_TABLE,
   OVERLAY_LINK,
   OVERLAY_LINK_INDEX,
@@ -41,8 +42,6 @@ import {
   taskMac,
 } from './names.ts';
 import type { NodePlan, TaskAddress } from './node-plan.ts';
-
-const LOOPBACK_INDEX = 1;
 
 /**
  * Additions are sent before the nftables ruleset is updated, because new connections need them. Removals are sent

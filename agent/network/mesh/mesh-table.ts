@@ -14,19 +14,25 @@ import {
 } from '../netlink/core/netlink-attributes.ts';
 import { createGuard, deleteGuard, FAMILY_INET, GUARD_TABLE } from './core/guard-codec.ts';
 import { FAMILY_NUMBERS } from './core/mesh-family.ts';
-import { MESH_TABLE } from './core/mesh-ruleset.ts';
+import { MESH_TABLE, QUERY_CHAIN } from './core/mesh-ruleset.ts';
 
 // Numbers from linux/netfilter/nfnetlink.h and nf_tables.h.
 const GET_TABLE = (10 << 8) | 1;
+const GET_CHAIN = (10 << 8) | 4;
 const TABLE_NAME = 1;
+const CHAIN_NAME = 3;
 
-async function hasTable(send: SendNetlink, family: number, name: string): Promise<boolean> {
+/** With `chain`, reports whether the table has this chain. */
+async function hasTable(send: SendNetlink, family: number, name: string, chain?: string): Promise<boolean> {
   const request = encodeMessage({
     protocol: NETLINK_NETFILTER,
-    type: GET_TABLE,
+    type: chain === undefined ? GET_TABLE : GET_CHAIN,
     flags: NLM_F_REQUEST | NLM_F_ACK,
     head: new Uint8Array([family, 0, 0, 0]),
-    attributes: [textAttribute(TABLE_NAME, name)],
+    attributes: [
+      textAttribute(TABLE_NAME, name),
+      ...(chain === undefined ? [] : [textAttribute(CHAIN_NAME, chain)]),
+    ],
     tolerated: [ENOENT],
     description: `find table ${name}`,
   });
@@ -37,6 +43,11 @@ async function hasTable(send: SendNetlink, family: number, name: string): Promis
 /** Reports whether the table for IPv4 exists. Without it, published ports are closed and networks are not isolated. */
 export function hasMeshTable(send: SendNetlink): Promise<boolean> {
   return hasTable(send, FAMILY_NUMBERS.ip, MESH_TABLE);
+}
+
+/** Reports whether the kernel moves DNS queries to another port. The tables of earlier versions do not. */
+export function movesQueries(send: SendNetlink): Promise<boolean> {
+  return hasTable(send, FAMILY_NUMBERS.ip, MESH_TABLE, QUERY_CHAIN);
 }
 
 /**

@@ -47,12 +47,13 @@ describe('the DNS servers for containers', () => {
   it('are those of the task or container, or else of the node', () => {
     const resolvers = create();
     resolvers.setTasks([task('10.0.0.2', ['192.0.2.53', OWN]), task('10.0.0.3', [])]);
-    resolvers.setContainer('c1', ['10.0.0.4', '10.0.0.5'], ['2001:db8::53']);
+    const attachments = ['10.0.0.4', '10.0.0.5'].map((address) => ({ networkId: 'n', address, aliases: [] }));
+    resolvers.setContainers([{ attachments, dns: ['127.0.0.11', '2001:db8::53'] }]);
     assert.deepEqual(resolvers.of('10.0.0.2'), at('192.0.2.53'));
     assert.deepEqual(resolvers.of('10.0.0.3'), at('192.0.2.1'));
     assert.deepEqual(resolvers.of('10.0.0.5'), at('2001:db8::53'));
     resolvers.setTasks([]);
-    resolvers.forgetContainer('c1');
+    resolvers.setContainers([]);
     assert.deepEqual(resolvers.of('10.0.0.2'), at('192.0.2.1'));
     assert.deepEqual(resolvers.of('10.0.0.5'), at('192.0.2.1'));
     resolvers.close();

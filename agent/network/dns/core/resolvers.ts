@@ -1,4 +1,5 @@
 import { parseAddress, parseAddress6 } from '../../../../lib/network/ip-address.ts';
+import { DNS_PORT } from '../../core/names.ts';
 
 export interface Resolver {
   readonly address: string;
@@ -7,7 +8,6 @@ export interface Resolver {
 
 /** The C library uses only the first three name servers (resolv.conf(5)). */
 const MAX_RESOLVERS = 3;
-const DNS_PORT = 53;
 
 /** The default of resolv.conf(5) when it names no server. */
 const DEFAULT_SERVER = '127.0.0.1';

@@ -1,6 +1,7 @@
 import type { EncryptionKey } from '../../../../lib/domain/objects.ts';
 import { isInnerAddress } from '../../../../lib/network/node-encryption.ts';
 import type { KernelAddress } from '../../core/kernel-state.ts';
+import { LOOPBACK_INDEX } from '../../core/names.ts';
 import {
   addAddress,
   deleteAddress,
@@ -101,7 +102,6 @@ export interface PeerContact {
 /** `renew` changes only the key of the device. */
 type DeviceAction = 'keep' | 'renew' | 'create';
 
-const LOOPBACK_INDEX = 1;
 /**
  * Two nodes may send to each other through different devices. On a device without an IPv4 address, the kernel's loose
  * reverse path filter acts like the strict one, and would drop these packets.

@@ -26,6 +26,7 @@ import {
   LINK_GATEWAY6,
   LOCAL_POOL,
   LOCAL_TABLE,
+  LOOPBACK_INDEX,
   OVERLAY_MTU,
   ROUTE_METRIC6,
   taskMac,
@@ -45,8 +46,7 @@ import {
   setLinkUp,
 } from '../../netlink/core/netlink-codec.ts';
 import type { NetlinkMessage } from '../../netlink/netlink-message.ts';
-
-const LOOPBACK_INDEX = 1;
+import { RESOLVER_TABLE, resolverRoute } from './docker-resolver.ts';
 
 export interface TaskLink {
   readonly name: string;
@@ -221,6 +221,7 @@ export function taskObjects(link: Pick<TaskLink, 'addresses'>): LinkObjects {
         gateway: null,
         scopeLink: true,
       })),
+      ...addresses.slice(0, 1).map(({ address }) => resolverRoute(address)),
       ...(first6 === null ? [] : [containerRoute(hostBlock(GATEWAY_ADDRESS6), first6)]),
       ...addresses.flatMap(subnetRoutes),
       ...(outward === undefined ? [] : [containerRoute(defaultBlock(4), outward.address)]),
@@ -281,6 +282,7 @@ export function containerSetup(link: TaskLink): readonly NetlinkMessage[] {
     disableLinkLocal6(CONTAINER_LINK_INDEX, CONTAINER_LINK),
     setLinkUp(CONTAINER_LINK_INDEX, CONTAINER_LINK),
     ...additionMessages(taskObjects(link)),
+    RESOLVER_TABLE,
   ];
 }
 

@@ -9,6 +9,9 @@ export interface NetworkedContainer {
   /** As in {@link BackendItem}. */
   readonly links?: readonly string[];
   readonly macAddress?: string;
+  readonly hostname?: string;
+  /** The container's own name servers; absent = those of the node. */
+  readonly dns?: readonly string[];
 }
 
 export interface LocalPart {
@@ -60,9 +63,10 @@ export function mergeNetworkState(networkState: NetworkState, part: LocalPart): 
   const overlapped = new Set(overlappedNetworks(bridges, networkState).map(({ id }) => id));
   const isLocalContainer = (backend: BackendItem) => backend.nodeId === nodeId && isContainerId(backend.id);
   const backends = containers.map(
-    ({ id, name, attachments, links, macAddress }): BackendItem => ({
+    ({ id, name, attachments, links, macAddress, hostname }): BackendItem => ({
       ...(links === undefined ? {} : { links }),
       ...(macAddress === undefined ? {} : { macAddress }),
+      ...(hostname === undefined ? {} : { hostname }),
       kind: 'backend',
       id,
       serviceId: '',

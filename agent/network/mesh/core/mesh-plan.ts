@@ -17,7 +17,7 @@ import { groupBy } from '../../../../lib/lists.ts';
 import { parseAddress } from '../../../../lib/network/ip-address.ts';
 import { rangesIn } from '../../../../lib/network/port-access.ts';
 import { type LocalPort, overlayMac } from '../../core/address.ts';
-import { peerMark, routerAddress } from '../../core/node-plan.ts';
+import { type NodeFacts, peerMark, routerAddress } from '../../core/node-plan.ts';
 import { acceptedSenders, encryptionStage } from '../../core/underlay.ts';
 import { subnetsOf, usableNetworks } from '../../core/usable-networks.ts';
 import { canonicalAddress, MESH_FAMILIES, type MeshFamily, routerIn } from './mesh-family.ts';
@@ -71,6 +71,8 @@ export interface FamilyPlan {
   /** The source address of this node for tasks on other nodes; null while it is not part of the overlay. */
   readonly router: string | null;
   readonly dataPathPort: number;
+  /** As in {@link NodeFacts}. */
+  readonly nameServerPort?: number | undefined;
   readonly elements: MeshElements;
   /** True when all connections share one connection tracking zone; absent = false. See mesh-listing.ts. */
   readonly usesSingleZone?: boolean;
@@ -78,6 +80,8 @@ export interface FamilyPlan {
 
 /** The rulesets of one node. */
 export type MeshPlan = Readonly<Record<MeshFamily, FamilyPlan>>;
+
+type MeshFacts = Pick<NodeFacts, 'nodeId' | 'dataPathPort' | 'nameServerPort'>;
 
 type Elements = Record<ElementName, Map<string, string>>;
 
@@ -107,7 +111,7 @@ export function serviceOfCounter(name: string): string | null {
 
 export function planMesh(
   networkState: NetworkState,
-  facts: { readonly nodeId: string; readonly dataPathPort: number },
+  facts: MeshFacts,
   localPorts: readonly LocalPort[] = [],
 ): MeshPlan {
   const [ip, ip6] = MESH_FAMILIES.map((family) => planFamily(family, networkState, facts, localPorts));
@@ -117,7 +121,7 @@ export function planMesh(
 function planFamily(
   family: MeshFamily,
   networkState: NetworkState,
-  facts: { readonly nodeId: string; readonly dataPathPort: number },
+  facts: MeshFacts,
   localPorts: readonly LocalPort[],
 ): FamilyPlan {
   const elements = emptyElements();
@@ -143,6 +147,7 @@ function planFamily(
     family,
     router: router === null ? null : routerIn(family, router),
     dataPathPort: facts.dataPathPort,
+    nameServerPort: facts.nameServerPort,
     elements,
   };
 }

@@ -1,5 +1,12 @@
 import { INNER_SUBNET } from '../../../../lib/network/node-encryption.ts';
-import { fingerprint, LOCAL_POOL, OVERLAY_LINK, TASK_LINK_PREFIX } from '../../core/names.ts';
+import {
+  DNS_PORT,
+  fingerprint,
+  GATEWAY_ADDRESS,
+  LOCAL_POOL,
+  OVERLAY_LINK,
+  TASK_LINK_PREFIX,
+} from '../../core/names.ts';
 import { ENCRYPTED_LINK_PREFIX } from '../../encryption/core/encryption-names.ts';
 import { FAMILY_SYNTAX, type FamilySyntax, type MeshFamily } from './mesh-family.ts';
 import {
@@ -22,6 +29,8 @@ import {
 export const MESH_TABLE = 'skep';
 /** A set whose only element is the revision of the table's rules. */
 export const REVISION_SET = 'revision';
+/** The chain that moves DNS queries to the port of the name server. */
+export const QUERY_CHAIN = 'dns_in';
 
 interface Declaration {
   readonly keyword: 'set' | 'map';
@@ -192,6 +201,7 @@ export function meshChains(plan: FamilyPlan): ReadonlyMap<string, Chain> {
     ...balancingChains(family),
     ...filterChains(family, FAMILY_SYNTAX[family]),
     ...inputChains(plan),
+    ...nameServerChains(plan),
   ]);
 }
 
@@ -380,6 +390,23 @@ function filterChains(family: MeshFamily, { icmp }: FamilySyntax): Chains {
   ];
 }
 
+/**
+ * Moves queries to the port of the name server after all filters, and moves the answers back before them. Firewalls and
+ * connection tracking therefore only see port 53.
+ */
+function nameServerChains({ family, nameServerPort: port = DNS_PORT }: FamilyPlan): Chains {
+  if (family !== 'ip' || port === DNS_PORT) return [];
+  const move = (side: 's' | 'd', from: number, to: number) =>
+    ['udp', 'tcp'].map(
+      (protocol) =>
+        `ip ${side}addr ${GATEWAY_ADDRESS} ${protocol} ${side}port ${from} ${protocol} ${side}port set ${to}`,
+    );
+  return [
+    [QUERY_CHAIN, { hook: 'type filter hook input priority 1000;', rules: move('d', DNS_PORT, port) }],
+    ['dns_out', { hook: 'type filter hook output priority -350;', rules: move('s', port, DNS_PORT) }],
+  ];
+}
+
 function inputChains({ family, router }: FamilyPlan): Chains {
   const { icmp, nodeAddresses } = FAMILY_SYNTAX[family];
   const input = [
@@ -395,7 +422,7 @@ function inputChains({ family, router }: FamilyPlan): Chains {
   ];
   const gatewayIn = [
     `meta l4proto ${icmp} accept`,
-    'meta l4proto { tcp, udp } th dport 53 accept',
+    `meta l4proto { tcp, udp } th dport ${DNS_PORT} accept`,
     'goto refuse',
   ];
   return [

@@ -409,6 +409,11 @@ function addressMessage(
   return build(type, flags, head, attributes, tolerated, description);
 }
 
+function scopeOf({ type, destination, scopeLink }: KernelRoute): number {
+  if (type === 'local' && familyOf(destination) === 4) return SCOPE_HOST;
+  return scopeLink ? SCOPE_LINK : SCOPE_UNIVERSE;
+}
+
 function routeMessage(
   type: number,
   flags: number,
@@ -422,7 +427,7 @@ function routeMessage(
     Number(length),
     subject.table < 256 ? subject.table : RT_TABLE_COMPAT,
     subject.protocol,
-    subject.scopeLink ? SCOPE_LINK : SCOPE_UNIVERSE,
+    scopeOf(subject),
     ROUTE_TYPES[subject.type],
     subject.onlink ? RTNH_F_ONLINK : 0,
   );
