@@ -71,15 +71,15 @@ export function describeForDebian(npmPackage: () => string): void {
       const output = await run(...namespaces, 'sh', SCRIPT, memory, deb, archive);
       const service = '/etc/systemd/system/multi-user.target.wants/skepd.service';
       assert.deepEqual(output.trim().split('\n'), [
-        `installed: /usr/bin/skep /usr/lib/skep /etc/skep/skepd.conf ${service}`,
+        `installed: /usr/bin/skep /usr/bin/docker /usr/lib/skep /etc/skep/skepd.conf ${service}`,
         'group: 1',
         `Skep version ${version}`,
-        'upgraded when disabled: /usr/bin/skep /usr/lib/skep /etc/skep/skepd.conf /var/lib/skep/volumes',
+        'upgraded when disabled: /usr/bin/skep /usr/bin/docker /usr/lib/skep /etc/skep/skepd.conf /var/lib/skep/volumes',
         'settings: SKEPD_OPTIONS="--label disk=ssd"',
         'removed: /etc/skep/skepd.conf /var/lib/skep/volumes',
         'purged: /var/lib/skep/volumes',
         'skep: volumes, images and the state of the swarm stay in /var/lib/skep; to remove them: rm -r --one-file-system /var/lib/skep',
-        'from the archive: /usr/bin/skep /usr/lib/skep /etc/skep/skepd.conf /var/lib/skep/volumes',
+        'from the archive: /usr/bin/skep /usr/bin/docker /usr/lib/skep /etc/skep/skepd.conf /var/lib/skep/volumes',
         `Skep version ${version}`,
         'archive removed: /etc/skep/skepd.conf /var/lib/skep/volumes',
         'left:',

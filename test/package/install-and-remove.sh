@@ -12,10 +12,11 @@ mount -t overlay overlay -o "lowerdir=/,upperdir=$1/upper,workdir=$1/work" "$roo
 for folder in run tmp; do mount -t tmpfs tmpfs "$root/$folder"; done
 mount --bind /dev "$root/dev"
 rm -rf "$root/var/lib/skep" "$root/etc/skep"
+for folder in usr/bin usr/sbin usr/local/bin usr/local/sbin snap/bin; do rm -f "$root/$folder/docker" "$root/$folder/dockerd"; done
 
 if_exists() { if [ -e "$root$1" ] || [ -L "$root$1" ]; then echo "$1"; fi; }
 list_files() {
-  echo "$1:" $(if_exists /usr/bin/skep) $(if_exists /usr/lib/skep) $(if_exists /etc/skep/skepd.conf) $(if_exists /var/lib/skep/volumes) \
+  echo "$1:" $(if_exists /usr/bin/skep) $(if_exists /usr/bin/docker) $(if_exists /usr/lib/skep) $(if_exists /etc/skep/skepd.conf) $(if_exists /var/lib/skep/volumes) \
     $(if_exists /etc/systemd/system/multi-user.target.wants/skepd.service)
 }
 apply() { dpkg --root="$root" --force-depends --no-triggers "$@" </dev/null >"$1.log" 2>&1 || { cat "$1.log"; exit 1; }; }
