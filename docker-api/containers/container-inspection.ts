@@ -2,6 +2,7 @@ import type { ContainerSpec, Mount, SelinuxLabel } from '../../lib/domain/contai
 import type { LocalContainerSpec, PortBinding } from '../../lib/domain/local-container.ts';
 import { shortId } from '../../lib/identifiers.ts';
 import { allExposedPorts } from '../../lib/specification/exposed-ports.ts';
+import { isRecord } from '../../lib/text/json-fields.ts';
 import { MS_PER_SECOND } from '../../lib/text/units.ts';
 import type { ImageMessage, LocalContainerMessage } from '../../proto/messages.ts';
 import { healthJson } from '../json/health-json.ts';
@@ -256,6 +257,13 @@ function exposedPorts(
   ];
 }
 
+/** Returns the paths of the anonymous volumes that the image and the client declare. */
+function volumesOf(spec: LocalContainerSpec, image: ImageMessage | undefined) {
+  const { Volumes: written } = writtenPart(spec, 'Config');
+  const paths = [...(image?.config.volumes ?? []), ...(isRecord(written) ? Object.keys(written) : [])];
+  return paths.length === 0 ? null : Object.fromEntries(paths.map((path) => [path, {}]));
+}
+
 function configOf(container: LocalContainerMessage, context: ContainerContext) {
   const { spec } = container;
   const { image } = context;
@@ -269,21 +277,22 @@ function configOf(container: LocalContainerMessage, context: ContainerContext) {
     AttachStdin: false,
     AttachStdout: true,
     AttachStderr: true,
+    ...writtenPart(spec, 'Config'),
     Tty: containerSpec.tty,
     OpenStdin: containerSpec.openStdin === true,
     StdinOnce: spec.stdinOnce === true,
     Env: environmentOf(containerSpec, image),
     ...programOf(spec, image),
     Image: containerSpec.image,
-    Volumes: null,
+    Volumes: volumesOf(spec, image),
     WorkingDir: containerSpec.workdir ?? image?.config.workingDir ?? '',
     ...(exposed.length === 0 ? {} : { ExposedPorts: Object.fromEntries(exposed.map((port) => [port, {}])) }),
+    ...(spec.macAddress === undefined ? {} : { MacAddress: spec.macAddress }),
     OnBuild: null,
     Labels: containerLabels(container, context),
     ...(containerSpec.stopSignal === undefined ? {} : { StopSignal: containerSpec.stopSignal }),
     StopTimeout: containerSpec.stopGracePeriodMs / MS_PER_SECOND,
     ...(health === undefined ? {} : { Healthcheck: healthJson(health) }),
-    ...writtenPart(spec, 'Config'),
   };
 }
 

@@ -68,6 +68,8 @@ export function endpointsJson(
     attachment.network,
     {
       ...endpointJson(attachment, macAddress, networks),
+      // A requested address is also shown while the container is stopped.
+      ...(spec.macAddress === undefined ? {} : { MacAddress: spec.macAddress }),
       ...(BUILT_IN.includes(attachment.network) ? writtenPart(spec, 'Endpoint') : {}),
     },
   ]);

@@ -28,7 +28,10 @@ export function writtenContainer(body: Fields, network: string): string {
   const streams = ['AttachStdin', 'AttachStdout', 'AttachStderr'];
   const binds = host.texts('Binds');
   const form: Record<Part, Json> = {
-    Config: Object.fromEntries(streams.map((name) => [name, body.flag(name)])),
+    Config: {
+      ...Object.fromEntries(streams.map((name) => [name, body.flag(name)])),
+      ...filled('Volumes', Object.fromEntries(body.fields('Volumes').entries())),
+    },
     HostConfig: {
       ...textsOf(host, ['Runtime', 'VolumeDriver', 'ContainerIDFile']),
       Binds: binds.length === 0 ? null : binds,

@@ -172,9 +172,12 @@ describe("settings of containers in Docker's API", { skip }, () => {
       await create({ HostConfig: { ...written, ...modes('container:first') } }),
     );
     assert.deepEqual(HostConfig, { ...HostConfig, ...written, ...modes(joined) });
-    const NetworkingConfig = { EndpointsConfig: { bridge: { DriverOpts: { a: 'b' } } } };
-    const { NetworkSettings } = await inspect(await create({ NetworkingConfig }));
-    assert.deepEqual(NetworkSettings.Networks.bridge.DriverOpts, { a: 'b' });
+    const endpoint = { DriverOpts: { a: 'b' }, MacAddress: '02:00:00:00:00:09' };
+    const NetworkingConfig = { EndpointsConfig: { bridge: endpoint } };
+    const Volumes = { '/v': {} };
+    const { NetworkSettings, Config } = await inspect(await create({ NetworkingConfig, Volumes }));
+    const { bridge } = NetworkSettings.Networks;
+    assert.deepEqual([bridge, Config.Volumes], [{ ...bridge, ...endpoint }, Volumes]);
   });
 
   it('resolv.conf can be read before the first start, which changes nothing', async () => {
