@@ -3,7 +3,7 @@
 // A target is `10.0.0.1:8080`, or `web.localhost=10.0.0.1` for https://web.localhost on this host.
 // Ends after COUNT requests; without a count, when standard input ends. Then prints the summary as JSON.
 import { type ClientRequest, get, type IncomingMessage } from 'node:http';
-import { get as getOverTls } from 'node:https';
+import { Agent, get as getOverTls } from 'node:https';
 import { parseAnswer, type RequestResult, summarize } from './core/answers.ts';
 
 /** Slower requests count as failed. */
@@ -14,14 +14,20 @@ const MAX_IN_FLIGHT = 2_000;
 const MAX_REQUESTS = 100_000;
 const MAX_BODY_LENGTH = 4_096;
 
+/**
+ * Keeps HTTPS connections, as browsers do: a handshake for each request would take more processor time than Skep. Plain
+ * requests get a connection each, because published ports balance connections.
+ */
+const KEPT_CONNECTIONS = new Agent({ keepAlive: true });
+
 function open(target: string, onResponse: (response: IncomingMessage) => void): ClientRequest {
   const [domain = '', address] = target.split('=');
   if (address === undefined) return get(`http://${target}/`, { agent: false }, onResponse);
   const name = { servername: domain, headers: { host: domain } };
-  return getOverTls({ host: address, agent: false, ...name }, onResponse);
+  return getOverTls(`https://${address}/`, { agent: KEPT_CONNECTIONS, ...name }, onResponse);
 }
 
-/** Sends a request over a new connection. Never rejects. */
+/** Never rejects. */
 function request(target: string): Promise<RequestResult> {
   const startedAtMs = performance.now();
   return new Promise((resolve) => {

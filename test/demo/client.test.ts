@@ -1,11 +1,16 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { createServer } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { type LoadSummary, parseAnswer, summarize } from '../../demo/core/answers.ts';
 import { shellWord } from '../../demo/screen.ts';
-import { runCommand } from '../../playground/command.ts';
+import { requireCommand, runCommand } from '../../playground/command.ts';
 
 describe('responses of the demo service', () => {
   it('are parsed only if they are complete', () => {
@@ -49,7 +54,27 @@ describe('the demo client', () => {
   const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js';
   const script = fileURLToPath(new URL(`../../demo/client.${extension}`, import.meta.url));
 
-  it('opens a connection for each request, and counts failures by reason', async () => {
+  it('keeps HTTPS connections', async (test) => {
+    const folder = await mkdtemp(join(tmpdir(), 'skep-demo-'));
+    test.after(() => rm(folder, { recursive: true }));
+    const [key, cert] = [join(folder, 'key'), join(folder, 'cert')];
+    const create = 'openssl req -x509 -newkey ed25519 -nodes -subj /CN=web.localhost'.split(' ');
+    await requireCommand([...create, '-keyout', key, '-out', cert]);
+    const server = createTlsServer(
+      { key: await readFile(key), cert: await readFile(cert) },
+      (request, response) => response.end(`task=t node=n client=${request.headers.connection} version=1\n`),
+    );
+    test.after(() => server.close());
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const target = `web.localhost=127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const client = [process.execPath, ...process.execArgv, script, target, '100', '3'];
+    const summary: LoadSummary = JSON.parse(
+      await requireCommand(['env', `NODE_EXTRA_CA_CERTS=${cert}`, ...client]),
+    );
+    assert.deepEqual(summary.clients, { 'keep-alive': 3 });
+  });
+
+  it('opens a connection for each plain request, and counts failures by reason', async () => {
     let [requests, connections] = [0, 0];
     const server = createServer((_, response) => {
       requests++;
