@@ -11,7 +11,7 @@ is_stale() {
 }
 
 if is_stale generated/calls.ts generate.sh generator/*.ts ./*.proto ../lib/domain/*.ts; then
-  ../node_modules/.bin/tsx generator/main.ts
+  node --import tsx generator/main.ts
 fi
 if is_stale generated/skep.js generate.sh ./*.proto; then
   # Without the import of the option, which would add the codecs of descriptor.proto.
@@ -19,6 +19,8 @@ if is_stale generated/skep.js generate.sh ./*.proto; then
   rm -f generated/messages/*.proto
   for file in *.proto; do sed '\|^import "options/|d' "$file" >"generated/messages/$file"; done
   ../node_modules/.bin/pbjs -t static-module -w esm --force-number --null-semantics --no-comments \
-    --no-create --no-service --no-verify --no-delimited --no-typeurl -o generated/skep.js generated/messages/*.proto
-  sed -i "1a import '../without-long.js';" generated/skep.js
+    --no-create --no-service --no-verify --no-delimited --no-typeurl -o generated/plain.js generated/messages/*.proto
+  { head -n 1 generated/plain.js && echo "import '../without-long.js';" && tail -n +2 generated/plain.js; } >generated/whole.js
+  mv generated/whole.js generated/skep.js
+  rm generated/plain.js
 fi

@@ -1,4 +1,4 @@
-import { constants } from 'node:fs';
+import { constants, existsSync } from 'node:fs';
 import {
   type FileHandle,
   lchown,
@@ -34,9 +34,23 @@ export interface UnpackOptions {
   readonly onSkip: (name: string) => void;
 }
 
-/** Returns a path inside an open directory that stays valid when the directory is moved. */
-function pathInside(folder: FileHandle, name: string): Buffer {
-  return pathBuffer(`/proc/self/fd/${folder.fd}/${name}`);
+const DESCRIPTORS = '/proc/self/fd';
+const HAS_DESCRIPTOR_PATHS = existsSync(DESCRIPTORS);
+
+/** An open directory. */
+interface Folder {
+  readonly handle: FileHandle;
+  /** A byte string. On Linux, it stays valid when the directory is moved. */
+  readonly path: string;
+}
+
+async function openFolderAt(path: string, flags: number): Promise<Folder> {
+  const handle = await open(pathBuffer(path), flags);
+  return { handle, path: HAS_DESCRIPTOR_PATHS ? `${DESCRIPTORS}/${handle.fd}` : path };
+}
+
+function pathInside(folder: Folder, name: string): Buffer {
+  return pathBuffer(`${folder.path}/${name}`);
 }
 
 function extractError(name: string, why: string): SkepError {
@@ -51,10 +65,10 @@ function componentsOf(name: string): readonly string[] {
   return components;
 }
 
-async function openChild(parent: FileHandle, child: string, name: string): Promise<FileHandle> {
+async function openChild(parent: Folder, child: string, name: string): Promise<Folder> {
   for (;;) {
     try {
-      return await open(pathInside(parent, child), OPEN_FOLDER);
+      return await openFolderAt(`${parent.path}/${child}`, OPEN_FOLDER);
     } catch (thrown) {
       const code = systemCodeOf(thrown);
       if (code === 'ELOOP' || code === 'ENOTDIR') {
@@ -74,16 +88,16 @@ type Tree = Awaited<ReturnType<typeof openTree>>;
  * Opens directories below the root and keeps the last one open, because members of a directory are usually consecutive.
  */
 async function openTree(rootPath: string) {
-  const root = await open(pathBuffer(rootPath), constants.O_RDONLY | constants.O_DIRECTORY);
+  const root = await openFolderAt(rootPath, constants.O_RDONLY | constants.O_DIRECTORY);
   let lastPath = '';
-  let last: FileHandle | undefined;
+  let last: Folder | undefined;
   const closeLast = async () => {
-    await last?.close();
+    await last?.handle.close();
     last = undefined;
   };
   return {
     /** Opens a directory and creates missing parents; rejects links. */
-    openFolder: async (components: readonly string[]): Promise<FileHandle> => {
+    openFolder: async (components: readonly string[]): Promise<Folder> => {
       const path = components.join('/');
       if (path === '') return root;
       if (last !== undefined && path === lastPath) return last;
@@ -91,7 +105,7 @@ async function openTree(rootPath: string) {
       let current = root;
       for (const child of components) {
         const next = await openChild(current, child, path).finally(() =>
-          current === root ? undefined : current.close(),
+          current === root ? undefined : current.handle.close(),
         );
         current = next;
       }
@@ -101,18 +115,20 @@ async function openTree(rootPath: string) {
     },
     close: async () => {
       await closeLast();
-      await root.close();
+      await root.handle.close();
     },
   };
 }
 
 /** Removes the file that a new file replaces. Throws when a directory has that name. */
-async function removeExistingFile(parent: FileHandle, leaf: string, name: string): Promise<void> {
+async function removeExistingFile(parent: Folder, leaf: string, name: string): Promise<void> {
   try {
     await unlink(pathInside(parent, leaf));
   } catch (thrown) {
-    if (systemCodeOf(thrown) === 'EISDIR') throw extractError(name, 'a directory with that name exists');
-    if (systemCodeOf(thrown) !== 'ENOENT') throw thrown;
+    if (systemCodeOf(thrown) === 'ENOENT') return;
+    // The error for a directory is EISDIR on Linux, and EPERM on macOS.
+    const status = await lstat(pathInside(parent, leaf)).catch(() => undefined);
+    throw status?.isDirectory() === true ? extractError(name, 'a directory with that name exists') : thrown;
   }
 }
 
@@ -166,7 +182,7 @@ interface FolderToFinish {
   readonly member: TarMember;
 }
 
-async function makeFolder(parent: FileHandle, leaf: string, name: string): Promise<void> {
+async function makeFolder(parent: Folder, leaf: string, name: string): Promise<void> {
   try {
     await mkdir(pathInside(parent, leaf), PRIVATE_FOLDER);
   } catch (thrown) {
@@ -177,7 +193,7 @@ async function makeFolder(parent: FileHandle, leaf: string, name: string): Promi
 }
 
 async function finishFolder(tree: Tree, { components, member }: FolderToFinish, keepOwner: boolean) {
-  const folder = await tree.openFolder(components);
+  const { handle: folder } = await tree.openFolder(components);
   if (keepOwner) await folder.chown(member.uid, member.gid);
   await folder.chmod(permissionsOf(member, keepOwner));
   await folder.utimes(member.modifiedAtMs / MS_PER_SECOND, member.modifiedAtMs / MS_PER_SECOND);
@@ -212,8 +228,8 @@ async function extractMember(
 }
 
 /**
- * Extracts a tar archive to a directory. Never writes outside the directory, even when another process replaces
- * subdirectories by links. Throws INVALID_ARGUMENT for names that lead outside, for parents that are links, and for
+ * Extracts a tar archive to a directory. Never writes outside the directory; on Linux, not even when another process
+ * replaces subdirectories by links. Throws INVALID_ARGUMENT for names that lead outside, for parents that are links, and for
  * hard links to anything but regular files. Files extracted before an error remain.
  */
 export async function unpackTree(bytes: AsyncIterable<Uint8Array>, options: UnpackOptions): Promise<void> {

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
-import { createReadStream } from 'node:fs';
+import { createReadStream, existsSync } from 'node:fs';
 import { lstat, mkdir, rm } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -75,11 +75,20 @@ const LOGIN_TIMEOUT_MS = 120_000;
 const IDLE_TIMEOUT_S = 600;
 const MAX_OUTPUT_CHARACTERS = 200_000;
 
+/** macOS allows 103 bytes for the path of a socket. Its name takes 25 of them, and ssh adds 17 while it creates it. */
+const MAX_FOLDER_LENGTH = 61;
+
 /** Returns the private folder for the sockets of ssh. Its path is short, because the length of socket paths is limited. */
 async function controlFolder(environment: SshOptions['environment']): Promise<string> {
   const userId = process.getuid?.() ?? 0;
   const runtime = environment.XDG_RUNTIME_DIR ?? '';
-  const folder = runtime === '' ? join(tmpdir(), `skep-ssh-${userId}`) : join(runtime, 'skep-ssh');
+  // WSL may name a folder that does not exist.
+  const usual = existsSync(runtime) ? join(runtime, 'skep-ssh') : join(tmpdir(), `skep-ssh-${userId}`);
+  // Spaces, colons and percent signs have a meaning in the options of ssh.
+  const isUsable = usual.length <= MAX_FOLDER_LENGTH && /^[\w./-]+$/.test(usual);
+  const folder = isUsable
+    ? usual
+    : `/tmp/skep-ssh-${createHash('sha256').update(usual).digest('hex').slice(0, 8)}`;
   await mkdir(folder, { recursive: true, mode: 0o700 });
   const { uid, mode } = await lstat(folder);
   if (uid === userId && (mode & 0o077) === 0) return folder;

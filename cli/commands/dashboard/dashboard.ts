@@ -44,6 +44,7 @@ export function addDashboard(program: SkepCommand, context: Context): void {
 const BROWSER_START_MS = 5_000;
 
 function hasDesktop({ environment }: Pick<Terminal, 'environment'>): boolean {
+  if (process.platform === 'darwin') return environment.SSH_CONNECTION === undefined;
   return (environment.DISPLAY ?? '') !== '' || (environment.WAYLAND_DISPLAY ?? '') !== '';
 }
 
@@ -53,7 +54,10 @@ function hasDesktop({ environment }: Pick<Terminal, 'environment'>): boolean {
  */
 function openFile(file: string): Promise<boolean> {
   return new Promise((resolve) => {
-    const child = spawn('xdg-open', [file], { stdio: 'ignore', detached: true });
+    const child = spawn(process.platform === 'darwin' ? 'open' : 'xdg-open', [file], {
+      stdio: 'ignore',
+      detached: true,
+    });
     child.unref();
     const timer = setTimeout(() => resolve(true), BROWSER_START_MS);
     const fail = () => {
