@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import { failedPrecondition } from '../lib/errors.ts';
 import { DEFAULT_HOST, type Terminal } from './context.ts';
+import { requireWholeSkep } from './only-client.ts';
 import { addressOfCluster, clusterTitle, readSavedClusters } from './remote/saved-clusters.ts';
 import { commandPath } from './usage.ts';
 
@@ -20,6 +21,9 @@ const ABOUT_THIS_MACHINE: readonly string[] = [
 
 /** Commands about this machine that cannot be undone, and that a user may have meant for the cluster. */
 const NEEDS_CHOICE: readonly string[] = ['skep swarm leave', 'skep system reset'];
+
+/** Commands that read or change this machine themselves, whichever daemon they call. */
+const WORKS_HERE = /^skep (git (init|receive)|system (check|reset))$/;
 
 /** These groups do not call the selected daemon. */
 const OWN_TARGET = /^skep (cluster|machine|playground) /;
@@ -60,9 +64,14 @@ export function chooseDaemon(program: Command, terminal: Terminal): () => string
   let isAboutThisMachine = false;
   program.hook('preAction', (_, command) => {
     const path = commandPath(command);
+    if (path.startsWith('skep playground ')) requireWholeSkep(path);
+    if (WORKS_HERE.test(path)) requireWholeSkep(path, `for a server, run: ssh USER@HOST ${path}`);
     if (requested() !== undefined || OWN_TARGET.test(path)) return;
     isAboutThisMachine = ABOUT_THIS_MACHINE.includes(path);
-    if (isAboutThisMachine) return noteUnusedCluster(terminal, path);
+    if (isAboutThisMachine) {
+      requireWholeSkep(path, `for a server, run: ${path.replace('skep', 'skep --host ssh://USER@HOST')}`);
+      return noteUnusedCluster(terminal, path);
+    }
     const needsChoice = NEEDS_CHOICE.includes(path);
     const current = needsChoice || destroys(command) ? currentCluster(terminal) : undefined;
     if (current === undefined) return;

@@ -1,6 +1,6 @@
 import { type Command, CommanderError } from 'commander';
 import { describeError, systemCodeOf } from '../lib/errors.ts';
-import { clientVersion } from '../platform/project.ts';
+import { clientVersion, hasDaemon } from '../platform/project.ts';
 import { UnreachableDaemon } from '../proto/local/local-call.ts';
 import { addCalledCommands, type CommandPart } from './command-parts.ts';
 import { BUILDER_PARTS } from './commands/builder/builder.ts';
@@ -70,6 +70,12 @@ function reportError(thrown: unknown, context: Context, called: SkepCommand): nu
   return exitCode === 0 ? 0 : (called.customExitCode(thrown) ?? exitCode);
 }
 
+function adviceFor({ cause }: UnreachableDaemon, host: string): string {
+  if (systemCodeOf(cause) === 'EACCES') return 'Only root and members of the group skep have access.';
+  if (host !== DEFAULT_HOST || hasDaemon()) return 'Is skepd running?';
+  return 'This is only the client: choose servers with skep cluster up, skep cluster use, or --host ssh://USER@HOST.';
+}
+
 function printError(thrown: unknown, context: Context, called: SkepCommand): number {
   const { terminal } = context;
   if (thrown instanceof CommanderError) {
@@ -92,10 +98,7 @@ function printError(thrown: unknown, context: Context, called: SkepCommand): num
     return USAGE_EXIT_CODE;
   }
   if (thrown instanceof UnreachableDaemon) {
-    const why =
-      systemCodeOf(thrown.cause) === 'EACCES'
-        ? 'Only root and members of the group skep have access.'
-        : 'Is skepd running?';
+    const why = adviceFor(thrown, context.host());
     terminal.writeError(`Error: Cannot connect to the Skep daemon at ${context.host()}. ${why}\n`);
     return FAILURE_EXIT_CODE;
   }

@@ -1,14 +1,16 @@
 #!/bin/sh
-# usage: assemble.sh [--uncompressed] SKEP.tgz FOLDER amd64|arm64…
+# usage: assemble.sh [--uncompressed|--for-upload] SKEP.tgz FOLDER amd64|arm64…
 # Creates a Debian package and an archive for each architecture in FOLDER, from the npm package, which was built and
 # tested. Two runs for one commit create the same bytes. `--uncompressed` saves time in tests.
+# `--for-upload` only creates the Debian package, and compresses it in seconds instead of minutes.
 set -eu
 umask 022
 compression=xz
-if [ "$1" = --uncompressed ]; then
-  compression=none
-  shift
-fi
+level=
+case $1 in
+  --uncompressed) compression=none && shift ;;
+  --for-upload) compression=gzip level=-z2 && shift ;;
+esac
 npm_package=$(realpath "$1")
 output=$(realpath "$2")
 shift 2
@@ -98,7 +100,7 @@ make_deb() {
   for script in postinst prerm postrm; do install -m 755 "packaging/debian/$script" "$root/DEBIAN/"; done
   install -m 644 packaging/debian/triggers "$root/DEBIAN/"
   set_times "$root"
-  dpkg-deb --root-owner-group -Z"$compression" --build "$root" "$work/skep.deb" >/dev/null
+  dpkg-deb --root-owner-group -Z"$compression" $level --build "$root" "$work/skep.deb" >/dev/null
   mv "$work/skep.deb" "$output/skep_${version}_$architecture.deb"
   rm -r "$root/DEBIAN"
 }
@@ -127,5 +129,5 @@ for architecture; do
   root=$work/$architecture
   lay_out "$processor"
   make_deb
-  make_archive
+  [ "$compression" = gzip ] || make_archive
 done

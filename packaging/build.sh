@@ -1,6 +1,6 @@
 #!/bin/sh
 # usage: build.sh [--folder FOLDER] [--url URL] [--key KEY] [--arch amd64|arm64] [--no-build]
-# Builds all packages of Skep in FOLDER (default build/packages): the npm package, and a Debian package and an archive for
+# Builds all packages of Skep in FOLDER (default build/packages): the npm packages, and a Debian package and an archive for
 # each architecture. Also creates the other files that a web server at URL needs for installations and upgrades:
 # SHA256SUMS, install.sh, and an apt repository, signed with the gpg key KEY. Keeps earlier versions in FOLDER, and reuses
 # its URL and KEY. `--arch` builds for one architecture, in half the time.
@@ -83,11 +83,29 @@ build_packages() {
   echo "package: compressing, which takes a few minutes"
   # shellcheck disable=SC2086
   sh packaging/assemble.sh "$work/$name" "$work" $architectures
+  sh packaging/client.sh "$work" >/dev/null
   replaced=$folder/$name
   if [ -n "$key" ] && [ -e "$replaced" ] && ! cmp -s "$work/$name" "$replaced"; then
     echo "package: $name in $folder was replaced by a different build. Servers that already have this version do not upgrade: for an upgrade, change the version in package.json"
   fi
   mv "$work"/skep* "$folder/"
+}
+
+# Tells each client the address and the checksums of the Debian packages of its version, which it installs on servers.
+complete_clients() {
+  for client in "$folder"/skep-client-*.tgz; do
+    [ -e "$client" ] || continue
+    version=${client##*/skep-client-}
+    tar --extract --file "$client" --directory "$work"
+    mkdir -p "$work/package/published"
+    echo "$url" >"$work/package/published/url"
+    (cd "$folder" && find . -maxdepth 1 -name "skep_${version%.tgz}_*.deb" -printf '%f\n' | LC_ALL=C sort |
+      xargs -r sha256sum) >"$work/package/published/SHA256SUMS"
+    (cd "$work" && find package -type f | LC_ALL=C sort |
+      tar --create --files-from - --owner=0 --group=0 --numeric-owner --mtime=@499162500 | gzip -n) >"$work/client"
+    mv "$work/client" "$client"
+    rm -r "$work/package"
+  done
 }
 
 # Lists the newest version first, which install.sh relies on.
@@ -128,6 +146,8 @@ report() {
   echo "package: $folder is ready to be uploaded to a web server. Servers then install and upgrade Skep with"
   if [ -n "$url" ]; then
     echo "    curl -fsSL $url/install.sh | sh"
+    echo "package: users install the client with"
+    echo "    npm install --global $url/skep-client-$(node -p 'require("./package.json").version').tgz"
   else
     echo "    curl -fsSL URL/install.sh | SKEP_PACKAGES_URL=URL sh"
     echo "package: with --url URL, install.sh contains the address"
@@ -145,6 +165,7 @@ mkdir "$work"
 trap 'rm -rf "$work"' EXIT
 trap 'exit 1' HUP INT TERM
 [ -z "$build" ] || build_packages
+complete_clients
 write_checksums
 [ -z "$key" ] || write_repository
 write_installer

@@ -1,9 +1,12 @@
 #!/bin/sh
-# Downloads the dependencies of packages to build/package/, for both architectures: Node.js, and the libraries of the
+# usage: fetch.sh amd64|arm64…
+# Downloads the dependencies of packages to build/package/: Node.js, and the libraries of the
 # native programs. `scripts/setup.sh package` calls this script, so that `npm run package` needs no network.
 set -eu
 cd "$(dirname "$0")/.."
 folder=$PWD/build/package
+architectures=" $* "
+is_wanted() { case $architectures in *" $1 "*) true ;; *) false ;; esac; }
 work=$folder/fetching.$$
 # Remove the folders of runs that were killed.
 for left in "$folder"/fetching.*; do [ -e "/proc/${left##*.}" ] || rm -rf "$left"; done
@@ -22,6 +25,7 @@ keep() {
 fetch_node() {
   while read -r sum archive; do
     name=${archive%.tgz}
+    case $name in *-x64-*) is_wanted amd64 || continue ;; *) is_wanted arm64 || continue ;; esac
     [ -e "$folder/$name" ] && continue
     version=${name##*-}
     echo "package: fetching $name"
@@ -45,20 +49,27 @@ run_apt() {
 update_lists() {
   mkdir -p "$work/lists/partial"
   for type in 'deb [arch=arm64]' deb-src; do
+    [ "$type" = deb-src ] || is_wanted arm64 || continue
     apt-get indextargets --format "$type \$(REPO_URI) \$(RELEASE) \$(COMPONENT)" 'Created-By: Packages' 'Origin: Debian'
   done >"$work/sources.list"
+  if [ ! -s "$work/sources.list" ]; then
+    echo "package: apt knows no mirror of Debian: run apt-get update as root" >&2
+    exit 1
+  fi
   run_apt update
 }
 
 fetch_libraries() {
-  [ -e "$folder/arm64-libraries" ] && [ -e "$folder/isa-l" ] && return
-  echo "package: fetching libraries for arm64, and the source of ISA-L"
+  [ -e "$folder/isa-l" ] && { [ -e "$folder/arm64-libraries" ] || ! is_wanted arm64; } && return
+  echo "package: fetching libraries from Debian"
   update_lists
   cd "$work"
-  run_apt download libbz2-dev:arm64 liblzma-dev:arm64 libssl-dev:arm64 libzstd-dev:arm64
-  mkdir libraries
-  for package in ./*.deb; do dpkg-deb --extract "$package" libraries; done
-  keep libraries "$folder/arm64-libraries"
+  if is_wanted arm64; then
+    run_apt download libbz2-dev:arm64 liblzma-dev:arm64 libssl-dev:arm64 libzstd-dev:arm64
+    mkdir libraries
+    for package in ./*.deb; do dpkg-deb --extract "$package" libraries; done
+    keep libraries "$folder/arm64-libraries"
+  fi
   # Debian has ISA-L only as a shared library.
   run_apt source libisal
   keep "$(find . -maxdepth 1 -type d -name 'libisal-*')" "$folder/isa-l"

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Builds the native programs and compiles the code, if they are missing or older than their sources. npm calls this script
 # after it has installed the modules of a clone, also when a user installs Skep from a git repository.
+# `prepare.sh native` only builds the native programs.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -43,7 +44,7 @@ copy_licenses() {
 }
 
 build_typescript() {
-  newest=$(find proto lib platform registry stack docker-api manager agent runtime daemon cli dashboard metrics packaging test bench package.json tsconfig.json \
+  newest=$(find proto lib platform registry stack docker-api manager agent runtime daemon cli playground demo dashboard metrics packaging test bench package.json tsconfig.json \
     -name generated -prune -o -type f \( -name '*.ts' -o -name '*.proto' -o -name '*.json' -o -path 'dashboard/page/*' \) -newer dist/.built -print 2>/dev/null | head -n 1)
   [ -e dist/.built ] && [ -z "$newest" ] && return
   echo "skep: building"
@@ -68,4 +69,4 @@ if [ ! -e node_modules/.bin/tsc ]; then
 fi
 build_native
 copy_licenses
-build_typescript
+[ "${1:-}" = native ] || build_typescript

@@ -2,11 +2,14 @@
 # Prepares a Debian 12 machine with Node.js 20 for the development of Skep: installs missing Debian packages and the npm
 # packages of the lock file, and builds everything. `setup.sh package` also installs the tools that build Debian packages,
 # `setup.sh test` also the programs that tests use, and `setup.sh vm` also those that create and boot other systems.
+# `setup.sh modules` only installs the npm packages, on any system. `setup.sh servers ARCHITECTURE` only prepares the build
+# of one Debian package, and installs nothing that a node needs.
 set -eu
 cd "$(dirname "$0")/.."
 
 purpose=${1:-}
-PACKAGES="gcc make libc6-dev libisal-dev libzstd-dev liblzma-dev libbz2-dev libssl-dev nftables iproute2 util-linux busybox-static tar haproxy"
+BUILD_PACKAGES="gcc make libc6-dev libisal-dev libzstd-dev liblzma-dev libbz2-dev libssl-dev"
+PACKAGES="$BUILD_PACKAGES nftables iproute2 util-linux busybox-static tar haproxy"
 
 fail() {
   echo "setup: $1" >&2
@@ -21,8 +24,14 @@ for_tests() {
 makes_packages() {
   case $purpose in package | test | vm) [ "$(dpkg --print-architecture)" = amd64 ] ;; *) false ;; esac
 }
-if makes_packages; then
-  PACKAGES="$PACKAGES apt-utils dpkg-dev gnupg gcc-aarch64-linux-gnu libc6-dev-arm64-cross nasm patch xz-utils"
+architectures='amd64 arm64'
+ARM_PACKAGES="gcc-aarch64-linux-gnu libc6-dev-arm64-cross"
+if [ "$purpose" = servers ]; then
+  architectures=$2
+  PACKAGES="$BUILD_PACKAGES dpkg-dev nasm patch xz-utils"
+  [ "$architectures" = amd64 ] || PACKAGES="$PACKAGES $ARM_PACKAGES"
+elif makes_packages; then
+  PACKAGES="$PACKAGES apt-utils dpkg-dev gnupg $ARM_PACKAGES nasm patch xz-utils"
 elif [ "$purpose" = package ]; then
   fail "packages for all architectures are built on amd64, and this machine is $(uname -m)"
 fi
@@ -61,18 +70,23 @@ update_package_lists() {
 install_modules() {
   [ -e node_modules/.package-lock.json ] && [ ! package-lock.json -nt node_modules/.package-lock.json ] && return
   echo "setup: installing npm packages from the lock file"
-  npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
+  npm ci --include=dev --ignore-scripts --no-audit --no-fund --loglevel=error
   touch node_modules/.package-lock.json
 }
 
 . bin/needs-node.sh
 node --require ./bin/needs-node.cjs --eval ""
+if [ "$purpose" = modules ]; then
+  install_modules
+  exit
+fi
 install_packages
 for_tests && update_package_lists
 install_modules
 for_tests && sh scripts/docker-clients.sh
-sh scripts/prepare.sh
-if makes_packages; then
-  sh packaging/fetch.sh
-  for architecture in amd64 arm64; do sh packaging/native.sh "$architecture"; done
+if [ "$purpose" = servers ]; then sh scripts/prepare.sh native; else sh scripts/prepare.sh; fi
+if [ "$purpose" = servers ] || makes_packages; then
+  # shellcheck disable=SC2086
+  sh packaging/fetch.sh $architectures
+  for architecture in $architectures; do sh packaging/native.sh "$architecture"; done
 fi

@@ -23,9 +23,7 @@ const IMPORT_NGINX = `skep image import /mnt/web.tar nginx --change 'CMD ["httpd
 function documentedCommands(page: string): readonly (readonly string[])[] {
   const text = readFileSync(join(projectRoot(), page), 'utf8');
   const blocks = text.matchAll(/<!-- executed by test\/package\/published\.ts -->\n```sh\n([\s\S]*?)\n```/g);
-  return [...blocks].map(([, block = '']) =>
-    block.replaceAll('https://packages.example.com', ADDRESS).split('\n'),
-  );
+  return [...blocks].map(([, block = '']) => block.replaceAll('$URL', ADDRESS).split('\n'));
 }
 
 /** Tests the folder that `npm run package` makes for a web server, with a server that installs Skep from it. */
@@ -84,8 +82,6 @@ export function describePublished(packages: () => string): void {
     it('install Skep and run a service with the commands of docs/start/install.md', async () => {
       const [commands = []] = documentedCommands('docs/start/install.md');
       assert.ok(commands.length > 1 && commands.length <= 5);
-      // The README installs from a file, and then has the same commands.
-      assert.deepEqual(documentedCommands('README.md')[0], commands.slice(1));
       let answer = '';
       for (const command of commands) {
         answer = await runOn(server, command);

@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 
-import { projectRoot } from '../../platform/project.ts';
+import { clientVersion, projectRoot } from '../../platform/project.ts';
 import { closeInAnyCase } from '../harness/ended-early.ts';
+import { eventually } from '../harness/eventually.ts';
+import { installClient, readmeCommands } from './first-steps.ts';
 import { createInstallation, type Installation, skip } from './installation.ts';
-import { packRepository } from './repository.ts';
 import { runOn } from './server/machine.ts';
 import { bootNetwork, type ServerNetwork } from './server/network.ts';
 
@@ -19,6 +20,13 @@ const ADD_USER = `useradd --create-home --groups sudo --shell /bin/bash admin; e
 /** A server that forwards nothing, has a talkative profile, and lacks a recommended program. */
 const HARDEN = `echo 'AllowTcpForwarding no' > /etc/ssh/sshd_config.d/hard.conf; systemctl reload ssh
   sed -i '1i echo welcome' ~admin/.bashrc; rm -f /usr/bin/rsync /etc/apt/sources.list /etc/apt/sources.list.d/*`;
+/** A server whose apt skips recommended packages, and offers an empty one named restic. */
+const WITHOUT_RESTIC = `set -e; dpkg --purge --force-depends restic; rm -rf /etc/apt/sources.list.d/* /var/lib/apt/lists/*
+  echo 'APT::Install-Recommends "false";' > /etc/apt/apt.conf.d/99lean
+  mkdir -p /srv/debian/restic/DEBIAN; cd /srv/debian
+  printf 'Package: restic\\nVersion: 9\\nArchitecture: all\\nMaintainer: test\\nDescription: test\\n' > restic/DEBIAN/control
+  dpkg-deb --build restic; apt-ftparchive packages . > Packages
+  echo 'deb [trusted=yes] file:/srv/debian ./' > /etc/apt/sources.list`;
 /** Unlike dash, bash does not read a script from standard input in advance. */
 const STRICT_SHELL = 'ln -sf bash /bin/sh';
 /** The servers of the README. `b` can only be reached through `a`. `a` and `d` are behind one-to-one NAT. */
@@ -41,23 +49,24 @@ describe('skep cluster up', {
 }, () => {
   let installation: Installation;
   let network: ServerNetwork;
+  let client: string;
   let close = async () => undefined as unknown;
   const SKEP = join(projectRoot(), 'bin', 'skep');
   /** Runs a `skep` command on the laptop. */
-  const skep = async (line: string, { input = '', folder = '/', prefix = [] as readonly string[] } = {}) => {
-    const words = ['env', `--chdir=${folder}`, `XDG_CACHE_HOME=${installation.folder}`, ...prefix, SKEP];
+  const skep = async (
+    line: string,
+    { input = '', folder = '/', prefix = [] as readonly string[], program = SKEP } = {},
+  ) => {
+    const words = ['env', `--chdir=${folder}`, `XDG_CACHE_HOME=${installation.folder}`, ...prefix, program];
     const { exitCode, stdout, stderr } = await network.onLaptop(
       [...words, ...line.split(' ').slice(1)],
       input,
     );
     return { exitCode, text: stdout + stderr };
   };
-  const lineOfReadme = async (start: string) => {
-    const readme = await readFile(join(projectRoot(), 'README.md'), 'utf8');
-    const line = readme.split('\n').find((each) => each.startsWith(start));
-    assert.ok(line !== undefined, `README.md has a line with ${start}`);
-    return line;
-  };
+  const [UP = '', CREATE = '', REQUEST = ''] = readmeCommands().map((line) =>
+    line.replaceAll(/\$([ABC])/g, (_, name: string) => `${name.toLowerCase()}.example.com`),
+  );
 
   before(async () => {
     installation = await createInstallation();
@@ -66,16 +75,16 @@ describe('skep cluster up', {
       await Promise.all(booted.map((each) => each.close()));
       await installation.remove();
     });
-    const npmPackage = await packRepository(installation);
-    // `skep cluster up` looks for the package of its version in this folder of the cache.
-    const folder = join(installation.folder, 'skep');
-    await mkdir(folder);
-    const assemble = join(projectRoot(), 'packaging', 'assemble.sh');
-    await installation.run('sh', assemble, '--uncompressed', npmPackage, folder, 'amd64');
+    // Built in advance, so that the interrupted run gets as far as the servers.
+    await installation.run('sh', join(projectRoot(), 'packaging', 'for-servers.sh'), 'amd64');
+    client = await installClient(installation);
+    // A clone must not install this file, whose sources are unknown.
+    await mkdir(join(installation.folder, 'skep'));
+    await writeFile(join(installation.folder, 'skep', `skep_${clientVersion()}_amd64.deb`), 'outdated');
     network = await bootNetwork(join(installation.folder, 'servers'), ['a', 'b', 'c', 'd'], ['a', 'd']);
     booted.push(network);
     await network.writeSshConfig(SSH_CONFIG);
-    const changes = { b: STRICT_SHELL, c: ENABLE_FIREWALL, d: `${ADD_USER}; ${HARDEN}` };
+    const changes = { a: WITHOUT_RESTIC, b: STRICT_SHELL, c: ENABLE_FIREWALL, d: `${ADD_USER}; ${HARDEN}` };
     await Promise.all(Object.entries(changes).map(([name, script]) => runOn(network.server(name), script)));
   });
   after(() => close());
@@ -132,8 +141,17 @@ describe('skep cluster up', {
     await runOn(network.server('a'), '! command -v skep');
   });
 
+  it('says where a client gets the package for the servers', async () => {
+    const { exitCode, text } = await skep('skep cluster up --encrypt=false root@b.example.com', {
+      program: client,
+    });
+    assert.equal(exitCode, 1);
+    assert.match(text, /amd64\.deb for the servers is missing.*--package FILE.*SKEP_PACKAGES_URL/s);
+    await runOn(network.server('b'), '! command -v skep');
+  });
+
   it('completes an interrupted run', async () => {
-    const line = `${await lineOfReadme('skep cluster up')} --encrypt=false --open-firewall --default-addr-pool 10.77.0.0/16`;
+    const line = `${UP} --encrypt=false --open-firewall --default-addr-pool 10.77.0.0/16`;
     await skep(line, { prefix: ['timeout', '6'] });
     const { exitCode, text } = await skep(line);
     assert.equal(exitCode, 0, text);
@@ -143,6 +161,10 @@ describe('skep cluster up', {
     assert.deepEqual(managers, ['a:Ready:Reachable', 'b:Ready:Reachable', 'c:Ready:Reachable']);
     const again = await skep('skep cluster up');
     assert.deepEqual(again, { exitCode: 0, text: 'Cluster main has 3 of 3 servers\n' });
+  });
+
+  it('installs restic', async () => {
+    await runOn(network.server('a'), 'dpkg-query --status restic | grep -x "Version: 9"');
   });
 
   it('uses the address pool, and refuses to change it', async () => {
@@ -162,19 +184,35 @@ describe('skep cluster up', {
     assert.equal(exitCode, 0, text);
   });
 
-  it('creates a cluster that runs an application with HTTPS', async () => {
+  it('creates a cluster that runs an application of the client package with HTTPS', async () => {
     const folder = join(installation.folder, 'shop');
     await mkdir(folder);
     const build = join(projectRoot(), 'cluster-examples', 'hello-web', 'build-rootfs.sh');
     await installation.run('sh', build, join(folder, 'web.tar'), '1');
     const lines = ['FROM scratch', 'ADD web.tar /', 'EXPOSE 8080', 'CMD ["/bin/hello-web"]', ''];
     await writeFile(join(folder, 'Dockerfile'), lines.join('\n'));
-    const deployed = await skep(await lineOfReadme('skep deploy'), { folder });
+    const deployed = await skep('skep deploy --domain shop.example.com', {
+      folder,
+      program: client,
+    });
     assert.match(deployed.text, /^https:\/\/shop\.example\.com$/m);
     // The certificate is signed by the cluster, not by an authority.
     const request = ['curl', '--silent', '--insecure', '--resolve', 'shop.example.com:443:198.51.100.2'];
     const { stdout } = await network.onLaptop([...request, 'https://shop.example.com/']);
     assert.match(stdout, /version=1/);
+  });
+
+  it('creates a cluster that runs the service of the README', async () => {
+    const command = '["httpd","-f","-p","80","-h","/www"]';
+    const image = join(installation.folder, 'shop', 'web.tar');
+    await network.onLaptop([SKEP, 'image', 'import', image, 'nginx', '--change', `CMD ${command}`]);
+    const created = await skep(CREATE);
+    assert.equal(created.exitCode, 0, created.text);
+    const resolve = ['--resolve', 'a.example.com:443:198.51.100.1'];
+    const answers = async () =>
+      /version=/.test((await network.onLaptop([...REQUEST.split(' '), ...resolve])).stdout);
+    await eventually('the page', answers);
+    await skep('skep service rm web');
   });
 
   it('creates a cluster to which servers with a sudo password can be added, and from which servers can be removed', async () => {

@@ -1,17 +1,16 @@
 // Upgrades servers from the last release with `skep machine upgrade`, and takes them back as docs/upgrades.md says.
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { copyFile, mkdir } from 'node:fs/promises';
+import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 
-import { clientVersion, projectRoot } from '../../platform/project.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import { buildRelease, SECOND_RELEASE, THIRD_RELEASE } from '../cluster/upgrade/release.ts';
 import { closeInAnyCase } from '../harness/ended-early.ts';
 import { eventually } from '../harness/eventually.ts';
 import { createInstallation, type Installation, skip } from './installation.ts';
-import { packRepository } from './repository.ts';
 import { runOn } from './server/machine.ts';
 import { bootNetwork, type ServerNetwork } from './server/network.ts';
 
@@ -87,11 +86,8 @@ describe('skep machine upgrade, with edited settings and the defaults of dpkg', 
       await copyFile(cached, join(folder, `${commit}.deb`));
       earlierSkep = join(root, 'bin', 'skep');
     }
-    const cache = join(folder, 'skep');
-    await mkdir(cache);
-    const assemble = join(projectRoot(), 'packaging', 'assemble.sh');
-    await run('sh', assemble, '--uncompressed', await packRepository(installation), cache, 'amd64');
-    await copyFile(join(cache, `skep_${clientVersion()}_amd64.deb`), join(folder, 'present.deb'));
+    const present = await run('sh', join(projectRoot(), 'packaging', 'for-servers.sh'), 'amd64');
+    await copyFile(present.trim(), join(folder, 'present.deb'));
     await run('sh', join(projectRoot(), 'cluster-examples', 'hello-web', 'build-rootfs.sh'), 'web.tar', '1');
     network = await bootNetwork(join(folder, 'servers'), NAMES);
     booted.push(network);

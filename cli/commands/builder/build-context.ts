@@ -14,6 +14,7 @@ import { type ContextFilter, contextKey, packContext } from '../../archive/pack-
 import { unpackTree } from '../../archive/unpack-tree.ts';
 import { requireInCheckout } from '../../checkout.ts';
 import type { Terminal } from '../../context.ts';
+import { requireWholeSkep } from '../../only-client.ts';
 import { UsageError } from '../../usage.ts';
 import { readFileIfThere, readUserText } from '../../user-file.ts';
 
@@ -295,8 +296,10 @@ async function* decompressWithHelper(archive: AsyncIterable<Uint8Array>): AsyncG
 
 function decompress(archive: AsyncIterable<Uint8Array>, compression: Compression): AsyncIterable<Uint8Array> {
   if (compression === 'none') return archive;
-  if (compression !== 'gzip') return decompressWithHelper(archive);
-  return pipeline(archive, createGunzip(), () => undefined) as AsyncIterable<Buffer>;
+  if (compression === 'gzip')
+    return pipeline(archive, createGunzip(), () => undefined) as AsyncIterable<Buffer>;
+  requireWholeSkep(`a build context in the format ${compression}`, 'use a folder, tar or gzip');
+  return decompressWithHelper(archive);
 }
 
 /** Extracts an archive to an empty directory. Throws INVALID_ARGUMENT when it is corrupt. */

@@ -81,8 +81,8 @@ export async function upAndSave(
   terminal.writeOut(`Cluster ${name} has ${count}\n`);
   if (!result.isNew || !makeCurrent) return result;
   terminal.writeOut(
-    'skep on this machine controls it now. To run the application in the current folder:\n\n' +
-      '    skep deploy --domain shop.example.com\n\n',
+    'skep on this machine controls it now. skep deploy runs the application in the current folder; ' +
+      'add --domain with your domain for HTTPS.\n',
   );
   return result;
 }

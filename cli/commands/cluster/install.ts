@@ -7,7 +7,6 @@ import {
   missingProgramsWarning,
   oldHaproxyWarning,
 } from './core/recommended.ts';
-import { findPackage } from './package-file.ts';
 import type { Server } from './servers.ts';
 
 const INSTALL_TIMEOUT_MS = 10 * 60_000;
@@ -24,7 +23,7 @@ while timeout 60 apt-get $options update 2>&1 | grep /var/lib/apt/lists/lock && 
 
 /**
  * Returns a script that installs a package file, also over a half-configured one, and keeps an edited skepd.conf. If the
- * installation fails, it is retried without the recommended packages.
+ * installation fails, it is retried without the recommended packages, which the settings of many cloud images would skip.
  */
 const installScript = (file: string, isFirst: boolean) => `
 export DEBIAN_FRONTEND=noninteractive
@@ -36,17 +35,12 @@ ${isFirst ? `if [ -n "$(${MISSING_SCRIPT})" ]; then ${UPDATE_LISTS}\nfi` : ''}
 case $(dpkg-query --show --showformat='\${db:Status-Status}' skep 2>/dev/null) in
   unpacked | half-configured) dpkg --force-confdef --force-confold --configure skep ;;
 esac
-apt-get $options install --reinstall ${file} ||
+apt-get $options --install-recommends install --reinstall ${file} ||
   apt-get $options --no-install-recommends install --reinstall ${file} || exit 1
 [ -z "\${SUDO_USER:-}" ] || usermod --append --groups skep "$SUDO_USER"
 `;
 
-export async function installOn(
-  context: Context,
-  server: Server,
-  packages: readonly string[],
-): Promise<void> {
-  const path = await findPackage(context.terminal, server.facts.architecture, packages);
+export async function installOn(context: Context, server: Server, path: string): Promise<void> {
   context.terminal.writeOut(`${server.name}: installing ${path.slice(path.lastIndexOf('/') + 1)}\n`);
   const isFirst = server.facts.version === '';
   await server.run(installScript(await server.upload(path), isFirst), INSTALL_TIMEOUT_MS);

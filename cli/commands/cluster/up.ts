@@ -16,7 +16,7 @@ import { planSetUp, type SetUpPlan } from './core/roles.ts';
 import { type Refusal, refusalOf } from './core/server-facts.ts';
 import { type PlacedServer, requireEncryptable, setEncryption } from './encryption.ts';
 import { awaitDaemon, installOn, warnOfMissingPrograms } from './install.ts';
-import { findPackage } from './package-file.ts';
+import { findPackages } from './package-file.ts';
 import { forEachServer, openServers, readPasswords, reportServerError, type Server } from './servers.ts';
 
 async function startSwarm(context: Context, server: PlacedServer, spec: ClusterSpec): Promise<void> {
@@ -100,11 +100,9 @@ async function openSupportedServers(
 }
 
 async function installOnAll(context: Context, servers: readonly Server[], packages: readonly string[]) {
-  // Finds the packages before the concurrent installations, so that a package is not rebuilt several times at once.
-  for (const architecture of new Set(servers.map(({ facts }) => facts.architecture)))
-    await findPackage(context.terminal, architecture, packages);
+  const packageOf = await findPackages(context.terminal, servers, packages);
   return forEachServer(context, servers, async (server) => {
-    await installOn(context, server, packages);
+    await installOn(context, server, packageOf(server));
     return awaitDaemon(server);
   });
 }

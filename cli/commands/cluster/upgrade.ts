@@ -18,7 +18,7 @@ import { formatFindings } from '../system/check.ts';
 import { readPlan } from '../system/system.ts';
 import { requireCluster, saveCluster } from './cluster.ts';
 import { awaitDaemon, installOn, warnOfMissingPrograms } from './install.ts';
-import { findPackage } from './package-file.ts';
+import { findPackages } from './package-file.ts';
 import { openServers, readPasswords, type Server } from './servers.ts';
 
 const READY_TIMEOUT_MS = 60_000;
@@ -167,12 +167,8 @@ async function awaitReady(cluster: Context, server: Server): Promise<void> {
   }
 }
 
-async function upgradeOne(
-  cluster: Context,
-  { server, info: before }: Candidate,
-  packages: readonly string[],
-) {
-  await installOn(cluster, server, packages);
+async function upgradeOne(cluster: Context, { server, info: before }: Candidate, packagePath: string) {
+  await installOn(cluster, server, packagePath);
   const { pid, swarmState } = await awaitDaemon(server);
   if (pid === before?.pid) {
     throw failedPrecondition(`${server.name} has the package, but its daemon did not restart`, {
@@ -202,7 +198,11 @@ export async function upgradeServers(context: Context, targets: readonly string[
     else terminal.writeOut(`${candidate.server.name}: already has version ${clientVersion()}\n`);
   }
   if (outdated.length === 0) return restoreHeartbeat(cluster, name);
-  for (const { server } of outdated) await findPackage(terminal, server.facts.architecture, packages);
+  const packageOf = await findPackages(
+    terminal,
+    outdated.map(({ server }) => server),
+    packages,
+  );
   await requireSafePlan(cluster, outdated);
   if (flags.snapshot !== false) await saveState(cluster, name);
   let isInterrupted = false;
@@ -213,7 +213,7 @@ export async function upgradeServers(context: Context, targets: readonly string[
     await lengthenHeartbeat(cluster, name);
     for (const candidate of outdated) {
       if (isInterrupted) throw new InterruptedError();
-      await upgradeOne(cluster, candidate, packages);
+      await upgradeOne(cluster, candidate, packageOf(candidate.server));
     }
   } catch (thrown) {
     throw isInterrupted ? new InterruptedError() : thrown;

@@ -17,8 +17,7 @@ export interface ServerNetwork {
   close(): Promise<void>;
 }
 
-const PREFIX = '198.51.100';
-const LAPTOP = `${PREFIX}.100`;
+const PUBLIC_PREFIX = '198.51.100';
 
 /** The home folder of the user, because ssh ignores the variable HOME. */
 const HOME = userInfo().homedir;
@@ -29,7 +28,7 @@ const SET_UP_LAPTOP = `mount -t tmpfs tmpfs "$0"; cd "$0"; mkdir upper work
   cat $HOME/.ssh/id_ed25519.pub; exec sleep infinity`;
 
 /** Makes the laptop a router that maps the address of a server to a private one, as a cloud does. */
-function oneToOneScript(index: number, address: string, inServer: string): string {
+function oneToOneScript(index: number, address: string, inServer: string, laptop: string): string {
   const [wire, router, inner] = [`wire${index}`, `192.168.${index}.1`, `192.168.${index}.2`];
   return `ip link set ${wire} nomaster; ip address add ${router}/24 dev ${wire}; ip address add ${address}/32 dev wires
     ${inServer} ip address flush dev eth0
@@ -39,20 +38,22 @@ function oneToOneScript(index: number, address: string, inServer: string): strin
     nft 'table ip ${wire} {
       chain arriving { type nat hook prerouting priority -100; ip daddr ${address} dnat to ${inner}; }
       chain own { type nat hook output priority -100; ip daddr ${address} dnat to ${inner}; }
-      chain leaving { type nat hook postrouting priority 100; ip saddr ${inner} snat to ${address}; ip daddr ${inner} fib saddr type local snat to ${LAPTOP}; }
+      chain leaving { type nat hook postrouting priority 100; ip saddr ${inner} snat to ${address}; ip daddr ${inner} fib saddr type local snat to ${laptop}; }
       chain passing { type filter hook forward priority 0; oifname ${wire} ct state new ct status ! dnat drop; }
     }'`;
 }
 
 /**
  * Boots a server for each name, with the addresses 198.51.100.1 and so on. The laptop is 198.51.100.100. No other network
- * may use `folder`. The servers in `behindNat` have their address on no interface.
+ * may use `folder`. The servers in `behindNat` have their address on no interface. `prefix` replaces 198.51.100.
  */
 export async function bootNetwork(
   folder: string,
   names: readonly string[],
   behindNat: readonly string[] = [],
+  prefix = PUBLIC_PREFIX,
 ): Promise<ServerNetwork> {
+  const laptopAddress = `${prefix}.100`;
   const home = join(folder, 'home');
   await mkdir(home, { recursive: true });
   const laptop = spawn('unshare', ['--net', '--mount', 'sh', '-ec', SET_UP_LAPTOP, home], {
@@ -71,7 +72,7 @@ export async function bootNetwork(
     laptop.kill('SIGKILL');
     await rm(folder, { recursive: true, force: true });
   };
-  const addressOf = (index: number) => `${PREFIX}.${index + 1}`;
+  const addressOf = (index: number) => `${prefix}.${index + 1}`;
   const enterLaptop = ['nsenter', `--net=/proc/${laptop.pid}/ns/net`, `--mount=/proc/${laptop.pid}/ns/mnt`];
   try {
     for (const machine of await Promise.all(names.map((name) => bootInNamespaces(join(folder, name)))))
@@ -80,7 +81,7 @@ export async function bootNetwork(
       ...enterLaptop,
       'sh',
       '-ec',
-      `ip link add wires type bridge; ip address add ${LAPTOP}/24 dev wires; ip link set wires up; ip link set lo up`,
+      `ip link add wires type bridge; ip address add ${laptopAddress}/24 dev wires; ip link set wires up; ip link set lo up`,
     ]);
     for (const [index, name] of names.entries()) {
       const process = (await readFile(join(folder, name, 'process'), 'utf8')).trim();
@@ -90,9 +91,9 @@ export async function bootNetwork(
         ip link set wire${index} master wires up
         ${inServer} ip address add ${addressOf(index)}/24 dev eth0
         ${inServer} ip link set eth0 up
-        ${inServer} ip route add default via ${LAPTOP}
+        ${inServer} ip route add default via ${laptopAddress}
         ${inServer} hostname ${name}
-        ${behindNat.includes(name) ? oneToOneScript(index, addressOf(index), inServer) : ''}`;
+        ${behindNat.includes(name) ? oneToOneScript(index, addressOf(index), inServer, laptopAddress) : ''}`;
       await requireCommand([...enterLaptop, 'sh', '-ec', script]);
     }
     await Promise.all(
