@@ -24,9 +24,19 @@ function linesOf(page: string, pattern: RegExp): readonly string[] {
     .map((line) => line.replace(/\s+[|<>#](?:\s.*)?$/, ''));
 }
 
-/** Splits a line like a shell, with simple quotes. */
+/** Values for the variables that readers set. */
+const VARIABLES: Readonly<Record<string, string>> = {
+  $A: '192.0.2.1',
+  $B: '192.0.2.2',
+  $DOMAIN: 'shop.example.com',
+  $EMAIL: 'admin@example.com',
+  $REGISTRY: 'registry.example.com',
+};
+
+/** Splits a line like a shell, with simple quotes and variables. */
 function wordsOf(line: string): readonly string[] {
-  const words = line.match(/(?:'[^']*'|"[^"]*"|[^\s'"])+/g) ?? [];
+  const words =
+    line.replaceAll(/\$\w+/g, (name) => VARIABLES[name] ?? name).match(/(?:'[^']*'|"[^"]*"|[^\s'"])+/g) ?? [];
   return words.map((word) => word.replaceAll(/'([^']*)'|"([^"]*)"/g, '$1$2'));
 }
 
@@ -70,6 +80,17 @@ describe('the manual', () => {
       }
     });
   }
+
+  it('has no invented addresses in commands, nor has the README', () => {
+    for (const name of [...names, '../README.md']) {
+      const page = readFileSync(join(folder, name), 'utf8');
+      assert.doesNotMatch(
+        page,
+        /^ *(?:(?:bin\/)?skep|curl|git|gpg|npm|ssh) .*example\.(?:com|org|net)/m,
+        name,
+      );
+    }
+  });
 
   it('is checked by a function that finds misspelled commands and flags', () => {
     assert.deepEqual(unknownWords('skep servce ls', surfaces), ['servce']);
