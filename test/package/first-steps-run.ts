@@ -54,7 +54,7 @@ describe('from nothing to HTTPS on three servers', { skip }, () => {
       output = `${result?.stdout}${result?.stderr}`;
       assert.equal(result?.exitCode, 0, `${line}\n${output}`);
       const seconds = ((Date.now() - startedAtMs) / 1000).toFixed(1);
-      test.diagnostic(`${seconds} s at load ${loadavg()[0]?.toFixed(1)}: ${line}\n${output}`);
+      test.diagnostic(`${seconds} s at load ${loadavg()[0]?.toFixed(1)}: ${line}`);
     }
     return output;
   }
@@ -122,9 +122,9 @@ describe('from nothing to HTTPS on three servers', { skip }, () => {
       .map((line) => line.replace('bin/skep', 'skep'));
     assert.match(await time(test, asUser, [install, ...lines]), /^task=.* version=/m);
     const deployed = await time(test, asUser, [
-      'cd shop; skep deploy --domain $B',
+      'cd shop; skep deploy --domain shop.test',
       'skep cp shop.1:/bin/hello-web copied; test -s copied',
-      'skep certificate ca > root.pem; curl --silent --show-error --cacert root.pem https://$B/',
+      'skep certificate ca > root.pem; curl --silent --show-error --cacert root.pem --connect-to ::$B:443 https://shop.test/',
     ]);
     assert.match(deployed, /version=1/);
   });

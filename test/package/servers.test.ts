@@ -208,9 +208,9 @@ describe('skep cluster up', {
     await network.onLaptop([SKEP, 'image', 'import', image, 'nginx', '--change', `CMD ${command}`]);
     const created = await skep(CREATE);
     assert.equal(created.exitCode, 0, created.text);
-    const resolve = ['--resolve', 'a.example.com:443:198.51.100.1'];
-    const answers = async () =>
-      /version=/.test((await network.onLaptop([...REQUEST.split(' '), ...resolve])).stdout);
+    // Only ssh knows the names of the servers.
+    const request = REQUEST.replace('a.example.com', '198.51.100.1').split(' ');
+    const answers = async () => /version=/.test((await network.onLaptop(request)).stdout);
     await eventually('the page', answers);
     await skep('skep service rm web');
   });
