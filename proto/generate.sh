@@ -11,7 +11,7 @@ is_stale() {
 }
 
 if is_stale generated/calls.ts generate.sh generator/*.ts ./*.proto ../lib/domain/*.ts; then
-  node --import tsx generator/main.ts
+  TSX_DISABLE_CACHE=1 node --import tsx generator/main.ts
 fi
 if is_stale generated/skep.js generate.sh ./*.proto; then
   # Without the import of the option, which would add the codecs of descriptor.proto.
