@@ -17,7 +17,6 @@ import {
   LOCAL_TABLE,
   LOOPBACK_INDEX,
 } from '../../core/names.ts';
-import { transaction } from '../../mesh/core/nft-codec.ts';
 import {
   compare,
   expression,
@@ -25,6 +24,7 @@ import {
   OPERATOR,
   REGISTER,
   tableCreation,
+  transaction,
   value,
 } from '../../mesh/core/rule-codec.ts';
 import { type Attribute, NETLINK_NETFILTER } from '../../netlink/core/netlink-attributes.ts';

@@ -21,7 +21,6 @@ import {
 } from '../../netlink/core/netlink-attributes.ts';
 import type { NetlinkMessage } from '../../netlink/netlink-message.ts';
 import { CHECKED_PRIORITY } from './mesh-ruleset.ts';
-import { transaction } from './nft-codec.ts';
 import {
   compare,
   expression,
@@ -30,6 +29,7 @@ import {
   REGISTER,
   tableCreation,
   tableRemoval,
+  transaction,
   value,
 } from './rule-codec.ts';
 

@@ -3,7 +3,6 @@ import { addressBytes, macBytes } from '../../core/address.ts';
 import {
   type Attribute,
   bytesAttribute,
-  encodeMessage,
   NETLINK_NETFILTER,
   NLM_F_ACK,
   NLM_F_CREATE,
@@ -17,11 +16,9 @@ import { counterChange } from '../counter-codec.ts';
 import { FAMILY_NUMBERS, type MeshFamily } from './mesh-family.ts';
 import type { ElementName } from './mesh-plan.ts';
 import { differenceSize, type ElementChange, type ElementDifference, MESH_TABLE } from './mesh-ruleset.ts';
+import { request, SUBSYSTEM_NFTABLES, transaction } from './rule-codec.ts';
 
 // Numbers from linux/netfilter/nfnetlink.h and nf_tables.h.
-const SUBSYSTEM_NFTABLES = 10;
-const BATCH_BEGIN = 0x10;
-const BATCH_END = 0x11;
 const NEWSETELEM = (SUBSYSTEM_NFTABLES << 8) | 12;
 const DELSETELEM = (SUBSYSTEM_NFTABLES << 8) | 14;
 const ELEMENT_LIST_TABLE = 1;
@@ -105,16 +102,6 @@ export function encodeDifferences(
   return { protocol: NETLINK_NETFILTER, bytes, namespaceOffset: null, tolerated: [], description };
 }
 
-export function transaction(messages: readonly Uint8Array[]): Uint8Array {
-  return joinBytes([batchDelimiter(BATCH_BEGIN), ...messages, batchDelimiter(BATCH_END)]);
-}
-
-/** Returns the message that starts or ends a transaction: nfgenmsg with the subsystem in network order. */
-function batchDelimiter(type: number): Uint8Array {
-  const head = new Uint8Array([0, 0, SUBSYSTEM_NFTABLES >> 8, SUBSYSTEM_NFTABLES & 255]);
-  return request(type, NLM_F_REQUEST, head, []);
-}
-
 function changeMessages(
   family: MeshFamily,
   verb: 'gone' | 'added',
@@ -140,23 +127,6 @@ function changeMessages(
     messages.push(request(verb === 'added' ? NEWSETELEM : DELSETELEM, flags, head, attributes));
   }
   return messages;
-}
-
-export function request(
-  type: number,
-  flags: number,
-  head: Uint8Array,
-  attributes: readonly Attribute[],
-): Uint8Array {
-  return encodeMessage({
-    protocol: NETLINK_NETFILTER,
-    type,
-    flags,
-    head,
-    attributes,
-    tolerated: [],
-    description: '',
-  }).bytes;
 }
 
 function elementData(fields: readonly Field[], value: string): Attribute {

@@ -1,8 +1,11 @@
-/** Encodes tables, chains and rules of nftables, for tables that the nft program cannot create. */
+/** Encodes transactions, tables, chains and rules of nftables, for changes without the nft program. */
+import { joinBytes } from '../../../../lib/text/units.ts';
 import {
   type Attribute,
   be32Attribute,
   bytesAttribute,
+  encodeMessage,
+  NETLINK_NETFILTER,
   NLM_F_ACK,
   NLM_F_APPEND,
   NLM_F_CREATE,
@@ -11,9 +14,11 @@ import {
   nestedAttribute,
   textAttribute,
 } from '../../netlink/core/netlink-attributes.ts';
-import { request } from './nft-codec.ts';
 
-// Numbers from linux/netfilter/nf_tables.h.
+// Numbers from linux/netfilter/nfnetlink.h and nf_tables.h.
+export const SUBSYSTEM_NFTABLES = 10;
+const BATCH_BEGIN = 0x10;
+const BATCH_END = 0x11;
 const MESSAGE = { newTable: 0xa00, deleteTable: 0xa02, newChain: 0xa03, newRule: 0xa06 } as const;
 const TABLE = { name: 1, flags: 2 } as const;
 const CHAIN = { table: 1, name: 3, hook: 4, type: 7 } as const;
@@ -34,6 +39,33 @@ export interface BaseChain {
   readonly priority: number;
   /** The expressions of each rule. */
   readonly rules: readonly (readonly Attribute[])[];
+}
+
+export function request(
+  type: number,
+  flags: number,
+  head: Uint8Array,
+  attributes: readonly Attribute[],
+): Uint8Array {
+  return encodeMessage({
+    protocol: NETLINK_NETFILTER,
+    type,
+    flags,
+    head,
+    attributes,
+    tolerated: [],
+    description: '',
+  }).bytes;
+}
+
+export function transaction(messages: readonly Uint8Array[]): Uint8Array {
+  return joinBytes([batchDelimiter(BATCH_BEGIN), ...messages, batchDelimiter(BATCH_END)]);
+}
+
+/** Returns the message that starts or ends a transaction: nfgenmsg with the subsystem in network order. */
+function batchDelimiter(type: number): Uint8Array {
+  const head = new Uint8Array([0, 0, SUBSYSTEM_NFTABLES >> 8, SUBSYSTEM_NFTABLES & 255]);
+  return request(type, NLM_F_REQUEST, head, []);
 }
 
 /** The attributes of each expression have the numbers 1, 2, … in the order of `fields`. */
