@@ -2,6 +2,7 @@ import type { ErrorCode } from '../lib/errors.ts';
 import type { TerminalSize } from '../proto/messages.ts';
 import type { Call } from '../proto/method.ts';
 import type { GuardedNode } from '../proto/node-services.ts';
+import type { OpenBuilds } from './buildkit/open-builds.ts';
 import type { Fields } from './json/fields.ts';
 import type { Query } from './query.ts';
 import type { ExecTable } from './server/exec-table.ts';
@@ -18,6 +19,7 @@ export interface Sessions {
   readonly waitingClients: WaitingClients;
   readonly firstSizes: InitialTerminalSizes;
   readonly builds: BuildTable;
+  readonly buildx: OpenBuilds;
 }
 
 export interface DockerRequest {

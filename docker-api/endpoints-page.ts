@@ -15,7 +15,7 @@ const INTRODUCTION = `Every node supports Docker's API: the \`docker\` command l
 - **Playground:** \`skep playground exec h1 -- docker ps\` works without a setting.
 - **Versions:** Skep supports API versions ${OLDEST} to ${NEWEST}.
 - **Tasks** are in \`docker ps\` with the same labels as in a Docker swarm. Only their service can start, rename or remove their containers.
-- **Builds:** \`docker build\` works as with the classic builder, and has the same result as \`skep build\` ([builds](../run/builds.md)). BuildKit is not supported: if the client has \`buildx\`, set \`DOCKER_BUILDKIT=0\`.
+- **Builds:** \`docker build\`, \`docker buildx bake\` and \`docker compose build\` have the same result as \`skep build\`, with buildx and with the classic builder ([builds](../run/builds.md#with-dockers-clients)).
 
 Services that watch the swarm, such as Traefik, Portainer, or Prometheus with \`dockerswarm_sd_configs\`, need to run on a manager with the socket at its usual path:
 

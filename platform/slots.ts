@@ -51,6 +51,29 @@ export function createSlots(count: number, maxWaiting = MAX_WAITING): Slots {
   };
 }
 
+/** Runs the work for each key one at a time. Throws like `run` of Slots. */
+export type KeyLocks = <Result>(
+  key: string,
+  work: () => Promise<Result>,
+  signal?: AbortSignal,
+) => Promise<Result>;
+
+export function createKeyLocks(): KeyLocks {
+  const locks = new Map<string, Slots>();
+  const users = createHolds();
+  return async (key, work, signal) => {
+    const lock = locks.get(key) ?? createSlots(1);
+    locks.set(key, lock);
+    const release = users.take(key);
+    try {
+      return await lock.run(work, signal);
+    } finally {
+      release();
+      if (!users.has(key)) locks.delete(key);
+    }
+  };
+}
+
 /** Runs work one at a time, in order. */
 export type RunSerially = <Result>(work: () => Promise<Result>) => Promise<Result>;
 

@@ -34,7 +34,7 @@ export interface ReceivedStatus {
   readonly metadata?: { get(name: string): readonly unknown[] };
 }
 
-function codeOfStatus(code: number | undefined): ErrorCode {
+export function codeOfStatus(code: number | undefined): ErrorCode {
   return ERROR_CODES.find((candidate) => STATUS_OF_CODE[candidate] === code) ?? 'INTERNAL';
 }
 

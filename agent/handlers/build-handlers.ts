@@ -1,15 +1,18 @@
 import { join } from 'node:path';
 import type { Platform } from '../../lib/domain/image.ts';
-import { hasCode, SkepError } from '../../lib/errors.ts';
+import { hasCode, SkepError, toSkepError } from '../../lib/errors.ts';
 import { parseReference } from '../../lib/images/image-reference.ts';
 import { normalArchitecture, parsePlatform, platformRank } from '../../lib/images/platform.ts';
 import type { Seams } from '../../lib/seams.ts';
-import type { BuildHeader, BuildInput, BuildMessage } from '../../proto/messages.ts';
+import { createMessageQueue } from '../../platform/message-queue.ts';
+import { createSerialQueue } from '../../platform/slots.ts';
+import type { BuildInput, BuildMessage, BuildQuestion } from '../../proto/messages.ts';
 import type { RegistrySettings } from '../../registry/registry-client.ts';
 import type { Engine } from '../engine.ts';
+import type { BuildClient } from '../images/build/build-inputs.ts';
 import type { SupplyOptions } from '../images/build/build-session.ts';
 import { type Builder, createBuilder } from '../images/build/builder.ts';
-import { createMessageQueue } from '../images/build/message-queue.ts';
+import type { Emit } from '../images/build/step-reporter.ts';
 import { machinePlatform } from '../images/pull/machine-platform.ts';
 import type { Image } from '../images/store/image-store.ts';
 
@@ -37,7 +40,7 @@ function findImage({ images }: Engine, reference: string): Image | null {
 async function getBaseImage(
   engine: Engine,
   reference: string,
-  { platform: text, pull, logins, onProgress, signal }: SupplyOptions,
+  { platform: text, pull, login: findLogin, onProgress, signal }: SupplyOptions,
 ): Promise<Image> {
   const platform = parsePlatform(text, machinePlatform());
   const localImage = findImage(engine, reference);
@@ -48,7 +51,7 @@ async function getBaseImage(
   )
     return localImage;
   const { domain } = parseReference(reference);
-  const login = logins.find(({ server }) => server === domain) ?? null;
+  const login = (await findLogin(domain)) ?? null;
   const pulled = await engine.puller.pull({ reference, login, platform }, { onProgress, signal });
   return pulled.image;
 }
@@ -78,30 +81,55 @@ export function openNodeBuilder(dependencies: NodeBuilderOptions): Promise<Build
   });
 }
 
-async function openInput(
-  inputs: AsyncIterable<BuildInput>,
-): Promise<{ readonly header: BuildHeader; readonly context: AsyncIterable<Uint8Array> }> {
-  const iterator = inputs[Symbol.asyncIterator]();
-  const first = await iterator.next();
-  if (first.done === true || first.value.header === undefined) {
-    throw new SkepError('INVALID_ARGUMENT', 'a build must begin with its header');
-  }
-  const firstInput = first.value;
-  const { header } = first.value;
-  async function* context(): AsyncGenerator<Uint8Array> {
-    for (let input = firstInput; ; ) {
+const EMPTY_MESSAGE: BuildMessage = { totalSteps: 0, progress: [], warnings: [] };
+
+/** Returns the client that has sent `first`, the message with the header, and sends `rest`. */
+function clientOf(first: BuildInput, rest: AsyncIterator<BuildInput>, emit: Emit): BuildClient {
+  const inTurn = createSerialQueue();
+  /** Set once the messages can no longer be matched with their questions. */
+  let failure: SkepError | undefined;
+  const next = async (): Promise<BuildInput> => {
+    if (failure !== undefined) throw failure;
+    try {
+      const input = await rest.next();
+      // A build with an incomplete context would produce a wrong image.
+      if (input.done === true) throw new SkepError('CANCELLED', 'the build context is incomplete');
+      return input.value;
+    } catch (thrown) {
+      failure = toSkepError(thrown);
+      throw thrown;
+    }
+  };
+  async function* dataFrom(start: BuildInput): AsyncGenerator<Uint8Array> {
+    for (let input = start; ; input = await next()) {
       if (input.data.length > 0) yield input.data;
       if (input.end) return;
-      const next = await iterator.next();
-      // A build with an incomplete context would produce a wrong image.
-      if (next.done === true) throw new SkepError('CANCELLED', 'the build context is incomplete');
-      input = next.value;
     }
   }
-  return { header, context: context() };
+  async function* context(): AsyncGenerator<Uint8Array> {
+    if (first.header?.contextKey !== '') await emit({ ...EMPTY_MESSAGE, contextWanted: true });
+    yield* dataFrom(first);
+  }
+  const send = async (question: BuildQuestion): Promise<BuildInput> => {
+    await emit({ ...EMPTY_MESSAGE, question });
+    return next();
+  };
+  return {
+    context: context(),
+    ask: (question) => inTurn(async () => (await send(question)).answer ?? {}),
+    async *archive(question) {
+      const endTurn = await new Promise<() => void>((begin) => void inTurn(() => new Promise<void>(begin)));
+      let isComplete = false;
+      try {
+        yield* dataFrom(await send(question));
+        isComplete = true;
+      } finally {
+        if (!isComplete) failure ??= new SkepError('CANCELLED', 'another step could not receive its files');
+        endTurn();
+      }
+    },
+  };
 }
-
-const EMPTY_MESSAGE: BuildMessage = { totalSteps: 0, progress: [], warnings: [] };
 
 /** Builds an image. Yields the progress, then the result. */
 export async function* build(
@@ -109,15 +137,17 @@ export async function* build(
   inputs: AsyncIterable<BuildInput>,
   signal: AbortSignal,
 ): AsyncGenerator<BuildMessage> {
-  const { header, context } = await openInput(inputs);
+  const rest = inputs[Symbol.asyncIterator]();
+  const first = await rest.next();
+  if (first.done === true || first.value.header === undefined) {
+    throw new SkepError('INVALID_ARGUMENT', 'a build must begin with its header');
+  }
+  const { header } = first.value;
   const readerGone = new AbortController();
   const queue = createMessageQueue<BuildMessage>();
-  async function* requestedContext(): AsyncGenerator<Uint8Array> {
-    if (header.contextKey !== '') await queue.push({ ...EMPTY_MESSAGE, contextWanted: true });
-    yield* context;
-  }
+  const client = clientOf(first.value, rest, queue.push);
   const built = builder
-    .build(header, requestedContext(), queue.push, AbortSignal.any([signal, readerGone.signal]))
+    .build(header, client, queue.push, AbortSignal.any([signal, readerGone.signal]))
     .finally(() => queue.end());
   built.catch(() => undefined);
   try {

@@ -1,5 +1,6 @@
 import { chmod, chown, readFile, readlink, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { createOpenBuilds } from '../../docker-api/buildkit/open-builds.ts';
 import { createBuildTable, createInitialTerminalSizes, type NodeCalls } from '../../docker-api/endpoint.ts';
 import { createDockerServer } from '../../docker-api/server/docker-server.ts';
 import { createExecTable } from '../../docker-api/server/exec-table.ts';
@@ -28,6 +29,7 @@ export async function openDockerSockets(
     waitingClients: createWaitingClients(),
     firstSizes: createInitialTerminalSizes(),
     builds: createBuildTable(),
+    buildx: createOpenBuilds(),
   };
   const node: NodeCalls = { ...calls, sessions };
   const groupId = await findGroupId(USER_GROUP);

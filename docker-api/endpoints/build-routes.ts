@@ -1,13 +1,13 @@
-import { performServerHandshake } from 'node:http2';
-import { Duplex, PassThrough, Readable } from 'node:stream';
 import { invalidArgument } from '../../lib/errors.ts';
 import type { BuildInput, BuildMessage } from '../../proto/messages.ts';
+import { answerBuildkit } from '../buildkit/calls.ts';
+import { serveCalls } from '../buildkit/grpc.ts';
+import { SESSION_HEADER } from '../buildkit/open-builds.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
 import { filtersOf } from '../filters.ts';
-import { buildkitUnsupportedError, buildWarnings, parseBuildRequest } from '../images/build-request.ts';
+import { buildWarnings, parseBuildRequest } from '../images/build-request.ts';
 import { createBuildLines } from '../images/progress-json.ts';
 import { untilOf } from '../moment.ts';
-import { refusalText } from '../refusal-text.ts';
 import { platformOf } from './image-routes.ts';
 import { withErrors } from './json-lines.ts';
 
@@ -90,64 +90,37 @@ async function prune({ query, call }: DockerRequest, { images }: NodeCalls): Pro
   return prunedJson(reclaimedBytes);
 }
 
-/** Refuses BuildKit in a gRPC response, because its clients ignore the HTTP status. */
-async function refuseBuildkit({ header }: DockerRequest): Promise<Answer> {
-  if (header('Upgrade') === undefined) throw buildkitUnsupportedError();
-  return {
-    kind: 'connection',
-    contentType: 'application/grpc',
-    protocol: 'h2c',
-    talk: (input) => refuseCalls(input, refusalText(buildkitUnsupportedError())),
-  };
-}
-
-/** Keeps the session of a BuildKit client open but never responds. The client gets its error from `/grpc`. */
-async function openSession({ header }: DockerRequest): Promise<Answer> {
-  if (header('Upgrade') === undefined) throw buildkitUnsupportedError();
-  async function* talk(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-    // Sends nothing while the client is connected.
-    for await (const piece of input) yield piece.subarray(0, 0);
-  }
+function h2c({ header }: DockerRequest, talk: Extract<Answer, { kind: 'connection' }>['talk']): Answer {
+  if (header('Upgrade') !== 'h2c') throw invalidArgument('this endpoint needs the header Upgrade: h2c');
   return { kind: 'connection', contentType: 'application/grpc', protocol: 'h2c', talk };
 }
 
-const NO_BUILDKIT = 'BuildKit; clients must set `DOCKER_BUILDKIT=0`';
+async function serveBuildkit(request: DockerRequest, node: NodeCalls): Promise<Answer> {
+  return h2c(request, (input) => serveCalls(input, (call) => answerBuildkit(node, request.call, call)));
+}
+
+/** Takes a connection on which a client offers files, secrets and logins to its builds. */
+async function openSession(request: DockerRequest, { sessions }: NodeCalls): Promise<Answer> {
+  const id = request.header(SESSION_HEADER) ?? '';
+  if (id === '') throw invalidArgument(`a session needs the header ${SESSION_HEADER}`);
+  return h2c(request, (input) => sessions.buildx.holdSession(request.call, id, input));
+}
 
 export const BUILD_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/build',
     answer: build,
-    missing: 'BuildKit, remote contexts, `squash` and networks by name (rejected), `cachefrom` (no effect)',
+    missing:
+      '`version=2`, remote contexts, `squash` and networks by name (rejected), `cachefrom` (no effect)',
   },
   { method: 'POST', path: '/build/cancel', answer: cancel },
   { method: 'POST', path: '/build/prune', answer: prune, missing: 'limits other than an age' },
-  { method: 'POST', path: '/grpc', answer: refuseBuildkit, missing: NO_BUILDKIT },
-  { method: 'POST', path: '/session', answer: openSession, missing: NO_BUILDKIT },
+  {
+    method: 'POST',
+    path: '/grpc',
+    answer: serveBuildkit,
+    missing: 'calls that buildx does not need for a Dockerfile',
+  },
+  { method: 'POST', path: '/session', answer: openSession },
 ];
-
-/** gRPC's code for an unknown method. */
-const UNIMPLEMENTED = '12';
-
-/**
- * Answers every gRPC call on a connection with an error until the client disconnects, because gRPC clients ignore the
- * HTTP status.
- */
-function refuseCalls(input: AsyncIterable<Uint8Array>, reason: string): AsyncIterable<Uint8Array> {
-  const output = new PassThrough();
-  const readable = Readable.from(input, { objectMode: false });
-  const session = performServerHandshake(Duplex.from({ readable, writable: output }));
-  const head = {
-    ':status': 200,
-    'content-type': 'application/grpc',
-    'grpc-status': UNIMPLEMENTED,
-    'grpc-message': encodeURIComponent(reason),
-  };
-  session.on('error', () => output.end());
-  session.on('close', () => output.end());
-  session.on('stream', (stream) => {
-    stream.on('error', () => undefined);
-    stream.respond(head, { endStream: true });
-  });
-  return output;
-}

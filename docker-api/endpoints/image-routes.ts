@@ -132,8 +132,11 @@ function referenceOf(name: string, tag: string): string {
 }
 
 export function platformOf(text: string): Platform | undefined {
-  const nodePlatform = { os: 'linux', architecture: normalArchitecture(arch()), variant: '' };
-  return text === '' ? undefined : parsePlatform(text, nodePlatform);
+  return text === '' ? undefined : parsePlatform(text, nodePlatform());
+}
+
+export function nodePlatform(): Platform {
+  return { os: 'linux', architecture: normalArchitecture(arch()), variant: '' };
 }
 
 async function* importParts(

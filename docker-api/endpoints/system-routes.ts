@@ -24,7 +24,7 @@ function swarmHeader({ swarmState, role }: Pick<NodeInfo, 'swarmState' | 'role'>
 
 async function ping({ call }: DockerRequest, { local }: NodeCalls): Promise<Answer> {
   const headers = {
-    // Tells clients to use the classic builder by default, not BuildKit.
+    // Clients before version 23 obey this and use the classic builder. Later ones use buildx if they have it.
     'Builder-Version': '1',
     'Cache-Control': 'no-cache, no-store, must-revalidate',
     Pragma: 'no-cache',

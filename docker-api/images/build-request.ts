@@ -24,15 +24,12 @@ const UNSUPPORTED: Readonly<Record<string, readonly [reason: string, help: strin
 
 const BUILDKIT_VERSION = '2';
 
-export function buildkitUnsupportedError(): SkepError {
-  return new SkepError('UNIMPLEMENTED', 'Skep does not support BuildKit', {
-    help: 'set DOCKER_BUILDKIT=0, or build with "skep build"',
-  });
-}
-
 function requireSupportedOptions(query: Query): void {
-  if (query.text('version') === BUILDKIT_VERSION || query.text('session') !== '')
-    throw buildkitUnsupportedError();
+  if (query.text('version') === BUILDKIT_VERSION || query.text('session') !== '') {
+    throw new SkepError('UNIMPLEMENTED', 'Skep does not support BuildKit without buildx', {
+      help: 'use docker buildx build, or set DOCKER_BUILDKIT=0',
+    });
+  }
   for (const [name, [reason, help]] of Object.entries(UNSUPPORTED)) {
     if (query.texts(name).every((text) => EMPTY_VALUES.has(text.trim().toLowerCase()))) continue;
     throw invalidArgument(`${name}: ${reason}`, { help });
@@ -45,14 +42,14 @@ export function buildWarnings(query: Query): readonly string[] {
     : ['cachefrom has no effect: the cache is on the node that builds'];
 }
 
-function referencesOf(query: Query): readonly string[] {
-  const references = query
-    .texts('t')
+/** Throws INVALID_ARGUMENT. */
+export function parseTags(texts: readonly string[]): readonly string[] {
+  const references = texts
     .filter((text) => text !== '')
     .map((text) => {
       const reference = parseReference(text);
       if (reference.digest === null) return formatReference(reference);
-      throw invalidArgument(`t: invalid tag "${text}": it contains a digest`);
+      throw invalidArgument(`invalid tag "${text}": it contains a digest`);
     });
   return [...new Set(references)];
 }
@@ -111,7 +108,7 @@ export function parseBuildRequest(
   const network = query.text('networkmode');
   const limits = limitsOf(query);
   return {
-    references: referencesOf(query),
+    references: parseTags(query.texts('t')),
     dockerfile: '',
     dockerfileName: '',
     dockerfilePath: query.text('dockerfile') || 'Dockerfile',

@@ -193,6 +193,8 @@ interface IgnoreRule {
   /** True for `!`, which keeps the matching files. */
   readonly keeps: boolean;
   readonly pattern: PathPattern;
+  /** The line in its shortest form, with the `!`. */
+  readonly text: string;
 }
 
 export interface IgnorePatterns {
@@ -225,7 +227,7 @@ function readRule(text: string, place: string): IgnoreRule {
       `${place}: invalid pattern ${shown}: expected closed brackets and at most ${MAX_PATTERN_LENGTH} characters`,
     );
   }
-  return { keeps, pattern };
+  return { keeps, pattern, text: `${keeps ? '!' : ''}${cleanPattern(written)}` };
 }
 
 function readRules(lines: readonly string[], name: string): IgnorePatterns {

@@ -1,8 +1,5 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { request } from 'node:http';
-import { connect } from 'node:http2';
-import type { Duplex } from 'node:stream';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { WebSocket } from 'ws';
@@ -63,7 +60,7 @@ describe("Docker's API on a node", { skip }, () => {
       404,
       'No such image',
     ]);
-    assert.deepEqual((await refused('POST', '/session'))[0], 501);
+    assert.deepEqual((await refused('POST', '/build?version=2'))[0], 501);
     const large = JSON.stringify({ Image: 'x'.repeat(5_000_000) });
     assert.deepEqual((await refused('POST', '/containers/create', large))[0], 400);
   });
@@ -185,25 +182,6 @@ describe("Docker's API on a node", { skip }, () => {
     await ask(node.dockerSocket, 'POST', `/containers/${id}/kill`);
     assert.equal(await running(), null, 'nothing can be started in a container that has ended');
     await ask(node.dockerSocket, 'DELETE', `/containers/${id}?force=1`);
-  });
-
-  it('BuildKit gets an error message through its own connection', async () => {
-    const upgraded = await new Promise<Duplex>((resolve, reject) => {
-      const headers = { Connection: 'Upgrade', Upgrade: 'h2c' };
-      const asked = request({ socketPath: node.dockerSocket, method: 'POST', path: '/v1.47/grpc', headers });
-      asked.on('error', reject).on('upgrade', (_answer, taken, head) => {
-        // The response can already contain the first data of the server.
-        taken.unshift(head);
-        resolve(taken);
-      });
-      asked.end();
-    });
-    const session = connect('http://docker', { createConnection: () => upgraded });
-    const call = session.request({ ':method': 'POST', ':path': '/moby.buildkit.v1.Control/ListWorkers' });
-    const [head] = (await once(call, 'response')) as [Readonly<Record<string, string>>];
-    session.destroy();
-    assert.equal(head['grpc-status'], '12');
-    assert.match(decodeURIComponent(head['grpc-message'] ?? ''), /DOCKER_BUILDKIT=0/);
   });
 
   it('an export contains the files of a container, except for those that the node added', async () => {

@@ -57,13 +57,14 @@ export function whyNoCurrentClients(): string | false {
  * which reports no version.
  */
 export async function currentClients(
-  cluster: TestCluster,
+  cluster: Pick<TestCluster, 'folder'>,
   buildx: 'for-compose' | 'newest' = 'for-compose',
 ): Promise<RunLineOptions> {
   const config = join(cluster.folder, `docker-config-${buildx}`);
   const plugins = join(CURRENT_FOLDER, buildx === 'newest' ? 'newest-buildx' : 'plugins');
-  await mkdir(config, { recursive: true });
-  await writeFile(join(config, 'config.json'), JSON.stringify({ cliPluginsExtraDirs: [plugins] }));
+  // The file also has the logins of earlier commands.
+  const isNew = (await mkdir(config, { recursive: true })) !== undefined;
+  if (isNew) await writeFile(join(config, 'config.json'), JSON.stringify({ cliPluginsExtraDirs: [plugins] }));
   return {
     client: { name: 'docker 29.5', folder: join(CURRENT_FOLDER, 'bin') },
     environment: { DOCKER_CONFIG: config },

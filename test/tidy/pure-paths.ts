@@ -27,7 +27,11 @@ export const PURE_PATHS: readonly string[] = [
 ];
 
 /** Folders in them that have connections, or wait for responses of the node. */
-export const PURE_EXCEPTIONS: readonly string[] = ['docker-api/server/', 'docker-api/endpoints/'];
+export const PURE_EXCEPTIONS: readonly string[] = [
+  'docker-api/server/',
+  'docker-api/endpoints/',
+  'docker-api/buildkit/',
+];
 
 /** Modules of Node.js that a pure file uses only for computations: `file module`. */
 export const PURE_NODE_IMPORTS: readonly string[] = [

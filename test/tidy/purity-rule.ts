@@ -35,7 +35,7 @@ function isPureDate(code: readonly Token[], at: number): boolean {
 }
 
 function isPureFile({ path }: SourceFile): boolean {
-  if (isUnder(path, PURE_EXCEPTIONS)) return false;
+  if (isUnder(path, PURE_EXCEPTIONS)) return path.includes('/core/');
   return isUnder(path, PURE_PATHS) || (isUnder(path, PRODUCT_FOLDERS) && path.includes('/core/'));
 }
 

@@ -14,7 +14,7 @@ import {
 } from './core/cache-plan.ts';
 
 /** Maximum number of notes: small files with cached facts about a build context or another source of files. */
-const MAX_NOTES = 200;
+const MAX_NOTES = 500;
 const MAX_NOTE_BYTES = 64 * 2 ** 20;
 
 export interface PrunedCache {
@@ -64,10 +64,10 @@ async function readRecords(folder: string): Promise<Map<string, CacheRecord>> {
   return records;
 }
 
-/** Writes without fsync: a lost or torn record only repeats a step. Several builds may write one record at once. */
-async function writeRecord(path: string, value: unknown): Promise<void> {
+/** Writes without fsync: a lost or torn file only repeats work. Several builds may write one file at once. */
+async function writeText(path: string, text: string): Promise<void> {
   const temporary = `${path}.${randomBytes(4).toString('hex')}.new`;
-  await replaceFile(path, JSON.stringify(value), { temporary, durably: false });
+  await replaceFile(path, text, { temporary, durably: false });
 }
 
 async function removeOldNotes(folder: string): Promise<void> {
@@ -144,7 +144,7 @@ export async function openBuildCache(options: BuildCacheOptions): Promise<BuildC
     },
     async add(record) {
       records.set(record.key, record);
-      await writeRecord(pathOf(record.key), record);
+      await writeText(pathOf(record.key), JSON.stringify(record));
     },
     use(key) {
       const record = records.get(key);
@@ -156,7 +156,7 @@ export async function openBuildCache(options: BuildCacheOptions): Promise<BuildC
       for (const key of [...recentlyUsedKeys]) {
         recentlyUsedKeys.delete(key);
         const record = records.get(key);
-        if (record !== undefined) await writeRecord(pathOf(key), record);
+        if (record !== undefined) await writeText(pathOf(key), JSON.stringify(record));
       }
     },
     async note(subject) {
@@ -169,7 +169,7 @@ export async function openBuildCache(options: BuildCacheOptions): Promise<BuildC
     async addNote(subject, value) {
       const text = JSON.stringify(value);
       if (text.length > MAX_NOTE_BYTES) return;
-      await replaceFile(notePath(subject), text);
+      await writeText(notePath(subject), text);
       await removeOldNotes(noteFolder);
     },
     sweep,

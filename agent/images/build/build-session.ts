@@ -1,6 +1,6 @@
-import type { ImageProgress, RegistryLogin } from '../../../lib/domain/image.ts';
+import type { ImageProgress } from '../../../lib/domain/image.ts';
 import type { Seams } from '../../../lib/seams.ts';
-import type { Slots } from '../../../platform/slots.ts';
+import type { KeyLocks, Slots } from '../../../platform/slots.ts';
 import type { BuildHeader } from '../../../proto/messages.ts';
 import type { RegistrySettings } from '../../../registry/registry-client.ts';
 import type { Executor } from '../../containers/executor/executor.ts';
@@ -10,7 +10,7 @@ import type { FileHelper } from '../../containers/standalone/unpack-process.ts';
 import type { ImageExchange } from '../store/image-exchange.ts';
 import type { Image, ImageStore } from '../store/image-store.ts';
 import type { BuildCache } from './build-cache.ts';
-import type { BuildContext } from './build-context.ts';
+import type { BuildInputs } from './build-inputs.ts';
 import type { CacheMounts } from './cache-mounts.ts';
 import type { RemoteFiles } from './remote-files.ts';
 import type { StepReporter } from './step-reporter.ts';
@@ -23,7 +23,7 @@ export interface SupplyOptions {
   readonly platform: string;
   /** Ask the registry even when the image is on this node. */
   readonly pull: boolean;
-  readonly logins: readonly RegistryLogin[];
+  readonly login: BuildInputs['login'];
   readonly onProgress: (progress: ImageProgress) => void;
   readonly signal: AbortSignal;
 }
@@ -48,13 +48,15 @@ export interface BuilderTools {
   readonly cache: BuildCache;
   readonly cacheMounts: CacheMounts;
   readonly runSlots: Slots;
+  /** Builds that have the same step at the same time run it once, and so get the same layer. */
+  readonly stepLocks: KeyLocks;
   readonly emptyFolder: string;
 }
 
 export interface BuildSession extends BuildDependencies, BuilderTools {
   readonly header: BuildHeader;
   readonly dockerfileName: string;
-  readonly context: BuildContext;
+  readonly inputs: BuildInputs;
   readonly remotes: RemoteFiles;
   readonly reporter: StepReporter;
   /** The build's temporary folder, which is removed at the end. */

@@ -1,11 +1,9 @@
 import { createHash, randomUUID } from 'node:crypto';
-import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { join, posix } from 'node:path';
-import { describeError, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describeError, invalidArgument, SkepError } from '../../../lib/errors.ts';
 import { formatPlatform } from '../../../lib/images/platform.ts';
-import { isIgnored, parseIgnoreFile } from '../../../lib/text/path-pattern.ts';
-import { decodeUserText, MAX_USER_TEXT_BYTES, withLineFeeds } from '../../../lib/text/user-text.ts';
-import { createSlots } from '../../../platform/slots.ts';
+import { createKeyLocks, createSlots } from '../../../platform/slots.ts';
 import type { BuildHeader } from '../../../proto/messages.ts';
 import { createFileHelper } from '../../containers/standalone/unpack-process.ts';
 import { parseDockerfile } from '../dockerfile/parse.ts';
@@ -14,14 +12,13 @@ import type { StageOptions } from '../dockerfile/plan-stage.ts';
 import { machinePlatform } from '../pull/machine-platform.ts';
 import type { Image } from '../store/image-store.ts';
 import { type BuildCache, openBuildCache, type PrunedCache } from './build-cache.ts';
-import { type BuildContext, EMPTY_TAR, receiveContext } from './build-context.ts';
+import { EMPTY_TAR } from './build-context.ts';
+import { type BuildClient, openBuildInputs } from './build-inputs.ts';
 import type { BuildDependencies, BuilderTools, BuildSession } from './build-session.ts';
 import { builtDocument } from './built-document.ts';
 import { openCacheMounts } from './cache-mounts.ts';
 import { clearContainer } from './clear-container.ts';
 import { isBuildContainerId } from './core/build-id.ts';
-import { encodeNames } from './core/file-name.ts';
-import { followPath, type SourceEntry } from './core/source-tree.ts';
 import type { StageState } from './core/stage-files.ts';
 import { openRemoteFiles } from './remote-files.ts';
 import { buildStages } from './stages.ts';
@@ -30,19 +27,16 @@ import { createStepReporter, type Emit } from './step-reporter.ts';
 /** Maximum number of concurrent RUN steps on this node; a compiler can use several processors. */
 const MAX_RUNS_AT_ONCE = 2;
 const MAX_BUILDS = 8;
+/** Compose starts the builds of all its services at once. */
+const MAX_WAITING_BUILDS = 200;
 
 export interface Builder {
   /**
-   * Builds an image from a Dockerfile and a context (a tar archive, compressed or not). The context is not read if the
-   * data cached for the header's `contextKey` is enough. Throws INVALID_ARGUMENT with file, line and column;
-   * FAILED_PRECONDITION with the failed instruction; CANCELLED when `signal` aborts.
+   * Builds an image from a Dockerfile. A context is not read if the data cached for its fingerprint is enough. Throws
+   * INVALID_ARGUMENT with file, line and column; FAILED_PRECONDITION with the failed instruction; CANCELLED when
+   * `signal` aborts.
    */
-  build(
-    header: BuildHeader,
-    context: AsyncIterable<Uint8Array>,
-    emit: Emit,
-    signal: AbortSignal,
-  ): Promise<Image>;
+  build(header: BuildHeader, client: BuildClient, emit: Emit, signal: AbortSignal): Promise<Image>;
   /** Removes cached steps over the limits or last used before `untilMs`; all caches if `all` and `untilMs` is 0. */
   prune(all: boolean, untilMs: number): Promise<PrunedCache>;
   readonly usage: () => { readonly bytes: number; readonly entries: number };
@@ -77,6 +71,7 @@ function stageOptionsOf(header: BuildHeader): StageOptions {
     hostPlatform,
     network: networkOf(header),
     allow: header.allow,
+    namedContexts: header.onDemand?.namedContexts ?? {},
   };
 }
 
@@ -122,13 +117,13 @@ async function finishImage(session: BuildSession, built: StageState): Promise<Im
 /** Returns a function that supplies each image once per build. */
 function suppliedImages(
   dependencies: BuildDependencies,
-  { header, signal }: Pick<BuildSession, 'header' | 'signal'>,
+  { header, inputs, signal }: Pick<BuildSession, 'header' | 'inputs' | 'signal'>,
   hold: (imageId: string) => void,
 ): BuildSession['image'] {
   const supplied = new Map<string, Promise<Image>>();
   return (reference, platform, onProgress) => {
     const key = `${platform} ${reference}`;
-    const options = { platform, pull: header.pull, logins: header.logins, onProgress, signal };
+    const options = { platform, pull: header.pull, login: inputs.login, onProgress, signal };
     const image = supplied.get(key) ?? dependencies.supplyImage(reference, options);
     supplied.set(key, image);
     return image.then((found) => {
@@ -140,7 +135,7 @@ function suppliedImages(
 
 interface BuildCall {
   readonly header: BuildHeader;
-  readonly context: AsyncIterable<Uint8Array>;
+  readonly client: BuildClient;
   readonly emit: Emit;
   readonly signal: AbortSignal;
 }
@@ -153,22 +148,15 @@ async function runBuild(
 ): Promise<Image> {
   const { header, signal } = call;
   const reporter = createStepReporter(call.emit, dependencies.clock);
-  const receive = () =>
-    receiveContext(call.context, header.contextKey, work, {
-      ...tools,
-      signal,
-      helperPath: dependencies.unpackBinaryPath,
-    });
-  const { dockerfilePath = '' } = header;
-  const fromContext =
-    dockerfilePath === '' ? null : await readContextDockerfile(await receive(), dockerfilePath);
-  const text = fromContext?.text ?? header.dockerfile;
-  const name = fromContext?.name ?? (header.dockerfileName || DEFAULT_NAME);
+  const contextTools = { ...tools, signal, helperPath: dependencies.unpackBinaryPath };
+  const inputs = await openBuildInputs(header, call.client, work, contextTools);
+  const { text, name } = inputs.dockerfile;
   const dockerfile = parseDockerfile(text, name, header.buildArgs.BUILDKIT_SYNTAX);
   const options = stageOptionsOf(header);
   const plan = planBuild(dockerfile, options);
   reporter.warn(plan.warnings);
-  const context = fromContext?.context ?? (await receive());
+  // A client that is not asked sends its context now, even if no step needs it.
+  if (header.onDemand === undefined) await inputs.context('', []);
   const holds = new Map<string, () => void>();
   const hold = (imageId: string): void => {
     if (!holds.has(imageId)) holds.set(imageId, dependencies.images.hold(imageId));
@@ -177,7 +165,7 @@ async function runBuild(
     settings: dependencies.registrySettings,
     cache: tools.cache,
     folder: join(work, 'fetched'),
-    secrets: header.secrets,
+    secret: inputs.secret,
     signal,
   });
   const session: BuildSession = {
@@ -185,7 +173,7 @@ async function runBuild(
     ...tools,
     header,
     dockerfileName: name,
-    context,
+    inputs,
     remotes,
     reporter,
     work,
@@ -193,12 +181,12 @@ async function runBuild(
     platform: options.platform,
     signal,
     hold,
-    image: suppliedImages(dependencies, { header, signal }, hold),
+    image: suppliedImages(dependencies, { header, inputs, signal }, hold),
   };
   try {
     const state = await buildStages(session, dockerfile, plan, options);
     const image = await finishImage(session, state);
-    await context.remember();
+    await inputs.remember();
     return image;
   } finally {
     reporter.cancelAll();
@@ -227,6 +215,7 @@ async function openTools(dependencies: BuildDependencies): Promise<BuilderTools>
     cache: await openBuildCache({ folder: join(folder, 'steps'), images, nowMs: clock.nowMs, log }),
     cacheMounts: await openCacheMounts(join(folder, 'cache')),
     runSlots: createSlots(MAX_RUNS_AT_ONCE),
+    stepLocks: createKeyLocks(),
     emptyFolder,
   };
 }
@@ -241,6 +230,8 @@ export async function createBuilder(dependencies: BuildDependencies): Promise<Bu
   const { log, folder } = dependencies;
   await clearLeftovers(dependencies);
   const tools = await openTools(dependencies);
+  const buildSlots = createSlots(MAX_BUILDS, MAX_WAITING_BUILDS);
+  /** Includes those that wait. */
   let builds = 0;
   const maintainCache = async (): Promise<void> => {
     await tools.cache.flush();
@@ -248,17 +239,18 @@ export async function createBuilder(dependencies: BuildDependencies): Promise<Bu
     await tools.cache.sweep(() => builds === 0);
   };
   return {
-    async build(header, context, emit, signal) {
+    async build(header, client, emit, signal) {
       if (builds >= MAX_BUILDS) {
-        throw new SkepError('RESOURCE_EXHAUSTED', `too many builds: ${MAX_BUILDS} are running`, {
-          help: 'try again when one of them is finished',
-        });
+        const reason = `waiting for one of the ${MAX_BUILDS} builds that run on this node`;
+        void emit({ totalSteps: 0, progress: [], warnings: [reason] });
       }
       builds++;
       const work = join(folder, 'work', randomUUID());
       try {
-        await mkdir(work, { mode: 0o700 });
-        return await runBuild(dependencies, tools, { header, context, emit, signal }, work);
+        return await buildSlots.run(async () => {
+          await mkdir(work, { mode: 0o700 });
+          return runBuild(dependencies, tools, { header, client, emit, signal }, work);
+        }, signal);
       } catch (thrown) {
         throw signal.aborted
           ? new SkepError('CANCELLED', 'the build was cancelled', { cause: thrown })
@@ -279,71 +271,4 @@ export async function createBuilder(dependencies: BuildDependencies): Promise<Bu
     usage: () => usageOf(tools.cache),
     cachedSteps: tools.cache.records,
   };
-}
-
-const IGNORE_FILE = '.dockerignore';
-const DEFAULT_NAME = 'Dockerfile';
-
-interface ContextDockerfile {
-  readonly text: string;
-  readonly name: string;
-  /** The context without the Dockerfile and `.dockerignore`, if `.dockerignore` excludes them. */
-  readonly context: BuildContext;
-}
-
-/** Reads a text file of the context; null if it is missing. Symbolic links cannot lead out of the context. */
-async function readContextFile(
-  context: BuildContext,
-  tree: ReadonlyMap<string, SourceEntry>,
-  path: string,
-): Promise<string | null> {
-  const entry = followPath(tree, path);
-  if (entry?.kind !== 'file') return null;
-  if (entry.sizeBytes > MAX_USER_TEXT_BYTES) {
-    throw invalidArgument(`${path} is larger than ${MAX_USER_TEXT_BYTES} bytes`);
-  }
-  const bytes = await readFile(encodeNames(join(await context.folder(), entry.realPath)));
-  return withLineFeeds(decodeUserText(bytes, path));
-}
-
-function withoutFiles(context: BuildContext, paths: readonly string[]): BuildContext {
-  if (paths.length === 0) return context;
-  let removed: Promise<string> | null = null;
-  const remove = async (): Promise<string> => {
-    // List the files before the removal, so that the cached list is complete.
-    await context.entries();
-    const folder = await context.folder();
-    for (const path of paths) await rm(encodeNames(join(folder, path)), { force: true });
-    return folder;
-  };
-  return {
-    ...context,
-    entries: async () => (await context.entries()).filter(({ path }) => !paths.includes(path)),
-    folder: () => {
-      removed ??= remove();
-      return removed;
-    },
-  };
-}
-
-/**
- * Reads the Dockerfile from the context. As in Docker, the default name falls back to `dockerfile`. The client sends
- * the Dockerfile and `.dockerignore` even if they are excluded, so they are removed here. Throws NOT_FOUND.
- */
-async function readContextDockerfile(
-  context: BuildContext,
-  dockerfilePath: string,
-): Promise<ContextDockerfile> {
-  const tree = new Map((await context.entries()).map((entry) => [entry.path, entry]));
-  const path = posix.join('/', dockerfilePath).slice(1);
-  for (const name of path === DEFAULT_NAME ? [path, path.toLowerCase()] : [path]) {
-    const text = await readContextFile(context, tree, name);
-    if (text === null) continue;
-    const patterns = parseIgnoreFile((await readContextFile(context, tree, IGNORE_FILE)) ?? '');
-    const excluded = [name, IGNORE_FILE].filter((file) => isIgnored(patterns, file));
-    return { text, name, context: withoutFiles(context, excluded) };
-  }
-  throw notFound(`the build context has no file ${path}`, {
-    help: 'add the Dockerfile to the context, or give the path of another one',
-  });
 }

@@ -130,7 +130,7 @@ async function unpackArchives(
   matches: readonly SourceMatch[],
   owner: Owner,
 ): Promise<readonly SourceMatch[]> {
-  const context = await target.session.context.folder();
+  const context = await (await target.session.inputs.context('', action.sources)).folder();
   const plainFiles: SourceMatch[] = [];
   for (const match of matches) {
     const [entry] = match.entries;

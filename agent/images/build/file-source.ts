@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { ensureError, hasCode, SkepError } from '../../../lib/errors.ts';
 import { planOverlay } from '../../containers/executor/core/mount-plan.ts';
 import { hasWildcards, matchingPaths } from '../dockerfile/glob.ts';
-import { readAll } from './build-context.ts';
+import { type BuildContext, readAll } from './build-context.ts';
 import type { BuildSession } from './build-session.ts';
 import { type CopyFilter, gatherList, includedEntries } from './core/copy-plan.ts';
 import { pathArgument } from './core/file-name.ts';
@@ -35,7 +35,7 @@ function withPivot(match: SourceMatch, rawPattern: string): SourceMatch {
 const CONTEXT_NAME = 'the context';
 
 function notFound(path: string, where: string): SkepError {
-  const isContext = where === CONTEXT_NAME;
+  const isContext = where.startsWith(CONTEXT_NAME);
   return new SkepError('NOT_FOUND', `${JSON.stringify(path)} does not exist in ${where}`, {
     help: isContext ? 'check the path, and whether .dockerignore excludes the file' : 'check the path',
   });
@@ -89,9 +89,9 @@ export function folderSource(
 }
 
 /** Returns the context as a source. Its digests ignore owners, because copied context files do not keep them. */
-export function contextSource({ context }: Pick<BuildSession, 'context'>): FileSource {
+export function contextSource(context: BuildContext, name = ''): FileSource {
   const matches: FileSource['matches'] = async (patterns, isDeep) =>
-    matchAll(await context.entries(), patterns, isDeep, CONTEXT_NAME);
+    matchAll(await context.entries(), patterns, isDeep, `${CONTEXT_NAME} ${name}`.trim());
   return {
     view: async () => ({ kind: 'folder', path: await context.folder() }),
     matches,

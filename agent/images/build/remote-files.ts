@@ -10,6 +10,7 @@ import type { RegistrySettings } from '../../../registry/registry-client.ts';
 import { createTransport, type HttpAnswer, NoAnswer, type Transport } from '../../../registry/transport.ts';
 import { type RemoteSource, redactCredentials } from '../dockerfile/remote-source.ts';
 import type { BuildCache } from './build-cache.ts';
+import type { BuildInputs } from './build-inputs.ts';
 
 const STALL_TIMEOUT_MS = 30_000;
 export const FETCHED_FILE = 'file';
@@ -130,13 +131,17 @@ const MAX_LISTING_CHARACTERS = 1 << 20;
 const PROXIES = ['http_proxy', 'https_proxy', 'no_proxy', 'HTTP_PROXY', 'HTTPS_PROXY', 'NO_PROXY'];
 
 interface GitTools {
-  readonly secrets: readonly { readonly id: string; readonly value: Uint8Array }[];
+  readonly secret: BuildInputs['secret'];
   readonly signal: AbortSignal;
 }
 
 /** Ignores the node's git settings, disables prompts, and allows no protocol that reads the node's files. */
-function environment(source: GitSource, { secrets }: GitTools, home: string): NodeJS.ProcessEnv {
-  const authorization = authorizationOf(source.address, secrets);
+async function environment(
+  source: GitSource,
+  { secret }: GitTools,
+  home: string,
+): Promise<NodeJS.ProcessEnv> {
+  const authorization = await authorizationOf(source.address, secret);
   const config =
     authorization === null
       ? {}
@@ -171,7 +176,7 @@ async function runGit(
     ['-c', 'umask 022 && exec git "$@"', 'git', ...args],
     {
       cwd: folder,
-      env: environment(source, tools, folder),
+      env: await environment(source, tools, folder),
       signal: tools.signal,
       timeoutMs: GIT_TIMEOUT_MS,
       maxCharacters: MAX_LISTING_CHARACTERS,
@@ -267,20 +272,16 @@ export function pickCommit({ reference }: GitSource, listing: string): FoundComm
  * Returns the authorization header from BuildKit's secret `GIT_AUTH_HEADER` or `GIT_AUTH_TOKEN`. A secret can be
  * limited to one host: `GIT_AUTH_TOKEN.example.org`. Returns null without a secret, or if the address is not HTTPS.
  */
-export function authorizationOf(
-  address: string,
-  secrets: readonly { readonly id: string; readonly value: Uint8Array }[],
-): string | null {
+export async function authorizationOf(address: string, secret: GitTools['secret']): Promise<string | null> {
   const url = new URL(address);
   if (url.protocol !== 'https:') return null;
-  const find = (name: string): string | null => {
-    const secret =
-      secrets.find(({ id }) => id === `${name}.${url.host}`) ?? secrets.find(({ id }) => id === name);
-    return secret === undefined ? null : Buffer.from(secret.value).toString().trim();
+  const find = async (name: string): Promise<string | null> => {
+    const value = (await secret(`${name}.${url.host}`)) ?? (await secret(name));
+    return value === undefined ? null : Buffer.from(value).toString().trim();
   };
-  const header = find('GIT_AUTH_HEADER');
+  const header = await find('GIT_AUTH_HEADER');
   if (header !== null) return `Authorization: ${header}`;
-  const token = find('GIT_AUTH_TOKEN');
+  const token = await find('GIT_AUTH_TOKEN');
   if (token === null) return null;
   return `Authorization: Basic ${Buffer.from(`x-access-token:${token}`).toString('base64')}`;
 }

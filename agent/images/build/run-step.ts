@@ -286,18 +286,17 @@ async function secretMount(
   mount: Extract<RunMount, { kind: 'secret' }>,
   index: number,
 ): Promise<RunMounts> {
-  const secret = session.header.secrets.find((candidate) => candidate.id === mount.id);
+  const secret = await session.inputs.secret(mount.id);
   if (secret === undefined) {
     if (!mount.required) return NO_MOUNTS;
     throw new SkepError('INVALID_ARGUMENT', `the required secret ${mount.id} is missing`, {
       help: `add it with --secret id=${mount.id},src=FILE`,
     });
   }
-  const env =
-    mount.environment === '' ? [] : [`${mount.environment}=${Buffer.from(secret.value).toString()}`];
+  const env = mount.environment === '' ? [] : [`${mount.environment}=${Buffer.from(secret).toString()}`];
   if (mount.target === '') return { ...NO_MOUNTS, env };
   const path = join(session.secretFolder, `${id}-${index}`);
-  await writePrivate(path, secret.value, mount);
+  await writePrivate(path, secret, mount);
   return { ...bindTo(path, mount.target, true, false), env };
 }
 

@@ -37,7 +37,7 @@ export async function buildStages(
   const start = (stage: StagePlan): void => {
     const { index } = stage;
     phases.set(index, 'running');
-    const work = buildStage(tools, stage).then(
+    const work = buildStage({ ...tools, usesCache: usesCache(session.header, stage) }, stage).then(
       (state) => {
         done.set(index, state);
         phases.set(index, 'done');
@@ -73,6 +73,10 @@ export async function buildStages(
   return target;
 }
 
+function usesCache({ noCache, noCacheStages }: BuildSession['header'], { name }: StagePlan): boolean {
+  return !noCache || noCacheStages?.names.includes(name) === false;
+}
+
 /** More stages would only compete for the disk and the processors. */
 export const MAX_STAGES_AT_ONCE = 4;
 
@@ -103,6 +107,7 @@ interface StageTools {
   readonly done: ReadonlyMap<number, StageState>;
   /** Builds a stage that the plan did not include as a dependency, and waits for it. */
   readonly buildOnDemand: (index: number) => Promise<void>;
+  readonly usesCache: boolean;
 }
 
 type SourcesOf = (name: SourceName) => Promise<FileSource>;
@@ -115,11 +120,23 @@ function doneStage({ done }: StageTools, index: number): StageState {
   return state;
 }
 
+/** Returns the paths that a step reads from a context. */
+function contextPatterns({ action }: BuildOperation, name: string | undefined): readonly string[] {
+  if (action.kind === 'copy') return action.sources;
+  if (action.kind !== 'run') return [];
+  return action.mounts.flatMap((mount) =>
+    'from' in mount && mount.from?.kind === 'context' && mount.from.name === name ? [mount.source] : [],
+  );
+}
+
 /** Returns a function that opens the file sources of a step. Image downloads report their progress to `step`. */
-function sourcesOf(tools: StageTools, step: ReportedStep): SourcesOf {
+function sourcesOf(tools: StageTools, operation: BuildOperation, step: ReportedStep): SourcesOf {
   const { session } = tools;
   return async (name) => {
-    if (name.kind === 'context') return contextSource(session);
+    if (name.kind === 'context') {
+      const context = await session.inputs.context(name.name ?? '', contextPatterns(operation, name.name));
+      return contextSource(context, name.name);
+    }
     if (name.kind === 'stage') {
       const { files } = doneStage(tools, name.index);
       const stage = tools.dockerfile.stages[name.index]?.name || `stage ${name.index}`;
@@ -216,22 +233,35 @@ function withPosition(
   return new SkepError(error.code, `${where}: ${error.message}`, { help: error.help, cause: error.cause });
 }
 
+function reuseStep({ tools: { session }, state, step }: StepInput, key: string): CacheRecord | null {
+  const record = session.cache.find(key, state.files.layers);
+  if (record === null) return null;
+  if (record.imageId !== '') session.hold(record.imageId);
+  session.cache.use(key);
+  step.cached(record.imageId);
+  return record;
+}
+
+async function executeStep(input: StepInput, key: string): Promise<CacheRecord> {
+  const record = await runInFolder(input, key);
+  await input.tools.session.cache.add(record);
+  input.step.done(record.imageId);
+  return record;
+}
+
 async function runStep(input: StepInput): Promise<StageState> {
   const { tools, state, operation, sources, step } = input;
   const { session } = tools;
   try {
     session.signal.throwIfAborted();
     const key = operationKey(state.files.key, operation, await inputDigests(session, operation, sources));
-    let record = session.header.noCache ? null : session.cache.find(key, state.files.layers);
-    if (record === null) {
-      record = await runInFolder(input, key);
-      await session.cache.add(record);
-      step.done(record.imageId);
-    } else {
-      if (record.imageId !== '') session.hold(record.imageId);
-      session.cache.use(key);
-      step.cached(record.imageId);
-    }
+    const record = tools.usesCache
+      ? await session.stepLocks(
+          key,
+          async () => reuseStep(input, key) ?? executeStep(input, key),
+          session.signal,
+        )
+      : await executeStep(input, key);
     const isEmpty = record.diffId === null;
     const createdAtMs = session.epoch === null ? record.createdAtMs : session.epoch * 1_000;
     const line = { createdAtMs, createdBy: historyText(operation), isEmpty };
@@ -255,10 +285,10 @@ async function reportInstruction({
   operation,
   step,
 }: Omit<StepInput, 'sources'>): Promise<void> {
-  const { cache, clock, header } = tools.session;
+  const { cache, clock } = tools.session;
   const { files } = state;
   const key = digestOf(Buffer.from(JSON.stringify([files.key, operation.text, operation.config])));
-  if (!header.noCache && cache.find(key, files.layers) !== null) {
+  if (tools.usesCache && cache.find(key, files.layers) !== null) {
     cache.use(key);
     step.cached(files.image);
     return;
@@ -305,7 +335,7 @@ async function runInstruction(
 ): Promise<StageState> {
   if (makesFiles(operation)) {
     const step = startStep(operation);
-    return runStep({ tools, state, operation, sources: sourcesOf(tools, step), step });
+    return runStep({ tools, state, operation, sources: sourcesOf(tools, operation, step), step });
   }
   if (tools.session.header.everyInstruction === true)
     await reportInstruction({ tools, state, operation, step: startStep(operation) });

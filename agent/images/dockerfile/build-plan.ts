@@ -9,7 +9,8 @@ export interface Position {
 }
 
 export type FileSource =
-  | { readonly kind: 'context' }
+  /** Only a named context has a name. */
+  | { readonly kind: 'context'; readonly name?: string }
   | { readonly kind: 'stage'; readonly index: number }
   | { readonly kind: 'image'; readonly reference: string };
 

@@ -1,5 +1,9 @@
 import { describeError, notFound, SkepError } from '../../../lib/errors.ts';
-import { parseReference } from '../../../lib/images/image-reference.ts';
+import {
+  formatReference,
+  parseReference,
+  parseReferenceOrNull,
+} from '../../../lib/images/image-reference.ts';
 import { formatPlatform, parsePlatform } from '../../../lib/images/platform.ts';
 import type { BuildPlan, FileSource, StageBase, StagePlan } from './build-plan.ts';
 import { createExpansionBudget, expandWord, type Scope } from './expand.ts';
@@ -43,8 +47,14 @@ function planBase(dockerfile: Dockerfile, stage: Stage, scope: Scope, options: P
   }
   // Only earlier stages count: `FROM debian AS debian` uses the image.
   const index = findStageAbove(dockerfile, reference, stage.index);
+  if (index === null && reference === 'scratch') return { kind: 'scratch' };
+  const named = findNamedContext(reference, options);
+  if (named?.kind === 'image') return { ...named, platform };
+  if (named !== null) {
+    const reason = `FROM ${quoted(reference)}: a folder cannot be the base of a stage`;
+    throw problem(dockerfile.name, word.position, `${reason}: use FROM scratch and COPY --from=${reference}`);
+  }
   if (index !== null) return { kind: 'stage', index };
-  if (reference === 'scratch') return { kind: 'scratch' };
   checkReference(word, dockerfile.name);
   return { kind: 'image', reference, platform };
 }
@@ -72,7 +82,7 @@ function planDependencies(
   const instructions = instructionsOf(dockerfile, stage, base);
   for (const { body } of instructions) requireAllowed(body, options.allow, scope.syntax);
   const sources: readonly FileSource[] = instructions.flatMap(({ body }) =>
-    sourceWords(body).map((word) => resolveSource(dockerfile, word, stage.index)),
+    sourceWords(body).map((word) => resolveSource(dockerfile, word, stage.index, options)),
   );
   const stages = sources.flatMap((source) => (source.kind === 'stage' ? [source.index] : []));
   if (base.kind === 'stage') stages.push(base.index);
@@ -96,6 +106,11 @@ function findTarget(dockerfile: Dockerfile, target: string): number {
 /** Returns the stages that the target needs. Throws like parseDockerfile, or NOT_FOUND for the target. */
 export function planBuild(dockerfile: Dockerfile, options: PlanOptions): BuildPlan {
   const target = findTarget(dockerfile, options.target);
+  const last = dockerfile.stages[target];
+  if (last !== undefined && findNamedContext(last.name, options) !== null) {
+    const reason = `a named context replaces the stage ${quoted(last.name)}, which is the target`;
+    throw problem(dockerfile.name, last.position, `${reason}: expected a stage that others use`);
+  }
   const values = evaluateGlobals(dockerfile, options);
   const scope: Scope = { syntax: syntaxOf(dockerfile), values, budget: createExpansionBudget() };
   const needed = new Set([target]);
@@ -228,9 +243,36 @@ function findStage(dockerfile: Dockerfile, text: string): number | null {
   return /^\d{1,6}$/.test(text) && Number(text) < dockerfile.stages.length ? Number(text) : null;
 }
 
-/** Resolves `--from` or `from=` in a stage to an earlier stage or an image. */
-export function resolveSource(dockerfile: Dockerfile, word: Word, inStage: number): FileSource {
+/** Returns one text for `alpine`, `alpine:latest` and other spellings of a name. */
+function contextNameOf(text: string): string {
+  const reference = parseReferenceOrNull(text) ?? parseReferenceOrNull(text.toLowerCase());
+  return reference === null ? text : formatReference(reference);
+}
+
+/** Returns the named context that replaces a stage or an image; null if there is none. */
+function findNamedContext(
+  text: string,
+  { namedContexts = {} }: PlanOptions,
+): Exclude<FileSource, { kind: 'stage' }> | null {
+  const found = Object.entries(namedContexts).find(([name]) => contextNameOf(name) === contextNameOf(text));
+  if (found === undefined) return null;
+  const [name, reference] = found;
+  return reference === '' ? { kind: 'context', name } : { kind: 'image', reference };
+}
+
+/** Resolves `--from` or `from=` in a stage to a named context, an earlier stage or an image. */
+export function resolveSource(
+  dockerfile: Dockerfile,
+  word: Word,
+  inStage: number,
+  options: PlanOptions,
+): FileSource {
   const index = findStageAbove(dockerfile, word.text, inStage) ?? findStage(dockerfile, word.text);
+  const named = findNamedContext(
+    index === null ? word.text : (dockerfile.stages[index]?.name ?? ''),
+    options,
+  );
+  if (named !== null) return named;
   if (index !== null && index >= inStage) {
     const description = index === inStage ? 'the stage itself' : 'a later stage';
     throw problem(

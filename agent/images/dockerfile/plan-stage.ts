@@ -111,9 +111,12 @@ function declare(state: PlanState, declaration: ArgumentDeclaration, syntax: Syn
 }
 
 /** Returns a resolver for `--from`. As in BuildKit, a base image's ONBUILD may name stages of the current file. */
-function sourceResolver({ dockerfile, stage }: PlanState, syntax: Syntax): (word: Word) => FileSource {
+function sourceResolver(
+  { dockerfile, stage, options }: PlanState,
+  syntax: Syntax,
+): (word: Word) => FileSource {
   const file = { ...dockerfile, name: syntax.file };
-  return (word) => resolveSource(file, word, stage.index);
+  return (word) => resolveSource(file, word, stage.index, options);
 }
 
 /** Returns the environment of a RUN as `NAME=value` lines: the image's variables first, then the build arguments. */

@@ -142,6 +142,8 @@ export interface PlanOptions {
   readonly hostPlatform: string;
   /** The entitlements granted with `--allow`. */
   readonly allow?: readonly string[];
+  /** What replaces the stages and images of these names: an image, or a folder of the client if empty. */
+  readonly namedContexts?: Readonly<Record<string, string>>;
 }
 
 export interface StageOptions extends PlanOptions {

@@ -98,13 +98,13 @@ describe('the folder of the build cache', { skip: reasonToSkip() }, () => {
     assert.deepEqual(images.intermediates(), []);
   });
 
-  it('keeps the newest 200 notes', async (test) => {
+  it('keeps the newest 500 notes', async (test) => {
     const folder = makeFolder(test);
     const images = await openStore(folder);
     const cache = await openBuildCache({ folder: join(folder, 'steps'), images, nowMs: () => 1, log });
-    for (let number = 0; number < 210; number++) await cache.addNote(`about ${number}`, { number });
-    assert.deepEqual(await cache.note('about 209'), { number: 209 });
+    for (let number = 0; number < 510; number++) await cache.addNote(`about ${number}`, { number });
+    assert.deepEqual(await cache.note('about 509'), { number: 509 });
     assert.equal(await cache.note('about nothing'), null);
-    assert.equal(readdirSync(join(folder, 'steps/notes')).length, 200);
+    assert.equal(readdirSync(join(folder, 'steps/notes')).length, 500);
   });
 });

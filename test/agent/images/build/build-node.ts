@@ -1,5 +1,13 @@
 import { execFileSync } from 'node:child_process';
-import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  chmodSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import type { BuildHeader, BuildInput, BuildMessage } from '../../../../proto/messages.ts';
@@ -87,6 +95,17 @@ function summary(messages: readonly BuildMessage[]): Built {
   return { imageId: result[0] ?? '', messages, output: output.toString(), steps };
 }
 
+/** Saves a successful build for test/docker-clients/current/same-images.test.ts, if that has started this test. */
+function recordBuild({ secrets, ...header }: BuildHeader, context: Buffer): void {
+  const file = process.env.SKEP_RECORD_BUILDS;
+  if (file === undefined) return;
+  const texts = secrets.map(({ id, value }) => [id, Buffer.from(value).toString()]);
+  appendFileSync(
+    file,
+    `${JSON.stringify({ ...header, secrets: texts, context: context.toString('base64') })}\n`,
+  );
+}
+
 /** Starts a real node that can build, with the image `box`. */
 export async function startBuildNode(): Promise<BuildNode> {
   const node = await startLocalNode();
@@ -117,6 +136,7 @@ export async function startBuildNode(): Promise<BuildNode> {
       if (message.contextWanted === true) sendContext();
       onMessage?.(message);
     }
+    recordBuild(header, data);
     return summary(messages);
   };
   const layers: BuildNode['layers'] = async (image) => {

@@ -7,7 +7,6 @@ import {
   parseCacheRecord,
   recordsToDrop,
 } from '../../../../agent/images/build/core/cache-plan.ts';
-import { createMessageQueue } from '../../../../agent/images/build/message-queue.ts';
 import { createOutputTail } from '../../../../agent/images/build/run-step.ts';
 import {
   MAX_STAGES_AT_ONCE,
@@ -17,6 +16,7 @@ import {
 } from '../../../../agent/images/build/stages.ts';
 import type { StagePlan } from '../../../../agent/images/dockerfile/build-plan.ts';
 import { EMPTY_IMAGE_CONFIG } from '../../../../agent/images/store/image-config.ts';
+import { createMessageQueue } from '../../../../platform/message-queue.ts';
 
 function stage(index: number, dependsOn: readonly number[]): StagePlan {
   return {

@@ -69,17 +69,21 @@ describe('the commit of a repository', () => {
     assert.equal(pickCommit(repository({ reference: 'v2' }), listing), null);
   });
 
-  it('is requested with the secret for the host, but never over plain HTTP', () => {
+  it('is requested with the secret for the host, but never over plain HTTP', async () => {
     const secrets = ['GIT_AUTH_TOKEN', 'GIT_AUTH_TOKEN.b.example'].map((id) => ({
       id,
       value: Buffer.from(id),
     }));
+    const secret = async (name: string) => secrets.find(({ id }) => id === name)?.value;
     const basic = (token: string) => Buffer.from(`x-access-token:${token}`).toString('base64');
-    assert.equal(authorizationOf('https://a/x', secrets), `Authorization: Basic ${basic('GIT_AUTH_TOKEN')}`);
+    assert.equal(
+      await authorizationOf('https://a/x', secret),
+      `Authorization: Basic ${basic('GIT_AUTH_TOKEN')}`,
+    );
     assert.match(
-      authorizationOf('https://b.example/x', secrets) ?? '',
+      (await authorizationOf('https://b.example/x', secret)) ?? '',
       new RegExp(basic('GIT_AUTH_TOKEN.b.example')),
     );
-    assert.equal(authorizationOf('http://a/x', secrets), null);
+    assert.equal(await authorizationOf('http://a/x', secret), null);
   });
 });

@@ -170,3 +170,29 @@ describe('the plan of a build', () => {
     assert.deepEqual(plan(text).warnings, []);
   });
 });
+
+describe('named contexts', () => {
+  const namedContexts = { a: 'other:2', two: '', 'docker.io/library/i:1': '' };
+
+  it('replace images, however their names are written', () => {
+    assert.deepEqual(basesOf('FROM a:latest', { namedContexts }), [
+      { kind: 'image', reference: 'other:2', platform: OPTIONS.platform },
+    ]);
+  });
+
+  it('replace stages, which are then not built', () => {
+    const text = 'FROM b AS Two\nFROM c\nCOPY --from=TWO /x /x\nCOPY --from=0 /y /y';
+    assert.deepEqual(
+      plan(text, { namedContexts }).stages.map(({ index }) => index),
+      [1],
+    );
+  });
+
+  it('are refused as the base of a stage if they are folders, and as the target', () => {
+    assert.throws(() => plan('FROM i:1', { namedContexts }), /Dockerfile:1:6: .*a folder cannot be the base/);
+    assert.throws(
+      () => plan('FROM b AS two', { namedContexts }),
+      /replaces the stage "two", which is the target/,
+    );
+  });
+});
