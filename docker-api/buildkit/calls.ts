@@ -1,3 +1,4 @@
+import { digestOf } from '../../lib/images/digest.ts';
 // The calls of BuildKit that buildx makes. `Control/Solve` opens a job and lasts as long as the job. Meanwhile,
 // `LLBBridge/Solve` builds, `Control/Status` streams the progress, and `LLBBridge/Return` ends the job.
 
@@ -9,6 +10,7 @@ import { type GeneratedMessage, messageCodec } from '../../proto/codec.ts';
 import { skep } from '../../proto/generated/skep.js';
 import type {
   BuildkitCacheRecord,
+  BuildkitGraph,
   BuildkitJob,
   BuildkitJobResult,
   BuildkitPrune,
@@ -56,7 +58,7 @@ const CAPABILITIES = [
   'importcaches',
   'frontend.inputs',
   'gateway.evaluate',
-'reference.output',
+  'reference.output',
 ];
 
 async function runJob(request: BuildkitJob, { node, call }: Context): Promise<BuildkitJobResult> {
@@ -92,6 +94,13 @@ async function* watchJob({ name }: { readonly name: string }, { node, call }: Co
   yield* job.status.read();
 }
 
+/** Returns the smallest graph that names an image. Buildx needs one to pass a result on to another target. */
+function graphOf(imageId: string): BuildkitGraph {
+  const { encode } = messageCodec(types.BuildkitOperation);
+  const source = encode({ inputs: [], source: { name: `docker-image://${imageId}` } });
+  return { operations: [source, encode({ inputs: [{ name: digestOf(source) }] })] };
+}
+
 async function solveJob(
   solveRequest: BuildkitSolve,
   { node, call, header }: Context,
@@ -114,7 +123,7 @@ async function solveJob(
     'containerimage.config.digest': imageId,
     ...(references.length === 0 ? {} : { 'image.name': references.join(',') }),
   };
-  const reference = { id: imageId, graph: { operations: [] } };
+  const reference = { id: imageId, graph: graphOf(imageId) };
   return { result: { reference, metadata: { [PASSED_ON]: Buffer.from(imageId) } } };
 }
 
