@@ -98,7 +98,8 @@ async function* watchJob({ name }: { readonly name: string }, { node, call }: Co
 function graphOf(imageId: string): BuildkitGraph {
   const { encode } = messageCodec(types.BuildkitOperation);
   const source = encode({ inputs: [], source: { name: `docker-image://${imageId}` } });
-  return { operations: [source, encode({ inputs: [{ name: digestOf(source) }] })] };
+  const name = digestOf(source);
+  return { operations: [source, encode({ inputs: [{ name }] })], metadata: { [name]: new Uint8Array() } };
 }
 
 async function solveJob(

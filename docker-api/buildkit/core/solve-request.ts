@@ -94,8 +94,10 @@ function requireSupported(job: BuildkitJob, { graph, frontend, options }: Buildk
   }
 }
 
+/** Sorts the options, which arrive in random order: the order of the labels is part of the ID of an image. */
 function withPrefix(options: Options, prefix: string): Readonly<Record<string, string>> {
   const entries = Object.entries(options).filter(([name]) => name.startsWith(prefix));
+  entries.sort(([left], [right]) => (left < right ? -1 : 1));
   return Object.fromEntries(entries.map(([name, value]) => [name.slice(prefix.length), value]));
 }
 

@@ -46,6 +46,10 @@ describe('the request of buildx', () => {
     });
   });
 
+  it('has its labels in a fixed order, so that a second build gives the same image', () => {
+    assert.deepEqual(Object.keys(parse({ 'label:b': '', 'label:a': '' }).header.labels), ['a', 'b']);
+  });
+
   it('is refused with the name of what is not supported', () => {
     for (const [attempt, name] of [
       [() => parse({ requestid: 'frontend.lint' }), /--check and --call/],
