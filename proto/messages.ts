@@ -116,7 +116,7 @@ const OPTIONAL_LISTS: ReadonlySet<string> = new Set(['encryptionKeys', 'moreSubn
 /** The fields that managers send for an item of this kind. */
 type SentFields<Kind extends AssignmentItemKind> = Exclude<
   keyof Extract<AssignmentItem, { readonly kind: Kind }>,
-  'local' | 'links' | 'macAddress'
+  'local' | 'mtu' | 'separatesMembers' | 'links' | 'macAddress'
 >;
 
 const ITEM_FIELDS: { readonly [Kind in AssignmentItemKind]: Readonly<Record<SentFields<Kind>, true>> } = {

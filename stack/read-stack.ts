@@ -143,7 +143,7 @@ export function readProject(
   request: ComposeRequest,
   contents: Contents,
 ): StackAnswer<DesiredProject> {
-  return readScope(name, request, contents, (scope) => {
+  return readScope(name, { ...request, isOneNode: true }, contents, (scope) => {
     const nodeScope: Scope = { ...scope, isOneNode: true };
     return { ...desiredProject(nodeScope), builds: desiredBuilds(nodeScope) };
   });

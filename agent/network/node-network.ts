@@ -16,6 +16,7 @@ import { createEncryption, type Encryption } from './encryption/encryption.ts';
 import { type LocalPart, mergeNetworkState } from './local/core/merge-network-state.ts';
 import { movesQueries } from './mesh/mesh-table.ts';
 import { createNetwork, type Network } from './network.ts';
+import { createPortRelays } from './port-relay.ts';
 
 /** The address of the node for all its containers: gateway and name server. */
 export const RESOLVER_ADDRESS = GATEWAY_ADDRESS;
@@ -249,6 +250,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     ownAddress: RESOLVER_ADDRESS,
     clock: options.clock,
   });
+  const relays = createPortRelays(options);
   const state: NodeNetworkState = {
     options,
     encryption: null,
@@ -326,8 +328,8 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
       // Even without ports, adopted containers need the name server and a configured network.
       if (ports.length === 0 && state.ports.length === 0 && state.links.size === 0) return;
       state.ports = ports;
-      const network = await waitUntilReady(state, 'published ports');
-      network.publish(ports);
+      const [network] = await Promise.all([waitUntilReady(state, 'published ports'), relays.set(ports)]);
+      network.publish(state.ports);
       await withTimeout(options.clock, 'published ports', network.applied());
     },
     encryption: () => state.encryption,
@@ -337,6 +339,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     nodeId: () => state.facts.nodeId,
     close: async () => {
       resolvers.close();
+      await relays.set([]);
       await state.encryption?.close();
       await state.current?.dns.close();
       await state.current?.network.close();

@@ -53,7 +53,11 @@ export function attachedIn(
   // The link would drop packets of a route with a larger MTU, and it keeps the MTU with which it was created.
   const linkName = taskLinkName(containerId);
   const linkMtu = inUse.state?.links.find(({ name }) => name === linkName)?.mtu ?? link;
-  return attachedAddresses(attachments, networks, { encryptedMtu: Math.min(linkMtu, encrypted), ipv6 });
+  return attachedAddresses(attachments, networks, {
+    encryptedMtu: Math.min(linkMtu, encrypted),
+    ipv6,
+    linkMtu,
+  });
 }
 
 export function allLinkAddresses(

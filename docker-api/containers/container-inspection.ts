@@ -57,13 +57,13 @@ type PortMap = Readonly<
 
 function portMap(ports: readonly PortBinding[], defaultAddress: string): PortMap {
   const map: Record<string, { HostIp: string; HostPort: string }[]> = {};
-  for (const { containerPort, protocol, hostAddress, hostPort } of ports) {
+  for (const { containerPort, protocol, hostAddress, hostPort, lastHostPort } of ports) {
     const key = `${containerPort}/${protocol}`;
     map[key] = [
       ...(map[key] ?? []),
       {
         HostIp: hostAddress === '' ? defaultAddress : hostAddress,
-        HostPort: hostPort === 0 ? '' : String(hostPort),
+        HostPort: hostPort === 0 ? '' : [hostPort, lastHostPort ?? []].flat().join('-'),
       },
     ];
   }

@@ -150,13 +150,7 @@ export function endpointOf(name: string, endpoint: Fields): LocalNetworkSpec {
   const address6 = fixed.text('IPv6Address');
   if (fixed.texts('LinkLocalIPs').length > 0)
     throw invalidField(fixed, 'LinkLocalIPs', 'containers only get the addresses of their networks');
-  if ((endpoint.number('GwPriority') ?? 0) !== 0)
-    throw invalidField(
-      endpoint,
-      'GwPriority',
-      'the first network is the default gateway',
-      'put that network first',
-    );
+  const gatewayPriority = endpoint.number('GwPriority') ?? 0;
   const links = parseLinks(endpoint);
   const driverOpts = endpoint.textMap('DriverOpts');
   return {
@@ -165,6 +159,7 @@ export function endpointOf(name: string, endpoint: Fields): LocalNetworkSpec {
     ...(address === '' ? {} : { address }),
     ...(address6 === '' ? {} : { address6 }),
     ...(links === undefined ? {} : { links }),
+    ...(gatewayPriority === 0 ? {} : { gatewayPriority }),
     ...(Object.keys(driverOpts).length === 0 ? {} : { driverOpts }),
   };
 }

@@ -37,6 +37,7 @@ function endpointJson(
     IPAMConfig: requestedAddresses(attachment),
     Links: orNull(links),
     DriverOpts: Object.keys(driverOpts).length === 0 ? null : driverOpts,
+    ...(attachment.gatewayPriority === undefined ? {} : { GwPriority: attachment.gatewayPriority }),
     NetworkID: networkId,
     EndpointID: '',
     // An empty MAC address means that the container is stopped, and so has no gateway.

@@ -1,5 +1,6 @@
 import type { Network, NetworkDriver, NetworkSpec } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
+import { bridgeWarnings } from '../../lib/network/bridge-options.ts';
 import { passesLabelTest } from '../../lib/text/labels.ts';
 import { parseBoolean } from '../../lib/text/units.ts';
 import { removeUnused } from '../../platform/unused-networks.ts';
@@ -253,6 +254,7 @@ function optionsOf(
   const { encrypted, ...others } = body.textMap('Options');
   if (driver !== 'overlay') {
     const options = body.textMap('Options');
+    for (const warning of bridgeWarnings(options)) warn(warning);
     return Object.keys(options).length === 0 ? {} : { options };
   }
   for (const name of Object.keys(others)) warn(`Options: "${name}" has no effect with the driver overlay`);

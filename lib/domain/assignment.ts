@@ -37,6 +37,10 @@ export interface NetworkItem {
   readonly encrypted?: boolean;
   /** True for a network of this node only; managers never send one. */
   readonly local?: boolean;
+  /** Only in local networks: the largest packets; absent = those of the link. */
+  readonly mtu?: number;
+  /** Only in local networks: true when the members cannot reach each other. */
+  readonly separatesMembers?: boolean;
 }
 
 /** The DNS, VIP and routing mesh data of a service. */

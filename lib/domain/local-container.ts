@@ -11,11 +11,13 @@ export interface RestartRule {
 
 export interface PortBinding {
   readonly protocol: PortProtocol;
-  /** Empty = all addresses of the node. */
+  /** Empty = all addresses of the node; `0.0.0.0` or `::` = all of one family. */
   readonly hostAddress: string;
   /** 0 in a specification = any free port. */
   readonly hostPort: number;
   readonly containerPort: number;
+  /** Only in a specification: the container gets one free port from `hostPort` to this one. */
+  readonly lastHostPort?: number;
 }
 
 /** A network of the node, or an attachable network of the cluster, that a container joins. */
@@ -30,6 +32,8 @@ export interface LocalNetworkSpec {
   readonly links?: readonly string[];
   /** Only shown by inspect. */
   readonly driverOpts?: Labels;
+  /** The network with the highest one has the default route and the published ports; absent = 0. */
+  readonly gatewayPriority?: number;
 }
 
 /** A container of one node, independent of the cluster. */

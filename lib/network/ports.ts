@@ -150,7 +150,10 @@ export function nodePorts({ api, dataPath, transfer }: ChosenPorts): readonly No
 }
 
 /** Formats an address of the node: `0.0.0.0:8080`, `[::1]:8080`. */
-export function hostEndpoint({ hostAddress, hostPort }: PortBinding): string {
+export function hostEndpoint({
+  hostAddress,
+  hostPort,
+}: Pick<PortBinding, 'hostAddress' | 'hostPort'>): string {
   const address = hostAddress === '' ? '0.0.0.0' : hostAddress;
   return `${address.includes(':') ? `[${address}]` : address}:${hostPort}`;
 }

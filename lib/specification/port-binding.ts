@@ -34,7 +34,7 @@ function splitParts(text: string, ports: string): PortParts {
 
 /**
  * Parses a value of `run --publish`: `[[ADDRESS:]PORT:]CONTAINER_PORT[/PROTOCOL]` with ports or ranges. For an empty,
- * missing or 0 port, the node chooses one. Throws UsageError.
+ * missing or 0 port, the node chooses one; from a range for a single container port, too. Throws UsageError.
  */
 export function parsePortBinding(text: string): readonly PortBinding[] {
   const refuse = (why: string) => refuseBinding(text, why);
@@ -43,15 +43,16 @@ export function parsePortBinding(text: string): readonly PortBinding[] {
   const containerPorts = parsePortRange(container, refuse);
   const hostPorts = host === undefined || host === '' ? undefined : parsePortRange(host, refuse, 0);
   const count = countPorts(containerPorts);
-  if (hostPorts !== undefined && countPorts(hostPorts) !== count) {
+  if (hostPorts !== undefined && count > 1 && countPorts(hostPorts) !== count) {
     const hostCount = countPorts(hostPorts);
     throw refuse(`the host range has ${hostCount} ports, but the container range has ${count}`);
   }
   return Array.from({ length: count }, (_, offset) => ({
     protocol,
-    hostAddress: address === '0.0.0.0' ? '' : address,
+    hostAddress: address,
     hostPort: hostPorts === undefined ? 0 : hostPorts.first + offset,
     containerPort: containerPorts.first + offset,
+    ...(hostPorts !== undefined && countPorts(hostPorts) > count ? { lastHostPort: hostPorts.last } : {}),
   }));
 }
 

@@ -46,10 +46,15 @@ function validatePort(subject: string, port: PortBinding): void {
   requireOneOf(subject, 'the protocol of a port', port.protocol, ['tcp', 'udp', 'sctp']);
   requireInteger(subject, 'a published port', port.hostPort, { min: 0, max: MAX_PORT });
   requireInteger(subject, 'a container port', port.containerPort, { min: 1, max: MAX_PORT });
-  if (port.hostAddress !== '' && parseAddress(port.hostAddress) === undefined) {
-    const problem = `ports can only be published on IPv4 addresses, not on ${quote(port.hostAddress)}`;
-    throw invalid(subject, problem);
+  const { hostAddress, hostPort, lastHostPort, protocol } = port;
+  if (lastHostPort !== undefined) {
+    requireInteger(subject, 'the first port of a range', hostPort, { min: 1, max: MAX_PORT });
+    requireInteger(subject, 'the last port of a range', lastHostPort, { min: hostPort, max: MAX_PORT });
   }
+  if (hostAddress === '' || parseAddress(hostAddress) !== undefined) return;
+  if (parseAddress6(hostAddress) === undefined)
+    throw invalid(subject, `cannot publish a port on ${quote(hostAddress)}: it is not an IP address`);
+  if (protocol === 'sctp') throw invalid(subject, 'SCTP ports can only be published on IPv4 addresses');
 }
 
 function validateExposedPorts(subject: string, { exposedPorts = [] }: LocalContainerSpec): void {

@@ -31,6 +31,8 @@ export interface ComposeRequest {
   readonly folder: string;
   /** The directory for `~`. */
   readonly home?: string;
+  /** True when the files describe containers of one node. */
+  readonly isOneNode?: boolean;
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Files of variables; absent = `.env` next to the first file, if it exists. */
   readonly environmentFiles?: readonly string[];
@@ -122,6 +124,7 @@ export function composeStack(
     findings,
     folder,
     root: start,
+    isOneNode: request.isOneNode,
     home,
     lookUp: (name: string) => ownEntry(environment, name),
   };

@@ -18,6 +18,7 @@ export interface Project {
   /** The directory of the whole stack, for names in messages. */
   readonly root: string;
   readonly home: string | undefined;
+  readonly isOneNode?: boolean | undefined;
 }
 
 /** A file with its variables replaced, whose services are read on demand. */
@@ -27,8 +28,8 @@ export interface OpenFile {
   readonly project: Project;
 }
 
-export function readContextOf({ findings, folder, home }: Project): ReadContext {
-  return { findings, resolvePath: (path) => resolveFrom(folder, home, path) };
+export function readContextOf({ findings, folder, home, isOneNode }: Project): ReadContext {
+  return { findings, isOneNode, resolvePath: (path) => resolveFrom(folder, home, path) };
 }
 
 /** Returns the documents of a file with variables replaced; none after an error. */

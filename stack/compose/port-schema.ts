@@ -26,13 +26,15 @@ function longForm(
   { publishMode, targetPort, publishedPort, protocol }: PortConfig,
   address: string,
   place: Position,
+  lastPort?: number,
 ): Value {
+  const published = lastPort === undefined ? publishedPort : `${publishedPort}-${lastPort}`;
   return mapping(
     [
-      ...(EVERY_ADDRESS.includes(address) ? [] : ([['host_ip', scalar(address, place)]] as const)),
+      ...(address === '' ? [] : ([['host_ip', scalar(address, place)]] as const)),
       ['mode', scalar(publishMode, place)],
       ['target', scalar(targetPort, place)],
-      ...(publishedPort === 0 ? [] : ([['published', scalar(publishedPort, place)]] as const)),
+      ...(publishedPort === 0 ? [] : ([['published', scalar(published, place)]] as const)),
       ['protocol', scalar(protocol, place)],
     ],
     place,
@@ -45,6 +47,12 @@ function readShort(written: string, place: Position, path: string, context: Read
     if (written.includes('=')) throw new SkepError('INVALID_ARGUMENT', `invalid port ${quote(written)}`);
     const found = parsePublish(ports);
     const plain = address.replace(/^\[(.*)\]$/, '$1');
+    if (context.isOneNode !== true)
+      return found.map((port) => longForm(port, EVERY_ADDRESS.includes(plain) ? '' : plain, place));
+    // A container gets one port of a range, and a service all of them.
+    const [first, second] = found;
+    if (first !== undefined && first.targetPort === second?.targetPort)
+      return [longForm(first, plain, place, found.at(-1)?.publishedPort)];
     return found.map((port) => longForm(port, plain, place));
   } catch (thrown) {
     if (!(thrown instanceof SkepError)) throw thrown;
@@ -57,14 +65,14 @@ function readShort(written: string, place: Position, path: string, context: Read
   }
 }
 
-/** Converts `published` to a number. Rejects a range, because a service cannot pick one free port from a range. */
+/** Converts `published` to a number. Rejects a range for a service, which cannot pick one free port from it. */
 function withPublished(port: Value, path: string, context: ReadContext): Value {
   const published = valueAt(port, 'published');
   if (port.kind !== 'mapping' || published === undefined) return port;
   const entries = new Map(port.entries);
-  const read = /^\d+-\d+$/.test(textOf(published) ?? '')
-    ? undefined
-    : number.read(published, `${path}.published`, context);
+  const isRange = /^\d+-\d+$/.test(textOf(published) ?? '');
+  if (isRange && context.isOneNode === true) return port;
+  const read = isRange ? undefined : number.read(published, `${path}.published`, context);
   if (read === undefined) {
     context.findings.error(
       published.place,

@@ -10,6 +10,8 @@ export interface ReadContext {
   readonly findings: Findings;
   /** Resolves a path that starts with `.` or `~` to an absolute path. */
   readonly resolvePath: (path: string) => string;
+  /** True for containers of one node, whose ports differ from those of services. */
+  readonly isOneNode?: boolean | undefined;
 }
 
 /**

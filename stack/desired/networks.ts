@@ -1,4 +1,5 @@
 import type { NetworkSpec } from '../../lib/domain/objects.ts';
+import { bridgeWarnings } from '../../lib/network/bridge-options.ts';
 import { STACK_LABEL } from '../../lib/text/labels.ts';
 import { quote } from '../../lib/text/requirements.ts';
 import { validateAddressing, validateNetworkSpec } from '../../lib/validation/network-spec.ts';
@@ -77,16 +78,42 @@ function driverOf(path: string, network: Value | undefined, scope: Scope): Netwo
   return 'overlay';
 }
 
-function networkSpec(scope: Scope, key: string, network: Value | undefined): NetworkSpec {
-  const path = `networks.${key}`;
-  const found = addressing(network, path, scope);
-  warnOfUnused(path, network, scope);
+function overlayOptions(
+  path: string,
+  network: Value | undefined,
+  scope: Scope,
+): Pick<NetworkSpec, 'encrypted'> {
   const encrypted = textOf(valueAt(network, 'driver_opts', 'encrypted'));
   for (const [name, { place }] of entriesOf(valueAt(network, 'driver_opts'))) {
     if (name === 'encrypted') continue;
     const why = name === MTU_OPTION ? "the MTU depends on the nodes' interfaces" : '';
     scope.findings.warn(place, `${path}: the driver option ${quote(name)} has no effect`, why);
   }
+  return encrypted === undefined || encrypted === 'false' ? {} : { encrypted: true };
+}
+
+/** The node checks the options when it creates the network. */
+function localOptions(
+  path: string,
+  network: Value | undefined,
+  scope: Scope,
+): Pick<NetworkSpec, 'options' | 'encrypted'> {
+  const written = valueAt(network, 'driver_opts');
+  if (written === undefined) return {};
+  const { encrypted = 'false', ...options } = textMapOf(written);
+  for (const warning of bridgeWarnings(options)) scope.findings.warn(written.place, `${path}: ${warning}`);
+  return {
+    ...(encrypted === 'false' ? {} : { encrypted: true }),
+    ...(Object.keys(options).length === 0 ? {} : { options }),
+  };
+}
+
+function networkSpec(scope: Scope, key: string, network: Value | undefined): NetworkSpec {
+  const path = `networks.${key}`;
+  const found = addressing(network, path, scope);
+  warnOfUnused(path, network, scope);
+  const options =
+    scope.isOneNode === true ? localOptions(path, network, scope) : overlayOptions(path, network, scope);
   const ipv6 = isTrue(valueAt(network, 'enable_ipv6')) || found.subnet6 !== undefined;
   return {
     name: clusterName(scope.stack, key, network),
@@ -97,7 +124,7 @@ function networkSpec(scope: Scope, key: string, network: Value | undefined): Net
     ingress: false,
     ...found,
     ...(ipv6 ? { ipv6 } : {}),
-    ...(encrypted === undefined || encrypted === 'false' ? {} : { encrypted: true }),
+    ...options,
   };
 }
 

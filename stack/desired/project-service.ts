@@ -2,7 +2,7 @@ import type { ContainerSpec, Mount } from '../../lib/domain/container-spec.ts';
 import type { LocalContainerSpec, LocalNetworkSpec, PortBinding } from '../../lib/domain/local-container.ts';
 import type { Labels, NetworkSpec, ServiceSpec } from '../../lib/domain/objects.ts';
 import { SkepError, tryOr } from '../../lib/errors.ts';
-import { EVERY_ADDRESS } from '../../lib/network/port-access.ts';
+import { isSameData } from '../../lib/same-data.ts';
 import { blankServiceSpec } from '../../lib/services/blank-service.ts';
 import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../lib/services/file-versions.ts';
 import { controlGroupFields, securityOptions } from '../../lib/specification/container-fields.ts';
@@ -74,8 +74,9 @@ const DEPLOY = {
 };
 
 function portsOf({ findings }: Scope, service: Value): readonly PortBinding[] {
-  return itemsOf(valueAt(service, 'ports')).map((port) => {
+  const ports = itemsOf(valueAt(service, 'ports')).map((port) => {
     const address = textOf(valueAt(port, 'host_ip')) ?? '';
+    const [hostPort = 0, lastHostPort] = textOf(valueAt(port, 'published'))?.split('-').map(Number) ?? [];
     const allowed = valueAt(port, 'x-allow');
     if (allowed !== undefined) {
       findings.error(
@@ -86,11 +87,17 @@ function portsOf({ findings }: Scope, service: Value): readonly PortBinding[] {
     }
     return {
       protocol: (textOf(valueAt(port, 'protocol')) ?? 'tcp') as PortBinding['protocol'],
-      hostAddress: EVERY_ADDRESS.includes(address) ? '' : address,
-      hostPort: Number(textOf(valueAt(port, 'published')) ?? 0),
+      hostAddress: address,
+      hostPort,
+      ...(lastHostPort === undefined ? {} : { lastHostPort }),
       containerPort: Number(textOf(valueAt(port, 'target'))),
     };
   });
+  // A port on all addresses includes the same port on all addresses of one family.
+  const isIncluded = (port: PortBinding) =>
+    ['0.0.0.0', '::'].includes(port.hostAddress) &&
+    ports.some((other) => isSameData(other, { ...port, hostAddress: '' }));
+  return ports.filter((port) => !isIncluded(port));
 }
 
 /** Returns the networks of a container, with the service name as an alias. */
@@ -114,12 +121,14 @@ function networksOf(
       textOf(valueAt(options, word)),
     );
     const aliases = textListOf(valueAt(options, 'aliases'));
+    const gatewayPriority = Number(textOf(valueAt(options, 'gw_priority')) ?? 0);
     return [
       {
         network,
         aliases: [...new Set([key, ...aliases])],
         ...(address === undefined ? {} : { address }),
         ...(address6 === undefined ? {} : { address6 }),
+        ...(gatewayPriority === 0 ? {} : { gatewayPriority }),
       },
     ];
   });

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
 import { after, before, describe, it } from 'node:test';
 import { execInHost, killDaemon, releaseDaemon } from '../../playground/playground.ts';
 import { awaitUp, bringUp, eventually, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
+import { WITH_NODE } from './with-node.ts';
 
 const IMAGE = 'hello-web:1';
 /** A query for the IPv4 address of `web` with its length, for printf. */
@@ -18,11 +18,6 @@ socket.on('message', (query, { port, address }) => {
   socket.send([query, Buffer.from('c00c00010001000000010004c0000207', 'hex')], port, address);
 });`,
 ];
-/** The flags that give a container this machine's Node.js. */
-const WITH_NODE = [
-  `-v ${process.execPath}:/node:ro`,
-  ...['/lib', '/lib64', '/usr'].filter(existsSync).map((folder) => `-v ${folder}:${folder}:ro`),
-].join(' ');
 
 describe('the name server of containers', { skip }, () => {
   let cluster: TestCluster;

@@ -1,5 +1,6 @@
 import { describeError, SkepError } from '../../../lib/errors.ts';
 import { shortId } from '../../../lib/identifiers.ts';
+import { bridgeOptionsOf } from '../../../lib/network/bridge-options.ts';
 import { isHostname } from '../../../lib/text/names.ts';
 import type { LinkMembership } from '../../network/container-links.ts';
 import { chooseAddress, type UsedAddress } from '../../network/local/core/address-choice.ts';
@@ -19,6 +20,12 @@ import type { LocalContext, LocalRecord } from './local-context.ts';
 export function membershipOf(stored: StoredContainer): LinkMembership {
   const { macAddress: mac } = stored.spec;
   return { attachments: attachmentsOf(stored), local: isOnBridge(stored.spec), mac };
+}
+
+/** Returns the address that a network of the container sets for published ports; empty = all. */
+export function defaultHostAddress({ networks }: LocalContext, { joined = [] }: StoredContainer): string {
+  const options = joined.map(({ networkId }) => bridgeOptionsOf(networks.local(networkId)?.spec.options));
+  return options.find(({ hostAddress }) => hostAddress !== undefined)?.hostAddress ?? '';
 }
 
 /** Returns the host name that the user has set, if other containers can look it up. */

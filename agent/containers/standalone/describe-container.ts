@@ -180,6 +180,7 @@ function shownNetwork(joined: JoinedNetwork): ContainerAttachmentMessage {
   const { networkId, name, address, address6, aliases } = joined;
   const { wantedAddress, wantedAddress6, links = [], driverOpts = {} } = joined;
   return {
+    ...(joined.gatewayPriority === undefined ? {} : { gatewayPriority: joined.gatewayPriority }),
     networkId,
     network: name,
     address,

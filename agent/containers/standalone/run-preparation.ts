@@ -1,17 +1,21 @@
-import { createSocket } from 'node:dgram';
-import { createServer } from 'node:net';
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type { LocalContainerSpec, PortBinding } from '../../../lib/domain/local-container.ts';
-import { failedPrecondition, invalidArgument, SkepError } from '../../../lib/errors.ts';
-import type { Random } from '../../../lib/seams.ts';
+import { failedPrecondition } from '../../../lib/errors.ts';
 import type { ResolvedImage } from '../../images/store/image-store.ts';
 import type { LocalPort } from '../../network/core/address.ts';
 import { externalServers } from '../../network/dns/core/resolvers.ts';
 import type { ContainerNetwork, ContainerRequest } from '../executor/executor.ts';
 import { containerRequest } from '../request/container-request.ts';
-import { isInNetworkState, joinNetworks, macvlanLinkOf, membershipOf } from './container-networks.ts';
+import { choosePorts } from './choose-ports.ts';
+import {
+  defaultHostAddress,
+  isInNetworkState,
+  joinNetworks,
+  macvlanLinkOf,
+  membershipOf,
+} from './container-networks.ts';
 import { beginRun, type StoredContainer } from './core/container-record.ts';
-import { freePort, portInUseError, requireFree, type UsedPort, wantedBindings } from './core/host-ports.ts';
+import { requireFree, type UsedPort, wantedBindings } from './core/host-ports.ts';
 import { hasOwnAddress, isOnBridge, isOnMacvlan, mainAddress } from './core/joined-networks.ts';
 import { findOnNode } from './find-container.ts';
 import {
@@ -84,9 +88,39 @@ function usedPorts(context: LocalContext, except: string): readonly UsedPort[] {
 }
 
 export function localPorts(records: Iterable<LocalRecord>): readonly LocalPort[] {
-  return [...records].flatMap(({ stored: { address, ports } }) =>
-    ports.map((port) => ({ ...port, address })),
+  return [...records].flatMap(({ stored: { address, ports, joined = [], publishesIpv6 } }) => {
+    const address6 = joined.find((network) => network.address === address)?.address6;
+    return ports.map((port) => ({
+      ...port,
+      hostAddress: port.hostAddress === '' && publishesIpv6 !== true ? '0.0.0.0' : port.hostAddress,
+      address,
+      ...(address6 === undefined ? {} : { address6 }),
+    }));
+  });
+}
+
+/** Chooses ports for one container at a time, so that containers that start together get different ones of a range. */
+const choosing = new WeakMap<LocalContext['records'], Promise<unknown>>();
+
+/** Chooses the ports and calls `take`, which has to record them without an `await`. */
+function takePorts(
+  context: LocalContext,
+  id: string,
+  wanted: readonly PortBinding[],
+  take: (ports: readonly PortBinding[]) => void,
+): Promise<void> {
+  const used = () => usedPorts(context, id);
+  const taken = (choosing.get(context.records) ?? Promise.resolve()).then(async () => {
+    const ports = await choosePorts(wanted, used, context.random);
+    // A service may have taken a port in the meantime.
+    for (const port of ports) requireFree(port, used());
+    take(ports);
+  });
+  choosing.set(
+    context.records,
+    taken.catch(() => undefined),
   );
+  return taken;
 }
 
 /** Returns the stream options of the user who is starting the container. The keeper has defaults for the rest. */
@@ -149,99 +183,21 @@ export async function prepareRun(context: LocalContext, record: LocalRecord): Pr
   const exposed = [...image.image.config.exposedPorts, ...(spec.exposedPorts ?? [])];
   const wanted =
     hasOwnAddress(spec) && !isOnMacvlan(record.stored)
-      ? wantedBindings(spec.ports, spec.publishAll, exposed)
+      ? wantedBindings(spec.ports, spec.publishAll, exposed, defaultHostAddress(context, record.stored))
       : [];
-  const used = () => usedPorts(context, id);
-  const ports = wanted.length === 0 ? [] : await choosePorts(wanted, used, context.random);
-  // Another start may have taken a port in the meantime. There is no `await` between this check and `beginRun`.
-  for (const port of ports) requireFree(port, used());
-  const onBridge = bridgeAddress === '' ? {} : { bridgeAddress };
-  const address = mainAddress({ ...record.stored, ...onBridge });
-  const keeper = context.keeperInstance();
-  record.stored = beginRun(record.stored, { keeper, address, ports, ...onBridge });
+  const begin = (ports: readonly PortBinding[]): void => {
+    const onBridge = bridgeAddress === '' ? {} : { bridgeAddress };
+    const address = mainAddress({ ...record.stored, ...onBridge });
+    const keeper = context.keeperInstance();
+    record.stored = beginRun(record.stored, { keeper, address, ports, ...onBridge });
+  };
+  if (wanted.length === 0) begin([]);
+  else await takePorts(context, id, wanted, begin);
   if (isInNetworkState(context, record.stored)) context.networks.changed();
   const request = requestOf(context, record, image, network, volumeFolders);
   await Promise.all([
     context.files.save(record.stored),
-    ports.length === 0 ? undefined : context.network.publish(localPorts(context.records.values())),
+    wanted.length === 0 ? undefined : context.network.publish(localPorts(context.records.values())),
   ]);
   return request;
-}
-
-/** The number of automatically chosen ports to try, because processes of the node may use some of them. */
-const MAX_TRIES = 64;
-
-type ProbeResult = 'free' | 'taken' | 'no-address';
-
-function resultOf(error: NodeJS.ErrnoException): ProbeResult {
-  if (error.code === 'EADDRNOTAVAIL') return 'no-address';
-  return error.code === 'EADDRINUSE' ? 'taken' : 'free';
-}
-
-/** Reports whether a process of the node uses the port, by listening on it. */
-function probe({ protocol, hostAddress, hostPort }: PortBinding): Promise<ProbeResult> {
-  const address = hostAddress === '' ? '0.0.0.0' : hostAddress;
-  return new Promise((resolve) => {
-    if (protocol === 'tcp') {
-      const server = createServer();
-      server.once('error', (error) => resolve(resultOf(error)));
-      server.listen({ host: address, port: hostPort, exclusive: true }, () =>
-        server.close(() => resolve('free')),
-      );
-    } else if (protocol === 'udp') {
-      const socket = createSocket('udp4');
-      socket.once('error', (error) => {
-        socket.close();
-        resolve(resultOf(error));
-      });
-      socket.bind({ address, port: hostPort, exclusive: true }, () => socket.close(() => resolve('free')));
-    } else resolve('free');
-  });
-}
-
-/** Reports whether no process of the node uses the port. Throws INVALID_ARGUMENT for an address of another machine. */
-async function isAvailable(binding: PortBinding): Promise<boolean> {
-  const result = await probe(binding);
-  if (result === 'no-address') {
-    throw invalidArgument(
-      `cannot publish a port on ${binding.hostAddress}: this node does not have the address`,
-      { help: 'use an address of this node, or omit it to publish on all addresses' },
-    );
-  }
-  return result === 'free';
-}
-
-async function choosePort(
-  binding: PortBinding,
-  used: readonly UsedPort[],
-  random: Random,
-): Promise<PortBinding> {
-  if (binding.hostPort !== 0) {
-    requireFree(binding, used);
-    if (await isAvailable(binding)) return binding;
-    throw portInUseError(binding, 'a process on the node');
-  }
-  for (let attempt = 0; attempt < MAX_TRIES; attempt++) {
-    const hostPort = freePort(binding, used, random.fraction());
-    if (hostPort === null) break;
-    const chosen = { ...binding, hostPort };
-    if (await isAvailable(chosen)) return chosen;
-  }
-  throw new SkepError('RESOURCE_EXHAUSTED', `no free ${binding.protocol} port on this node`, {
-    help: 'choose a port yourself, or remove containers that publish ports',
-  });
-}
-
-/** Returns the bindings with free node ports. Throws ALREADY_EXISTS when a requested port is in use. */
-async function choosePorts(
-  wanted: readonly PortBinding[],
-  used: () => readonly UsedPort[],
-  random: Random,
-): Promise<readonly PortBinding[]> {
-  const chosen: PortBinding[] = [];
-  for (const binding of wanted) {
-    const alreadyChosen = chosen.map((port) => ({ ...port, holder: 'the container itself' }));
-    chosen.push(await choosePort(binding, [...used(), ...alreadyChosen], random));
-  }
-  return chosen;
 }

@@ -102,12 +102,12 @@ export function routerAddress6(routerAddress: string): string {
 /** A port of this node that leads to one of its containers, independent of the cluster's published ports. */
 export interface LocalPort {
   readonly protocol: PortProtocol;
-  /** An IPv4 or IPv6 address; empty for all addresses of the node, in the container's families. */
+  /** An IPv4 or IPv6 address; empty for all addresses of the node, `0.0.0.0` or `::` for all of one family. */
   readonly hostAddress: string;
   readonly hostPort: number;
   /** The container's address in the node-local pool. */
   readonly address: string;
-  /** Absent when the port is not available over IPv6. */
+  /** Absent when the container has no IPv6 address; `port-relay.ts` then serves IPv6 clients. */
   readonly address6?: string;
   readonly containerPort: number;
 }

@@ -4,7 +4,14 @@ import { CONTAINER_LINK, CONTAINER_LINK_INDEX, GATEWAY_MAC } from '../core/names
 import { type SendNetlink, sendAll } from '../kernel-port.ts';
 import { createVeth, dumpMessage } from '../netlink/core/netlink-codec.ts';
 import { parseLinks } from '../netlink/core/netlink-parser.ts';
-import { containerSetup, hostSetup, type LinkStep, macOfLink, type TaskLink } from './core/task-link.ts';
+import {
+  containerSetup,
+  hostSetup,
+  type LinkStep,
+  macOfLink,
+  mtuOfLink,
+  type TaskLink,
+} from './core/task-link.ts';
 
 export interface LostLink {
   readonly containerId: string;
@@ -20,7 +27,7 @@ export function recreationSteps(link: TaskLink, mtu: number): readonly LinkStep[
     peerName: link.name,
     peerIndex: link.index,
     peerMac: GATEWAY_MAC,
-    mtu,
+    mtu: mtuOfLink(link, mtu),
   };
   return [
     { side: 'container', messages: [createVeth(pair)] },

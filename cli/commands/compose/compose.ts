@@ -381,7 +381,7 @@ async function namedRequest(
   const folder = projectName(basename(first === '-' ? request.folder : dirname(resolve(first)))) || 'default';
   const named = (name: string) => {
     const environment = { ...request.environment, COMPOSE_PROJECT_NAME: name };
-    return { name, request: { ...request, environment } };
+    return { name, request: { ...request, environment, isOneNode: true } };
   };
   if (chosenName !== undefined || first === '-') return named(chosenName ?? folder);
   // This first pass only looks for the name. Warnings are dropped, because the second pass prints them.

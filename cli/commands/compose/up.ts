@@ -3,6 +3,7 @@ import { dirname } from 'node:path';
 import type { Mount } from '../../../lib/domain/container-spec.ts';
 import type { LocalContainerSpec } from '../../../lib/domain/local-container.ts';
 import { failedPrecondition, ignoreNotFound, notFound, SkepError } from '../../../lib/errors.ts';
+import { bridgeOptionsOf } from '../../../lib/network/bridge-options.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { splitVolumesFrom } from '../../../lib/validation/local-container.ts';
 import { encodeHeader, paddingFor, TAR_END, toByteString } from '../../../platform/archive/core/tar-codec.ts';
@@ -297,7 +298,8 @@ async function createNetworks(context: Context, project: DesiredProject): Promis
     const isSame = (['driver', 'internal', 'subnet', 'subnet6'] as const).every(
       (key) => spec[key] === undefined || isSameData(spec[key], before[key]),
     );
-    if (isSame) continue;
+    // Earlier versions left the options out, so only those that change the network count.
+    if (isSame && isSameData(bridgeOptionsOf(spec.options), bridgeOptionsOf(before.options))) continue;
     throw failedPrecondition(`the network ${spec.name} exists with different settings`, {
       help: 'remove it with skep compose down, and run up again',
     });

@@ -1,5 +1,6 @@
 import { Option } from 'commander';
 import type { Labels, NetworkDriver, NetworkSpec } from '../../../lib/domain/objects.ts';
+import { bridgeWarnings } from '../../../lib/network/bridge-options.ts';
 import { parseBoolean } from '../../../lib/text/units.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, parseLabels, switchFlag, textFlag } from '../../flag-values.ts';
@@ -120,6 +121,7 @@ async function create(context: Context, name: string, flags: Flags): Promise<voi
     spec.driver === 'overlay'
       ? await context.control().createNetwork({ spec })
       : (await context.networks().create({ spec })).network;
+  for (const warning of bridgeWarnings(spec.options)) context.terminal.writeError(`WARNING: ${warning}\n`);
   context.terminal.writeOut(`${id}\n`);
 }
 

@@ -13,7 +13,7 @@ describe('the short syntax of a published port', () => {
     '1:2:3:4',
     'localhost:80:80',
     '[::1]:80',
-    '8000-8001:80',
+    '8000-8002:80-81',
     '8000:80-81',
     '81-80:81-80',
     '80/tcp/udp',
@@ -31,7 +31,8 @@ describe('the short syntax of a published port', () => {
     ['0:80', ':0>80/tcp'],
     ['53:53/udp', ':53>53/udp'],
     ['127.0.0.1:8080:80', '127.0.0.1:8080>80/tcp'],
-    ['0.0.0.0:8080:80', ':8080>80/tcp'],
+    ['0.0.0.0:8080:80', '0.0.0.0:8080>80/tcp'],
+    ['8000-8005:80', ':8000-8005>80/tcp'],
     ['127.0.0.1::80', '127.0.0.1:0>80/tcp'],
     ['[::1]:8080:80/TCP', '::1:8080>80/tcp'],
     ['8000-8001:80-81', ':8000>80/tcp,:8001>81/tcp'],
@@ -40,8 +41,8 @@ describe('the short syntax of a published port', () => {
   for (const [text, shown] of rows) {
     it(`${text} means ${shown}`, () => {
       const bindings = parsePortBinding(text).map(
-        ({ hostAddress, hostPort, containerPort, protocol }) =>
-          `${hostAddress}:${hostPort}>${containerPort}/${protocol}`,
+        ({ hostAddress, hostPort, lastHostPort, containerPort, protocol }) =>
+          `${hostAddress}:${hostPort}${lastHostPort === undefined ? '' : `-${lastHostPort}`}>${containerPort}/${protocol}`,
       );
       assert.equal(bindings.join(','), shown);
     });

@@ -28,6 +28,7 @@ export interface JoinedNetwork {
   readonly wantedAddress6?: string;
   readonly links?: readonly string[];
   readonly driverOpts?: Labels;
+  readonly gatewayPriority?: number;
   /** Empty before the first start. In a network of this node, the address is kept until the container leaves. */
   readonly address: string;
   readonly address6?: string;
@@ -51,6 +52,8 @@ export interface StoredContainer {
   /** The main address and the published ports in the current run. */
   readonly address: string;
   readonly ports: readonly PortBinding[];
+  /** Absent in containers of earlier versions: their ports without an address stay closed for IPv6. */
+  readonly publishesIpv6?: boolean;
   /** The address on the default bridge in the current run; absent when the container is not on it. */
   readonly bridgeAddress?: string;
   readonly joined?: readonly JoinedNetwork[];
@@ -85,6 +88,7 @@ export function newContainer(
   return {
     ...settings,
     goal: 'created',
+    publishesIpv6: true,
     removesVolumes: false,
     runBy: '',
     address: '',

@@ -44,7 +44,7 @@ export function requireCompatible(
 
 /** Returns the entry of `network` in a container's record, without an address yet. */
 export function joinedNetwork(settings: LocalNetworkSpec, network: JoinableNetwork): JoinedNetwork {
-  const { aliases, address, address6, links = [], driverOpts = {} } = settings;
+  const { aliases, address, address6, links = [], driverOpts = {}, gatewayPriority } = settings;
   const { id, name, kind, internal } = network;
   return {
     networkId: id,
@@ -56,6 +56,7 @@ export function joinedNetwork(settings: LocalNetworkSpec, network: JoinableNetwo
     ...(address6 === undefined ? {} : { wantedAddress6: address6 }),
     ...(links.length === 0 ? {} : { links }),
     ...(Object.keys(driverOpts).length === 0 ? {} : { driverOpts }),
+    ...(gatewayPriority === undefined ? {} : { gatewayPriority }),
     address: '',
   };
 }
@@ -73,7 +74,12 @@ export function networksOfSpec(
       help: 'a container can join a network only once; add further names as aliases',
     });
   }
-  return joined;
+  return byPriority(joined);
+}
+
+/** Puts the network for the default route first. */
+function byPriority(joined: readonly JoinedNetwork[]): readonly JoinedNetwork[] {
+  return joined.toSorted((left, right) => (right.gatewayPriority ?? 0) - (left.gatewayPriority ?? 0));
 }
 
 /** Returns the named networks in which the container has an address, except macvlan networks. */
@@ -116,6 +122,6 @@ export function mainAddress({
 
 /** Returns the container with its networks replaced and its main address updated. */
 export function withJoined(stored: StoredContainer, joined: readonly JoinedNetwork[]): StoredContainer {
-  const changed = { ...stored, joined };
+  const changed = { ...stored, joined: byPriority(joined) };
   return stored.runBy === '' ? changed : { ...changed, address: mainAddress(changed) };
 }

@@ -1,6 +1,7 @@
 import type { BackendItem, NetworkItem, NetworkState } from '../../../../lib/domain/assignment.ts';
 import type { TaskAttachment } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError } from '../../../../lib/errors.ts';
+import { MIN_MTU6 } from '../../../../lib/network/bridge-options.ts';
 import {
   blockContains,
   formatAddress,
@@ -70,6 +71,8 @@ export interface LinkAddress {
   readonly ingress: boolean;
   /** The MTU between members of the network; null when it is the link's MTU. */
   readonly mtu: number | null;
+  /** The user's limit for all packets from this address, also to other networks; absent = none. */
+  readonly maxMtu?: number;
 }
 
 export interface LinkObjects {
@@ -85,7 +88,11 @@ export interface LinkObjects {
 export function attachedAddresses(
   attachments: readonly TaskAttachment[],
   networks: readonly NetworkItem[],
-  { encryptedMtu, ipv6 }: { readonly encryptedMtu: number; readonly ipv6: boolean },
+  {
+    encryptedMtu,
+    ipv6,
+    linkMtu = OVERLAY_MTU,
+  }: { readonly encryptedMtu: number; readonly ipv6: boolean; readonly linkMtu?: number },
 ): readonly LinkAddress[] {
   return attachments.map((attachment) => {
     const network = networks.find((candidate) => candidate.id === attachment.networkId);
@@ -104,6 +111,7 @@ export function attachedAddresses(
       internal,
       ingress,
       mtu: encrypted === true ? encryptedMtu : null,
+      ...(network.mtu === undefined ? {} : { maxMtu: Math.min(network.mtu, linkMtu) }),
     };
   });
 }
@@ -168,6 +176,11 @@ export const NODE_GATEWAY6: KernelAddress = {
   prefixLength: 128,
 };
 
+/** Lowers the node's MTU to that of the link's networks. The link stays able to carry IPv6; routes go below that. */
+export function mtuOfLink({ addresses }: TaskLink, nodeMtu: number): number {
+  return Math.min(nodeMtu, ...addresses.map(({ maxMtu = nodeMtu }) => Math.max(maxMtu, MIN_MTU6)));
+}
+
 export function macOfLink({ name, mac }: Pick<TaskLink, 'name' | 'mac'>): string {
   return mac ?? taskMac(name);
 }
@@ -224,13 +237,22 @@ export function taskObjects(link: Pick<TaskLink, 'addresses'>): LinkObjects {
       ...addresses.slice(0, 1).map(({ address }) => resolverRoute(address)),
       ...(first6 === null ? [] : [containerRoute(hostBlock(GATEWAY_ADDRESS6), first6)]),
       ...addresses.flatMap(subnetRoutes),
-      ...(outward === undefined ? [] : [containerRoute(defaultBlock(4), outward.address)]),
-      ...(outward6?.address6 == null ? [] : [containerRoute(defaultBlock(6), outward6.address6)]),
+      ...(outward === undefined ? [] : [containerRoute(defaultBlock(4), outward.address, outward.maxMtu)]),
+      ...(outward6?.address6 == null
+        ? []
+        : [containerRoute(defaultBlock(6), outward6.address6, outward6.maxMtu)]),
     ],
   };
 }
 
-function subnetRoutes({ address, address6, subnets, subnet6, mtu }: LinkAddress): readonly KernelRoute[] {
+function subnetRoutes({
+  address,
+  address6,
+  subnets,
+  subnet6,
+  ...limits
+}: LinkAddress): readonly KernelRoute[] {
+  const mtu = limits.mtu ?? limits.maxMtu;
   return [
     ...subnets.map((subnet) => containerRoute(subnet, address, mtu)),
     ...(address6 === null || subnet6 === null ? [] : [containerRoute(subnet6, address6, mtu)]),
@@ -261,7 +283,7 @@ export function linkMessages(link: TaskLink, mtu: number = OVERLAY_MTU): Contain
     peerName: CONTAINER_LINK,
     peerIndex: CONTAINER_LINK_INDEX,
     peerMac: macOfLink(link),
-    mtu,
+    mtu: mtuOfLink(link, mtu),
   };
   const hostMessages = [deleteLink(link.name), createVeth(pair), ...hostSetup(link)];
   const containerMessages = [setLinkUp(LOOPBACK_INDEX, 'lo'), ...containerSetup(link)];

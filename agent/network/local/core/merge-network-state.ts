@@ -1,5 +1,6 @@
 import type { BackendItem, NetworkItem, NetworkState } from '../../../../lib/domain/assignment.ts';
 import type { Network, TaskAttachment } from '../../../../lib/domain/objects.ts';
+import { bridgeOptionsOf } from '../../../../lib/network/bridge-options.ts';
 import { blocksOverlap, parseBlock } from '../../../../lib/network/ip-address.ts';
 
 export interface NetworkedContainer {
@@ -23,7 +24,9 @@ export interface LocalPart {
 }
 
 function itemOf({ id, spec, subnet, subnet6 }: Network): NetworkItem {
+  const { hostAddress: _ofPorts, ...options } = bridgeOptionsOf(spec.options);
   return {
+    ...options,
     kind: 'network',
     id,
     name: spec.name,

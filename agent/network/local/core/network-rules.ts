@@ -2,6 +2,7 @@ import type { NetworkItem } from '../../../../lib/domain/assignment.ts';
 import type { Network, NetworkSpec } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError } from '../../../../lib/errors.ts';
 import { shortId } from '../../../../lib/identifiers.ts';
+import { requireBridgeOptions } from '../../../../lib/network/bridge-options.ts';
 import {
   type AddressBlock,
   blockContaining,
@@ -220,9 +221,7 @@ function checkSpec(subject: string, spec: NetworkSpec): void {
     checkMacvlan(subject, spec);
     return;
   }
-  const [option] = Object.keys(spec.options ?? {});
-  if (option !== undefined)
-    throw invalid(subject, `unknown option ${option}`, 'bridge networks have no options');
+  requireBridgeOptions(subject, spec.options ?? {}, spec.ipv6 === true || spec.subnet6 !== undefined);
 }
 
 /** Characters that could make a name look like a path or another container's network, or be unreadable in a list. */

@@ -152,12 +152,13 @@ function planFamily(
   };
 }
 
-/** All subnets of a network may communicate with each other. */
+/** All subnets of a network may communicate with each other, unless it separates its members. */
 function addNetworks({ family, elements }: FamilyView, networkState: NetworkState): void {
   for (const { network, subnets } of usableSubnets(networkState, family)) {
     for (const subnet of subnets) {
       elements.subnets.set(subnet, '');
-      for (const other of subnets) elements.same_network.set(`${subnet} . ${other}`, '');
+      for (const other of network.separatesMembers === true ? [] : subnets)
+        elements.same_network.set(`${subnet} . ${other}`, '');
       if (network.ingress) elements.ingress_subnets.set(subnet, '');
       if (network.internal) elements.internal_subnets.set(subnet, '');
     }
@@ -349,7 +350,8 @@ function addLocalPorts({ family, elements }: FamilyView, ports: readonly LocalPo
     const published = `${PROTOCOL_NUMBERS[port.protocol]} . ${port.hostPort}`;
     const target = `${address} . ${port.containerPort}`;
     const at = canonicalAddress(family, port.hostAddress);
-    if (port.hostAddress === '') elements.local_ports.set(published, target);
+    if (port.hostAddress === '' || at === '0.0.0.0' || at === '::')
+      elements.local_ports.set(published, target);
     else if (at !== null) elements.local_ports_at.set(`${at} . ${published}`, target);
     else continue;
     elements.hairpin.set(`${address} . ${address}`, '');

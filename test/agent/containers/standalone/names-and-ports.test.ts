@@ -86,7 +86,7 @@ describe('a published port', () => {
   it('is added for each port that the image exposes with --publish-all', () => {
     const ports = [{ protocol: 'tcp', hostAddress: '0.0.0.0', hostPort: 8080, containerPort: 80 }] as const;
     assert.deepEqual(wantedBindings(ports, true, ['80/tcp', '53/udp', '99']), [
-      { ...ports[0], hostAddress: '' },
+      ports[0],
       { protocol: 'udp', hostAddress: '', hostPort: 0, containerPort: 53 },
       { protocol: 'tcp', hostAddress: '', hostPort: 0, containerPort: 99 },
     ]);
