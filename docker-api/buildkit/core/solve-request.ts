@@ -118,9 +118,9 @@ function limitsOf({ ulimit, 'shm-size': shmSize }: Options): { readonly limits?:
 }
 
 /** Returns the image that another target of `bake` has built. */
-function imageOfTarget(name: string, options: Options): string {
+function imageOfTarget(name: string, target: string, options: Options): string {
   const what = `the result for the context ${name}`;
-  const metadata = fieldsOf(parseJson(ownEntry(options, `input-metadata:${name}`) ?? '{}', what), what);
+  const metadata = fieldsOf(parseJson(ownEntry(options, `input-metadata:${target}`) ?? '{}', what), what);
   const imageId = Buffer.from(metadata.text(PASSED_ON), 'base64').toString();
   if (!isDigest(imageId)) throw unsupported(`LLB as the context ${name}`, ONLY_DOCKERFILES);
   return imageId;
@@ -132,7 +132,7 @@ const NOT_FETCHED = 'clone or download it, and build the folder';
 function imageOfContext(name: string, source: string, options: Options): string {
   if (source.startsWith('local:')) return '';
   if (source.startsWith('docker-image://')) return source.slice('docker-image://'.length);
-  if (source.startsWith('input:')) return imageOfTarget(name, options);
+  if (source.startsWith('input:')) return imageOfTarget(name, source.slice('input:'.length), options);
   if (source.startsWith('oci-layout://'))
     throw unsupported(`an OCI layout as the context ${name}`, 'load it, and use docker-image://NAME');
   throw unsupported(`a URL as the context ${name}`, NOT_FETCHED);
