@@ -309,7 +309,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     change: async (containerId, before, after) => {
       const network = await waitUntilReady(state, `container ${containerId}`);
       await waitForNetworks(state, after);
-      await network.attachmentsChanged(containerId, before, after);
+      return network.attachmentsChanged(containerId, before, after);
     },
     addToNetworkState: (part) => {
       state.localPart = part;

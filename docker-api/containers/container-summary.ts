@@ -134,6 +134,7 @@ export function containerStatus(container: LocalContainerMessage, nowMs: number)
 /** Returns the names of the container's networks, starting with the built-in network if it uses one. */
 export function networkNames({ spec, attachments = [] }: LocalContainerMessage): readonly string[] {
   const joined = attachments.map(({ network }) => network);
+  if (spec.isOnBridge !== undefined) return spec.isOnBridge ? ['bridge', ...joined] : joined;
   const isJoined = attachments.some(
     ({ network, networkId }) => spec.network === network || spec.network === networkId,
   );

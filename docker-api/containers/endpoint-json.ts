@@ -62,9 +62,12 @@ export function endpointsJson(
   { spec, address, macAddress = '', attachments = [] }: LocalContainerMessage,
   networks: readonly Network[],
 ): Readonly<Record<string, EndpointJson>> {
-  const name = spec.network === '' ? 'bridge' : spec.network;
+  const name = spec.network === '' || spec.isOnBridge === true ? 'bridge' : spec.network;
   const networkId = networks.find((network) => network.spec.name === name)?.id ?? '';
-  const builtIn = BUILT_IN.includes(name) ? [{ networkId, network: name, address, aliases: [] }] : [];
+  const builtIn =
+    BUILT_IN.includes(name) && spec.isOnBridge !== false
+      ? [{ networkId, network: name, address, aliases: [] }]
+      : [];
   const endpoints = [...builtIn, ...attachments].map((attachment) => [
     attachment.network,
     {

@@ -48,6 +48,8 @@ export interface LocalContainerSpec {
   readonly network: string;
   /** The user-defined networks that the container joins. If absent or empty, only `network` applies. */
   readonly networks?: readonly LocalNetworkSpec[];
+  /** Set by the node after the container has joined or left the default bridge; absent = as `network` says. */
+  readonly isOnBridge?: boolean;
   readonly ports: readonly PortBinding[];
   /** Publishes every port that the image exposes on a free port of the node. */
   readonly publishAll: boolean;

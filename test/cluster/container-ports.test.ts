@@ -88,6 +88,31 @@ describe('ports and networks of single containers', { skip }, () => {
     assert.match(await create('bridge.name=br-app'), /^WARNING: .* no device "br-app"/);
   });
 
+  it('moves a container off the default bridge and back, with its ports', async () => {
+    const networks = () =>
+      must('inspect mover -f', '{{range $name, $_ := .NetworkSettings.Networks}}{{$name}} {{end}}');
+    const addresses = async () =>
+      (await must('exec mover ip -4 -o address show eth0')).match(/inet \d+/g)?.sort();
+    await must('network create -d bridge --subnet 172.28.0.0/24 next');
+    await run('mover', '-p 8050:8080');
+    await must('network disconnect bridge mover');
+    assert.deepEqual([await networks(), await addresses()], ['', undefined]);
+    assert.match(await refusal('network disconnect bridge mover'), /is not in network bridge/);
+    await must('network connect next mover');
+    await opens('127.0.0.1:8050');
+    await must('restart mover');
+    assert.deepEqual([await networks(), await addresses()], ['next', ['inet 172']]);
+    assert.match(
+      await refusal('network connect --alias x bridge mover'),
+      /cannot join the default bridge with/,
+    );
+    await must('network connect bridge mover');
+    assert.deepEqual([await networks(), await addresses()], ['bridge next', ['inet 169', 'inet 172']]);
+    await must('network disconnect next mover');
+    await opens('[::1]:8050');
+    await opens('127.0.0.1:8050');
+  });
+
   it('does the same for the files of skep compose', async () => {
     const file = {
       name: 'shop',

@@ -7,6 +7,7 @@ import {
 } from '../../../lib/errors.ts';
 import { findOneNamed } from '../../../lib/text/same-name.ts';
 import type { ConnectContainerRequest, DisconnectContainerRequest } from '../../../proto/messages.ts';
+import { BRIDGE_ID } from '../../network/local/core/built-in.ts';
 import { requireExisting } from './container-actions.ts';
 import { joinLocalNetwork, joinSwarmNetwork, membershipOf, replaceJoined } from './container-networks.ts';
 import { untilTrue } from './container-wait.ts';
@@ -18,6 +19,7 @@ import {
   type JoinableNetwork,
   joinedNetwork,
   requireCompatible,
+  withBridge,
   withJoined,
 } from './core/joined-networks.ts';
 import { hasRunningProcess, type LocalContext, type LocalRecord, notify } from './local-context.ts';
@@ -29,7 +31,7 @@ async function untilStarted(record: LocalRecord): Promise<void> {
     await untilTrue(record, () => !record.busy || hasRunningProcess(record));
 }
 
-function requireJoinable(record: LocalRecord, network: JoinableNetwork): void {
+function requireJoinable(record: LocalRecord, network: Pick<JoinableNetwork, 'id' | 'name' | 'kind'>): void {
   requireExisting(record);
   const { stored } = record;
   const { name, network: mode } = stored.spec;
@@ -64,6 +66,48 @@ async function updateLink(
   notify(record);
 }
 
+function isBridge(reference: string): boolean {
+  return reference === 'bridge' || (reference.length >= 12 && BRIDGE_ID.startsWith(reference));
+}
+
+async function joinBridge(
+  context: LocalContext,
+  record: LocalRecord,
+  request: ConnectContainerRequest,
+): Promise<void> {
+  requireJoinable(record, { id: BRIDGE_ID, name: 'bridge', kind: 'local' });
+  const { aliases, address, address6, links = [] } = request;
+  if (aliases.length + links.length > 0 || address !== undefined || address6 !== undefined) {
+    throw invalidArgument('a container cannot join the default bridge with an address, alias or link', {
+      help: 'leave them out, or create a network: skep network create NAME',
+    });
+  }
+  const before = record.stored;
+  if (isOnBridge(before.spec)) {
+    if (!hasRunningProcess(record)) return;
+    throw new SkepError('ALREADY_EXISTS', `container ${before.spec.name} is already in network bridge`);
+  }
+  const after = withBridge(before, true);
+  requireCompatible(after.spec, after.joined ?? []);
+  if (hasRunningProcess(record)) {
+    const { localAddress } = await context.network.change(
+      before.id,
+      membershipOf(before),
+      membershipOf(after),
+    );
+    record.stored = withBridge(record.stored, true, hasRunningProcess(record) ? localAddress : '');
+    await updateLink(context, record, before);
+  } else record.stored = after;
+  await context.files.save(record.stored);
+}
+
+async function leaveBridge(context: LocalContext, record: LocalRecord): Promise<void> {
+  const before = record.stored;
+  record.stored = withBridge(before, false);
+  await context.files.save(record.stored);
+  if (hasRunningProcess(record)) await updateLink(context, record, before);
+}
+
 /** Connects a container to a network, at once or at its next start. */
 export async function connectContainer(
   context: LocalContext,
@@ -71,6 +115,7 @@ export async function connectContainer(
   request: ConnectContainerRequest,
 ): Promise<void> {
   await untilStarted(record);
+  if (isBridge(request.network)) return joinBridge(context, record, request);
   const network = context.networks.find(request.network);
   requireJoinable(record, network);
   const before = record.stored;
@@ -125,13 +170,14 @@ export async function disconnectContainer(
 ): Promise<void> {
   await untilStarted(record);
   const { name } = record.stored.spec;
-  if (network === 'bridge' && isOnBridge(record.stored.spec)) {
-    throw new SkepError(
-      'UNIMPLEMENTED',
-      `container ${name} was created on the default bridge and cannot leave it`,
-      { help: 'create it again with skep run --network NAME' },
-    );
-  }
+  const unlessForced = (thrown: unknown): void => {
+    if (!force) throw thrown;
+    context.log('warn', 'A container left a network, but its link could not be changed.', {
+      error: describeError(thrown),
+    });
+  };
+  if (isBridge(network) && isOnBridge(record.stored.spec))
+    return leaveBridge(context, record).catch(unlessForced);
   const all = record.stored.joined ?? [];
   const joined =
     findOneNamed(all, ({ name }) => name, network) ??
@@ -147,10 +193,5 @@ export async function disconnectContainer(
       { help: `stop it first: skep stop ${name}` },
     );
   }
-  await leaveNetwork(context, record, joined.networkId).catch((thrown: unknown) => {
-    if (!force) throw thrown;
-    context.log('warn', 'A container left a network, but its link could not be changed.', {
-      error: describeError(thrown),
-    });
-  });
+  await leaveNetwork(context, record, joined.networkId).catch(unlessForced);
 }

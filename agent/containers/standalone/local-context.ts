@@ -73,7 +73,11 @@ export interface LocalNetwork {
   /** Returns the network interface for a container that is only on the default bridge. */
   link(containerId: string): Promise<NetworkLink>;
   memberLink(containerId: string, membership: LinkMembership): Promise<NetworkLink>;
-  change(containerId: string, before: LinkMembership, after: LinkMembership): Promise<void>;
+  change(
+    containerId: string,
+    before: LinkMembership,
+    after: LinkMembership,
+  ): Promise<{ readonly localAddress: string }>;
   /** Takes over a running container after the start of the daemon. */
   adopt(containerId: string): void;
   release(containerId: string): void;

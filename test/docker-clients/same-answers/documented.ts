@@ -126,9 +126,9 @@ const NETWORKS: readonly Documented[] = [
     own: /no such network/,
   },
   {
-    why: 'Containers can join the default bridge only when they are created, and cannot leave it.',
+    why: 'Containers join the default bridge without aliases and addresses.',
     where: /^network (?:dis)?connect status$/,
-    own: /bridge\W* is not a user-defined network|was created on the default bridge/,
+    own: /bridge\W* is not a user-defined network|cannot join the default bridge with/,
   },
   {
     why: 'A link can refer to a container that is not running yet.',

@@ -17,8 +17,8 @@ export interface JoinableNetwork {
 const WITHOUT_OWN_ADDRESS = /^(?:host|none|container:.*)$/;
 
 /** Reports whether a container is on the default bridge, which has no name service. */
-export function isOnBridge({ network }: Pick<LocalContainerSpec, 'network'>): boolean {
-  return network === '' || network === 'bridge';
+export function isOnBridge(spec: Pick<LocalContainerSpec, 'network' | 'isOnBridge'>): boolean {
+  return hasOwnAddress(spec) && (spec.isOnBridge ?? (spec.network === '' || spec.network === 'bridge'));
 }
 
 export function hasOwnAddress({ network }: Pick<LocalContainerSpec, 'network'>): boolean {
@@ -32,7 +32,7 @@ export function isOnMacvlan({ joined = [] }: Pick<StoredContainer, 'joined'>): b
 
 /** Throws unless these networks can be combined. A container with a macvlan device can have no other network. */
 export function requireCompatible(
-  spec: Pick<LocalContainerSpec, 'network'>,
+  spec: Pick<LocalContainerSpec, 'network' | 'isOnBridge'>,
   joined: readonly JoinedNetwork[],
 ): void {
   const macvlan = joined.find(({ kind }) => kind === 'macvlan');
@@ -118,6 +118,16 @@ export function mainAddress({
 }: Pick<StoredContainer, 'spec' | 'joined' | 'bridgeAddress'>): string {
   if (isOnBridge(spec)) return bridgeAddress;
   return (joined.find(({ internal }) => !internal) ?? joined[0])?.address ?? '';
+}
+
+/** Returns the container on the default bridge or off it. `address` is empty unless it runs there. */
+export function withBridge(stored: StoredContainer, isJoined: boolean, address = ''): StoredContainer {
+  const { bridgeAddress: _before, ...fields } = stored;
+  const spec = { ...stored.spec, isOnBridge: isJoined };
+  return withJoined(
+    { ...fields, spec, ...(address === '' ? {} : { bridgeAddress: address }) },
+    stored.joined ?? [],
+  );
 }
 
 /** Returns the container with its networks replaced and its main address updated. */
