@@ -14,6 +14,7 @@ import { benchOverlay } from './overlay.ts';
 import { findUnpackedDocker } from './peer-programs.ts';
 import { benchPull } from './pull.ts';
 import { benchRaft } from './raft.ts';
+import { benchRebuild } from './rebuild.ts';
 import { benchSpread } from './spread.ts';
 import { benchStack } from './stack.ts';
 import { benchStart } from './start.ts';
@@ -34,6 +35,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<void>>> = {
   swarm: benchSwarm,
   converge: benchConverge,
   deploy: benchDeploy,
+  rebuild: benchRebuild,
   'control-plane': benchControlPlane,
   'command-line': benchCommandLine,
   stack: benchStack,

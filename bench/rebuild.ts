@@ -1,0 +1,72 @@
+// A build with everything cached, through buildx and through the classic builder, with the same client and node.
+import { randomBytes } from 'node:crypto';
+import { mkdir, utimes, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { pathExists } from '../platform/files.ts';
+import { projectRoot } from '../platform/project.ts';
+import { execInHost } from '../playground/playground.ts';
+import { BENCH_PLAYGROUND, skepIn, withBenchCluster } from './playground-hosts.ts';
+import { makeRootfs, packRootfs } from './rootfs.ts';
+import { median, summarize } from './statistics.ts';
+
+const ROUNDS = 11;
+const FILE_BYTES = 10_000;
+const CLIENTS = join(projectRoot(), 'build', 'current-clients');
+const DOCKERFILE = `FROM base:1
+WORKDIR /app
+COPY 0/0 first
+RUN ["/bin/busybox", "true"]
+COPY . .
+RUN ["/bin/busybox", "true"]
+`;
+const CONTEXTS = [
+  { name: '10 files', files: 10, isUnpacked: false },
+  { name: '300 files', files: 300, isUnpacked: false },
+  { name: '3,000 files', files: 3_000, isUnpacked: false },
+  { name: '3,000 files from an archive', files: 3_000, isUnpacked: true },
+];
+
+async function writeContext(folder: string, files: number, isUnpacked: boolean): Promise<void> {
+  for (let number = 0; number < files; number++) {
+    const parent = join(folder, String(Math.floor(number / 20)));
+    await mkdir(parent, { recursive: true });
+    await writeFile(join(parent, String(number)), randomBytes(FILE_BYTES));
+    if (isUnpacked) await utimes(join(parent, String(number)), 1_000, 1_000);
+  }
+  await writeFile(join(folder, 'Dockerfile'), DOCKERFILE);
+}
+
+/** Returns the duration of a command of docker in milliseconds, without the time to enter the host. */
+async function timeDocker(config: string, variables: string, words: string): Promise<number> {
+  const docker = `${variables} ${join(CLIENTS, 'bin', 'docker')} --config ${config} ${words}`;
+  const line = `start=$(date +%s%N) && ${docker} >/dev/null && echo $(($(date +%s%N) - start))`;
+  const { exitCode, stdout, stderr } = await execInHost(BENCH_PLAYGROUND, 'h1', ['sh', '-c', line]);
+  if (exitCode !== 0) throw new Error(stderr);
+  return Number(stdout) / 1e6;
+}
+
+export async function benchRebuild(): Promise<void> {
+  if (!(await pathExists(CLIENTS))) return console.log('rebuild needs: sh scripts/current-clients.sh');
+  await withBenchCluster(1, 0, async (folder) => {
+    const rootfs = join(folder, 'rootfs.tar');
+    await writeFile(rootfs, packRootfs(await makeRootfs(folder)));
+    await skepIn('h1', ['image', 'import', rootfs, 'base:1']);
+    const plugins = { cliPluginsExtraDirs: [join(CLIENTS, 'newest-buildx')] };
+    await writeFile(join(folder, 'config.json'), JSON.stringify(plugins));
+    console.log('a build with everything cached, ms');
+    for (const [index, { name, files, isUnpacked }] of CONTEXTS.entries()) {
+      const context = join(folder, `context-${index}`);
+      await writeContext(context, files, isUnpacked);
+      const [buildx, classic, help]: [number[], number[], number[]] = [[], [], []];
+      for (let round = 0; round <= ROUNDS; round++) {
+        buildx.push(await timeDocker(folder, '', `build ${context}`));
+        classic.push(await timeDocker(folder, 'DOCKER_BUILDKIT=0', `build ${context}`));
+        help.push(await timeDocker(folder, '', 'build --help'));
+      }
+      for (const durations of [buildx, classic]) durations.shift();
+      const ratio = (median(buildx) / median(classic)).toFixed(2);
+      const figures = `buildx ${summarize(buildx, 0)}, classic ${summarize(classic, 0)}, ratio ${ratio}`;
+      console.log(`  ${name.padEnd(28)} ${figures}; docker build --help ${summarize(help, 0)}`);
+    }
+  });
+}
