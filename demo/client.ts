@@ -24,7 +24,8 @@ function open(target: string, onResponse: (response: IncomingMessage) => void): 
   const [domain = '', address] = target.split('=');
   if (address === undefined) return get(`http://${target}/`, { agent: false }, onResponse);
   const name = { servername: domain, headers: { host: domain } };
-  return getOverTls(`https://${address}/`, { agent: KEPT_CONNECTIONS, ...name }, onResponse);
+  // Without this query, hello-web marks the end of its answer by closing the connection.
+  return getOverTls(`https://${address}/?keep-alive`, { agent: KEPT_CONNECTIONS, ...name }, onResponse);
 }
 
 /** Never rejects. */

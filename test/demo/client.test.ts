@@ -10,6 +10,7 @@ import { describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { type LoadSummary, parseAnswer, summarize } from '../../demo/core/answers.ts';
 import { shellWord } from '../../demo/screen.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { requireCommand, runCommand } from '../../playground/command.ts';
 
 describe('responses of the demo service', () => {
@@ -62,7 +63,8 @@ describe('the demo client', () => {
     await requireCommand([...create, '-keyout', key, '-out', cert]);
     const server = createTlsServer(
       { key: await readFile(key), cert: await readFile(cert) },
-      (request, response) => response.end(`task=t node=n client=${request.headers.connection} version=1\n`),
+      (request, response) =>
+        response.end(`task=t node=n client=${request.headers.connection} version=${request.url}\n`),
     );
     test.after(() => server.close());
     await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -72,6 +74,12 @@ describe('the demo client', () => {
       await requireCommand(['env', `NODE_EXTRA_CA_CERTS=${cert}`, ...client]),
     );
     assert.deepEqual(summary.clients, { 'keep-alive': 3 });
+    const [, query] = Object.keys(summary.versions).join().split('?');
+    const page = join(projectRoot(), 'cluster-examples', 'hello-web', 'index.cgi');
+    const [head = '', body = ''] = (await requireCommand(['env', `QUERY_STRING=${query}`, 'sh', page])).split(
+      '\r\n\r\n',
+    );
+    assert.ok(head.endsWith(`Content-Length: ${body.length}`), head);
   });
 
   it('opens a connection for each plain request, and counts failures by reason', async () => {
