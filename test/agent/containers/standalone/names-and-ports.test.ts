@@ -9,8 +9,11 @@ import {
   wantedBindings,
 } from '../../../../agent/containers/standalone/core/host-ports.ts';
 import { findReference } from '../../../../agent/containers/standalone/find-container.ts';
+import type { LocalRecord } from '../../../../agent/containers/standalone/local-context.ts';
+import { localPorts } from '../../../../agent/containers/standalone/run-preparation.ts';
 import { hexOf } from '../../../../lib/text/units.ts';
 import { requireContainerName } from '../../../../lib/validation/local-container.ts';
+import { madeContainer } from './model.ts';
 
 describe('the name of a container', () => {
   it('is refused if it is too short, too long, or has characters that file names or arguments cannot have', () => {
@@ -81,6 +84,17 @@ describe('a published port', () => {
     }));
     assert.equal(freePort({ protocol: 'tcp', hostAddress: '' }, all, 0.5), null);
     assert.equal(freePort({ protocol: 'udp', hostAddress: '' }, all, 0), 49_153);
+  });
+
+  it('stays closed for IPv6 in a container that an earlier version created', () => {
+    const ports = [{ protocol: 'tcp', hostAddress: '', hostPort: 8080, containerPort: 80 }] as const;
+    const current = { ...madeContainer({ name: 'no', maxRetries: 0 }), address: '169.254.16.2', ports };
+    const { publishesIpv6: _new, ...earlier } = current;
+    const records = [current, earlier].map((stored) => ({ stored }) as unknown as LocalRecord);
+    assert.deepEqual(
+      localPorts(records).map(({ hostAddress }) => hostAddress),
+      ['', '0.0.0.0'],
+    );
   });
 
   it('is added for each port that the image exposes with --publish-all', () => {
