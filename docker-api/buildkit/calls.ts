@@ -2,6 +2,7 @@ import { digestOf } from '../../lib/images/digest.ts';
 // The calls of BuildKit that buildx makes. `Control/Solve` opens a job and lasts as long as the job. Meanwhile,
 // `LLBBridge/Solve` builds, `Control/Status` streams the progress, and `LLBBridge/Return` ends the job.
 
+import { setMaxListeners } from 'node:events';
 import { HOST_GATEWAY } from '../../lib/defaults.ts';
 import { invalidArgument, SkepError, toCancellation } from '../../lib/errors.ts';
 import { VERSION } from '../../lib/version.ts';
@@ -110,6 +111,8 @@ async function solveJob(
   const job = await jobs.find(call, header(JOB_HEADER));
   const request = parseSolveRequest(job.request, solveRequest, nodePlatform());
   const buildCall = { ...call, signal: AbortSignal.any([call.signal, job.signal]) };
+  // Each step has a call to the client that stays open.
+  setMaxListeners(0, buildCall.signal);
   const tools = {
     images: node.images,
     call: buildCall,

@@ -183,7 +183,13 @@ export async function openFolder(
     skipped,
     async text(path) {
       const file = findFile(listing, toByteString(path));
-      if (file === null) return null;
+      if (file === null && !listing.has(toByteString(path))) return null;
+      // Without its `.dockerignore`, a build would copy files that must stay out of the image.
+      if (file === null) {
+        throw invalidArgument(`${path} is not a file, or is a link that leads out of its folder`, {
+          help: 'buildx cannot send it; replace it with a copy',
+        });
+      }
       if (file.sizeBytes > MAX_USER_TEXT_BYTES)
         throw invalidArgument(`${path} is larger than ${MAX_USER_TEXT_BYTES} bytes`);
       const pieces: Uint8Array[] = [];

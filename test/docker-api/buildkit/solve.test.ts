@@ -22,6 +22,15 @@ describe("builds through BuildKit's calls", { skip }, () => {
     assert.deepEqual(second.cachedSteps, ['[2/4] COPY list /']);
   });
 
+  it('see a change that kept size and time after one build without the cache', async () => {
+    const offer = (text: string) => ({ folders: { context: { disguised: text } } });
+    const dockerfile = 'FROM box\nCOPY disguised /\nRUN cat /disguised';
+    await build(dockerfile, offer('old'));
+    const fresh = await build(dockerfile, { ...offer('new'), options: { 'no-cache': '' } });
+    assert.equal(fresh.output, 'new');
+    assert.equal((await build(dockerfile, offer('new'))).imageId, fresh.imageId);
+  });
+
   it('ask for secrets and named contexts', async () => {
     const mounts = '--mount=type=secret,id=key --mount=type=secret,id=none --mount=from=more,target=/more';
     const { output } = await build(`FROM box\nRUN ${mounts} cat /run/secrets/* /more/*`, {

@@ -94,6 +94,11 @@ const LINES: readonly Line[] = [
     "cd bake && docker buildx bake --progress quiet && docker image inspect -f '{{.Id}}' one two && docker run --rm child cat /v",
     /^(sha256:\w{64})\n\1\nv$/,
   ],
+  [
+    `mkdir -p linked && ln -sf ../own/Dockerfile.dockerignore linked/.dockerignore && ${build('COPY . /', '', 'linked')}`,
+    /\.dockerignore is not a file, or is a link that leads out/,
+    1,
+  ],
   [build('', '--cache-from made:1'), /--cache-from has no effect/],
   ['docker build --check comb', /does not support --check/, 1],
   ['docker build -o out comb', /does not support --output type=local/, 1],
