@@ -61,6 +61,19 @@ describe('ports and networks of single containers', { skip }, () => {
     assert.equal(await answers('[::1]:8010'), false);
   });
 
+  it('opens no IPv6 port for a container that is only on an internal network', async () => {
+    await must('network create -d bridge --internal inside');
+    await run('hidden', '--network inside -p 8040:8080 -p [::]:8041:8080');
+    await eventually('the server', async () =>
+      (await refusal('exec hidden wget -qO- http://127.0.0.1:8080/healthz')).trim(),
+    );
+    for (const port of [8040, 8041]) assert.equal(await answers(`[::1]:${port}`), false);
+    await must('network connect bridge hidden');
+    for (const port of [8040, 8041]) await opens(`[::1]:${port}`);
+    await must('network disconnect bridge hidden');
+    for (const port of [8040, 8041]) assert.equal(await answers(`[::1]:${port}`), false);
+  });
+
   it('relays UDP from IPv6 clients', async () => {
     await run('echo', `-p 7007:7/udp ${WITH_NODE}`, '/node', '-e', UDP_ECHO);
     await eventually('an echo', async () =>

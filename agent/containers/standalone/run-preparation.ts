@@ -89,10 +89,13 @@ function usedPorts(context: LocalContext, except: string): readonly UsedPort[] {
 
 export function localPorts(records: Iterable<LocalRecord>): readonly LocalPort[] {
   return [...records].flatMap(({ stored: { address, ports, joined = [], publishesIpv6 } }) => {
-    const address6 = joined.find((network) => network.address === address)?.address6;
-    return ports.map((port) => ({
+    const { address6, internal = false } = joined.find((network) => network.address === address) ?? {};
+    // The rules that close an internal network do not apply to the daemon, which relays IPv6 clients.
+    const open = internal ? ports.filter(({ hostAddress }) => !hostAddress.includes(':')) : ports;
+    const takesIpv6 = publishesIpv6 === true && !internal;
+    return open.map((port) => ({
       ...port,
-      hostAddress: port.hostAddress === '' && publishesIpv6 !== true ? '0.0.0.0' : port.hostAddress,
+      hostAddress: port.hostAddress === '' && !takesIpv6 ? '0.0.0.0' : port.hostAddress,
       address,
       ...(address6 === undefined ? {} : { address6 }),
     }));
