@@ -111,7 +111,7 @@ async function solveJob(
   const job = await jobs.find(call, header(JOB_HEADER));
   const request = parseSolveRequest(job.request, solveRequest, nodePlatform());
   const buildCall = { ...call, signal: AbortSignal.any([call.signal, job.signal]) };
-  // Each step has a call to the client that stays open.
+  // Each step makes calls to the client.
   setMaxListeners(0, buildCall.signal);
   const tools = {
     images: node.images,

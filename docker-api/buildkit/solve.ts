@@ -10,7 +10,7 @@ import type { BuildAnswer, BuildInput, BuildkitStatus, BuildQuestion } from '../
 import type { Call } from '../../proto/method.ts';
 import type { NodeCalls } from '../endpoint.ts';
 import { type ClientFolder, type FolderRequest, openFolder } from './client-folder.ts';
-import { fingerprintOf, pathsToList } from './core/folder-listing.ts';
+import { passesLink, pathsToList } from './core/folder-listing.ts';
 import type { Progress } from './core/progress.ts';
 import type { OfferedFolder, SolveRequest } from './core/solve-request.ts';
 import type { OpenCall } from './grpc.ts';
@@ -112,7 +112,12 @@ function contextLister(tools: SolveTools, { folders }: SolveRequest, ignoredByDo
     const text = ignored.get(name) ?? (await readTexts(tools, offered, [IGNORE_FILE]))[0] ?? '';
     ignored.set(name, text);
     const excluded = parseIgnoreFile(text).rules.map((rule) => rule.text);
-    const folder = await list(tools, offered, { paths: pathsToList(patterns), excluded });
+    const paths = pathsToList(patterns);
+    let folder = await list(tools, offered, { paths, excluded });
+    if (paths.some((path) => passesLink(folder.listing, path))) {
+      folder.close();
+      folder = await list(tools, offered, { paths: [], excluded });
+    }
     const warnings = folder.skipped.map((path) => `skipped ${path}: it is a device or pipe`);
     if (warnings.length > 0) await tools.report(tools.progress.warn(warnings));
     return folder;
@@ -143,21 +148,16 @@ async function* answersTo(
   tools: SolveTools,
   listContext: ReturnType<typeof contextLister>,
 ): AsyncGenerator<BuildInput> {
-  /** The archive must have the files that the fingerprint stands for, so their listing stays open. */
-  const listed = new Map<string, ClientFolder>();
   const answer = (value: BuildAnswer): BuildInput => ({ answer: value, data: NO_DATA, end: false });
   for await (const question of questions) {
     const { kind, name, patterns } = question;
-    const key = JSON.stringify([name, patterns]);
     if (kind === 'secret') yield answer(await secretOf(tools, name));
     else if (kind === 'login') yield answer(await loginOf(tools, name));
-    else if (patterns.length === 0)
-      yield kind === 'archive' ? { data: TAR_END, end: true } : answer({ fingerprint: '' });
+    else if (patterns.length === 0) yield { data: TAR_END, end: true };
     else {
-      const folder = listed.get(key) ?? (await listContext(question));
-      listed.set(key, folder);
-      if (kind === 'fingerprint') yield answer({ fingerprint: fingerprintOf(folder.listing) });
-      else yield* transfer(tools, key, name, folder.archive());
+      const folder = await listContext(question);
+      yield* transfer(tools, JSON.stringify([name, patterns]), name, folder.archive());
+      folder.close();
     }
   }
 }

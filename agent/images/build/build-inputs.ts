@@ -47,11 +47,7 @@ export async function openBuildInputs(
   const receivePart = async (name: string, patterns: readonly string[]): Promise<BuildContext> => {
     const folder = join(work, `context-${contexts.size}`);
     await mkdir(folder, { mode: 0o700 });
-    const { fingerprint = '' } = await client.ask({ kind: 'fingerprint', name, patterns });
-    // A fingerprint misses a change that keeps size and time. A build without the cache corrects what is noted.
-    const cache = header.noCache ? { ...tools.cache, note: async () => null } : tools.cache;
-    const archive = client.archive({ kind: 'archive', name, patterns });
-    return receiveContext(archive, fingerprint, folder, { ...tools, cache });
+    return receiveContext(client.archive({ kind: 'archive', name, patterns }), '', folder, tools);
   };
   return {
     dockerfile: fromContext ?? { text: header.dockerfile, name: header.dockerfileName || DEFAULT_NAME },

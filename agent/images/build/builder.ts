@@ -32,7 +32,7 @@ const MAX_WAITING_BUILDS = 200;
 
 export interface Builder {
   /**
-   * Builds an image from a Dockerfile. A context is not read if the data cached for its fingerprint is enough. Throws
+   * Builds an image from a Dockerfile. A context is not read if the data cached for its key is enough. Throws
    * INVALID_ARGUMENT with file, line and column; FAILED_PRECONDITION with the failed instruction; CANCELLED when
    * `signal` aborts.
    */

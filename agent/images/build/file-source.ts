@@ -47,7 +47,10 @@ function matchEntries(
   pattern: string,
   isDeep: boolean,
 ): readonly SourceMatch[] {
-  const paths = entries.map(({ path }) => path);
+  // The folders before the first wildcard may be links.
+  const prefix = literalPrefix(pattern);
+  const start = followPath(tree, prefix)?.path ?? prefix;
+  const paths = (start === prefix ? entries : subtree(entries, start, prefix)).map(({ path }) => path);
   const matching = hasWildcards(pattern) ? matchingPaths(pattern, paths, isDeep) : [pattern];
   return matching.flatMap((path) => {
     const found = followPath(tree, path);

@@ -1,7 +1,6 @@
 import { invalidArgument } from '../../../lib/errors.ts';
-import { digestOf } from '../../../lib/images/digest.ts';
 import { normalizePath } from '../../../lib/text/normalize-path.ts';
-import { fromByteString, type TarMember } from '../../../platform/archive/core/tar-codec.ts';
+import { fromByteString, type TarMember, toByteString } from '../../../platform/archive/core/tar-codec.ts';
 import type { BuildkitFile } from '../../../proto/messages.ts';
 
 /** The bits of Go's fs.FileMode. */
@@ -17,7 +16,6 @@ const MODE_BITS = [
 ] as const;
 
 const NS_PER_MS = 1e6;
-const NS_PER_SECOND = 1e9;
 /** Times in nanoseconds since 1970 are rounded, because they are too large for a number. */
 const ROUNDING_NS = 1_000;
 const MAX_LINKS = 40;
@@ -26,7 +24,6 @@ const MAX_LINKS = 40;
 export interface ListedFile extends TarMember {
   /** The position in the client's listing, by which the content is requested. */
   readonly index: number;
-  readonly modifiedAtNs: number;
 }
 
 /** The files by their names, which are byte strings, in the order of the client. */
@@ -58,25 +55,7 @@ export function listedFile(file: BuildkitFile, index: number, earlier: Listing):
     uid: 0,
     gid: 0,
     modifiedAtMs: Math.floor((file.modifiedAtNs + ROUNDING_NS) / NS_PER_MS),
-    modifiedAtNs: file.modifiedAtNs,
   };
-}
-
-function isWholeSecond(timeNs: number): boolean {
-  return Math.abs(timeNs - Math.round(timeNs / NS_PER_SECOND) * NS_PER_SECOND) <= ROUNDING_NS;
-}
-
-/**
- * Returns a text that changes with the files. It is empty if the time of a file is a whole second: programs such as tar
- * set such times, so another content could have the same size and time.
- */
-export function fingerprintOf(listing: Listing): string {
-  const lines: string[] = [];
-  for (const { name, type, linkName, sizeBytes, mode, modifiedAtNs } of listing.values()) {
-    if (sizeBytes > 0 && isWholeSecond(modifiedAtNs)) return '';
-    lines.push(JSON.stringify([name, type, linkName, sizeBytes, mode, modifiedAtNs]));
-  }
-  return digestOf(Buffer.from(lines.join('')));
 }
 
 /** Returns the regular file at a path, following links within the folder; null if there is none. */
@@ -108,4 +87,10 @@ export function pathsToList(patterns: readonly string[]): readonly string[] {
     return (first < 0 ? parts : parts.slice(0, first)).join('/');
   });
   return paths.includes('') ? [] : paths;
+}
+
+/** Reports whether a path leads through a link. Clients then list only the first of the paths through that link. */
+export function passesLink(listing: Listing, path: string): boolean {
+  const parts = toByteString(path).split('/');
+  return parts.some((_, count) => listing.get(parts.slice(0, count).join('/'))?.type === '2');
 }

@@ -12,7 +12,6 @@ import type { BuildkitStatus } from '../../../proto/messages.ts';
 const types = skep.v1;
 const packets = messageCodec(types.BuildkitPacket);
 const NO_DATA = new Uint8Array();
-/** Not a whole second. */
 const MODIFIED_AT_NS = 1.7e18 + 5e6;
 
 /** The content of a file; or what is listed about it and what is sent. */

@@ -5,7 +5,6 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import {
   findFile,
-  fingerprintOf,
   type ListedFile,
   listedFile,
   pathsToList,
@@ -70,10 +69,10 @@ describe('the request of buildx', () => {
 
 const LINK = 2 ** 27;
 
-function listingOf(...files: readonly (readonly [string, number?, string?, number?])[]) {
+function listingOf(...files: readonly (readonly [string, number?, string?])[]) {
   const listing = new Map<string, ListedFile>();
-  for (const [index, [name, mode = 0o644, link = '', modifiedAtNs = 1.7e18 + 5e5]] of files.entries()) {
-    const file = { path: Buffer.from(name), mode, sizeBytes: 1, modifiedAtNs, link: Buffer.from(link) };
+  for (const [index, [name, mode = 0o644, link = '']] of files.entries()) {
+    const file = { path: Buffer.from(name), mode, sizeBytes: 1, modifiedAtNs: 0, link: Buffer.from(link) };
     const listed = listedFile(file, index, listing);
     if (listed !== null) listing.set(name, listed);
   }
@@ -96,12 +95,6 @@ describe("the listing of a client's folder", () => {
     const listing = listingOf(['a/real'], ['up', LINK, '../../a'], ['b', LINK, '/up/real'], ['c', LINK, 'c']);
     assert.equal(findFile(listing, 'b')?.name, 'a/real');
     assert.equal(findFile(listing, 'c'), null);
-  });
-
-  it('has a fingerprint that changes with the time, unless a program may have set that', () => {
-    const at = (timeNs: number) => fingerprintOf(listingOf(['a', 0o644, '', timeNs]));
-    assert.notEqual(at(1.7e18 + 1e6), at(1.7e18 + 2e6));
-    assert.equal(at(1_700_000_001e9), '');
   });
 
   it('covers the patterns of COPY', () => {

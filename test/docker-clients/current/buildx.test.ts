@@ -85,9 +85,9 @@ const LINES: readonly Line[] = [
       `ln -s d link && mkfifo pipe && sha256sum hard >sum && ${build('COPY link/big /hard\\nCOPY . /all\\nRUN sha256sum -c /all/sum && cmp /hard /all/hard', '', '.')}`,
     /hard: OK[\s\S]*skipped pipe/,
   ],
-  // The same size and time, as from two archives with fixed times.
+  // The same size and time, as from two checkouts or archives.
   [
-    `mkdir -p same && for n in 1 2; do echo $n >same/n; touch -d @1000 same/n; ${build('COPY n /', '-q -t n', 'same')}; done; docker run --rm n cat /n`,
+    `mkdir -p same && for n in 1 2; do echo $n >same/n; touch -d @1000.5 same/n; ${build('COPY n /', '-q -t n', 'same')}; done; docker run --rm n cat /n`,
     /\n2$/,
   ],
   [
@@ -98,6 +98,10 @@ const LINES: readonly Line[] = [
     `mkdir -p linked && ln -sf ../own/Dockerfile.dockerignore linked/.dockerignore && ${build('COPY . /', '', 'linked')}`,
     /\.dockerignore is not a file, or is a link that leads out/,
     1,
+  ],
+  [
+    `mkdir -p via/real && (cd via && ln -sfn real link && touch real/a real/b real/c.json) && ${build('COPY link/a link/b link/*.json /o/\\nRUN echo /o/*', '--no-cache', 'via')}`,
+    / \/o\/a \/o\/b \/o\/c\.json$/m,
   ],
   [build('', '--cache-from made:1'), /--cache-from has no effect/],
   ['docker build --check comb', /does not support --check/, 1],
