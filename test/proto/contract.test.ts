@@ -28,6 +28,8 @@ describe('the types of messages', () => {
       'AssignmentItem.links: the message lacks it, so it is lost on the wire',
       'AssignmentItem.macAddress: the message lacks it, so it is lost on the wire',
       'AssignmentItem.local: the message lacks it, so it is lost on the wire',
+      'AssignmentItem.mtu: the message lacks it, so it is lost on the wire',
+      'AssignmentItem.separatesMembers: the message lacks it, so it is lost on the wire',
     ]);
   });
 });
