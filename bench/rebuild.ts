@@ -1,6 +1,6 @@
 // A build with everything cached, through buildx and through the classic builder, with the same client and node.
 import { randomBytes } from 'node:crypto';
-import { mkdir, utimes, writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathExists } from '../platform/files.ts';
 import { projectRoot } from '../platform/project.ts';
@@ -19,19 +19,13 @@ RUN ["/bin/busybox", "true"]
 COPY . .
 RUN ["/bin/busybox", "true"]
 `;
-const CONTEXTS = [
-  { name: '10 files', files: 10, isUnpacked: false },
-  { name: '300 files', files: 300, isUnpacked: false },
-  { name: '3,000 files', files: 3_000, isUnpacked: false },
-  { name: '3,000 files from an archive', files: 3_000, isUnpacked: true },
-];
+const FILE_COUNTS = [10, 300, 3_000];
 
-async function writeContext(folder: string, files: number, isUnpacked: boolean): Promise<void> {
+async function writeContext(folder: string, files: number): Promise<void> {
   for (let number = 0; number < files; number++) {
     const parent = join(folder, String(Math.floor(number / 20)));
     await mkdir(parent, { recursive: true });
     await writeFile(join(parent, String(number)), randomBytes(FILE_BYTES));
-    if (isUnpacked) await utimes(join(parent, String(number)), 1_000, 1_000);
   }
   await writeFile(join(folder, 'Dockerfile'), DOCKERFILE);
 }
@@ -54,9 +48,9 @@ export async function benchRebuild(): Promise<void> {
     const plugins = { cliPluginsExtraDirs: [join(CLIENTS, 'newest-buildx')] };
     await writeFile(join(folder, 'config.json'), JSON.stringify(plugins));
     console.log('a build with everything cached, ms');
-    for (const [index, { name, files, isUnpacked }] of CONTEXTS.entries()) {
-      const context = join(folder, `context-${index}`);
-      await writeContext(context, files, isUnpacked);
+    for (const files of FILE_COUNTS) {
+      const context = join(folder, `context-${files}`);
+      await writeContext(context, files);
       const [buildx, classic, help]: [number[], number[], number[]] = [[], [], []];
       for (let round = 0; round <= ROUNDS; round++) {
         buildx.push(await timeDocker(folder, '', `build ${context}`));
@@ -66,7 +60,9 @@ export async function benchRebuild(): Promise<void> {
       for (const durations of [buildx, classic]) durations.shift();
       const ratio = (median(buildx) / median(classic)).toFixed(2);
       const figures = `buildx ${summarize(buildx, 0)}, classic ${summarize(classic, 0)}, ratio ${ratio}`;
-      console.log(`  ${name.padEnd(28)} ${figures}; docker build --help ${summarize(help, 0)}`);
+      console.log(
+        `  ${String(files).padStart(5)} files: ${figures}; docker build --help ${summarize(help, 0)}`,
+      );
     }
   });
 }
