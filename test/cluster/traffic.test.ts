@@ -22,8 +22,10 @@ import {
   tasksOf,
 } from './test-cluster.ts';
 
-/** Long enough for responses from each task through each host. */
+/** How long the load continues after an action. */
 const SAMPLE_MS = 500;
+/** Nodes select tasks at random. This many answers miss one of three tasks less than once in 100 million samples. */
+const SAMPLE_ANSWERS = 50;
 
 describe('requests under load', { skip }, () => {
   let cluster: TestCluster;
@@ -77,8 +79,15 @@ describe('requests under load', { skip }, () => {
   /** Returns the tasks that currently respond over new connections. */
   async function respondingTasks(): Promise<readonly string[]> {
     await load.report();
-    await pause(SAMPLE_MS);
-    return Object.keys((await load.report()).tasks).sort();
+    const responding = new Set<string>();
+    let count = 0;
+    await eventually(`${SAMPLE_ANSWERS} answers`, async () => {
+      const { answers, tasks } = await load.report();
+      for (const id of Object.keys(tasks)) responding.add(id);
+      count += answers;
+      return count >= SAMPLE_ANSWERS ? '' : `${count} have arrived`;
+    });
+    return [...responding].sort();
   }
 
   for (const order of ['start-first', 'stop-first']) {

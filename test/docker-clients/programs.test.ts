@@ -44,7 +44,11 @@ describe("clients of Docker's API", { skip }, () => {
   const socketPath = () => join(hostPaths(cluster.name, 'h1').run, 'docker.sock');
 
   async function output(argv: readonly string[]): Promise<string> {
-    const environment = { DOCKER_CONFIG: cluster.folder, TESTCONTAINERS_RYUK_DISABLED: 'true' };
+    const environment = {
+      DOCKER_CONFIG: cluster.folder,
+      TMPDIR: cluster.folder,
+      TESTCONTAINERS_RYUK_DISABLED: 'true',
+    };
     const ended = await execInHost(cluster.name, 'h1', argv, { timeoutMs: 120_000, environment });
     assert.equal(ended.exitCode, 0, ended.stderr);
     return ended.stdout;
