@@ -1,5 +1,6 @@
 /** A table of methods for each service of the .proto files. */
 export {
+  auditMethods,
   certificateAuthorityMethods,
   containersMethods as containerMethods,
   controlMethods,
@@ -12,6 +13,7 @@ export {
   logBrokerMethods,
   managersMethods,
   networkBrokerMethods,
+  nodeAuditMethods,
   nodeNetworksMethods,
   raftMethods,
   volumeBrokerMethods,

@@ -66,6 +66,8 @@ const FOR_ADMINISTRATORS = ofServices(
   'NodeNetworks',
   'Holdings',
   'Details',
+  'Audit',
+  'NodeAudit',
 );
 const FOR_WORKERS = [
   ...ofServices('Dispatcher', 'ImageBroker', 'LogBroker', 'NetworkBroker', 'VolumeBroker'),
