@@ -2,6 +2,7 @@
 // needs, and the client sends pieces of several files at a time.
 
 import { invalidArgument, SkepError } from '../../lib/errors.ts';
+import { MAX_CONTEXT_ENTRIES } from '../../lib/images/build-limits.ts';
 import { decodeUserText, MAX_USER_TEXT_BYTES, withLineFeeds } from '../../lib/text/user-text.ts';
 import {
   encodeHeader,
@@ -20,8 +21,6 @@ const PACKET = { entry: 0, request: 1, data: 2, finish: 3, error: 4 } as const;
 const packets = messageCodec(skep.v1.BuildkitPacket);
 const NO_DATA = new Uint8Array();
 
-/** The limit of the builder. */
-const MAX_FILES = 500_000;
 /** Files are requested ahead of the one that is being read, and wait in memory. */
 const AHEAD_BYTES = 8 * 2 ** 20;
 const AHEAD_FILES = 1_000;
@@ -79,7 +78,7 @@ async function nextPackets(stream: GrpcStream): Promise<readonly BuildkitPacket[
 async function receiveListing(stream: GrpcStream): Promise<Pick<ClientFolder, 'listing' | 'skipped'>> {
   const listing = new Map<string, ListedFile>();
   const skipped: string[] = [];
-  for (let index = 0; index <= MAX_FILES; ) {
+  for (let index = 0; index <= MAX_CONTEXT_ENTRIES; ) {
     for (const { file } of await nextPackets(stream)) {
       if (file === undefined) return { listing, skipped };
       const listed = listedFile(file, index++, listing);
@@ -87,7 +86,7 @@ async function receiveListing(stream: GrpcStream): Promise<Pick<ClientFolder, 'l
       else listing.set(listed.name, listed);
     }
   }
-  throw new SkepError('RESOURCE_EXHAUSTED', `the context has more than ${MAX_FILES} files`, {
+  throw new SkepError('RESOURCE_EXHAUSTED', `the context has more than ${MAX_CONTEXT_ENTRIES} files`, {
     help: 'exclude files that the build does not need in .dockerignore',
   });
 }

@@ -3,6 +3,7 @@ import { createReadStream } from 'node:fs';
 import { mkdir, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SkepError } from '../../../lib/errors.ts';
+import { MAX_CONTEXT_ENTRIES } from '../../../lib/images/build-limits.ts';
 import { formatMemory } from '../../../lib/text/units.ts';
 import type { FileHelper } from '../../containers/standalone/unpack-process.ts';
 import { decompressed } from '../store/decompressed.ts';
@@ -11,8 +12,6 @@ import { encodeNames } from './core/file-name.ts';
 import { parseListing, type SourceEntry } from './core/source-tree.ts';
 
 export const MAX_CONTEXT_BYTES = 64 * 2 ** 30;
-/** All entries are kept in memory during the build. */
-export const MAX_CONTEXT_ENTRIES = 500_000;
 const HASHES_AT_ONCE = 8;
 const READ_BYTES = 1 << 20;
 export const EMPTY_TAR = new Uint8Array(1_024);

@@ -17,6 +17,7 @@ import {
   type FileView,
   folderSource,
   readArguments,
+  syntaxOfCopy,
   writeArguments,
 } from './file-source.ts';
 import type { StepFolder } from './layer-step.ts';
@@ -196,7 +197,7 @@ async function putRemote(
     return putMatches(target, view, matches, destination, options, selection);
   }
   const source = folderSource(session, folder, redactCredentials(remote.address));
-  const found = await source.matches([remote.folder], false);
+  const found = await source.matches([remote.folder], 'literal');
   const selected = remote.keepsGitFolder ? found : found.map((match) => withoutIgnored(match, GIT_FOLDERS));
   await putMatches(target, view, selected, destination, options, selection);
 }
@@ -227,7 +228,7 @@ export async function copyFiles(target: Target, action: CopyAction, source: File
   const { session, layers } = target;
   const exclude: IgnorePatterns = ignorePatterns(action.exclude);
   const owner = await ownerIn(session, layers, action.owner);
-  const matches = await source.matches(action.sources, action.keepsParents);
+  const matches = await source.matches(action.sources, syntaxOfCopy(action));
   const files = action.unpacks ? await unpackArchives(target, action, matches, owner) : matches;
   // Files of the context belong to root; those of a stage or an image keep their owner, as in BuildKit.
   const keepsOwner = action.owner === '' && action.from.kind !== 'context';

@@ -11,10 +11,21 @@ import { followPath, parseListing, type SourceEntry, type SourceMatch, subtree }
 /** A source of files for COPY, ADD and mounts: the context, a stage or an image. */
 export interface FileSource {
   view(): Promise<FileView>;
-  /** Returns the matching files. `isDeep` is true for `--parents`. Throws NOT_FOUND if a literal path is missing. */
-  matches(patterns: readonly string[], isDeep: boolean): Promise<readonly SourceMatch[]>;
+  /** Returns the matching files. Throws NOT_FOUND if a literal path is missing. */
+  matches(patterns: readonly string[], syntax: SourceSyntax): Promise<readonly SourceMatch[]>;
   /** Returns a digest of the matching files, without their times. */
-  digest(patterns: readonly string[], filter: CopyFilter): Promise<string>;
+  digest(patterns: readonly string[], syntax: SourceSyntax, filter: CopyFilter): Promise<string>;
+}
+
+/** The sources of COPY have `wildcards`, which are `deep` with `--parents`. Those of mounts are `literal`. */
+export type SourceSyntax = 'literal' | 'wildcards' | 'deep';
+
+export function syntaxOfCopy({ keepsParents }: Pick<CopyFilter, 'keepsParents'>): SourceSyntax {
+  return keepsParents ? 'deep' : 'wildcards';
+}
+
+function isPattern(source: string, syntax: SourceSyntax): boolean {
+  return syntax !== 'literal' && hasWildcards(source);
 }
 
 function normalizePattern(pattern: string): string {
@@ -45,13 +56,13 @@ function matchEntries(
   entries: readonly SourceEntry[],
   tree: ReadonlyMap<string, SourceEntry>,
   pattern: string,
-  isDeep: boolean,
+  syntax: SourceSyntax,
 ): readonly SourceMatch[] {
   // The folders before the first wildcard may be links.
   const prefix = literalPrefix(pattern);
   const start = followPath(tree, prefix)?.path ?? prefix;
   const paths = (start === prefix ? entries : subtree(entries, start, prefix)).map(({ path }) => path);
-  const matching = hasWildcards(pattern) ? matchingPaths(pattern, paths, isDeep) : [pattern];
+  const matching = isPattern(pattern, syntax) ? matchingPaths(pattern, paths, syntax === 'deep') : [pattern];
   return matching.flatMap((path) => {
     const found = followPath(tree, path);
     if (found === null) return [];
@@ -64,15 +75,15 @@ function matchEntries(
 function matchAll(
   entries: readonly SourceEntry[],
   patterns: readonly string[],
-  isDeep: boolean,
+  syntax: SourceSyntax,
   where: string,
 ): readonly SourceMatch[] {
   const tree = new Map(entries.map((entry) => [entry.path, entry]));
   return patterns.flatMap((rawPattern) => {
     const pattern = normalizePattern(rawPattern);
-    const found = matchEntries(entries, tree, pattern, isDeep);
-    if (found.length === 0 && !hasWildcards(pattern)) throw notFound(pattern, where);
-    return isDeep ? found.map((match) => withPivot(match, rawPattern)) : found;
+    const found = matchEntries(entries, tree, pattern, syntax);
+    if (found.length === 0 && !isPattern(pattern, syntax)) throw notFound(pattern, where);
+    return syntax === 'deep' ? found.map((match) => withPivot(match, rawPattern)) : found;
   });
 }
 
@@ -84,22 +95,22 @@ export function folderSource(
 ): Pick<FileSource, 'matches'> {
   const args = ['--folder', folder, 'list', '/', 'keep'];
   return {
-    async matches(patterns, isDeep) {
+    async matches(patterns, syntax) {
       const entries = parseListing(await readAll(fileHelper.read(args, `read ${name}`, signal)));
-      return matchAll(entries, patterns, isDeep, name);
+      return matchAll(entries, patterns, syntax, name);
     },
   };
 }
 
 /** Returns the context as a source. Its digests ignore owners, because copied context files do not keep them. */
 export function contextSource(context: BuildContext, name = ''): FileSource {
-  const matches: FileSource['matches'] = async (patterns, isDeep) =>
-    matchAll(await context.entries(), patterns, isDeep, `${CONTEXT_NAME} ${name}`.trim());
+  const matches: FileSource['matches'] = async (patterns, syntax) =>
+    matchAll(await context.entries(), patterns, syntax, `${CONTEXT_NAME} ${name}`.trim());
   return {
     view: async () => ({ kind: 'folder', path: await context.folder() }),
     matches,
-    async digest(patterns, filter) {
-      const found = await matches(patterns, filter.keepsParents);
+    async digest(patterns, syntax, filter) {
+      const found = await matches(patterns, syntax);
       const described = await Promise.all(
         found.map(async (match) => {
           const included = includedEntries(match, filter);
@@ -135,15 +146,15 @@ export function layersSource(
         fileHelper.read([...args(), 'list', pathArgument(`/${path}`), 'follow'], `read ${name}`, signal),
       ),
     );
-  const matchOne = async (pattern: string, isDeep: boolean): Promise<readonly SourceMatch[]> => {
-    if (!hasWildcards(pattern)) return [{ path: pattern, entries: await list(pattern) }];
+  const matchOne = async (pattern: string, syntax: SourceSyntax): Promise<readonly SourceMatch[]> => {
+    if (!isPattern(pattern, syntax)) return [{ path: pattern, entries: await list(pattern) }];
     const entries = await list(literalPrefix(pattern)).catch((thrown: unknown) => {
       if (hasCode(thrown, 'NOT_FOUND')) return [];
       throw thrown;
     });
     const tree = new Map(entries.map((entry) => [entry.path, entry]));
     const found: SourceMatch[] = [];
-    for (const path of matchingPaths(pattern, [...tree.keys()], isDeep)) {
+    for (const path of matchingPaths(pattern, [...tree.keys()], syntax === 'deep')) {
       const entry = tree.get(path);
       if (entry === undefined) continue;
       if (entry.kind === 'folder') found.push({ path, entries: subtree(entries, path, path) });
@@ -156,21 +167,21 @@ export function layersSource(
     }
     return found;
   };
-  const matches: FileSource['matches'] = async (patterns, isDeep) => {
+  const matches: FileSource['matches'] = async (patterns, syntax) => {
     const found: SourceMatch[] = [];
     for (const rawPattern of patterns) {
       const pattern = normalizePattern(rawPattern);
       try {
-        const matching = await matchOne(pattern, isDeep);
-        found.push(...(isDeep ? matching.map((match) => withPivot(match, rawPattern)) : matching));
+        const matching = await matchOne(pattern, syntax);
+        found.push(...(syntax === 'deep' ? matching.map((match) => withPivot(match, rawPattern)) : matching));
       } catch (thrown) {
         throw hasCode(thrown, 'NOT_FOUND') ? notFound(pattern, name) : ensureError(thrown);
       }
     }
     return found;
   };
-  const computeDigest: FileSource['digest'] = async (patterns, filter) => {
-    const found = await matches(patterns, filter.keepsParents);
+  const computeDigest: FileSource['digest'] = async (patterns, syntax, filter) => {
+    const found = await matches(patterns, syntax);
     const included = found.flatMap((match) => includedEntries(match, filter));
     const foundPaths = new Set(found.map(({ path }) => path));
     const gathered = included.map((source) => ({
@@ -188,15 +199,16 @@ export function layersSource(
   return {
     view: async () => ({ kind: 'layers', folders: folders() }),
     matches,
-    async digest(patterns, filter) {
+    async digest(patterns, syntax, filter) {
       const { exclude, keepsParents } = filter;
       // Earlier releases cached wrong digests for `--exclude` and `--parents`, so these need a new cache key.
       const options = exclude.rules.length > 0 || keepsParents ? [keepsParents] : [];
+      const literal = syntax === 'literal' && patterns.some(hasWildcards) ? [syntax] : [];
       // Layers never change, so the result can be cached forever.
-      const subject = `source ${JSON.stringify([layers, patterns, exclude, ...options])}`;
+      const subject = `source ${JSON.stringify([layers, patterns, exclude, ...options, ...literal])}`;
       const found = await cache.note(subject);
       if (typeof found === 'string') return found;
-      const digest = await computeDigest(patterns, filter);
+      const digest = await computeDigest(patterns, syntax, filter);
       await cache.addNote(subject, digest);
       return digest;
     },

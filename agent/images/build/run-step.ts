@@ -163,7 +163,7 @@ export async function runCommand(run: RunStep): Promise<readonly string[]> {
   const id = buildContainerId(session.random.bytes(BUILD_ID_BYTES));
   const mountFolder = join(folder.path, 'mounts');
   await mkdir(mountFolder, { mode: 0o755 });
-  const tools = { session, sources, folder: mountFolder, id };
+  const tools = { session, sources, step: run.step, folder: mountFolder, id };
   return withMounts(tools, run.action, async (mounts) => {
     const mountPoints = [
       ...MOUNTED_FOLDERS.map((path) => ({ path, isFolder: true })),
@@ -218,6 +218,7 @@ const NO_MOUNTS: RunMounts = { binds: [], tmpfs: [], env: [], mountPoints: [] };
 interface MountTools {
   readonly session: BuildSession;
   readonly sources: Sources;
+  readonly step: ReportedStep;
   readonly folder: string;
   readonly id: string;
 }
@@ -247,7 +248,7 @@ async function copySource(
   path: string,
   into: string,
 ): Promise<boolean> {
-  const [match] = await source.matches([path], false);
+  const [match] = await source.matches([path], 'literal');
   if (match === undefined) throw sourceNotFound(path);
   const isFolder = isFolderMatch(match);
   const settings = { keepsParents: false, isFolder: false, exclude: ignorePatterns([]) };
@@ -269,7 +270,7 @@ async function bindMount(
   const source = await tools.sources(mount.from);
   const view = await source.view();
   if (view.kind === 'folder' && mount.readOnly) {
-    const [match] = await source.matches([mount.source], false);
+    const [match] = await source.matches([mount.source], 'literal');
     const [entry] = match?.entries ?? [];
     if (match === undefined || entry === undefined) throw sourceNotFound(mount.source);
     return bindTo(join(view.path, entry.realPath), mount.target, true, isFolderMatch(match));
@@ -345,7 +346,9 @@ function withCaches<Result>(
   const otherCaches = caches.filter(({ id }) => id !== mount.id);
   const { cacheMounts, signal } = tools.session;
   const fill = (folder: string) => fillCache(tools, mount, folder);
+  const endWait = mount.sharing === 'locked' ? tools.step.waits(`the locked cache ${mount.id}`) : undefined;
   return cacheMounts.use(mount.id, mount.sharing, { fill, signal }, (folder) => {
+    endWait?.();
     const binds = sameCache.map(({ target, readOnly }) => bindTo(folder, target, readOnly, true));
     return withCaches(tools, otherCaches, [...ready, ...binds], work);
   });

@@ -17,7 +17,7 @@ import { type BuildSession, layerFolders } from './build-session.ts';
 import { copyFiles, makeFolder } from './copy-step.ts';
 import type { CacheRecord } from './core/cache-plan.ts';
 import { imageState, type StageState, scratchState } from './core/stage-files.ts';
-import { contextSource, type FileSource, layersSource } from './file-source.ts';
+import { contextSource, type FileSource, layersSource, syntaxOfCopy } from './file-source.ts';
 import { filesAfter, makeStepFolder, type StepFolder, storeLayer } from './layer-step.ts';
 import { runCommand } from './run-step.ts';
 import type { ReportedStep } from './step-reporter.ts';
@@ -167,14 +167,15 @@ async function inputDigests(
     if (action.sources.length === 0) return fetched;
     const source = await sources(action.from);
     const { sources: patterns, keepsParents, exclude } = action;
-    const digest = await source.digest(patterns, { keepsParents, exclude: ignorePatterns(exclude) });
+    const filter = { keepsParents, exclude: ignorePatterns(exclude) };
+    const digest = await source.digest(patterns, syntaxOfCopy(filter), filter);
     return [digest, ...fetched];
   }
   if (action.kind !== 'run') return [];
   const inputs: string[] = [];
   for (const mount of action.mounts) {
     if (mount.kind !== 'bind') continue;
-    inputs.push(await (await sources(mount.from)).digest([mount.source], ALL_FILES));
+    inputs.push(await (await sources(mount.from)).digest([mount.source], 'literal', ALL_FILES));
   }
   return inputs;
 }
@@ -215,7 +216,11 @@ async function createLayer(
   else if (action.kind === 'folder') await makeFolder(target, action);
   else if (action.kind === 'run') {
     const run = { session, action, layers, folder, sources, step };
-    mountPoints = await session.runSlots.run(() => runCommand(run), session.signal);
+    const endWait = step.waits('other RUN steps on this node');
+    mountPoints = await session.runSlots.run(() => {
+      endWait();
+      return runCommand(run);
+    }, session.signal);
   }
   return storeLayer(session, state.files, key, folder, mountPoints);
 }
@@ -249,19 +254,24 @@ async function executeStep(input: StepInput, key: string): Promise<CacheRecord> 
   return record;
 }
 
+/** Runs a step once, also if several stages or builds need it at the same time. */
+function reuseOrExecute(input: StepInput, key: string): Promise<CacheRecord> {
+  const { stepLocks, signal } = input.tools.session;
+  const endWait = input.step.waits('the same step of another build or stage');
+  const work = async () => {
+    endWait();
+    return reuseStep(input, key) ?? executeStep(input, key);
+  };
+  return stepLocks(key, work, signal);
+}
+
 async function runStep(input: StepInput): Promise<StageState> {
   const { tools, state, operation, sources, step } = input;
   const { session } = tools;
   try {
     session.signal.throwIfAborted();
     const key = operationKey(state.files.key, operation, await inputDigests(session, operation, sources));
-    const record = tools.usesCache
-      ? await session.stepLocks(
-          key,
-          async () => reuseStep(input, key) ?? executeStep(input, key),
-          session.signal,
-        )
-      : await executeStep(input, key);
+    const record = tools.usesCache ? await reuseOrExecute(input, key) : await executeStep(input, key);
     const isEmpty = record.diffId === null;
     const createdAtMs = session.epoch === null ? record.createdAtMs : session.epoch * 1_000;
     const line = { createdAtMs, createdBy: historyText(operation), isEmpty };

@@ -11,7 +11,11 @@ export interface ReportedStep {
   /** Resolves once the reader can accept more output. */
   output(stream: 'stdout' | 'stderr', data: Uint8Array): Promise<void>;
   progress(progress: ImageProgress): void;
+  /** Says in the output what the step waits for, unless the returned function is called soon. */
+  waits(awaited: string): () => void;
 }
+
+const SILENT_WAIT_MS = 1_000;
 
 const EMPTY_MESSAGE: Omit<BuildMessage, 'totalSteps'> = { progress: [], warnings: [] };
 
@@ -47,6 +51,11 @@ export function createStepReporter(emit: Emit, clock: Clock) {
         failed: () => end(number, 'failed'),
         output: async (stream, data) => send({ output: { step: number, stream, data } }),
         progress: (progress) => void send({ progress: [progress] }),
+        waits: (awaited) =>
+          clock.schedule(SILENT_WAIT_MS, () => {
+            const data = Buffer.from(`waiting for ${awaited}\n`);
+            if (openSteps.has(number)) void send({ output: { step: number, stream: 'stderr', data } });
+          }),
       };
     },
     /** Adds steps to the known total. */

@@ -105,6 +105,7 @@ const LINES: readonly Line[] = [
   ],
   [build('', '--cache-from made:1'), /--cache-from has no effect/],
   ['docker build --check comb', /does not support --check/, 1],
+  [build('', '--load --annotation a=b'), /does not support --annotation/, 1],
   ['docker build -o out comb', /does not support --output type=local/, 1],
   // Ctrl-C ends the step.
   [

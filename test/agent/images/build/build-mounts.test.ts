@@ -30,6 +30,23 @@ RUN --mount=type=bind,from=other,source=/staged,target=/s --mount=type=bind,from
     assert.deepEqual(await node.changes(built.imageId), []);
   });
 
+  it('takes the source of a mount as a path, also with the characters of wildcards', async () => {
+    const text = `FROM box AS other
+COPY app /app
+FROM box
+RUN --mount=source=app/[id],target=/m cat /m/page
+RUN --mount=source=app/[id],target=/m,rw cat /m/page
+RUN --mount=from=other,source=/app/[id],target=/m cat /m/page
+`;
+    const build = (page: string) => node.build(text, { 'app/[id]/page': page, 'app/i/page': 'other' });
+    assert.equal((await build('1')).output, '111');
+    assert.equal((await build('2')).output, '222');
+    await assert.rejects(
+      node.build('FROM box\nRUN --mount=source=o*,target=/m true\n', { one: '' }),
+      /"o\*" does not exist in the context/,
+    );
+  });
+
   it('has all privileges with --security=insecure, if the user allows it', async () => {
     const command = 'mkdir -p /m && mount -t tmpfs none /m 2>/dev/null && echo mounted || echo refused';
     const text = `FROM box\nRUN ${command}\nRUN --security=insecure ${command}\n`;
@@ -58,6 +75,28 @@ RUN --mount=type=bind,from=other,source=/staged,target=/s --mount=type=bind,from
       );
       assert.match(built.output, /ok\n/);
       assert.equal(built.steps.filter((step) => step.startsWith('failed')).length, 0);
+    }
+  });
+
+  it('says why it waits for another build', async () => {
+    const step = 'FROM box\nRUN --mount=type=cache,target=/c,id=held,sharing=locked echo begun && sleep 1000';
+    const ending = new AbortController();
+    const builds: Promise<unknown>[] = [];
+    const outputOf = (text: string, expected: string) =>
+      new Promise<void>((resolve, reject) => {
+        const look = ({ output }: BuildMessage) =>
+          Buffer.from(output?.data ?? []).includes(expected) && resolve();
+        builds.push(node.build(text, {}, {}, ending.signal, look).catch(reject));
+      });
+    try {
+      await outputOf(step, 'begun');
+      await Promise.all([
+        outputOf(step, 'waiting for the same step of another build'),
+        outputOf(`${step}1`, 'waiting for the locked cache held'),
+      ]);
+    } finally {
+      ending.abort();
+      await Promise.all(builds);
     }
   });
 
