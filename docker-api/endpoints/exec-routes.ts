@@ -123,16 +123,30 @@ function runDetached(exec: Exec, node: NodeCalls, call: Call): Promise<void> {
   });
 }
 
-function requireNotStarted({ id, state }: { readonly id: string; readonly state: string }): void {
-  if (state !== 'created')
-    throw new SkepError('CONFLICT', `exec command ${id} has already run`, { help: 'create a new one' });
+/** Once the HTTP headers are sent, an error is written to the output, as in Docker. */
+function errorOutput(thrown: unknown, isPlain: boolean): Uint8Array {
+  return outputPart(isPlain, 'stdout', Buffer.from(`${refusalText(thrown)}\r\n`));
 }
 
 async function start(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { parameters, call, version } = request;
   const body = await request.body();
   const exec = node.sessions.execs.get(parameters.id ?? '');
-  requireNotStarted(exec);
+  // The start request decides the output format, whether or not the program has a terminal.
+  const isPlain = body.flag('Tty');
+  const contentType = outputType(isPlain, version);
+  const refuseRepetition = (): Answer => {
+    const error = new SkepError('CONFLICT', `exec command ${exec.id} has already run`, {
+      help: 'create a new one',
+    });
+    if (body.flag('Detach')) throw error;
+    // `compose watch` starts each of its commands twice, and fails unless the second status is 200.
+    async function* talk(): AsyncGenerator<Uint8Array> {
+      yield errorOutput(error, isPlain);
+    }
+    return { kind: 'connection', contentType, talk };
+  };
+  if (exec.state !== 'created') return refuseRepetition();
   const { name, state, startedAtMs } = await node.containers.inspect(
     { reference: exec.header.reference, size: false },
     call,
@@ -143,23 +157,20 @@ async function start(request: DockerRequest, node: NodeCalls): Promise<Answer> {
       help: `container ${name} was restarted since it was created`,
     });
   // Another request may have started it during the inspection.
-  requireNotStarted(exec);
+  if (exec.state !== 'created') return refuseRepetition();
   exec.state = 'running';
   if (body.flag('Detach')) {
     await runDetached(exec, node, call);
     return { kind: 'empty', status: 200 };
   }
-  // The start request decides the output format, whether or not the program has a terminal.
-  const isPlain = body.flag('Tty');
   async function* talk(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     try {
       yield* run({ exec, isPlain, call, onOpen: () => undefined }, node, input);
     } catch (thrown) {
-      // The HTTP headers are already sent, so the error is written to the output, as in Docker.
-      yield outputPart(isPlain, 'stdout', Buffer.from(`${refusalText(thrown)}\r\n`));
+      yield errorOutput(thrown, isPlain);
     }
   }
-  return { kind: 'connection', contentType: outputType(isPlain, version), talk };
+  return { kind: 'connection', contentType, talk };
 }
 
 async function inspect({ parameters }: DockerRequest, { sessions }: NodeCalls): Promise<Answer> {

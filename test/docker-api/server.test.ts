@@ -149,7 +149,9 @@ describe("Docker's API on a node", { skip }, () => {
       ExitCode: number;
     };
     assert.deepEqual([state.Running, state.ExitCode], [false, 5]);
-    assert.equal((await ask(node.dockerSocket, 'POST', `/exec/${exec}/start`, {})).status, 409);
+    const again = await ask(node.dockerSocket, 'POST', `/exec/${exec}/start`, {});
+    assert.equal(again.status, 200);
+    assert.match(again.text, /has already run/);
     await ask(node.dockerSocket, 'DELETE', `/containers/${id}?force=1`);
   });
 

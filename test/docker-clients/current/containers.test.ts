@@ -75,6 +75,26 @@ describe("containers and services with Docker's current clients", { skip: whyNoC
     });
   }
 
+  it('compose watch restarts a container after a file was deleted', async () => {
+    const watch = [{ action: 'sync+restart', path: 'conf', target: '/conf' }];
+    const build = { dockerfile_inline: `FROM ${IMAGE}\nCOPY conf /conf` };
+    const command = ['sh', '-c', 'echo "files:" /conf/*; exec sleep 600'];
+    const file = JSON.stringify({ services: { a: { build, command, init: true, develop: { watch } } } });
+    await run(
+      `mkdir -p watched/conf && cd watched && touch conf/a conf/b && printf %s '${file}' >compose.yaml`,
+    );
+    const output = await run(
+      'cd watched; docker compose watch >../watch.log 2>&1 & ' +
+        'until grep -q "Watch enabled" ../watch.log; do sleep 0.1; done; rm conf/a; ' +
+        'until grep -qE "restarted|Error" ../watch.log; do sleep 0.1; done; kill $!; wait; cat ../watch.log',
+    );
+    assert.doesNotMatch(output, /Error/);
+    await eventually('the restart', async () => {
+      const log = await run('docker logs watched-a-1');
+      return /^files: \/conf\/b$/m.test(log) ? '' : log;
+    });
+  });
+
   it('save writes all tags of a name', async () => {
     await run(`docker tag ${IMAGE} comb:latest && docker tag ${IMAGE} comb:2`);
     assert.match(await run('docker save comb | tar -xO manifest.json'), /"comb:2","comb:latest"/);
