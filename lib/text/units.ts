@@ -123,7 +123,8 @@ export function formatAge(durationMs: number): string {
   const hours = Math.floor(durationMs / HOUR_MS + 0.5);
   if (hours === 1) return 'About an hour';
   if (hours < 48) return `${hours} hours`;
-  const days = Math.floor(durationMs / DAY_MS);
+  // The hours are rounded, so they reach 48 before two days have passed.
+  const days = Math.max(2, Math.floor(durationMs / DAY_MS));
   if (days < 14) return `${days} days`;
   if (days < 60) return `${Math.floor(days / 7)} weeks`;
   if (days < 730) return `${Math.floor(days / 30)} months`;
