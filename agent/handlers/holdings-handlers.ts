@@ -1,6 +1,7 @@
 import { loadavg } from 'node:os';
 import { dirname } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
+import { portsOfBothFamilies } from '../../lib/network/ports.ts';
 import { runUntilExit } from '../../platform/run-program.ts';
 import { singleFlight } from '../../platform/slots.ts';
 import type {
@@ -47,7 +48,7 @@ export interface HoldingsSources {
 }
 
 function toContainer(container: LocalContainerMessage): HeldContainer {
-  const { id, name, spec, state, exitCode, health, error, ports } = container;
+  const { id, name, spec, state, exitCode, health, error } = container;
   const { createdAtMs, startedAtMs, finishedAtMs } = container;
   return {
     id,
@@ -58,7 +59,7 @@ function toContainer(container: LocalContainerMessage): HeldContainer {
     exitCode,
     health,
     error,
-    ports,
+    ports: portsOfBothFamilies(container),
     ...(startedAtMs === undefined ? {} : { startedAtMs }),
     ...(finishedAtMs === undefined ? {} : { finishedAtMs }),
   };

@@ -6,6 +6,7 @@ import {
   createLocalContainers,
   type LocalContainers,
 } from '../../agent/containers/standalone/local-containers.ts';
+import { kernelHasIpv6 } from '../../agent/network/kernel-port.ts';
 import type { NodeNetworks } from '../../agent/network/local/node-networks.ts';
 import { taskLogPath } from '../../agent/swarm/worker/worker-context.ts';
 import { type NodeSeams, stateFolder, writableFolder } from '../engine/engine.ts';
@@ -36,6 +37,7 @@ export async function openNodeContainers(dependencies: NodeContainersDependencie
     cgroupParent,
     tasks: () => membership.active()?.agent.worker.containers() ?? [],
     taskLogPath: (taskId) => taskLogPath(workerFolder(dataRoot), taskId),
+    hasIpv6: await kernelHasIpv6(),
     swarmPorts: () => swarmPorts(network.networkState(), membership.active()?.state.nodeId ?? ''),
     clock,
     random,

@@ -1,6 +1,7 @@
 import type { ContainerSpec, Mount, SelinuxLabel } from '../../lib/domain/container-spec.ts';
 import type { LocalContainerSpec, PortBinding } from '../../lib/domain/local-container.ts';
 import { shortId } from '../../lib/identifiers.ts';
+import { portsOfBothFamilies } from '../../lib/network/ports.ts';
 import { allExposedPorts } from '../../lib/specification/exposed-ports.ts';
 import { isRecord } from '../../lib/text/json-fields.ts';
 import { MS_PER_SECOND } from '../../lib/text/units.ts';
@@ -299,7 +300,7 @@ function configOf(container: LocalContainerMessage, context: ContainerContext) {
 function portsOf(container: LocalContainerMessage, image: ImageMessage | undefined): PortMap {
   if (container.pid === 0) return {};
   const exposed = exposedPorts(container, image).map((port) => [port, null] as const);
-  return { ...Object.fromEntries(exposed), ...portMap(container.ports, '0.0.0.0') };
+  return { ...Object.fromEntries(exposed), ...portMap(portsOfBothFamilies(container), '0.0.0.0') };
 }
 
 function networkSettingsOf(container: LocalContainerMessage, { networks, image }: ContainerContext) {

@@ -1,6 +1,7 @@
 import type { Mount } from '../../lib/domain/container-spec.ts';
 import type { PortBinding } from '../../lib/domain/local-container.ts';
 import type { Network, Task } from '../../lib/domain/objects.ts';
+import { portsOfBothFamilies } from '../../lib/network/ports.ts';
 import { exposedText } from '../../lib/specification/exposed-ports.ts';
 import { matchesLabel } from '../../lib/text/labels.ts';
 import { formatAge, formatSince, MS_PER_SECOND, parseBoolean } from '../../lib/text/units.ts';
@@ -35,12 +36,14 @@ export function unpublishedPorts(container: LocalContainerMessage): readonly Por
 function portsJson(container: LocalContainerMessage) {
   // Without an address, the container has no reachable ports.
   if (container.pid === 0 || container.address === '') return [];
-  const published = container.ports.map(({ hostAddress, hostPort, containerPort, protocol }) => ({
-    IP: hostAddress === '' ? '0.0.0.0' : hostAddress,
-    PrivatePort: containerPort,
-    PublicPort: hostPort,
-    Type: protocol,
-  }));
+  const published = portsOfBothFamilies(container).map(
+    ({ hostAddress, hostPort, containerPort, protocol }) => ({
+      IP: hostAddress === '' ? '0.0.0.0' : hostAddress,
+      PrivatePort: containerPort,
+      PublicPort: hostPort,
+      Type: protocol,
+    }),
+  );
   const others = unpublishedPorts(container).map((port) => ({
     PrivatePort: port.containerPort,
     Type: port.protocol,

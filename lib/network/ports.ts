@@ -158,6 +158,14 @@ export function hostEndpoint({
   return `${address.includes(':') ? `[${address}]` : address}:${hostPort}`;
 }
 
+/** Returns the published ports of a container for both IP versions, as Docker lists them. */
+export function portsOfBothFamilies(container: {
+  readonly ports: readonly PortBinding[];
+  readonly ipv6Ports?: readonly PortBinding[];
+}): readonly PortBinding[] {
+  return [...container.ports, ...(container.ipv6Ports ?? [])];
+}
+
 /** Reports whether a port continues the range that ends with `last`. */
 function followsBinding(port: PortBinding, last: PortBinding): boolean {
   return (

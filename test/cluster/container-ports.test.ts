@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
+import { GATEWAY_ADDRESS6 } from '../../agent/network/core/names.ts';
 import { execInHost, killDaemon, releaseDaemon } from '../../playground/playground.ts';
 import { runLine } from '../docker-clients/docker-cli.ts';
 import { bringUp, eventually, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
@@ -8,6 +9,8 @@ import { WITH_NODE } from './with-node.ts';
 /** A web server on port 8080. */
 const IMAGE = 'hello-web:1';
 const DUAL_STACK = ['httpd', '-f', '-p', '[::]:8080', '-h', '/www'];
+/** The test gives the node this address. */
+const NODE6 = 'fd00:46::1';
 const OPTION = '-o com.docker.network';
 const UDP_ECHO = `const socket = require('node:dgram').createSocket('udp4').bind(7);
 socket.on('message', (bytes, { port, address }) => socket.send(bytes, port, address));`;
@@ -24,11 +27,18 @@ describe('ports and networks of single containers', { skip }, () => {
     must(`run -d --init --name ${name} ${flags} ${IMAGE}`, ...command);
   const succeeds = async (...words: string[]) => (await execInHost(cluster.name, 'h1', words)).exitCode === 0;
   const answers = (endpoint: string) => succeeds('busybox', 'wget', '-qO-', `http://${endpoint}/healthz`);
+  async function reaches(from: string, endpoint: string): Promise<boolean> {
+    const line = `exec ${from} busybox timeout 3 wget -qO- http://${endpoint}/healthz`;
+    const { exitCode, stderr } = await skep(cluster, 'h1', ...line.split(' '));
+    if (exitCode !== 0 && exitCode !== 143) assert.match(stderr, /can't connect/);
+    return exitCode === 0;
+  }
   const opens = (endpoint: string) =>
     eventually(endpoint, async () => ((await answers(endpoint)) ? '' : 'is closed'));
 
   before(async () => {
     cluster = await bringUp('ports', { managers: 1, workers: 0 });
+    assert.ok(await succeeds('ip', 'address', 'add', `${NODE6}/128`, 'dev', 'eth0', 'nodad'));
   });
   after(() => cluster.close());
 
@@ -55,6 +65,11 @@ describe('ports and networks of single containers', { skip }, () => {
       for (const closed of [`[::1]:${port + 1}`, `127.0.0.1:${port + 2}`, `127.0.0.1:${port + 3}`])
         assert.equal(await answers(closed), false, closed);
     }
+    const listed = '0.0.0.0:8010 0.0.0.0:8011 [::]:8012 [::1]:8013 [::]:8010'.split(' ');
+    assert.equal(await must('port four'), listed.map((endpoint) => `8080/tcp -> ${endpoint}`).join('\n'));
+    assert.match(await must('ps -f name=four'), /0\.0\.0\.0:8010->8080\/tcp, .*\[::\]:8010->8080\/tcp/);
+    const inspected = await must('inspect four -f', '{{json .NetworkSettings.Ports}}');
+    assert.match(inspected, /"HostIp":"::","HostPort":"8010"/);
     assert.match(await refusal(`run -p [::1]:8010:80 ${IMAGE}`), /\[::1\]:8010\/tcp .* by container four/);
     await run('other', '-p [::]:8011:8080');
     await must('rm -f four');
@@ -68,10 +83,44 @@ describe('ports and networks of single containers', { skip }, () => {
       (await refusal('exec hidden wget -qO- http://127.0.0.1:8080/healthz')).trim(),
     );
     for (const port of [8040, 8041]) assert.equal(await answers(`[::1]:${port}`), false);
+    assert.doesNotMatch(await must('port hidden'), /\[::\]:8040/);
     await must('network connect bridge hidden');
     for (const port of [8040, 8041]) await opens(`[::1]:${port}`);
     await must('network disconnect bridge hidden');
     for (const port of [8040, 8041]) assert.equal(await answers(`[::1]:${port}`), false);
+  });
+
+  it('relays neither into an internal network beside another one, nor out of it', async () => {
+    await must('network create -d bridge --internal --ipv6 --subnet 172.26.1.0/24 back');
+    await must('network create -d bridge --subnet 172.26.2.0/24 front');
+    await Promise.all([
+      run('both', '--network back --network front -p 8060:8080', ...DUAL_STACK),
+      run('outer', '--network front -p 8061:8080'),
+      run('inner', '--network back'),
+    ]);
+    for (const port of [8060, 8061]) await opens(`[${NODE6}]:${port}`);
+    assert.equal(await reaches('inner', 'both:8080'), true);
+    assert.equal(await reaches('inner', `[${NODE6}]:8061`), false);
+    assert.equal(await reaches('inner', `[${GATEWAY_ADDRESS6}]:8061`), false);
+    await must('network disconnect front both');
+    assert.equal(await answers(`[${NODE6}]:8060`), false);
+  });
+
+  it('keeps members apart in both families with enable_icc=false, except for published ports', async () => {
+    await must(`network create -d bridge --ipv6 ${OPTION}.bridge.enable_icc=false apart6`);
+    await must(`network create -d bridge ${OPTION}.bridge.enable_icc=false apart4`);
+    await Promise.all([
+      run('dual', '--network apart6 -p 8070:8080', ...DUAL_STACK),
+      run('relayed', '--network apart4 -p 8071:8080'),
+      run('visitor', '--network apart6 --network apart4'),
+    ]);
+    for (const port of [8070, 8071]) await opens(`[${NODE6}]:${port}`);
+    for (const port of [8070, 8071])
+      assert.equal(await reaches('visitor', `[${NODE6}]:${port}`), true, `${port}`);
+    const address6 = await must('inspect dual -f {{.NetworkSettings.Networks.apart6.GlobalIPv6Address}}');
+    assert.match(address6, /:/);
+    for (const host of ['relayed', 'dual', `[${address6}]`])
+      assert.equal(await reaches('visitor', `${host}:8080`), false, host);
   });
 
   it('relays UDP from IPv6 clients', async () => {

@@ -35,6 +35,7 @@ import {
   subjectOf,
   volumeFoldersOf,
 } from './local-context.ts';
+import { ipv6Ports } from './run-preparation.ts';
 import { cgroupPathOf } from './usage-reader.ts';
 
 /** The time limit for measuring a writable layer, which may have millions of files. */
@@ -215,6 +216,7 @@ function localMessage(dependencies: LocalDependencies, record: LocalRecord): Loc
     address: stored.address,
     ...(isRunning && !isOnMacvlan(stored) ? macOf(id, stored.address, spec.macAddress) : {}),
     ports: stored.ports,
+    ipv6Ports: dependencies.hasIpv6 ? ipv6Ports(record) : [],
     exposedPorts: allExposedPorts(configOf(dependencies.images, imageId).exposedPorts, spec.exposedPorts),
     argv: shownArgv(dependencies.images, imageId, subjectOf(stored)),
     logPath: logPathOf(dependencies, id),

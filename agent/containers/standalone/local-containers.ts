@@ -6,6 +6,7 @@ import {
   SkepError,
   unreachable,
 } from '../../../lib/errors.ts';
+import { createSerialQueue } from '../../../platform/slots.ts';
 import type { ContainerRequest, ContainerState } from '../executor/executor.ts';
 import { startOrFind } from '../executor/executor-calls.ts';
 import { SIGNAL_KILL } from '../supervisor/core/stop-step.ts';
@@ -129,6 +130,7 @@ export async function createLocalContainers(dependencies: LocalDependencies): Pr
     files: await openContainerFiles(dependencies.folder, dependencies.log),
     records,
     reservedNames: new Set(),
+    inPortOrder: createSerialQueue(),
     supervisor,
     drive: (record) => void supervisor.drive(record),
     watchers: new Set(),

@@ -4,6 +4,7 @@ import type { HealthCheck } from '../../../lib/domain/container-spec.ts';
 import type { Attachment, Labels, Network } from '../../../lib/domain/objects.ts';
 import { tryOr } from '../../../lib/errors.ts';
 import type { Seams } from '../../../lib/seams.ts';
+import type { RunSerially } from '../../../platform/slots.ts';
 import type { ImageStore } from '../../images/store/image-store.ts';
 import type { LinkMembership } from '../../network/container-links.ts';
 import type { LocalPort } from '../../network/core/address.ts';
@@ -101,6 +102,7 @@ export interface LocalDependencies extends Seams {
   readonly tasks: () => readonly TaskContainer[];
   readonly taskLogPath: (taskId: string) => string;
   readonly swarmPorts: () => readonly UsedPort[];
+  readonly hasIpv6: boolean;
 }
 
 /** A user's action on a container, even if it changed nothing. */
@@ -117,6 +119,8 @@ export interface LocalContext extends LocalDependencies {
   readonly records: Map<string, LocalRecord>;
   /** Names of containers that are being created. */
   readonly reservedNames: Set<string>;
+  /** One container at a time chooses ports, so that those that start together get different ones of a range. */
+  readonly inPortOrder: RunSerially;
   readonly supervisor: Supervisor<LocalRecord>;
   /** Runs the pending steps of a container, now or after the current step. */
   readonly drive: (record: LocalRecord) => void;

@@ -102,8 +102,20 @@ export function localPorts(records: Iterable<LocalRecord>): readonly LocalPort[]
   });
 }
 
-/** Chooses ports for one container at a time, so that containers that start together get different ones of a range. */
-const choosing = new WeakMap<LocalContext['records'], Promise<unknown>>();
+/** Returns the IPv6 side of the open ports without a host address. The relay does not support SCTP. */
+export function ipv6Ports(record: LocalRecord): readonly PortBinding[] {
+  return localPorts([record])
+    .filter(
+      ({ hostAddress, protocol, address6 }) =>
+        hostAddress === '' && (protocol !== 'sctp' || address6 !== undefined),
+    )
+    .map(({ protocol, hostPort, containerPort }) => ({
+      protocol,
+      hostAddress: '::',
+      hostPort,
+      containerPort,
+    }));
+}
 
 /** Chooses the ports and calls `take`, which has to record them without an `await`. */
 function takePorts(
@@ -113,17 +125,12 @@ function takePorts(
   take: (ports: readonly PortBinding[]) => void,
 ): Promise<void> {
   const used = () => usedPorts(context, id);
-  const taken = (choosing.get(context.records) ?? Promise.resolve()).then(async () => {
+  return context.inPortOrder(async () => {
     const ports = await choosePorts(wanted, used, context.random);
     // A service may have taken a port in the meantime.
     for (const port of ports) requireFree(port, used());
     take(ports);
   });
-  choosing.set(
-    context.records,
-    taken.catch(() => undefined),
-  );
-  return taken;
 }
 
 /** Returns the stream options of the user who is starting the container. The keeper has defaults for the rest. */

@@ -1,7 +1,7 @@
 import { basename, dirname, resolve } from 'node:path';
 import { containerStatus } from '../../../docker-api/containers/container-summary.ts';
 import { hasCode, notFound } from '../../../lib/errors.ts';
-import { formatPorts } from '../../../lib/network/ports.ts';
+import { formatPorts, portsOfBothFamilies } from '../../../lib/network/ports.ts';
 import { ownEntry } from '../../../lib/same-data.ts';
 import { formatAgo } from '../../../lib/text/units.ts';
 import { pathExists } from '../../../platform/files.ts';
@@ -42,7 +42,7 @@ function columns(nowMs: number): readonly Column<LocalContainerMessage>[] {
     { title: 'SERVICE', field: 'Service', cell: ({ spec }) => spec.container.labels[LABELS.service] ?? '' },
     { title: 'CREATED', field: 'Created', cell: ({ createdAtMs }) => formatAgo(createdAtMs, nowMs) },
     { title: 'STATUS', field: 'Status', cell: (container) => containerStatus(container, nowMs) },
-    { title: 'PORTS', field: 'Ports', cell: ({ ports }) => formatPorts(ports) },
+    { title: 'PORTS', field: 'Ports', cell: (container) => formatPorts(portsOfBothFamilies(container)) },
   ];
 }
 
@@ -117,7 +117,11 @@ function addReadCommands(compose: SkepCommand, context: Context, mergeFlags: Mer
   compose
     .command('config')
     .description('Print the merged Compose file with variables replaced')
-    .action((flags: Flags) => printProject(context, mergeFlags(flags)));
+    .option('-q, --quiet', 'Only check the files')
+    .action(async (flags: Flags & { readonly quiet?: boolean }) => {
+      const text = await formatProject(context, mergeFlags(flags));
+      if (flags.quiet !== true) context.terminal.writeOut(text);
+    });
 }
 
 function addLifecycle(compose: SkepCommand, context: Context, mergeFlags: MergeFlags): void {
@@ -407,9 +411,9 @@ async function projectNameOf(context: Context, flags: Flags): Promise<string> {
   return requestedName(flags, environment) ?? (await namedRequest(context, flags)).name;
 }
 
-async function printProject(context: Context, flags: Flags): Promise<void> {
+async function formatProject(context: Context, flags: Flags): Promise<string> {
   const { name, request } = await namedRequest(context, flags);
   const stack = await readStackFiles(context, (contents) => readComposed(request, contents));
   const text = formatStack(stack);
-  context.terminal.writeOut(text.startsWith('name:') ? text : `name: ${name}\n${text}`);
+  return text.startsWith('name:') ? text : `name: ${name}\n${text}`;
 }

@@ -2,7 +2,7 @@ import { containerInspection } from '../../../docker-api/containers/container-in
 import type { Network } from '../../../lib/domain/objects.ts';
 import { notFound } from '../../../lib/errors.ts';
 import { shortId } from '../../../lib/identifiers.ts';
-import { hostEndpoint } from '../../../lib/network/ports.ts';
+import { hostEndpoint, portsOfBothFamilies } from '../../../lib/network/ports.ts';
 import { formatByteSize, formatMemory } from '../../../lib/text/units.ts';
 import type {
   ContainerLogLine,
@@ -149,7 +149,10 @@ function addInspect(parent: SkepCommand, context: Context): void {
 }
 
 async function port(context: Context, reference: string, requestedPort: string | undefined): Promise<void> {
-  const { name, ports } = await context.containers().inspect({ reference, size: false });
+  const container = await context.containers().inspect({ reference, size: false });
+  const { name } = container;
+  // Scripts use the answer for one port as an address, so it has no second line for IPv6.
+  const ports = requestedPort === undefined ? portsOfBothFamilies(container) : container.ports;
   const key =
     requestedPort === undefined || requestedPort.includes('/') ? requestedPort : `${requestedPort}/tcp`;
   const matching = ports.filter(

@@ -5,7 +5,7 @@ import {
   unpublishedPorts,
 } from '../../../docker-api/containers/container-summary.ts';
 import { shortId } from '../../../lib/identifiers.ts';
-import { formatExposedPorts, formatPorts } from '../../../lib/network/ports.ts';
+import { formatExposedPorts, formatPorts, portsOfBothFamilies } from '../../../lib/network/ports.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
 import type { LocalContainerMessage } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
@@ -83,7 +83,10 @@ function imageName(container: LocalContainerMessage): string {
 }
 
 function portsText(container: LocalContainerMessage): string {
-  const parts = [formatPorts(container.ports), formatExposedPorts(unpublishedPorts(container))];
+  const parts = [
+    formatPorts(portsOfBothFamilies(container)),
+    formatExposedPorts(unpublishedPorts(container)),
+  ];
   return parts.filter((part) => part !== '').join(', ');
 }
 

@@ -21,7 +21,7 @@ function config(
   const options = { cwd: folder, env: { PATH, ...environment }, encoding: 'utf8' } as const;
   const { stdout, stderr } = spawnSync(
     join(projectRoot(), 'bin', 'skep'),
-    ['compose', ...flags, 'config'],
+    ['compose', ...flags, ...(flags.includes('config') ? [] : ['config'])],
     options,
   );
   return stdout + stderr;
@@ -44,6 +44,14 @@ describe('the project of skep compose', () => {
     assert.match(text, /^name: hive\n/);
     assert.match(text, /image: two:5\n/);
     assert.match(text, /user: "?7"?\n/);
+  });
+
+  it('is only checked with --quiet', () => {
+    assert.equal(config(files, {}, 'config', '-q'), '');
+    assert.match(
+      config({ 'compose.yaml': `${service('one:1')}    prots: []\n` }, {}, 'config', '-q'),
+      /prots/,
+    );
   });
 
   it('prefers the environment and flags to .env', () => {
