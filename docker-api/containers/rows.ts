@@ -51,10 +51,9 @@ export function scalarText(fields: Fields, name: string): string | undefined {
   return String(value);
 }
 
-/** Treats zero as missing, because Go encodes missing values as zero. */
+/** Treats the number zero as missing, because Go encodes missing numbers so. The text "0" is a value, as for `User`. */
 function unlessZero(fields: Fields, name: string): string | undefined {
-  const text = scalarText(fields, name);
-  return text === '0' ? undefined : text;
+  return fields.raw(name) === 0 ? undefined : scalarText(fields, name);
 }
 
 /** Returns a row for a field with a single value, parsed like the equivalent flag. */

@@ -48,6 +48,25 @@ describe("settings of containers in Docker's API", { skip }, () => {
     });
   }
 
+  it('takes the text "0" as a value', async () => {
+    const id = await create({
+      ...shell('hostname; grep Cpus_allowed_list /proc/self/status'),
+      ...{ User: '0', Hostname: '0', HostConfig: { CpusetCpus: '0', CpusetMems: '0' } },
+    });
+    const { Config, HostConfig } = await inspect(id);
+    assert.deepEqual([Config.User, HostConfig.CpusetCpus, HostConfig.CpusetMems], ['0', '0', '0']);
+    assert.equal(await outputOf(id), '0\nCpus_allowed_list:\t0\n');
+  });
+
+  it('creates the working directory in a read-only root', async () => {
+    const body = {
+      ...shell('pwd; touch x 2>&1'),
+      WorkingDir: '/new/er',
+      HostConfig: { ReadonlyRootfs: true },
+    };
+    assert.match(await outputOf(await create(body)), /^\/new\/er\n.*Read-only file system/);
+  });
+
   it('copyUIDGID keeps the owners of the archive, unless the container has a user', async () => {
     const archive = execFileSync('tar', ['-C', '/etc', '--owner=1234', '--group=1235', '-hc', 'passwd']);
     for (const [User, owner] of [

@@ -309,9 +309,17 @@ export function planMounts(
       ...planConsole(request),
       ...mounts.map((userMount) => userMount.rootStep),
       ...protectionSteps(request, hiddenPaths),
-      ...(request.readOnlyRoot ? [{ kind: 'rootReadOnly' as const, name: 'make the root read-only' }] : []),
+      ...planReadOnlyRoot(request),
     ],
   };
+}
+
+function planReadOnlyRoot({ readOnlyRoot, workdir }: ContainerRequest): Step[] {
+  if (!readOnlyRoot) return [];
+  // This step creates a missing working directory, which is impossible afterwards.
+  const creation: Step[] =
+    workdir === '' ? [] : [{ kind: 'workdir', name: `change to ${workdir}`, path: workdir }];
+  return [...creation, { kind: 'rootReadOnly', name: 'make the root read-only' }];
 }
 
 interface OverlayPlan {
