@@ -1,13 +1,13 @@
 import { buffer } from 'node:stream/consumers';
 import type { Platform } from '../../lib/domain/image.ts';
 import type { NodeImage } from '../../lib/domain/objects.ts';
-import { notFound, SkepError } from '../../lib/errors.ts';
+import { SkepError } from '../../lib/errors.ts';
 import { formatReference, type ImageReference, parseReference } from '../../lib/images/image-reference.ts';
 import { asRecord, parseJson, textOrEmpty } from '../../lib/text/json-fields.ts';
-import type { ImageDistribution, RegistryRules } from '../../proto/messages.ts';
+import type { FoundImage, ImageDistribution, RegistryRules } from '../../proto/messages.ts';
 import type { Call, Handlers } from '../../proto/method.ts';
 import type { controlMethods, detailsMethods } from '../../proto/services.ts';
-import { parseManifest } from '../../registry/core/manifest.ts';
+import { OCI_CONFIG, parseManifest } from '../../registry/core/manifest.ts';
 import type { BlobDescriptor, RegistryCall, RegistryClient } from '../../registry/registry-client.ts';
 import type { Engine, SwarmLink } from '../engine.ts';
 import type { Builder } from '../images/build/builder.ts';
@@ -16,25 +16,37 @@ import type { Builder } from '../images/build/builder.ts';
 const MAX_CONFIG_BYTES = 4 << 20;
 
 type Details = Handlers<typeof detailsMethods>;
-type NamedImage = Pick<NodeImage, 'localReferences'>;
+type NamedImage = Pick<NodeImage, 'imageId' | 'localReferences' | 'localNamedAtMs'>;
+type StoredImage = Omit<NamedImage, 'imageId'> & { readonly id: string };
 
 export interface DistributionDependencies {
   readonly engine: {
     readonly registry: Pick<RegistryClient, 'manifest' | 'blob'>;
-    readonly images: { list(): readonly NamedImage[] };
+    readonly images: { list(): readonly StoredImage[] };
   };
   readonly control: Pick<Handlers<typeof controlMethods>, 'listNodes'>;
   readonly registryTimeoutMs: number;
 }
 
+function imagesOfThisNode({ engine }: DistributionDependencies): readonly NamedImage[] {
+  return engine.images.list().map((image) => ({ ...image, imageId: image.id }));
+}
+
+/** Returns the image that got this name last from a user, and not from a registry. */
+function lastNamed(images: readonly NamedImage[], name: string): NamedImage | undefined {
+  const namedAtMs = (image: NamedImage) => image.localNamedAtMs[image.localReferences.indexOf(name)] ?? 0;
+  const named = images.filter(({ localReferences }) => localReferences.includes(name));
+  return named.sort((left, right) => namedAtMs(right) - namedAtMs(left))[0];
+}
+
 /** Returns the images of this node and, on a manager, those of all other nodes. */
 async function imagesOfNodes(
-  { engine, control }: DistributionDependencies,
+  dependencies: DistributionDependencies,
   call: Call,
 ): Promise<readonly NamedImage[]> {
-  const localImages = engine.images.list();
+  const localImages = imagesOfThisNode(dependencies);
   try {
-    const { nodes } = await control.listNodes({}, call);
+    const { nodes } = await dependencies.control.listNodes({}, call);
     return [...localImages, ...nodes.flatMap(({ description }) => description?.images ?? [])];
   } catch (thrown) {
     // The call fails if no manager is available, for example on a worker.
@@ -62,35 +74,52 @@ async function platformOf(
   };
 }
 
+async function askRegistry(
+  { engine: { registry }, registryTimeoutMs }: DistributionDependencies,
+  reference: ImageReference,
+  login: RegistryCall['login'],
+  call: Call,
+): Promise<ImageDistribution> {
+  const signal = AbortSignal.any([call.signal, AbortSignal.timeout(registryTimeoutMs)]);
+  const fetched = await registry.manifest(reference, { login, signal });
+  const manifest = parseManifest(fetched.bytes, fetched.mediaType, formatReference(reference));
+  const platforms =
+    manifest.kind === 'index'
+      ? manifest.entries.flatMap(({ platform }) => platform ?? [])
+      : [await platformOf(registry, reference, manifest.config, { login, signal })];
+  return { mediaType: fetched.mediaType, digest: fetched.digest, sizeBytes: fetched.bytes.length, platforms };
+}
+
 /**
- * Returns a function that looks up an image in its registry. The function throws NOT_FOUND if any node has a local
- * (not pulled) image of that name, because services would use that image instead of the registry's.
+ * Returns a function that looks up the digest of an image. A local (not pulled) image of a node comes before the
+ * registry, and its ID stands in for the digest. Docker's client adds the digest to the name in a service, which is the
+ * only difference between its requests for a deploy and for scaling.
  */
 export function createDistributionLookup(
   dependencies: DistributionDependencies,
 ): Details['inspectDistribution'] {
-  return async ({ reference, login: sentLogin }, call): Promise<ImageDistribution> => {
-    const login = sentLogin ?? null;
+  return async ({ reference, login = null }, call): Promise<ImageDistribution> => {
     const parsed = parseReference(reference);
     const name = formatReference(parsed);
-    const images = await imagesOfNodes(dependencies, call);
-    if (images.some(({ localReferences }) => localReferences.includes(name))) {
-      throw notFound(`${name} is a local image of the cluster and is not looked up in a registry`);
-    }
-    const signal = AbortSignal.any([call.signal, AbortSignal.timeout(dependencies.registryTimeoutMs)]);
-    const fetched = await dependencies.engine.registry.manifest(parsed, { login, signal });
-    const manifest = parseManifest(fetched.bytes, fetched.mediaType, name);
-    const platforms =
-      manifest.kind === 'index'
-        ? manifest.entries.flatMap(({ platform }) => platform ?? [])
-        : [await platformOf(dependencies.engine.registry, parsed, manifest.config, { login, signal })];
-    return {
-      mediaType: fetched.mediaType,
-      digest: fetched.digest,
-      sizeBytes: fetched.bytes.length,
-      platforms,
-    };
+    const local =
+      lastNamed(imagesOfThisNode(dependencies), name) ??
+      lastNamed(await imagesOfNodes(dependencies, call), name);
+    if (local === undefined) return askRegistry(dependencies, parsed, login, call);
+    return { mediaType: OCI_CONFIG, digest: local.imageId, sizeBytes: 0, platforms: [] };
   };
+}
+
+/** Finds a local image of this node by its name, or one of any node by an ID in place of the digest. */
+async function findLocalImage(
+  dependencies: DistributionDependencies,
+  reference: ImageReference,
+  call: Call,
+): Promise<FoundImage> {
+  const image =
+    reference.digest === null
+      ? lastNamed(imagesOfThisNode(dependencies), formatReference(reference))
+      : (await imagesOfNodes(dependencies, call)).find(({ imageId }) => imageId === reference.digest);
+  return image === undefined ? {} : { imageId: image.imageId };
 }
 
 export interface DetailsDependencies extends DistributionDependencies {
@@ -110,11 +139,8 @@ export function detailsHandlers(dependencies: DetailsDependencies): Details {
           ?.agent.worker.containers()
           .map(({ task }) => task) ?? [],
     }),
-    findLocalImage: async ({ reference }) => {
-      const name = formatReference(parseReference(reference));
-      const image = engine.images.list().find(({ localReferences }) => localReferences.includes(name));
-      return image === undefined ? {} : { imageId: image.id };
-    },
+    findLocalImage: async ({ reference }, call) =>
+      findLocalImage(dependencies, parseReference(reference), call),
     inspectDistribution: createDistributionLookup(dependencies),
     getRegistryRules: async () => ({ mirrors: registries.mirrors, insecure: registries.insecure }),
     measureVolume: async ({ reference }) => ({ usedBytes: await engine.volumes.usedBytes(reference) }),

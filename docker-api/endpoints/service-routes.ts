@@ -55,16 +55,19 @@ async function inspect({ parameters, query, call }: DockerRequest, node: NodeCal
 /** The first API version whose clients look up the digests of images themselves. */
 const CLIENT_RESOLVES_DIGESTS_SINCE = 30;
 
-/** Adds the ID of an image that was built or loaded on this node, because the managers may not know it yet. */
+/**
+ * Adds the ID of an image that was built or loaded on this node, because the managers may not know it yet. A client that
+ * has looked up a local image sends its ID as the digest, which leaves the name again.
+ */
 async function withLocalImage(spec: ServiceSpec, { details }: NodeCalls, call: Call): Promise<ServiceSpec> {
   const container = mainContainerOf(spec.task);
   const isPinned = container.imageId !== undefined || container.image === '' || isDigest(container.image);
   const { imageId }: FoundImage = isPinned
     ? {}
     : await details.findLocalImage({ reference: container.image }, call);
-  return imageId === undefined
-    ? spec
-    : { ...spec, task: { ...spec.task, container: { ...container, imageId } } };
+  if (imageId === undefined) return spec;
+  const image = container.image.replace(`@${imageId}`, '');
+  return { ...spec, task: { ...spec.task, container: { ...container, image, imageId } } };
 }
 
 async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { gatewayAddress } from '../../playground/core/names.ts';
 import { killDaemon, releaseDaemon } from '../../playground/playground.ts';
-import { bringUp, skip, type TestCluster } from '../cluster/test-cluster.ts';
+import { bringUp, serviceOf, skip, type TestCluster } from '../cluster/test-cluster.ts';
 import { reasonToSkip as noRegistry, startRegistry, type TestRegistry } from '../registry/programs.ts';
 import { fill, makeImage } from '../registry/sample-image.ts';
 import type { Line, Restart } from './command-lines/line.ts';
@@ -110,6 +110,37 @@ describe("docker's command line with a cluster", {
           `${typing} | script -qec 'stty rows 33 cols 99; ${command.replaceAll("'", "'\\''")}' /dev/null; true`,
         );
         assert.match(output, /33 99\s+[\s\S]*caught/);
+      });
+
+      it('deploys a rebuilt image, but keeps the image in other updates', async () => {
+        const must = async (line: string) => {
+          const { code, output } = await run(client, 'h1', line);
+          assert.equal(code, 0, output);
+          assert.doesNotMatch(output, /could not be accessed/);
+          return output;
+        };
+        const build = (version: number) =>
+          must(
+            `mkdir -p rebuilt && printf 'FROM hello-web:1\\nLABEL v=${version}' >rebuilt/Dockerfile && ` +
+              'skep build -q -t rebuilt rebuilt',
+          );
+        const stack = { version: '3', services: { a: { image: 'rebuilt', deploy: { replicas: 0 } } } };
+        const deploy = `echo '${JSON.stringify(stack)}' | docker stack deploy -c - rebuilt`;
+        const taskAfter = async (line: string) => {
+          await must(line);
+          return (await serviceOf(cluster, 'rebuilt_a')).spec.task;
+        };
+        const idAfter = async (line: string) => (await taskAfter(line)).container.imageId;
+        const first = await build(1);
+        assert.equal(await idAfter(deploy), first);
+        const second = await build(2);
+        assert.equal(await idAfter('docker service update -d --replicas 0 --env-add a=b rebuilt_a'), first);
+        const task = await taskAfter(deploy);
+        assert.deepEqual([task.container.image, task.container.imageId], ['rebuilt:latest', second]);
+        assert.deepEqual(await taskAfter(deploy), task);
+        const third = await build(3);
+        assert.equal(await idAfter('docker service update -d --image rebuilt rebuilt_a'), third);
+        await must('docker stack rm rebuilt');
       });
 
       it('pins the digest from the registry with docker service create', async () => {

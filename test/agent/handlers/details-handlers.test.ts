@@ -9,6 +9,8 @@ import { quickClient } from '../../registry/quick-client.ts';
 import { fill, makeImage } from '../../registry/sample-image.ts';
 import { LOCAL_CALL } from '../../samples/call.ts';
 
+const ID = `sha256:${'a'.repeat(64)}`;
+
 describe('the image information of a registry', { skip: reasonToSkip() }, () => {
   let server: TestRegistry;
   let registry: RegistryClient;
@@ -22,9 +24,12 @@ describe('the image information of a registry', { skip: reasonToSkip() }, () => 
     await server?.close();
   });
 
-  /** Looks up an image on a node outside a swarm that has local images with these names. */
+  /** Looks up an image on a node outside a swarm that has a local image with these names. */
   function find(name: string, ...localReferences: readonly string[]) {
-    const engine = { registry, images: { list: () => [{ localReferences }] } };
+    const engine = {
+      registry,
+      images: { list: () => [{ id: ID, localReferences, localNamedAtMs: [] }] },
+    };
     const listNodes = () => Promise.reject(new SkepError('FAILED_PRECONDITION', 'no manager'));
     return createDistributionLookup({ engine, control: { listNodes }, registryTimeoutMs: 20_000 })(
       { reference: `${server.host}/${name}` },
@@ -51,8 +56,7 @@ describe('the image information of a registry', { skip: reasonToSkip() }, () => 
     );
   });
 
-  it('is not requested if a node has a local image with this name', async () => {
-    const name = `${server.host}/wax:1`;
-    await assert.rejects(find('wax:1', name), { code: 'NOT_FOUND', message: /a local image of the cluster/ });
+  it('is the ID of a local image with this name', async () => {
+    assert.equal((await find('wax:1', `${server.host}/wax:1`)).digest, ID);
   });
 });
