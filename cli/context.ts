@@ -1,5 +1,6 @@
 import { SkepError } from '../lib/errors.ts';
 import {
+  auditCalls,
   containersCalls,
   controlCalls,
   holdingsCalls,
@@ -16,7 +17,7 @@ import {
 import type { TerminalSize } from '../proto/messages.ts';
 import type { MethodTable, RpcClient } from '../proto/method.ts';
 import type { NodeServices } from '../proto/node-services.ts';
-import type { holdingsMethods } from '../proto/services.ts';
+import type { auditMethods, holdingsMethods } from '../proto/services.ts';
 import type { RemoteDaemon } from './remote/remote-socket.ts';
 
 export const DEFAULT_HOST = 'unix:///run/skep/skep.sock';
@@ -64,6 +65,7 @@ export interface Terminal {
 
 type NodeClients = { readonly [Name in keyof NodeServices]: () => RpcClient<NodeServices[Name]> } & {
   readonly holdings: () => RpcClient<typeof holdingsMethods>;
+  readonly audit: () => RpcClient<typeof auditMethods>;
 };
 
 export type ControlClient = ReturnType<NodeClients['control']>;
@@ -149,5 +151,6 @@ export function createContext(
     images: lazily<NodeServices['images']>(imagesCalls),
     networks: lazily<NodeServices['networks']>(nodeNetworksCalls),
     holdings: lazily<typeof holdingsMethods>(holdingsCalls),
+    audit: lazily<typeof auditMethods>(auditCalls),
   };
 }

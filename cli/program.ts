@@ -166,6 +166,7 @@ export const COMMAND_GROUPS: readonly CommandPart[] = [
     load: async () => (await import('./commands/certificate/certificate.ts')).addCertificate,
   },
   { names: ['context'], load: async () => (await import('./commands/context/context.ts')).addContext },
+  { names: ['audit'], load: async () => (await import('./commands/audit/audit.ts')).addAudit },
   { names: ['network'], load: async () => addNetwork },
   ...IMAGE_PARTS,
   ...BUILDER_PARTS,
@@ -214,6 +215,7 @@ const HELP_SECTIONS: readonly (readonly [title: string, names: readonly string[]
       'certificate',
       'dashboard',
       'context',
+      'audit',
     ],
   ],
   [

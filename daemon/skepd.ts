@@ -13,6 +13,7 @@ import { readDiskFacts } from '../platform/host-facts/disk-facts.ts';
 import { readNftVersion } from '../platform/host-facts/read-host-facts.ts';
 import { requireUnusedSocket } from '../platform/listen.ts';
 import { systemClock, systemRandom } from '../platform/system-clock.ts';
+import { openNodeAudit } from './audit/node-audit.ts';
 import { createNodeHandlers, type NodeHandlers } from './calls/node-handlers.ts';
 import { createMembership, type Membership } from './cluster/membership.ts';
 import { openNodeContainers } from './cluster/node-containers.ts';
@@ -50,9 +51,17 @@ async function serveNode(
 ): Promise<void> {
   let handlers: NodeHandlers | undefined;
   const seams = { clock: systemClock, random: systemRandom, log };
-  const membership = createMembership({
+  const audit = openNodeAudit({
+    options,
+    view: () => localManagerOf(membership)?.store.view(),
+    containers: () => handlers && containers.context,
+    ...seams,
+  });
+  cleanups.push(() => audit.close());
+  const membership: Membership = createMembership({
     options,
     engine,
+    recorders: audit.recorders,
     nodeHandlers: () => handlers?.called ?? null,
     ...seams,
   });
@@ -64,6 +73,7 @@ async function serveNode(
   const parts = { options, engine, membership, networks, containers, ...seams };
   handlers = createNodeHandlers({
     ...parts,
+    audit,
     builder: await openNodeBuilder({ ...parts, registrySettings: registrySettings(options) }),
     dashboard: { link: (role) => dashboard.link(role) },
     stop: createStop(parts, onStopped),
@@ -78,6 +88,7 @@ async function serveNode(
     hostname,
     currentManager,
     services: guarded,
+    recorder: guarded.recorder,
     ...seams,
   });
   cleanups.push(() => dashboard.close());

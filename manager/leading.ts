@@ -3,6 +3,7 @@ import { describeError } from '../lib/errors.ts';
 import { newId } from '../lib/identifiers.ts';
 import type { Seams } from '../lib/seams.ts';
 import type { ClusterRoots, ManagerAddress } from '../proto/messages.ts';
+import type { ObjectChange } from '../proto/method.ts';
 import { rootsForNodes } from './ca/core/root-rotation.ts';
 import { createJoinToken } from './ca/root-authority.ts';
 import type { AskAuthority } from './ca/sites/acme-client.ts';
@@ -20,6 +21,7 @@ import { startVolumeOperations, type VolumeOperations } from './operations/volum
 import { createManagers, type Managers } from './quorum/managers.ts';
 import type { QuorumControl } from './quorum/quorum-control.ts';
 import { startQuorumLoop } from './quorum/quorum-loop.ts';
+import { noticingStore } from './store/noticing-store.ts';
 import type { Replica } from './store/replica.ts';
 import { mayAffect, type Store } from './store/store.ts';
 import { createTunnelBroker, type TunnelBroker } from './tunnel/tunnel-broker.ts';
@@ -44,6 +46,8 @@ export interface LeadingDependencies extends Seams {
   /** Null when etcd keeps the state. */
   readonly quorum: QuorumControl | null;
   readonly resolve: ImageResolver;
+  /** Gets what the leader changes by itself, for the audit log. */
+  readonly onOwnChanges?: (changes: readonly ObjectChange[]) => void;
   readonly askAuthority: AskAuthority;
   /** The git working copies of the repositories that stacks follow. */
   readonly copies: WorkingCopies;
@@ -88,6 +92,8 @@ function cacheRoots(store: Store): () => ClusterRoots | undefined {
 function beginLeading(dependencies: LeadingDependencies, onFailure: () => void): Leading {
   const { replica, nodeId, clock, random, log, resolve } = dependencies;
   const { store } = replica;
+  const { onOwnChanges } = dependencies;
+  const ownStore = onOwnChanges === undefined ? store : noticingStore(store, onOwnChanges);
   const nextId = () => newId(random);
   const managers = followManagers(store, nodeId);
   const newJoinToken = (rootCertificatePem: string) => createJoinToken(rootCertificatePem, random);
@@ -105,7 +111,7 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
   const tunnels = createTunnelBroker({ store, clock, newId: nextId });
   const volumes = startVolumeOperations({ store, tunnels, clock, log });
   const loop = startControlLoop({
-    store,
+    store: ownStore,
     controllers: CONTROLLERS,
     clock,
     newId: nextId,
@@ -115,7 +121,7 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
   });
   const quorumDependencies = { store, quorum: dependencies.quorum, nodeId, clock, log };
   const quorumLoop = startQuorumLoop(quorumDependencies);
-  const stopTracking = startImageTracking({ store, resolve, clock, log });
+  const stopTracking = startImageTracking({ store: ownStore, resolve, clock, log });
   const stopRotating = startRotationLoop({ store, newJoinToken, clock, log });
   const stopCertificates = startCertificateLoop({
     store,

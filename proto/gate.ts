@@ -1,3 +1,4 @@
+import type { Trail } from './method.ts';
 // The gate between entrances and handlers. An entrance identifies the caller, and only gets handlers that check whether
 // this caller has the permission that the method declares. test/tidy/gate-rule.ts lists the entrances.
 
@@ -11,6 +12,7 @@ import {
   type MethodTable,
   methodName,
 } from './method.ts';
+import type { Recorder } from './recorder.ts';
 
 type Permission = MethodRule['permission'];
 
@@ -95,6 +97,29 @@ export function guard<Table extends MethodTable>(table: Table, handlers: Handler
   }) as Guarded<Table>;
 }
 
+const RECORDERS = new WeakMap<object, Recorder>();
+
+function withTrail(call: Call, trail: Trail): Call {
+  return Object.defineProperties({ trail }, Object.getOwnPropertyDescriptors(call)) as Call;
+}
+
+/** Returns handlers whose calls and refusals reach the audit log, also those that {@link admit} turns away. */
+export function recorded<Table extends MethodTable>(
+  table: Table,
+  guarded: Guarded<Table>,
+  recorder: Recorder,
+): Guarded<Table> {
+  const handlers = handlersOf(table, (method, name) => {
+    const handler = guarded[name] as AnyHandler<Call>;
+    return (input, call) =>
+      recorder.observe(method, input, call, (tapped, trail) =>
+        handler(tapped, trail === undefined ? call : withTrail(call, trail)),
+      );
+  });
+  RECORDERS.set(handlers, recorder);
+  return handlers as Guarded<Table>;
+}
+
 /** For entrances only. Reads the fields of `arrival` when they are used, because some are slow to compute. */
 export function createCall(caller: Caller, arrival: Arrival): Call {
   const call: Arrival & Pick<Call, 'caller'> = {
@@ -132,6 +157,7 @@ export function admit<Table extends MethodTable>(
       try {
         caller = identify(arrival, method);
       } catch (thrown) {
+        RECORDERS.get(guarded)?.turnedAway(method, arrival.peerAddress, thrown);
         return fail(method, thrown);
       }
       return handler(input, createCall(caller, arrival));

@@ -1,3 +1,4 @@
+import type { StoreObject } from '../lib/domain/objects.ts';
 import type { Codec } from './codec.ts';
 import type { Caller, MethodRule } from './generated/skep.js';
 
@@ -75,11 +76,27 @@ export interface Arrival {
   header(name: string): string | undefined;
 }
 
+/** An object before and after a transaction; undefined where it does not exist. */
+export interface ObjectChange {
+  readonly before: StoreObject | undefined;
+  readonly after: StoreObject | undefined;
+}
+
+/** The entry of a call that is in progress. */
+export interface Trail {
+  /** The value of `TRAIL_HEADER`. */
+  readonly header: string;
+  /** Adds changes that were committed. */
+  changed(changes: readonly ObjectChange[]): void;
+}
+
 declare const IS_CALL: unique symbol;
 
 /** A call with its caller. Only entrances make one, with `createCall` of proto/gate.ts. */
 export interface Call extends Arrival {
   readonly caller: Caller;
+  /** Present while the audit log records the call. */
+  readonly trail?: Trail;
   readonly [IS_CALL]: true;
 }
 

@@ -1,5 +1,7 @@
 import type { Guarded } from './gate.ts';
+import type { Recorder } from './recorder.ts';
 import type {
+  auditMethods,
   containerMethods,
   controlMethods,
   detailsMethods,
@@ -21,4 +23,7 @@ export interface NodeServices {
 export type GuardedNode = { readonly [Name in keyof NodeServices]: Guarded<NodeServices[Name]> } & {
   readonly holdings: Guarded<typeof holdingsMethods>;
   readonly details: Guarded<typeof detailsMethods>;
+  readonly audit: Guarded<typeof auditMethods>;
+  /** For logins, and for clients that are turned away before they make a call. */
+  readonly recorder: Pick<Recorder, 'record'>;
 };

@@ -1,4 +1,9 @@
-import { tunnelMethods as allMethods, containersMethods, holdingsMethods } from './generated/services.ts';
+import {
+  tunnelMethods as allMethods,
+  containersMethods,
+  holdingsMethods,
+  nodeAuditMethods,
+} from './generated/services.ts';
 
 const { listen, serve, open } = allMethods;
 
@@ -9,4 +14,4 @@ export const tunnelAgentMethods = { listen, serve } as const;
 export const tunnelMethods = { openTunnel: open } as const;
 
 /** The calls that managers make to a node through a tunnel. */
-export const calledNodeMethods = { ...containersMethods, ...holdingsMethods } as const;
+export const calledNodeMethods = { ...containersMethods, ...holdingsMethods, ...nodeAuditMethods } as const;

@@ -19,6 +19,7 @@ import type { JoinManagersResponse } from '../../proto/messages.ts';
 import { connect } from '../../proto/rpc.ts';
 import { managersMethods } from '../../proto/services.ts';
 import { createRegistryClient } from '../../registry/create-registry-client.ts';
+import { NO_RECORDER } from '../../test/samples/recorder.ts';
 import { serveQuestions } from '../raft/child.ts';
 import { type TurnWatch, watchTurns } from './thread-time.ts';
 
@@ -88,6 +89,8 @@ async function startRole(settings: ManagerSettings): Promise<ManagerRole> {
     { clock: systemClock, random: systemRandom, log },
   );
   return startManager({
+    recorder: NO_RECORDER,
+    onOwnChanges: () => undefined,
     dataRoot: folder,
     runRoot: folder,
     nodeId: identity.nodeId,

@@ -13,9 +13,11 @@ import type { Dashboard } from '../../dashboard/server/dashboard.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { controlOnNode } from '../../manager/calls/control-routes.ts';
 import { RESOLVE_TIMEOUT_MS } from '../../manager/operations/images/registry-answers.ts';
-import { guard } from '../../proto/gate.ts';
+import { guard, recorded } from '../../proto/gate.ts';
+import type { Handlers, MethodTable } from '../../proto/method.ts';
 import type { GuardedNode } from '../../proto/node-services.ts';
 import {
+  auditMethods,
   containerMethods,
   controlMethods,
   detailsMethods,
@@ -24,6 +26,7 @@ import {
   localMethods,
   nodeNetworksMethods,
 } from '../../proto/services.ts';
+import type { NodeAudit } from '../audit/node-audit.ts';
 import type { CalledNodeHandlers } from '../cluster/agent-role.ts';
 import type { Membership } from '../cluster/membership.ts';
 import { registrySettings } from '../options/image-options.ts';
@@ -32,6 +35,7 @@ import { routeHoldings } from './ask-node.ts';
 import { checkPaths } from './check-peers.ts';
 import { remoteContainersOf, routeContainers } from './container-router.ts';
 import { localHandlers } from './local-handlers.ts';
+import { auditHandlers } from './read-audit.ts';
 
 export interface NodeHandlersOptions {
   readonly options: DaemonOptions;
@@ -40,6 +44,7 @@ export interface NodeHandlersOptions {
   readonly networks: NodeNetworks;
   readonly containers: LocalContainers;
   readonly builder: Builder;
+  readonly audit: NodeAudit;
   readonly dashboard: Pick<Dashboard, 'link'>;
   /** Stops all containers. The daemon exits after it has sent the response. */
   readonly stop: () => Promise<void>;
@@ -90,17 +95,28 @@ export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
     registryTimeoutMs: RESOLVE_TIMEOUT_MS,
   });
   const remoteContainers = () => remoteContainersOf(membership);
+  const { audit } = parts;
+  const gate = <Table extends MethodTable>(table: Table, handlers: Handlers<Table>) =>
+    recorded(table, guard(table, handlers), audit.recorders.users);
+  const isInSwarm = () => membership.active() !== null || membership.isLocked();
+  const readers = { local: audit.read, remoteContainers, isInSwarm, hostname: options.hostname, clock };
   return {
     guarded: {
-      control: guard(controlMethods, control),
-      local: guard(localMethods, localHandlers({ ...parts, events })),
-      containers: guard(containerMethods, routeContainers(localContainers, remoteContainers)),
-      images: guard(imageMethods, images),
-      networks: guard(nodeNetworksMethods, nodeNetworks),
-      holdings: guard(holdingsMethods, routeHoldings({ control, local: localHoldings, remoteContainers })),
-      details: guard(detailsMethods, details),
+      control: gate(controlMethods, control),
+      local: gate(localMethods, localHandlers({ ...parts, events })),
+      containers: gate(containerMethods, routeContainers(localContainers, remoteContainers)),
+      images: gate(imageMethods, images),
+      networks: gate(nodeNetworksMethods, nodeNetworks),
+      holdings: gate(holdingsMethods, routeHoldings({ control, local: localHoldings, remoteContainers })),
+      details: gate(detailsMethods, details),
+      audit: gate(auditMethods, auditHandlers(readers)),
+      recorder: audit.recorders.users,
     },
-    called: { ...localContainers, ...localHoldings },
+    called: {
+      ...localContainers,
+      ...localHoldings,
+      readNodeAudit: (query, { signal }) => audit.read(query, signal),
+    },
     close: events.close,
   };
 }

@@ -69,6 +69,8 @@ export function startManagerOf(
     ...start,
     onFailure: (error: SkepError) => restartManager(context, error),
     registry: context.engine.registry,
+    recorder: context.recorders.clusterPort,
+    onOwnChanges: context.recorders.ownChanges,
     askAuthority: context.engine.authorities.ask,
     clock,
     random,

@@ -50,6 +50,7 @@ import {
   type holdingsMethods,
   logBrokerMethods,
   networkBrokerMethods,
+  type nodeAuditMethods,
   volumeBrokerMethods,
   volumeCopiesMethods,
   volumeMovesMethods,
@@ -69,7 +70,7 @@ const LEAVE_POLL_MS = 50;
 const REGISTRY_TIMEOUT_MS = 5_000;
 
 export type CalledNodeHandlers = Handlers<typeof containerMethods, Cancellable> &
-  Handlers<typeof holdingsMethods>;
+  Handlers<typeof holdingsMethods & typeof nodeAuditMethods>;
 
 export interface AgentDependencies extends NodeSeams {
   readonly state: NodeState;

@@ -2,8 +2,9 @@ import { Server } from '@grpc/grpc-js';
 import { SkepError } from '../../lib/errors.ts';
 import type { HostPort } from '../../lib/network/host-port.ts';
 import type { GuardedCluster } from '../../manager/calls/cluster-handlers.ts';
-import { admit, type Guarded, handlersOf, type Identify } from '../../proto/gate.ts';
+import { admit, type Guarded, handlersOf, type Identify, recorded } from '../../proto/gate.ts';
 import { type Arrival, MAX_MESSAGE_BYTES, type MethodTable } from '../../proto/method.ts';
+import type { Recorder } from '../../proto/recorder.ts';
 import { serve } from '../../proto/rpc.ts';
 import {
   certificateAuthorityMethods,
@@ -22,6 +23,7 @@ import { serverCredentials } from '../identity/server-credentials.ts';
 export interface ClusterPortOptions {
   readonly handlers: GuardedCluster;
   readonly identify: Identify;
+  readonly recorder: Recorder;
   /** Resolves when this manager knows all changes that the leader has made so far. */
   readonly caughtUp: () => Promise<void>;
   readonly identities: IdentityHolder;
@@ -37,6 +39,7 @@ export interface ClusterPort {
 export function createClusterPort({
   handlers,
   identify,
+  recorder,
   caughtUp,
   identities,
 }: ClusterPortOptions): ClusterPort {
@@ -46,7 +49,7 @@ export function createClusterPort({
     'grpc.enable_channelz': 0,
   });
   const open = <Table extends MethodTable>(table: Table, guarded: Guarded<Table>): void =>
-    serve(server, table, admit(table, guarded, identify));
+    serve(server, table, admit(table, recorded(table, guarded, recorder), identify));
   open(certificateAuthorityMethods, handlers.authority);
   open(dispatcherMethods, handlers.dispatcher);
   open(logBrokerMethods, handlers.logBroker);
@@ -57,7 +60,7 @@ export function createClusterPort({
   open(tunnelMethods, handlers.tunnels);
   open(controlMethods, handlers.control);
   // A node asks to join right after its promotion, which a follower may not have applied yet.
-  const managers = admit(managersMethods, handlers.managers, identify);
+  const managers = admit(managersMethods, recorded(managersMethods, handlers.managers, recorder), identify);
   const afterCatchUp = handlersOf<typeof managersMethods, Arrival>(
     managersMethods,
     (_, name) => async (request, arrival) => {

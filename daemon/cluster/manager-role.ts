@@ -43,8 +43,10 @@ import { findPortState } from '../../platform/try-ports.ts';
 import { until } from '../../platform/until.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import type { QuorumInfo, RaftPeer } from '../../proto/messages.ts';
+import type { Recorder } from '../../proto/recorder.ts';
 import { managersMethods } from '../../proto/services.ts';
 import type { RegistryClient } from '../../registry/registry-client.ts';
+import type { Recorders } from '../audit/recorders.ts';
 import { withAnyManager } from '../identity/ask-managers.ts';
 import { channelCredentials } from '../identity/channel-credentials.ts';
 import { followClusterLock } from '../identity/cluster-lock.ts';
@@ -82,6 +84,8 @@ export interface ManagerDependencies extends Seams {
   /** Resolves image tags to digests. */
   readonly registry: RegistryClient;
   readonly askAuthority: AskAuthority;
+  readonly recorder: Recorder;
+  readonly onOwnChanges: Recorders['ownChanges'];
 }
 
 export interface ManagerRole {
@@ -250,6 +254,7 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   const port = createClusterPort({
     handlers: clusterHandlers({ toLeader, answerControl, store, readBarrier, clock, random, log }),
     identify: identifyOnClusterPort(authorize),
+    recorder: dependencies.recorder,
     caughtUp: async () => (toLeader.isLeading() ? undefined : readBarrier()),
     identities,
   });

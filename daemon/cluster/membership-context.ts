@@ -1,4 +1,5 @@
 import { failedPrecondition, SkepError } from '../../lib/errors.ts';
+import type { Recorders } from '../audit/recorders.ts';
 import type { NodeSeams } from '../engine/engine.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
 import { managerIsLocked, type NodeSecrets } from '../identity/node-secrets.ts';
@@ -10,6 +11,7 @@ import type { NodeState } from './node-state.ts';
 export interface MembershipDependencies extends NodeSeams {
   /** Returns the handlers for requests from managers to this node; null while the daemon is starting. */
   readonly nodeHandlers: () => CalledNodeHandlers | null;
+  readonly recorders: Pick<Recorders, 'clusterPort' | 'ownChanges'>;
 }
 
 /** The running components of a node that is in a cluster. */

@@ -45,7 +45,13 @@ export async function openDockerSockets(
   };
   const options = { node, version: VERSION, log: seams.log };
   // The modes of the sockets admit only administrators.
-  const identify = (): Caller => ({ kind: 'administrator', name: '', nodeId: seams.nodeId() });
+  const identify = (): Caller => ({
+    kind: 'administrator',
+    name: '',
+    nodeId: seams.nodeId(),
+    way: 'api',
+    proof: 'socket',
+  });
   const passed = await passedSockets();
   try {
     for (const path of new Set([...paths, ...passed.keys()])) {

@@ -75,7 +75,14 @@ export async function openDockerTcp(options: DockerTcpOptions): Promise<{ close(
       admitted.add(socket);
       socket.once('close', () => admitted.delete(socket));
     }
-    return { kind: 'context', name: context.name, nodeId: nodeId() };
+    return {
+      kind: 'context',
+      name: context.name,
+      nodeId: nodeId(),
+      way: 'api',
+      proof: 'certificate',
+      address: socket.remoteAddress ?? '',
+    };
   });
   await listenOnAddress(server, splitHostPort(address, DOCKER_TLS_PORT), {
     subject: "Docker's API",

@@ -8,6 +8,7 @@ import type { Caller } from '../../proto/messages.ts';
 import type { Arrival, MethodTable } from '../../proto/method.ts';
 import type { GuardedNode } from '../../proto/node-services.ts';
 import {
+  auditMethods,
   containerMethods,
   controlMethods,
   holdingsMethods,
@@ -19,8 +20,10 @@ import {
 /** The mode of the socket admits only administrators. They may say that they act for a repository. */
 function callerOnSocket(arrival: Arrival, nodeId: string): Caller {
   const repository = arrival.header(REPOSITORY_HEADER);
-  if (repository === undefined) return { kind: 'administrator', name: '', nodeId };
-  if (/^[\w.-]{1,253}$/.test(repository)) return { kind: 'repository', name: repository, nodeId };
+  if (repository === undefined)
+    return { kind: 'administrator', name: '', nodeId, way: 'cli', proof: 'socket' };
+  if (/^[\w.-]{1,253}$/.test(repository))
+    return { kind: 'repository', name: repository, nodeId, way: 'git', proof: 'socket' };
   throw new SkepError('INVALID_ARGUMENT', `the header ${REPOSITORY_HEADER} must be the name of a stack`, {
     help: `unset the variable ${REPOSITORY_VARIABLE}`,
   });
@@ -44,6 +47,7 @@ export async function openSkepSocket(
   open(imageMethods, node.images);
   open(nodeNetworksMethods, node.networks);
   open(holdingsMethods, node.holdings);
+  open(auditMethods, node.audit);
   await listenOnSocket(server.listener, path, { groupId: await findGroupId(USER_GROUP) });
   return {
     async close() {

@@ -15,6 +15,7 @@ import {
   parseNodeResources,
 } from '../../lib/services/generic-resource.ts';
 import { LOG_DRIVER_NAMES, parseLogDriver } from '../../lib/validation/log-driver.ts';
+import { type AuditSettings, addAuditOptions, auditSettingsOf } from './audit-options.ts';
 import { addDashboardOptions, dashboardSettingsOf } from './dashboard-options.ts';
 import { addEtcdOptions, type EtcdFiles, etcdFilesOf } from './etcd-access.ts';
 import { addImageOptions, append, type ImageOptions, imageOptionsOf } from './image-options.ts';
@@ -54,6 +55,7 @@ export interface DaemonOptions extends ImageOptions {
   readonly etcd: EtcdFiles;
   readonly metrics: MetricsOptions;
   readonly web: WebOptions;
+  readonly audit: AuditSettings;
 }
 
 const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];
@@ -115,7 +117,9 @@ function genericOptionsOf(command: Command): Pick<DaemonOptions, 'genericResourc
 
 export function daemonCommand(): Command {
   return addWebOptions(
-    addMetricsOptions(addDashboardOptions(addEtcdOptions(addImageOptions(new Command('skepd'))))),
+    addMetricsOptions(
+      addDashboardOptions(addEtcdOptions(addImageOptions(addAuditOptions(new Command('skepd'))))),
+    ),
   )
     .description('The Skep daemon: one process on every node.')
     .option('--data-root <folder>', 'images, state and logs', '/var/lib/skep')
@@ -199,6 +203,7 @@ export function parseDaemonOptions(argv: readonly string[]): DaemonOptions {
     etcd: etcdFilesOf(command),
     metrics: metricsOptionsOf(command),
     web: webOptionsOf(command),
+    audit: auditSettingsOf(command),
     ...imageOptionsOf(command),
   };
 }

@@ -6,6 +6,7 @@ import { SkepError, systemCodeOf } from '../../lib/errors.ts';
 import type { Seams } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { projectRoot } from '../../platform/project.ts';
+import type { Recorder } from '../../proto/recorder.ts';
 import type { Role } from '../protocol.ts';
 import { LINK_PATH } from './core/request-rules.ts';
 import { addLink, hasValidToken, LINK_MS, noSessions } from './core/sessions.ts';
@@ -26,6 +27,7 @@ export interface DashboardDependencies extends Seams {
   /** Returns undefined when this node is not a manager. */
   readonly currentManager: () => LocalManager | undefined;
   readonly services: PageServices;
+  readonly recorder: Pick<Recorder, 'record'>;
 }
 
 export interface DashboardLink {
@@ -75,6 +77,7 @@ export function createDashboard(dependencies: DashboardDependencies): Dashboard 
     cookie: { name: () => `skep-${currentManager()?.nodeId.slice(0, 8)}`, isSecure: false },
     hasManager: () => currentManager() !== undefined,
     isKnown: () => true,
+    recorder: dependencies.recorder,
     pageConnections,
     clock,
     random,

@@ -1,9 +1,12 @@
 import type { WebSocket } from 'ws';
 import { SkepError } from '../../lib/errors.ts';
 import type { Clock, Random } from '../../lib/seams.ts';
+import type { Caller } from '../../proto/messages.ts';
+import type { Recorder } from '../../proto/recorder.ts';
 import { readCookie } from './core/request-rules.ts';
 import {
   beginSession,
+  callerOnPage,
   endSession,
   SESSION_MS,
   type Sessions,
@@ -28,9 +31,26 @@ export interface GateOptions {
   readonly isKnown: (visitor: Visitor) => boolean;
   /** Throws UNAUTHENTICATED or RESOURCE_EXHAUSTED. Absent when only links are accepted. */
   readonly identify?: (name: string, password: string, address: string) => Promise<Visitor>;
+  /** Reports whether a user has this name. The audit log keeps no other names, which may be passwords. */
+  readonly hasUser?: (name: string) => boolean;
+  readonly recorder: Pick<Recorder, 'record'>;
   readonly pageConnections: PageConnections;
   readonly clock: Clock;
   readonly random: Random;
+}
+
+function refuseLogin(
+  { recorder, hasUser }: GateOptions,
+  attempt: Required<Pick<Caller, 'name' | 'proof' | 'address'>>,
+  error: unknown,
+): never {
+  const name = hasUser?.(attempt.name) === true ? attempt.name : '';
+  recorder.record({
+    verb: 'login',
+    caller: { ...attempt, kind: 'stranger', name, nodeId: '', way: 'page' },
+    error,
+  });
+  throw error;
 }
 
 /** Creates the dashboard's authentication: users log in with a link or a password, and then get a session cookie. */
@@ -47,7 +67,8 @@ export function createGate(options: GateOptions): Gate {
       `Max-Age=${Math.floor(maxAgeMs / 1_000)}`,
       ...(cookie.isSecure ? ['Secure'] : []),
     ].join('; ');
-  const createSession = (visitor: Visitor): string => {
+  const createSession = (visitor: Visitor, address: string): string => {
+    options.recorder.record({ verb: 'login', caller: callerOnPage(visitor, address) });
     const token = newToken(random);
     beginSession(sessions, token, visitor, clock.nowMs());
     return cookieOf(token, SESSION_MS);
@@ -65,21 +86,27 @@ export function createGate(options: GateOptions): Gate {
     return visitor !== undefined && isKnown(visitor) ? visitor : undefined;
   };
   return {
-    useLink(token, cookies) {
+    useLink(token, cookies, address) {
       const visitor = takeLink(sessions, token, clock.nowMs());
-      if (visitor !== undefined) return createSession(visitor);
+      if (visitor !== undefined) return createSession(visitor, address);
       if (findVisitor(sessionToken(cookies)) !== undefined) return undefined;
-      throw new SkepError('UNAUTHENTICATED', 'This link was already used, or has expired.', { help });
+      const error = new SkepError('UNAUTHENTICATED', 'This link was already used, or has expired.', { help });
+      return refuseLogin(options, { name: '', proof: 'link', address }, error);
     },
     ...(identify === undefined
       ? {}
       : {
           logIn: async (name: string, password: string, address: string) => {
             requireManager();
-            return createSession(await identify(name, password, address));
+            const refuse = (error: unknown) =>
+              refuseLogin(options, { name, proof: 'password', address }, error);
+            return createSession(await identify(name, password, address).catch(refuse), address);
           },
         }),
-    logOut(cookies) {
+    logOut(cookies, address) {
+      const visitor = findVisitor(sessionToken(cookies));
+      if (visitor !== undefined)
+        options.recorder.record({ verb: 'logout', caller: callerOnPage(visitor, address) });
       endSession(sessions, sessionToken(cookies));
       pageConnections.check();
       return cookieOf('', 0);

@@ -17,6 +17,7 @@ import {
   takeChanges,
 } from './core/live-tables.ts';
 import type { Visitor } from './core/sessions.ts';
+import { callerOnPage } from './core/sessions.ts';
 import { createPageCalls, type PageServices } from './page-calls.ts';
 
 const MAX_PAGES = 200;
@@ -64,7 +65,7 @@ export function createPageConnections(options: {
       if (pageConnections.size >= MAX_PAGES)
         return socket.close(TOO_MANY_PAGES, `${MAX_PAGES} pages are open`);
       const { nodeId, store } = manager;
-      const caller: Caller = { kind: 'user', name: visitor.user, role: visitor.role, nodeId };
+      const caller: Caller = { ...callerOnPage(visitor, peerAddress), nodeId };
       // The live tables come from the store and not from a handler.
       if (!hasPermission(caller, 'view')) return socket.close(SESSION_ENDED, 'you may not view this swarm');
       const page = openPage(socket, {

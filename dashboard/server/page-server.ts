@@ -44,14 +44,14 @@ export interface Gate {
    * Returns a session cookie for a login link. Returns undefined if the link is used up but the browser has a session,
    * because browsers sometimes load a link twice. Throws UNAUTHENTICATED for an invalid link.
    */
-  useLink(token: string, cookies: string | undefined): string | undefined;
+  useLink(token: string, cookies: string | undefined, address: string): string | undefined;
   /**
    * Returns the cookie for a name and password. Throws UNAUTHENTICATED or RESOURCE_EXHAUSTED. Undefined when only links
    * are accepted.
    */
   readonly logIn?: (name: string, password: string, address: string) => Promise<string>;
   /** Ends the session, and returns a cookie that clears the session cookie. */
-  logOut(cookies: string | undefined): string;
+  logOut(cookies: string | undefined, address: string): string;
   /** Throws UNAUTHENTICATED without a valid session, and UNAVAILABLE without a manager. */
   requireVisitor(cookies: string | undefined): void;
   /** Receives the socket of an authenticated page. */
@@ -155,7 +155,7 @@ async function answer(
   const { cookie } = request.headers;
   switch (route.kind) {
     case 'link': {
-      const newCookie = gate.useLink(route.token, cookie);
+      const newCookie = gate.useLink(route.token, cookie, clientOf(options, request));
       sendPlain(response, 200, CONTINUE_PAGE, newCookie === undefined ? {} : { 'Set-Cookie': newCookie });
       return;
     }
@@ -168,7 +168,10 @@ async function answer(
       return;
     }
     case 'logout':
-      sendPlain(response, 303, '', { ...HOME, 'Set-Cookie': gate.logOut(cookie) });
+      sendPlain(response, 303, '', {
+        ...HOME,
+        'Set-Cookie': gate.logOut(cookie, clientOf(options, request)),
+      });
       return;
     case 'hook':
       if (onHook === undefined) throw new SkepError('NOT_FOUND', 'no such page');

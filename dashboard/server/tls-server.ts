@@ -13,6 +13,7 @@ import { listenOnAddress } from '../../platform/listen.ts';
 import { createSerialQueue } from '../../platform/slots.ts';
 import { createCall } from '../../proto/gate.ts';
 import type { Caller } from '../../proto/messages.ts';
+import type { Recorder } from '../../proto/recorder.ts';
 import { noSessions, type Visitor } from './core/sessions.ts';
 import { createGate } from './logins.ts';
 import type { PageServices } from './page-calls.ts';
@@ -42,6 +43,7 @@ export interface TlsServerOptions extends Seams {
   readonly currentManager: () => LocalManager | undefined;
   readonly pageConnections: PageConnections;
   readonly control: PageServices['control'];
+  readonly recorder: Pick<Recorder, 'record'>;
   readonly files: ReadonlyMap<string, PageFile>;
 }
 
@@ -108,6 +110,8 @@ export async function openTlsServer(options: TlsServerOptions): Promise<{ close(
     hasManager: () => currentManager() !== undefined,
     isKnown: (visitor) => isStillUser(access(), visitor),
     identify: createIdentification(access, clock),
+    hasUser: (name) => access()?.users.some((user) => user.name === name) === true,
+    recorder: options.recorder,
     pageConnections,
     clock,
     random,
@@ -118,7 +122,13 @@ export async function openTlsServer(options: TlsServerOptions): Promise<{ close(
   const proxyKey = () => cluster()?.dashboardProxyKey;
   const onHook = async (reference: string, peerAddress: string): Promise<void> => {
     const signal = AbortSignal.timeout(HOOK_TIMEOUT_MS);
-    const caller: Caller = { kind: 'webhook', name: '', nodeId: currentManager()?.nodeId ?? '' };
+    const caller: Caller = {
+      kind: 'webhook',
+      name: '',
+      nodeId: currentManager()?.nodeId ?? '',
+      way: 'webhook',
+      address: peerAddress,
+    };
     const call = createCall(caller, { peerCertificate: null, peerAddress, signal, header: () => undefined });
     await options.control.checkRepository({ reference }, call);
   };

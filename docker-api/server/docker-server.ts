@@ -53,6 +53,22 @@ function callOf(caller: Caller, socket: Socket, signal: AbortSignal): Call {
   return createCall(caller, { peerCertificate: null, peerAddress, signal, header: () => undefined });
 }
 
+function identifyOrRecord(identify: IdentifyClient, socket: Socket, { recorder }: NodeCalls): Caller {
+  try {
+    return identify(socket);
+  } catch (error) {
+    const caller: Caller = {
+      kind: 'stranger',
+      name: '',
+      nodeId: '',
+      way: 'api',
+      address: socket.remoteAddress ?? '',
+    };
+    recorder.record({ verb: 'connect', caller, error });
+    throw error;
+  }
+}
+
 function sendError(recipient: Recipient, thrown: unknown, statuses: Route['statuses']): void {
   const { request, response, isUpgrade } = recipient;
   const error = toSkepError(thrown);
@@ -89,7 +105,7 @@ async function serve(
   const [path = '/', search = ''] = splitOnce(request.url ?? '/', '?');
   let statuses: Route['statuses'];
   try {
-    const caller = identify(socket);
+    const caller = identifyOrRecord(identify, socket, node);
     const { route, version, parameters } = findRoute(request.method ?? 'GET', path);
     statuses = route.statuses;
     const answer: Answer = await route.answer(

@@ -4,14 +4,18 @@ import type { Identify } from '../../proto/gate.ts';
 import { skep } from '../../proto/generated/skep.js';
 import type { Caller } from '../../proto/messages.ts';
 import { type Call, methodName } from '../../proto/method.ts';
+import { TRAIL_HEADER } from '../../proto/recorder.ts';
 import type { CallAuthorizer } from '../ca/authorize-call.ts';
 
 const CALLER_HEADER = 'skep-caller';
 const callerCodec = messageCodec(skep.v1.Caller);
 
 /** Returns the headers with which a manager tells the leader for whom it calls. */
-export function callerHeaders({ caller }: Pick<Call, 'caller'>): Record<string, string> {
-  return { [CALLER_HEADER]: Buffer.from(callerCodec.encode(caller)).toString('base64') };
+export function callerHeaders({ caller, trail }: Pick<Call, 'caller' | 'trail'>): Record<string, string> {
+  return {
+    [CALLER_HEADER]: Buffer.from(callerCodec.encode(caller)).toString('base64'),
+    ...(trail && { [TRAIL_HEADER]: trail.header }),
+  };
 }
 
 function decodeCaller(header: string, managerId: string): Caller {

@@ -21,7 +21,7 @@ const MANAGER_IMPORTS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** The folders of daemon/. Each may only import those before it, and the files directly in daemon/ import all. */
-const DAEMON_ROOMS = ['options', 'identity', 'engine', 'cluster', 'calls', 'entrances'];
+const DAEMON_ROOMS = ['options', 'identity', 'engine', 'audit', 'cluster', 'calls', 'entrances'];
 
 function daemonRoomsFor(room: string): readonly string[] {
   if (room === '') return ['daemon/'];

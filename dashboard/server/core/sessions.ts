@@ -1,3 +1,4 @@
+import type { Caller } from '../../../proto/messages.ts';
 import type { Role } from '../../protocol.ts';
 
 /** How long a login link is valid. Each link works only once. */
@@ -66,4 +67,17 @@ export function endSession({ sessions }: Sessions, token: string): void {
 
 export function hasValidToken({ links, sessions }: Sessions, nowMs: number): boolean {
   return [links, sessions].some((table) => [...table.values()].some(({ endsAtMs }) => nowMs < endsAtMs));
+}
+
+/** Returns the caller for the calls and logins of a visitor. It has no node yet. */
+export function callerOnPage({ user, role }: Visitor, address: string): Caller {
+  return {
+    kind: 'user',
+    name: user,
+    role,
+    nodeId: '',
+    way: 'page',
+    proof: user === '' ? 'link' : 'password',
+    address,
+  };
 }

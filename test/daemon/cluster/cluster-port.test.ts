@@ -19,6 +19,7 @@ import * as services from '../../../proto/services.ts';
 import { tunnelAgentMethods, tunnelMethods } from '../../../proto/tunnel-services.ts';
 import { nodeObject, put } from '../../manager/dispatcher/cluster-fixture.ts';
 import { ADMINISTRATOR } from '../../samples/call.ts';
+import { NO_RECORDER } from '../../samples/recorder.ts';
 import { identityOf, startClusterPort } from '../identity/cluster-port.ts';
 
 const { controlMethods } = services;
@@ -63,6 +64,7 @@ describe('the cluster port', () => {
     };
     const seams = { clock: systemClock, random: systemRandom, log: record.log };
     port = createClusterPort({
+      recorder: NO_RECORDER,
       handlers: clusterHandlers({
         ...{ store, readBarrier: async () => undefined, ...seams },
         toLeader: new Proxy({}, { get: () => reached }) as ToLeader,

@@ -1,0 +1,117 @@
+import { printable } from '../../lib/text/printable.ts';
+import type { AuditChange, AuditEntry, AuditSetting } from '../../proto/messages.ts';
+import { type Column, formatList, isTable, type ListFormat } from './list.ts';
+
+/** A digest is shown with as many digits as the ID of an image. */
+const shorten = (value: string): string => value.replace(/(@sha256:[0-9a-f]{12})[0-9a-f]+$/, '$1');
+
+function settingText({ name, before, after }: AuditSetting): string {
+  if (before === undefined) return after === undefined ? name : `${name} ${shorten(after)}`;
+  return `${name} ${shorten(before)} -> ${shorten(after ?? 'none')}`;
+}
+
+function changeText({ action, object, settings }: AuditChange, entry: AuditEntry): string {
+  const listed = settings.map(settingText).join(', ');
+  if (object === entry.object) return listed;
+  return listed === '' ? `${action} ${object}` : `${action} ${object}: ${listed}`;
+}
+
+function summaryOf(entry: AuditEntry): string {
+  const details = Object.entries(entry.details).filter(([name]) => name !== 'method' && name !== 'start');
+  return [
+    entry.count > 1 ? `${entry.count} times` : '',
+    details.map(([name, value]) => (value === 'true' ? name : `${name} ${value}`)).join(', '),
+    ...entry.changes.map((change) => changeText(change, entry)),
+    entry.omittedChanges > 0 ? `${entry.omittedChanges} more objects` : '',
+  ]
+    .filter((part) => part !== '')
+    .join('; ');
+}
+
+/** Texts are escaped once more, because they come from other nodes. */
+function column(title: string, field: string, text: (entry: AuditEntry) => string): Column<AuditEntry> {
+  return { title, field, cell: (entry) => printable(text(entry)) };
+}
+
+function timeText({ timeMs }: AuditEntry): string {
+  const date = new Date(timeMs);
+  return Number.isNaN(date.getTime()) ? '' : date.toISOString();
+}
+
+function whoText({ user, callerKind }: AuditEntry): string {
+  const isNamed = ['token', 'context', 'repository', 'node'].includes(callerKind);
+  if (callerKind === 'stranger' && user !== 'stranger') return `stranger as ${user}`;
+  return isNamed ? `${callerKind} ${user}` : user;
+}
+
+const TABLE: readonly Column<AuditEntry>[] = [
+  column('TIME', 'Time', (entry) => timeText(entry).replace(/\.\d+/, '')),
+  column('USER', 'User', whoText),
+  column('FROM', 'From', ({ address, node }) => address || node),
+  column('WAY', 'Way', ({ way, proof }) => (proof === '' || proof === 'socket' ? way : `${way} (${proof})`)),
+  column('VERB', 'Verb', ({ verb }) => verb),
+  column('OBJECT', 'Object', ({ object }) => object),
+  column('STACK', 'Stack', ({ stack }) => stack),
+  column('OUTCOME', 'Outcome', ({ outcome, errorCode }) =>
+    outcome === 'failed' ? `failed (${errorCode})` : outcome,
+  ),
+  column('DETAILS', 'Summary', summaryOf),
+];
+
+function changesValue({ changes }: AuditEntry): unknown {
+  return changes.map(({ action, object, stack, settings }) => ({
+    Action: printable(action),
+    Object: printable(object),
+    Stack: printable(stack),
+    Settings: settings.map(({ name, before = '', after = '' }) => ({
+      Name: printable(name),
+      Before: printable(before),
+      After: printable(after),
+    })),
+  }));
+}
+
+function detailsValue({ details }: AuditEntry): unknown {
+  return Object.fromEntries(Object.entries(details).map((pair) => pair.map(printable)));
+}
+
+const TEXT_FIELDS = [
+  'node',
+  'user',
+  'callerKind',
+  'proof',
+  'address',
+  'way',
+  'verb',
+  'object',
+  'stack',
+  'service',
+  'outcome',
+  'errorCode',
+] as const;
+
+const FIELDS: readonly Column<AuditEntry>[] = [
+  column('ID', 'ID', ({ id }) => id),
+  column('TIME', 'Time', timeText),
+  ...TEXT_FIELDS.map((name) =>
+    column(
+      name.replace(/[A-Z]/, ' $&').toUpperCase(),
+      name.replace(/^./, (letter) => letter.toUpperCase()),
+      (entry) => entry[name],
+    ),
+  ),
+  column('DETAILS', 'Summary', summaryOf),
+  { title: 'DETAILS', field: 'Details', cell: () => '', value: detailsValue },
+  { title: 'CHANGES', field: 'Changes', cell: () => '', value: changesValue },
+  {
+    title: 'OMITTED',
+    field: 'OmittedChanges',
+    cell: () => '',
+    value: ({ omittedChanges }) => omittedChanges,
+  },
+  { title: 'COUNT', field: 'Count', cell: () => '', value: ({ count }) => count },
+];
+
+export function formatAudit(entries: readonly AuditEntry[], options: ListFormat): string {
+  return formatList(isTable(options) ? TABLE : FIELDS, entries, options, ({ id }) => printable(id));
+}
