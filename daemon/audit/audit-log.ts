@@ -22,7 +22,7 @@ const PERIOD_MS = 1_000;
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
 const MAX_WAITING_READERS = 16;
 /** How long a reader, and a daemon that stops, wait for a disk that hangs. */
-const FLUSH_TIMEOUT_MS = 2_000;
+const FLUSH_TIMEOUT_MS = 5_000;
 const FORWARD_GRACE_MS = 500;
 
 export interface AuditLogOptions extends Seams, AuditSettings {

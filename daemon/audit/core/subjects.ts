@@ -78,6 +78,7 @@ const itemsOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? 
 
 function kindOf(method: Method, request: JsonRecord): string {
   const { target } = method.rule;
+  if (methodName(method).startsWith('Swarm')) return 'swarm';
   if (target === 'file') return request.kind === 'config' ? 'config' : 'secret';
   if (target !== 'account') return target;
   return (

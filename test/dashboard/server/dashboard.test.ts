@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { dirname } from 'node:path';
 import { describe, it } from 'node:test';
 import type { Role } from '../../../dashboard/protocol.ts';
 import { withoutPasswords } from '../../../dashboard/server/core/hidden-secrets.ts';
@@ -7,6 +8,9 @@ import { DEFAULT_CLUSTER_SPEC } from '../../../lib/defaults.ts';
 import type { Mount } from '../../../lib/domain/container-spec.ts';
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
+import { auditCalls } from '../../../proto/generated/calls.ts';
+import { connectLocally } from '../../../proto/local/local-call.ts';
+import type { auditMethods } from '../../../proto/services.ts';
 import { skipReason } from '../../agent/containers/executor/test-node.ts';
 import { type LocalNode, NODE_ADDRESS, startLocalNode, until } from '../../daemon/local-node.ts';
 import { duringSuite } from '../../harness/during-suite.ts';
@@ -58,6 +62,11 @@ async function prepare(node: LocalNode): Promise<void> {
 async function tasksOf(node: LocalNode) {
   const filter = { serviceReferences: ['web'], nodeReferences: [], desiredRunning: true };
   return (await node.control().listTasks(filter)).tasks;
+}
+
+async function auditOf({ dockerSocket }: LocalNode) {
+  const audit = connectLocally<typeof auditMethods>(auditCalls, `unix:${dirname(dockerSocket)}/skep.sock`);
+  return (await audit.readAudit({ limit: 1_000 })).entries;
 }
 
 function cookieOf({ headers }: Seen): string {
@@ -281,6 +290,24 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
     assert.ok(hello?.kind === 'hello' && hello.user === 'ada' && hello.role === 'operator');
     await node.control().removeDashboardUser({ reference: 'ada' });
     assert.equal((await browser.visit(page))[0]?.status, 401);
+  });
+
+  it('has recorded logins, refusals and changes without any secret', async () => {
+    const entries = await auditOf(node);
+    const lines = entries.map(({ user, way, proof, address, verb, object, outcome }) =>
+      [user, way, proof, address, verb, object, outcome].join(' '),
+    );
+    for (const line of [
+      'ada page password 127.0.0.1 login swarm refused',
+      'ada page password 127.0.0.1 login swarm allowed',
+      'link page link 127.0.0.1 logout swarm allowed',
+      'link page link 127.0.0.1 create network/back refused',
+      'link page link 127.0.0.1 read config/site allowed',
+      'socket cli socket  create secret/key allowed',
+    ])
+      assert.ok(lines.includes(line), `${line} in\n${lines.join('\n')}`);
+    for (const secret of [...SECRETS, 'wrong horse'])
+      assert.ok(!JSON.stringify(entries).includes(secret), secret);
   });
 
   it('does not show addresses of other managers after the node has left the swarm', async () => {
