@@ -43,6 +43,7 @@ export interface SshOptions {
   readonly mayAsk: boolean;
   /** Whether the host key of an unknown server is accepted and stored. */
   readonly acceptsNewKeys: boolean;
+  /** Ends the login and `forward`, but not what uses the connection later. */
   readonly signal?: AbortSignal;
 }
 
@@ -158,10 +159,10 @@ export async function connectSsh(target: SshTarget, options: SshOptions): Promis
     ...(port === undefined ? [] : ['-p', port]),
     ...more,
   ];
-  const control = (command: string, ...more: string[]) =>
+  const control = (command: string, more: readonly string[] = [], ending: typeof abort = {}) =>
     runUntilExit('ssh', sshArguments('-O', command, ...more, destination), {
       env,
-      ...abort,
+      ...ending,
       timeoutMs: CONTROL_TIMEOUT_MS,
     });
 
@@ -197,7 +198,7 @@ export async function connectSsh(target: SshTarget, options: SshOptions): Promis
     throw new SkepError('UNAVAILABLE', message, { help: `check that this works: ssh ${destination}` });
   }
 
-  if ((await control('check')).code !== 0) await logIn();
+  if ((await control('check', [], abort)).code !== 0) await logIn();
 
   return {
     target,
@@ -242,10 +243,8 @@ export async function connectSsh(target: SshTarget, options: SshOptions): Promis
       await rm(localPath, { force: true });
       const { code, stderr } = await control(
         'forward',
-        '-o',
-        'StreamLocalBindMask=0177',
-        '-L',
-        `${localPath}:${remotePath}`,
+        ['-o', 'StreamLocalBindMask=0177', '-L', `${localPath}:${remotePath}`],
+        abort,
       );
       if (code === 0) return localPath;
       throw new SkepError(
@@ -262,7 +261,7 @@ export async function connectSsh(target: SshTarget, options: SshOptions): Promis
     async forwardPort(remotePort) {
       const localPort = await findFreePort();
       const where = `127.0.0.1:${localPort}:127.0.0.1:${remotePort}`;
-      const { code, stderr } = await control('forward', '-L', where);
+      const { code, stderr } = await control('forward', ['-L', where]);
       if (code === 0) return localPort;
       throw new SkepError(
         'UNAVAILABLE',

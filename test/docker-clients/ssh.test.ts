@@ -56,6 +56,12 @@ describe('docker -H ssh://', { skip: whyNoDocker() }, () => {
 
   it('works on a server without it', () => assertServed(`root@${address}:${BARE_PORT}`));
 
+  it('skep dashboard gives a link on the machine of the client', async () => {
+    const skep = `XDG_RUNTIME_DIR=$PWD skep -H ssh://root@${address}`;
+    const line = `PATH=$PWD/client:$PATH; link=$(${skep} dashboard) && curl -so /dev/null -w '%{http_code}' "$link"`;
+    assert.match((await runLine(cluster, 'h1', line)).output, /^(?:200|30\d)$/);
+  });
+
   it('says why it cannot connect', async () => {
     const line = 'PATH=$PWD/bare docker --host=unix:///run/skep/absent.sock system dial-stdio </dev/null';
     const { code, output } = await runLine(cluster, 'h1', line);
