@@ -44,6 +44,8 @@ export interface ComposeRequest {
 export interface ComposedStack {
   readonly content: Mapping;
   readonly project: Project;
+  /** The services that `content` omits because of their profiles. Absent = none. */
+  readonly inactiveServices?: readonly string[];
 }
 
 function isActive(service: Value, profiles: readonly string[]): boolean {
@@ -151,7 +153,8 @@ export function composeStack(
   const entries = new Map(document.entries);
   const value = completeServices(services.value, activeProfiles(request, lookUp), project);
   entries.set('services', { ...services, value });
-  return { content: { ...document, entries }, project };
+  const inactiveServices = [...services.value.entries.keys()].filter((name) => !value.entries.has(name));
+  return { content: { ...document, entries }, project, inactiveServices };
 }
 
 const SECTIONS = ['name', 'services', 'networks', 'volumes', 'secrets', 'configs'];

@@ -42,6 +42,8 @@ export interface ProjectVolume {
 /** The objects of a project on its node. */
 export interface DesiredProject extends Pick<DesiredStack, 'name' | 'builds' | 'externalNetworks'> {
   readonly services: readonly ProjectService[];
+  /** The names of the services whose profiles are not active. */
+  readonly inactiveServices: readonly string[];
   readonly networks: readonly NetworkSpec[];
   readonly volumes: readonly ProjectVolume[];
 }

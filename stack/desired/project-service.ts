@@ -439,6 +439,7 @@ export function desiredProject(scope: Scope): Omit<DesiredProject, 'builds'> {
   return {
     name: scope.stack,
     services: projectServices,
+    inactiveServices: scope.inactiveServices ?? [],
     ...projectNetworks(scope),
     volumes: projectVolumes(scope),
   };

@@ -10,6 +10,7 @@ export interface Scope {
   readonly stack: string;
   readonly content: Mapping;
   readonly project: Project;
+  readonly inactiveServices?: readonly string[];
   readonly findings: Findings;
   /** True for `skep compose`, which runs containers on one node and supports more keys than a swarm. */
   readonly isOneNode?: boolean;

@@ -28,7 +28,7 @@ import { buildImages } from '../stack/build-images.ts';
 import { COMPOSE_FILE_NAMES, readStackFiles } from '../stack/read-files.ts';
 import { REMOVE_TIMEOUT_MS } from '../volume/volume.ts';
 import { containersOf, existingContainer, inStopOrder, stopAndRemove } from './containers.ts';
-import { LABELS, projectName, stopOrder } from './core/plan-up.ts';
+import { containersToRestart, containersToStart, LABELS, projectName, stopOrder } from './core/plan-up.ts';
 import { printLogs } from './logs.ts';
 import { buildsOf, removeOrphans, up } from './up.ts';
 
@@ -140,12 +140,15 @@ function addLifecycle(compose: SkepCommand, context: Context, mergeFlags: MergeF
         context.containers().stop({ ...graceOf(flags), reference: id }, NO_TIMEOUT),
       );
     });
-  const inStartOrder = async (names: readonly string[], flags: Flags) =>
-    stopOrder(await existing(names, flags))
-      .toReversed()
-      .flat();
+  const inStartOrder = async (names: readonly string[], flags: Flags, select: typeof containersToStart) => {
+    const project = await projectNameOf(context, mergeFlags(flags));
+    // Throws for an unknown name.
+    await containersOf(context, project, names);
+    const all = (await containersOf(context, project)).map(existingContainer);
+    return stopOrder(select(all, names)).toReversed().flat();
+  };
   command('start', 'Start services').action(async (names: string[], flags: Flags) => {
-    for (const { id, name, isRunning } of await inStartOrder(names, flags)) {
+    for (const { id, name, isRunning } of await inStartOrder(names, flags, containersToStart)) {
       if (isRunning) continue;
       await context.containers().start({ reference: id }, NO_TIMEOUT);
       context.terminal.writeError(`Container ${name}  Started\n`);
@@ -154,7 +157,7 @@ function addLifecycle(compose: SkepCommand, context: Context, mergeFlags: MergeF
   command('restart', 'Restart service containers')
     .option(...timeout)
     .action(async (names: string[], flags: Flags) => {
-      for (const { id, name } of await inStartOrder(names, flags)) {
+      for (const { id, name } of await inStartOrder(names, flags, containersToRestart)) {
         await context.containers().restart({ ...graceOf(flags), reference: id }, NO_TIMEOUT);
         context.terminal.writeError(`Container ${name}  Restarted\n`);
       }

@@ -31,6 +31,10 @@ export async function containersOf(
 }
 
 export function existingContainer(container: LocalContainerMessage): ExistingContainer {
+  // Each is SERVICE:CONDITION:RESTART.
+  const dependencies = labelOf(container, LABELS.dependsOn)
+    .split(',')
+    .map((part) => part.split(':'));
   return {
     id: container.id,
     name: container.name,
@@ -38,9 +42,10 @@ export function existingContainer(container: LocalContainerMessage): ExistingCon
     hash: labelOf(container, LABELS.hash),
     imageId: labelOf(container, LABELS.image),
     isRunning: ['running', 'restarting', 'paused'].includes(container.state),
-    dependsOn: labelOf(container, LABELS.dependsOn)
-      .split(',')
-      .flatMap((part) => part.split(':')[0] || []),
+    dependsOn: dependencies.flatMap(([service]) => service || []),
+    restartsWith: dependencies.flatMap(([service = '', , restarts]) =>
+      restarts === 'true' ? [service] : [],
+    ),
     number: labelOf(container, LABELS.oneOff) === 'True' ? 0 : Number(labelOf(container, LABELS.number)),
     anonymousVolumes: anonymousVolumesOf(container.volumeFolders),
   };

@@ -212,7 +212,7 @@ async function bringUp(
     imageId: images.get(service.name) ?? '',
     dependsOn: service.dependsOn.map((dependency) => dependency.service),
   }));
-  const known = project.services.map(({ name }) => name);
+  const known = [...project.services.map(({ name }) => name), ...project.inactiveServices];
   const plan = planUp(wanted, existing, known, settings);
   await removeOrphans(context, plan.orphans, flags);
   for (const step of plan.services) {
@@ -232,7 +232,7 @@ export async function removeOrphans(
   if (orphans.length === 0) return;
   if (flags.removeOrphans !== true) {
     const names = orphans.map(({ name }) => name).join(', ');
-    const what = `${names} belong to services that are not in the Compose file; use --remove-orphans to remove them`;
+    const what = `the Compose file has no service for ${names}; use --remove-orphans to remove such containers`;
     context.terminal.writeError(`Warning: ${what}\n`);
     return;
   }
@@ -317,9 +317,19 @@ async function isSwarmNetwork(context: Context, reference: string): Promise<bool
 }
 
 async function createVolumes(context: Context, { volumes }: DesiredProject): Promise<void> {
-  const existing = new Set((await context.local().listVolumes({})).volumes.map(({ name }) => name));
+  const existing = new Map(
+    (await context.local().listVolumes({})).volumes.map((volume) => [volume.name, volume]),
+  );
   for (const { name, labels, driver, options, isExternal, place } of volumes) {
-    if (existing.has(name)) continue;
+    const before = existing.get(name);
+    if (before !== undefined) {
+      if (isExternal || (before.driver === (driver || 'local') && isSameData(before.options, options)))
+        continue;
+      const what = `volume ${name} exists with another driver or other options, and the containers use it as it is`;
+      const help = 'give the volume another name in the file, and copy its data';
+      context.terminal.writeError(`Warning: ${formatPosition(place)}: ${what}; ${help}\n`);
+      continue;
+    }
     if (isExternal) {
       throw notFound(`${formatPosition(place)}: external volume ${name} not found`, {
         help: `create it with skep volume create ${name}`,

@@ -135,4 +135,51 @@ describe('skep compose on a node', { skip: skipReason }, () => {
       [],
     );
   });
+
+  describe('with a shared network and a profile', () => {
+    const box = 'image: box, command: [sleep, "1000"], stop_grace_period: 0s';
+    const write = (volume: string) =>
+      writeFileSync(
+        file,
+        `services:
+  db: {${box}, volumes: [data:/data]}
+  side: {${box}, network_mode: "service:db"}
+  web: {${box}, depends_on: [db]}
+  tool: {${box}, profiles: [x]}
+volumes: {data: ${volume}}
+`,
+      );
+    before(async () => {
+      write('{}');
+      await compose('--profile', 'x', 'up', '-d');
+    });
+    after(() => compose('down', '-v'));
+
+    it('takes no container of an inactive profile for an orphan', async () => {
+      assert.equal((await compose('up', '-d', '--remove-orphans')).stderr.includes('tool'), false);
+    });
+
+    it('restarts the services that share the network', async () => {
+      const { stderr } = await compose('restart', 'db');
+      assert.deepEqual(changesOf(stderr), [
+        'Container shop-db-1  Restarted',
+        'Container shop-side-1  Restarted',
+      ]);
+    });
+
+    it('starts dependencies', async () => {
+      await compose('stop');
+      const { stderr } = await compose('start', 'web');
+      assert.deepEqual(changesOf(stderr), ['Container shop-db-1  Started', 'Container shop-web-1  Started']);
+    });
+
+    it('warns that an existing volume keeps its options', async () => {
+      assert.doesNotMatch((await compose('up', '-d')).stderr, /Warning/);
+      write('{driver_opts: {type: tmpfs, device: tmpfs}}');
+      assert.match(
+        (await compose('up', '-d')).stderr,
+        /volume shop_data exists with another driver or other options/,
+      );
+    });
+  });
 });

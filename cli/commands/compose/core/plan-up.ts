@@ -18,6 +18,8 @@ export interface ExistingContainer {
   readonly imageId: string;
   readonly isRunning: boolean;
   readonly dependsOn: readonly string[];
+  /** The services whose restart also restarts it. */
+  readonly restartsWith: readonly string[];
   /** Its position among the containers of its service, from 1; 0 for a container of `docker compose run`. */
   readonly number: number;
   /** The names of its anonymous volumes by target. */
@@ -155,6 +157,33 @@ export function stopOrder(existing: readonly ExistingContainer[]): readonly (rea
   return [...byDependency([...services.values()])]
     .reverse()
     .map(({ service }) => existing.filter((container) => container.service === service));
+}
+
+/** Returns the containers of these services and, except those of `compose run`, of all that they depend on. */
+export function containersToStart(
+  existing: readonly ExistingContainer[],
+  names: readonly string[],
+): readonly ExistingContainer[] {
+  if (names.length === 0) return existing;
+  return withDependencies(existing, names).filter(
+    ({ service, number }) => names.includes(service) || number !== 0,
+  );
+}
+
+/** Returns the containers of these services, and the running ones that restart with them. */
+export function containersToRestart(
+  existing: readonly ExistingContainer[],
+  names: readonly string[],
+): readonly ExistingContainer[] {
+  if (names.length === 0) return existing;
+  const followers = existing.filter(({ isRunning, number }) => isRunning && number !== 0);
+  const services = new Set(names);
+  for (const name of services)
+    for (const { service, restartsWith } of followers) if (restartsWith.includes(name)) services.add(service);
+  return existing.filter(
+    (container) =>
+      names.includes(container.service) || (services.has(container.service) && followers.includes(container)),
+  );
 }
 
 /** Derives a project name from a directory name, as Docker Compose does. */

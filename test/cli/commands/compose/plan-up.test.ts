@@ -20,7 +20,7 @@ const wanted = (
 });
 const present = (name: string, changes: Partial<ExistingContainer> = {}): ExistingContainer => ({
   ...{ id: name, name, service: name.split('-')[0] ?? '', hash: 'h', imageId: 'i' },
-  ...{ isRunning: true, dependsOn: [], number: 0, anonymousVolumes: new Map() },
+  ...{ isRunning: true, dependsOn: [], restartsWith: [], number: 0, anonymousVolumes: new Map() },
   ...changes,
 });
 const CHANGED = { recreate: 'changed' } as const;
