@@ -70,7 +70,9 @@ async function serveNode(
   cleanups.push(async () => networks.close());
   const containers = await openNodeContainers({ options, engine, membership, networks, ...seams });
   cleanups.push(async () => containers.close());
-  const parts = { options, engine, membership, networks, containers, ...seams };
+  const serviceTasks = () =>
+    [...(localManagerOf(membership)?.store.view().services.values() ?? [])].map(({ spec }) => spec.task);
+  const parts = { options, engine, membership, networks, containers, serviceTasks, ...seams };
   handlers = createNodeHandlers({
     ...parts,
     audit,

@@ -6,7 +6,7 @@ import type { imageMethods } from '../../proto/services.ts';
 import type { LocalContainers } from '../containers/standalone/local-containers.ts';
 import { type Engine, requireUsageKnown, type SwarmLink } from '../engine.ts';
 import type { Builder } from '../images/build/builder.ts';
-import { imageUsersOf } from '../images/image-use.ts';
+import { imageKeepersOf, type ServiceTasks } from '../images/image-use.ts';
 import type { PrunedImages } from '../images/store/image-store.ts';
 import { build } from './build-handlers.ts';
 import { type PullHandlerDependencies, pullHandlers } from './pull-handlers.ts';
@@ -16,6 +16,7 @@ export interface ImageDependencies extends PullHandlerDependencies {
   readonly membership: SwarmLink;
   readonly containers: Pick<LocalContainers, 'usesImage'>;
   readonly builder: Builder;
+  readonly serviceTasks: ServiceTasks;
 }
 
 /** The accepted values of `format`. Both select Docker's archive format. */
@@ -37,7 +38,7 @@ async function prune(dependencies: ImageDependencies, request: PruneImagesReques
   // The build cache is cleaned first, because it may be the only user of a layer.
   const cache = request.buildCache ? await builder.prune(request.all, request.untilMs) : NOTHING_PRUNED;
   const pruned = request.images
-    ? await engine.images.prune(request, imageUsersOf(dependencies))
+    ? await engine.images.prune(request, imageKeepersOf(dependencies))
     : NOTHING_PRUNED;
   return { ...pruned, reclaimedBytes: cache.reclaimedBytes + pruned.reclaimedBytes };
 }
@@ -65,7 +66,7 @@ export function imageHandlers(dependencies: ImageDependencies): Handlers<typeof 
     verify: ({ references }, { signal }) => images.verify(references, signal),
     diskUsage: async () => {
       const { bytes: buildCacheBytes, entries: buildCacheEntries } = builder.usage();
-      return { ...images.diskUsage(imageUsersOf(dependencies)), buildCacheBytes, buildCacheEntries };
+      return { ...images.diskUsage(imageKeepersOf(dependencies)), buildCacheBytes, buildCacheEntries };
     },
   };
 }

@@ -1,5 +1,7 @@
+import type { TaskSpec } from '../../lib/domain/objects.ts';
 import { tryOr } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
+import { containersOf } from '../../lib/services/sidecars.ts';
 import type { LocalContainers } from '../containers/standalone/local-containers.ts';
 import { type Engine, requireUsageKnown, type SwarmLink } from '../engine.ts';
 import type { CollectionPolicy } from './store/core/collection-plan.ts';
@@ -43,7 +45,25 @@ export function imageUsersOf(node: {
   });
 }
 
+/** Returns the specifications of the tasks of all services. Only a manager knows them. */
+export type ServiceTasks = () => readonly TaskSpec[];
+
+/**
+ * Like `imageUsersOf`, for removals that do not name an image. It includes what services without a task here have
+ * pinned by ID, because no registry has such an image.
+ */
+export function imageKeepersOf(
+  node: Parameters<typeof imageUsersOf>[0] & { readonly serviceTasks: ServiceTasks },
+): (imageId: string) => boolean {
+  const isUsed = imageUsersOf(node);
+  const pinned = new Set(
+    node.serviceTasks().flatMap((spec) => containersOf(spec).map(({ imageId }) => imageId)),
+  );
+  return (imageId) => pinned.has(imageId) || isUsed(imageId);
+}
+
 export interface UpkeepDependencies {
+  readonly serviceTasks: ServiceTasks;
   readonly folder: string;
   readonly policy: CollectionPolicy;
   readonly engine: Engine;
@@ -66,7 +86,7 @@ export function startImageUpkeep(dependencies: UpkeepDependencies): Collector {
     },
     folder,
     policy,
-    inUse: () => imageUsersOf(dependencies),
+    inUse: () => imageKeepersOf(dependencies),
     clock,
     log,
   });

@@ -8,6 +8,7 @@ import { networkHandlers, refuseLocalNetworkNames } from '../../agent/handlers/n
 import { followNode } from '../../agent/handlers/node-events.ts';
 import { volumeHandlers } from '../../agent/handlers/volume-handlers.ts';
 import type { Builder } from '../../agent/images/build/builder.ts';
+import type { ServiceTasks } from '../../agent/images/image-use.ts';
 import type { NodeNetworks } from '../../agent/network/local/node-networks.ts';
 import type { Dashboard } from '../../dashboard/server/dashboard.ts';
 import type { Clock } from '../../lib/seams.ts';
@@ -44,6 +45,7 @@ export interface NodeHandlersOptions {
   readonly networks: NodeNetworks;
   readonly containers: LocalContainers;
   readonly builder: Builder;
+  readonly serviceTasks: ServiceTasks;
   readonly audit: NodeAudit;
   readonly dashboard: Pick<Dashboard, 'link'>;
   /** Stops all containers. The daemon exits after it has sent the response. */

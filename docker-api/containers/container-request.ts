@@ -131,6 +131,14 @@ function exposedPortsOf(config: Fields, warn: Warn): readonly PortBinding[] {
   });
 }
 
+function warnOfDriverOptions(body: Fields, warn: Warn): void {
+  const endpoints = body.fields('NetworkingConfig').fields('EndpointsConfig');
+  for (const [network] of endpoints.entries()) {
+    for (const option of Object.keys(endpoints.fields(network).textMap('DriverOpts')))
+      warn(`the driver option ${quote(option)} for network ${network} has no effect`);
+  }
+}
+
 /** An empty list removes the default paths, and null keeps them. `requireSupportedOptions` refuses other lists. */
 function openPathsOf(host: Fields): Pick<LocalContainerSpec, 'showsMaskedPaths' | 'hasWritableProc'> {
   return {
@@ -271,6 +279,7 @@ export function parseContainer(
 ): LocalContainerSpec {
   const host = body.fields('HostConfig');
   requireSupportedOptions(host);
+  warnOfDriverOptions(body, warn);
   const image = body.text('Image');
   if (image === '') throw invalidField(body, 'Image', 'the value is missing');
   const blank = blankLocalContainer(name, image);

@@ -88,6 +88,22 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   return { kind: 'json', status: 201, value };
 }
 
+/** Docker 29 sends the same request for `--image` with the present name as for scaling, so this can only warn. */
+async function keptImageWarnings(
+  before: Service,
+  after: Service,
+  node: NodeCalls,
+  call: Call,
+): Promise<readonly string[]> {
+  const { image, imageId } = mainContainerOf(after.spec.task);
+  const isForced = before.spec.task.forceUpdate !== after.spec.task.forceUpdate;
+  if (imageId === undefined || imageId !== mainContainerOf(before.spec.task).imageId || isForced) return [];
+  const named = await node.local.inspectImage({ reference: image }, call).catch(() => undefined);
+  if (named === undefined || named.id === imageId) return [];
+  const help = `skep service update --image ${image} ${after.spec.name}`;
+  return [`${image} names another image on this node, but the service keeps its own; to change it: ${help}`];
+}
+
 async function update(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { control } = node;
   const { query, parameters, header, call } = request;
@@ -114,7 +130,8 @@ async function update(request: DockerRequest, node: NodeCalls): Promise<Answer> 
     },
     call,
   );
-  const all = [...warnings, ...answer.warnings];
+  const kept = await keptImageWarnings(current, answer.service, node, call);
+  const all = [...warnings, ...answer.warnings, ...kept];
   return { kind: 'json', value: { Warnings: all.length === 0 ? null : all } };
 }
 

@@ -185,6 +185,19 @@ describe('images of services', { skip: skip || reasonToSkip() }, () => {
     const shown = await must(MANAGER, 'service', 'ps', '--no-trunc', 'secret');
     assert.match(shown, /cannot pull .+: registry 172\.30\.[0-9.:]+ says .+authentication required/);
   });
+
+  it('keeps the image of a service without tasks in a prune on a manager', async () => {
+    const imported = async (version: number) =>
+      (await must(MANAGER, 'image', 'import', '--change', `ENV V=${version}`, archive, 'idle:1')).trim();
+    const first = await imported(1);
+    assert.equal((await create('idle', '--replicas', '0', 'idle:1', 'true')).exitCode, 0);
+    await imported(2);
+    await must(MANAGER, 'image', 'prune', '-f');
+    await must(MANAGER, 'image', 'inspect', first);
+    await must(MANAGER, 'service', 'rm', 'idle');
+    await must(MANAGER, 'image', 'prune', '-f');
+    assert.equal((await run(MANAGER, 'image', 'inspect', first)).exitCode, 1);
+  });
 });
 
 /** Returns the files below a folder that contain a text. */

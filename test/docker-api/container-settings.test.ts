@@ -58,6 +58,16 @@ describe("settings of containers in Docker's API", { skip }, () => {
     assert.equal(await outputOf(id), '0\nCpus_allowed_list:\t0\n');
   });
 
+  it('warns that options of an endpoint have no effect', async () => {
+    const EndpointsConfig = { bridge: { DriverOpts: { 'com.docker.network.endpoint.ifname': 'foo' } } };
+    const { text } = await post('/containers/create', {
+      Image: 'box',
+      ...shell('true'),
+      NetworkingConfig: { EndpointsConfig },
+    });
+    assert.match(JSON.parse(text).Warnings.join(), /endpoint\.ifname" for network bridge has no effect/);
+  });
+
   it('creates the working directory in a read-only root', async () => {
     const body = {
       ...shell('pwd; touch x 2>&1'),

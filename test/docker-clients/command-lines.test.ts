@@ -134,12 +134,13 @@ describe("docker's command line with a cluster", {
         const first = await build(1);
         assert.equal(await idAfter(deploy), first);
         const second = await build(2);
-        assert.equal(await idAfter('docker service update -d --replicas 0 --env-add a=b rebuilt_a'), first);
+        assert.equal(await idAfter('docker service update -d --env-add a=b rebuilt_a'), first);
+        assert.match(await must('docker service update -d --env-rm a rebuilt_a'), /service keeps its own/);
         const task = await taskAfter(deploy);
         assert.deepEqual([task.container.image, task.container.imageId], ['rebuilt:latest', second]);
         assert.deepEqual(await taskAfter(deploy), task);
         const third = await build(3);
-        assert.equal(await idAfter('docker service update -d --image rebuilt rebuilt_a'), third);
+        assert.equal(await idAfter('docker service update -d --force --image rebuilt rebuilt_a'), third);
         await must('docker stack rm rebuilt');
       });
 

@@ -117,7 +117,7 @@ describe("containers and services with Docker's current clients", { skip: whyNoC
   it('inspect returns the options of endpoints', async () => {
     await run('docker network create meadow');
     for (const network of ['meadow', 'bridge']) {
-      const created = `$(docker create --network name=${network},driver-opt=a=b ${IMAGE})`;
+      const created = `$(docker create --network name=${network},driver-opt=a=b ${IMAGE} 2>/dev/null)`;
       const format = `{{.NetworkSettings.Networks.${network}.DriverOpts}}`;
       assert.equal(await run(`docker inspect -f '${format}' ${created}`), 'map[a:b]', network);
     }
