@@ -44,6 +44,8 @@ interface Journal {
   /** The calls in progress that will get an entry, as functions that end them. */
   readonly open: Set<CallWatcher['ended']>;
   now(): Position;
+  /** Runs `work` after the response was sent. */
+  later(work: () => void): void;
   /** A mistake in `facts` is logged, and does not fail the call. Repeats of a `countable` entry are only counted. */
   write(facts: () => Facts | undefined, isCountable?: boolean): void;
 }
@@ -121,6 +123,8 @@ function observeChange(journal: Journal, entrance: Entrance, passage: Passage, i
   const ended: CallWatcher['ended'] = (failure) => {
     if (!journal.open.delete(ended)) return;
     const outcome = failure === undefined ? ALLOWED : outcomeOf(failure.thrown);
+    // Comparing specifications takes longer than everything else.
+    if (changes.length > 0) return journal.later(() => write(position, verbOf(method), outcome));
     if (!terminal.isOpen) return write(position, verbOf(method), outcome);
     const now = journal.now();
     const more = {
@@ -231,7 +235,7 @@ export interface Recorders {
   readonly clusterPort: Recorder;
   /** Takes the transactions of the leader's own loops. */
   readonly ownChanges: (changes: readonly ObjectChange[]) => void;
-  /** Writes the counts of repeats so far. */
+  /** Writes postponed entries, and the counts of repeats so far. */
   flush(): void;
   /** Records the calls in progress as failed. */
   close(): void;
@@ -244,10 +248,17 @@ export function createRecorders(options: RecordersOptions): Recorders {
     const node = lookups().view?.nodes.get(id);
     return node === undefined ? fallback : nodeName(node);
   };
+  const postponed: (() => void)[] = [];
+  const catchUp = (): void => {
+    for (const work of postponed.splice(0)) work();
+  };
   const journal: Journal = {
     options,
     open: new Set(),
     now: () => ({ id: newId(random), timeMs: clock.nowMs() }),
+    later(work) {
+      if (postponed.push(work) === 1) clock.schedule(0, catchUp);
+    },
     write(find, isCountable = false) {
       try {
         const facts = find();
@@ -263,6 +274,7 @@ export function createRecorders(options: RecordersOptions): Recorders {
     },
   };
   const flush = (): void => {
+    catchUp();
     for (const entry of repeats.take()) add(entry);
   };
   const stopCounting = runPeriodically(clock, REPEAT_PERIOD_MS, async () => flush());

@@ -15,16 +15,19 @@ export interface SettingDifference {
 
 const SIDECARS = 'task.sidecars';
 
-const isBelow = (path: string, outer: string) => path.startsWith(`${outer}.`);
+const isBelow = (path: string, outer: string) => path[outer.length] === '.' && path.startsWith(outer);
 
 /** Reports whether the row only dates a message such as `ingress`, whose fields have rows of their own. */
 function isMessage({ path, holds }: Setting): boolean {
   return holds === undefined && SETTINGS.some((other) => isBelow(other.path, path));
 }
 
+let rowsOfValues: readonly Setting[] | undefined;
+
 /** Returns the outermost row that contains the path. */
 function settingAt(path: string): Setting | undefined {
-  return SETTINGS.find((row) => (row.path === path || isBelow(path, row.path)) && !isMessage(row));
+  rowsOfValues ??= SETTINGS.filter((row) => !isMessage(row));
+  return rowsOfValues.find((row) => row.path === path || isBelow(path, row.path));
 }
 
 /** Returns the title of a row in diffs. */

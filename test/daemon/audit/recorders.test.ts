@@ -81,6 +81,7 @@ function setUp() {
     } catch (thrown) {
       if (!(thrown instanceof SkepError)) throw thrown;
     }
+    advance(0);
   }
   return { entries, recorders, advance, call };
 }
