@@ -13,6 +13,7 @@ import {
   connectLocally,
   REPOSITORY_HEADER,
   REPOSITORY_VARIABLE,
+  TOKEN_HEADER,
 } from '../proto/local/local-call.ts';
 import type { TerminalSize } from '../proto/messages.ts';
 import type { MethodTable, RpcClient } from '../proto/method.ts';
@@ -110,6 +111,25 @@ export function requireLocalDaemon(context: Context, command: string): void {
   });
 }
 
+/** Returns the token in SKEP_TOKEN. An empty one is an error: a job that lacks its secret must not get all rights. */
+export function tokenOf({ environment }: Pick<Terminal, 'environment'>): string | undefined {
+  const token = environment.SKEP_TOKEN?.trim();
+  if (token === undefined || /^[\x21-\x7e]{1,200}$/.test(token)) return token;
+  throw new SkepError('UNAUTHENTICATED', `SKEP_TOKEN is ${token === '' ? 'set, but empty' : 'not a token'}`, {
+    help: 'set it to the line that skep token create printed, or unset it',
+  });
+}
+
+function headersOf(
+  terminal: Terminal,
+  isLocal: boolean,
+): { readonly headers?: Readonly<Record<string, string>> } {
+  const token = tokenOf(terminal);
+  const repository = terminal.environment[REPOSITORY_VARIABLE];
+  if (token !== undefined) return { headers: { [TOKEN_HEADER]: token } };
+  return isLocal && repository ? { headers: { [REPOSITORY_HEADER]: repository } } : {};
+}
+
 export function createContext(
   terminal: Terminal,
   host: () => string,
@@ -126,17 +146,15 @@ export function createContext(
       });
     return daemon;
   };
-  const repository = terminal.environment[REPOSITORY_VARIABLE];
   const lazily = <Table extends MethodTable>(table: CallTable<Table>): (() => RpcClient<Table>) => {
     let client: RpcClient<Table> | undefined;
     return () => {
       client ??= isRemote(host())
-        ? connectLocally(table, host(), { openSocket: async () => (await openRemote()).socketPath })
-        : connectLocally(
-            table,
-            `unix:${socketPathOf(host())}`,
-            repository ? { headers: { [REPOSITORY_HEADER]: repository } } : {},
-          );
+        ? connectLocally(table, host(), {
+            openSocket: async () => (await openRemote()).socketPath,
+            ...headersOf(terminal, false),
+          })
+        : connectLocally(table, `unix:${socketPathOf(host())}`, headersOf(terminal, true));
       return client;
     };
   };

@@ -167,6 +167,11 @@ export const COMMAND_GROUPS: readonly CommandPart[] = [
   },
   { names: ['context'], load: async () => (await import('./commands/context/context.ts')).addContext },
   { names: ['audit'], load: async () => (await import('./commands/audit/audit.ts')).addAudit },
+  {
+    names: ['user', 'token', 'whoami'],
+    load: async () => (await import('./commands/access/accounts.ts')).addAccounts,
+  },
+  { names: ['grant', 'share'], load: async () => (await import('./commands/access/grants.ts')).addGrants },
   { names: ['network'], load: async () => addNetwork },
   ...IMAGE_PARTS,
   ...BUILDER_PARTS,
@@ -215,9 +220,9 @@ const HELP_SECTIONS: readonly (readonly [title: string, names: readonly string[]
       'certificate',
       'dashboard',
       'context',
-      'audit',
     ],
   ],
+  ['Access Commands:', ['user', 'token', 'grant', 'share', 'whoami', 'audit']],
   [
     'Management Commands:',
     ['container', 'image', 'network', 'volume', 'compose', 'builder', 'system', 'playground'],

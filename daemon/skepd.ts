@@ -23,6 +23,7 @@ import { linkDockerSocket } from './entrances/docker-link.ts';
 import { openDockerSockets } from './entrances/docker-sockets.ts';
 import { openMetrics } from './entrances/open-metrics.ts';
 import { openSkepSocket } from './entrances/skep-socket.ts';
+import { createTokenCallers } from './entrances/token-callers.ts';
 import { registrySettings } from './options/image-options.ts';
 import type { DaemonOptions } from './options/options.ts';
 
@@ -84,6 +85,7 @@ async function serveNode(
   cleanups.push(async () => closeHandlers());
   const nodeId = () => membership.active()?.state.nodeId ?? '';
   const currentManager = () => localManagerOf(membership);
+  const identifyToken = createTokenCallers({ currentManager, control: guarded.control, ...seams });
   const { dashboard: settings, hostname } = options;
   const dashboard: Dashboard = createDashboard({
     settings,
@@ -105,7 +107,7 @@ async function serveNode(
     policy: options.imageCollection,
   });
   cleanups.push(async () => upkeep.close());
-  const socket = await openSkepSocket(socketPath, guarded, nodeId);
+  const socket = await openSkepSocket(socketPath, guarded, nodeId, identifyToken);
   cleanups.push(() => socket.close());
   const dockerSockets = await openDockerSockets(options, guarded, { nodeId, currentManager, ...seams });
   cleanups.push(() => dockerSockets.close());

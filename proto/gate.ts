@@ -1,8 +1,9 @@
-import type { Trail } from './method.ts';
 // The gate between entrances and handlers. An entrance identifies the caller, and only gets handlers that check whether
 // this caller has the permission that the method declares. test/tidy/gate-rule.ts lists the entrances.
 
-import { SkepError } from '../lib/errors.ts';
+import { allows, denied, NEEDED_FOR, rightsOf, SWARM_OPERATOR, swarmRoleOf } from '../lib/access/rights.ts';
+import type { Right } from '../lib/domain/objects.ts';
+import type { SkepError } from '../lib/errors.ts';
 import type { Caller, MethodRule } from './messages.ts';
 import {
   type Arrival,
@@ -11,13 +12,14 @@ import {
   type Method,
   type MethodTable,
   methodName,
+  type Trail,
 } from './method.ts';
 import type { Recorder } from './recorder.ts';
 
 type Permission = MethodRule['permission'];
 
 const OF_VIEWERS: readonly Permission[] = ['anyone', 'view'];
-const OF_OPERATORS: readonly Permission[] = [...OF_VIEWERS, 'operate'];
+const OF_OPERATORS: readonly Permission[] = [...OF_VIEWERS, 'deploy', 'terminal', 'operate'];
 const OF_ADMINISTRATORS: readonly Permission[] = [...OF_OPERATORS, 'trigger', 'administer'];
 const OF_WORKERS: readonly Permission[] = ['anyone', 'node'];
 const OF_MANAGERS: readonly Permission[] = [...OF_ADMINISTRATORS, 'node', 'manager'];
@@ -25,16 +27,25 @@ const OF_THE_SYSTEM: readonly Permission[] = [...OF_ADMINISTRATORS, 'manager'];
 const OF_WEBHOOKS: readonly Permission[] = ['anyone', 'trigger'];
 const OF_STRANGERS: readonly Permission[] = ['anyone'];
 
+/** The handlers check for which stacks and services a limited caller has these permissions. */
+function permissionsOfRights(rights: readonly Right[]): readonly Permission[] {
+  const role = swarmRoleOf(rights);
+  if (role === 'admin') return OF_ADMINISTRATORS;
+  if (role === 'operator') return OF_OPERATORS;
+  const abilities = ['view', 'deploy', 'terminal'] as const;
+  return ['anyone', ...abilities.filter((ability) => rights.some((right) => allows(right, ability)))];
+}
+
 /** A kind or role from a later version has the permissions of a stranger. */
-function permissionsOf({ kind, role }: Caller): readonly Permission[] {
+function permissionsOf(caller: Caller): readonly Permission[] {
+  const { kind, role } = caller;
   switch (kind) {
     case 'administrator':
     case 'context':
     case 'repository':
-      return OF_ADMINISTRATORS;
     case 'user':
-      if (role === 'operator') return OF_OPERATORS;
-      return role === 'viewer' ? OF_VIEWERS : OF_STRANGERS;
+    case 'token':
+      return permissionsOfRights(rightsOf(caller));
     case 'node':
       if (role === 'manager') return OF_MANAGERS;
       return role === 'worker' ? OF_WORKERS : OF_STRANGERS;
@@ -51,15 +62,22 @@ export function hasPermission(caller: Caller, permission: Permission): boolean {
   return permissionsOf(caller).includes(permission);
 }
 
-function refusalOf(caller: Caller, method: Method): SkepError {
+/** Says what gives a permission. Users cannot have the others. */
+export const NEEDED: Readonly<Partial<Record<Permission, string>>> = {
+  ...NEEDED_FOR,
+  operate: SWARM_OPERATOR,
+  administer: 'the role admin',
+};
+
+export function refusalOf(
+  caller: Caller,
+  method: Method,
+  needed = NEEDED[method.rule.permission],
+): SkepError {
   const { permission, target, changesState } = method.rule;
-  const who = `${caller.role ?? caller.kind} ${caller.name}`.trim();
-  const asked = `${methodName(method)}, which ${changesState ? 'changes' : 'reads'} a ${target}`;
-  return new SkepError(
-    'PERMISSION_DENIED',
-    `${who} may not call ${asked}: that needs the permission "${permission}"`,
-    { help: permission === 'operate' ? 'log in as an operator' : 'use the command line on a manager' },
-  );
+  const asked = `call ${methodName(method)}, which ${changesState ? 'changes' : 'reads'} ${/^[ai]/.test(target) ? 'an' : 'a'} ${target}`;
+  if (needed !== undefined) return denied(caller, asked, needed);
+  return denied(caller, asked, `the permission "${permission}"`, 'only Skep itself makes this call');
 }
 
 type AnyHandler<Context> = (input: unknown, context: Context) => unknown;

@@ -2,11 +2,11 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { DEFAULT_CAPABILITIES } from '../../agent/containers/executor/core/capabilities.ts';
 import { cgroupFolders, readCgroupLayout } from '../../agent/containers/executor/core/cgroup-plan.ts';
 import type { ContainerNetwork, ContainerRequest } from '../../agent/containers/executor/executor.ts';
 import { createExecutor, type NodeExecutor } from '../../agent/containers/executor/executor-factory.ts';
 import { createNetwork, type Network } from '../../agent/network/network.ts';
+import { DEFAULT_CAPABILITIES } from '../../lib/containers/default-capabilities.ts';
 import type { NetworkState } from '../../lib/domain/assignment.ts';
 import { projectRoot } from '../../platform/project.ts';
 import { systemClock } from '../../platform/system-clock.ts';

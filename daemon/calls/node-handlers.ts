@@ -35,8 +35,17 @@ import type { DaemonOptions } from '../options/options.ts';
 import { routeHoldings } from './ask-node.ts';
 import { checkPaths } from './check-peers.ts';
 import { remoteContainersOf, routeContainers } from './container-router.ts';
+import { type Limits, limitCallers } from './limit-callers.ts';
 import { localHandlers } from './local-handlers.ts';
 import { auditHandlers } from './read-audit.ts';
+import {
+  CONTAINER_LIMITS,
+  DETAILS_LIMITS,
+  HOLDINGS_LIMITS,
+  IMAGE_LIMITS,
+  LOCAL_LIMITS,
+  NETWORK_LIMITS,
+} from './node-limits.ts';
 
 export interface NodeHandlersOptions {
   readonly options: DaemonOptions;
@@ -98,20 +107,21 @@ export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
   });
   const remoteContainers = () => remoteContainersOf(membership);
   const { audit } = parts;
-  const gate = <Table extends MethodTable>(table: Table, handlers: Handlers<Table>) =>
-    recorded(table, guard(table, handlers), audit.recorders.users);
+  const limiting = { replica: () => membership.active()?.manager?.replica, clock };
+  const gate = <Table extends MethodTable>(table: Table, handlers: Handlers<Table>, limits?: Limits<Table>) =>
+    recorded(table, guard(table, limitCallers(limiting, table, handlers, limits)), audit.recorders.users);
   const isInSwarm = () => membership.active() !== null || membership.isLocked();
   const readers = { local: audit.read, remoteContainers, isInSwarm, hostname: options.hostname, clock };
   return {
     guarded: {
       control: gate(controlMethods, control),
-      local: gate(localMethods, localHandlers({ ...parts, events })),
-      containers: gate(containerMethods, routeContainers(localContainers, remoteContainers)),
-      images: gate(imageMethods, images),
-      networks: gate(nodeNetworksMethods, nodeNetworks),
-      holdings: gate(holdingsMethods, routeHoldings({ control, local: localHoldings, remoteContainers })),
-      details: gate(detailsMethods, details),
-      audit: gate(auditMethods, auditHandlers(readers)),
+      local: gate(localMethods, localHandlers({ ...parts, events }), LOCAL_LIMITS),
+      containers: gate(containerMethods, routeContainers(localContainers, remoteContainers), CONTAINER_LIMITS),
+      images: gate(imageMethods, images, IMAGE_LIMITS),
+      networks: gate(nodeNetworksMethods, nodeNetworks, NETWORK_LIMITS),
+      holdings: gate(holdingsMethods, routeHoldings({ control, local: localHoldings, remoteContainers }), HOLDINGS_LIMITS),
+      details: gate(detailsMethods, details, DETAILS_LIMITS),
+      audit: gate(auditMethods, auditHandlers(readers), () => ({})),
       recorder: audit.recorders.users,
     },
     called: {

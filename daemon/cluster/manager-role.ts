@@ -9,6 +9,7 @@ import type { HostPort } from '../../lib/network/host-port.ts';
 import { DEFAULT_TRANSFER_PORT } from '../../lib/network/ports.ts';
 import type { Clock, Log, Seams } from '../../lib/seams.ts';
 import { createDelayedRun } from '../../lib/time/timing.ts';
+import { accountControl } from '../../manager/access/account-control.ts';
 import { createControlApi } from '../../manager/api/control-api.ts';
 import { createCallAuthorizer } from '../../manager/ca/authorize-call.ts';
 import { createJoinToken } from '../../manager/ca/root-authority.ts';
@@ -241,6 +242,7 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   const handlers = controlHandlers({
     api,
     root: createRootControl({ store, nowMs: clock.nowMs, random, log }),
+    accounts: accountControl({ store, nowMs: clock.nowMs, random, log }),
     volumes: volumeCalls(leader),
     certificates: certificateControl(leader),
     repositories: repositoryControl(leader),

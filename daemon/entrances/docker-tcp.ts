@@ -1,9 +1,12 @@
 import type { TLSSocket } from 'node:tls';
 import { createSecureDockerServer, type DockerServerOptions } from '../../docker-api/server/docker-server.ts';
+import { contextsOf } from '../../lib/access/accounts.ts';
+import type { DockerAccess, DockerContext } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
 import type { Clock, Log, Random } from '../../lib/seams.ts';
 import { createWakeup, type Wakeup } from '../../lib/time/timing.ts';
+import { callerOfAccount } from '../../manager/access/core/callers.ts';
 import { dockerHosts, identifyClient } from '../../manager/ca/docker-access.ts';
 import { createCertifier } from '../../manager/ca/server-certifier.ts';
 import { mayAffect, type Store } from '../../manager/store/store.ts';
@@ -63,26 +66,30 @@ function warnOnce(log: Log): (thrown: unknown) => void {
 export async function openDockerTcp(options: DockerTcpOptions): Promise<{ close(): Promise<void> }> {
   const { address, nodeId, currentManager, clock, log } = options;
   const store = () => currentManager()?.store;
-  const currentAccess = () => store()?.view().cluster?.dockerAccess;
+  const currentAccess = (): DockerAccess | undefined => {
+    const cluster = store()?.view().cluster;
+    return cluster?.dockerAccess && { ...cluster.dockerAccess, contexts: contextsOf(cluster) };
+  };
   const contextOf = (socket: TLSSocket) =>
     identifyClient(currentAccess(), socket.getPeerX509Certificate(), clock.nowMs());
-  /** The open connections that were accepted, so that they can be closed when their client loses access. */
-  const admitted = new Set<TLSSocket>();
+  const hasNoRole = (context: DockerContext) =>
+    store()?.view().cluster?.dockerAccess?.contexts.includes(context) === true;
+  /** The open connections, and whether they began without a role. They are closed when their client loses access. */
+  const admitted = new Map<TLSSocket, boolean>();
   const server = createSecureDockerServer(options, (socket) => {
     const context = contextOf(socket);
     if (context instanceof SkepError) throw context;
     if (!admitted.has(socket)) {
-      admitted.add(socket);
+      admitted.set(socket, hasNoRole(context));
       socket.once('close', () => admitted.delete(socket));
     }
-    return {
-      kind: 'context',
-      name: context.name,
-      nodeId: nodeId(),
-      way: 'api',
-      proof: 'certificate',
-      address: socket.remoteAddress ?? '',
-    };
+    const { name, createdAtMs } = context;
+    const view = store()?.view();
+    const entrance = { way: 'api', proof: 'certificate', address: socket.remoteAddress ?? '' } as const;
+    // A context without a role works as the socket does, also without a quorum.
+    if (view === undefined || hasNoRole(context)) return { kind: 'context', name, nodeId: nodeId(), ...entrance };
+    const account = { kind: 'context', name, createdAtMs, groups: [] } as const;
+    return { ...callerOfAccount(view, account, nodeId(), clock.nowMs()), ...entrance };
   });
   await listenOnAddress(server, splitHostPort(address, DOCKER_TLS_PORT), {
     subject: "Docker's API",
@@ -101,7 +108,10 @@ export async function openDockerTcp(options: DockerTcpOptions): Promise<{ close(
     ];
     await certify(access?.authority, names).catch(warn);
     // Close the connections of clients that lost access, because a request for events or logs can last for days.
-    for (const socket of admitted) if (contextOf(socket) instanceof SkepError) socket.destroy();
+    for (const [socket, hadNoRole] of admitted) {
+      const context = contextOf(socket);
+      if (context instanceof SkepError || hadNoRole !== hasNoRole(context)) socket.destroy();
+    }
   };
   const wakeup = createWakeup(stop.signal);
   const following = followAccess(store, check, { clock, wakeup, signal: stop.signal });
@@ -111,7 +121,7 @@ export async function openDockerTcp(options: DockerTcpOptions): Promise<{ close(
       await following;
       server.close();
       server.closeAllConnections();
-      for (const socket of admitted) socket.destroy();
+      for (const socket of admitted.keys()) socket.destroy();
     },
   };
 }

@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises';
 import { SkepError } from '../../lib/errors.ts';
 import { findGroupId, listenOnSocket, USER_GROUP } from '../../platform/listen.ts';
 import { admit, type Guarded } from '../../proto/gate.ts';
-import { REPOSITORY_HEADER, REPOSITORY_VARIABLE } from '../../proto/local/local-call.ts';
+import { REPOSITORY_HEADER, REPOSITORY_VARIABLE, TOKEN_HEADER } from '../../proto/local/local-call.ts';
 import { createLocalServer } from '../../proto/local/local-server.ts';
 import type { Caller } from '../../proto/messages.ts';
 import type { Arrival, MethodTable } from '../../proto/method.ts';
@@ -16,9 +16,12 @@ import {
   localMethods,
   nodeNetworksMethods,
 } from '../../proto/services.ts';
+import type { IdentifyToken } from './token-callers.ts';
 
-/** The mode of the socket admits only administrators. They may say that they act for a repository. */
-function callerOnSocket(arrival: Arrival, nodeId: string): Caller {
+/** The mode of the socket admits only administrators. They may act with a token, or for a repository. */
+function callerOnSocket(arrival: Arrival, nodeId: string, identifyToken: IdentifyToken): Caller {
+  const token = arrival.header(TOKEN_HEADER);
+  if (token !== undefined) return { ...identifyToken(token), way: 'cli', proof: 'token' };
   const repository = arrival.header(REPOSITORY_HEADER);
   if (repository === undefined)
     return { kind: 'administrator', name: '', nodeId, way: 'cli', proof: 'socket' };
@@ -34,12 +37,13 @@ export async function openSkepSocket(
   path: string,
   node: GuardedNode,
   nodeId: () => string,
+  identifyToken: IdentifyToken,
 ): Promise<{ close(): Promise<void> }> {
   const server = createLocalServer();
   const open = <Table extends MethodTable>(table: Table, guarded: Guarded<Table>): void =>
     server.serve(
       table,
-      admit(table, guarded, (arrival) => callerOnSocket(arrival, nodeId())),
+      admit(table, guarded, (arrival) => callerOnSocket(arrival, nodeId(), identifyToken)),
     );
   open(controlMethods, node.control);
   open(localMethods, node.local);

@@ -2,6 +2,7 @@ import type { ServiceSpec } from '../../lib/domain/objects.ts';
 import { invalidArgument, SkepError, toSkepError, tryOr } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { hasHiddenPasswords } from '../../lib/services/hidden-passwords.ts';
+import { withoutPasswords, withPasswords } from '../../lib/services/masked-passwords.ts';
 import { createWakeup } from '../../lib/time/timing.ts';
 import { rejectWhenAborted } from '../../platform/system-clock.ts';
 import { createCall, hasPermission } from '../../proto/gate.ts';
@@ -11,7 +12,6 @@ import type { GuardedNode } from '../../proto/node-services.ts';
 import { endSource } from '../../proto/send-requests.ts';
 import { containerMethods, controlMethods, holdingsMethods } from '../../proto/services.ts';
 import type { ClientMessage } from '../protocol.ts';
-import { withoutPasswords, withPasswords } from './core/hidden-secrets.ts';
 import { messageText, readMessage } from './core/message-json.ts';
 
 /** The limit for concurrent calls and streams of a page. */
@@ -34,16 +34,15 @@ export interface PageCallsOptions {
 type AnyHandler = (request: unknown, call: Call) => unknown;
 
 const TABLES = { control: controlMethods, containers: containerMethods, holdings: holdingsMethods };
-const OPERATOR: Caller = { kind: 'user', name: '', role: 'operator', nodeId: '' };
 
-/** The methods that any user of the dashboard may call, by name. Their names are unique, unlike those of the others. */
+/** The methods that the page may call, by name. Their names are unique, unlike those of the others. */
 export const PAGE_METHODS: ReadonlyMap<
   string,
   { readonly service: keyof PageServices; readonly method: Method }
 > = new Map(
   (['control', 'containers', 'holdings'] as const).flatMap((service) =>
     Object.entries<Method>(TABLES[service])
-      .filter(([, { rule }]) => hasPermission(OPERATOR, rule.permission))
+      .filter(([, { rule }]) => rule.onPage === true)
       .map(([name, method]) => [name, { service, method }] as const),
   ),
 );

@@ -49,6 +49,7 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   ];
   const defaultUser = spec.container.user ?? (await imageOf(imageId, request, node))?.config.user ?? '';
   const exec = node.sessions.execs.add(header, {
+    caller: request.call.caller,
     user: header.user || defaultUser,
     detachKeys: keys || undefined,
     outputs,
@@ -131,7 +132,7 @@ function errorOutput(thrown: unknown, isPlain: boolean): Uint8Array {
 async function start(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { parameters, call, version } = request;
   const body = await request.body();
-  const exec = node.sessions.execs.get(parameters.id ?? '');
+  const exec = node.sessions.execs.get(parameters.id ?? '', call.caller);
   // The start request decides the output format, whether or not the program has a terminal.
   const isPlain = body.flag('Tty');
   const contentType = outputType(isPlain, version);
@@ -173,8 +174,11 @@ async function start(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   return { kind: 'connection', contentType, talk };
 }
 
-async function inspect({ parameters }: DockerRequest, { sessions }: NodeCalls): Promise<Answer> {
-  const { id, header, user, outputs, state, exitCode, pid } = sessions.execs.get(parameters.id ?? '');
+async function inspect({ parameters, call }: DockerRequest, { sessions }: NodeCalls): Promise<Answer> {
+  const { id, header, user, outputs, state, exitCode, pid } = sessions.execs.get(
+    parameters.id ?? '',
+    call.caller,
+  );
   const [entrypoint = '', ...rest] = header.argv;
   const value = {
     ID: id,
@@ -198,8 +202,8 @@ async function inspect({ parameters }: DockerRequest, { sessions }: NodeCalls): 
   return { kind: 'json', value };
 }
 
-async function resize({ parameters, query }: DockerRequest, { sessions }: NodeCalls): Promise<Answer> {
-  const exec = sessions.execs.get(parameters.id ?? '');
+async function resize({ parameters, query, call }: DockerRequest, { sessions }: NodeCalls): Promise<Answer> {
+  const exec = sessions.execs.get(parameters.id ?? '', call.caller);
   if (exec.resize === null) throw new SkepError('CONFLICT', `exec command ${exec.id} is not running`);
   exec.resize({ columns: query.number('w') ?? 0, rows: query.number('h') ?? 0 });
   return { kind: 'empty', status: 200 };

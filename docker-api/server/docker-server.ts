@@ -18,6 +18,7 @@ import { parseJson } from '../json/json-text.ts';
 import { MISSING_ROUTES } from '../missing-routes.ts';
 import { queryOf } from '../query.ts';
 import { refusalText, STATUS_OF_ERROR } from '../refusal-text.ts';
+import { requireRoutePermission } from '../route-permissions.ts';
 import { ROUTES } from '../routes.ts';
 import { endResponse, type Recipient, responseOn, sendAnswer, writeJson } from './send-answer.ts';
 
@@ -107,6 +108,7 @@ async function serve(
   try {
     const caller = identifyOrRecord(identify, socket, node);
     const { route, version, parameters } = findRoute(request.method ?? 'GET', path);
+    requireRoutePermission(caller, route);
     statuses = route.statuses;
     const answer: Answer = await route.answer(
       {

@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto';
+import { isLimited } from '../../lib/access/rights.ts';
 
 import { notFound, SkepError } from '../../lib/errors.ts';
-import type { ExecHeader, TerminalSize } from '../../proto/messages.ts';
+import type { Caller, ExecHeader, TerminalSize } from '../../proto/messages.ts';
 
 /** The maximum number of execs; finished ones are removed first. */
 const MAX_EXECS = 4_096;
@@ -11,6 +12,8 @@ const ID_BYTES = 32;
 export interface Exec {
   readonly id: string;
   readonly header: ExecHeader;
+  /** Who created it. */
+  readonly caller: Caller;
   /** The effective user: from the request, else from the container, else from the image. */
   readonly user: string;
   /** The detach sequence; undefined = the default. */
@@ -30,9 +33,12 @@ export interface Exec {
 
 export interface ExecTable {
   /** Throws RESOURCE_EXHAUSTED when too many are running. */
-  add(header: ExecHeader, options: Pick<Exec, 'user' | 'detachKeys' | 'outputs' | 'runStartedAtMs'>): Exec;
-  /** Throws NOT_FOUND. */
-  get(id: string): Exec;
+  add(
+    header: ExecHeader,
+    options: Pick<Exec, 'caller' | 'user' | 'detachKeys' | 'outputs' | 'runStartedAtMs'>,
+  ): Exec;
+  /** Throws NOT_FOUND. A limited caller finds only its own. */
+  get(id: string, caller: Caller): Exec;
   /** Returns the IDs of the container's execs that are running or can still be started. */
   ofContainer(containerId: string, runStartedAtMs: number): readonly string[];
 }
@@ -56,9 +62,10 @@ export function createExecTable(): ExecTable {
       execs.set(id, exec);
       return exec;
     },
-    get: (id) => {
+    get: (id, caller) => {
       const exec = execs.get(id);
-      if (exec !== undefined) return exec;
+      const isOwn = exec?.caller.kind === caller.kind && exec.caller.name === caller.name;
+      if (exec !== undefined && (isOwn || !isLimited(caller))) return exec;
       throw notFound(`No such exec instance: ${id.slice(0, 2 * ID_BYTES)}`);
     },
     ofContainer: (containerId, runStartedAtMs) =>

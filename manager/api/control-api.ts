@@ -1,5 +1,6 @@
 import type { RegistryLogin } from '../../lib/domain/image.ts';
 import {
+  type Change,
   compareTaskStates,
   type Service,
   type ServiceSpec,
@@ -70,6 +71,8 @@ export interface ControlApiDependencies {
   readonly log: Log;
   /** Runs the callback after the current turn of the event loop; default: `setImmediate`. */
   readonly defer?: (callback: () => void) => void;
+  /** Set for a limited caller, whose login stays with its own services. Throws unless it may make the changes. */
+  readonly checkPlan?: (view: StoreView, changes: readonly Change[]) => void;
 }
 
 /** Runs the rule on the newest state and waits until its changes are stored. */
@@ -119,16 +122,52 @@ function taskCalls(
   } satisfies Partial<Handlers<typeof controlMethods>>;
 }
 
+function fileCalls({ store, log }: ControlApiDependencies, context: () => RuleContext) {
+  return {
+    createFile: async (request) => {
+      const { kind } = request;
+      const file = await commit(store, (view) => createFileRule(view, context(), request));
+      log('info', `Created a ${kind}.`, { id: file.id, name: file.spec.name });
+      const stored = filesOf(store.view(), kind).get(file.id);
+      return stored === undefined ? file : showFile(stored);
+    },
+    updateFile: async (request) => {
+      const response = await commit(store, (view) => updateFileRule(view, context(), request));
+      const { id, spec, number = 1 } = response.file;
+      if (response.isNewContent) log('info', `Updated a ${request.kind}.`, { id, name: spec.name, number });
+      return response;
+    },
+    listFiles: async ({ kind }) => ({ files: listFiles(store.view(), kind) }),
+    getFile: async (request) => getFile(store.view(), request),
+    removeFile: async (request) => {
+      const { id, spec } = await commit(store, (view) => removeFileRule(view, request));
+      log('info', `Removed a ${request.kind}.`, { id, name: spec.name });
+      return {};
+    },
+  } satisfies Partial<Handlers<typeof controlMethods>>;
+}
+
 /**
  * Creates the handlers of the control API. Requests refer to objects by ID, unique ID prefix or name. A refused call
  * rejects with a SkepError and stores nothing. Responses never contain secrets or registry logins.
  */
 export function createControlApi(dependencies: ControlApiDependencies) {
-  const { store, nowMs, newId, newJoinToken, newUnlockKey, log, defer = setImmediate } = dependencies;
+  return {
+    ...apiCalls(dependencies),
+    /** Returns the same handlers for one call. */
+    over: (ofCall: Pick<ControlApiDependencies, 'store' | 'checkPlan'>) =>
+      apiCalls({ ...dependencies, ...ofCall }),
+  };
+}
+
+export type ApiCalls = ReturnType<typeof apiCalls>;
+
+function apiCalls(dependencies: ControlApiDependencies) {
+  const { store, nowMs, newId, newJoinToken, newUnlockKey, log, checkPlan, defer = setImmediate } = dependencies;
   const context = (author = '') => ({ nowMs: nowMs(), newId, author });
   const asStored = (service: Service) => withoutLogin(store.view().services.get(service.id) ?? service);
   const changeService = async (message: string, rule: Rule<ServiceResponse>, login?: RegistryLogin) => {
-    const logins = login && loginsOf(store.view());
+    const logins = login && checkPlan === undefined ? loginsOf(store.view()) : undefined;
     const { service, warnings } = await commit(store, rule);
     const { id: serviceId, spec, specVersion } = service;
     log('info', message, { serviceId, name: spec.name, specVersion });
@@ -138,6 +177,7 @@ export function createControlApi(dependencies: ControlApiDependencies) {
 
   const calls = {
     ...taskCalls(dependencies, context, asStored),
+    ...fileCalls(dependencies, context),
     removeService: async ({ reference }) => {
       const { service, warnings } = await commit(store, (view) => {
         const { changes, result } = removeServiceRule(view, reference);
@@ -186,26 +226,6 @@ export function createControlApi(dependencies: ControlApiDependencies) {
       log('info', 'Removed a network.', { networkId: network.id, name: network.spec.name });
       return {};
     },
-    createFile: async (request) => {
-      const { kind } = request;
-      const file = await commit(store, (view) => createFileRule(view, context(), request));
-      log('info', `Created a ${kind}.`, { id: file.id, name: file.spec.name });
-      const stored = filesOf(store.view(), kind).get(file.id);
-      return stored === undefined ? file : showFile(stored);
-    },
-    updateFile: async (request) => {
-      const response = await commit(store, (view) => updateFileRule(view, context(), request));
-      const { id, spec, number = 1 } = response.file;
-      if (response.isNewContent) log('info', `Updated a ${request.kind}.`, { id, name: spec.name, number });
-      return response;
-    },
-    listFiles: async ({ kind }) => ({ files: listFiles(store.view(), kind) }),
-    getFile: async (request) => getFile(store.view(), request),
-    removeFile: async (request) => {
-      const { id, spec } = await commit(store, (view) => removeFileRule(view, request));
-      log('info', `Removed a ${request.kind}.`, { id, name: spec.name });
-      return {};
-    },
     listStacks: async () => ({ stacks: listStacks(store.view()) }),
     removeStack: async ({ reference: name }) => {
       const response = await commit(store, (view) => removeStackRule(view, context(), name));
@@ -250,7 +270,7 @@ export function createControlApi(dependencies: ControlApiDependencies) {
     deployStack: async (request: DeployStackRequest, answers: StackAnswers, author: string) => {
       const rule = (view: StoreView) => deployStackSteps(view, context(author), request, answers);
       const withLogins = request.services.filter(({ registryLogin }) => registryLogin !== undefined);
-      const logins = withLogins.length === 0 ? undefined : loginsOf(store.view());
+      const logins = withLogins.length === 0 || checkPlan !== undefined ? undefined : loginsOf(store.view());
       const response = await commitInSteps(store, rule, defer);
       const changedParts = response.parts.filter(
         ({ outcome }) => outcome !== 'unchanged' && outcome !== 'left',
@@ -265,6 +285,7 @@ export function createControlApi(dependencies: ControlApiDependencies) {
     planStack: async (request: DeployStackRequest, answers: StackAnswers): Promise<StackPlan> => {
       const steps = deployStackSteps(store.view(), context(), request, answers);
       const { changes, result } = await finishSteps(steps, defer);
+      checkPlan?.(store.view(), changes);
       const services = changes.flatMap((change) =>
         change.kind === 'put' && change.object.kind === 'service' ? [change.object.spec] : [],
       );

@@ -1,5 +1,6 @@
 import { type ScryptOptions, scrypt, timingSafeEqual } from 'node:crypto';
-import type { Cluster, DashboardUser } from '../../lib/domain/objects.ts';
+import { requireAccountName, usersOf, withoutAccount } from '../../lib/access/accounts.ts';
+import type { Cluster, DashboardAccess, DashboardUser } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import type { Random } from '../../lib/seams.ts';
 import { invalid, quote } from '../../lib/text/requirements.ts';
@@ -18,7 +19,7 @@ import { type AuthorityDependencies, createRootAuthority } from './root-authorit
 const MAX_USERS = 500;
 const ROOT_NAME = 'skep-dashboard';
 
-function usersOf({ dashboardAccess }: Cluster): readonly DashboardUser[] {
+function dashboardUsersOf({ dashboardAccess }: Cluster): readonly DashboardUser[] {
   return dashboardAccess?.users ?? [];
 }
 
@@ -27,7 +28,8 @@ function summaryOf({ name, role, createdAtMs }: DashboardUser): DashboardUserSum
 }
 
 /** Throws if the name is taken, or no more users can be stored. */
-function checkNewName(users: readonly DashboardUser[], name: string): void {
+function checkNewName(cluster: Cluster, name: string): void {
+  const users = usersOf(cluster);
   if (users.some((user) => user.name === name)) {
     throw new SkepError('ALREADY_EXISTS', `a dashboard user "${name}" already exists`, {
       help: `remove it with skep dashboard user rm ${name}`,
@@ -41,7 +43,22 @@ function checkNewName(users: readonly DashboardUser[], name: string): void {
 
 export type DashboardUserControl = ReturnType<typeof createDashboardUsers>;
 
-export function createDashboardUsers({ store, nowMs, random, log }: AuthorityDependencies) {
+/** Returns the root of the dashboard's certificates with its users; a new one if the cluster has none. */
+export async function newDashboardAccess({
+  store,
+  nowMs,
+  random,
+}: AuthorityDependencies): Promise<DashboardAccess> {
+  const existing = store.view().cluster?.dashboardAccess;
+  if (existing !== undefined) return existing;
+  return {
+    authority: await createRootAuthority({ nowMs: nowMs(), random, commonName: ROOT_NAME }),
+    users: [],
+  };
+}
+
+export function createDashboardUsers(dependencies: AuthorityDependencies) {
+  const { store, nowMs, random, log } = dependencies;
   return {
     /** Throws INVALID_ARGUMENT, ALREADY_EXISTS, RESOURCE_EXHAUSTED or FAILED_PRECONDITION. */
     async addDashboardUser(request: AddDashboardUserRequest): Promise<DashboardUserSummary> {
@@ -49,15 +66,15 @@ export function createDashboardUsers({ store, nowMs, random, log }: AuthorityDep
       const { name, role, password } = request;
       // Hashing is slow, so check the request first. The state may change meanwhile, so the update repeats the checks.
       requireFormat(store.view(), 'dashboard users');
-      checkNewName(usersOf(requireCluster(store.view())), name);
+      checkNewName(requireCluster(store.view()), name);
       const passwordHash = await hashPassword(password, random);
-      const newAuthority = await createRootAuthority({ nowMs: nowMs(), random, commonName: ROOT_NAME });
+      const { authority: newAuthority } = await newDashboardAccess(dependencies);
       const user: DashboardUser = { name, role, passwordHash, createdAtMs: nowMs() };
       await store.update((view) => {
         requireFormat(view, 'dashboard users');
         const cluster = requireCluster(view);
-        const users = usersOf(cluster);
-        checkNewName(users, name);
+        const users = dashboardUsersOf(cluster);
+        checkNewName(cluster, name);
         const authority = cluster.dashboardAccess?.authority ?? newAuthority;
         const dashboardAccess = { authority, users: [...users, user] };
         return [{ kind: 'put', object: { ...cluster, dashboardAccess } }];
@@ -67,7 +84,7 @@ export function createDashboardUsers({ store, nowMs, random, log }: AuthorityDep
     },
     async listDashboardUsers(): Promise<ListDashboardUsersResponse> {
       const cluster = requireCluster(store.view());
-      const users = usersOf(cluster).map(summaryOf);
+      const users = dashboardUsersOf(cluster).map(summaryOf);
       return {
         users: users.sort((left, right) => (left.name < right.name ? -1 : 1)),
         authorityPem: cluster.dashboardAccess?.authority.certificatePem ?? '',
@@ -77,14 +94,12 @@ export function createDashboardUsers({ store, nowMs, random, log }: AuthorityDep
     async removeDashboardUser({ reference: name }: ObjectRequest): Promise<Empty> {
       await store.update((view) => {
         const cluster = requireCluster(view);
-        const { dashboardAccess } = cluster;
-        const users = usersOf(cluster).filter((user) => user.name !== name);
-        if (dashboardAccess === undefined || users.length === usersOf(cluster).length) {
+        if (!usersOf(cluster).some((user) => user.name === name)) {
           throw new SkepError('NOT_FOUND', `No such dashboard user: ${name}`, {
             help: 'skep dashboard user ls lists the users',
           });
         }
-        return [{ kind: 'put', object: { ...cluster, dashboardAccess: { ...dashboardAccess, users } } }];
+        return [{ kind: 'put', object: withoutAccount(cluster, { kind: 'user', name }) }];
       });
       log('info', 'Removed a dashboard user.', { name });
       return {};
@@ -111,7 +126,7 @@ function derive(password: string, salt: Uint8Array, options: ScryptOptions): Pro
 }
 
 /** Returns `scrypt$N$r$p$salt$key`. */
-async function hashPassword(password: string, random: Random): Promise<string> {
+export async function hashPassword(password: string, random: Random): Promise<string> {
   const salt = random.bytes(SALT_BYTES);
   const key = await derive(password, salt, { N: COST, r: BLOCK_SIZE, p: PARALLELIZATION });
   const texts = [salt, key].map((bytes) => Buffer.from(bytes).toString('base64url'));
@@ -128,22 +143,19 @@ export async function matchesPasswordHash(password: string, hash: string): Promi
   return actual.length === expected.length && timingSafeEqual(actual, expected);
 }
 
-const NAME_PATTERN = /^[\p{L}\p{N}][\p{L}\p{N}_.@+-]{0,63}$/u;
 const MIN_PASSWORD_LENGTH = 10;
 const MAX_PASSWORD_LENGTH = 1_000;
 
 /** Validates a dashboard user and the strength of the password. Throws INVALID_ARGUMENT. */
 function validateDashboardUser({ name, role, password }: AddDashboardUserRequest): void {
-  if (!NAME_PATTERN.test(name)) {
-    throw invalid(
-      'dashboard user',
-      `invalid name ${quote(name)}`,
-      'use up to 64 letters, digits, "-", "_", ".", "@" and "+", starting with a letter or digit',
-    );
-  }
+  requireAccountName('dashboard user', name);
   const subject = `dashboard user ${quote(name)}`;
   if (role !== 'viewer' && role !== 'operator')
     throw invalid(subject, `unknown role ${quote(role)}`, 'use viewer or operator');
+  requirePassword(subject, password);
+}
+
+export function requirePassword(subject: string, password: string): void {
   if (password.length >= MIN_PASSWORD_LENGTH && password.length <= MAX_PASSWORD_LENGTH) return;
   throw invalid(
     subject,

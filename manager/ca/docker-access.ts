@@ -1,4 +1,5 @@
 import { X509Certificate } from 'node:crypto';
+import { contextsOf, grantsOf, withoutAccount } from '../../lib/access/accounts.ts';
 import type { Cluster, DockerAccess, DockerContext, RootAuthority } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { hostOfPeer, parseAddress } from '../../lib/network/ip-address.ts';
@@ -13,7 +14,7 @@ import type {
   ObjectRequest,
 } from '../../proto/messages.ts';
 import { requireFormat } from '../store/core/manager-formats.ts';
-import { requireCluster } from '../store/store.ts';
+import { requireCluster, type StoreView } from '../store/store.ts';
 import { subjectOf } from './authenticate.ts';
 import { type AuthorityDependencies, createRootAuthority, signerOf } from './root-authority.ts';
 import { certifyNewKey } from './sign-certificate.ts';
@@ -28,12 +29,12 @@ const SERVER_EXPIRY_MS = 90 * 24 * 3_600_000;
 const NEW_CONTEXT_HELP = 'create a context on a manager: skep context export';
 
 /** Returns the contexts with valid certificates. Expired contexts are removed with the next change. */
-function validContexts({ dockerAccess }: Cluster, nowMs: number): readonly DockerContext[] {
-  return (dockerAccess?.contexts ?? []).filter(({ expiresAtMs }) => expiresAtMs > nowMs);
+function validContexts(cluster: Cluster, nowMs: number): readonly DockerContext[] {
+  return contextsOf(cluster).filter(({ expiresAtMs }) => expiresAtMs > nowMs);
 }
 
-function withContext(cluster: Cluster, authority: RootAuthority, context: DockerContext): Cluster {
-  const others = validContexts(cluster, context.createdAtMs);
+function withContext(before: Cluster, authority: RootAuthority, context: DockerContext): Cluster {
+  const others = validContexts(before, context.createdAtMs);
   if (others.some(({ name }) => name === context.name)) {
     throw new SkepError('ALREADY_EXISTS', `a context "${context.name}" already exists`, {
       help: `its private key is not stored, so it cannot be exported again: choose another name, or revoke it with skep context rm ${context.name}`,
@@ -44,7 +45,60 @@ function withContext(cluster: Cluster, authority: RootAuthority, context: Docker
       help: 'list the contexts with skep context ls, and revoke one with skep context rm',
     });
   }
-  return { ...cluster, dockerAccess: { authority, contexts: [...others, context] } };
+  const cluster = contextsOf(before)
+    .filter((other) => !others.includes(other))
+    .reduce((soFar, { name }) => withoutAccount(soFar, { kind: 'context', name }), before);
+  return {
+    ...cluster,
+    dockerAccess: { authority, contexts: [...(cluster.dockerAccess?.contexts ?? []), context] },
+  };
+}
+
+/** Returns the root for the next client: the current root, or a new root if no valid context uses the current one. */
+async function authorityFor(
+  { nowMs, random }: AuthorityDependencies,
+  cluster: Cluster,
+): Promise<RootAuthority> {
+  const { dockerAccess } = cluster;
+  const isInUse = dockerAccess !== undefined && validContexts(cluster, nowMs()).length > 0;
+  return isInUse
+    ? dockerAccess.authority
+    : createRootAuthority({ nowMs: nowMs(), random, commonName: ROOT_NAME });
+}
+
+/** Creates a context. Throws INVALID_ARGUMENT, ALREADY_EXISTS, RESOURCE_EXHAUSTED or FAILED_PRECONDITION. */
+export async function exportContext(
+  dependencies: AuthorityDependencies,
+  request: ExportContextRequest,
+  limit: (cluster: Cluster, view: StoreView) => Cluster = (cluster) => cluster,
+): Promise<ExportedContext> {
+  const { store, nowMs, random, log } = dependencies;
+  validateDockerContext(request);
+  const { name, address, expiryMs } = request;
+  const before = requireCluster(store.view());
+  const authority = await authorityFor(dependencies, before);
+  const { certificatePem, keyPem, expiresAtMs } = await certifyNewKey({
+    authority,
+    subject: [{ CN: [name] }, { O: [before.id] }],
+    usages: [CLIENT_AUTHENTICATION],
+    expiryMs,
+    nowMs: nowMs(),
+    random,
+  });
+  const { fingerprint256: fingerprint } = new X509Certificate(certificatePem);
+  const context: DockerContext = { name, address, fingerprint, createdAtMs: nowMs(), expiresAtMs };
+  await store.update((view) => {
+    requireFormat(view, 'contexts');
+    const cluster = requireCluster(view);
+    if (cluster.dockerAccess?.authority !== before.dockerAccess?.authority) {
+      throw new SkepError('CONFLICT', 'another context was created at the same time', {
+        help: 'try again',
+      });
+    }
+    return [{ kind: 'put', object: limit(withContext(cluster, authority, context), view) }];
+  });
+  log('info', "Allowed a remote client of Docker's API.", { name, address });
+  return { context, authorityPem: authority.certificatePem, certificatePem, keyPem };
 }
 
 /**
@@ -53,62 +107,27 @@ function withContext(cluster: Cluster, authority: RootAuthority, context: Docker
  */
 export type DockerAccessControl = ReturnType<typeof createDockerAccess>;
 
-export function createDockerAccess({ store, nowMs, random, log }: AuthorityDependencies) {
-  /** Returns the root for the next client: the current root, or a new root if no valid context uses the current one. */
-  const authorityFor = async (cluster: Cluster): Promise<RootAuthority> => {
-    const { dockerAccess } = cluster;
-    const isInUse = dockerAccess !== undefined && validContexts(cluster, nowMs()).length > 0;
-    return isInUse
-      ? dockerAccess.authority
-      : createRootAuthority({ nowMs: nowMs(), random, commonName: ROOT_NAME });
-  };
+export function createDockerAccess(dependencies: AuthorityDependencies) {
+  const { store, log } = dependencies;
   return {
-    /** Creates a context. Throws INVALID_ARGUMENT, ALREADY_EXISTS, RESOURCE_EXHAUSTED or FAILED_PRECONDITION. */
-    async exportContext(request: ExportContextRequest): Promise<ExportedContext> {
-      validateDockerContext(request);
-      const { name, address, expiryMs } = request;
-      const before = requireCluster(store.view());
-      const authority = await authorityFor(before);
-      const { certificatePem, keyPem, expiresAtMs } = await certifyNewKey({
-        authority,
-        subject: [{ CN: [name] }, { O: [before.id] }],
-        usages: [CLIENT_AUTHENTICATION],
-        expiryMs,
-        nowMs: nowMs(),
-        random,
-      });
-      const { fingerprint256: fingerprint } = new X509Certificate(certificatePem);
-      const context: DockerContext = { name, address, fingerprint, createdAtMs: nowMs(), expiresAtMs };
-      await store.update((view) => {
-        requireFormat(view, 'contexts');
-        const cluster = requireCluster(view);
-        if (cluster.dockerAccess?.authority !== before.dockerAccess?.authority) {
-          throw new SkepError('CONFLICT', 'another context was created at the same time', {
-            help: 'try again',
-          });
-        }
-        return [{ kind: 'put', object: withContext(cluster, authority, context) }];
-      });
-      log('info', "Allowed a remote client of Docker's API.", { name, address });
-      return { context, authorityPem: authority.certificatePem, certificatePem, keyPem };
+    exportContext: (request: ExportContextRequest) => exportContext(dependencies, request),
+    async listContexts(): Promise<ListContextsResponse> {
+      const cluster = requireCluster(store.view());
+      return {
+        contexts: [...contextsOf(cluster)].sort((left, right) => (left.name < right.name ? -1 : 1)),
+        grants: { items: grantsOf(cluster).filter(({ grantee }) => grantee.kind === 'context') },
+      };
     },
-    listContexts: async (): Promise<ListContextsResponse> => ({
-      contexts: [...(requireCluster(store.view()).dockerAccess?.contexts ?? [])].sort((left, right) =>
-        left.name < right.name ? -1 : 1,
-      ),
-    }),
     /** Removes a context and revokes its certificate. Throws NOT_FOUND. */
     async removeContext({ reference: name }: ObjectRequest): Promise<Empty> {
       await store.update((view) => {
         const cluster = requireCluster(view);
-        const { dockerAccess } = cluster;
-        const contexts = dockerAccess?.contexts.filter((context) => context.name !== name) ?? [];
-        if (dockerAccess === undefined || contexts.length === dockerAccess.contexts.length) {
+        if (!contextsOf(cluster).some((context) => context.name === name)) {
           throw new SkepError('NOT_FOUND', `No such context: ${name}`, {
             help: 'skep context ls lists the contexts',
           });
         }
-        return [{ kind: 'put', object: { ...cluster, dockerAccess: { ...dockerAccess, contexts } } }];
+        return [{ kind: 'put', object: withoutAccount(cluster, { kind: 'context', name }) }];
       });
       log('info', "Revoked a remote client of Docker's API.", { name });
       return {};
@@ -140,7 +159,7 @@ export function identifyClient(
   access: DockerAccess | undefined,
   certificate: X509Certificate | undefined,
   nowMs: number,
-): { readonly name: string } | SkepError {
+): DockerContext | SkepError {
   const refuse = (message: string) => new SkepError('UNAUTHENTICATED', message, { help: NEW_CONTEXT_HELP });
   if (certificate === undefined)
     return refuse("remote access to Docker's API requires the certificate of a context");

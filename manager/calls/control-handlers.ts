@@ -1,11 +1,18 @@
+import { isLimited } from '../../lib/access/rights.ts';
+import type { Change } from '../../lib/domain/objects.ts';
 import { SkepError, toCancellation } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import { messagesOf } from '../../platform/event-log.ts';
 import { pause, systemClock, systemRandom } from '../../platform/system-clock.ts';
+import { handlersOf, hasPermission } from '../../proto/gate.ts';
 import type { PlanRequest, PlanResponse, ServiceResponse, WatchMessage } from '../../proto/messages.ts';
 import type { Call, Handlers } from '../../proto/rpc.ts';
 import { controlMethods } from '../../proto/services.ts';
-import type { ControlApi } from '../api/control-api.ts';
+import type { AccountControl } from '../access/account-control.ts';
+import { requireCurrentRights } from '../access/core/callers.ts';
+import { requireAllowedChanges } from '../access/core/check-changes.ts';
+import { visibleView } from '../access/core/visible.ts';
+import type { ApiCalls, ControlApi, ControlApiDependencies } from '../api/control-api.ts';
 import { authorOf } from '../api/core/authors.ts';
 import { updateNodeRule } from '../api/core/node-rules.ts';
 import { findNetwork, findService } from '../api/core/references.ts';
@@ -31,13 +38,16 @@ import { explainTask, findTaskOfSlot } from '../plan/explain-task.ts';
 import { forecastChange, taskMoves } from '../plan/forecast.ts';
 import { isSoonUnused } from '../store/network-users.ts';
 import type { DecisionContext, Store, StoreView } from '../store/store.ts';
+import { storeOfCall } from './call-store.ts';
 import { checkPromotion } from './check-promotion.ts';
+import { answerLimited, type LimitedCall, provenRepositories } from './limited-control.ts';
 import { followObjects } from './object-events.ts';
 
 type Control = Handlers<typeof controlMethods>;
 export interface ControlHandlersOptions {
   readonly api: ControlApi;
   readonly root: RootControl;
+  readonly accounts: AccountControl;
   readonly volumes: VolumeCalls;
   readonly certificates: CertificateControl;
   readonly repositories: RepositoryControl;
@@ -48,6 +58,15 @@ export interface ControlHandlersOptions {
   readonly dispatcher: () => Pick<Dispatcher, 'serviceConnections'>;
   readonly resolve: ImageResolver;
 }
+
+interface HandlerParts
+  extends Omit<ControlHandlersOptions, 'api'>,
+    Pick<ControlApiDependencies, 'checkPlan'> {
+  readonly api: ApiCalls;
+  readonly readEvents: ReturnType<typeof followObjects>;
+}
+
+type AnyHandler = (request: unknown, call: Call) => unknown;
 
 const POLL_INTERVAL_MS = 100;
 
@@ -64,12 +83,68 @@ async function untilUnused(store: Store, networkId: string, signal: AbortSignal)
 
 /** Returns the handlers that `answerAtManager` runs: those of `api`, and those that need other parts of the manager. */
 export function controlHandlers(options: ControlHandlersOptions): Control {
-  const { api, store, logBroker, dispatcher, resolve } = options;
-  const readEvents = followObjects(store);
+  const { store } = options;
+  const parts = { ...options, readEvents: followObjects(store) };
+  const plain = handlersOver(parts);
+  return handlersOf(controlMethods, ({ rule }, name) => (request, call) => {
+    const { caller } = call;
+    requireCurrentRights(store.view(), caller, Date.now());
+    if (isLimited(caller)) return answerLimited(limitedCall(parts, call), name, request, call);
+    if (!rule.changesState) return (plain[name] as AnyHandler)(request, call);
+    const ofCall = storeOfCall(store, call, new Set());
+    const handlers = handlersOver({ ...parts, store: ofCall, api: options.api.over({ store: ofCall }) });
+    return (handlers[name] as AnyHandler)(request, call);
+  });
+}
+
+function limitedCall(parts: HandlerParts & ControlHandlersOptions, call: Call): LimitedCall {
+  const { store, api } = parts;
+  const { caller, signal } = call;
+  const provenImages = new Set<string>();
+  const checkPlan = (view: StoreView, changes: readonly Change[]) =>
+    requireAllowedChanges(view, caller, changes, provenImages);
+  const over = (ofCall: Store) =>
+    handlersOver({ ...parts, store: ofCall, api: api.over({ store: ofCall, checkPlan }), checkPlan });
+  return {
+    caller,
+    view: () => store.view(),
+    visible: () =>
+      over({
+        view: () => visibleView(store.view(), caller),
+        watch: (listener) => store.watch(listener),
+        update: async () => assertNoChange(),
+      }),
+    checked: () => over(storeOfCall(store, call, provenImages)),
+    proveImages: async (requests) => {
+      for (const repository of await provenRepositories(
+        store.view(),
+        caller,
+        requests,
+        parts.resolve,
+        signal,
+      ))
+        provenImages.add(repository);
+    },
+  };
+}
+
+function assertNoChange(): never {
+  throw new SkepError('INTERNAL', 'a read tried to change the state');
+}
+
+function handlersOver(options: HandlerParts): Control {
+  const { api, store, logBroker, dispatcher, resolve, readEvents, checkPlan } = options;
   const by = ({ caller }: Call, commit?: string): string => authorOf(store.view(), caller, commit);
   return {
     ...api,
     ...options.root,
+    ...options.accounts,
+    getCluster: async (_, { caller }) => {
+      const cluster = await api.getCluster();
+      return hasPermission(caller, 'administer')
+        ? cluster
+        : { ...cluster, joinTokens: { worker: '', manager: '' } };
+    },
     ...options.volumes,
     ...options.certificates,
     ...options.repositories,
@@ -101,7 +176,7 @@ export function controlHandlers(options: ControlHandlersOptions): Control {
       ),
     planChange: async (request, { signal }) =>
       request.removeService === undefined
-        ? planRule(store, await ruleOf(store, resolve, request, signal), signal)
+        ? planRule(store, withCheck(await ruleOf(store, resolve, request, signal), checkPlan), signal)
         : planRemoval(store.view(), request.removeService.reference),
     explainTask: async ({ reference }) => {
       const view = store.view();
@@ -173,6 +248,14 @@ async function* watch(
 }
 
 type PlannedRule = (view: StoreView, context: DecisionContext) => Outcome<ServiceResponse | undefined>;
+
+function withCheck(rule: PlannedRule, check: HandlerParts['checkPlan']): PlannedRule {
+  return (view, context) => {
+    const outcome = rule(view, context);
+    check?.(view, outcome.changes);
+    return outcome;
+  };
+}
 
 /** Simulates the change in steps, so that the manager can do other work in between. */
 async function planRule(store: Store, rule: PlannedRule, signal: AbortSignal): Promise<PlanResponse> {

@@ -1,6 +1,6 @@
 import { connect as connectSocket, type Socket } from 'node:net';
 
-import { ensureError, SkepError } from '../../lib/errors.ts';
+import { ensureError, hasCode, SkepError } from '../../lib/errors.ts';
 import { detailToError } from '../error-detail.ts';
 import {
   type CallSettings,
@@ -21,6 +21,9 @@ export type CallTable<Table extends MethodTable> = { readonly [Name in keyof Tab
 export const REPOSITORY_HEADER = 'skep-repository';
 /** The variable from which `skep` takes this header. */
 export const REPOSITORY_VARIABLE = 'SKEP_DEPLOYING_FOR';
+
+/** With this header, a client has the rights of a token and no others. */
+export const TOKEN_HEADER = 'skep-token';
 
 /** The longest delay that setTimeout supports. */
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
@@ -102,6 +105,18 @@ function mergeParts([first = {}, ...others]: readonly Record<string, unknown>[])
   return first;
 }
 
+/** An earlier release ignores the token, and would run the call with all rights. */
+async function requireTokenSupport({ address, headers = {} }: Callee, path: string): Promise<void> {
+  const { callThroughGrpc } = await import('../grpc-call.ts');
+  const callee = { kind: 'unary', path: '/skep.v1.Control/WhoAmI', address: `unix:${path}` } as const;
+  await singleAnswer(callThroughGrpc(callee, {}, { headers })).catch((thrown: unknown) => {
+    if (!hasCode(thrown, 'UNIMPLEMENTED')) throw thrown;
+    throw new SkepError('FAILED_PRECONDITION', `the daemon at ${address} is too old for tokens`, {
+      help: 'upgrade it, or unset SKEP_TOKEN',
+    });
+  });
+}
+
 /** Makes a call on a new connection; requests and answers are concurrent. */
 async function* exchange(
   callee: Callee,
@@ -134,6 +149,7 @@ async function* exchange(
       stop = send(socket, callee, input, endWith);
       yield* answersOf(lines);
     } else {
+      if (callee.headers?.[TOKEN_HEADER] !== undefined) await requireTokenSupport(callee, path);
       // The daemon has another version, as during an upgrade. Load gRPC only for this case.
       const { callThroughGrpc } = await import('../grpc-call.ts');
       yield* callThroughGrpc({ ...callee, address: `unix:${path}` }, input, {

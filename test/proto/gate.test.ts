@@ -4,7 +4,7 @@ import { admit, guard, handlersOf } from '../../proto/gate.ts';
 import * as generated from '../../proto/generated/services.ts';
 import type { Caller } from '../../proto/messages.ts';
 import type { Call, MethodTable } from '../../proto/method.ts';
-import { ADMINISTRATOR, callBy, LOCAL_CALL, nodeCaller } from '../samples/call.ts';
+import { ADMINISTRATOR, callBy, LOCAL_CALL, nodeCaller, tokenCaller } from '../samples/call.ts';
 
 const TABLES: readonly MethodTable[] = Object.values(generated);
 const shortName = (path: string): string => path.replace('/skep.v1.', '');
@@ -43,20 +43,31 @@ const FOR_VIEWERS = [
   ...named(
     'Control',
     `GetService ListRevisions GetRevision ExplainTask GetTask GetNode NetworkUse ListClusterVolumes
-    ListStacks ListCertificates PlanRollBack ServiceConnections Events Logs`,
+    ListStacks ListCertificates PlanRollBack ServiceConnections Events Logs
+    ListServices ListTasks ListNodes ListNetworks GetNetwork ListFiles GetCluster Watch ListShares WhoAmI`,
   ),
   ...named('Holdings', 'NodeContainers NodeVolumes NodeNetworks NodeDisk NodeLoad'),
-  ...named('Containers', 'Inspect Stats'),
+  ...named('Containers', 'Inspect Stats List Top Logs'),
+  ...named('Local', 'Info Events'),
+  ...named('NodeNetworks', 'List Inspect'),
+  ...named('Details', 'TasksOnNode GetRegistryRules'),
 ];
-const FOR_OPERATORS = [
+const FOR_DEPLOYERS = [
+  ...FOR_VIEWERS,
   ...named(
     'Control',
-    `CreateClusterVolume MoveVolume PlanChange CreateService UpdateService RollBackService
-    RebalanceService RunService SuspendService PromoteService AbortService RemoveService UpdateNode RemoveNode
-    CreateNetwork RemoveNetwork GetFile CreateFile UpdateFile RemoveFile`,
+    `PlanChange CreateService UpdateService RollBackService RebalanceService RunService SuspendService PromoteService
+    AbortService RemoveService CreateNetwork RemoveNetwork GetFile CreateFile UpdateFile RemoveFile
+    DeployStack PlanStack RemoveStack`,
   ),
+  ...named('Details', 'InspectDistribution FindLocalImage'),
+];
+const WITH_TERMINAL = named('Containers', 'Exec Diff StatPath CopyFrom CopyTo');
+const FOR_OPERATORS = [
+  ...FOR_DEPLOYERS,
+  ...WITH_TERMINAL,
+  ...named('Control', 'CreateClusterVolume MoveVolume UpdateNode RemoveNode'),
   ...named('Holdings', 'CreateNodeVolume RemoveNodeVolume'),
-  'Containers/Exec',
 ];
 const FOR_ADMINISTRATORS = ofServices(
   'Control',
@@ -68,7 +79,7 @@ const FOR_ADMINISTRATORS = ofServices(
   'Details',
   'Audit',
   'NodeAudit',
-);
+).filter((name) => name !== 'Control/NoteTokenUse');
 const FOR_WORKERS = [
   ...ofServices('Dispatcher', 'ImageBroker', 'LogBroker', 'NetworkBroker', 'VolumeBroker'),
   ...['Tunnel/Listen', 'Tunnel/Serve', 'Managers/Leave'],
@@ -80,8 +91,23 @@ const ofKind = (kind: string) => ({ kind, name: 'a', nodeId: 'm1' }) as Caller;
 describe('the gate', () => {
   for (const [title, caller, methods] of [
     ['a stranger', ofKind('stranger'), []],
-    ['a caller of a later version', ofKind('token'), []],
-    ['a user with a later role', user('deployer'), []],
+    ['a caller of a later version', ofKind('robot'), []],
+    ['a user with a later role', user('auditor'), []],
+    ['a token without grants', tokenCaller(), []],
+    ['a context without grants', { ...tokenCaller(), kind: 'context' }, []],
+    ['a viewer of a stack', tokenCaller({ role: 'viewer', stack: 'shop' }), FOR_VIEWERS],
+    [
+      'a viewer with terminals',
+      tokenCaller({ role: 'viewer', terminal: true }),
+      [...FOR_VIEWERS, ...WITH_TERMINAL],
+    ],
+    ['a deployer', tokenCaller({ role: 'deployer' }), FOR_DEPLOYERS],
+    [
+      'an operator of a stack',
+      tokenCaller({ role: 'operator', stack: 'shop' }),
+      [...FOR_DEPLOYERS, ...WITH_TERMINAL],
+    ],
+    ['an admin', tokenCaller({ role: 'admin' }), FOR_ADMINISTRATORS],
     ['a user without a role', ofKind('user'), []],
     ['a node without a role', ofKind('node'), []],
     ['a webhook', ofKind('webhook'), ['Control/CheckRepository']],
@@ -110,9 +136,8 @@ describe('the gate', () => {
 
   it('says who was refused, and what is missing', async () => {
     await assert.rejects(guarded.removeService({ reference: 'web' }, callBy(user('viewer'))), {
-      message:
-        'viewer ada may not call RemoveService, which changes a service: that needs the permission "operate"',
-      help: 'log in as an operator',
+      message: 'user ada may not call RemoveService, which changes a service: that needs the role deployer',
+      help: 'skep whoami shows your rights; an admin adds one with skep grant add',
     });
   });
 

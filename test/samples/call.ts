@@ -1,3 +1,4 @@
+import type { Right } from '../../lib/domain/objects.ts';
 import { createCall } from '../../proto/gate.ts';
 import type { Caller, MethodRule } from '../../proto/messages.ts';
 import type { Arrival, Call } from '../../proto/method.ts';
@@ -29,3 +30,8 @@ export function callBy(caller: Caller, arrival: Partial<Arrival> = {}): Call {
 
 /** A request through the local socket of a node, which is not cancelled. */
 export const LOCAL_CALL = callBy(ADMINISTRATOR);
+
+/** Returns a caller with these rights, and without an account that could lose them. */
+export function tokenCaller(...items: readonly Right[]): Caller {
+  return { kind: 'token', name: 'ci', nodeId: 'm1', rights: { items } };
+}

@@ -5,6 +5,7 @@ import { isUnder, PRODUCT_FOLDERS, type Problem, problem, type Rule, typescriptO
 /** The files that identify a caller and make a `Call`. */
 export const ENTRANCES: readonly string[] = [
   'daemon/entrances/skep-socket.ts',
+  'daemon/entrances/token-callers.ts',
   'docker-api/server/docker-server.ts',
   'dashboard/server/page-calls.ts',
   // Webhooks.

@@ -12,6 +12,8 @@ const MANAGER_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   tunnel: ['manager/tunnel/', 'manager/node-streams/', 'manager/store/'],
   // The rules for requests depend on the phase of a rollout.
   api: ['manager/api/', 'manager/store/', 'manager/orchestrator/rollout/phase.ts'],
+  // Accounts need the roots of certificates, and the hashes of passwords.
+  access: ['manager/access/', 'manager/store/', 'manager/ca/'],
   // Runs the controllers of the leader on a copy of the state.
   plan: ['manager/'],
   // The handlers of all calls, and their way to the leader.

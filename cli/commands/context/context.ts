@@ -1,13 +1,20 @@
 import { Readable } from 'node:stream';
-import type { DockerContext } from '../../../lib/domain/objects.ts';
+import type { DockerContext, Right } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
-import { formatAge, formatAgo } from '../../../lib/text/units.ts';
+import { formatAgo } from '../../../lib/text/units.ts';
 import { encodeHeader, paddingFor, TAR_END } from '../../../platform/archive/core/tar-codec.ts';
-import type { ExportedContext } from '../../../proto/messages.ts';
+import type { ExportedContext, ListContextsResponse } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, durationFlag, type Flags, textFlag } from '../../flag-values.ts';
 import { type Column, type FilterTests, filterRows, formatList } from '../../format/list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
+import {
+  addRightOptions,
+  describeExpiry,
+  describeRights,
+  rightsColumn,
+  rightsOfFlags,
+} from '../access/rights.ts';
 import { actOnEach } from '../each.ts';
 import { addListCommand, type ListOptions } from '../options.ts';
 import { requireNewFile, writeFileAtomically } from '../swarm/whole-file.ts';
@@ -42,9 +49,15 @@ async function exportContext(context: Context, name: string, path: string, flags
   }
   const overwrite = booleanFlag(flags, 'force') === true;
   if (path !== '-' && !overwrite) await requireNewFile(path);
+  const rights = rightsOfFlags(flags);
   const address = await addressFor(context, flags);
   const expiryMs = durationFlag(flags, 'certExpiry') ?? DEFAULT_EXPIRY_MS;
-  const archive = contextArchive(await context.control().exportContext({ name, address, expiryMs }));
+  const request = { name, address, expiryMs };
+  const archive = contextArchive(
+    await (rights.length === 0
+      ? context.control().exportContext(request)
+      : context.control().exportLimitedContext({ context: request, rights })),
+  );
   try {
     if (path === '-') await terminal.writeBytes(archive);
     else await writeFileAtomically(path, Readable.from([archive]), { overwrite });
@@ -54,32 +67,35 @@ async function exportContext(context: Context, name: string, path: string, flags
     throw thrown;
   }
   if (path === '-') return;
+  const access =
+    rights.length === 0 ? 'gives root access to the managers' : `makes its holder ${describeRights(rights)}`;
   terminal.writeError(
-    `Written file "${path}"\nThis file gives root access to the managers. To use it with docker:\n\n` +
+    `Written file "${path}"\nThis file ${access}. To use it with docker:\n\n` +
       `    docker context import ${name} ${path}\n    docker --context ${name} service ls\n\n`,
   );
 }
 
 async function list(context: Context, options: ListOptions): Promise<void> {
-  const { contexts } = await context.control().listContexts({});
+  const { contexts, grants } = await context.control().listContexts({});
   const matching = filterRows(contexts, options.filter ?? [], contextFilters);
-  const columns = contextColumns(context.terminal.nowMs());
+  const columns = contextColumns(grants, context.terminal.nowMs());
   context.terminal.writeOut(formatList(columns, matching, options, ({ name }) => name));
 }
 
 export function addContext(program: SkepCommand, context: Context): void {
   const parent = program.command('context').description('Manage the access of remote Docker clients');
-  parent
+  const exportCommand = parent
     .command('export')
     .description('Export a context for docker context import')
     .argument('[context]', `name of the context (default ${DEFAULT_NAME})`)
     .argument('[file|-]', 'file, or - for standard output (default CONTEXT.dockercontext)')
     .option('--address <host[:port]>', 'Address of a manager for clients (default this node)')
     .option('--cert-expiry <duration>', 'Validity of the certificate (default 8760h, a year)')
-    .option('-f, --force', 'Overwrite an existing file')
-    .action((name: string | undefined, path: string | undefined, flags: Flags) =>
+    .option('-f, --force', 'Overwrite an existing file');
+  addRightOptions(exportCommand, 'default admin').action(
+    (name: string | undefined, path: string | undefined, flags: Flags) =>
       exportContext(context, name ?? DEFAULT_NAME, path ?? `${name ?? DEFAULT_NAME}.dockercontext`, flags),
-    );
+  );
 
   addListCommand(parent, 'List the contexts with access', (options) => list(context, options));
 
@@ -89,19 +105,21 @@ export function addContext(program: SkepCommand, context: Context): void {
   );
 }
 
-function contextColumns(nowMs: number): readonly Column<DockerContext>[] {
+function contextColumns(
+  contextGrants: ListContextsResponse['grants'],
+  nowMs: number,
+): readonly Column<DockerContext>[] {
+  // An earlier release sends no grants, and each of its contexts is an admin.
+  const rightsOf = ({ name }: DockerContext): readonly Right[] =>
+    contextGrants === undefined
+      ? [{ role: 'admin' }]
+      : contextGrants.items.flatMap(({ grantee, right }) => (grantee.name === name ? [right] : []));
   return [
     { title: 'NAME', field: 'Name', cell: ({ name }) => name },
     { title: 'DOCKER ENDPOINT', field: 'DockerEndpoint', cell: ({ address }) => `tcp://${address}` },
     { title: 'CREATED', field: 'CreatedAt', cell: ({ createdAtMs }) => formatAgo(createdAtMs, nowMs) },
-    {
-      title: 'EXPIRES',
-      field: 'Expires',
-      cell: ({ expiresAtMs }) =>
-        expiresAtMs > nowMs
-          ? `in ${formatAge(expiresAtMs - nowMs).toLowerCase()}`
-          : formatAgo(expiresAtMs, nowMs),
-    },
+    { title: 'EXPIRES', field: 'Expires', cell: ({ expiresAtMs }) => describeExpiry(expiresAtMs, nowMs) },
+    rightsColumn(rightsOf),
   ];
 }
 

@@ -8,7 +8,7 @@ import type { Context, Terminal } from '../../context.ts';
 import { booleanFlag, type Flags, textFlag } from '../../flag-values.ts';
 import { agoColumn, type Column, type FilterTests, filterRows, formatList } from '../../format/list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
-import { readPasswordInput } from '../../user-file.ts';
+import { ADD_USER_TIMEOUT_MS, readNewPassword } from '../access/accounts.ts';
 import { actOnEach } from '../each.ts';
 import { addListCommand, type ListOptions } from '../options.ts';
 
@@ -88,9 +88,6 @@ export async function openBrowser(url: string): Promise<boolean> {
   }
 }
 
-/** The leader hashes the password, which can be slow on a busy machine. */
-const ADD_TIMEOUT_MS = 60_000;
-
 function userColumns(nowMs: number): readonly Column<DashboardUserSummary>[] {
   return [
     { title: 'NAME', field: 'Name', cell: ({ name }) => name },
@@ -104,20 +101,12 @@ const userFilters: FilterTests<DashboardUserSummary> = {
   role: ({ role }, value) => role === value,
 };
 
-async function readPassword({ terminal }: Context): Promise<string> {
-  if (!terminal.inputIsTerminal) return readPasswordInput(terminal);
-  const password = await terminal.readSecret('Password: ');
-  if ((await terminal.readSecret('Retype password: ')) !== password)
-    throw new UsageError('the passwords do not match', 'try again');
-  return password;
-}
-
 async function add(context: Context, name: string, flags: Flags): Promise<void> {
   const role = textFlag(flags, 'role') ?? 'viewer';
   if (role !== 'viewer' && role !== 'operator')
     throw new UsageError(`unknown role "${role}"`, 'use viewer or operator');
-  const password = await readPassword(context);
-  await context.control().addDashboardUser({ name, role, password }, { timeoutMs: ADD_TIMEOUT_MS });
+  const password = await readNewPassword(context);
+  await context.control().addDashboardUser({ name, role, password }, { timeoutMs: ADD_USER_TIMEOUT_MS });
   context.terminal.writeOut(`${name}\n`);
 }
 

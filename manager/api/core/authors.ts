@@ -6,7 +6,7 @@ import type { StoreView } from '../../store/store.ts';
 /** Returns who the caller is; empty for a caller that is only known by its node. */
 function nameOf({ kind, name }: Caller): string {
   if (kind === 'user') return name === '' ? 'dashboard' : `user ${name}`;
-  return kind === 'context' || kind === 'repository' ? `${kind} ${name}` : '';
+  return kind === 'context' || kind === 'repository' || kind === 'token' ? `${kind} ${name}` : '';
 }
 
 /**

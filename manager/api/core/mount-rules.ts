@@ -12,7 +12,7 @@ import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.
 import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
 import { folderVolumeNames, hasOneTask, volumeMounts } from '../../../lib/services/volume-mounts.ts';
-import { stackOf } from '../../../lib/text/labels.ts';
+import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { commonFormat } from '../../store/core/manager-formats.ts';
 import {
@@ -49,11 +49,14 @@ export function volumesOfNewMounts(
 ): readonly Volume[] {
   if (!hasOneTask(spec) || commonFormat(view) < THIRD_FORMAT) return [];
   const stored = new Set(before === undefined ? [] : volumeMounts(before.task).map(({ source }) => source));
+  // The record outlasts the stack, and then still says whose data it is.
+  const stack = stackOf({ spec });
+  const labels = stack === undefined ? {} : { [STACK_LABEL]: stack };
   return folderVolumeNames(spec.task)
     .filter(
       (name) => !stored.has(name) && !view.volumes.has(name) && servicesMounting(view, name).length === 0,
     )
-    .map((name) => newVolume(nowMs, { name, labels: {}, scope: 'one-node' }));
+    .map((name) => newVolume(nowMs, { name, labels, scope: 'one-node' }));
 }
 
 function untrackedNames({ volumes }: StoreView, { task }: ServiceSpec): readonly string[] {

@@ -9,7 +9,7 @@ import {
   type TaskState,
 } from '../../../lib/domain/objects.ts';
 import { claimedAddresses, hasOwnDomains, isWebService } from '../../../lib/ingress/ingress.ts';
-import { formatOfKind, SECOND_FORMAT } from '../../../proto/log-format.ts';
+import { FOURTH_FORMAT, formatOfKind, SECOND_FORMAT } from '../../../proto/log-format.ts';
 
 /** The table of each kind of object, in the order of snapshots and backups. The cluster is stored separately. */
 const TABLE_OF = {
@@ -70,9 +70,10 @@ export function* objectsOf(tables: ObjectTables): Generator<StoreObject, void> {
 
 /** Returns the first log format (proto/log-format.ts) that can contain these objects. */
 export function formatOfObjects(tables: ObjectTables): number {
-  const { dashboardAccess, dockerAccess } = tables.cluster ?? {};
+  const { dashboardAccess, dockerAccess, access } = tables.cluster ?? {};
   const kinds = Object.keys(TABLE_OF) as readonly Kind[];
   const formats = kinds.map((kind) => (tableOf(tables, kind).size === 0 ? 0 : formatOfKind(kind)));
+  if (access !== undefined) formats.push(FOURTH_FORMAT);
   return Math.max((dashboardAccess ?? dockerAccess) === undefined ? 0 : SECOND_FORMAT, ...formats);
 }
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { specOfCreate } from '../../../cli/commands/service/core/service-flags.ts';
-import { withoutPasswords } from '../../../dashboard/server/core/hidden-secrets.ts';
 import { requireRealPasswords } from '../../../lib/services/hidden-passwords.ts';
+import { withoutPasswords } from '../../../lib/services/masked-passwords.ts';
 
 function specOf(password: string) {
   const mount = [

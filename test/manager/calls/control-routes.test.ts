@@ -13,7 +13,7 @@ import { LOCAL_CALL } from '../../samples/call.ts';
 import { nodeDescription } from '../../samples/node.ts';
 import { CLUSTER, openApi } from '../api/api-store.ts';
 import { serviceSpec } from '../api/cluster-samples.ts';
-import { certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
+import { accountsOf, certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
 
 const described = () => Promise.resolve();
 
@@ -32,6 +32,7 @@ async function openManager(...more: readonly StoreObject[]) {
     volumes: volumesOf(store),
     certificates: certificatesOf(store),
     repositories: repositoriesOf(store),
+    accounts: accountsOf(store),
     api,
     root: createRootControl({ store, nowMs: Date.now, random: systemRandom, log: () => undefined }),
     store,

@@ -8,9 +8,10 @@ import type { ReplicatedStore } from '../../../manager/store/memory-store.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
 import { type DaemonDouble, withDaemon } from '../../cli/daemon-double.ts';
+import { LOCAL_CALL } from '../../samples/call.ts';
 import { openApi, PRESENT_CLUSTER } from '../api/api-store.ts';
 import { counter, NOW_MS, network, task } from '../api/cluster-samples.ts';
-import { certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
+import { accountsOf, certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
 
 /** Creates a task for each service with a status according to its name, and removes tasks without a service. */
 function simulateNodes(view: StoreView): readonly Change[] {
@@ -43,6 +44,7 @@ async function openControl(...objects: readonly StoreObject[]) {
     volumes: volumesOf(store),
     certificates: certificatesOf(store),
     repositories: repositoriesOf(store),
+    accounts: accountsOf(store),
     ...{ api, root, store },
     logBroker: () => assert.fail('nobody asked for logs'),
     dispatcher: () => assert.fail('nobody asked for connections'),
@@ -199,7 +201,7 @@ describe('the removal of a network', () => {
     const attachments = [{ networkId: 'back', address: '10.7.0.3', aliases: [] }];
     const ending = task('db-1', 'removed', 'RUNNING', { attachments });
     const { control, store } = await openControl(network('back', {}, '10.7.0.0/24'), ending);
-    const call = { signal: new AbortController().signal } as Parameters<typeof control.removeNetwork>[1];
+    const call = LOCAL_CALL;
     const removal = control.removeNetwork({ reference: 'back' }, call);
     await store.update(() => [
       { kind: 'remove', objectKind: 'task', id: 'db-1' },

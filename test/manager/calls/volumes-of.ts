@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { accountControl } from '../../../manager/access/account-control.ts';
 import {
   type CertificateControl,
   certificateControl,
@@ -31,4 +32,8 @@ export function repositoriesOf(store: Store): RepositoryControl {
     random: systemRandom,
     log: () => undefined,
   });
+}
+
+export function accountsOf(store: Store) {
+  return accountControl({ store, nowMs: Date.now, random: systemRandom, log: () => undefined });
 }

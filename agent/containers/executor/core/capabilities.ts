@@ -1,3 +1,4 @@
+import { DEFAULT_CAPABILITIES } from '../../../../lib/containers/default-capabilities.ts';
 import { SkepError } from '../../../../lib/errors.ts';
 
 /** The capabilities of linux/capability.h; the index is the bit number. */
@@ -43,24 +44,6 @@ export const CAPABILITY_NAMES: readonly string[] = [
   'CAP_PERFMON',
   'CAP_BPF',
   'CAP_CHECKPOINT_RESTORE',
-];
-
-/** Docker's 14 default capabilities (moby, daemon/pkg/oci/caps/defaults.go). */
-export const DEFAULT_CAPABILITIES: readonly string[] = [
-  'CAP_CHOWN',
-  'CAP_DAC_OVERRIDE',
-  'CAP_FSETID',
-  'CAP_FOWNER',
-  'CAP_MKNOD',
-  'CAP_NET_RAW',
-  'CAP_SETGID',
-  'CAP_SETUID',
-  'CAP_SETFCAP',
-  'CAP_SETPCAP',
-  'CAP_NET_BIND_SERVICE',
-  'CAP_SYS_CHROOT',
-  'CAP_KILL',
-  'CAP_AUDIT_WRITE',
 ];
 
 const ALL = 'ALL';

@@ -2,10 +2,8 @@ import assert from 'node:assert/strict';
 import { mkdirSync, readlinkSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import {
-  capabilityMask,
-  DEFAULT_CAPABILITIES,
-} from '../../../../agent/containers/executor/core/capabilities.ts';
+import { capabilityMask } from '../../../../agent/containers/executor/core/capabilities.ts';
+import { DEFAULT_CAPABILITIES } from '../../../../lib/containers/default-capabilities.ts';
 import { duringSuite } from '../../../harness/during-suite.ts';
 import { skipReason, startTestNode } from './test-node.ts';
 

@@ -5,7 +5,6 @@ import {
   applyCapabilities,
   CAPABILITY_NAMES,
   capabilityMask,
-  DEFAULT_CAPABILITIES,
 } from '../../../../agent/containers/executor/core/capabilities.ts';
 import {
   type CgroupLayout,
@@ -33,6 +32,7 @@ import {
   splitFrames,
   stringField,
 } from '../../../../agent/containers/executor/protocol.ts';
+import { DEFAULT_CAPABILITIES } from '../../../../lib/containers/default-capabilities.ts';
 import { containerRequest } from '../../../samples/container.ts';
 
 const v2: CgroupLayout = { version: 2, mountPoint: '/sys/fs/cgroup' };

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
-import { DEFAULT_CAPABILITIES } from '../../../../agent/containers/executor/core/capabilities.ts';
 import {
   type ContainerMetadata,
   planExec,
@@ -17,6 +16,7 @@ import {
   numberField,
   stringField,
 } from '../../../../agent/containers/executor/protocol.ts';
+import { DEFAULT_CAPABILITIES } from '../../../../lib/containers/default-capabilities.ts';
 import { connectRaw } from './raw-keeper.ts';
 import { plainExec } from './stream-reader.ts';
 import type { TestNode } from './test-node.ts';

@@ -13,7 +13,6 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { DEFAULT_CAPABILITIES } from '../../../../agent/containers/executor/core/capabilities.ts';
 import {
   additionalCgroupFolders,
   cgroupFolders,
@@ -21,6 +20,7 @@ import {
 } from '../../../../agent/containers/executor/core/cgroup-plan.ts';
 import type { ContainerRequest, ContainerState } from '../../../../agent/containers/executor/executor.ts';
 import { createExecutor, type NodeExecutor } from '../../../../agent/containers/executor/executor-factory.ts';
+import { DEFAULT_CAPABILITIES } from '../../../../lib/containers/default-capabilities.ts';
 import { projectRoot } from '../../../../platform/project.ts';
 import { removeGroups } from '../../../harness/control-groups.ts';
 import { closeInAnyCase } from '../../../harness/ended-early.ts';

@@ -13,12 +13,12 @@ import {
   type Typed,
   updateCommand,
 } from '../../../../dashboard/page/state/wanted.ts';
-import { withoutPasswords, withPasswords } from '../../../../dashboard/server/core/hidden-secrets.ts';
 import { messageText, readMessage } from '../../../../dashboard/server/core/message-json.ts';
 import type { ContainerSpec } from '../../../../lib/domain/container-spec.ts';
 import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
 import { blankServiceSpec } from '../../../../lib/services/blank-service.ts';
 import { hasHiddenPasswords } from '../../../../lib/services/hidden-passwords.ts';
+import { withoutPasswords, withPasswords } from '../../../../lib/services/masked-passwords.ts';
 import { controlMethods } from '../../../../proto/services.ts';
 
 const HASH = `$2y$05$${'a'.repeat(53)}`;

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { DEFAULT_CAPABILITIES } from '../../../../../agent/containers/executor/core/capabilities.ts';
 import {
   compileFilter,
   createFilterSource,
@@ -10,6 +9,7 @@ import {
   parseKernelRelease,
 } from '../../../../../agent/containers/executor/seccomp/filter-source.ts';
 import { resolveProfile, SYSCALL_NUMBERS } from '../../../../../agent/containers/executor/seccomp/resolve.ts';
+import { DEFAULT_CAPABILITIES } from '../../../../../lib/containers/default-capabilities.ts';
 import type {
   ArgumentCondition,
   SeccompAction,

@@ -3,10 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, copyFileSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import {
-  CAPABILITY_NAMES,
-  DEFAULT_CAPABILITIES,
-} from '../../../../../agent/containers/executor/core/capabilities.ts';
+import { CAPABILITY_NAMES } from '../../../../../agent/containers/executor/core/capabilities.ts';
 import type { ContainerRequest } from '../../../../../agent/containers/executor/executor.ts';
 import { connectKeeper } from '../../../../../agent/containers/executor/keeper-client.ts';
 import {
@@ -15,6 +12,7 @@ import {
   numberField,
   stringField,
 } from '../../../../../agent/containers/executor/protocol.ts';
+import { DEFAULT_CAPABILITIES } from '../../../../../lib/containers/default-capabilities.ts';
 import { projectRoot } from '../../../../../platform/project.ts';
 import { duringSuite } from '../../../../harness/during-suite.ts';
 import { skipReason, startTestNode } from '../test-node.ts';

@@ -1,7 +1,7 @@
-import { HIDDEN, hideSecrets, restoreSecrets } from '../../../lib/containers/volume-secrets.ts';
-import type { ContainerSpec, Mount } from '../../../lib/domain/container-spec.ts';
-import type { ServiceSpec } from '../../../lib/domain/objects.ts';
-import { containerNamed, mapContainers } from '../../../lib/services/sidecars.ts';
+import { HIDDEN, hideSecrets, restoreSecrets } from '../containers/volume-secrets.ts';
+import type { ContainerSpec, Mount } from '../domain/container-spec.ts';
+import type { ServiceSpec } from '../domain/objects.ts';
+import { containerNamed, mapContainers } from './sidecars.ts';
 
 type PlainObject = Readonly<Record<string, unknown>>;
 
@@ -17,9 +17,9 @@ function hideInMount(mount: Mount): Mount {
 }
 
 /**
- * Returns a response for the dashboard with the passwords in volume options masked. Omits `writtenForm`, the
- * specification as a Docker client sent it, which would repeat them. With `hidesHashes`, also masks the hashes of domain users,
- * which only a user who can change the service has to send back.
+ * Returns a response with the passwords in volume options masked. Omits `writtenForm`, the specification as a Docker
+ * client sent it, which would repeat them. With `hidesHashes`, also masks the hashes of domain users, which only a user
+ * who can change the service has to send back.
  */
 export function withoutPasswords(value: unknown, hidesHashes = false): unknown {
   if (Array.isArray(value)) return value.map((item) => withoutPasswords(item, hidesHashes));
@@ -36,6 +36,15 @@ export function withoutPasswords(value: unknown, hidesHashes = false): unknown {
         ],
       ];
     }),
+  );
+}
+
+/** Reports whether a response has a mount with options, which may contain a password. */
+export function hasVolumeOptions(value: unknown): boolean {
+  if (Array.isArray(value)) return value.some(hasVolumeOptions);
+  if (!isPlainObject(value)) return false;
+  return (
+    (value.kind === 'volume' && value.driver !== undefined) || Object.values(value).some(hasVolumeOptions)
   );
 }
 

@@ -1,0 +1,186 @@
+// How the methods of a node answer a limited caller. A method that is not listed here is refused.
+
+import { denied, SWARM_OPERATOR, seesEverything } from '../../lib/access/rights.ts';
+import { invalidArgument, notFound } from '../../lib/errors.ts';
+import { findNetwork } from '../../lib/text/same-name.ts';
+import { wayToHost } from '../../manager/access/core/ordinary-fields.ts';
+import { placeOfService } from '../../manager/access/core/owners.ts';
+import { seesTask, visibleEvents, visibleView } from '../../manager/access/core/visible.ts';
+import { findVisible, requireAbility } from '../../manager/calls/limited-control.ts';
+import type { StoreView } from '../../manager/store/store.ts';
+import { findTaskOfContainer } from '../../manager/tunnel/core/find-task.ts';
+import type { Caller, NodeNetworkMessage, ObjectRequest } from '../../proto/messages.ts';
+import type { Call } from '../../proto/method.ts';
+import type {
+  containerMethods,
+  detailsMethods,
+  holdingsMethods,
+  imageMethods,
+  localMethods,
+  nodeNetworksMethods,
+} from '../../proto/services.ts';
+import type { Limits } from './limit-callers.ts';
+
+function requireTask(view: StoreView, reference: string) {
+  const task = findTaskOfContainer(view, reference);
+  if (task === undefined) throw notFound(`No such container: ${reference}`, { subject: reference });
+  return task;
+}
+
+/** Returns the request with the ID of a task that the caller may see, so that no other container can answer. */
+function seen<Request extends ObjectRequest>(view: StoreView, { caller }: Call, request: Request): Request {
+  if (seesEverything(caller)) return request;
+  const { reference } = request;
+  return {
+    ...request,
+    reference: findVisible(view, caller, { noun: 'container', reference }, requireTask).id,
+  };
+}
+
+/** Like {@link seen}, for a terminal or the files. A container that leads to its host is only for operators of the swarm. */
+function entered<Request extends ObjectRequest>(
+  view: StoreView,
+  { caller }: Call,
+  request: Request,
+): Request {
+  const { reference } = request;
+  const task = findVisible(view, caller, { noun: 'container', reference }, requireTask);
+  const service = view.services.get(task.serviceId);
+  const asked = `enter the container "${reference}"`;
+  requireAbility(caller, 'terminal', service === undefined ? {} : placeOfService(view, service), asked);
+  // A sidecar is found as a task of its own, but shares namespaces with the others.
+  const whole = view
+    .tasksOfService(task.serviceId)
+    .filter(
+      (other) =>
+        other.nodeId === task.nodeId && other.slot === task.slot && other.specVersion === task.specVersion,
+    );
+  const special = [task, ...whole].map(({ spec }) => wayToHost(view, spec)).find((way) => way !== undefined);
+  if (special !== undefined) throw denied(caller, `${asked}, which has ${special}`, SWARM_OPERATOR);
+  return { ...request, reference: task.id };
+}
+
+async function* withFirst<Message>(
+  messages: AsyncIterable<Message>,
+  check: (first: Message) => Message,
+): AsyncGenerator<Message> {
+  let isFirst = true;
+  for await (const message of messages) {
+    yield isFirst ? check(message) : message;
+    isFirst = false;
+  }
+}
+
+function seesContainer(view: StoreView, caller: Caller, taskId: string | undefined): boolean {
+  const task = view.tasks.get(taskId ?? '');
+  return seesEverything(caller) || (task !== undefined && seesTask(view, caller, task));
+}
+
+export const CONTAINER_LIMITS: Limits<typeof containerMethods> = (all, view) => ({
+  list: async (request, call) => {
+    const { containers } = await all.list(request, call);
+    return { containers: containers.filter(({ taskId }) => seesContainer(view(), call.caller, taskId)) };
+  },
+  inspect: (request, call) => all.inspect(seen(view(), call, request), call),
+  logs: (request, call) => all.logs(seen(view(), call, request), call),
+  // The arguments go to the ps of the node, which can show the variables of processes.
+  top: (request, call) => {
+    if (request.psArguments.length > 0) throw denied(call.caller, 'pass arguments to ps', SWARM_OPERATOR);
+    return all.top(seen(view(), call, request), call);
+  },
+  async *stats(request, call) {
+    const references = request.references.map((reference) => seen(view(), call, { reference }).reference);
+    for await (const { containers } of all.stats({ ...request, references }, call)) {
+      const isSeen = (id: string) => references.length > 0 || seesContainer(view(), call.caller, id);
+      yield { containers: containers.filter(({ id }) => isSeen(id)) };
+    }
+  },
+  diff: (request, call) => all.diff(entered(view(), call, request), call),
+  statPath: (request, call) => all.statPath(entered(view(), call, request), call),
+  copyFrom: (request, call) => all.copyFrom(entered(view(), call, request), call),
+  copyTo: (requests, call) =>
+    all.copyTo(
+      withFirst(requests, ({ header, ...first }) => {
+        if (header === undefined) throw invalidArgument('a copy must begin with its header');
+        return { ...first, header: entered(view(), call, header) };
+      }),
+      call,
+    ),
+  exec: (requests, call) =>
+    all.exec(
+      withFirst(requests, ({ attach: _, exec, ...first }) => {
+        if (exec === undefined) throw invalidArgument('an exec must begin with its header');
+        if (exec.privileged) throw denied(call.caller, 'run a privileged program', SWARM_OPERATOR);
+        return { ...first, exec: entered(view(), call, exec) };
+      }),
+      call,
+    ),
+});
+
+export const LOCAL_LIMITS: Limits<typeof localMethods> = (all, view) => ({
+  info: all.info,
+  async *events(request, call) {
+    for await (const { events } of all.events(request, call))
+      yield { events: visibleEvents(view(), call.caller, events) };
+  },
+});
+
+function visibleNetworks(
+  view: StoreView,
+  caller: Caller,
+  all: readonly NodeNetworkMessage[],
+): readonly NodeNetworkMessage[] {
+  if (seesEverything(caller)) return all;
+  const { networks } = visibleView(view, caller);
+  return all
+    .filter(({ network }) => networks.has(network.id))
+    .map((one) => ({
+      ...one,
+      members: one.members.filter(({ containerId }) => seesContainer(view, caller, containerId)),
+    }));
+}
+
+export const NETWORK_LIMITS: Limits<typeof nodeNetworksMethods> = (all, view) => {
+  const list = async (call: Call) =>
+    visibleNetworks(view(), call.caller, (await all.list({}, call)).networks);
+  return {
+    list: async (_, call) => ({ networks: await list(call) }),
+    inspect: async ({ reference }, call) =>
+      findNetwork(
+        await list(call),
+        ({ network }) => ({ id: network.id, name: network.spec.name }),
+        reference,
+      ),
+  };
+};
+
+export const DETAILS_LIMITS: Limits<typeof detailsMethods> = (all, view) => ({
+  getRegistryRules: all.getRegistryRules,
+  inspectDistribution: all.inspectDistribution,
+  // The managers choose the image, and check whose it is.
+  findLocalImage: async () => ({}),
+  tasksOnNode: async (request, call) => {
+    const { tasks } = await all.tasksOnNode(request, call);
+    return { tasks: tasks.filter((task) => seesTask(view(), call.caller, task)) };
+  },
+});
+
+/** What a node holds belongs to all stacks, so it is only for viewers of the whole swarm. */
+export const HOLDINGS_LIMITS: Limits<typeof holdingsMethods> = (all) => {
+  const ofSwarm =
+    <Response>(handler: (request: ObjectRequest, call: Call) => Promise<Response>) =>
+    async (request: ObjectRequest, call: Call) => {
+      if (!seesEverything(call.caller))
+        throw denied(call.caller, 'see what a node holds', 'the role viewer for the whole swarm');
+      return handler(request, call);
+    };
+  return {
+    nodeContainers: ofSwarm(all.nodeContainers),
+    nodeVolumes: ofSwarm(all.nodeVolumes),
+    nodeNetworks: ofSwarm(all.nodeNetworks),
+    nodeDisk: ofSwarm(all.nodeDisk),
+    nodeLoad: ofSwarm(all.nodeLoad),
+  };
+};
+
+export const IMAGE_LIMITS: Limits<typeof imageMethods> = () => ({});

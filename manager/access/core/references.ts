@@ -1,0 +1,271 @@
+// Whose volumes, secrets, networks, ports and images a service of a limited caller may name.
+
+import { denied, type Holder, SWARM_OPERATOR } from '../../../lib/access/rights.ts';
+import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
+import type { Config, Network, Secret, Service, Share, TaskSpec } from '../../../lib/domain/objects.ts';
+import type { SkepError } from '../../../lib/errors.ts';
+import { isDigest, parseReferenceOrNull, repositoryOf } from '../../../lib/images/image-reference.ts';
+import { affinitiesOf, nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
+import { isSameData } from '../../../lib/same-data.ts';
+import { fileIdOf, filesOfSpec } from '../../../lib/services/file-versions.ts';
+import { containersOf, mountsOf } from '../../../lib/services/sidecars.ts';
+import { mayMount } from '../../../lib/services/volume-mounts.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
+import { triedSpecs } from '../../store/core/service-revisions.ts';
+import { holdersOf, isOnStorage } from '../../store/core/volume-places.ts';
+import type { StoreView } from '../../store/store.ts';
+import { isSameStack, isShared, placeOfService, stackOfName } from './owners.ts';
+
+/** A service that a limited caller wants to store. */
+export interface Candidate {
+  /** The state before the change. */
+  readonly view: StoreView;
+  readonly caller: Holder;
+  readonly service: Service;
+  readonly before: Service | undefined;
+  /** Absent if the caller has a right only for this service, which may then keep what it has, and add nothing. */
+  readonly stack: string | undefined;
+  readonly stacks: ReadonlySet<string>;
+  /** Finds a network, secret or config, also one that the same transaction creates. */
+  readonly find: (id: string) => Network | Secret | Config | undefined;
+  /** The repositories of images that a registry has just shown to the caller. */
+  readonly provenImages: ReadonlySet<string>;
+}
+
+/** The ports at which daemons serve Docker's API, the dashboard and metrics, unless they are told otherwise. */
+const PORTS_OF_DAEMONS: readonly number[] = [2376, 8443, 8947, 9323];
+const FIRST_UNPRIVILEGED_PORT = 1024;
+
+export function needsShare(
+  { caller, service, stack }: Candidate,
+  kind: Share['kind'],
+  name: string,
+  why: string,
+): SkepError {
+  const asked = `give service "${service.spec.name}" the ${kind} ${name}, ${why}`;
+  if (stack === undefined) return denied(caller, asked, 'the role deployer for a stack that may use it');
+  return denied(
+    caller,
+    asked,
+    'a share',
+    `an admin can run: skep share add ${kind} ${name} --stack ${stack}`,
+  );
+}
+
+/** Reports whether the caller's right for the candidate also covers the other service. */
+export function isOwn({ view, service, stack }: Candidate, other: Service): boolean {
+  const isItself = other.id === service.id || other.deployment?.ownerId === service.id;
+  return isItself || isSameStack(stack, placeOfService(view, other).stack);
+}
+
+/** Reports whether a caller with a right for the service alone keeps something that the service has. */
+function isKept({ stack, before }: Candidate, has: (task: TaskSpec) => boolean): boolean {
+  return stack === undefined && before !== undefined && has(before.spec.task);
+}
+
+const OF_OTHERS = 'which does not belong to its stack';
+
+function whyNotOwnVolume(candidate: Candidate, name: string): string | undefined {
+  const { view, stack, stacks } = candidate;
+  const [literal = ''] = name
+    .replace(/\{\{\s*\.Service\.Name\s*\}\}/g, candidate.service.spec.name)
+    .split('{{');
+  if (!isSameStack(stack, stackOfName(stacks, literal)) || !literal.startsWith(`${stack}_`))
+    return stack === undefined ? OF_OTHERS : `whose name is not one of its stack, such as ${stack}_data`;
+  if (!name.includes('{{')) return whyNotOwnFolder(candidate, name);
+  if (
+    [...stacks].some((other) => `${other}_`.startsWith(literal.toLowerCase()) && !isSameStack(other, stack))
+  )
+    return 'whose template can name a volume of another stack';
+  const existing = [...view.nodes.values()].flatMap(({ description }) => description?.volumes ?? []);
+  const other = existing.find(
+    (one) =>
+      one.startsWith(literal) &&
+      mayMount(candidate.service.spec, one) &&
+      whyNotOwnFolder(candidate, one) !== undefined,
+  );
+  return other === undefined ? undefined : `whose template can name the volume ${other}`;
+}
+
+function whyNotOwnFolder(candidate: Candidate, name: string): string | undefined {
+  const { view, stack = '' } = candidate;
+  const holders = holdersOf(view, name);
+  if (holders.some((node) => isOnStorage(node, name))) return 'which has options of a driver';
+  const users = [...view.services.values()].filter(({ spec }) => mayMount(spec, name));
+  if (users.some((user) => isOwn(candidate, user))) return undefined;
+  const record = view.volumes.get(name);
+  const owner = record && stackOf(record);
+  if (users.length > 0 || (owner !== undefined && !isSameStack(owner, stack))) return OF_OTHERS;
+  // shop_eu_data may have been left by the stack shop or by the stack shop_eu.
+  const isAmbiguous = name.indexOf('_') !== name.lastIndexOf('_');
+  const exists = record !== undefined || holders.length > 0;
+  return exists && owner === undefined && isAmbiguous
+    ? 'which exists and may be that of an earlier stack'
+    : undefined;
+}
+
+function requireOwnVolumes(candidate: Candidate): void {
+  const { view, service, stack } = candidate;
+  const namesOf = (task: TaskSpec) =>
+    mountsOf(task).flatMap((mount) => (mount.kind === 'volume' ? mount.source : []));
+  for (const name of namesOf(service.spec.task)) {
+    if (name === '' || isShared(view, stack, 'volume', name)) continue;
+    // A template can get another value from the labels.
+    if (!/\{\{[^}]*Labels/.test(name) && isKept(candidate, (task) => namesOf(task).includes(name))) continue;
+    const why = whyNotOwnVolume(candidate, name);
+    if (why !== undefined) throw needsShare(candidate, 'volume', name, why);
+  }
+}
+
+function requireOwnObjects(candidate: Candidate): void {
+  const { view, service, stack, find } = candidate;
+  const objectsOf = (task: TaskSpec) => [
+    ...task.networks.map(({ target }) => ({ kind: 'network' as const, id: target, name: target })),
+    ...(['secret', 'config'] as const).flatMap((kind) =>
+      containersOf(task).flatMap((container) =>
+        filesOfSpec(container, kind).map(({ id = '', name }) => ({ kind, id, name })),
+      ),
+    ),
+  ];
+  for (const { kind, id, name: written } of objectsOf(service.spec.task)) {
+    const object = find(id);
+    const name = object?.spec.name ?? written;
+    if (object !== undefined && (isSameStack(stack, stackOf(object)) || isShared(view, stack, kind, name)))
+      continue;
+    if (isKept(candidate, (task) => objectsOf(task).some((had) => fileIdOf(had.id) === fileIdOf(id))))
+      continue;
+    throw needsShare(candidate, kind, name, OF_OTHERS);
+  }
+}
+
+/** In a shared network, an alias could draw the requests for the full name of another stack's service. */
+function requireOwnAliases(candidate: Candidate): void {
+  const { view, caller, service, stack, stacks, find } = candidate;
+  for (const { target, aliases } of service.spec.task.networks) {
+    const network = find(target);
+    if (network !== undefined && isSameStack(stack, stackOf(network))) continue;
+    const alias = aliases.find((name) => {
+      const plain = name.replace(/^tasks\./i, '');
+      const owner = stackOfName(stacks, plain);
+      const isReserved = owner !== undefined && !isSameStack(owner, stackOf(service));
+      return isReserved || view.servicesBy.named(plain).some((other) => !isOwn(candidate, other));
+    });
+    if (alias === undefined) continue;
+    const asked = `give service "${service.spec.name}" the alias ${alias}, which is a name of another service`;
+    throw denied(caller, asked, SWARM_OPERATOR, 'choose another alias');
+  }
+}
+
+function requireOrdinaryPorts(candidate: Candidate): void {
+  const { view, service, before, stack } = candidate;
+  const had = new Set(before?.spec.endpoint.ports.map(({ publishedPort }) => publishedPort));
+  const dashboards = [...view.nodes.values()].map(({ description }) =>
+    Number(description?.dashboardAddress?.split(':').at(-1)),
+  );
+  for (const { publishedPort: port } of service.spec.endpoint.ports) {
+    const isOrdinary =
+      port >= FIRST_UNPRIVILEGED_PORT && !PORTS_OF_DAEMONS.includes(port) && !dashboards.includes(port);
+    if (port === 0 || isOrdinary || had.has(port) || isShared(view, stack, 'port', String(port))) continue;
+    throw needsShare(candidate, 'port', String(port), 'which programs of the nodes may use');
+  }
+}
+
+function requireOwnNeighbours(candidate: Candidate): void {
+  const { view, caller, service } = candidate;
+  const { name, dependsOn, task } = service.spec;
+  const { near, apart } = affinitiesOf(task.placement);
+  const rules = [...near, ...apart];
+  const named = [
+    ...(dependsOn?.items ?? []).flatMap((dependency) => view.servicesBy.named(dependency.service)),
+    ...(rules.length === 0
+      ? []
+      : [...view.services.values()].filter(({ spec }) => rules.some(({ matches }) => matches(spec)))),
+  ];
+  const isUnchanged =
+    isSameData(candidate.before?.spec.dependsOn, dependsOn) &&
+    isSameData(candidate.before?.spec.task.placement, task.placement);
+  if (isUnchanged) return;
+  if (named.some((other) => !isOwn(candidate, other)))
+    throw denied(caller, `tie service "${name}" to a service of another stack`, SWARM_OPERATOR);
+  const constraints = parseConstraints(task.placement.constraints);
+  const nodes = [...view.nodes.values()];
+  const fitting = nodes.filter((node) => nodeMatches(constraints, node));
+  // Without workers there is no choice.
+  const hasWorkers = nodes.some(({ spec }) => spec.role === 'worker');
+  if (hasWorkers && fitting.length > 0 && fitting.every(({ spec }) => spec.role === 'manager'))
+    throw denied(caller, `place service "${name}" on managers only`, SWARM_OPERATOR, 'remove the constraint');
+}
+
+export function repositoryOfImage(image: string): string | undefined {
+  const reference = isDigest(image) ? null : parseReferenceOrNull(image);
+  return reference === null ? undefined : repositoryOf(reference);
+}
+
+/**
+ * Reports whether the image is somebody else's: its name is reserved for another stack, as for those that a deploy
+ * builds, or only other services use it, with a login or without a registry.
+ */
+export function isImageOfOthers(
+  view: StoreView,
+  {
+    stack,
+    stacks,
+    isOwnService,
+  }: Pick<Candidate, 'stack' | 'stacks'> & { readonly isOwnService: (service: Service) => boolean },
+  repository: string,
+): boolean {
+  if (isShared(view, stack, 'image', repository)) return false;
+  const uses = [...view.services.values()].flatMap((service) =>
+    containersOf(service.spec.task)
+      .filter(({ image }) => image.includes(repository) && repositoryOfImage(image) === repository)
+      .map(({ imageId }) => ({
+        service,
+        isPrivate: imageId !== undefined || service.registryLogin !== undefined,
+      })),
+  );
+  if (uses.some(({ service }) => isOwnService(service))) return false;
+  const owner = stackOfName(stacks, repository, '_-');
+  return owner === undefined ? uses.some(({ isPrivate }) => isPrivate) : !isSameStack(owner, stack);
+}
+
+/** The ID of an image can differ from its name, and decides what runs. */
+function hasName({ nodes }: StoreView, { imageId }: ContainerSpec, repository: string): boolean {
+  return [...nodes.values()].some(({ description }) =>
+    description?.images.some(
+      (one) =>
+        one.imageId === imageId && one.references.some((name) => repositoryOfImage(name) === repository),
+    ),
+  );
+}
+
+function requireOwnImages(candidate: Candidate): void {
+  const { view, caller, service, before, provenImages } = candidate;
+  const earlier = (before === undefined ? [] : [before, ...triedSpecs(view, before)]).flatMap(({ spec }) =>
+    containersOf(spec.task),
+  );
+  for (const container of containersOf(service.spec.task)) {
+    const { image, imageId } = container;
+    if (earlier.some((had) => had.image === image && had.imageId === imageId)) continue;
+    const repository = repositoryOfImage(image);
+    if (repository === undefined || (imageId !== undefined && !hasName(view, container, repository)))
+      throw denied(
+        caller,
+        `give service "${service.spec.name}" an image by its ID`,
+        SWARM_OPERATOR,
+        'use the name of the image',
+      );
+    if (imageId === undefined && provenImages.has(repository)) continue;
+    if (isImageOfOthers(view, { ...candidate, isOwnService: (other) => isOwn(candidate, other) }, repository))
+      throw needsShare(candidate, 'image', repository, 'which is that of another stack');
+  }
+}
+
+/** Throws PERMISSION_DENIED. */
+export function requireOwnReferences(candidate: Candidate): void {
+  requireOwnVolumes(candidate);
+  requireOwnObjects(candidate);
+  requireOwnAliases(candidate);
+  requireOrdinaryPorts(candidate);
+  requireOwnNeighbours(candidate);
+  requireOwnImages(candidate);
+}

@@ -1,0 +1,203 @@
+// What a limited caller may do with web requests. The checks read the finished table of routes, so they apply to
+// domains and to the labels of Traefik alike.
+
+import { denied, type Holder, SWARM_OPERATOR } from '../../../lib/access/rights.ts';
+import type { Change, ServiceSpec, WebMatch, WebRoute } from '../../../lib/domain/objects.ts';
+import { movingRoutes } from '../../../lib/ingress/domain-moves.ts';
+import type { RouteTable } from '../../../lib/ingress/route-table.ts';
+import { listOf, middlewaresOf, referenceOf, traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
+import { isSameData } from '../../../lib/same-data.ts';
+import { routesOf } from '../../store/core/web-routes.ts';
+import type { StoreView } from '../../store/store.ts';
+import { isShared } from './owners.ts';
+import { type Candidate, isOwn, needsShare } from './references.ts';
+
+function matchesOf(table: RouteTable, isWanted: (serviceId: string) => boolean): readonly WebMatch[] {
+  return [...table].flatMap(([id, { web }]) =>
+    isWanted(id) ? web.routes.flatMap(({ matches }) => matches) : [],
+  );
+}
+
+function isBelow(wildcard: string, host: string): boolean {
+  return wildcard.startsWith('*.') && host.slice(host.indexOf('.')) === wildcard.slice(1);
+}
+
+function isRoot(path: string): boolean {
+  return path === '' || path === '/';
+}
+
+/** Reports whether `mine` gets requests that were meant for `theirs`. A share gives away what only the root path had. */
+function takesRequests(mine: WebMatch, theirs: WebMatch, hasShare: boolean): boolean {
+  if (theirs.path.startsWith(mine.path) || isRoot(mine.path)) return mine.priority >= theirs.priority;
+  return mine.path.startsWith(theirs.path) && !(hasShare && isRoot(theirs.path));
+}
+
+function requireOwnHosts(candidate: Candidate, before: RouteTable, after: RouteTable): void {
+  const { view, caller, service, stack } = candidate;
+  const isOfOthers = (id: string) => {
+    const other = view.services.get(id);
+    return other !== undefined && !isOwn(candidate, other);
+  };
+  const had = matchesOf(before, (id) => !isOfOthers(id));
+  const others = matchesOf(after, isOfOthers);
+  for (const match of matchesOf(after, (id) => id === service.id)) {
+    if (had.some((earlier) => isSameData(earlier, match))) continue;
+    const { host } = match;
+    if (host === '') {
+      const asked = `give service "${service.spec.name}" a route without a host name`;
+      throw denied(
+        caller,
+        asked,
+        SWARM_OPERATOR,
+        'name the host in the rule, as in Host(`shop.example.com`)',
+      );
+    }
+    const hasShare = isShared(view, stack, 'domain', host);
+    const isFree =
+      !host.startsWith('*.') &&
+      host !== view.cluster?.spec.ingress?.dashboardDomain &&
+      !others.some((other) => other.host === host || isBelow(other.host, host));
+    if (!isFree && !hasShare && !had.some((earlier) => earlier.host === host))
+      throw needsShare(
+        candidate,
+        'domain',
+        host,
+        host.startsWith('*.') ? 'which is a wildcard' : 'which others use',
+      );
+    const taken = others.find((other) =>
+      other.host === host
+        ? takesRequests(match, other, hasShare)
+        : isBelow(host, other.host) && match.priority >= other.priority,
+    );
+    if (taken === undefined) continue;
+    const asked = `let service "${service.spec.name}" take the requests for ${taken.host}${taken.path} from another stack`;
+    throw denied(caller, asked, SWARM_OPERATOR, 'choose another path, and no priority');
+  }
+}
+
+function middlewaresNamedBy({ labels, ingress }: ServiceSpec): readonly string[] {
+  const { routers = [], middlewares = [] } = traefikLabelsOf(labels) ?? {};
+  return [
+    ...[...routers].flatMap(([, options]) => listOf(options, 'middlewares')),
+    ...[...middlewares].flatMap(([, options]) => listOf(options, 'chain.middlewares')),
+    ...[ingress, ...(ingress?.routes ?? []).map(({ settings }) => settings)].flatMap(
+      (one) => one?.middlewares?.items ?? [],
+    ),
+  ].map((text) => referenceOf(text).name);
+}
+
+/** A middleware can carry passwords in headers, and one with the name of another can replace its protection. */
+function requireOwnMiddlewares(candidate: Candidate): void {
+  const { view, caller, service } = candidate;
+  const { name, labels } = service.spec;
+  const defined = [...(traefikLabelsOf(labels)?.middlewares.keys() ?? [])];
+  const ofSwarm = middlewaresOf(view.cluster?.spec.ingress?.middlewares ?? {});
+  const shadowed = defined.find((middleware) => ofSwarm.has(middleware));
+  if (shadowed !== undefined)
+    throw denied(
+      caller,
+      `define the middleware ${shadowed}, which the swarm has`,
+      SWARM_OPERATOR,
+      'choose another name',
+    );
+  const borrowed = middlewaresNamedBy(service.spec).find(
+    (middleware) =>
+      !defined.includes(middleware) &&
+      view.servicesBy
+        .onWeb()
+        .some(
+          (other) =>
+            !isOwn(candidate, other) && traefikLabelsOf(other.spec.labels)?.middlewares.has(middleware),
+        ),
+  );
+  if (borrowed === undefined) return;
+  const asked = `give service "${name}" the middleware ${borrowed} of another stack`;
+  throw denied(
+    caller,
+    asked,
+    SWARM_OPERATOR,
+    'an admin can make it a middleware of the swarm: skep ingress middleware',
+  );
+}
+
+function requireOwnTargets(candidate: Candidate, { name, steps, refusal }: WebRoute): void {
+  const { view, caller, service, stack } = candidate;
+  // Such a route would begin to work when another stack deploys what it names.
+  if (refusal !== undefined) {
+    const asked = `store the route ${name} of service "${service.spec.name}", which cannot be served (${refusal})`;
+    throw denied(caller, asked, SWARM_OPERATOR, 'correct the route');
+  }
+  const isOfOthers = (id: string) => {
+    const other = view.services.get(id);
+    return other !== undefined && !isOwn(candidate, other);
+  };
+  for (const { login, errorPage } of steps) {
+    if (errorPage !== undefined && isOfOthers(errorPage.serviceId))
+      throw denied(
+        caller,
+        `take the error pages of service "${service.spec.name}" from another stack`,
+        SWARM_OPERATOR,
+      );
+    if (login === undefined || !isOfOthers(login.serviceId)) continue;
+    const networks = view.services.get(login.serviceId)?.spec.task.networks ?? [];
+    const isNear = networks.some(({ target }) =>
+      service.spec.task.networks.some((own) => own.target === target),
+    );
+    const [host = ''] = login.host.split(':');
+    if (isNear || isShared(view, stack, 'domain', host)) continue;
+    const asked = `give service "${service.spec.name}" the login service ${host} of another stack`;
+    throw denied(
+      caller,
+      asked,
+      'a share',
+      'an admin can share a network or the domain of that service: skep share add',
+    );
+  }
+}
+
+function withoutPriorities(table: RouteTable, id: string): unknown {
+  return table.get(id)?.web.routes.map((route) => ({
+    ...route,
+    matches: route.matches.map((match) => ({ ...match, priority: 0 })),
+  }));
+}
+
+/** Throws PERMISSION_DENIED. `mayChange` reports whether the caller may deploy a stored service. */
+export function requireOwnRoutes(
+  {
+    view,
+    caller,
+    mayChange,
+  }: {
+    readonly view: StoreView;
+    readonly caller: Holder;
+    readonly mayChange: (serviceId: string) => boolean;
+  },
+  changes: readonly Change[],
+  candidates: readonly Candidate[],
+): void {
+  const before = routesOf(view);
+  const after = routesOf(view, changes);
+  for (const [id, entry] of before) {
+    if (after.get(id)?.web === entry.web || mayChange(id)) continue;
+    if (isSameData(withoutPriorities(before, id), withoutPriorities(after, id))) continue;
+    const help =
+      'it uses a router, service, middleware or login with a name that this change defines or removes';
+    throw denied(caller, 'change the routes of a service of another stack', SWARM_OPERATOR, help);
+  }
+  for (const candidate of candidates) {
+    const { spec, id } = candidate.service;
+    const holders = movingRoutes(spec).flatMap(
+      ({ move }) => view.services.get(move?.fromServiceId ?? '') ?? [],
+    );
+    if (holders.some((holder) => !mayChange(holder.id)))
+      throw denied(
+        caller,
+        `move a domain of another stack to service "${spec.name}"`,
+        'the role deployer for that stack',
+      );
+    requireOwnMiddlewares(candidate);
+    requireOwnHosts(candidate, before, after);
+    for (const route of after.get(id)?.web.routes ?? []) requireOwnTargets(candidate, route);
+  }
+}

@@ -1,0 +1,201 @@
+// The part of the state that a caller may see.
+
+import { accessOf } from '../../../lib/access/accounts.ts';
+import { type Holder, may, seesEverything } from '../../../lib/access/rights.ts';
+import type {
+  Cluster,
+  Config,
+  Event,
+  Network,
+  Node,
+  Secret,
+  Service,
+  Task,
+} from '../../../lib/domain/objects.ts';
+import { imageWithoutDigest } from '../../../lib/images/image-reference.ts';
+import { claimedAddresses } from '../../../lib/ingress/ingress.ts';
+import { containersOf } from '../../../lib/services/sidecars.ts';
+import { mayMount } from '../../../lib/services/volume-mounts.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
+import { isSameName } from '../../../lib/text/same-name.ts';
+import { mayNeedFile } from '../../store/core/file-users.ts';
+import type { Tables } from '../../store/core/indexes.ts';
+import { createServiceIndex } from '../../store/core/indexes.ts';
+import { createJournal } from '../../store/core/journal.ts';
+import type { StoreView, WaitingTasks } from '../../store/store.ts';
+import { knownStacks, placeOfService, stackOfName } from './owners.ts';
+
+function once<Value>(compute: () => Value): () => Value {
+  let known: { readonly value: Value } | undefined;
+  return () => {
+    known ??= { value: compute() };
+    return known.value;
+  };
+}
+
+function filtered<Item>(
+  all: ReadonlyMap<string, Item>,
+  isVisible: (item: Item) => boolean,
+): () => ReadonlyMap<string, Item> {
+  return once(() => new Map([...all].filter(([, item]) => isVisible(item))));
+}
+
+export function seesService(view: StoreView, caller: Holder, service: Service): boolean {
+  return may(caller, 'view', placeOfService(view, service));
+}
+
+/** The tasks of a removed service can be seen while their stack waits for them. */
+export function seesTask(view: StoreView, caller: Holder, { serviceId }: Pick<Task, 'serviceId'>): boolean {
+  const service = view.services.get(serviceId);
+  if (service !== undefined) return seesService(view, caller, service);
+  const stack = [...view.stacks.values()].find(({ leavingServices }) => leavingServices.includes(serviceId));
+  return may(caller, 'view', { stack: stack?.name });
+}
+
+/** Reports whether the object belongs to a stack that the caller may see, or is shared with one. */
+export function ownsOrShares(view: StoreView, caller: Holder, object: Network | Secret | Config): boolean {
+  return (
+    may(caller, 'view', { stack: stackOf(object) }) ||
+    accessOf(view.cluster).shares.some(
+      ({ kind, name, stack }) =>
+        kind === object.kind && isSameName(name, object.spec.name) && may(caller, 'view', { stack }),
+    )
+  );
+}
+
+/** The middlewares of the swarm contain hashes of passwords, and the values of headers. */
+function withoutSecrets(cluster: Cluster): Cluster {
+  const { id, version, createdAtMs, updatedAtMs, routerSubnet, lastRaftId, encryptionStage } = cluster;
+  const { ingress, acme: _, keptSettings: _kept, ...spec } = cluster.spec;
+  return {
+    ...{ kind: 'cluster', id, version, createdAtMs, updatedAtMs, routerSubnet, lastRaftId },
+    ...(encryptionStage === undefined ? {} : { encryptionStage }),
+    spec: { ...spec, ...(ingress && { ingress: { ...ingress, middlewares: {} } }) },
+    rootAuthority: { certificatePem: cluster.rootAuthority.certificatePem, keyPem: '' },
+    joinTokens: { worker: '', manager: '' },
+    unlockKey: '',
+    storeAddress: '',
+  };
+}
+
+/** Leaves the images and volumes of these services. */
+function nodeFor(node: Node, services: readonly Service[]): Node {
+  if (node.description === undefined) return node;
+  const { volumeDetails: _, webProblems, ...description } = node.description;
+  const containers = services.flatMap(({ spec }) => containersOf(spec.task));
+  const images = description.images.filter(({ imageId, references }) =>
+    containers.some(
+      (used) => used.imageId === imageId || references.includes(imageWithoutDigest(used.image)),
+    ),
+  );
+  const volumes = (description.volumes ?? []).filter((name) =>
+    services.some(({ spec }) => mayMount(spec, name)),
+  );
+  const items = webProblems?.items.filter(({ serviceId }) => services.some(({ id }) => id === serviceId));
+  return {
+    ...node,
+    description: { ...description, images, volumes, ...(items && { webProblems: { items } }) },
+  };
+}
+
+/** Returns the tables of a caller who may see some stacks or services. Each one is made when it is first read. */
+function visibleTables(view: StoreView, caller: Holder) {
+  const services = filtered(view.services, (service) => seesService(view, caller, service));
+  const list = once(() => [...services().values()]);
+  const seesFile = (file: Secret | Config) =>
+    ownsOrShares(view, caller, file) || list().some((one) => mayNeedFile(one, file));
+  const hosts = once(
+    () =>
+      new Set(list().flatMap(({ spec }) => claimedAddresses(spec).map((address) => address.split('/')[0]))),
+  );
+  const serviceIds = once(() =>
+    [...view.servicesWithTasks()].filter((serviceId) => seesTask(view, caller, { serviceId })),
+  );
+  return {
+    services,
+    servicesBy: once(() => createServiceIndex(services())),
+    tasks: once(
+      () =>
+        new Map(
+          serviceIds().flatMap((id) => view.tasksOfService(id).map((task) => [task.id, task] as const)),
+        ),
+    ),
+    nodes: once(() => new Map([...view.nodes].map(([id, node]) => [id, nodeFor(node, list())]))),
+    networks: filtered(
+      view.networks,
+      (network) =>
+        network.spec.ingress ||
+        ownsOrShares(view, caller, network) ||
+        list().some(({ spec }) => spec.task.networks.some(({ target }) => target === network.id)),
+    ),
+    secrets: filtered(view.secrets, seesFile),
+    configs: filtered(view.configs, seesFile),
+    revisions: filtered(view.revisions, ({ serviceId }) => services().has(serviceId)),
+    stacks: filtered(view.stacks, ({ name }) => may(caller, 'view', { stack: name })),
+    volumes: filtered(
+      view.volumes,
+      (volume) =>
+        may(caller, 'view', { stack: stackOf(volume) }) ||
+        list().some(({ spec }) => mayMount(spec, volume.id)),
+    ),
+    certificates: filtered(view.certificates, ({ names }) => names.every((name) => hosts().has(name))),
+    repositories: filtered(view.repositories, ({ spec }) => may(caller, 'view', { stack: spec.name })),
+    backups: filtered(view.backups, () => false),
+    attachments: filtered(view.attachments, () => false),
+  } satisfies Record<keyof Tables | 'servicesBy', unknown>;
+}
+
+/** Returns the view of a limited caller. Like `view`, it is valid until the next change. */
+export function visibleView(view: StoreView, caller: Holder): StoreView {
+  const cluster = view.cluster && withoutSecrets(view.cluster);
+  if (seesEverything(caller)) return { ...view, cluster };
+  const sees = (serviceId: string) => seesTask(view, caller, { serviceId });
+  const ofVisible = (tasks: readonly Task[]) => tasks.filter(({ serviceId }) => sees(serviceId));
+  const waiting = ({ services, of }: WaitingTasks): WaitingTasks => ({
+    services: () => [...services()].filter(sees),
+    of: (id) => (sees(id) ? of(id) : []),
+  });
+  const lookups: Omit<StoreView, keyof Tables | 'servicesBy'> = {
+    index: view.index,
+    cluster,
+    tasksOfService: (id) => (sees(id) ? view.tasksOfService(id) : []),
+    tasksOfNode: (id) => ofVisible(view.tasksOfNode(id)),
+    tasksOfNetwork: (id) => ofVisible(view.tasksOfNetwork(id)),
+    nodesWithTasks: () => view.nodesWithTasks(),
+    servicesWithTasks: () => [...view.servicesWithTasks()].filter(sees),
+    newTasks: waiting(view.newTasks),
+    pendingTasks: waiting(view.pendingTasks),
+    useOfNode: (id) => view.useOfNode(id),
+    revisionsOfService: (id) => (sees(id) ? view.revisionsOfService(id) : []),
+    servicesWithRevisions: () => [...view.servicesWithRevisions()].filter(sees),
+    // Results that are cached by the journal must not mix with those of the whole state.
+    journal: createJournal(),
+  };
+  const getters = Object.entries(visibleTables(view, caller)).map(([name, get]) => [
+    name,
+    { get, enumerable: true },
+  ]);
+  return Object.defineProperties(lookups, Object.fromEntries(getters)) as StoreView;
+}
+
+/** Returns the events that the caller may see. Those of a removed object count for the stack in its name. */
+export function visibleEvents(view: StoreView, caller: Holder, events: readonly Event[]): readonly Event[] {
+  if (seesEverything(caller)) return events;
+  const visible = visibleView(view, caller);
+  const stacks = once(() => knownStacks(view));
+  const seesRemoved = (name = '') =>
+    may(caller, 'view', { stack: stackOfName(stacks(), name), service: name });
+  const seesIn = (
+    table: 'services' | 'networks' | 'secrets' | 'configs' | 'repositories',
+    id = '',
+    name?: string,
+  ) => (view[table].has(id) ? visible[table].has(id) : seesRemoved(name));
+  return events.filter(({ type, id, attributes, scope }) => {
+    if (type === 'node') return true;
+    if (type === 'task') return seesIn('services', attributes['service.id'], attributes['service.name']);
+    // The labels of a container can claim any service, so only the store counts.
+    if (type === 'container') return visible.tasks.has(id);
+    if (scope !== 'swarm' || type === 'image' || type === 'volume') return false;
+    return seesIn(type === 'repository' ? 'repositories' : `${type}s`, id, attributes.name);
+  });
+}

@@ -1,0 +1,23 @@
+import { isLimited } from '../../lib/access/rights.ts';
+import type { Call } from '../../proto/method.ts';
+import { requireCurrentRights } from '../access/core/callers.ts';
+import { requireAllowedChanges } from '../access/core/check-changes.ts';
+import type { Store } from '../store/store.ts';
+
+/**
+ * Returns the store through which one call makes its changes. Each transaction is checked against the state that it
+ * changes. See {@link requireAllowedChanges} for `provenImages`.
+ */
+export function storeOfCall(store: Store, { caller }: Call, provenImages: ReadonlySet<string>): Store {
+  return {
+    view: () => store.view(),
+    watch: (listener) => store.watch(listener),
+    update: (decide) =>
+      store.update((view) => {
+        requireCurrentRights(view, caller, Date.now());
+        const changes = decide(view);
+        if (isLimited(caller)) requireAllowedChanges(view, caller, changes, provenImages);
+        return changes;
+      }),
+  };
+}

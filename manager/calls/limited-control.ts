@@ -1,0 +1,323 @@
+// How each method of the service Control answers a limited caller. A method that is not listed here is refused.
+
+import {
+  type Ability,
+  denied,
+  may,
+  NEEDED_FOR,
+  type Place,
+  SWARM_OPERATOR,
+  seesEverything,
+} from '../../lib/access/rights.ts';
+import type { RegistryLogin } from '../../lib/domain/image.ts';
+import { hasCode, tryOr } from '../../lib/errors.ts';
+import { fileIdOf } from '../../lib/services/file-versions.ts';
+import { hasHiddenPasswords } from '../../lib/services/hidden-passwords.ts';
+import { hasVolumeOptions, withoutPasswords, withPasswords } from '../../lib/services/masked-passwords.ts';
+import { containerNamed, containerNamesOf, imagesOf } from '../../lib/services/sidecars.ts';
+import { mayMount } from '../../lib/services/volume-mounts.ts';
+import { stackOf } from '../../lib/text/labels.ts';
+import { hasPermission, refusalOf } from '../../proto/gate.ts';
+import type {
+  Caller,
+  FileRequest,
+  ObjectRequest,
+  PlanResponse,
+  UpdateServiceRequest,
+} from '../../proto/messages.ts';
+import type { Call, Handlers } from '../../proto/method.ts';
+import { controlMethods } from '../../proto/services.ts';
+import { requireDeployer } from '../access/core/check-changes.ts';
+import { placeOfService } from '../access/core/owners.ts';
+import { repositoryOfImage } from '../access/core/references.ts';
+import { ownsOrShares, visibleEvents, visibleView } from '../access/core/visible.ts';
+import { filesOf } from '../api/core/file-rules.ts';
+import { findFile, findNetwork, findService, findTask } from '../api/core/references.ts';
+import type { ImageResolver } from '../operations/images/registry-answers.ts';
+import { findTaskOfSlot } from '../plan/explain-task.ts';
+import type { StoreView } from '../store/store.ts';
+
+type Control = Handlers<typeof controlMethods>;
+
+export interface LimitedCall {
+  readonly caller: Caller;
+  readonly view: () => StoreView;
+  /** The handlers on the part of the state that the caller may see. They cannot change it. */
+  readonly visible: () => Control;
+  /** The handlers on the whole state, whose changes are checked. */
+  readonly checked: () => Control;
+  /** Lets the checks of this call accept the images that their registry shows to the caller. */
+  readonly proveImages: (requests: readonly WithImages[]) => Promise<void>;
+}
+
+type WithImages = Pick<UpdateServiceRequest, 'spec' | 'registryLogin'>;
+
+/** Asks the registries, with the login of each request, for the images that services of others use with a login. */
+export async function provenRepositories(
+  view: StoreView,
+  caller: Caller,
+  requests: readonly WithImages[],
+  resolve: ImageResolver,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const guarded = [...view.services.values()].filter(
+    (service) => service.registryLogin !== undefined && !may(caller, 'deploy', placeOfService(view, service)),
+  );
+  const repositories = new Set(guarded.flatMap(({ spec }) => imagesOf(spec.task).map(repositoryOfImage)));
+  const asked = new Map<string, RegistryLogin | null>();
+  for (const { spec, registryLogin = null } of repositories.size === 0 ? [] : requests) {
+    for (const name of containerNamesOf(spec?.task)) {
+      const image = containerNamed(spec?.task, name)?.image ?? '';
+      if (repositories.has(repositoryOfImage(image) ?? '')) asked.set(image, registryLogin);
+    }
+  }
+  const answers = await Promise.all([...asked].map(([image, login]) => resolve(image, login, signal)));
+  return answers.flatMap(({ kind, reference }) =>
+    kind === 'digest' ? (repositoryOfImage(reference) ?? []) : [],
+  );
+}
+
+/**
+ * Finds an object among those that the caller may see. Throws PERMISSION_DENIED, without the name of its stack, for one
+ * that only others may see.
+ */
+export function findVisible<Found>(
+  view: StoreView,
+  caller: Caller,
+  { noun, reference }: { readonly noun: string; readonly reference: string },
+  find: (view: StoreView, reference: string) => Found,
+): Found {
+  try {
+    return find(visibleView(view, caller), reference);
+  } catch (thrown) {
+    if (!hasCode(thrown, 'NOT_FOUND') || tryOr(() => find(view, reference), undefined) === undefined)
+      throw thrown;
+    throw denied(caller, `see the ${noun} "${reference}"`, 'the role viewer for its stack');
+  }
+}
+
+export function requireAbility(caller: Caller, ability: Ability, place: Place, asked: string): void {
+  if (!may(caller, ability, place)) throw denied(caller, asked, `${NEEDED_FOR[ability]} for its stack`);
+}
+
+/** Each function returns the request with the ID of its object, so that the handler cannot find another one. */
+function createFinders({ caller, view }: LimitedCall) {
+  const serviceOf = (reference: string) =>
+    findVisible(view(), caller, { noun: 'service', reference }, findService);
+  return {
+    seenService: <Request extends ObjectRequest>(request: Request): Request => ({
+      ...request,
+      reference: serviceOf(request.reference).id,
+    }),
+    ownService: <Request extends ObjectRequest>(request: Request): Request => {
+      const service = serviceOf(request.reference);
+      requireDeployer(caller, placeOfService(view(), service), `change the service "${service.spec.name}"`);
+      return { ...request, reference: service.id };
+    },
+    task: ({ reference }: ObjectRequest, find = findTask) => ({
+      reference: findVisible(view(), caller, { noun: 'task', reference }, find).id,
+    }),
+    network: ({ reference }: ObjectRequest) =>
+      findVisible(view(), caller, { noun: 'network', reference }, findNetwork),
+    file: ({ kind, reference }: FileRequest) =>
+      findVisible(view(), caller, { noun: kind, reference }, (of) =>
+        findFile(filesOf(of, kind), kind, reference),
+      ),
+  };
+}
+
+type Finders = ReturnType<typeof createFinders>;
+
+function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Finders) {
+  const seen = () => visibleView(view(), caller);
+  return {
+    getService: (request, call) => visible().getService(find.seenService(request), call),
+    listServices: (request, call) => visible().listServices(request, call),
+    listRevisions: (request, call) => visible().listRevisions(find.seenService(request), call),
+    getRevision: (request, call) => visible().getRevision(find.seenService(request), call),
+    listTasks: (request, call) => {
+      for (const reference of request.serviceReferences) find.seenService({ reference });
+      return visible().listTasks(request, call);
+    },
+    getTask: (request, call) => visible().getTask(find.task(request), call),
+    // Why a task waits depends on the tasks of others.
+    explainTask: (request, call) => checked().explainTask(find.task(request, findTaskOfSlot), call),
+    listNodes: (request, call) => visible().listNodes(request, call),
+    getNode: (request, call) => visible().getNode(request, call),
+    listNetworks: (request, call) => visible().listNetworks(request, call),
+    getNetwork: (request, call) => visible().getNetwork({ reference: find.network(request).id }, call),
+    networkUse: (request, call) => visible().networkUse({ reference: find.network(request).id }, call),
+    listFiles: (request, call) => visible().listFiles(request, call),
+    getFile: (request, call) => {
+      const file = find.file(request);
+      const isShared = !may(caller, 'view', { stack: stackOf(file) }) && ownsOrShares(view(), caller, file);
+      if (file.kind === 'config' && !isShared)
+        requireAbility(caller, 'deploy', { stack: stackOf(file) }, `read the config "${file.spec.name}"`);
+      return visible().getFile(request, call);
+    },
+    listStacks: (request, call) => visible().listStacks(request, call),
+    getCluster: (request, call) => visible().getCluster(request, call),
+    listShares: (request, call) => checked().listShares(request, call),
+    whoAmI: (request, call) => checked().whoAmI(request, call),
+    listClusterVolumes: async (request, call) => {
+      const { volumes } = await checked().listClusterVolumes(request, call);
+      if (seesEverything(caller)) return { volumes };
+      const { services, volumes: records } = seen();
+      const specs = [...services.values()].map(({ spec }) => spec);
+      const isSeen = (name: string) =>
+        specs.some((spec) => name === spec.name || name.startsWith(`${spec.name}.`));
+      const own = volumes.filter(
+        ({ name }) => records.has(name) || specs.some((spec) => mayMount(spec, name)),
+      );
+      return {
+        volumes: own.map((one) => ({
+          ...one,
+          users: one.users.filter(isSeen),
+          services: (one.services ?? []).filter(isSeen),
+          moveWarnings: [],
+        })),
+      };
+    },
+    listCertificates: async (request, call) => {
+      const { certificates } = await checked().listCertificates(request, call);
+      const { certificates: own, servicesBy } = seen();
+      const isSeen = (name: string) => servicesBy.named(name).length > 0;
+      return {
+        certificates: certificates
+          .filter(({ id }) => own.has(id))
+          .map((one) => ({ ...one, services: one.services.filter(isSeen) })),
+      };
+    },
+  } satisfies Partial<Control>;
+}
+
+function limitedStreams({ caller, view, visible, checked }: LimitedCall, find: Finders) {
+  return {
+    watch: (request, call) => visible().watch(request, call),
+    serviceConnections: (request, call) => checked().serviceConnections(find.seenService(request), call),
+    logs: ({ selector, options }, call) => {
+      const serviceIds = selector.serviceIds.map((reference) => find.seenService({ reference }).reference);
+      const taskIds = selector.taskIds.map((reference) => find.task({ reference }).reference);
+      return checked().logs({ selector: { serviceIds, taskIds }, options }, call);
+    },
+    async *events(request, call) {
+      for await (const { events } of checked().events(request, call))
+        yield { events: visibleEvents(view(), caller, events) };
+    },
+  } satisfies Partial<Control>;
+}
+
+function limitedServiceChanges({ caller, view, checked, proveImages }: LimitedCall, find: Finders) {
+  const withOwnMoves = (plan: PlanResponse): PlanResponse => {
+    const { servicesBy } = visibleView(view(), caller);
+    const isSeen = (name: string) => name === plan.service?.spec.name || servicesBy.named(name).length > 0;
+    return { ...plan, moves: plan.moves.filter(({ serviceName }) => isSeen(serviceName)) };
+  };
+  return {
+    createService: async (request, call) => {
+      await proveImages([request]);
+      return checked().createService(request, call);
+    },
+    updateService: async (request, call) => {
+      const own = find.ownService(request);
+      await proveImages([own]);
+      const { spec } = own;
+      const current = view().services.get(own.reference)?.spec;
+      const isMasked =
+        spec !== undefined && containerNamed(spec.task) !== undefined && hasHiddenPasswords(spec);
+      return checked().updateService(isMasked ? { ...own, spec: withPasswords(spec, current) } : own, call);
+    },
+    removeService: (request, call) => checked().removeService(find.ownService(request), call),
+    rebalanceService: (request, call) => checked().rebalanceService(find.ownService(request), call),
+    runService: (request, call) => checked().runService(find.ownService(request), call),
+    suspendService: (request, call) => checked().suspendService(find.ownService(request), call),
+    promoteService: (request, call) => checked().promoteService(find.ownService(request), call),
+    abortService: (request, call) => checked().abortService(find.ownService(request), call),
+    rollBackService: (request, call) => checked().rollBackService(find.ownService(request), call),
+    planRollBack: async (request, call) =>
+      withOwnMoves(await checked().planRollBack(find.seenService(request), call)),
+    planChange: async ({ createService, updateService, updateNode, removeService }, call) => {
+      if (updateNode !== undefined) throw denied(caller, 'plan a change of a node', SWARM_OPERATOR);
+      const request = {
+        ...(createService && { createService }),
+        ...(updateService && { updateService: find.ownService(updateService) }),
+        ...(removeService && { removeService: find.ownService(removeService) }),
+      };
+      await proveImages([createService ?? updateService ?? {}]);
+      return withOwnMoves(await checked().planChange(request, call));
+    },
+  } satisfies Partial<Control>;
+}
+
+function limitedStackChanges({ caller, checked, proveImages }: LimitedCall, find: Finders) {
+  const ownStack = (name: string) => requireDeployer(caller, { stack: name }, `change the stack ${name}`);
+  const ownFile = <Request extends FileRequest>(request: Request): Request => {
+    const file = find.file(request);
+    requireAbility(caller, 'deploy', { stack: stackOf(file) }, `change the ${file.kind} "${file.spec.name}"`);
+    return { ...request, reference: fileIdOf(file.id) };
+  };
+  return {
+    createNetwork: (request, call) => checked().createNetwork(request, call),
+    removeNetwork: (request, call) => {
+      const network = find.network(request);
+      requireAbility(
+        caller,
+        'deploy',
+        { stack: stackOf(network) },
+        `remove the network "${network.spec.name}"`,
+      );
+      return checked().removeNetwork({ reference: network.id }, call);
+    },
+    createFile: (request, call) => checked().createFile(request, call),
+    updateFile: (request, call) => checked().updateFile(ownFile(request), call),
+    removeFile: (request, call) => checked().removeFile(ownFile(request), call),
+    deployStack: async (request, call) => {
+      ownStack(request.name);
+      await proveImages(request.services);
+      return checked().deployStack(request, call);
+    },
+    planStack: async (request, call) => {
+      ownStack(request.name);
+      await proveImages(request.services);
+      return checked().planStack(request, call);
+    },
+    removeStack: (request, call) => {
+      ownStack(request.reference);
+      return checked().removeStack(request, call);
+    },
+  } satisfies Partial<Control>;
+}
+
+export function limitedControl(limited: LimitedCall): Partial<Control> {
+  const find = createFinders(limited);
+  return {
+    ...limitedReads(limited, find),
+    ...limitedStreams(limited, find),
+    ...limitedServiceChanges(limited, find),
+    ...limitedStackChanges(limited, find),
+  };
+}
+
+type AnyHandler = (request: unknown, call: Call) => unknown;
+
+/** The passwords of volumes belong to the operator who wrote them. */
+export async function masked<Response>(caller: Caller, answer: Response): Promise<Awaited<Response>> {
+  const response = await answer;
+  const isViewer = !hasPermission(caller, 'deploy');
+  return isViewer || hasVolumeOptions(response)
+    ? (withoutPasswords(response, isViewer) as Awaited<Response>)
+    : response;
+}
+
+export function answerLimited(
+  limited: LimitedCall,
+  name: keyof Control,
+  request: unknown,
+  call: Call,
+): unknown {
+  const method = controlMethods[name];
+  const handler = limitedControl(limited)[name] as AnyHandler | undefined;
+  if (handler === undefined) throw refusalOf(call.caller, method, SWARM_OPERATOR);
+  const answer = handler(request, call);
+  return method.kind === 'unary' ? masked(call.caller, answer) : answer;
+}
