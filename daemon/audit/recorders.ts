@@ -1,4 +1,3 @@
-import type { ObjectChange } from '../../proto/method.ts';
 // Decides which calls get an entry. The node at which a call enters writes it. A leader that changes the store for
 // another manager writes the same entry again with the changes, and readers keep that one.
 
@@ -12,6 +11,7 @@ import { stackOf } from '../../lib/text/labels.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { isForwarded } from '../../manager/ca/authenticate.ts';
 import type { AuditEntry, Caller } from '../../proto/messages.ts';
+import type { ObjectChange } from '../../proto/method.ts';
 import { type Call, type Method, methodName } from '../../proto/method.ts';
 import { type Recorder, TRAIL_HEADER } from '../../proto/recorder.ts';
 import { describeChanges, ownActionOf } from './core/changes.ts';

@@ -62,7 +62,7 @@ async function leave({ query, call }: DockerRequest, { local }: NodeCalls): Prom
 async function update(request: DockerRequest, { control }: NodeCalls): Promise<Answer> {
   const { query, call } = request;
   const version = versionOf(query.text('version'), 'swarm');
-  const current = await control.getCluster({}, call);
+  const current = await control.getCluster({ withoutTokens: true }, call);
   const body = await request.body();
   const spec = parseClusterSpec(body, current.spec);
   await control.updateCluster(
@@ -100,7 +100,7 @@ export async function swarmInfo({ local, control }: NodeCalls, call: Call): Prom
   if (noManager(info) !== undefined || info.swarmState !== 'active') return swarmInfoJson(info, undefined);
   try {
     const [cluster, { nodes }, { isRunning }] = await Promise.all([
-      control.getCluster({}, call),
+      control.getCluster({ withoutTokens: true }, call),
       control.listNodes({}, call),
       control.getRootRotation({}, call),
     ]);
@@ -119,7 +119,7 @@ async function listNodes({ query, call }: DockerRequest, { control }: NodeCalls)
   const isWanted = nodeFilter(filtersOf(query.text('filters'), NODE_FILTERS));
   const [{ nodes }, { rootCertificatePem }] = await Promise.all([
     control.listNodes({}, call),
-    control.getCluster({}, call),
+    control.getCluster({ withoutTokens: true }, call),
   ]);
   return { kind: 'json', value: nodes.filter(isWanted).map((node) => nodeJson(node, rootCertificatePem)) };
 }
@@ -127,7 +127,7 @@ async function listNodes({ query, call }: DockerRequest, { control }: NodeCalls)
 async function inspectNode({ parameters, call }: DockerRequest, { control }: NodeCalls): Promise<Answer> {
   const [node, { rootCertificatePem }] = await Promise.all([
     control.getNode({ reference: parameters.id ?? '' }, call),
-    control.getCluster({}, call),
+    control.getCluster({ withoutTokens: true }, call),
   ]);
   return { kind: 'json', value: nodeJson(node, rootCertificatePem) };
 }

@@ -2,14 +2,15 @@ import { isLimited } from '../../lib/access/rights.ts';
 import type { Call } from '../../proto/method.ts';
 import { requireCurrentRights } from '../access/core/callers.ts';
 import { requireAllowedChanges } from '../access/core/check-changes.ts';
+import { noticingStore } from '../store/noticing-store.ts';
 import type { Store } from '../store/store.ts';
 
 /**
  * Returns the store through which one call makes its changes. Each transaction is checked against the state that it
  * changes. See {@link requireAllowedChanges} for `provenImages`.
  */
-export function storeOfCall(store: Store, { caller }: Call, provenImages: ReadonlySet<string>): Store {
-  return {
+export function storeOfCall(store: Store, { caller, trail }: Call, provenImages: ReadonlySet<string>): Store {
+  const checked: Store = {
     view: () => store.view(),
     watch: (listener) => store.watch(listener),
     update: (decide) =>
@@ -20,4 +21,5 @@ export function storeOfCall(store: Store, { caller }: Call, provenImages: Readon
         return changes;
       }),
   };
+  return trail === undefined ? checked : noticingStore(checked, trail.changed);
 }

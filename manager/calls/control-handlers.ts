@@ -139,9 +139,9 @@ function handlersOver(options: HandlerParts): Control {
     ...api,
     ...options.root,
     ...options.accounts,
-    getCluster: async (_, { caller }) => {
+    getCluster: async ({ withoutTokens }, { caller }) => {
       const cluster = await api.getCluster();
-      return hasPermission(caller, 'administer')
+      return hasPermission(caller, 'administer') && withoutTokens !== true
         ? cluster
         : { ...cluster, joinTokens: { worker: '', manager: '' } };
     },

@@ -41,6 +41,8 @@ describe('the audit log of a swarm', { skip }, () => {
       );
       assert.equal(found.length, 2, found.join('\n'));
       assert.ok(found.every((line) => line.startsWith(`socket ${follower} cli deploy allowed`)));
+      assert.match(found[0] ?? '', /created service\/shop_db: replicas 2, image hello-web:1/);
+      assert.match(found[1] ?? '', /updated service\/shop_db: replicas 2 -> 1, env PASSWORD$/);
     }
   });
 
@@ -73,9 +75,16 @@ describe('the audit log of a swarm', { skip }, () => {
     await eventually('the removal', async () =>
       (await requireSkep(cluster, 'h1', 'service', 'ls', '-q')) === '' ? '' : 'not yet',
     );
+    assert.deepEqual(
+      (await lines('h2', '{{.User}} {{.Verb}} {{.Object}}', '--object', 'service/shop_db')).at(-1),
+      'socket remove stack/shop',
+    );
+    await requireSkep(cluster, 'h2', 'info');
+    await requireSkep(cluster, 'h2', 'swarm', 'join-token', 'worker');
     const all = await requireSkep(cluster, 'h2', 'audit', '--format', 'json');
     assert.doesNotMatch(all, new RegExp(`${SECRET}|SWMTKN`));
     assert.equal(all.match(/"Verb":"admit"/g)?.length, 2);
+    assert.equal(all.match(/"Count":1,.*"Node":"h2".*"Verb":"read-tokens"/g)?.length, 1);
     const ids = await lines('h2', '{{.ID}}');
     const { stdout, stderr } = await skep(cluster, 'h2', 'audit', '--format', '{{.ID}}', '--limit', '4');
     const older = await lines('h1', '{{.ID}}', '--before', /--before (\S+)/.exec(stderr)?.[1] ?? '');

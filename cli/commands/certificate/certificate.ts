@@ -76,7 +76,7 @@ export function addCertificate(program: SkepCommand, context: Context): void {
     .command('ca')
     .description('Display the root CA that browsers need to trust certificates signed by the cluster');
   caCommand.action(async () => {
-    const { rootCertificatePem } = await context.control().getCluster({});
+    const { rootCertificatePem } = await context.control().getCluster({ withoutTokens: true });
     context.terminal.writeOut(`${rootCertificatePem.trimEnd()}\n`);
   });
 }

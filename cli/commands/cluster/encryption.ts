@@ -85,7 +85,7 @@ interface Manager {
 
 /** Returns why the swarm has not arrived at its setting with all pairs of nodes connected; empty if it has. */
 async function findProblem({ node }: Manager): Promise<string> {
-  const cluster = await node.control().getCluster({});
+  const cluster = await node.control().getCluster({ withoutTokens: true });
   const { nodes } = await node.control().listNodes({});
   const isOn = cluster.spec.encrypt === true;
   const pairs = isOn ? unreachedPairs(nodes).map((pair) => pair.map(nodeName).join(' and ')) : [];
@@ -104,7 +104,7 @@ export async function awaitEncryption(manager: Manager): Promise<void> {
     const problem = await findProblem(manager);
     goodAnswers = problem === '' ? goodAnswers + 1 : 0;
     if (problem === '' || Date.now() < deadlineMs) continue;
-    const { spec } = await manager.node.control().getCluster({});
+    const { spec } = await manager.node.control().getCluster({ withoutTokens: true });
     const isOn = spec.encrypt === true;
     throw new SkepError(
       'UNAVAILABLE',
@@ -125,7 +125,7 @@ export async function setEncryption(
   encrypt: boolean,
 ): Promise<void> {
   const control = manager.node.control();
-  const cluster = await control.getCluster({});
+  const cluster = await control.getCluster({ withoutTokens: true });
   const { spec, version } = cluster;
   if ((spec.encrypt === true) !== encrypt) {
     const rotations = { rotateWorkerToken: false, rotateManagerToken: false, rotateUnlockKey: false };

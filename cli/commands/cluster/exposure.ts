@@ -69,7 +69,10 @@ export async function warnOfExposure(
   { servers, manager, encrypts }: ClusterUp,
 ): Promise<void> {
   const control = manager.node.control();
-  const [{ spec }, { nodes }] = await Promise.all([control.getCluster({}), control.listNodes({})]);
+  const [{ spec }, { nodes }] = await Promise.all([
+    control.getCluster({ withoutTokens: true }),
+    control.listNodes({}),
+  ]);
   // Only the managers know the public address of a router.
   const seen = nodes.map(({ status }) => status.address).filter(isPublicAddress);
   const sources = [...new Set([...servers.flatMap(knownAddresses), ...seen])];

@@ -36,7 +36,7 @@ async function startSwarm(context: Context, server: PlacedServer, spec: ClusterS
 /** Throws when `--default-addr-pool` differs from the pools of the existing swarm, which cannot change. */
 async function requireSamePools(manager: Server, flags: Flags): Promise<void> {
   if (listFlag(flags, 'defaultAddrPool').length === 0) return;
-  const { spec } = await manager.node.control().getCluster({});
+  const { spec } = await manager.node.control().getCluster({ withoutTokens: true });
   const poolsOf = (each: ClusterSpec) =>
     [...each.defaultAddressPools, each.defaultAddressPool6 ?? []].flat().join(', ');
   if (poolsOf(applyClusterFlags(spec, flags)) === poolsOf(spec)) return;
@@ -157,7 +157,10 @@ function fixedAddressOf(
 async function readSwarm(manager: Server | undefined) {
   if (manager === undefined) return { spec: DEFAULT_CLUSTER_SPEC, addresses: [] };
   const control = manager.node.control();
-  const [{ spec }, { nodes }] = await Promise.all([control.getCluster({}), control.listNodes({})]);
+  const [{ spec }, { nodes }] = await Promise.all([
+    control.getCluster({ withoutTokens: true }),
+    control.listNodes({}),
+  ]);
   return { spec, addresses: nodes.flatMap(({ description }) => description?.dataPathAddress ?? []) };
 }
 

@@ -98,7 +98,7 @@ async function setHeartbeat(cluster: Context, fromMs: number, heartbeatPeriodMs:
   const unchanged = { rotateWorkerToken: false, rotateManagerToken: false, rotateUnlockKey: false };
   for (;;) {
     try {
-      const { version, spec } = await cluster.control().getCluster({});
+      const { version, spec } = await cluster.control().getCluster({ withoutTokens: true });
       // A period that the user has set meanwhile stays.
       if (spec.heartbeatPeriodMs !== fromMs) return;
       await cluster.control().updateCluster({ version, spec: { ...spec, heartbeatPeriodMs }, ...unchanged });
@@ -112,7 +112,7 @@ async function setHeartbeat(cluster: Context, fromMs: number, heartbeatPeriodMs:
 
 /** Lengthens the heartbeat period. The saved cluster has the usual one, so that a later run can restore it. */
 async function lengthenHeartbeat(cluster: Context, name: string): Promise<void> {
-  const { heartbeatPeriodMs } = (await cluster.control().getCluster({})).spec;
+  const { heartbeatPeriodMs } = (await cluster.control().getCluster({ withoutTokens: true })).spec;
   if (heartbeatPeriodMs >= LONG_HEARTBEAT_MS) return;
   const saved = requireCluster(cluster, name).cluster;
   await saveCluster(cluster, name, { ...saved, usualHeartbeatMs: heartbeatPeriodMs });

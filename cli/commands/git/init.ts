@@ -50,7 +50,7 @@ async function writeSettings(folder: string, flags: Flags): Promise<void> {
 async function init(context: Context, name: string, flags: Flags): Promise<void> {
   requireName('application', name);
   // Fails early on a node that is not a manager, because only managers can deploy.
-  await context.control().getCluster({});
+  await context.control().getCluster({ withoutTokens: true });
   const folder = join(homedir(), `${name}.git`);
   const isNew = !existsSync(folder);
   // For the address `HOST:NAME`, git would use a repository in ~/NAME instead of ~/NAME.git.

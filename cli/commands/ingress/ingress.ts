@@ -92,7 +92,7 @@ async function list(context: Context, options: ListOptions): Promise<void> {
     control.listServices({}),
     control.listNodes({}),
     control.listNetworks({}),
-    control.getCluster({}),
+    control.getCluster({ withoutTokens: true }),
     control.listTasks({ serviceReferences: [], nodeReferences: [], desiredRunning: true }),
   ]);
   const hasCertificates = nodes.every(

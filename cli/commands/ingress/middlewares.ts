@@ -93,7 +93,7 @@ function readSource(context: Context, words: readonly string[], flags: Flags): P
 
 /** Stores the changed middlewares, and returns the names of the earlier ones. */
 async function change(context: Context, next: (stored: Labels) => Labels): Promise<readonly string[]> {
-  const { version, spec } = await context.control().getCluster({});
+  const { version, spec } = await context.control().getCluster({ withoutTokens: true });
   const stored = spec.ingress ?? BLANK_INGRESS_SPEC;
   const ingress = { ...stored, middlewares: next(stored.middlewares) };
   const unrotated = { rotateWorkerToken: false, rotateManagerToken: false, rotateUnlockKey: false };
@@ -175,7 +175,7 @@ const FILTERS: FilterTests<Middleware> = {
 };
 
 async function list(context: Context, options: ListOptions): Promise<void> {
-  const { spec } = await context.control().getCluster({});
+  const { spec } = await context.control().getCluster({ withoutTokens: true });
   const rows = filterRows(middlewaresOf(spec.ingress?.middlewares ?? {}), options.filter ?? [], FILTERS);
   context.terminal.writeOut(
     formatList(isTable(options) ? COLUMNS : FIELDS, rows, options, ({ name }) => name),

@@ -96,7 +96,9 @@ async function inspect(
   const nodes = await forEachReference(context, references, (reference) => getNode(context, reference));
   // Only templates show the certificate.
   const needsCertificate = options.format !== undefined && /TLSInfo|json/.test(options.format);
-  const certificate = needsCertificate ? (await context.control().getCluster({})).rootCertificatePem : '';
+  const certificate = needsCertificate
+    ? (await context.control().getCluster({ withoutTokens: true })).rootCertificatePem
+    : '';
   const view = (node: Node) => inspected('node', node, nodeJson(node, certificate));
   const text =
     options.pretty === true ? nodes.map(pretty).join('\n') : formatInspection(nodes, options.format, view);

@@ -118,7 +118,7 @@ function unfinishedError(progress: Progress): SkepError {
 
 async function readProgress(context: Context): Promise<Progress> {
   // The stage is read first, so that the reports are at least as new.
-  const cluster = await context.control().getCluster({});
+  const cluster = await context.control().getCluster({ withoutTokens: true });
   return { cluster, nodes: (await context.control().listNodes({})).nodes };
 }
 

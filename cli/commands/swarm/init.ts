@@ -140,7 +140,8 @@ async function init(context: Context, flags: Flags): Promise<void> {
         "To use another range, run 'skep swarm leave --force', then 'skep swarm init --default-addr-pool 172.16.0.0/16'.\n",
     );
   }
-  if (request.spec.encrypt === true) requireStoredEncryption(flags, await context.control().getCluster({}));
+  if (request.spec.encrypt === true)
+    requireStoredEncryption(flags, await context.control().getCluster({ withoutTokens: true }));
   else if (!forceNewCluster) await warnOfPlainTraffic(context);
 }
 

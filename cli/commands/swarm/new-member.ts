@@ -80,7 +80,7 @@ export async function awaitHandshakes(context: Context): Promise<void> {
 export async function warnAfterRestore(context: Context): Promise<void> {
   const cluster = await context
     .control()
-    .getCluster({})
+    .getCluster({ withoutTokens: true })
     .catch(() => undefined);
   if (cluster === undefined) return;
   if (!usesEncryption(cluster)) return warnOfPlainTraffic(context);

@@ -75,7 +75,7 @@ async function update(context: Context, flags: Flags): Promise<void> {
   if (Object.keys(flags).length === 0) {
     throw new UsageError('nothing to update', 'see skep swarm update --help');
   }
-  const cluster = await context.control().getCluster({});
+  const cluster = await context.control().getCluster({ withoutTokens: true });
   const ingress = applyIngressFlags(cluster.spec.ingress, flags);
   const spec = { ...applyClusterFlags(cluster.spec, flags), ...(ingress === undefined ? {} : { ingress }) };
   const acmeBinding = await readAcmeBinding(flags);
@@ -224,7 +224,7 @@ async function awaitRotation(context: Context, first: RootRotationStatus, quiet:
 }
 
 async function showRoot(context: Context): Promise<void> {
-  const { rootCertificatePem } = await context.control().getCluster({});
+  const { rootCertificatePem } = await context.control().getCluster({ withoutTokens: true });
   context.terminal.writeOut(`${rootCertificatePem.trimEnd()}\n`);
 }
 

@@ -46,7 +46,7 @@ export async function fetchUnlockKey(context: Context): Promise<string> {
 }
 
 async function rotate(context: Context): Promise<void> {
-  const { version, spec } = await context.control().getCluster({});
+  const { version, spec } = await context.control().getCluster({ withoutTokens: true });
   if (!spec.autolockManagers) {
     throw new SkepError('FAILED_PRECONDITION', 'cannot rotate the unlock key: autolock is not enabled', {
       help: 'enable it with skep swarm update --autolock=true',

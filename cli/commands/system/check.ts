@@ -41,7 +41,7 @@ async function askManagers(
   const settings = { timeoutMs: MANAGERS_TIMEOUT_MS };
   try {
     const [{ spec }, { networks }, { nodes }] = await Promise.all([
-      context.control().getCluster({}, settings),
+      context.control().getCluster({ withoutTokens: true }, settings),
       context.control().listNetworks({}, settings),
       context.control().listNodes({}, settings),
     ]);

@@ -87,7 +87,7 @@ async function managerLines(context: Context, { clusterId, quorum }: NodeInfo): 
   try {
     const [{ nodes }, cluster] = await Promise.all([
       context.control().listNodes({}, settings),
-      context.control().getCluster({}, settings),
+      context.control().getCluster({ withoutTokens: true }, settings),
     ]);
     const managers = nodes.filter((node) => node.spec.role === 'manager').length;
     return [
@@ -220,7 +220,7 @@ async function swarmOf(context: Context, info: NodeInfo, timeoutMs: number): Pro
   const settings = { timeoutMs };
   try {
     const [cluster, { nodes }, { isRunning }] = await Promise.all([
-      control.getCluster({}, settings),
+      control.getCluster({ withoutTokens: true }, settings),
       control.listNodes({}, settings),
       control.getRootRotation({}, settings),
     ]);
@@ -343,7 +343,7 @@ export async function readPlan(context: Context): Promise<UpgradePlan> {
     control.listNodes({}),
     control.listServices({}),
     control.listTasks(everything),
-    control.getCluster({}),
+    control.getCluster({ withoutTokens: true }),
     volumesOfCluster(context),
   ]);
   return planUpgrade({

@@ -1,14 +1,14 @@
-import { mainContainerOf } from '../../../lib/services/sidecars.ts';
-import type { ObjectChange } from '../../../proto/method.ts';
 // What an entry says about a transaction: the names of the settings that differ, and values only from the lists here.
 
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Cluster, Service, ServiceSpec, StoreObject } from '../../../lib/domain/objects.ts';
 import { dataDifferences, isSameData } from '../../../lib/same-data.ts';
 import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { describeDifferences, type SettingDifference } from '../../../lib/settings/differences.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import type { AuditChange, AuditSetting } from '../../../proto/messages.ts';
+import type { ObjectChange } from '../../../proto/method.ts';
 
 /** Describing more would only take time, because they do not fit into an entry. */
 const MAX_OBJECTS = 200;
@@ -51,7 +51,8 @@ function serviceSettings(before: ServiceSpec | undefined, after: ServiceSpec): r
     if (!HARMLESS_OF_SERVICES.has(setting?.path ?? '')) return [{ name }];
     return [withValues(name, before === undefined ? '' : removed.join(' '), added.join(' '))];
   };
-  return describeDifferences(dataDifferences(old, after)).flatMap(describe);
+  const settings = describeDifferences(dataDifferences(old, after)).flatMap(describe);
+  return settings.sort((left, right) => Number('after' in right) - Number('after' in left));
 }
 
 function specSettings(before: unknown, after: unknown): readonly AuditSetting[] {
