@@ -247,6 +247,7 @@ function createTaskImageSupply(
 ): ImageSupply {
   const resolve = createImageResolver(engine.registry, clock, REGISTRY_TIMEOUT_MS);
   return createImageSupply({
+    clock,
     images: engine.images,
     puller: engine.puller,
     fetcher,

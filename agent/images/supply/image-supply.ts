@@ -4,9 +4,10 @@ import {
   imageMessage,
   type RegistryLogin,
 } from '../../../lib/domain/image.ts';
-import { describeError, SkepError, toSkepError } from '../../../lib/errors.ts';
+import { describeError, hasCode, SkepError, toSkepError } from '../../../lib/errors.ts';
 import { parseReference } from '../../../lib/images/image-reference.ts';
-import type { Log } from '../../../lib/seams.ts';
+import type { Clock, Log } from '../../../lib/seams.ts';
+import { pause } from '../../../platform/system-clock.ts';
 import { unlessCancelled } from '../../../registry/cancellation.ts';
 import type { ImagePuller } from '../pull/image-puller.ts';
 import type { Image, ImageStore } from '../store/image-store.ts';
@@ -36,6 +37,7 @@ export interface SupplyDependencies {
   readonly locate: Locate;
   readonly resolve: ResolveDigest;
   readonly loginOf: LoginOf;
+  readonly clock: Clock;
   readonly log: Log;
 }
 
@@ -74,13 +76,38 @@ function underHeadline(headline: string, onProgress: OnProgress): OnProgress {
   };
 }
 
-async function fromNodes(
-  { fetcher, locate }: SupplyDependencies,
+/** Covers an election and the node's new session. */
+const LEADER_PATIENCE_MS = 15_000;
+const LOCATE_AGAIN_MS = 250;
+
+/** Waits for a new leader if the image is pinned by its ID, because no registry can stand in for the nodes then. */
+async function findSources(
+  { locate, clock }: SupplyDependencies,
   step: Extract<SupplyStep, { kind: 'nodes' }>,
-  { request, onProgress, signal }: Attempt,
+  { request, signal }: Attempt,
+): Promise<readonly ImageSource[]> {
+  const deadlineMs = clock.nowMs() + LEADER_PATIENCE_MS;
+  for (;;) {
+    try {
+      return await locate({ digest: step.digest, reference: step.name }, signal);
+    } catch (thrown) {
+      const mayWait = request.imageId !== undefined && clock.nowMs() < deadlineMs;
+      if (!mayWait || !hasCode(thrown, 'UNAVAILABLE')) throw thrown;
+    }
+    await pause(clock, LOCATE_AGAIN_MS);
+    signal.throwIfAborted();
+  }
+}
+
+async function fromNodes(
+  dependencies: SupplyDependencies,
+  step: Extract<SupplyStep, { kind: 'nodes' }>,
+  attempt: Attempt,
 ): Promise<Image> {
+  const { fetcher } = dependencies;
+  const { request, onProgress, signal } = attempt;
   if (fetcher === null) throw new SkepError('NOT_FOUND', 'this node does not get images from other nodes');
-  const sources = await locate({ digest: step.digest, reference: step.name }, signal);
+  const sources = await findSources(dependencies, step, attempt);
   if (sources.length === 0) throw new SkepError('NOT_FOUND', 'no other node has the image');
   const [first] = sources;
   const where = sources.length === 1 ? `node ${first?.hostname ?? ''}` : `${sources.length} nodes`;

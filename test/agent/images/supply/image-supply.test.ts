@@ -8,6 +8,7 @@ import { createImageSupply } from '../../../../agent/images/supply/image-supply.
 import type { FetchRequest, ImageSource } from '../../../../agent/images/transfer/image-fetcher.ts';
 import type { ImageProgress, RegistryLogin } from '../../../../lib/domain/image.ts';
 import { SkepError } from '../../../../lib/errors.ts';
+import { systemClock } from '../../../../platform/system-clock.ts';
 import { DIGEST, ID, image, OTHER_ID } from '../../../samples/image.ts';
 
 const LOGIN: RegistryLogin = {
@@ -31,10 +32,12 @@ interface Setup {
   readonly fetch?: (request: FetchRequest, signal: AbortSignal) => Promise<Image>;
   /** The digest of every tag in the registry; without it, the registry does not answer. */
   readonly newest?: string;
+  /** The number of requests that find no leader. */
+  readonly leaderless?: number;
 }
 
 /** Creates a supply with simulated nodes and registry, and a list of the requests to them. */
-function open({ images = [], sources = [], login = null, pull, fetch, newest }: Setup) {
+function open({ images = [], sources = [], login = null, pull, fetch, newest, leaderless = 0 }: Setup) {
   const requests: unknown[][] = [];
   const supply = createImageSupply({
     images: {
@@ -57,6 +60,7 @@ function open({ images = [], sources = [], login = null, pull, fetch, newest }: 
     },
     locate: async ({ digest, reference }) => {
       requests.push(['locate', digest || reference]);
+      if (requests.length <= leaderless) throw new SkepError('UNAVAILABLE', 'no leader');
       return sources;
     },
     resolve: async (reference, own) => {
@@ -69,6 +73,7 @@ function open({ images = [], sources = [], login = null, pull, fetch, newest }: 
       if (login instanceof Error) throw login;
       return login;
     },
+    clock: systemClock,
     log: () => undefined,
   });
   return { supply, requests };
@@ -138,6 +143,12 @@ describe('the image of a task', () => {
       assert.equal(error.message, `cannot pull ${PINNED.reference}: connection refused`);
       return true;
     });
+  });
+
+  it('waits for a new leader if it is pinned by ID', async () => {
+    const { supply } = open({ sources: [N2], leaderless: 1, fetch: async () => image() });
+    const supplied = await supply.obtain({ ...PINNED, reference: 'web:1', imageId: ID }, listener().options);
+    assert.equal(supplied.image.id, ID);
   });
 
   it('is not requested from a registry if it is pinned by ID and no node has it', async () => {
