@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { lstatSync, type Stats } from 'node:fs';
+import { SkepError, systemCodeOf } from '../../lib/errors.ts';
 import { fromByteString, TAR_END } from '../../platform/archive/core/tar-codec.ts';
 import { childrenOf, fileParts, gatherPieces, headerOf, linkTarget, pathBuffer } from './pack-parts.ts';
 
@@ -54,7 +55,7 @@ function entriesOf(root: string, folder: string, filter: ContextFilter): readonl
     .reverse();
 }
 
-function* members<Part>(
+function* walk<Part>(
   root: string,
   filter: ContextFilter,
   onSkip: (path: string) => void,
@@ -80,6 +81,19 @@ function* members<Part>(
       yield writer.link(name, status, linkTarget(path));
     } else if (status.isFile()) yield* writer.file(path, name, status);
     else if (!status.isSocket()) onSkip(fromByteString(name));
+  }
+}
+
+/** Like `walk`. Throws PERMISSION_DENIED with advice for a file that the user cannot read. */
+function* members<Part>(...input: Parameters<typeof walk<Part>>): Generator<Part> {
+  try {
+    yield* walk(...input);
+  } catch (thrown) {
+    if (systemCodeOf(thrown) !== 'EACCES') throw thrown;
+    const { path } = thrown as NodeJS.ErrnoException;
+    throw new SkepError('PERMISSION_DENIED', `cannot read ${path} in the build context: permission denied`, {
+      help: 'exclude it in .dockerignore, or make it readable',
+    });
   }
 }
 

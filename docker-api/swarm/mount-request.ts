@@ -1,6 +1,7 @@
 import type { BindRecursion, Mount, VolumeDriver } from '../../lib/domain/container-spec.ts';
 import { UsageError } from '../../lib/errors.ts';
 import { readTmpfsOptions } from '../../lib/specification/mount.ts';
+import { STACK_LABEL } from '../../lib/text/labels.ts';
 import { PROPAGATIONS } from '../../lib/validation/mount.ts';
 import { canBeDriver, LOCAL_DRIVER, volumeDriver } from '../../lib/validation/volume-driver.ts';
 import { type Fields, wrongKind } from '../json/fields.ts';
@@ -55,6 +56,9 @@ function volumeOf(mount: Fields, common: Common, warn: Warn): Mount {
   const options = partOf(mount, 'VolumeOptions');
   const driver = options && driverOf(options, warn);
   const subpath = options?.text('Subpath') ?? '';
+  // `docker stack deploy` adds its own label to every volume.
+  if (Object.keys(options?.textMap('Labels') ?? {}).some((name) => name !== STACK_LABEL))
+    warn(`${mount.path}.VolumeOptions.Labels: no effect: a volume gets labels only from volume create`);
   return {
     kind: 'volume',
     source: mount.text('Source'),

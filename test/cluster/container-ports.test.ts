@@ -206,6 +206,13 @@ describe('ports and networks of single containers', { skip }, () => {
     assert.match(await must('exec shop-web-1 ip route get 192.0.2.1'), /src 172\.29\.7\./);
   });
 
+  it('refuses a project with the network of a stack', async () => {
+    await must('network create -d overlay mall_default');
+    const file = JSON.stringify({ services: { web: { image: IMAGE } } });
+    const { output } = await runLine(cluster, 'h1', `echo '${file}' | skep compose -p mall -f - up -d`);
+    assert.match(output, /mall_default belongs to the swarm.*-p NAME/s);
+  });
+
   it("refuses an overlapping subnet with Docker's status", async () => {
     await must('network create -d bridge --subnet 172.27.0.0/24 first');
     const body = JSON.stringify({ Name: 'second', IPAM: { Config: [{ Subnet: '172.27.0.0/25' }] } });

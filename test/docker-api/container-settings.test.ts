@@ -68,6 +68,16 @@ describe("settings of containers in Docker's API", { skip }, () => {
     assert.match(JSON.parse(text).Warnings.join(), /endpoint\.ifname" for network bridge has no effect/);
   });
 
+  it('warns that labels of a mount have no effect', async () => {
+    const Mounts = [{ Type: 'volume', Target: '/v', VolumeOptions: { Labels: { keep: '' } } }];
+    const { text } = await post('/containers/create', {
+      Image: 'box',
+      ...shell('true'),
+      HostConfig: { Mounts },
+    });
+    assert.match(JSON.parse(text).Warnings.join(), /VolumeOptions\.Labels: no effect/);
+  });
+
   it('creates the working directory in a read-only root', async () => {
     const body = {
       ...shell('pwd; touch x 2>&1'),

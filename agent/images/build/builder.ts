@@ -2,6 +2,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describeError, invalidArgument, SkepError } from '../../../lib/errors.ts';
+import { isDigest } from '../../../lib/images/image-reference.ts';
 import { formatPlatform } from '../../../lib/images/platform.ts';
 import { createKeyLocks, createSlots } from '../../../platform/slots.ts';
 import type { BuildHeader } from '../../../proto/messages.ts';
@@ -117,14 +118,21 @@ async function finishImage(session: BuildSession, built: StageState): Promise<Im
 /** Returns a function that supplies each image once per build. */
 function suppliedImages(
   dependencies: BuildDependencies,
-  { header, inputs, signal }: Pick<BuildSession, 'header' | 'inputs' | 'signal'>,
+  { header, inputs, reporter, signal }: Pick<BuildSession, 'header' | 'inputs' | 'reporter' | 'signal'>,
   hold: (imageId: string) => void,
 ): BuildSession['image'] {
   const supplied = new Map<string, Promise<Image>>();
   return (reference, platform, onProgress) => {
     const key = `${platform} ${reference}`;
     const options = { platform, pull: header.pull, login: inputs.login, onProgress, signal };
-    const image = supplied.get(key) ?? dependencies.supplyImage(reference, options);
+    const warnIfNotPulled = (found: Image): Image => {
+      if (header.pull && found.digests.length === 0 && !isDigest(reference))
+        reporter.warn([
+          `--pull skips ${reference}, which was built or loaded on this node; to replace it: skep pull ${reference}`,
+        ]);
+      return found;
+    };
+    const image = supplied.get(key) ?? dependencies.supplyImage(reference, options).then(warnIfNotPulled);
     supplied.set(key, image);
     return image.then((found) => {
       hold(found.id);
@@ -181,7 +189,7 @@ async function runBuild(
     platform: options.platform,
     signal,
     hold,
-    image: suppliedImages(dependencies, { header, inputs, signal }, hold),
+    image: suppliedImages(dependencies, { header, inputs, reporter, signal }, hold),
   };
   try {
     const state = await buildStages(session, dockerfile, plan, options);

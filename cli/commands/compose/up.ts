@@ -300,6 +300,11 @@ async function createNetworks(context: Context, project: DesiredProject): Promis
     );
     // Earlier versions left the options out, so only those that change the network count.
     if (isSame && isSameData(bridgeOptionsOf(spec.options), bridgeOptionsOf(before.options))) continue;
+    if (before.driver === 'overlay' && spec.driver !== 'overlay') {
+      throw failedPrecondition(`the network ${spec.name} belongs to the swarm, for example to a stack`, {
+        help: 'give the project another name with skep compose -p NAME',
+      });
+    }
     throw failedPrecondition(`the network ${spec.name} exists with different settings`, {
       help: 'remove it with skep compose down, and run up again',
     });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { chmod, link, mkdir, rm, symlink, utimes, writeFile } from 'node:fs/promises';
+import { chmod, link, mkdir, mkdtemp, rm, symlink, utimes, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { beforeEach, describe, it } from 'node:test';
@@ -138,4 +138,23 @@ describe('contextKey', () => {
     await writeFile(join(folder, 'Dockerfile'), 'FROM other');
     assert.equal(keyOf(soon(), filter), key);
   });
+});
+
+it('a build context names a folder that the user cannot read', {
+  skip: process.getuid?.() !== 0 && 'needs root',
+}, async (test) => {
+  // The temporary folder of the test run may only be open to root.
+  const root = await mkdtemp('/tmp/skep-context-');
+  test.after(() => rm(root, { recursive: true }));
+  await chmod(root, 0o755);
+  await mkdir(join(root, 'closed'), { mode: 0o700 });
+  process.seteuid?.(65_534);
+  try {
+    assert.throws(() => contextKey(root, EVERYTHING, () => undefined, 0), {
+      message: /cannot read \S+\/closed in the build context/,
+      help: /\.dockerignore/,
+    });
+  } finally {
+    process.seteuid?.(0);
+  }
 });

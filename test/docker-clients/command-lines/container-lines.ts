@@ -15,7 +15,7 @@ export const CONTAINER_LINES: readonly Line[] = [
   [
     'h1',
     "docker container ls --filter name=^/web$ --format '{{.Names}} {{.Ports}} {{.Mounts}} {{.Labels}}'",
-    /^web 0\.0\.0\.0:8081->80\/tcp, \[::\]:8081->80\/tcp data .*a=b/,
+    /^web 0\.0\.0\.0:8081->80\/tcp, \[?::\]?:8081->80\/tcp data .*a=b/,
   ],
   ['h1', 'docker container port web', /^80\/tcp -> 0\.0\.0\.0:8081$/m],
   ['h1', 'docker container logs web', /^started$/],

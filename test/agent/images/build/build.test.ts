@@ -188,6 +188,11 @@ COPY --from=files --parents --exclude=*.md sub/./**/e *.* /r/
     assert.deepEqual(modes, ['600', '711', '711', '711', '600']);
   });
 
+  it('warns that --pull skips an image that was made on the node', async () => {
+    const { messages } = await node.build('FROM box\n', {}, { pull: true });
+    assert.match(messages.flatMap(({ warnings }) => warnings).join(), /--pull skips box/);
+  });
+
   it('shows each warning once', async () => {
     const { messages } = await node.build('FROM box\nMAINTAINER me\nEXPOSE 8080:80\n');
     const warnings = messages.flatMap((message) => message.warnings);
