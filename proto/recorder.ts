@@ -8,13 +8,15 @@ export const TRAIL_HEADER = 'skep-trail';
 
 /** Something that happens at an entrance before there is a call. */
 export interface EntranceEvent {
-  /** `connect` is for a client that was turned away before it named a method. */
+  /** `connect` is for a client that was turned away before it reached a method. */
   readonly verb: 'login' | 'logout' | 'connect';
   /**
-   * With `way`, `address` and `proof`. After a failure, its kind is `stranger`, and it has a name only if that account
+   * With `way`, `address` and `proof`. If it has not proved who it is, its kind is `stranger`, and it has a name only if that account
    * exists, because people type passwords into the wrong field.
    */
   readonly caller: Caller;
+  /** The endpoint of Docker's API that the caller may not use, such as `POST /containers/{id}/stop`. */
+  readonly endpoint?: string;
   /** What was thrown; absent on success. Only its code is recorded. */
   readonly error?: unknown;
 }

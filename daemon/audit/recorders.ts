@@ -189,7 +189,8 @@ function recorderOf(journal: Journal, entrance: Entrance): Recorder {
         subject: subjectOf(method, undefined),
       }));
     },
-    record({ verb, caller, error }) {
+    record({ verb, caller, endpoint, error }) {
+      const details = endpoint === undefined ? {} : { endpoint };
       const outcome = error === undefined ? ALLOWED : outcomeOf(error);
       // A login is also refused after too many attempts.
       const isBlocked = outcome.errorCode === 'RESOURCE_EXHAUSTED';
@@ -199,7 +200,7 @@ function recorderOf(journal: Journal, entrance: Entrance): Recorder {
         ...result,
         caller,
         verb,
-        subject: { kind: 'swarm', ...NO_SUBJECT },
+        subject: { ...NO_SUBJECT, kind: 'swarm', details },
       }));
     },
   };

@@ -70,6 +70,15 @@ function identifyOrRecord(identify: IdentifyClient, socket: Socket, { recorder }
   }
 }
 
+function permitOrRecord(caller: Caller, route: Route, { recorder }: NodeCalls): void {
+  try {
+    requireRoutePermission(caller, route);
+  } catch (error) {
+    recorder.record({ verb: 'connect', caller, endpoint: `${route.method} ${route.path}`, error });
+    throw error;
+  }
+}
+
 function sendError(recipient: Recipient, thrown: unknown, statuses: Route['statuses']): void {
   const { request, response, isUpgrade } = recipient;
   const error = toSkepError(thrown);
@@ -108,7 +117,7 @@ async function serve(
   try {
     const caller = identifyOrRecord(identify, socket, node);
     const { route, version, parameters } = findRoute(request.method ?? 'GET', path);
-    requireRoutePermission(caller, route);
+    permitOrRecord(caller, route, node);
     statuses = route.statuses;
     const answer: Answer = await route.answer(
       {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { killHost } from '../../playground/playground.ts';
+import { execInHost, killHost } from '../../playground/playground.ts';
 import { duringSuite } from '../harness/during-suite.ts';
 import { awaitUp, bringUp, eventually, nodeOf, requireSkep, skep, skip } from './test-cluster.ts';
 
@@ -70,6 +70,42 @@ describe('the audit log of a swarm', { skip }, () => {
     assert.match(onWorker.stderr, /only the entries of node h3/);
   });
 
+  it('has the refusals of a token and of a wrong one', async () => {
+    const { follower, leader } = await managers();
+    const created = await requireSkep(
+      cluster,
+      leader,
+      'token',
+      'create',
+      'ci',
+      '--role',
+      'deployer',
+      '--stack',
+      'blog',
+    );
+    for (const token of [created.trim(), 'skep_wrong']) {
+      const words = [
+        'env',
+        `SKEP_TOKEN=${token}`,
+        'skep',
+        'service',
+        'create',
+        '-d',
+        '--name',
+        'shop_x',
+        '-l',
+        'com.docker.stack.namespace=shop',
+        'hello-web:1',
+      ];
+      // A follower must have applied the new token.
+      await requireSkep(cluster, follower, 'token', 'ls');
+      assert.equal((await execInHost(cluster.name, follower, words)).exitCode, 1);
+    }
+    const found = await lines(leader, '{{.User}} {{.Proof}} {{.Verb}} {{.Object}} {{.Stack}}', '--refused');
+    assert.deepEqual(found.slice(0, 1), ['ci token create service/shop_x shop']);
+    assert.match(found[1] ?? '', /^stranger /);
+  });
+
   it('has joins once, no secrets, and the same entries in pages', async () => {
     await requireSkep(cluster, 'h1', 'stack', 'rm', 'shop');
     await eventually('the removal', async () =>
@@ -82,7 +118,7 @@ describe('the audit log of a swarm', { skip }, () => {
     await requireSkep(cluster, 'h2', 'info');
     await requireSkep(cluster, 'h2', 'swarm', 'join-token', 'worker');
     const all = await requireSkep(cluster, 'h2', 'audit', '--format', 'json');
-    assert.doesNotMatch(all, new RegExp(`${SECRET}|SWMTKN`));
+    assert.doesNotMatch(all, new RegExp(`${SECRET}|SWMTKN|skep_`));
     assert.equal(all.match(/"Verb":"admit"/g)?.length, 2);
     assert.equal(all.match(/"Count":1,.*"Node":"h2".*"Verb":"read-tokens"/g)?.length, 1);
     const ids = await lines('h2', '{{.ID}}');

@@ -19,9 +19,12 @@ export function seriesOf({ callerKind, outcome }: AuditEntry): Series {
   return outcome === 'refused' ? 'refusals' : 'calls';
 }
 
-/** Also hides the login in an address such as `ada:password@registry/shop`, which people type by mistake. */
+/** Tokens of users, join tokens and unlock keys. */
+const TOKEN = /\bskep_[\w-]{43}(?![\w.-])|\bSWM(?:TKN|KEY)-\S+/g;
+
+/** Also hides what people type into a name by mistake: a token, or a login as in `ada:password@registry/shop`. */
 function clean(text: string): string {
-  const hidden = text.includes('@') ? withoutLogin(text) : text;
+  const hidden = (text.includes('@') ? withoutLogin(text) : text).replace(TOKEN, '***');
   const shown = printable(hidden.slice(0, MAX_TEXT_LENGTH + 1));
   return shown.length > MAX_TEXT_LENGTH ? `${printable(shown.slice(0, MAX_TEXT_LENGTH - 1))}…` : shown;
 }

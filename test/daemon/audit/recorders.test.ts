@@ -260,6 +260,16 @@ describe('the audit log', () => {
     assert.deepEqual(counts('stranger').slice(-2), ['1 10.1.0.29', '170 ']);
   });
 
+  it('hides a token that is given instead of its name', async () => {
+    const { entries, call } = setUp();
+    for (const reference of [`skep_${'a'.repeat(43)}`, 'SWMTKN-1-a-b', 'skep_web'])
+      await call(control.removeToken, { reference }, ADMINISTRATOR);
+    assert.deepEqual(
+      entries.map(({ object }) => object),
+      ['token/***', 'token/***', 'token/skep_web'],
+    );
+  });
+
   it('keeps names as text, and hides a login in the name of an image', async () => {
     const { entries, call } = setUp();
     const digest = `shop:1@sha256:${'a'.repeat(64)}`;
