@@ -5,7 +5,6 @@ import { allows, denied, NEEDED_FOR, rightsOf, SWARM_OPERATOR, swarmRoleOf } fro
 import type { Right } from '../lib/domain/objects.ts';
 import type { SkepError } from '../lib/errors.ts';
 import type { Caller, MethodRule } from './messages.ts';
-import type { Trail } from './method.ts';
 import {
   type Arrival,
   type Call,
