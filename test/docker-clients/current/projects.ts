@@ -156,7 +156,7 @@ services:
     checks: (version) => [
       ['$C exec -T client nslookup -type=a web | grep -c "^Name:"', /^3$/],
       [
-        'for n in 1 2 3; do get $(docker port scaled-web-$n 8080)/version; done',
+        'for n in 1 2 3; do get $(docker port scaled-web-$n 8080 | head -n 1)/version; done',
         exactly(`${version}\n${version}\n${version}`),
       ],
     ],
