@@ -3,6 +3,7 @@
 import { denied, SWARM_OPERATOR, seesEverything } from '../../lib/access/rights.ts';
 import { invalidArgument, notFound } from '../../lib/errors.ts';
 import { findNetwork } from '../../lib/text/same-name.ts';
+import { requireUsableImage } from '../../manager/access/core/images.ts';
 import { wayToHost } from '../../manager/access/core/ordinary-fields.ts';
 import { placeOfService } from '../../manager/access/core/owners.ts';
 import { seesTask, visibleEvents, visibleView } from '../../manager/access/core/visible.ts';
@@ -19,6 +20,7 @@ import type {
   localMethods,
   nodeNetworksMethods,
 } from '../../proto/services.ts';
+import { OCI_CONFIG } from '../../registry/core/manifest.ts';
 import type { Limits } from './limit-callers.ts';
 
 function requireTask(view: StoreView, reference: string) {
@@ -156,9 +158,14 @@ export const NETWORK_LIMITS: Limits<typeof nodeNetworksMethods> = (all, view) =>
 
 export const DETAILS_LIMITS: Limits<typeof detailsMethods> = (all, view) => ({
   getRegistryRules: all.getRegistryRules,
-  inspectDistribution: all.inspectDistribution,
-  // The managers choose the image, and check whose it is.
-  findLocalImage: async () => ({}),
+  inspectDistribution: async (request, call) => {
+    const found = await all.inspectDistribution(request, call);
+    // A registry has checked the login itself.
+    if (found.mediaType === OCI_CONFIG) requireUsableImage(view(), call.caller, request.reference);
+    return found;
+  },
+  // Only the check of the service decides whether its image may be used.
+  findLocalImage: all.findLocalImage,
   tasksOnNode: async (request, call) => {
     const { tasks } = await all.tasksOnNode(request, call);
     return { tasks: tasks.filter((task) => seesTask(view(), call.caller, task)) };

@@ -40,7 +40,7 @@ import { isSoonUnused } from '../store/network-users.ts';
 import type { DecisionContext, Store, StoreView } from '../store/store.ts';
 import { storeOfCall } from './call-store.ts';
 import { checkPromotion } from './check-promotion.ts';
-import { answerLimited, type LimitedCall, provenRepositories } from './limited-control.ts';
+import { answerLimited, askForProof, type LimitedCall } from './limited-control.ts';
 import { followObjects } from './object-events.ts';
 
 type Control = Handlers<typeof controlMethods>;
@@ -116,14 +116,8 @@ function limitedCall(parts: HandlerParts & ControlHandlersOptions, call: Call): 
       }),
     checked: () => over(storeOfCall(store, call, provenImages)),
     proveImages: async (requests) => {
-      for (const repository of await provenRepositories(
-        store.view(),
-        caller,
-        requests,
-        parts.resolve,
-        signal,
-      ))
-        provenImages.add(repository);
+      for (const image of await askForProof(store.view(), caller, requests, parts.resolve, signal))
+        provenImages.add(image);
     },
   };
 }

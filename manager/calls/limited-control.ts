@@ -11,10 +11,11 @@ import {
 } from '../../lib/access/rights.ts';
 import type { RegistryLogin } from '../../lib/domain/image.ts';
 import { hasCode, tryOr } from '../../lib/errors.ts';
+import { formatReference, parseReference } from '../../lib/images/image-reference.ts';
 import { fileIdOf } from '../../lib/services/file-versions.ts';
 import { hasHiddenPasswords } from '../../lib/services/hidden-passwords.ts';
 import { hasVolumeOptions, withoutPasswords, withPasswords } from '../../lib/services/masked-passwords.ts';
-import { containerNamed, containerNamesOf, imagesOf } from '../../lib/services/sidecars.ts';
+import { containerNamed, containerNamesOf } from '../../lib/services/sidecars.ts';
 import { mayMount } from '../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../lib/text/labels.ts';
 import { hasPermission, refusalOf } from '../../proto/gate.ts';
@@ -28,8 +29,8 @@ import type {
 import type { Call, Handlers } from '../../proto/method.ts';
 import { controlMethods } from '../../proto/services.ts';
 import { requireDeployer } from '../access/core/check-changes.ts';
+import { needsProof } from '../access/core/images.ts';
 import { placeOfService } from '../access/core/owners.ts';
-import { repositoryOfImage } from '../access/core/references.ts';
 import { ownsOrShares, visibleEvents, visibleView } from '../access/core/visible.ts';
 import { filesOf } from '../api/core/file-rules.ts';
 import { findFile, findNetwork, findService, findTask } from '../api/core/references.ts';
@@ -52,29 +53,31 @@ export interface LimitedCall {
 
 type WithImages = Pick<UpdateServiceRequest, 'spec' | 'registryLogin'>;
 
-/** Asks the registries, with the login of each request, for the images that services of others use with a login. */
-export async function provenRepositories(
+/**
+ * Asks the registries, with the login of each request, for the images whose use by others could lead to a refusal.
+ * Returns those that they have, each with its digest.
+ */
+export async function askForProof(
   view: StoreView,
   caller: Caller,
   requests: readonly WithImages[],
   resolve: ImageResolver,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
-  const guarded = [...view.services.values()].filter(
-    (service) => service.registryLogin !== undefined && !may(caller, 'deploy', placeOfService(view, service)),
-  );
-  const repositories = new Set(guarded.flatMap(({ spec }) => imagesOf(spec.task).map(repositoryOfImage)));
   const asked = new Map<string, RegistryLogin | null>();
-  for (const { spec, registryLogin = null } of repositories.size === 0 ? [] : requests) {
+  for (const { spec, registryLogin = null } of requests) {
     for (const name of containerNamesOf(spec?.task)) {
-      const image = containerNamed(spec?.task, name)?.image ?? '';
-      if (repositories.has(repositoryOfImage(image) ?? '')) asked.set(image, registryLogin);
+      const container = containerNamed(spec?.task, name);
+      if (container !== undefined && needsProof(view, caller, container))
+        asked.set(container.image, registryLogin);
     }
   }
   const answers = await Promise.all([...asked].map(([image, login]) => resolve(image, login, signal)));
-  return answers.flatMap(({ kind, reference }) =>
-    kind === 'digest' ? (repositoryOfImage(reference) ?? []) : [],
-  );
+  return answers.flatMap((answer) => {
+    if (answer.kind !== 'digest') return [];
+    const reference = parseReference(answer.reference);
+    return [formatReference(reference), formatReference({ ...reference, digest: answer.digest })];
+  });
 }
 
 /**
@@ -157,6 +160,7 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
     },
     listStacks: (request, call) => visible().listStacks(request, call),
     getCluster: (request, call) => visible().getCluster(request, call),
+    getRootRotation: (request, call) => checked().getRootRotation(request, call),
     listShares: (request, call) => checked().listShares(request, call),
     whoAmI: (request, call) => checked().whoAmI(request, call),
     listClusterVolumes: async (request, call) => {

@@ -44,7 +44,8 @@ const FOR_VIEWERS = [
     'Control',
     `GetService ListRevisions GetRevision ExplainTask GetTask GetNode NetworkUse ListClusterVolumes
     ListStacks ListCertificates PlanRollBack ServiceConnections Events Logs
-    ListServices ListTasks ListNodes ListNetworks GetNetwork ListFiles GetCluster Watch ListShares WhoAmI`,
+    ListServices ListTasks ListNodes ListNetworks GetNetwork ListFiles GetCluster Watch ListShares WhoAmI
+    GetRootRotation`,
   ),
   ...named('Holdings', 'NodeContainers NodeVolumes NodeNetworks NodeDisk NodeLoad'),
   ...named('Containers', 'Inspect Stats List Top Logs'),

@@ -1,4 +1,5 @@
 import { type FileHandle, open } from 'node:fs/promises';
+import { RIGHTS_HELP } from '../../../lib/access/rights.ts';
 import { DEFAULT_API_PORT } from '../../../lib/defaults.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { counted, formatByteSize } from '../../../lib/text/units.ts';
@@ -68,6 +69,10 @@ async function joinToken(context: Context, role: string, flags: Flags): Promise<
     if (!quiet) terminal.writeOut(`Successfully rotated ${role} join token.\n\n`);
   }
   const token = cluster.joinTokens[role];
+  if (token === '')
+    throw new SkepError('PERMISSION_DENIED', 'you may not see the join tokens: that needs the role admin', {
+      help: RIGHTS_HELP,
+    });
   terminal.writeOut(quiet ? `${token}\n` : joinInstructions(role, token, await managerAddress(context)));
 }
 

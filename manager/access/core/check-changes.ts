@@ -28,6 +28,7 @@ import { isSameName } from '../../../lib/text/same-name.ts';
 import { mayNeedFile, newestNamed } from '../../store/core/file-users.ts';
 import { findObject } from '../../store/core/indexes.ts';
 import type { StoreView } from '../../store/store.ts';
+import { requireOwnImages } from './images.ts';
 import { specialSettingOf, specialSettingOfNetwork, wayToHost } from './ordinary-fields.ts';
 import { isSameStack, knownStacks, placeOfService, stackOfName } from './owners.ts';
 import { type Candidate, requireOwnReferences } from './references.ts';
@@ -123,6 +124,7 @@ function checkService(check: Check, service: Service): Candidate | undefined {
   const stack = label !== undefined && may(caller, 'deploy', { stack: label }) ? label : undefined;
   const candidate = { ...check, service, before, stack };
   requireOwnReferences(candidate);
+  requireOwnImages(candidate);
   return candidate;
 }
 
@@ -213,8 +215,8 @@ function mayDeployService({ view, caller }: Check, serviceId: string): boolean {
 }
 
 /**
- * Throws PERMISSION_DENIED unless a limited caller may make all the changes. `provenImages` are the repositories of
- * images that a registry has just shown to this caller.
+ * Throws PERMISSION_DENIED unless a limited caller may make all the changes. `provenImages` are the images, with
+ * their digests, that a registry has just shown to this caller.
  */
 export function requireAllowedChanges(
   view: StoreView,

@@ -1,17 +1,14 @@
-// Whose volumes, secrets, networks, ports and images a service of a limited caller may name.
+// Whose volumes, secrets, networks and ports a service of a limited caller may name.
 
 import { denied, type Holder, SWARM_OPERATOR } from '../../../lib/access/rights.ts';
-import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type { Config, Network, Secret, Service, Share, TaskSpec } from '../../../lib/domain/objects.ts';
 import type { SkepError } from '../../../lib/errors.ts';
-import { isDigest, parseReferenceOrNull, repositoryOf } from '../../../lib/images/image-reference.ts';
 import { affinitiesOf, nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { fileIdOf, filesOfSpec } from '../../../lib/services/file-versions.ts';
 import { containersOf, mountsOf } from '../../../lib/services/sidecars.ts';
 import { mayMount } from '../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
-import { triedSpecs } from '../../store/core/service-revisions.ts';
 import { holdersOf, isOnStorage } from '../../store/core/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isSameStack, isShared, placeOfService, stackOfName } from './owners.ts';
@@ -28,7 +25,7 @@ export interface Candidate {
   readonly stacks: ReadonlySet<string>;
   /** Finds a network, secret or config, also one that the same transaction creates. */
   readonly find: (id: string) => Network | Secret | Config | undefined;
-  /** The repositories of images that a registry has just shown to the caller. */
+  /** The images, with their digests, that a registry has just shown to the caller. */
   readonly provenImages: ReadonlySet<string>;
 }
 
@@ -196,70 +193,6 @@ function requireOwnNeighbours(candidate: Candidate): void {
     throw denied(caller, `place service "${name}" on managers only`, SWARM_OPERATOR, 'remove the constraint');
 }
 
-export function repositoryOfImage(image: string): string | undefined {
-  const reference = isDigest(image) ? null : parseReferenceOrNull(image);
-  return reference === null ? undefined : repositoryOf(reference);
-}
-
-/**
- * Reports whether the image is somebody else's: its name is reserved for another stack, as for those that a deploy
- * builds, or only other services use it, with a login or without a registry.
- */
-export function isImageOfOthers(
-  view: StoreView,
-  {
-    stack,
-    stacks,
-    isOwnService,
-  }: Pick<Candidate, 'stack' | 'stacks'> & { readonly isOwnService: (service: Service) => boolean },
-  repository: string,
-): boolean {
-  if (isShared(view, stack, 'image', repository)) return false;
-  const uses = [...view.services.values()].flatMap((service) =>
-    containersOf(service.spec.task)
-      .filter(({ image }) => image.includes(repository) && repositoryOfImage(image) === repository)
-      .map(({ imageId }) => ({
-        service,
-        isPrivate: imageId !== undefined || service.registryLogin !== undefined,
-      })),
-  );
-  if (uses.some(({ service }) => isOwnService(service))) return false;
-  const owner = stackOfName(stacks, repository, '_-');
-  return owner === undefined ? uses.some(({ isPrivate }) => isPrivate) : !isSameStack(owner, stack);
-}
-
-/** The ID of an image can differ from its name, and decides what runs. */
-function hasName({ nodes }: StoreView, { imageId }: ContainerSpec, repository: string): boolean {
-  return [...nodes.values()].some(({ description }) =>
-    description?.images.some(
-      (one) =>
-        one.imageId === imageId && one.references.some((name) => repositoryOfImage(name) === repository),
-    ),
-  );
-}
-
-function requireOwnImages(candidate: Candidate): void {
-  const { view, caller, service, before, provenImages } = candidate;
-  const earlier = (before === undefined ? [] : [before, ...triedSpecs(view, before)]).flatMap(({ spec }) =>
-    containersOf(spec.task),
-  );
-  for (const container of containersOf(service.spec.task)) {
-    const { image, imageId } = container;
-    if (earlier.some((had) => had.image === image && had.imageId === imageId)) continue;
-    const repository = repositoryOfImage(image);
-    if (repository === undefined || (imageId !== undefined && !hasName(view, container, repository)))
-      throw denied(
-        caller,
-        `give service "${service.spec.name}" an image by its ID`,
-        SWARM_OPERATOR,
-        'use the name of the image',
-      );
-    if (imageId === undefined && provenImages.has(repository)) continue;
-    if (isImageOfOthers(view, { ...candidate, isOwnService: (other) => isOwn(candidate, other) }, repository))
-      throw needsShare(candidate, 'image', repository, 'which is that of another stack');
-  }
-}
-
 /** Throws PERMISSION_DENIED. */
 export function requireOwnReferences(candidate: Candidate): void {
   requireOwnVolumes(candidate);
@@ -267,5 +200,4 @@ export function requireOwnReferences(candidate: Candidate): void {
   requireOwnAliases(candidate);
   requireOrdinaryPorts(candidate);
   requireOwnNeighbours(candidate);
-  requireOwnImages(candidate);
 }

@@ -1,0 +1,112 @@
+// Whose images a limited caller may use.
+
+import { denied, type Holder, may, SWARM_OPERATOR } from '../../../lib/access/rights.ts';
+import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
+import type { NodeImage, Service } from '../../../lib/domain/objects.ts';
+import { isDigest, parseReferenceOrNull, repositoryOf } from '../../../lib/images/image-reference.ts';
+import { containersOf, imagesOf } from '../../../lib/services/sidecars.ts';
+import { triedSpecs } from '../../store/core/service-revisions.ts';
+import type { StoreView } from '../../store/store.ts';
+import { isSameStack, isShared, knownStacks, placeOfService, stackOfName } from './owners.ts';
+import { type Candidate, isOwn, needsShare } from './references.ts';
+
+export function repositoryOfImage(image: string): string | undefined {
+  const reference = isDigest(image) ? null : parseReferenceOrNull(image);
+  return reference === null ? undefined : repositoryOf(reference);
+}
+
+/**
+ * Reports whether the image is somebody else's: its name is reserved for another stack, as for those that a deploy
+ * builds, or only other services use it, with a login or without a registry.
+ */
+export function isImageOfOthers(
+  view: StoreView,
+  {
+    stack,
+    stacks,
+    isOwnService,
+  }: Pick<Candidate, 'stack' | 'stacks'> & { readonly isOwnService: (service: Service) => boolean },
+  repository: string,
+): boolean {
+  if (isShared(view, stack, 'image', repository)) return false;
+  const uses = [...view.services.values()].flatMap((service) =>
+    containersOf(service.spec.task)
+      .filter(({ image }) => image.includes(repository) && repositoryOfImage(image) === repository)
+      .map(({ imageId }) => ({
+        service,
+        isPrivate: imageId !== undefined || service.registryLogin !== undefined,
+      })),
+  );
+  if (uses.some(({ service }) => isOwnService(service))) return false;
+  const owner = stackOfName(stacks, repository, '_-');
+  return owner === undefined ? uses.some(({ isPrivate }) => isPrivate) : !isSameStack(owner, stack);
+}
+
+/** Reports whether an ID or digest, which decides what runs, is that of an image with only other names. */
+function isDisguised({ nodes }: StoreView, { image, imageId }: ContainerSpec, repository: string): boolean {
+  const digest = parseReferenceOrNull(image)?.digest ?? undefined;
+  const all = [...nodes.values()].flatMap(({ description }) => description?.images ?? []);
+  const isNamed = ({ references, digests }: NodeImage) =>
+    [...references, ...digests].some((name) => repositoryOfImage(name) === repository);
+  if (imageId !== undefined && !all.some((one) => one.imageId === imageId && isNamed(one))) return true;
+  const same = all.filter(
+    (one) =>
+      digest !== undefined &&
+      (one.imageId === digest || one.digests.some((name) => name.endsWith(`@${digest}`))),
+  );
+  return same.length > 0 && !same.some(isNamed);
+}
+
+/** Throws PERMISSION_DENIED. */
+export function requireOwnImages(candidate: Candidate): void {
+  const { view, caller, service, before, provenImages } = candidate;
+  const earlier = (before === undefined ? [] : [before, ...triedSpecs(view, before)]).flatMap(({ spec }) =>
+    containersOf(spec.task),
+  );
+  for (const container of containersOf(service.spec.task)) {
+    const { image, imageId } = container;
+    if (earlier.some((had) => had.image === image && had.imageId === imageId)) continue;
+    const repository = repositoryOfImage(image);
+    const isProven = imageId === undefined && provenImages.has(image);
+    if (repository === undefined || (isDisguised(view, container, repository) && !isProven))
+      throw denied(
+        caller,
+        `give service "${service.spec.name}" an image by its ID`,
+        SWARM_OPERATOR,
+        'use the name of the image',
+      );
+    if (isProven) continue;
+    if (isImageOfOthers(view, { ...candidate, isOwnService: (other) => isOwn(candidate, other) }, repository))
+      throw needsShare(candidate, 'image', repository, 'which is that of another stack');
+  }
+}
+
+/** Throws PERMISSION_DENIED unless one of the stacks or services that the caller deploys may use the image. */
+export function requireUsableImage(view: StoreView, caller: Holder, image: string): void {
+  const repository = repositoryOfImage(image);
+  const stacks = knownStacks(view);
+  const isOwnService = (service: Service) => may(caller, 'deploy', placeOfService(view, service));
+  const own = [...stacks].filter((stack) => may(caller, 'deploy', { stack }));
+  const isUsable = (stack: string | undefined) =>
+    repository !== undefined && !isImageOfOthers(view, { stack, stacks, isOwnService }, repository);
+  if ([undefined, ...own].some(isUsable)) return;
+  const help = `an admin can run: skep share add image ${repository ?? 'NAME'} --stack ${own[0] ?? 'STACK'}`;
+  throw denied(caller, `use the image ${image}, which is that of another stack`, 'a share', help);
+}
+
+/** Reports whether the image could be refused, unless its registry shows it to the caller. */
+export function needsProof(view: StoreView, caller: Holder, container: ContainerSpec): boolean {
+  const repository = repositoryOfImage(container.image);
+  if (repository === undefined || container.imageId !== undefined) return false;
+  const isLocal = [...view.nodes.values()].some(({ description }) =>
+    description?.images.some(({ localReferences }) =>
+      localReferences.some((name) => repositoryOfImage(name) === repository),
+    ),
+  );
+  if (isLocal) return false;
+  const hasLogin = (service: Service) =>
+    service.registryLogin !== undefined &&
+    !may(caller, 'deploy', placeOfService(view, service)) &&
+    imagesOf(service.spec.task).some((image) => repositoryOfImage(image) === repository);
+  return [...view.services.values()].some(hasLogin) || isDisguised(view, container, repository);
+}

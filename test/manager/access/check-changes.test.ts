@@ -1,0 +1,332 @@
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { describe, it } from 'node:test';
+import type { ServiceSpec } from '../../../lib/domain/objects.ts';
+import { mapContainers } from '../../../lib/services/sidecars.ts';
+import {
+  type FieldRule,
+  NETWORK_FIELDS,
+  SERVICE_FIELDS,
+  specialSettingOf,
+} from '../../../manager/access/core/ordinary-fields.ts';
+import { projectRoot } from '../../../platform/project.ts';
+import { readContract } from '../../../proto/generator/contract.ts';
+import type { Caller } from '../../../proto/messages.ts';
+import { callBy, LOCAL_CALL, tokenCaller } from '../../samples/call.ts';
+import { contentOf } from '../api/api-store.ts';
+import { node, serviceSpec, WEB_2 } from '../api/cluster-samples.ts';
+import { DEPLOYER, IN_SHOP, openTwoStacks } from './two-stacks.ts';
+
+const router = (rule: string, more = '') =>
+  `--label traefik.enable=true --label traefik.http.services.shop.loadbalancer.server.port=80 --label traefik.http.routers.shop.rule=${rule}${more}`;
+const own = (label: string) => router('Host(`shop.example.com`)', ` --label traefik.http.${label}`);
+
+/** Flags of `service create`, and the reason why a deployer of shop may not use them. */
+const HOLES: readonly (readonly [string, RegExp])[] = [
+  ['--mount type=bind,src=/,dst=/host', /a path of the host/],
+  ['--mount type=bind,src=/run/skep/docker.sock,dst=/s,readonly', /a path of the host/],
+  [
+    '--mount src=shop_x,dst=/x,volume-opt=type=none,volume-opt=o=bind,volume-opt=device=/',
+    /options of a volume/,
+  ],
+  ['--mount dst=/x,volume-opt=type=none,volume-opt=o=bind,volume-opt=device=/', /options of a volume/],
+  ['--privileged', /privileged mode/],
+  ['--cap-add ALL', /further capabilities/],
+  ['--device /dev/null', /devices/],
+  ['--pid host', /a namespace of the host/],
+  ['--ipc host', /a namespace of the host/],
+  ['--network host', /the network of the host/],
+  ['--sysctl net.ipv4.ip_forward=1', /sysctls/],
+  ['--security-opt seccomp=unconfined', /seccomp/],
+  ['--security-opt apparmor=unconfined', /AppArmor/],
+  ['--log-driver syslog --log-opt syslog-address=unix:///run/skep/skep.sock', /log driver/],
+  ['--priority 5', /evicts/],
+  ['--publish mode=host,target=80,published=8080', /host mode/],
+  ['--publish 22:22', /the port 22.*skep share add port 22 --stack shop/],
+  ['--constraint node.role==manager', /on managers only/],
+  ['--constraint node.hostname==m1', /on managers only/],
+  ['--mount src=blog_data,dst=/x', /the volume blog_data/],
+  ['--mount src=data,dst=/x', /such as shop_data/],
+  ['--label v=blog_data --mount src={{.Service.Labels.v}},dst=/x', /the volume/],
+  ['--secret blog_key', /the secret blog_key/],
+  ['--config blog_key', /the config blog_key/],
+  ['--network blog_default', /the network blog_default.*skep share add network blog_default --stack shop/],
+  ['--network net', /the network net/],
+  ['--depends-on blog_web', /another stack/],
+  ['--domain blog.example.com/admin', /the domain blog.example.com/],
+  ['--domain *.example.com', /wildcard/],
+  [router('Host(`blog.example.com`)', ' --label traefik.http.routers.shop.priority=9999'), /the domain blog/],
+  [router('PathPrefix(`/`)'), /without a host name/],
+  [router('HostRegexp(`.*`)'), /without a host name/],
+  [own('routers.shop.service=blog'), /routes of a service of another stack/],
+  [own('routers.shop.middlewares=guard'), /middleware guard of another stack/],
+  [own('middlewares.guard.compress=true'), /routes of a service of another stack/],
+  [
+    own(
+      'routers.shop.middlewares=e --label traefik.http.middlewares.e.errors.service=blog --label traefik.http.middlewares.e.errors.status=404',
+    ),
+    /error pages/,
+  ],
+];
+
+type Swarm = Awaited<ReturnType<typeof openTwoStacks>>;
+
+async function refuses({ skep, store }: Swarm, caller: Caller, line: string, reason: RegExp, input = '') {
+  const before = contentOf(store);
+  const { code, output } = await skep(caller, line, input);
+  assert.match(output, reason, line);
+  assert.match(output, /may not .* that needs/, line);
+  assert.equal(code, 1, line);
+  assert.ok(contentOf(store) === before, `${line} changed the state`);
+}
+
+describe('the fields that a deployer may set', () => {
+  it('are all classified, down to the last message', async () => {
+    const { messages } = await readContract(join(projectRoot(), 'proto'));
+    const unclassified = (type: string, rule: FieldRule | undefined, path: string): string[] => {
+      const fields = messages.find(({ name }) => name === type)?.fields;
+      if (rule === undefined || (rule === true && fields !== undefined)) return [path];
+      if (typeof rule !== 'object') return [];
+      return (fields ?? []).flatMap((field) =>
+        unclassified(field.type, rule[field.name], `${path}.${field.name}`),
+      );
+    };
+    assert.deepEqual(unclassified('ServiceSpec', SERVICE_FIELDS, 'service'), []);
+    assert.deepEqual(unclassified('NetworkSpec', NETWORK_FIELDS, 'network'), []);
+    assert.deepEqual(unclassified('ServiceMode', { kind: true, replicas: true }, 'mode'), [
+      'mode.maxConcurrent',
+    ]);
+  });
+
+  it('do not include one that nobody has listed', () => {
+    assert.equal(specialSettingOf(serviceSpec()), undefined);
+    assert.equal(specialSettingOf({ ...serviceSpec(), gpus: 'all' } as ServiceSpec), 'the setting gpus');
+  });
+});
+
+describe('a deployer of one stack', () => {
+  it('meets the same refusal in a new service, an update, a stack, a plan and a sidecar', async () => {
+    const swarm = await openTwoStacks();
+    const { control, store, image } = swarm;
+    const call = callBy(DEPLOYER);
+    for (const [flags, reason] of HOLES) {
+      await refuses(swarm, DEPLOYER, `service create -d ${IN_SHOP} --name shop_x ${flags} ${image}`, reason);
+      // The same flags work for an admin, which gives the specification.
+      await swarm.admin(`service create -d ${IN_SHOP} --name shop_x ${flags} ${image}`);
+      const { spec } = await control.getService({ reference: 'shop_x' }, LOCAL_CALL);
+      await swarm.admin('service rm shop_x');
+      const update = {
+        reference: 'shop_web',
+        version: 0,
+        rollback: false,
+        spec: { ...spec, name: 'shop_web' },
+      };
+      const stack = {
+        name: 'shop',
+        services: [{ spec }],
+        networks: [],
+        externalNetworks: [],
+        files: [],
+        prune: false,
+        resolveImage: 'never',
+      } as const;
+      const { container } = spec.task;
+      const plain = (await control.getService({ reference: 'shop_web' }, call)).spec;
+      const withSidecar = {
+        ...plain,
+        task: { ...plain.task, sidecars: { items: [{ name: 'side', container, limits: {} }] } },
+      };
+      const isOfContainer = /^--(mount|privileged|cap-add|device|security-opt|log-driver)/.test(flags);
+      const before = contentOf(store);
+      for (const attempt of [
+        () => control.updateService(update, call),
+        () => control.deployStack(stack, call),
+        () => control.planStack(stack, call),
+        () => control.planChange({ createService: { spec } }, call),
+        ...(isOfContainer ? [() => control.updateService({ ...update, spec: withSidecar }, call)] : []),
+      ])
+        await assert.rejects(async () => attempt(), { code: 'PERMISSION_DENIED' }, `${flags}: ${attempt}`);
+      assert.ok(contentOf(store) === before, flags);
+    }
+  });
+
+  it('may use what ordinary services need', async () => {
+    const { must, image } = await openTwoStacks();
+    await must(DEPLOYER, `secret create ${IN_SHOP} shop_key -`, 'one');
+    await must(DEPLOYER, `network create -d overlay ${IN_SHOP} shop_back`);
+    const flags =
+      '--secret shop_key --network shop_back --mount src=shop_db_data,dst=/data --mount type=tmpfs,dst=/tmp --mount dst=/cache --cap-drop ALL --cap-add NET_BIND_SERVICE --publish 8080:80 --domain shop.example.com --limit-memory 64M --constraint node.role==worker';
+    const create = `service create -d ${IN_SHOP} --name shop_db ${flags} ${image}`;
+    await must(DEPLOYER, create);
+    await must(DEPLOYER, 'secret update shop_key -', 'two');
+    await must(DEPLOYER, 'service update -d --env-add A=b shop_db');
+    await must(DEPLOYER, 'service rollback -d shop_db');
+    await must(DEPLOYER, 'service rm shop_db');
+    await must(DEPLOYER, create);
+    await must(DEPLOYER, 'stack rm --detach shop');
+  });
+
+  it('cannot leave its stack by a label or a name', async () => {
+    const swarm = await openTwoStacks();
+    const { image } = swarm;
+    await swarm.admin('grant add group:eu deployer --stack shop_eu');
+    for (const [line, reason] of [
+      [
+        `service create -d --name shop_x ${image}`,
+        /outside of a stack.*--label com.docker.stack.namespace=STACK/,
+      ],
+      [
+        `service create -d --label com.docker.stack.namespace=blog --name blog_x ${image}`,
+        /deployer for stack blog/,
+      ],
+      [`service create -d ${IN_SHOP} --name blog_db ${image}`, /stack blog, for which the name is reserved/],
+      [`service create -d ${IN_SHOP} --name shop_eu_db ${image}`, /stack shop_eu/],
+      [`service create -d ${IN_SHOP} --name db ${image}`, /begin its name with shop_/],
+      ['service update -d --mount-add src=shop_eu_data,dst=/x shop_web', /the volume shop_eu_data/],
+      ['service update -d --mount-add src=shop_{{.Node.Hostname}},dst=/x shop_web', /template/],
+      ['service update -d --label-add com.docker.stack.namespace=blog shop_web', /change the label/],
+      ['service update -d --label-rm com.docker.stack.namespace shop_web', /change the label/],
+      [
+        `network create -d overlay ${IN_SHOP} --subnet 192.168.7.0/24 shop_lan`,
+        /addresses of its own choice/,
+      ],
+      ['stack rm --detach blog', /deployer for stack blog/],
+      ['service update -d --image web:2 shop_web', /the image web, which is that of another stack/],
+      ['service update -d --image blog-api:1 shop_web', /the image blog-api/],
+      [`service update -d --image ${WEB_2} shop_web`, /by its ID/],
+      [`service update -d --image private@${WEB_2} shop_web`, /by its ID/],
+    ] as const)
+      await refuses(swarm, DEPLOYER, line, reason);
+    const { spec } = await swarm.control.getService({ reference: 'shop_web' }, LOCAL_CALL);
+    const task = mapContainers(spec.task, (container) => ({
+      ...container,
+      image: 'nginx:1',
+      imageId: WEB_2,
+    }));
+    const update = { reference: 'shop_web', version: 0, rollback: false, spec: { ...spec, task } };
+    await assert.rejects(swarm.control.updateService(update, callBy(DEPLOYER)), /by its ID/);
+  });
+
+  it('gets no volume that a removed stack has left', async () => {
+    const swarm = await openTwoStacks();
+    await swarm.admin(
+      `service create -d --label com.docker.stack.namespace=shop_eu --name shop_eu_db --mount src=shop_eu_data,dst=/d ${swarm.image}`,
+    );
+    await swarm.admin('service rm shop_eu_db');
+    const left = node('w3', { description: { volumes: ['shop_eu_files'] } });
+    await swarm.store.update(() => [{ kind: 'put', object: left }]);
+    await refuses(
+      swarm,
+      DEPLOYER,
+      'service update -d --mount-add src=shop_eu_data,dst=/x shop_web',
+      /does not belong/,
+    );
+    await refuses(
+      swarm,
+      DEPLOYER,
+      'service update -d --mount-add src=shop_eu_files,dst=/x shop_web',
+      /an earlier stack/,
+    );
+  });
+
+  it('may use what an admin has shared, but not take it over', async () => {
+    const swarm = await openTwoStacks();
+    for (const share of [
+      'network blog_default',
+      'domain Blog.Example.com',
+      'port 25',
+      'image web:2',
+      'secret blog_key',
+    ])
+      await swarm.admin(`share add ${share} --stack shop`);
+    const flags =
+      '--network-add blog_default --domain-add blog.example.com/shop --publish-add 25:25 --secret-add blog_key';
+    await swarm.must(DEPLOYER, `service update -d ${flags} --image web:2 shop_web`);
+    await refuses(
+      swarm,
+      DEPLOYER,
+      'service update -d --domain-add blog.example.com,priority=9999 shop_web',
+      /take the requests/,
+    );
+    await refuses(
+      swarm,
+      DEPLOYER,
+      `service create -d ${IN_SHOP} --name shop_x --network name=blog_default,alias=blog_web web:2`,
+      /the alias blog_web/,
+    );
+    await assert.rejects(
+      async () => swarm.control.removeNetwork({ reference: 'blog_default' }, callBy(DEPLOYER)),
+      /may not remove the network/,
+    );
+    await refuses(swarm, DEPLOYER, 'secret update blog_key -', /change the secret/, 'mine');
+  });
+
+  it('can only scale and restart a service that an admin has given a way to the host', async () => {
+    const swarm = await openTwoStacks();
+    await swarm.must(DEPLOYER, `config create ${IN_SHOP} shop_script -`, 'true');
+    await swarm.admin(
+      'service update -d --mount-add type=bind,src=/,dst=/host --config-add shop_script shop_web',
+    );
+    await swarm.must(DEPLOYER, 'service scale -d shop_web=3');
+    await swarm.must(DEPLOYER, 'service update -d --force shop_web');
+    await refuses(swarm, DEPLOYER, 'service update -d --args sh shop_web', /a path of the host/);
+    await refuses(
+      swarm,
+      DEPLOYER,
+      'config update shop_script -',
+      /a service with a path of the host uses/,
+      'sh',
+    );
+    await swarm.admin('service update -d --mount-rm /host shop_web');
+    await refuses(swarm, DEPLOYER, 'service rollback -d --to 2 shop_web', /a path of the host/);
+  });
+
+  it('gets a private image of another stack only with a login of its own, which stays in its stack', async () => {
+    const { control, store } = await openTwoStacks();
+    const withImage = async (name: string, caller: Caller, password?: string) => {
+      const { spec } = await control.getService({ reference: name }, LOCAL_CALL);
+      const task = mapContainers(spec.task, ({ imageId: _, ...container }) => ({
+        ...container,
+        image: 'registry.test/private:1',
+      }));
+      const login = password && {
+        registryLogin: { server: 'registry.test', username: 'u', password, identityToken: '' },
+      };
+      return control.updateService(
+        { reference: name, version: 0, rollback: false, spec: { ...spec, task }, ...login },
+        callBy(caller),
+      );
+    };
+    await withImage('blog_web', LOCAL_CALL.caller, 'of blog');
+    await assert.rejects(withImage('shop_web', DEPLOYER), /the image registry.test\/private/);
+    await assert.rejects(withImage('shop_web', DEPLOYER, 'wrong'), /the image registry.test\/private/);
+    await withImage('shop_web', DEPLOYER, 'right');
+    assert.equal(store.view().servicesBy.named('blog_web')[0]?.registryLogin?.password, 'of blog');
+  });
+});
+
+describe('a deployer of one service', () => {
+  it('keeps what the service has, and adds nothing of its stack', async () => {
+    const swarm = await openTwoStacks();
+    const caller = tokenCaller({ role: 'deployer', service: 'blog_web' });
+    await swarm.must(caller, 'service update -d --image web:1 --env-add A=b blog_web');
+    await refuses(swarm, caller, 'service update -d --secret-add blog_key blog_web', /the secret blog_key/);
+    await refuses(swarm, caller, 'stack rm --detach blog', /deployer for stack blog/);
+    assert.equal(await swarm.must(caller, 'service ls --format {{.Name}}'), 'blog_web');
+  });
+});
+
+describe('a deployer of the whole swarm', () => {
+  it('deploys each stack, but joins none to another', async () => {
+    const swarm = await openTwoStacks();
+    const caller = tokenCaller({ role: 'deployer' });
+    await swarm.must(caller, 'service update -d --secret-add blog_key blog_web');
+    await swarm.must(
+      caller,
+      'stack deploy -q --detach -c - wiki',
+      `services: {web: {image: "${swarm.image}"}}`,
+    );
+    await refuses(swarm, caller, 'service update -d --secret-add blog_key shop_web', /the secret blog_key/);
+    await refuses(swarm, caller, 'service update -d --cap-add ALL shop_web', /further capabilities/);
+  });
+});
