@@ -1,7 +1,8 @@
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { Server } from 'node:https';
-import type { DashboardAccess } from '../../lib/domain/objects.ts';
+import { type Accounts, rightsOfGrantee, usersOf } from '../../lib/access/accounts.ts';
+import { swarmRoleOf } from '../../lib/access/rights.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
 import type { Clock, Seams } from '../../lib/seams.ts';
@@ -103,14 +104,13 @@ function certificateOf(server: Server, options: TlsServerOptions) {
 export async function openTlsServer(options: TlsServerOptions): Promise<{ close(): void }> {
   const { settings, currentManager, pageConnections, files, clock, random, log } = options;
   const cluster = () => currentManager()?.store.view().cluster;
-  const access = () => cluster()?.dashboardAccess;
   const gate = createGate({
     sessions: noSessions(),
     cookie: { name: () => '__Host-skep', isSecure: true },
     hasManager: () => currentManager() !== undefined,
-    isKnown: (visitor) => isStillUser(access(), visitor),
-    identify: createIdentification(access, clock),
-    hasUser: (name) => access()?.users.some((user) => user.name === name) === true,
+    isKnown: (visitor) => isStillUser(cluster(), visitor),
+    identify: createIdentification(cluster, clock),
+    hasUser: (name) => usersOf(cluster()).some((user) => user.name === name),
     recorder: options.recorder,
     pageConnections,
     clock,
@@ -171,17 +171,24 @@ export async function openTlsServer(options: TlsServerOptions): Promise<{ close(
 /** A dummy hash for unknown users. Checking it takes as long as a real hash, so timing does not reveal user names. */
 const UNKNOWN_USER_HASH = `scrypt$32768$8$3$${'A'.repeat(22)}$${'A'.repeat(43)}`;
 
+/** The page shows the whole swarm, so it needs a role for all of it. */
+function pageRoleOf(accounts: Accounts | undefined, name: string): Visitor['role'] | undefined {
+  const role = swarmRoleOf(rightsOfGrantee(accounts, { kind: 'user', name }));
+  if (role === undefined) return undefined;
+  return role === 'operator' || role === 'admin' ? 'operator' : 'viewer';
+}
+
 /** Reports whether the user still exists with the same role and password. */
-function isStillUser(access: DashboardAccess | undefined, visitor: Visitor): boolean {
+function isStillUser(accounts: Accounts | undefined, visitor: Visitor): boolean {
   // A visitor who logged in with a link has no user account to check.
   if (visitor.user === '') return true;
-  const user = access?.users.find(({ name }) => name === visitor.user);
-  return user?.passwordHash === visitor.passwordHash && user.role === visitor.role;
+  const user = usersOf(accounts).find(({ name }) => name === visitor.user);
+  return user?.passwordHash === visitor.passwordHash && pageRoleOf(accounts, user.name) === visitor.role;
 }
 
 /** Identifies users by name and password, one at a time. Throws UNAUTHENTICATED or RESOURCE_EXHAUSTED. */
 function createIdentification(
-  access: () => DashboardAccess | undefined,
+  accounts: () => Accounts | undefined,
   clock: Clock,
 ): (name: string, password: string, address: string) => Promise<Visitor> {
   const attempts = createLoginAttempts();
@@ -190,13 +197,19 @@ function createIdentification(
     const attempt = { name, address };
     const refusal = beginAttempt(attempts, attempt, clock.nowMs());
     if (refusal !== undefined) throw new SkepError('RESOURCE_EXHAUSTED', refusal);
-    const user = access()?.users.find((candidate) => candidate.name === name);
+    const user = usersOf(accounts()).find((candidate) => candidate.name === name);
     const hash = user?.passwordHash ?? UNKNOWN_USER_HASH;
     const matches = await runSerially(() => matchesPasswordHash(password, hash)).catch(() => false);
     const isCorrect = matches && user !== undefined;
     endAttempt(attempts, attempt, isCorrect, clock.nowMs());
     if (!isCorrect) throw new SkepError('UNAUTHENTICATED', 'Wrong name or password.');
-    return { user: name, role: user.role, passwordHash: user.passwordHash };
+    const role = pageRoleOf(accounts(), name);
+    if (role === undefined) {
+      throw new SkepError('UNAUTHENTICATED', 'The dashboard needs a role for the whole swarm.', {
+        help: 'An admin can add one with skep grant add.',
+      });
+    }
+    return { user: name, role, passwordHash: user.passwordHash };
   };
 }
 

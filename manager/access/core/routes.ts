@@ -100,9 +100,12 @@ function requireOwnMiddlewares(candidate: Candidate): void {
       SWARM_OPERATOR,
       'choose another name',
     );
+  const { stack, before } = candidate;
+  const kept = stack === undefined && before !== undefined ? middlewaresNamedBy(before.spec) : [];
   const borrowed = middlewaresNamedBy(service.spec).find(
     (middleware) =>
       !defined.includes(middleware) &&
+      !kept.includes(middleware) &&
       view.servicesBy
         .onWeb()
         .some(
