@@ -37,7 +37,6 @@ import { checkPaths } from './check-peers.ts';
 import { remoteContainersOf, routeContainers } from './container-router.ts';
 import { type Limits, limitCallers } from './limit-callers.ts';
 import { localHandlers } from './local-handlers.ts';
-import { auditHandlers } from './read-audit.ts';
 import {
   CONTAINER_LIMITS,
   DETAILS_LIMITS,
@@ -46,6 +45,7 @@ import {
   LOCAL_LIMITS,
   NETWORK_LIMITS,
 } from './node-limits.ts';
+import { auditHandlers } from './read-audit.ts';
 
 export interface NodeHandlersOptions {
   readonly options: DaemonOptions;
@@ -116,10 +116,18 @@ export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
     guarded: {
       control: gate(controlMethods, control),
       local: gate(localMethods, localHandlers({ ...parts, events }), LOCAL_LIMITS),
-      containers: gate(containerMethods, routeContainers(localContainers, remoteContainers), CONTAINER_LIMITS),
+      containers: gate(
+        containerMethods,
+        routeContainers(localContainers, remoteContainers),
+        CONTAINER_LIMITS,
+      ),
       images: gate(imageMethods, images, IMAGE_LIMITS),
       networks: gate(nodeNetworksMethods, nodeNetworks, NETWORK_LIMITS),
-      holdings: gate(holdingsMethods, routeHoldings({ control, local: localHoldings, remoteContainers }), HOLDINGS_LIMITS),
+      holdings: gate(
+        holdingsMethods,
+        routeHoldings({ control, local: localHoldings, remoteContainers }),
+        HOLDINGS_LIMITS,
+      ),
       details: gate(detailsMethods, details, DETAILS_LIMITS),
       audit: gate(auditMethods, auditHandlers(readers), () => ({})),
       recorder: audit.recorders.users,

@@ -87,7 +87,8 @@ export async function openDockerTcp(options: DockerTcpOptions): Promise<{ close(
     const view = store()?.view();
     const entrance = { way: 'api', proof: 'certificate', address: socket.remoteAddress ?? '' } as const;
     // A context without a role works as the socket does, also without a quorum.
-    if (view === undefined || hasNoRole(context)) return { kind: 'context', name, nodeId: nodeId(), ...entrance };
+    if (view === undefined || hasNoRole(context))
+      return { kind: 'context', name, nodeId: nodeId(), ...entrance };
     const account = { kind: 'context', name, createdAtMs, groups: [] } as const;
     return { ...callerOfAccount(view, account, nodeId(), clock.nowMs()), ...entrance };
   });

@@ -163,7 +163,16 @@ export function createControlApi(dependencies: ControlApiDependencies) {
 export type ApiCalls = ReturnType<typeof apiCalls>;
 
 function apiCalls(dependencies: ControlApiDependencies) {
-  const { store, nowMs, newId, newJoinToken, newUnlockKey, log, checkPlan, defer = setImmediate } = dependencies;
+  const {
+    store,
+    nowMs,
+    newId,
+    newJoinToken,
+    newUnlockKey,
+    log,
+    checkPlan,
+    defer = setImmediate,
+  } = dependencies;
   const context = (author = '') => ({ nowMs: nowMs(), newId, author });
   const asStored = (service: Service) => withoutLogin(store.view().services.get(service.id) ?? service);
   const changeService = async (message: string, rule: Rule<ServiceResponse>, login?: RegistryLogin) => {

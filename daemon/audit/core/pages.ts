@@ -29,7 +29,9 @@ export function checkQuery({ limit, before, sinceMs, untilMs, user, object, stac
   if (limit !== undefined && (limit < 1 || limit > MAX_LIMIT))
     throw invalidArgument(`a page of the audit log has 1 to ${MAX_LIMIT} entries, not ${limit}`);
   if (before && parsePosition(before) === undefined)
-    throw invalidArgument('invalid position in the audit log', { help: 'use the position that came with the newer entries' });
+    throw invalidArgument('invalid position in the audit log', {
+      help: 'use the position that came with the newer entries',
+    });
   if (Number.isNaN(sinceMs) || Number.isNaN(untilMs))
     throw invalidArgument('a time of the query is not a number');
   if ([user, object, stack].some((text = '') => text.length > MAX_FILTER_LENGTH))
