@@ -71,7 +71,13 @@ describe('skep without a command', () => {
       const { exitCode, stdout, stderr } = await runSkep(argv);
       assert.deepEqual([exitCode, stderr], [0, '']);
       const titles = stdout.match(/^.*Commands:$/gm);
-      assert.deepEqual(titles, ['Common Commands:', 'Swarm Commands:', 'Management Commands:', 'Commands:']);
+      assert.deepEqual(titles, [
+        'Common Commands:',
+        'Swarm Commands:',
+        'Access Commands:',
+        'Management Commands:',
+        'Commands:',
+      ]);
       assert.match(stdout, /^Common Commands:\n {2}service {2,}Manage services$/m);
     }
   });
