@@ -89,6 +89,9 @@ export function controlHandlers(options: ControlHandlersOptions): Control {
   return handlersOf(controlMethods, ({ rule }, name) => (request, call) => {
     const { caller } = call;
     requireCurrentRights(store.view(), caller, Date.now());
+    // A webhook has no role. The gate lets it ask for a check of a repository, and for nothing else.
+    if (caller.kind === 'webhook' && rule.permission === 'trigger')
+      return (plain[name] as AnyHandler)(request, call);
     if (isLimited(caller)) return answerLimited(limitedCall(parts, call), name, request, call);
     if (!rule.changesState) return (plain[name] as AnyHandler)(request, call);
     const ofCall = storeOfCall(store, call, new Set());

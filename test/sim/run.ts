@@ -66,7 +66,7 @@ async function runMany(first: number, count: number): Promise<void> {
   const last = first + count - 1;
   const threads = numberOf('threads', availableParallelism());
   const report = await runSeeds({ first, last, scope: scopeOf() }, threads, (outcome) => {
-    if (outcome.kind === 'failed') console.error(`${outcome.message}\n  ${commandFor(outcome.seed)}`);
+    if (outcome.kind === 'failed') console.log(`${outcome.message}\n  ${commandFor(outcome.seed)}`);
   });
   console.log(`seeds ${first} to ${last} in ${Math.round((Date.now() - startedAtMs) / 1_000)} s`);
   console.log(describeSeeds(report));

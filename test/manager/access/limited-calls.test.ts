@@ -52,6 +52,12 @@ describe('what limited callers reach', () => {
     );
   });
 
+  it('leaves a webhook the check of a repository', async () => {
+    const { control } = await openTwoStacks();
+    const call = callBy({ kind: 'webhook', name: '', nodeId: 'm1' });
+    await assert.rejects(control.checkRepository({ reference: 'none' }, call), { code: 'NOT_FOUND' });
+  });
+
   for (const caller of [DEPLOYER, tokenCaller({ ...SHOP, role: 'viewer' })]) {
     it(`shows and changes nothing of another stack, through any method, for a ${caller.rights?.items[0]?.role}`, async () => {
       const { control, store } = await openTwoStacks();
