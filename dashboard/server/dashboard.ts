@@ -76,7 +76,7 @@ export function createDashboard(dependencies: DashboardDependencies): Dashboard 
     // Browsers share cookies between all ports of a host, so each manager needs its own cookie name.
     cookie: { name: () => `skep-${currentManager()?.nodeId.slice(0, 8)}`, isSecure: false },
     hasManager: () => currentManager() !== undefined,
-    isKnown: () => true,
+    refresh: (visitor) => visitor,
     recorder: dependencies.recorder,
     pageConnections,
     clock,

@@ -27,8 +27,8 @@ export interface GateOptions {
   readonly sessions: Sessions;
   readonly cookie: { readonly name: () => string; readonly isSecure: boolean };
   readonly hasManager: () => boolean;
-  /** False when the user was removed, or has another password or role. */
-  readonly isKnown: (visitor: Visitor) => boolean;
+  /** Returns the visitor with the rights that it has now; undefined when it may no longer see the page. */
+  readonly refresh: (visitor: Visitor) => Visitor | undefined;
   /** Throws UNAUTHENTICATED or RESOURCE_EXHAUSTED. Absent when only links are accepted. */
   readonly identify?: (name: string, password: string, address: string) => Promise<Visitor>;
   /** Reports whether a user has this name. The audit log keeps no other names, which may be passwords. */
@@ -55,7 +55,7 @@ function refuseLogin(
 
 /** Creates the dashboard's authentication: users log in with a link or a password, and then get a session cookie. */
 export function createGate(options: GateOptions): Gate {
-  const { sessions, cookie, hasManager, isKnown, identify, pageConnections, clock, random } = options;
+  const { sessions, cookie, hasManager, refresh, identify, pageConnections, clock, random } = options;
   const help =
     identify === undefined ? 'Run skep dashboard on this machine, and open the link that it prints.' : '';
   const cookieOf = (value: string, maxAgeMs: number): string =>
@@ -83,7 +83,7 @@ export function createGate(options: GateOptions): Gate {
   const sessionToken = (cookies: string | undefined) => readCookie(cookies, cookie.name()) ?? '';
   const findVisitor = (token: string): Visitor | undefined => {
     const visitor = visitorOf(sessions, token, clock.nowMs());
-    return visitor !== undefined && isKnown(visitor) ? visitor : undefined;
+    return visitor === undefined ? undefined : refresh(visitor);
   };
   return {
     useLink(token, cookies, address) {

@@ -17,7 +17,7 @@ import {
   takeChanges,
 } from './core/live-tables.ts';
 import type { Visitor } from './core/sessions.ts';
-import { callerOnPage } from './core/sessions.ts';
+import { callerOnPage, hasSameRights } from './core/sessions.ts';
 import { createPageCalls, type PageServices } from './page-calls.ts';
 
 const MAX_PAGES = 200;
@@ -29,6 +29,8 @@ interface PageConnection {
   readonly page: OpenPage;
   /** Returns undefined when the session has ended. */
   readonly currentVisitor: () => Visitor | undefined;
+  /** As it was when the page connected. */
+  readonly visitor: Visitor;
   readonly store: Store;
 }
 
@@ -85,13 +87,15 @@ export function createPageConnections(options: {
         clock,
         onClosed: () => pageConnections.delete(connection),
       });
-      const connection: PageConnection = { page, currentVisitor, store };
+      const connection: PageConnection = { page, currentVisitor, visitor, store };
       pageConnections.add(connection);
     },
     /** Closes the connections whose session has ended, whose manager has stopped, or whose browser no longer responds. */
     check() {
-      for (const { page, currentVisitor, store } of pageConnections) {
-        if (currentVisitor() === undefined) page.close(SESSION_ENDED, 'the session is over');
+      for (const { page, currentVisitor, visitor, store } of pageConnections) {
+        const current = currentVisitor();
+        if (current === undefined) page.close(SESSION_ENDED, 'the session is over');
+        else if (!hasSameRights(current, visitor)) page.close(RESTARTING, 'your rights have changed');
         else if (store !== currentManager()?.store) page.close(RESTARTING, 'this manager has stopped');
         else page.check(clock.nowMs());
       }

@@ -1,8 +1,8 @@
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { Server } from 'node:https';
-import { type Accounts, rightsOfGrantee, usersOf } from '../../lib/access/accounts.ts';
-import { swarmRoleOf } from '../../lib/access/rights.ts';
+import { type Accounts, usersOf } from '../../lib/access/accounts.ts';
+import type { User } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
 import type { Clock, Seams } from '../../lib/seams.ts';
@@ -15,11 +15,12 @@ import { createSerialQueue } from '../../platform/slots.ts';
 import { createCall } from '../../proto/gate.ts';
 import type { Caller } from '../../proto/messages.ts';
 import type { Recorder } from '../../proto/recorder.ts';
-import { noSessions, type Visitor } from './core/sessions.ts';
+import { noSessions } from './core/sessions.ts';
 import { createGate } from './logins.ts';
 import type { PageServices } from './page-calls.ts';
 import type { LocalManager, PageConnections } from './page-connections.ts';
 import { createSecurePageServer, type PageFile } from './page-server.ts';
+import { refreshVisitor, visitorOfAccount } from './visitors.ts';
 
 export const DEFAULT_DASHBOARD_PORT = 8443;
 const CHECK_PERIOD_MS = 1_000;
@@ -104,12 +105,17 @@ function certificateOf(server: Server, options: TlsServerOptions) {
 export async function openTlsServer(options: TlsServerOptions): Promise<{ close(): void }> {
   const { settings, currentManager, pageConnections, files, clock, random, log } = options;
   const cluster = () => currentManager()?.store.view().cluster;
+  const checkPassword = createIdentification(cluster, clock);
   const gate = createGate({
     sessions: noSessions(),
     cookie: { name: () => '__Host-skep', isSecure: true },
     hasManager: () => currentManager() !== undefined,
-    isKnown: (visitor) => isStillUser(cluster(), visitor),
-    identify: createIdentification(cluster, clock),
+    refresh: (visitor) => refreshVisitor(currentManager(), visitor, clock.nowMs()),
+    identify: async (name, password, address) => {
+      const { createdAtMs, passwordHash } = await checkPassword(name, password, address);
+      const account = { kind: 'user', name, createdAtMs, groups: [] } as const;
+      return { ...visitorOfAccount(currentManager(), account, clock.nowMs()), passwordHash };
+    },
     hasUser: (name) => usersOf(cluster()).some((user) => user.name === name),
     recorder: options.recorder,
     pageConnections,
@@ -171,26 +177,11 @@ export async function openTlsServer(options: TlsServerOptions): Promise<{ close(
 /** A dummy hash for unknown users. Checking it takes as long as a real hash, so timing does not reveal user names. */
 const UNKNOWN_USER_HASH = `scrypt$32768$8$3$${'A'.repeat(22)}$${'A'.repeat(43)}`;
 
-/** The page shows the whole swarm, so it needs a role for all of it. */
-function pageRoleOf(accounts: Accounts | undefined, name: string): Visitor['role'] | undefined {
-  const role = swarmRoleOf(rightsOfGrantee(accounts, { kind: 'user', name }));
-  if (role === undefined) return undefined;
-  return role === 'operator' || role === 'admin' ? 'operator' : 'viewer';
-}
-
-/** Reports whether the user still exists with the same role and password. */
-function isStillUser(accounts: Accounts | undefined, visitor: Visitor): boolean {
-  // A visitor who logged in with a link has no user account to check.
-  if (visitor.user === '') return true;
-  const user = usersOf(accounts).find(({ name }) => name === visitor.user);
-  return user?.passwordHash === visitor.passwordHash && pageRoleOf(accounts, user.name) === visitor.role;
-}
-
 /** Identifies users by name and password, one at a time. Throws UNAUTHENTICATED or RESOURCE_EXHAUSTED. */
 function createIdentification(
   accounts: () => Accounts | undefined,
   clock: Clock,
-): (name: string, password: string, address: string) => Promise<Visitor> {
+): (name: string, password: string, address: string) => Promise<User> {
   const attempts = createLoginAttempts();
   const runSerially = createSerialQueue();
   return async (name, password, address) => {
@@ -203,13 +194,7 @@ function createIdentification(
     const isCorrect = matches && user !== undefined;
     endAttempt(attempts, attempt, isCorrect, clock.nowMs());
     if (!isCorrect) throw new SkepError('UNAUTHENTICATED', 'Wrong name or password.');
-    const role = pageRoleOf(accounts(), name);
-    if (role === undefined) {
-      throw new SkepError('UNAUTHENTICATED', 'The dashboard needs a role for the whole swarm.', {
-        help: 'An admin can add one with skep grant add.',
-      });
-    }
-    return { user: name, role, passwordHash: user.passwordHash };
+    return user;
   };
 }
 

@@ -52,6 +52,7 @@ function allowedImports(filePath: string): readonly string[] | undefined {
           ...SHARED,
           'manager/store/',
           'manager/api/core/',
+          'manager/access/core/',
           'manager/ca/',
           'dashboard/protocol.ts',
           'dashboard/server/',

@@ -10,9 +10,12 @@ const MAX_SESSIONS = 1_000;
 
 export interface Visitor {
   readonly user: string;
+  /** `operator` also for an admin, and `viewer` for all with less. */
   readonly role: Role;
-  /** The password hash at the time of login; empty for a session that began with a link. */
+  /** The password hash at the time of login; empty for a session that began without a password. */
   readonly passwordHash: string;
+  /** The caller with its account and rights; absent for a session that began with a link. */
+  readonly caller?: Caller;
 }
 
 interface ExpiringVisitor extends Visitor {
@@ -52,8 +55,7 @@ export function takeLink({ links }: Sessions, token: string, nowMs: number): Vis
 }
 
 export function beginSession({ sessions }: Sessions, token: string, visitor: Visitor, nowMs: number): void {
-  const { user, role, passwordHash } = visitor;
-  addEntry(sessions, token, { user, role, passwordHash, endsAtMs: nowMs + SESSION_MS }, MAX_SESSIONS);
+  addEntry(sessions, token, { ...visitor, endsAtMs: nowMs + SESSION_MS }, MAX_SESSIONS);
 }
 
 export function visitorOf({ sessions }: Sessions, token: string, nowMs: number): Visitor | undefined {
@@ -69,15 +71,11 @@ export function hasValidToken({ links, sessions }: Sessions, nowMs: number): boo
   return [links, sessions].some((table) => [...table.values()].some(({ endsAtMs }) => nowMs < endsAtMs));
 }
 
-/** Returns the caller for the calls and logins of a visitor. It has no node yet. */
-export function callerOnPage({ user, role }: Visitor, address: string): Caller {
-  return {
-    kind: 'user',
-    name: user,
-    role,
-    nodeId: '',
-    way: 'page',
-    proof: user === '' ? 'link' : 'password',
-    address,
-  };
+/** Returns the caller for the calls and logins of a visitor. That of a link has no node yet. */
+export function callerOnPage({ role, caller }: Visitor, address: string): Caller {
+  return { kind: 'user', name: '', role, nodeId: '', proof: 'link', ...caller, way: 'page', address };
+}
+
+export function hasSameRights(left: Visitor, right: Visitor): boolean {
+  return JSON.stringify(left.caller?.rights) === JSON.stringify(right.caller?.rights);
 }
