@@ -11,6 +11,7 @@ import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
+import { mayKeepGlobalTask } from './global.ts';
 import { brokenConstraint, constraintReason, stoppedByManagers } from './leaving.ts';
 import { createPass, nodesToCheck, type Pass, put, toDecision } from './pass.ts';
 
@@ -87,8 +88,12 @@ function enforceOnNode(scope: ConstraintPass, node: Node): void {
     const violated = brokenConstraint(service, task, node, placement);
     if (violated !== undefined) {
       // A running task continues until its replacement runs elsewhere.
-      const isMoved = task.status.state === 'RUNNING' && !isPerNode(service.spec.mode);
-      if (!isMoved) put(pass, stoppedByManagers(task, constraintReason(violated)));
+      const isMoved = !isPerNode(service.spec.mode);
+      // The update replaces a task whose service has dropped the constraint, within the disruption budget.
+      const isUpdated =
+        service.spec.minAvailable !== undefined && mayKeepGlobalTask(service, node, placement);
+      if (task.status.state !== 'RUNNING' || !(isMoved || isUpdated))
+        put(pass, stoppedByManagers(task, constraintReason(violated)));
       continue;
     }
     // Until the replaced task has stopped, its successor shares its resources.

@@ -36,6 +36,13 @@ describe('the constraint enforcer', () => {
     }
   });
 
+  it('leaves a global task with a disruption budget to the update that drops its constraint', () => {
+    const before = service({ mode: { kind: 'global' }, constraints: ['node.labels.disk==ssd'] });
+    const { spec, ...rest } = changed(before, { constraints: [], image: 'web:2' });
+    const after = { ...rest, spec: { ...spec, minAvailable: '1' } };
+    assert.equal(enforced([after, node('n1'), task('a', before)])[0]?.desiredState, 'RUNNING');
+  });
+
   it('does not stop tasks on suitable nodes, or on nodes that are not active', () => {
     for (const each of [{ labels: { disk: 'ssd' } }, { availability: 'pause' }, { state: 'down' }] as const) {
       const [running] = enforced([pinned, node('n1', each), task('a', pinned)]);
