@@ -20,6 +20,7 @@ import { writtenContainer } from '../containers/written-container.ts';
 import type { Answer, DockerRequest, Endpoint, NodeCalls, Route } from '../endpoint.ts';
 import { filtersOf, labelTests } from '../filters.ts';
 import { untilOf } from '../moment.ts';
+import { labelledVolumesOf } from '../swarm/mount-request.ts';
 import { listContainers, withContext } from './container-list.ts';
 import { platformOf } from './image-routes.ts';
 import { jsonLine } from './json-lines.ts';
@@ -75,6 +76,9 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   const warn = (warning: string) => warnings.push(warning);
   const spec = parseContainer(name, body, warn, image?.config.health);
   const size = consoleSize(body.fields('HostConfig'));
+  // As in Docker, a volume that exists keeps its labels.
+  for (const volume of image === undefined ? [] : labelledVolumesOf(body.fields('HostConfig').list('Mounts')))
+    await node.local.createVolume(volume, call);
   const created = await createContainer(
     { ...spec, writtenForm: writtenContainer(body, spec.network) },
     request,

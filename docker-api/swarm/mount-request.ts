@@ -4,6 +4,7 @@ import { readTmpfsOptions } from '../../lib/specification/mount.ts';
 import { STACK_LABEL } from '../../lib/text/labels.ts';
 import { PROPAGATIONS } from '../../lib/validation/mount.ts';
 import { canBeDriver, LOCAL_DRIVER, volumeDriver } from '../../lib/validation/volume-driver.ts';
+import type { CreateVolumeRequest } from '../../proto/messages.ts';
 import { type Fields, wrongKind } from '../json/fields.ts';
 import { countOf, fieldPath, invalidField, partOf, type Warn, wordOf } from './field-values.ts';
 
@@ -52,13 +53,16 @@ function driverOf(options: Fields, warn: Warn): VolumeDriver | undefined {
   return volumeDriver(undefined, others);
 }
 
-function volumeOf(mount: Fields, common: Common, warn: Warn): Mount {
+function volumeOf(mount: Fields, common: Common, warn: Warn, isLocal: boolean): Mount {
   const options = partOf(mount, 'VolumeOptions');
   const driver = options && driverOf(options, warn);
   const subpath = options?.text('Subpath') ?? '';
   // `docker stack deploy` adds its own label to every volume.
-  if (Object.keys(options?.textMap('Labels') ?? {}).some((name) => name !== STACK_LABEL))
-    warn(`${mount.path}.VolumeOptions.Labels: no effect: a volume gets labels only from volume create`);
+  const hasLabels = Object.keys(options?.textMap('Labels') ?? {}).some((name) => name !== STACK_LABEL);
+  if (hasLabels && !(isLocal && mount.text('Source') !== ''))
+    warn(
+      `${mount.path}.VolumeOptions.Labels: no effect: only the named volumes of single containers get labels`,
+    );
   return {
     kind: 'volume',
     source: mount.text('Source'),
@@ -102,7 +106,22 @@ export function mountOf(mount: Fields, warn: Warn, isLocal = false): Mount {
   const kind = mount.text('Type') || 'volume';
   const common = { target: mount.text('Target'), readOnly: mount.flag('ReadOnly') };
   if (kind === 'bind') return bindOf(mount, common, warn, isLocal);
-  if (kind === 'volume') return volumeOf(mount, common, warn);
+  if (kind === 'volume') return volumeOf(mount, common, warn, isLocal);
   if (kind === 'tmpfs') return tmpfsOf(mount, common);
   throw invalidField(mount, 'Type', `unsupported mount type "${kind}"`, 'use volume, bind or tmpfs');
+}
+
+/** Returns the requests for the named volumes to which the mounts of a local container give labels. */
+export function labelledVolumesOf(mounts: readonly Fields[]): readonly CreateVolumeRequest[] {
+  return mounts.flatMap((fields) => {
+    const mount = mountOf(fields, () => undefined, true);
+    const labels = partOf(fields, 'VolumeOptions')?.textMap('Labels') ?? {};
+    if (mount.kind !== 'volume' || mount.source === '' || Object.keys(labels).length === 0) return [];
+    return {
+      name: mount.source,
+      labels,
+      driver: mount.driver?.name ?? '',
+      options: mount.driver?.options ?? {},
+    };
+  });
 }

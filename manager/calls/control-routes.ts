@@ -1,10 +1,12 @@
 // The way of a call of the service Control: to the manager of this node, and from there to its place.
 
+import { SkepError } from '../../lib/errors.ts';
 import { handlersOf } from '../../proto/gate.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import type { MethodRule } from '../../proto/messages.ts';
 import { type Call, type CallSettings, DEFAULT_CALL_TIMEOUT_MS, type Handlers } from '../../proto/rpc.ts';
 import { controlMethods } from '../../proto/services.ts';
+import { ConnectionError } from '../../proto/wire-error.ts';
 import { completeRequest, replacesSpec } from '../api/core/earlier-clients.ts';
 import { requireKnownRequest } from '../api/core/earlier-leaders.ts';
 import { RESOLVE_TIMEOUT_MS } from '../operations/images/registry-answers.ts';
@@ -73,6 +75,18 @@ function timeoutOf({ namesImages = false, waitMs = 0 }: MethodRule): Pick<CallSe
   return extraMs === 0 ? {} : { timeoutMs: DEFAULT_CALL_TIMEOUT_MS + extraMs };
 }
 
+/** Explains the end of a stream whose leader was lost. */
+async function* fromLeader(responses: AsyncIterable<unknown>, { changesState }: MethodRule) {
+  try {
+    yield* responses;
+  } catch (cause) {
+    if (!(cause instanceof ConnectionError)) throw cause;
+    throw new SkepError('UNAVAILABLE', 'the leader was lost during this command', {
+      help: changesState ? 'check whether the change was made, then try again' : 'run the command again',
+    });
+  }
+}
+
 /** Returns the control API of a manager, which runs each call at the place that its method declares. */
 export function answerAtManager(
   handlers: Control,
@@ -91,7 +105,10 @@ export function answerAtManager(
       async () => handle(request, call),
       async (calls, settings) => {
         requireKnownRequest(replica.store.view(), rule.spec, request);
-        return (calls[name] as AnyClient)(request, { ...settings, ...timeoutOf(rule) });
+        const response = (calls[name] as AnyClient)(request, { ...settings, ...timeoutOf(rule) });
+        return controlMethods[name].kind === 'serverStream'
+          ? fromLeader(response as AsyncIterable<unknown>, rule)
+          : response;
       },
       callerHeaders,
     );

@@ -37,6 +37,17 @@ describe("container requests to Docker's API", { skip }, () => {
     return Object.values(textByStream(text)).join('');
   }
 
+  it('create gives a new volume the labels of its mount, which protect it from a prune', async () => {
+    const mountsWith = (Labels: object) => ({
+      HostConfig: { Mounts: [{ Type: 'volume', Source: 'kept', Target: '/v', VolumeOptions: { Labels } }] },
+    });
+    await remove(await run('true', mountsWith({ keep: '1' })));
+    await remove(await run('true', mountsWith({ other: '2' })));
+    await post(`/volumes/prune?filters=${encodeURIComponent('{"all":["true"],"label!":["keep"]}')}`);
+    const { text } = await ask(node.dockerSocket, 'GET', '/volumes/kept');
+    assert.deepEqual(JSON.parse(text).Labels, { keep: '1' });
+  });
+
   it('attach ignores the body of the request', async () => {
     for (const upgrade of ['Connection: Upgrade\r\nUpgrade: tcp\r\n', '']) {
       const id = await run('cat', { OpenStdin: true });

@@ -7,6 +7,7 @@ import { answerAtManager, controlOnNode } from '../../../manager/calls/control-r
 import type { LeaderCalls, ToLeader } from '../../../manager/calls/to-leader.ts';
 import type { Leading } from '../../../manager/leading.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
+import { ConnectionError } from '../../../proto/wire-error.ts';
 import { sampleNode } from '../../cli/sample-objects.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { LOCAL_CALL } from '../../samples/call.ts';
@@ -44,6 +45,25 @@ async function openManager(...more: readonly StoreObject[]) {
 }
 
 describe('the control interface of a manager', () => {
+  it('says that the leader was lost when its stream breaks', async () => {
+    const { store } = await openApi(...CLUSTER);
+    async function* logs() {
+      yield { lines: [], warning: '' };
+      throw new ConnectionError('cannot reach 10.0.0.1:2377: Connection dropped', true, undefined);
+    }
+    const toLeader: Pick<ToLeader, 'answer'> = {
+      answer: (_call, _local, remote) => remote({ logs } as never, {}),
+    };
+    const answerControl = answerAtManager({} as never, { store, readBarrier: described }, toLeader);
+    const read = async () => {
+      for await (const _ of controlOnNode(() => ({ answerControl }), described).logs(
+        {} as never,
+        LOCAL_CALL,
+      ));
+    };
+    await assert.rejects(read, { code: 'UNAVAILABLE', message: 'the leader was lost during this command' });
+  });
+
   it('handles a read locally after a read barrier', async () => {
     const { answerControl, steps } = await openManager();
     const control = controlOnNode(() => ({ answerControl }), described);
