@@ -6,11 +6,11 @@ import { normalArchitecture, parsePlatform, platformRank } from '../../lib/image
 import type { Seams } from '../../lib/seams.ts';
 import { createMessageQueue } from '../../platform/message-queue.ts';
 import { createSerialQueue } from '../../platform/slots.ts';
-import type { BuildInput, BuildMessage, BuildQuestion } from '../../proto/messages.ts';
+import type { BuildHeader, BuildInput, BuildMessage, BuildQuestion } from '../../proto/messages.ts';
 import type { RegistrySettings } from '../../registry/registry-client.ts';
 import type { Engine } from '../engine.ts';
 import type { BuildClient } from '../images/build/build-inputs.ts';
-import type { SupplyOptions } from '../images/build/build-session.ts';
+import type { BuildBounds, SupplyOptions } from '../images/build/build-session.ts';
 import { type Builder, createBuilder } from '../images/build/builder.ts';
 import type { Emit } from '../images/build/step-reporter.ts';
 import { machinePlatform } from '../images/pull/machine-platform.ts';
@@ -131,11 +131,12 @@ function clientOf(first: BuildInput, rest: AsyncIterator<BuildInput>, emit: Emit
   };
 }
 
-/** Builds an image. Yields the progress, then the result. */
+/** Builds an image. Yields the progress, then the result. `boundsOf` throws if the caller may not ask for this build. */
 export async function* build(
   builder: Builder,
   inputs: AsyncIterable<BuildInput>,
   signal: AbortSignal,
+  boundsOf?: (header: BuildHeader) => BuildBounds,
 ): AsyncGenerator<BuildMessage> {
   const rest = inputs[Symbol.asyncIterator]();
   const first = await rest.next();
@@ -147,7 +148,7 @@ export async function* build(
   const queue = createMessageQueue<BuildMessage>();
   const client = clientOf(first.value, rest, queue.push);
   const built = builder
-    .build(header, client, queue.push, AbortSignal.any([signal, readerGone.signal]))
+    .build(header, client, queue.push, AbortSignal.any([signal, readerGone.signal]), boundsOf?.(header))
     .finally(() => queue.end());
   built.catch(() => undefined);
   try {

@@ -66,7 +66,8 @@ export function repositoryFields(nowMs: number): readonly Column<Repository>[] {
     { title: 'SECRET', field: 'Secret', cell: ({ spec }) => spec.secret },
     { title: 'SELF HEAL', field: 'SelfHeal', cell: ({ spec }) => flag(spec.selfHeal) },
     { title: 'PRUNE', field: 'Prune', cell: ({ spec }) => flag(spec.prune) },
-    { title: 'WEBHOOK', field: 'Webhook', cell: ({ id }) => `/hooks/${id}` },
+    { title: 'WEBHOOK', field: 'Webhook', cell: ({ id }) => (id === '' ? '' : `/hooks/${id}`) },
+    { title: 'ROLE', field: 'Role', cell: ({ spec }) => spec.role ?? 'admin' },
     {
       title: 'WARNINGS',
       field: 'Warnings',

@@ -35,16 +35,10 @@ import type { DaemonOptions } from '../options/options.ts';
 import { routeHoldings } from './ask-node.ts';
 import { checkPaths } from './check-peers.ts';
 import { remoteContainersOf, routeContainers } from './container-router.ts';
+import { createImageLimits } from './image-limits.ts';
 import { type Limits, limitCallers } from './limit-callers.ts';
 import { localHandlers } from './local-handlers.ts';
-import {
-  CONTAINER_LIMITS,
-  DETAILS_LIMITS,
-  HOLDINGS_LIMITS,
-  IMAGE_LIMITS,
-  LOCAL_LIMITS,
-  NETWORK_LIMITS,
-} from './node-limits.ts';
+import { CONTAINER_LIMITS, DETAILS_LIMITS, HOLDINGS_LIMITS, NETWORK_LIMITS } from './node-limits.ts';
 import { auditHandlers } from './read-audit.ts';
 
 export interface NodeHandlersOptions {
@@ -110,18 +104,19 @@ export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
   const limiting = { replica: () => membership.active()?.manager?.replica, clock };
   const gate = <Table extends MethodTable>(table: Table, handlers: Handlers<Table>, limits?: Limits<Table>) =>
     recorded(table, guard(table, limitCallers(limiting, table, handlers, limits)), audit.recorders.users);
+  const imageLimits = createImageLimits({ images: engine.images, builder: parts.builder });
   const isInSwarm = () => membership.active() !== null || membership.isLocked();
   const readers = { local: audit.read, remoteContainers, isInSwarm, hostname: options.hostname, clock };
   return {
     guarded: {
       control: gate(controlMethods, control),
-      local: gate(localMethods, localHandlers({ ...parts, events }), LOCAL_LIMITS),
+      local: gate(localMethods, localHandlers({ ...parts, events }), imageLimits.local),
       containers: gate(
         containerMethods,
         routeContainers(localContainers, remoteContainers),
         CONTAINER_LIMITS,
       ),
-      images: gate(imageMethods, images, IMAGE_LIMITS),
+      images: gate(imageMethods, images, imageLimits.images),
       networks: gate(nodeNetworksMethods, nodeNetworks, NETWORK_LIMITS),
       holdings: gate(
         holdingsMethods,

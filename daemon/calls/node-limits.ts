@@ -16,7 +16,6 @@ import type {
   containerMethods,
   detailsMethods,
   holdingsMethods,
-  imageMethods,
   localMethods,
   nodeNetworksMethods,
 } from '../../proto/services.ts';
@@ -119,6 +118,7 @@ export const CONTAINER_LIMITS: Limits<typeof containerMethods> = (all, view) => 
     ),
 });
 
+/** image-limits.ts adds the methods for images. */
 export const LOCAL_LIMITS: Limits<typeof localMethods> = (all, view) => ({
   info: all.info,
   async *events(request, call) {
@@ -189,5 +189,3 @@ export const HOLDINGS_LIMITS: Limits<typeof holdingsMethods> = (all) => {
     nodeLoad: ofSwarm(all.nodeLoad),
   };
 };
-
-export const IMAGE_LIMITS: Limits<typeof imageMethods> = () => ({});

@@ -2,7 +2,12 @@ import { rm } from 'node:fs/promises';
 import { SkepError } from '../../lib/errors.ts';
 import { findGroupId, listenOnSocket, USER_GROUP } from '../../platform/listen.ts';
 import { admit, type Guarded } from '../../proto/gate.ts';
-import { REPOSITORY_HEADER, REPOSITORY_VARIABLE, TOKEN_HEADER } from '../../proto/local/local-call.ts';
+import {
+  AS_DEPLOYER,
+  REPOSITORY_HEADER,
+  REPOSITORY_VARIABLE,
+  TOKEN_HEADER,
+} from '../../proto/local/local-call.ts';
 import { createLocalServer } from '../../proto/local/local-server.ts';
 import type { Caller } from '../../proto/messages.ts';
 import type { Arrival, MethodTable } from '../../proto/method.ts';
@@ -25,8 +30,13 @@ function callerOnSocket(arrival: Arrival, nodeId: string, identifyToken: Identif
   const repository = arrival.header(REPOSITORY_HEADER);
   if (repository === undefined)
     return { kind: 'administrator', name: '', nodeId, way: 'cli', proof: 'socket' };
-  if (/^[\w.-]{1,253}$/.test(repository))
-    return { kind: 'repository', name: repository, nodeId, way: 'git', proof: 'socket' };
+  // The limit is in the header, and not looked up, so that it outlasts the removal of the repository.
+  const isLimited = repository.endsWith(AS_DEPLOYER);
+  const name = isLimited ? repository.slice(0, -AS_DEPLOYER.length) : repository;
+  if (/^[\w.-]{1,253}$/.test(name)) {
+    const caller: Caller = { kind: 'repository', name, nodeId, way: 'git', proof: 'socket' };
+    return isLimited ? { ...caller, rights: { items: [{ role: 'deployer', stack: name }] } } : caller;
+  }
   throw new SkepError('INVALID_ARGUMENT', `the header ${REPOSITORY_HEADER} must be the name of a stack`, {
     help: `unset the variable ${REPOSITORY_VARIABLE}`,
   });

@@ -27,6 +27,11 @@ async function* imageIds(messages: AsyncIterable<BuildMessage>): AsyncGenerator<
   for await (const { result } of messages) if (result !== undefined) yield result.imageId;
 }
 
+/** Clients choose the IDs, so a caller only finds its own builds. Empty = the build has no ID. */
+function buildName({ caller }: DockerRequest['call'], id: string): string {
+  return id === '' ? '' : JSON.stringify([caller.kind, caller.name, id]);
+}
+
 async function build(request: DockerRequest, { images, sessions }: NodeCalls): Promise<Answer> {
   const { query, call, input } = request;
   const header = parseBuildRequest(
@@ -34,7 +39,7 @@ async function build(request: DockerRequest, { images, sessions }: NodeCalls): P
     request.header('X-Registry-Config'),
     platformOf(query.text('platform')),
   );
-  const { signal, done } = sessions.builds.add(query.text('buildid'), call.signal);
+  const { signal, done } = sessions.builds.add(buildName(call, query.text('buildid')), call.signal);
   async function* messages(): AsyncGenerator<BuildMessage> {
     let warnings = buildWarnings(query);
     try {
@@ -52,8 +57,8 @@ async function build(request: DockerRequest, { images, sessions }: NodeCalls): P
   return { kind: 'stream', contentType: 'application/json', head: 'with the first part', parts };
 }
 
-async function cancel({ query }: DockerRequest, { sessions }: NodeCalls): Promise<Answer> {
-  const name = query.text('id');
+async function cancel({ query, call }: DockerRequest, { sessions }: NodeCalls): Promise<Answer> {
+  const name = buildName(call, query.text('id'));
   if (name === '') throw invalidArgument('build ID not provided');
   sessions.builds.cancel(name);
   return { kind: 'empty', status: 200 };

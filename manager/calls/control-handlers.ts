@@ -144,7 +144,7 @@ function handlersOver(options: HandlerParts): Control {
     },
     ...options.volumes,
     ...options.certificates,
-    ...options.repositories,
+    ...options.repositories.over(store),
     createService: async (request, call) => {
       const answers = await answersForRequest(store, resolve, request, call.signal);
       const { registryLogin, writtenForm } = request;

@@ -10,7 +10,7 @@ import {
   seesEverything,
 } from '../../lib/access/rights.ts';
 import type { RegistryLogin } from '../../lib/domain/image.ts';
-import { hasCode, tryOr } from '../../lib/errors.ts';
+import { hasCode, notFound, tryOr } from '../../lib/errors.ts';
 import { formatReference, parseReference } from '../../lib/images/image-reference.ts';
 import { fileIdOf } from '../../lib/services/file-versions.ts';
 import { hasHiddenPasswords } from '../../lib/services/hidden-passwords.ts';
@@ -18,6 +18,7 @@ import { hasVolumeOptions, withoutPasswords, withPasswords } from '../../lib/ser
 import { containerNamed, containerNamesOf } from '../../lib/services/sidecars.ts';
 import { mayMount } from '../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../lib/text/labels.ts';
+import { isSameName } from '../../lib/text/same-name.ts';
 import { hasPermission, refusalOf } from '../../proto/gate.ts';
 import type {
   Caller,
@@ -31,6 +32,7 @@ import { controlMethods } from '../../proto/services.ts';
 import { requireDeployer } from '../access/core/check-changes.ts';
 import { needsProof } from '../access/core/images.ts';
 import { placeOfService } from '../access/core/owners.ts';
+import { requireLimitedRepository, shownRepository } from '../access/core/repositories.ts';
 import { ownsOrShares, visibleEvents, visibleView } from '../access/core/visible.ts';
 import { filesOf } from '../api/core/file-rules.ts';
 import { findFile, findNetwork, findService, findTask } from '../api/core/references.ts';
@@ -292,6 +294,42 @@ function limitedStackChanges({ caller, checked, proveImages }: LimitedCall, find
   } satisfies Partial<Control>;
 }
 
+function limitedRepositories({ caller, view, checked }: LimitedCall) {
+  const ownStack = (name: string) =>
+    requireDeployer(caller, { stack: name }, `change the repository of ${name}`);
+  /** Takes no part of an ID, with which the path of a webhook could be guessed. */
+  const find = (reference: string) =>
+    [...view().repositories.values()].find(
+      ({ id, spec }) =>
+        may(caller, 'deploy', { stack: spec.name }) && (id === reference || isSameName(spec.name, reference)),
+    );
+  const own = <Request extends ObjectRequest>(request: Request): Request => {
+    const { reference } = request;
+    const found = find(reference);
+    if (found !== undefined) return { ...request, reference: found.id };
+    ownStack(reference);
+    throw notFound(`No such repository: ${reference}`, { help: 'skep gitops ls lists the repositories' });
+  };
+  return {
+    followRepository: async (spec, call) => {
+      ownStack(spec.name);
+      const before = find(spec.name);
+      if (before !== undefined) requireLimitedRepository(caller, before.spec, 'change');
+      return checked().followRepository({ ...spec, role: spec.role ?? 'deployer' }, call);
+    },
+    listRepositories: async (request, call) => {
+      const { repositories } = await checked().listRepositories(request, call);
+      const seen = repositories.filter(({ spec }) => may(caller, 'deploy', { stack: spec.name }));
+      return { repositories: seen.map(shownRepository) };
+    },
+    removeRepository: async (request, call) => checked().removeRepository(own(request), call),
+    suspendRepository: async (request, call) =>
+      shownRepository(await checked().suspendRepository(own(request), call)),
+    syncRepository: async (request, call) =>
+      shownRepository(await checked().syncRepository(own(request), call)),
+  } satisfies Partial<Control>;
+}
+
 export function limitedControl(limited: LimitedCall): Partial<Control> {
   const find = createFinders(limited);
   return {
@@ -299,6 +337,7 @@ export function limitedControl(limited: LimitedCall): Partial<Control> {
     ...limitedStreams(limited, find),
     ...limitedServiceChanges(limited, find),
     ...limitedStackChanges(limited, find),
+    ...limitedRepositories(limited),
   };
 }
 

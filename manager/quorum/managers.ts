@@ -87,6 +87,7 @@ async function join(
   }
   requireCompatibleVersion(store.view(), nodeId);
   requirePrivatePortsKnown(store.view(), endpoints.logFormat);
+  requireRepositoryRolesKnown(store.view(), endpoints.logFormat);
   const highest = Math.max(0, ...((await quorum?.members()) ?? []).map(({ raftId }) => raftId));
   const raftId = await assignRaftId(dependencies, nodeId, endpoints, highest);
   if (quorum !== null) {
@@ -126,6 +127,16 @@ function requirePrivatePortsKnown({ services }: StoreView, logFormat = 0): void 
   if (service === undefined) return;
   throw failedPrecondition(
     `this node runs an earlier version of Skep, which would open the private ports of service "${service.spec.name}"`,
+    { help: 'upgrade it first; it then joins automatically' },
+  );
+}
+
+/** As the leader, a manager of 0.3.0 would deploy the commits of a deployer with all rights. */
+function requireRepositoryRolesKnown({ repositories }: StoreView, logFormat = 0): void {
+  const limited = [...repositories.values()].find(({ spec }) => spec.role !== undefined);
+  if (logFormat >= FOURTH_FORMAT || limited === undefined) return;
+  throw failedPrecondition(
+    `this node runs an earlier version of Skep, which would give all rights to the repository of stack "${limited.spec.name}"`,
     { help: 'upgrade it first; it then joins automatically' },
   );
 }

@@ -19,6 +19,8 @@ export type CallTable<Table extends MethodTable> = { readonly [Name in keyof Tab
 
 /** With this header, the daemon's own `skep` says for which repository it deploys. It gives no further rights. */
 export const REPOSITORY_HEADER = 'skep-repository';
+/** Follows the name of the stack in that header if the commits have only the rights of its deployer. */
+export const AS_DEPLOYER = '/deployer';
 /** The variable from which `skep` takes this header. */
 export const REPOSITORY_VARIABLE = 'SKEP_DEPLOYING_FOR';
 

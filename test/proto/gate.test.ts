@@ -59,9 +59,12 @@ const FOR_DEPLOYERS = [
     'Control',
     `PlanChange CreateService UpdateService RollBackService RebalanceService RunService SuspendService PromoteService
     AbortService RemoveService CreateNetwork RemoveNetwork GetFile CreateFile UpdateFile RemoveFile
-    DeployStack PlanStack RemoveStack`,
+    DeployStack PlanStack RemoveStack
+    FollowRepository ListRepositories RemoveRepository SuspendRepository SyncRepository`,
   ),
   ...named('Details', 'InspectDistribution FindLocalImage'),
+  ...named('Local', 'ListImages InspectImage RemoveImage'),
+  ...named('Images', 'Build Tag'),
 ];
 const WITH_TERMINAL = named('Containers', 'Exec Diff StatPath CopyFrom CopyTo');
 const FOR_OPERATORS = [

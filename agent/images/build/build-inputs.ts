@@ -131,7 +131,8 @@ async function readContextDockerfile(
     const text = await readContextFile(context, tree, name);
     if (text === null) continue;
     const patterns = parseIgnoreFile((await readContextFile(context, tree, IGNORE_FILE)) ?? '');
-    const excluded = [name, IGNORE_FILE].filter((file) => isIgnored(patterns, file));
+    // A path that is not in the tree passes a link, which the kernel would follow out of the context.
+    const excluded = [name, IGNORE_FILE].filter((file) => tree.has(file) && isIgnored(patterns, file));
     return { text, name, context: withoutFiles(context, excluded) };
   }
   throw notFound(`the build context has no file ${path}`, {

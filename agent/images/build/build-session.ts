@@ -1,4 +1,5 @@
 import type { ImageProgress } from '../../../lib/domain/image.ts';
+import type { SkepError } from '../../../lib/errors.ts';
 import type { Seams } from '../../../lib/seams.ts';
 import type { KeyLocks, Slots } from '../../../platform/slots.ts';
 import type { BuildHeader } from '../../../proto/messages.ts';
@@ -53,8 +54,20 @@ export interface BuilderTools {
   readonly emptyFolder: string;
 }
 
+/** The limits of a caller who is not root on the nodes. */
+export interface BuildBounds {
+  /** Only builds with the same scope share cached steps, cache mounts, and what is known about contexts. */
+  readonly scope: string;
+  /** Returns the error for something that leads to root. `asked` continues "may not". */
+  refusal(asked: string, help?: string): SkepError;
+  /** Throws PERMISSION_DENIED unless the build may read the image. Without `image`, this node does not have it. */
+  requireImage(reference: string, image?: Image): void;
+}
+
 export interface BuildSession extends BuildDependencies, BuilderTools {
   readonly header: BuildHeader;
+  /** Undefined = the build may do everything. */
+  readonly bounds?: BuildBounds | undefined;
   readonly dockerfileName: string;
   readonly inputs: BuildInputs;
   readonly remotes: RemoteFiles;

@@ -12,10 +12,11 @@ import { planBuild } from '../dockerfile/plan-build.ts';
 import type { StageOptions } from '../dockerfile/plan-stage.ts';
 import { machinePlatform } from '../pull/machine-platform.ts';
 import type { Image } from '../store/image-store.ts';
+import { boundedSupply, scopedTools } from './build-bounds.ts';
 import { type BuildCache, openBuildCache, type PrunedCache } from './build-cache.ts';
 import { EMPTY_TAR } from './build-context.ts';
 import { type BuildClient, openBuildInputs } from './build-inputs.ts';
-import type { BuildDependencies, BuilderTools, BuildSession } from './build-session.ts';
+import type { BuildBounds, BuildDependencies, BuilderTools, BuildSession } from './build-session.ts';
 import { builtDocument } from './built-document.ts';
 import { openCacheMounts } from './cache-mounts.ts';
 import { clearContainer } from './clear-container.ts';
@@ -37,7 +38,13 @@ export interface Builder {
    * INVALID_ARGUMENT with file, line and column; FAILED_PRECONDITION with the failed instruction; CANCELLED when
    * `signal` aborts.
    */
-  build(header: BuildHeader, client: BuildClient, emit: Emit, signal: AbortSignal): Promise<Image>;
+  build(
+    header: BuildHeader,
+    client: BuildClient,
+    emit: Emit,
+    signal: AbortSignal,
+    bounds?: BuildBounds,
+  ): Promise<Image>;
   /** Removes cached steps over the limits or last used before `untilMs`; all caches if `all` and `untilMs` is 0. */
   prune(all: boolean, untilMs: number): Promise<PrunedCache>;
   readonly usage: () => { readonly bytes: number; readonly entries: number };
@@ -145,6 +152,7 @@ interface BuildCall {
   readonly header: BuildHeader;
   readonly client: BuildClient;
   readonly emit: Emit;
+  readonly bounds: BuildBounds | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -180,6 +188,7 @@ async function runBuild(
     ...dependencies,
     ...tools,
     header,
+    bounds: call.bounds,
     dockerfileName: name,
     inputs,
     remotes,
@@ -247,7 +256,7 @@ export async function createBuilder(dependencies: BuildDependencies): Promise<Bu
     await tools.cache.sweep(() => builds === 0);
   };
   return {
-    async build(header, client, emit, signal) {
+    async build(header, client, emit, signal, bounds) {
       if (builds >= MAX_BUILDS) {
         const reason = `waiting for one of the ${MAX_BUILDS} builds that run on this node`;
         void emit({ totalSteps: 0, progress: [], warnings: [reason] });
@@ -257,7 +266,10 @@ export async function createBuilder(dependencies: BuildDependencies): Promise<Bu
       try {
         return await buildSlots.run(async () => {
           await mkdir(work, { mode: 0o700 });
-          return runBuild(dependencies, tools, { header, client, emit, signal }, work);
+          const call = { header, client, emit, signal, bounds };
+          if (bounds === undefined) return runBuild(dependencies, tools, call, work);
+          const supplyImage = boundedSupply(dependencies, bounds);
+          return runBuild({ ...dependencies, supplyImage }, scopedTools(tools, bounds), call, work);
         }, signal);
       } catch (thrown) {
         throw signal.aborted

@@ -13,6 +13,7 @@ import { planBuild } from '../dockerfile/plan-build.ts';
 import { planStage, SCRATCH_CONFIG, type StageOptions } from '../dockerfile/plan-stage.ts';
 import { redactCredentials } from '../dockerfile/remote-source.ts';
 import type { Dockerfile } from '../dockerfile/syntax.ts';
+import { requireOrdinaryAction } from './build-bounds.ts';
 import { type BuildSession, layerFolders } from './build-session.ts';
 import { copyFiles, makeFolder } from './copy-step.ts';
 import type { CacheRecord } from './core/cache-plan.ts';
@@ -265,12 +266,19 @@ function reuseOrExecute(input: StepInput, key: string): Promise<CacheRecord> {
   return stepLocks(key, work, signal);
 }
 
+/** The result of a step can contain secrets and the content of cache mounts, which are not part of its key. */
+function keyInScope({ bounds }: BuildSession, key: string): string {
+  return bounds === undefined ? key : digestOf(Buffer.from(JSON.stringify([bounds.scope, key])));
+}
+
 async function runStep(input: StepInput): Promise<StageState> {
   const { tools, state, operation, sources, step } = input;
   const { session } = tools;
   try {
     session.signal.throwIfAborted();
-    const key = operationKey(state.files.key, operation, await inputDigests(session, operation, sources));
+    if (session.bounds !== undefined) requireOrdinaryAction(session.bounds, operation.action);
+    const inputs = await inputDigests(session, operation, sources);
+    const key = keyInScope(session, operationKey(state.files.key, operation, inputs));
     const record = tools.usesCache ? await reuseOrExecute(input, key) : await executeStep(input, key);
     const isEmpty = record.diffId === null;
     const createdAtMs = session.epoch === null ? record.createdAtMs : session.epoch * 1_000;
@@ -297,7 +305,8 @@ async function reportInstruction({
 }: Omit<StepInput, 'sources'>): Promise<void> {
   const { cache, clock } = tools.session;
   const { files } = state;
-  const key = digestOf(Buffer.from(JSON.stringify([files.key, operation.text, operation.config])));
+  const instruction = JSON.stringify([files.key, operation.text, operation.config]);
+  const key = keyInScope(tools.session, digestOf(Buffer.from(instruction)));
   if (tools.usesCache && cache.find(key, files.layers) !== null) {
     cache.use(key);
     step.cached(files.image);

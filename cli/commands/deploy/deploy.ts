@@ -6,7 +6,7 @@ import { ingressOf, urlOf } from '../../../lib/ingress/ingress.ts';
 import { versionOfRange } from '../../../lib/network/port-access.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { hasPort } from '../../../lib/settings/route-text.ts';
-import { stackOf } from '../../../lib/text/labels.ts';
+import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { pathExists } from '../../../platform/files.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
@@ -22,6 +22,7 @@ import { buildSettingsOf } from '../stack/build-images.ts';
 import { deployStack } from '../stack/deploy.ts';
 import { COMPOSE_FILE_NAMES, warnOfOverrideFile } from '../stack/read-files.ts';
 import { type SuggestedDockerfile, suggestDockerfile } from './dockerfile.ts';
+import { placeOfFolder, type ServicePlace } from './own-stack.ts';
 import { withRepeatedWarnings } from './repeated-warnings.ts';
 import { nameInStackFile } from './stack-name.ts';
 import { copiesVariablesFile, VARIABLES_FILE, withVariablesOfFiles } from './variables.ts';
@@ -204,7 +205,7 @@ async function rollOut(
 async function deployDockerfile(
   context: Context,
   folder: string,
-  name: string,
+  { name, stack }: ServicePlace,
   options: DeployFolderOptions,
 ): Promise<void> {
   const { environmentFiles = [], isQuiet = false } = options;
@@ -221,7 +222,10 @@ async function deployDockerfile(
       `Warning: ${VARIABLES_FILE} does not set variables of the service (use skep deploy --env-file ${VARIABLES_FILE})\n`,
     );
   }
-  const serviceFlags = await withVariablesOfFiles(context, options.serviceFlags ?? {}, environmentFiles);
+  const serviceFlags = {
+    ...(await withVariablesOfFiles(context, options.serviceFlags ?? {}, environmentFiles)),
+    ...(before === undefined && stack !== undefined ? { label: [`${STACK_LABEL}=${stack}`] } : {}),
+  };
   await buildFolder(context, folder, name, isQuiet);
   await withOutputOfFailure(context, before, (check) =>
     rollOut(context, name, before, { ...options, serviceFlags }, check),
@@ -272,7 +276,7 @@ export async function deployFolder(
     const path = join(folder, DOCKERFILE);
     context.terminal.writeError(`Wrote ${path}; check it, and commit it with your application\n`);
   }
-  return deployDockerfile(context, folder, name, options);
+  return deployDockerfile(context, folder, await placeOfFolder(context, name), options);
 }
 
 function folderOptionsOf(flags: Flags): DeployFolderOptions {

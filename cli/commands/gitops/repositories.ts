@@ -1,8 +1,10 @@
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Repository } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
+import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { Context } from '../../context.ts';
-import { booleanFlag, durationFlag, type Flags, textFlag } from '../../flag-values.ts';
+import { booleanFlag, durationFlag, type Flags, textFlag, wordFlag } from '../../flag-values.ts';
 import { filterRows, formatList, isTable } from '../../format/list.ts';
 import {
   repositoryColumns,
@@ -48,10 +50,10 @@ function printWarnings({ terminal }: Context, repository: Repository): void {
 }
 
 /** Waits until the leader has deployed the repository and the services run. Throws when the deploy failed. */
-async function awaitSync(context: Context, { id, spec, syncRequests }: Repository): Promise<void> {
+async function awaitSync(context: Context, { spec, syncRequests }: Repository): Promise<void> {
   let current: Repository | undefined;
   const check = async () => {
-    current = await find(context, id);
+    current = await find(context, spec.name);
     const { status } = current;
     const isDone = status.state !== 'new' && status.syncAnswers >= syncRequests;
     const isUpdating = status.state !== 'failed' && (status.attempt?.updating.length ?? 0) > 0;
@@ -66,9 +68,26 @@ async function awaitSync(context: Context, { id, spec, syncRequests }: Repositor
   throw new SkepError('FAILED_PRECONDITION', `stack ${spec.name}: ${current.status.message}`);
 }
 
+/** An earlier manager would ignore the role, and deploy the commits with all rights. */
+async function requireRolesKnown(context: Context): Promise<void> {
+  const { nodes } = await context.control().listNodes({});
+  const earlier = nodes.find(
+    ({ spec, description }) => spec.role === 'manager' && (description?.logFormat ?? 0) < FOURTH_FORMAT,
+  );
+  if (earlier === undefined) return;
+  throw new SkepError(
+    'FAILED_PRECONDITION',
+    `manager "${nodeName(earlier)}" runs an earlier version of Skep without support for repositories with a role`,
+    { help: 'upgrade all managers first' },
+  );
+}
+
 async function add(context: Context, url: string, flags: Flags): Promise<void> {
   const name = textFlag(flags, 'name') ?? nameOfUrl(url);
+  const role = wordFlag(flags, 'role', ['deployer', 'admin']);
+  if (role === 'deployer') await requireRolesKnown(context);
   const repository = await context.control().followRepository({
+    ...(role === undefined ? {} : { role }),
     name,
     url,
     branch: textFlag(flags, 'branch') ?? '',
@@ -133,6 +152,10 @@ function addRepositoryCommand(parent: SkepCommand, context: Context): void {
     .option('--branch <name>', 'Branch (default: the default branch of the repository)')
     .option('--interval <duration>', 'How often to look for changes (default 1m)')
     .option('--secret <name>', 'Secret with an SSH key or an access token')
+    .option(
+      '--role <role>',
+      'Rights of its commits: deployer of the stack, or admin (default: unchanged, or your own)',
+    )
     .option('--self-heal', 'Revert manual changes of the stack')
     .option('--prune', 'Remove services that are no longer in the files')
     .option('-d, --detach', 'Exit immediately instead of waiting for the first deploy');

@@ -1,6 +1,7 @@
 // The check of a limited caller's transaction. It sees the finished objects, so it does not matter which entrance,
 // method, flag or label has made them.
 
+import { isLimitedRepository } from '../../../lib/access/repositories.ts';
 import {
   allows,
   denied,
@@ -20,6 +21,7 @@ import type {
   ServiceSpec,
   StoreObject,
 } from '../../../lib/domain/objects.ts';
+import { failedPrecondition } from '../../../lib/errors.ts';
 import { isWebService } from '../../../lib/ingress/ingress.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { mayMount } from '../../../lib/services/volume-mounts.ts';
@@ -32,6 +34,7 @@ import { requireOwnImages } from './images.ts';
 import { specialSettingOf, specialSettingOfNetwork, wayToHost } from './ordinary-fields.ts';
 import { isSameStack, knownStacks, placeOfService, stackOfName } from './owners.ts';
 import { type Candidate, requireOwnReferences } from './references.ts';
+import { requireLimitedRepository, requireOwnRepository } from './repositories.ts';
 import { requireOwnRoutes } from './routes.ts';
 
 interface Check extends Pick<Candidate, 'view' | 'caller' | 'stacks' | 'find' | 'provenImages'> {
@@ -129,7 +132,7 @@ function checkService(check: Check, service: Service): Candidate | undefined {
 }
 
 /** Whoever writes a file of a privileged program, or of one that the nodes run themselves, can act in its place. */
-function requireOrdinaryUsers({ view, caller }: Check, file: Secret | Config): void {
+function requireOrdinaryUsers({ view, caller }: Check, file: Secret | Config, isRemoved = false): void {
   const asked = `change the ${file.kind} "${file.spec.name}"`;
   for (const service of view.services.values()) {
     const special = mayNeedFile(service, file) ? wayToHost(view, service.spec.task) : undefined;
@@ -138,7 +141,17 @@ function requireOrdinaryUsers({ view, caller }: Check, file: Secret | Config): v
   }
   const isNamed = ({ spec }: { readonly spec: { readonly secret?: string } }) =>
     isSameName(spec.secret ?? '', file.spec.name);
-  if (file.kind === 'secret' && [...view.backups.values(), ...view.repositories.values()].some(isNamed))
+  const repositories = [...view.repositories.values()];
+  const [own] = repositories.filter((one) => isLimitedRepository(one.spec) && isNamed(one));
+  if (file.kind === 'secret' && isRemoved && own !== undefined)
+    throw failedPrecondition(
+      `the secret "${file.spec.name}" is in use by the repository of ${own.spec.name}`,
+      {
+        help: `first run skep gitops rm ${own.spec.name}`,
+      },
+    );
+  const unlimited = repositories.filter(({ spec }) => !isLimitedRepository(spec));
+  if (file.kind === 'secret' && [...view.backups.values(), ...unlimited].some(isNamed))
     throw denied(caller, `${asked}, which a backup or a repository uses`, SWARM_OPERATOR);
 }
 
@@ -161,6 +174,10 @@ function checkStored(check: Check, object: StoreObject): void {
     case 'config':
       requireOwnObject(check, newestNamed(view[`${object.kind}s`], object.spec.name), object);
       requireOrdinaryUsers(check, object);
+      return;
+    case 'repository':
+      requireDeployer(caller, { stack: object.spec.name }, `change the repository of ${object.spec.name}`);
+      requireOwnRepository(view, caller, object);
       return;
     case 'stack':
       requireDeployer(caller, { stack: object.name }, `change the stack ${object.name}`);
@@ -195,7 +212,11 @@ function checkRemoved(check: Check, object: StoreObject): void {
     case 'secret':
     case 'config':
       requireStack(check, object, 'remove');
-      if (object.kind !== 'network') requireOrdinaryUsers(check, object);
+      if (object.kind !== 'network') requireOrdinaryUsers(check, object, true);
+      return;
+    case 'repository':
+      requireDeployer(caller, { stack: object.spec.name }, `remove the repository of ${object.spec.name}`);
+      requireLimitedRepository(caller, object.spec, 'remove');
       return;
     case 'revision':
       if (mayDeployService(check, object.serviceId)) return;

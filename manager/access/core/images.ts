@@ -3,6 +3,7 @@
 import { denied, type Holder, may, SWARM_OPERATOR } from '../../../lib/access/rights.ts';
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type { NodeImage, Service } from '../../../lib/domain/objects.ts';
+import type { SkepError } from '../../../lib/errors.ts';
 import { isDigest, parseReferenceOrNull, repositoryOf } from '../../../lib/images/image-reference.ts';
 import { containersOf, imagesOf } from '../../../lib/services/sidecars.ts';
 import { triedSpecs } from '../../store/core/service-revisions.ts';
@@ -81,17 +82,30 @@ export function requireOwnImages(candidate: Candidate): void {
   }
 }
 
-/** Throws PERMISSION_DENIED unless one of the stacks or services that the caller deploys may use the image. */
-export function requireUsableImage(view: StoreView, caller: Holder, image: string): void {
-  const repository = repositoryOfImage(image);
+/** Returns a function that reports whether one of the stacks or services that the caller deploys may use a name. */
+export function createImageRule(view: StoreView, caller: Holder): (image: string) => boolean {
   const stacks = knownStacks(view);
   const isOwnService = (service: Service) => may(caller, 'deploy', placeOfService(view, service));
-  const own = [...stacks].filter((stack) => may(caller, 'deploy', { stack }));
-  const isUsable = (stack: string | undefined) =>
-    repository !== undefined && !isImageOfOthers(view, { stack, stacks, isOwnService }, repository);
-  if ([undefined, ...own].some(isUsable)) return;
-  const help = `an admin can run: skep share add image ${repository ?? 'NAME'} --stack ${own[0] ?? 'STACK'}`;
-  throw denied(caller, `use the image ${image}, which is that of another stack`, 'a share', help);
+  const own = [undefined, ...[...stacks].filter((stack) => may(caller, 'deploy', { stack }))];
+  return (image) => {
+    const repository = repositoryOfImage(image);
+    return (
+      repository !== undefined &&
+      own.some((stack) => !isImageOfOthers(view, { stack, stacks, isOwnService }, repository))
+    );
+  };
+}
+
+export function refusalOfImage(view: StoreView, caller: Holder, image: string): SkepError {
+  const repository = repositoryOfImage(image);
+  const own = [...knownStacks(view)].find((stack) => may(caller, 'deploy', { stack }));
+  const help = `an admin can run: skep share add image ${repository ?? 'NAME'} --stack ${own ?? 'STACK'}`;
+  return denied(caller, `use the image ${image}, which is that of another stack`, 'a share', help);
+}
+
+/** Throws PERMISSION_DENIED unless one of the stacks or services that the caller deploys may use the image. */
+export function requireUsableImage(view: StoreView, caller: Holder, image: string): void {
+  if (!createImageRule(view, caller)(image)) throw refusalOfImage(view, caller, image);
 }
 
 /** Reports whether the image could be refused, unless its registry shows it to the caller. */

@@ -23,6 +23,7 @@ import type { Tables } from '../../store/core/indexes.ts';
 import { createServiceIndex } from '../../store/core/indexes.ts';
 import { createJournal } from '../../store/core/journal.ts';
 import type { StoreView, WaitingTasks } from '../../store/store.ts';
+import { ownStackOfImage } from './built-images.ts';
 import { knownStacks, placeOfService, stackOfName } from './owners.ts';
 
 function once<Value>(compute: () => Value): () => Value {
@@ -78,15 +79,17 @@ function withoutSecrets(cluster: Cluster): Cluster {
   };
 }
 
-/** Leaves the images and volumes of these services. */
-function nodeFor(node: Node, services: readonly Service[]): Node {
+/** Leaves the images and volumes of these services, and the images that the caller has built for the next ones. */
+function nodeFor(node: Node, services: readonly Service[], isOwnImage: (name: string) => boolean): Node {
   if (node.description === undefined) return node;
   const { volumeDetails: _, webProblems, ...description } = node.description;
   const containers = services.flatMap(({ spec }) => containersOf(spec.task));
-  const images = description.images.filter(({ imageId, references }) =>
-    containers.some(
-      (used) => used.imageId === imageId || references.includes(imageWithoutDigest(used.image)),
-    ),
+  const images = description.images.filter(
+    ({ imageId, references, localReferences }) =>
+      localReferences.some(isOwnImage) ||
+      containers.some(
+        (used) => used.imageId === imageId || references.includes(imageWithoutDigest(used.image)),
+      ),
   );
   const volumes = (description.volumes ?? []).filter((name) =>
     services.some(({ spec }) => mayMount(spec, name)),
@@ -102,6 +105,8 @@ function nodeFor(node: Node, services: readonly Service[]): Node {
 function visibleTables(view: StoreView, caller: Holder) {
   const services = filtered(view.services, (service) => seesService(view, caller, service));
   const list = once(() => [...services().values()]);
+  const stacks = once(() => knownStacks(view));
+  const isOwnImage = (name: string) => ownStackOfImage(stacks(), caller, name) !== undefined;
   const seesFile = (file: Secret | Config) =>
     ownsOrShares(view, caller, file) || list().some((one) => mayNeedFile(one, file));
   const hosts = once(
@@ -120,7 +125,7 @@ function visibleTables(view: StoreView, caller: Holder) {
           serviceIds().flatMap((id) => view.tasksOfService(id).map((task) => [task.id, task] as const)),
         ),
     ),
-    nodes: once(() => new Map([...view.nodes].map(([id, node]) => [id, nodeFor(node, list())]))),
+    nodes: once(() => new Map([...view.nodes].map(([id, node]) => [id, nodeFor(node, list(), isOwnImage)]))),
     networks: filtered(
       view.networks,
       (network) =>
@@ -178,24 +183,28 @@ export function visibleView(view: StoreView, caller: Holder): StoreView {
   return Object.defineProperties(lookups, Object.fromEntries(getters)) as StoreView;
 }
 
+/** The ID of a repository is the path of its webhook. */
+function withoutWebhook(event: Event): Event {
+  return event.type === 'repository' ? { ...event, id: event.attributes.name ?? '' } : event;
+}
+
 /** Returns the events that the caller may see. Those of a removed object count for the stack in its name. */
-export function visibleEvents(view: StoreView, caller: Holder, events: readonly Event[]): readonly Event[] {
+export function visibleEvents(view: StoreView, caller: Holder, all: readonly Event[]): readonly Event[] {
+  const events = all.map(withoutWebhook);
   if (seesEverything(caller)) return events;
   const visible = visibleView(view, caller);
   const stacks = once(() => knownStacks(view));
   const seesRemoved = (name = '') =>
     may(caller, 'view', { stack: stackOfName(stacks(), name), service: name });
-  const seesIn = (
-    table: 'services' | 'networks' | 'secrets' | 'configs' | 'repositories',
-    id = '',
-    name?: string,
-  ) => (view[table].has(id) ? visible[table].has(id) : seesRemoved(name));
+  const seesIn = (table: 'services' | 'networks' | 'secrets' | 'configs', id = '', name?: string) =>
+    view[table].has(id) ? visible[table].has(id) : seesRemoved(name);
   return events.filter(({ type, id, attributes, scope }) => {
     if (type === 'node') return true;
+    if (type === 'repository') return may(caller, 'view', { stack: id });
     if (type === 'task') return seesIn('services', attributes['service.id'], attributes['service.name']);
     // The labels of a container can claim any service, so only the store counts.
     if (type === 'container') return visible.tasks.has(id);
     if (scope !== 'swarm' || type === 'image' || type === 'volume') return false;
-    return seesIn(type === 'repository' ? 'repositories' : `${type}s`, id, attributes.name);
+    return seesIn(`${type}s`, id, attributes.name);
   });
 }

@@ -1,4 +1,4 @@
-import type { ServiceSpec } from '../../../lib/domain/objects.ts';
+import type { RepositorySpec, ServiceSpec } from '../../../lib/domain/objects.ts';
 import type { BackUpVolumeRequest } from '../../../proto/backup-messages.ts';
 import type {
   DeployStackRequest,
@@ -8,6 +8,7 @@ import type {
 } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 import { requireSupportedBackup } from './backup-rules.ts';
+import { requireKnownRole } from './repository-rules.ts';
 import { requireSupportedNodeSettings, requireSupportedSettings } from './supported-settings.ts';
 
 function requireKnownService(view: StoreView, spec: ServiceSpec): void {
@@ -24,6 +25,8 @@ export function requireKnownRequest(view: StoreView, kind: MethodRule['spec'], r
     if (spec !== undefined) requireSupportedNodeSettings(view, spec);
   } else if (kind === 'backup') {
     requireSupportedBackup(view, request as BackUpVolumeRequest);
+  } else if (kind === 'repository') {
+    requireKnownRole(view, request as RepositorySpec);
   } else if (kind === 'stack') {
     for (const { spec } of (request as DeployStackRequest).services) requireKnownService(view, spec);
     for (const spec of (request as DeployStackRequest).backups?.items ?? [])

@@ -1,10 +1,11 @@
+import { isLimitedRepository, serverOfRepository } from '../../../lib/access/repositories.ts';
 import { newObject } from '../../../lib/domain/new-object.ts';
 import type { Repository, RepositorySpec, RepositoryStatus } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, SkepError } from '../../../lib/errors.ts';
 import { requireName } from '../../../lib/text/names.ts';
 import { MAX_DURATION_MS, requireText } from '../../../lib/text/requirements.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
-import { THIRD_FORMAT } from '../../../proto/log-format.ts';
+import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { requireFormat } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
@@ -56,6 +57,28 @@ function requireRepository(view: StoreView, spec: RepositorySpec): void {
   if (secret !== '') findFile(view.secrets, 'secret', secret);
 }
 
+/** Throws FAILED_PRECONDITION while a manager would deploy the commits of a limited repository with all rights. */
+export function requireKnownRole(view: StoreView, spec: RepositorySpec): void {
+  if (isLimitedRepository(spec)) requireFormat(view, 'repositories with a role', FOURTH_FORMAT);
+}
+
+/** Returns the settings to store. Only a request that names the role admin lifts a limit. */
+function withRole(view: StoreView, request: RepositorySpec, before: Repository | undefined): RepositorySpec {
+  const { role = before?.spec.role ?? 'admin', ...spec } = request;
+  if (role === 'admin') return spec;
+  if (role !== 'deployer') throw refuse(`invalid role "${role}"`, 'use deployer or admin');
+  requireKnownRole(view, { ...spec, role });
+  if (serverOfRepository(spec.url) === undefined) {
+    throw refuse(
+      `"${spec.url}" is not the plain address of a git server, which the role deployer needs`,
+      'use an address such as https://example.com/shop.git or git@example.com:shop.git',
+    );
+  }
+  // A part of an ID could later match the secret of another stack.
+  const secret = spec.secret === '' ? '' : findFile(view.secrets, 'secret', spec.secret).spec.name;
+  return { ...spec, role, secret };
+}
+
 /** Returns the status of a repository that was never read. */
 export function newStatus(nowMs: number): RepositoryStatus {
   return {
@@ -75,11 +98,12 @@ export function newStatus(nowMs: number): RepositoryStatus {
 export function followRepositoryRule(
   view: StoreView,
   { nowMs, newId }: RuleContext,
-  spec: RepositorySpec,
+  request: RepositorySpec,
 ): Outcome<Repository> {
   requireFormat(view, 'stacks that follow a repository', THIRD_FORMAT);
-  requireRepository(view, spec);
-  const before = [...view.repositories.values()].find((other) => isSameName(other.spec.name, spec.name));
+  requireRepository(view, request);
+  const before = [...view.repositories.values()].find((other) => isSameName(other.spec.name, request.name));
+  const spec = withRole(view, request, before);
   if (before !== undefined && before.spec.url !== spec.url) {
     throw new SkepError(
       'ALREADY_EXISTS',

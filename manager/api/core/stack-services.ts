@@ -353,6 +353,9 @@ export function leftoverFiles(
   { name, files, prune }: DeployStackRequest,
 ): readonly StackPart[] {
   const requested = new Set(files.map(({ kind, spec }) => `${kind} ${spec.name.toLowerCase()}`));
+  // The key of a repository cannot be in its files.
+  for (const { spec } of draft.view.repositories.values())
+    requested.add(`secret ${spec.secret.toLowerCase()}`);
   const remaining = filesOfStack(draft.view, name).filter(
     ({ kind, spec }) => !requested.has(`${kind} ${spec.name.toLowerCase()}`),
   );

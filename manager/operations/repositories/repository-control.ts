@@ -16,12 +16,16 @@ import type { RepositoryLoop } from './repository-checks.ts';
 export type RepositoryControl = ReturnType<typeof repositoryControl>;
 
 export interface RepositoryControlOptions extends Seams {
-  readonly store: Store;
   /** Throws NOT_LEADER. */
   readonly leading: () => { readonly repositories: Pick<RepositoryLoop, 'check'> };
 }
 
-export function repositoryControl({ store, leading, clock, random, log }: RepositoryControlOptions) {
+/** `over` returns the handlers for the store of one call, which checks and records its changes. */
+export function repositoryControl(options: RepositoryControlOptions) {
+  return { over: (store: Store) => repositoryHandlers(store, options) };
+}
+
+function repositoryHandlers(store: Store, { leading, clock, random, log }: RepositoryControlOptions) {
   const context = () => ({ nowMs: clock.nowMs(), newId: () => newId(random) });
   return {
     async followRepository(spec) {

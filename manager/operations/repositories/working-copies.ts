@@ -1,6 +1,7 @@
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
+import { isLimitedRepository } from '../../../lib/access/repositories.ts';
 import type { RepositorySpec } from '../../../lib/domain/objects.ts';
 import { formatErrorFields, SkepError, tryOr } from '../../../lib/errors.ts';
 import { nullIfMissing, replaceFile } from '../../../platform/files.ts';
@@ -8,10 +9,11 @@ import { gitProblem, runGit, tryGit } from '../../../platform/git.ts';
 import { type ProgramResult, runUntilExit } from '../../../platform/run-program.ts';
 import { createSerialQueue } from '../../../platform/slots.ts';
 import type { ComparedStack, GitopsResult } from '../../../proto/gitops-result.ts';
-import { REPOSITORY_VARIABLE } from '../../../proto/local/local-call.ts';
+import { AS_DEPLOYER, REPOSITORY_VARIABLE } from '../../../proto/local/local-call.ts';
 import type { RepositoryDeploy } from '../../../proto/messages.ts';
 import { type GitAccess, gitAccess, isSshKey } from './core/git-access.ts';
 import type { Comparison } from './core/sync-step.ts';
+import { requireOtherMachine } from './other-machine.ts';
 
 const GIT_TIMEOUT_MS = 10 * 60_000;
 const COMPARE_TIMEOUT_MS = 2 * 60_000;
@@ -97,7 +99,16 @@ function minimalEnvironment(): NodeJS.ProcessEnv {
   };
 }
 
+/** Returns the variables of `skep`. A stack file can read them, and the logins to registries are below HOME. */
+function skepEnvironment(spec: RepositorySpec, emptyHome: string): NodeJS.ProcessEnv {
+  const all = minimalEnvironment();
+  if (!isLimitedRepository(spec)) return { ...all, [REPOSITORY_VARIABLE]: spec.name };
+  return { HOME: emptyHome, LC_ALL: all.LC_ALL, [REPOSITORY_VARIABLE]: `${spec.name}${AS_DEPLOYER}` };
+}
+
 interface CopyPaths {
+  /** Does not exist. */
+  readonly home: string;
   readonly repository: string;
   readonly files: string;
   readonly index: string;
@@ -114,6 +125,7 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
   const environment = minimalEnvironment();
   const runSerially = createSerialQueue();
   const pathsOf = (id: string): CopyPaths => ({
+    home: join(folder, id, 'home'),
     repository: join(folder, id, 'repository'),
     files: join(folder, id, 'files'),
     index: join(folder, id, 'index'),
@@ -121,10 +133,15 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
     key: join(keyFolder, id),
   });
 
-  const runSkep = async (stack: string, args: readonly string[], timeoutMs: number, signal: AbortSignal) => {
+  const runSkep = async (
+    { id, spec }: Pick<RepositorySource, 'id' | 'spec'>,
+    args: readonly string[],
+    timeoutMs: number,
+    signal: AbortSignal,
+  ) => {
     const [path, ...first] = program;
-    const result = await runUntilExit(path, [...first, ...args, stack], {
-      env: { ...environment, SKEP_HOST: `unix://${socket}`, [REPOSITORY_VARIABLE]: stack },
+    const result = await runUntilExit(path, [...first, ...args, spec.name], {
+      env: { ...skepEnvironment(spec, pathsOf(id).home), SKEP_HOST: `unix://${socket}` },
       cwd: folder,
       maxCharacters: MAX_OUTPUT_CHARACTERS,
       timeoutMs,
@@ -181,7 +198,9 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
       const paths = pathsOf(id);
       await mkdir(join(folder, id), { recursive: true, mode: 0o700 });
       await writeFile(paths.knownHosts, source.knownHosts);
-      const access = gitAccess(spec.url, secret, paths);
+      const isLimited = isLimitedRepository(spec);
+      if (isLimited) await requireOtherMachine(spec.url);
+      const access = gitAccess(spec.url, secret, paths, isLimited ? paths.home : undefined);
       let commit: string;
       try {
         if (isSshKey(secret)) {
@@ -193,7 +212,7 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
         await rm(paths.key, { force: true });
       }
       const args = ['--root', paths.files, '--path', spec.path, '--commit', commit];
-      const result = await runSkep(spec.name, ['gitops', 'compare', ...args], COMPARE_TIMEOUT_MS, signal);
+      const result = await runSkep(source, ['gitops', 'compare', ...args], COMPARE_TIMEOUT_MS, signal);
       const { file, errors: _, ...comparison } = result as GitopsResult & ComparedStack;
       stackFiles.set(id, file);
       const knownHosts = (await nullIfMissing(readFile(paths.knownHosts, 'utf8'))) ?? '';
@@ -208,7 +227,7 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
         ...['--root', pathsOf(id).files, '--compose-file', stackFiles.get(id) ?? ''],
       ];
       const { warnings } = await runSkep(
-        spec.name,
+        { id, spec },
         ['gitops', 'deploy', ...flags],
         DEPLOY_TIMEOUT_MS,
         signal,

@@ -73,7 +73,8 @@ export function formatOfObjects(tables: ObjectTables): number {
   const { dashboardAccess, dockerAccess, access } = tables.cluster ?? {};
   const kinds = Object.keys(TABLE_OF) as readonly Kind[];
   const formats = kinds.map((kind) => (tableOf(tables, kind).size === 0 ? 0 : formatOfKind(kind)));
-  if (access !== undefined) formats.push(FOURTH_FORMAT);
+  const hasLimits = [...tables.repositories.values()].some(({ spec }) => spec.role !== undefined);
+  if (access !== undefined || hasLimits) formats.push(FOURTH_FORMAT);
   return Math.max((dashboardAccess ?? dockerAccess) === undefined ? 0 : SECOND_FORMAT, ...formats);
 }
 

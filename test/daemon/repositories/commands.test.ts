@@ -18,7 +18,7 @@ async function skep(
   line: string,
 ): Promise<{ exitCode: number; stdout: string; stderr: string }> {
   let outcome = { exitCode: -1, stdout: '', stderr: '' };
-  await withDaemon({ control: repositoriesOf(store) }, async ({ run }) => {
+  await withDaemon({ control: repositoriesOf().over(store) }, async ({ run }) => {
     outcome = await run(line.split(' '));
   });
   return outcome;

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { createImageLimits } from '../../../daemon/calls/image-limits.ts';
 import * as limits from '../../../daemon/calls/node-limits.ts';
 import { ROUTE_PERMISSIONS } from '../../../docker-api/route-permissions.ts';
 import { ROUTES } from '../../../docker-api/routes.ts';
@@ -23,7 +24,7 @@ function forLimitedCallers(table: MethodTable): readonly string[] {
 
 /** Endpoints that nobody but an admin may use. */
 const FOR_ADMINS =
-  /^\w+ \/(auth|system|images|build|commit|grpc|session|swarm\/|volumes|networks\/(prune|.*connect)|containers\/(create|prune|\{id\}($|\/(start|stop|restart|kill|pause|unpause|rename|update|wait|attach|resize))))/;
+  /^\w+ \/(auth|system|images\/(create|load|get|search|prune|.*\/(get|push|history))|build\/prune|commit|swarm\/|volumes|networks\/(prune|.*connect)|containers\/(create|prune|\{id\}($|\/(start|stop|restart|kill|pause|unpause|rename|update|wait|attach|resize))))/;
 
 describe('what limited callers reach', () => {
   it('is classified for each method', () => {
@@ -31,11 +32,11 @@ describe('what limited callers reach', () => {
     assert.deepEqual(Object.keys(limitedControl(none)).sort(), forLimitedCallers(services.controlMethods));
     for (const [table, limit] of [
       [services.containerMethods, limits.CONTAINER_LIMITS],
-      [services.localMethods, limits.LOCAL_LIMITS],
+      [services.localMethods, createImageLimits(none).local],
       [services.nodeNetworksMethods, limits.NETWORK_LIMITS],
       [services.detailsMethods, limits.DETAILS_LIMITS],
       [services.holdingsMethods, limits.HOLDINGS_LIMITS],
-      [services.imageMethods, limits.IMAGE_LIMITS],
+      [services.imageMethods, createImageLimits(none).images],
     ] as const)
       assert.deepEqual(Object.keys(limit(none, none)).sort(), forLimitedCallers(table));
   });

@@ -69,7 +69,7 @@ export async function openTwoStacks() {
         log: () => undefined,
       }),
       certificates: certificatesOf(store),
-      repositories: repositoriesOf(store),
+      repositories: repositoriesOf(),
       accounts: accountsOf(store),
       logBroker: () => assert.fail('the call reached the logs'),
       dispatcher: () => assert.fail('the call reached the connections'),

@@ -32,7 +32,7 @@ async function openManager(...more: readonly StoreObject[]) {
   const handlers = controlHandlers({
     volumes: volumesOf(store),
     certificates: certificatesOf(store),
-    repositories: repositoriesOf(store),
+    repositories: repositoriesOf(),
     accounts: accountsOf(store),
     api,
     root: createRootControl({ store, nowMs: Date.now, random: systemRandom, log: () => undefined }),

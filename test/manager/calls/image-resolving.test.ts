@@ -113,7 +113,7 @@ describe('a manager that creates or updates a service', () => {
     const handlers = controlHandlers({
       volumes: volumesOf(store),
       certificates: certificatesOf(store),
-      repositories: repositoriesOf(store),
+      repositories: repositoriesOf(),
       accounts: accountsOf(store),
       ...{ api, root, store, logBroker, dispatcher, resolve },
     });

@@ -17,7 +17,7 @@ describe('the revisions of a service', () => {
     const control = controlHandlers({
       volumes: volumesOf(store),
       certificates: certificatesOf(store),
-      repositories: repositoriesOf(store),
+      repositories: repositoriesOf(),
       accounts: accountsOf(store),
       ...{ api, root, store },
       logBroker: () => assert.fail('nobody asked for logs'),

@@ -43,7 +43,7 @@ async function openControl(...objects: readonly StoreObject[]) {
   const control = controlHandlers({
     volumes: volumesOf(store),
     certificates: certificatesOf(store),
-    repositories: repositoriesOf(store),
+    repositories: repositoriesOf(),
     accounts: accountsOf(store),
     ...{ api, root, store },
     logBroker: () => assert.fail('nobody asked for logs'),

@@ -23,10 +23,9 @@ export function certificatesOf(store: Store): CertificateControl {
   return certificateControl({ store, clock: systemClock, random: systemRandom, log: () => undefined });
 }
 
-export function repositoriesOf(store: Store): RepositoryControl {
+export function repositoriesOf(): RepositoryControl {
   const leading = () => assert.fail('no leader looks at a repository');
   return repositoryControl({
-    store,
     leading,
     clock: systemClock,
     random: systemRandom,

@@ -41,7 +41,7 @@ export async function withWebSwarm(
   const { api, store } = await openApi(...objects);
   const control = controlHandlers({
     ...{ api, store, volumes: volumesOf(store), certificates: certificatesOf(store) },
-    repositories: repositoriesOf(store),
+    repositories: repositoriesOf(),
     accounts: accountsOf(store),
     root: createRootControl({ store, nowMs: Date.now, random: systemRandom, log: () => undefined }),
     logBroker: () => assert.fail('nobody asked for logs'),
