@@ -2,6 +2,8 @@
 // `all`, then sends changes, and answers calls. A page that reads too slowly gets `all` again, which replaces its
 // state.
 
+import type { Right } from '../lib/domain/objects.ts';
+
 export const LIVE_PATH = '/live';
 /** `POST` ends the session. */
 export const LOGOUT_PATH = '/logout';
@@ -129,6 +131,8 @@ export type ServerMessage =
   | {
       readonly kind: 'hello';
       readonly role: Role;
+      /** The page uses them to choose its buttons. When they change, the manager closes the connection. */
+      readonly rights: readonly Right[];
       readonly user: string;
       readonly cluster: string;
       /** The ID of the manager that answers. */
@@ -158,7 +162,7 @@ export type ServerMessage =
     };
 
 /**
- * `method` has the permission `view` or `operate`. Requests and answers are the method's messages in proto/ as JSON, with bytes in base64.
+ * `method` has `on_page` in its rule. Requests and answers are the method's messages in proto/ as JSON, with bytes in base64.
  * Missing fields have their defaults, and unknown fields are refused. For a bidirectional stream, `request` is the
  * first message.
  */

@@ -1,3 +1,4 @@
+import { isLimited } from '../../lib/access/rights.ts';
 import type { ServiceSpec } from '../../lib/domain/objects.ts';
 import { invalidArgument, SkepError, toSkepError, tryOr } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
@@ -147,7 +148,7 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
         messageText({
           kind: 'answer',
           call,
-          value: withoutPasswords(value, !hasPermission(caller, 'operate')),
+          value: withoutPasswords(value, !hasPermission(caller, 'deploy')),
         }),
       );
       return;
@@ -235,6 +236,8 @@ async function restorePasswords(
   request: unknown,
   call: Call,
 ): Promise<unknown> {
+  // The managers mask them for a limited caller, and restore them.
+  if (isLimited(call.caller)) return request;
   if (name === 'createService' || name === 'updateService') {
     return restore(control, request as ServiceRequest, call);
   }

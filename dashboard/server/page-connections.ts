@@ -1,8 +1,11 @@
 import type { WebSocket } from 'ws';
+import { type Holder, rightsOf, seesEverything } from '../../lib/access/rights.ts';
+import type { Change } from '../../lib/domain/objects.ts';
 import { toSkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { VERSION } from '../../lib/version.ts';
-import type { Store } from '../../manager/store/store.ts';
+import { visibleView } from '../../manager/access/core/visible.ts';
+import { mayAffect, type Store, type StoreView } from '../../manager/store/store.ts';
 import { hasPermission } from '../../proto/gate.ts';
 import type { Caller } from '../../proto/messages.ts';
 import { SESSION_ENDED, type ServerMessage } from '../protocol.ts';
@@ -17,11 +20,11 @@ import {
   takeChanges,
 } from './core/live-tables.ts';
 import type { Visitor } from './core/sessions.ts';
-import { callerOnPage, hasSameRights } from './core/sessions.ts';
+import { callerOnPage } from './core/sessions.ts';
 import { createPageCalls, type PageServices } from './page-calls.ts';
 
 const MAX_PAGES = 200;
-/** WebSocket close codes after which the page may reconnect: the manager is stopping, or too many pages are open. */
+/** WebSocket close codes after which the page may reconnect: its manager or rights change, or too many are open. */
 const RESTARTING = 1012;
 const TOO_MANY_PAGES = 1013;
 
@@ -29,9 +32,19 @@ interface PageConnection {
   readonly page: OpenPage;
   /** Returns undefined when the session has ended. */
   readonly currentVisitor: () => Visitor | undefined;
-  /** As it was when the page connected. */
-  readonly visitor: Visitor;
   readonly store: Store;
+  readonly hub: PageHub;
+  /** The caller when the page connected. */
+  readonly caller: Caller;
+}
+
+function rightsText(caller: Caller): string {
+  return JSON.stringify(rightsOf(caller));
+}
+
+/** Pages with the same scope see the same rows. */
+function scopeOf(caller: Caller): string {
+  return seesEverything(caller) ? '' : rightsText(caller);
 }
 
 /** The manager whose state the pages show. */
@@ -51,11 +64,18 @@ export function createPageConnections(options: {
 }) {
   const { currentManager, services, clock } = options;
   const pageConnections = new Set<PageConnection>();
-  const hubs = new WeakMap<Store, PageHub>();
-  const hubOf = (store: Store): PageHub => {
-    const hub = hubs.get(store) ?? createPageHub(store, clock);
-    hubs.set(store, hub);
-    return hub;
+  const hubOf = (store: Store, caller: Caller): PageHub => {
+    const scope = scopeOf(caller);
+    const same = [...pageConnections].find((one) => one.store === store && scopeOf(one.caller) === scope);
+    return same?.hub ?? createPageHub(store, clock, caller);
+  };
+  const check = ({ page, currentVisitor, store, caller }: PageConnection): void => {
+    const visitor = currentVisitor();
+    if (visitor === undefined) page.close(SESSION_ENDED, 'the session is over');
+    else if (store !== currentManager()?.store) page.close(RESTARTING, 'this manager has stopped');
+    else if (rightsText(callerOnPage(visitor, '')) !== rightsText(caller))
+      page.close(RESTARTING, 'your rights have changed');
+    else page.check(clock.nowMs());
   };
   return {
     /** Accepts the WebSocket of a page. `currentVisitor` returns the page's user, or undefined once the session ends. */
@@ -70,35 +90,37 @@ export function createPageConnections(options: {
       const caller: Caller = { ...callerOnPage(visitor, peerAddress), nodeId };
       // The live tables come from the store and not from a handler.
       if (!hasPermission(caller, 'view')) return socket.close(SESSION_ENDED, 'you may not view this swarm');
+      const hub = hubOf(store, caller);
+      const unwatch = store.watch((changes) => {
+        if (mayAffect(changes, 'cluster')) check(connection);
+      });
       const page = openPage(socket, {
         caller,
         hello: {
           kind: 'hello',
           role: visitor.role,
+          rights: rightsOf(caller),
           user: visitor.user,
           cluster: store.view().cluster?.spec.name ?? '',
           nodeId,
           version: VERSION,
           nowMs: clock.nowMs(),
         },
-        hub: hubOf(store),
+        hub,
         services,
         peerAddress,
         clock,
-        onClosed: () => pageConnections.delete(connection),
+        onClosed: () => {
+          unwatch();
+          pageConnections.delete(connection);
+        },
       });
-      const connection: PageConnection = { page, currentVisitor, visitor, store };
+      const connection: PageConnection = { page, currentVisitor, store, hub, caller };
       pageConnections.add(connection);
     },
-    /** Closes the connections whose session has ended, whose manager has stopped, or whose browser no longer responds. */
+    /** Closes the connections whose session, rights or manager have changed, or whose browser no longer responds. */
     check() {
-      for (const { page, currentVisitor, visitor, store } of pageConnections) {
-        const current = currentVisitor();
-        if (current === undefined) page.close(SESSION_ENDED, 'the session is over');
-        else if (!hasSameRights(current, visitor)) page.close(RESTARTING, 'your rights have changed');
-        else if (store !== currentManager()?.store) page.close(RESTARTING, 'this manager has stopped');
-        else page.check(clock.nowMs());
-      }
+      for (const connection of pageConnections) check(connection);
     },
     close() {
       for (const { page } of pageConnections) page.close(RESTARTING, 'this manager stops');
@@ -136,6 +158,8 @@ function openPage(socket: WebSocket, options: OpenPageOptions) {
     lastMessageAtMs = clock.nowMs();
   });
   socket.on('message', (data: Buffer) => {
+    // A client can delay the end of the connection, and go on sending.
+    if (socket.readyState !== socket.OPEN) return;
     lastMessageAtMs = clock.nowMs();
     try {
       calls.receive(data.toString());
@@ -161,6 +185,8 @@ function openPage(socket: WebSocket, options: OpenPageOptions) {
     },
     close(code: number, reason: string) {
       socket.close(code, reason);
+      leave();
+      calls.close();
     },
   };
 }
@@ -184,17 +210,64 @@ interface LiveState {
   readonly tables: LiveTables;
   /** True when every row was checked once. */
   isComplete: boolean;
+  /** True when any row may have become visible or invisible, so that the next pass checks all of them. */
+  needsAllRows: boolean;
   /** The number of dirty rows left in this pass. Rows that change in the meantime belong to the next pass. */
   remainingRows: number;
   /** The cached message with the whole state, shared by all pages that need it. Cleared when a row changes. */
   snapshot: Buffer | undefined;
   /** The snapshot that is being built. No rows are checked until it is complete. */
   parts: { readonly texts: Generator<string, void>; readonly done: Buffer[] } | undefined;
+  /** Returns the part of the state that the pages may see. All rows are made from it. */
+  readonly view: () => StoreView;
   readonly unwatch: () => void;
 }
 
-/** Creates the hub that sends the cluster state to pages. It watches the store only while pages are open. */
-export function createPageHub(store: Pick<Store, 'view' | 'watch'>, clock: Clock): PageHub {
+/** Only tasks and nodes cannot change which other objects a caller sees. */
+function mayChangeVisibility(change: Change): boolean {
+  const kind = change.kind === 'put' ? change.object.kind : change.objectKind;
+  return kind !== 'task' && kind !== 'node';
+}
+
+/** Starts to note the rows that may have changed. `onChanged` is called after each change of the store. */
+function watchRows(store: Pick<Store, 'view' | 'watch'>, viewer: Holder, onChanged: () => void): LiveState {
+  const tables = emptyTables();
+  const isFiltered = !seesEverything(viewer);
+  let visible: StoreView | undefined;
+  const state: LiveState = {
+    ...{
+      tables,
+      isComplete: false,
+      needsAllRows: true,
+      remainingRows: 0,
+      snapshot: undefined,
+      parts: undefined,
+    },
+    view: () => {
+      if (!isFiltered) return store.view();
+      visible ??= visibleView(store.view(), viewer);
+      return visible;
+    },
+    unwatch: store.watch((changes) => {
+      visible = undefined;
+      // An empty list of changes means that the whole content of the store was replaced.
+      if (changes.length === 0 || (isFiltered && changes.some(mayChangeVisibility)))
+        state.needsAllRows = true;
+      else markChangedRows(tables, store.view(), changes);
+      if (!hasWork(state)) return;
+      markWaitingTasks(tables);
+      onChanged();
+    }),
+  };
+  return state;
+}
+
+function hasWork({ needsAllRows, tables }: LiveState): boolean {
+  return needsAllRows || countDirtyRows(tables) > 0;
+}
+
+/** Creates the hub that sends pages the state that `viewer` may see. It watches the store only while pages are open. */
+export function createPageHub(store: Pick<Store, 'view' | 'watch'>, clock: Clock, viewer: Holder): PageHub {
   const readers = new Map<SendText, Reader>();
   let live: LiveState | undefined;
   let cancelTurn: (() => void) | undefined;
@@ -260,39 +333,29 @@ export function createPageHub(store: Pick<Store, 'view' | 'watch'>, clock: Clock
 
   /** Checks the next dirty rows. Returns true if rows remain, or if the first pass just ended and snapshots are due. */
   const checkRows = (state: LiveState): boolean => {
-    if (state.remainingRows === 0) state.remainingRows = countDirtyRows(state.tables);
+    if (state.remainingRows === 0) {
+      if (state.needsAllRows) markAllRows(state.tables, state.view());
+      state.needsAllRows = false;
+      state.remainingRows = countDirtyRows(state.tables);
+    }
     const limit = Math.min(state.remainingRows, ROWS_PER_TURN);
-    const message = takeChanges(state.tables, store.view(), limit);
+    const message = takeChanges(state.tables, state.view(), limit);
     state.remainingRows -= limit;
     if (message !== undefined) {
       state.snapshot = undefined;
       if (state.isComplete) sendChanges(message);
     }
     if (state.remainingRows > 0) return true;
-    if (countDirtyRows(state.tables) > 0) scheduleTurn(UPDATE_INTERVAL_MS);
+    if (hasWork(state)) scheduleTurn(UPDATE_INTERVAL_MS);
     const isFirst = !state.isComplete;
     state.isComplete = true;
     return isFirst;
   };
 
-  const begin = (): LiveState => {
-    const tables = emptyTables();
-    markAllRows(tables, store.view());
-    const unwatch = store.watch((changes) => {
-      // An empty list of changes means that the whole content of the store was replaced.
-      if (changes.length === 0) markAllRows(tables, store.view());
-      else markChangedRows(tables, store.view(), changes);
-      if (countDirtyRows(tables) === 0) return;
-      markWaitingTasks(tables);
-      scheduleTurn(UPDATE_INTERVAL_MS);
-    });
-    return { tables, isComplete: false, remainingRows: 0, snapshot: undefined, parts: undefined, unwatch };
-  };
-
   return {
     add(send) {
       readers.set(send, NEW_READER);
-      live ??= begin();
+      live ??= watchRows(store, viewer, () => scheduleTurn(UPDATE_INTERVAL_MS));
       scheduleTurn(0);
       return () => {
         if (!readers.delete(send) || readers.size > 0) return;

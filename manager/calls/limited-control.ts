@@ -219,6 +219,12 @@ function limitedServiceChanges({ caller, view, checked, proveImages }: LimitedCa
     const isSeen = (name: string) => name === plan.service?.spec.name || servicesBy.named(name).length > 0;
     return { ...plan, moves: plan.moves.filter(({ serviceName }) => isSeen(serviceName)) };
   };
+  const unmasked = (own: UpdateServiceRequest): UpdateServiceRequest => {
+    const { spec, reference } = own;
+    const isMasked =
+      spec !== undefined && containerNamed(spec.task) !== undefined && hasHiddenPasswords(spec);
+    return isMasked ? { ...own, spec: withPasswords(spec, view().services.get(reference)?.spec) } : own;
+  };
   return {
     createService: async (request, call) => {
       await proveImages([request]);
@@ -227,11 +233,7 @@ function limitedServiceChanges({ caller, view, checked, proveImages }: LimitedCa
     updateService: async (request, call) => {
       const own = find.ownService(request);
       await proveImages([own]);
-      const { spec } = own;
-      const current = view().services.get(own.reference)?.spec;
-      const isMasked =
-        spec !== undefined && containerNamed(spec.task) !== undefined && hasHiddenPasswords(spec);
-      return checked().updateService(isMasked ? { ...own, spec: withPasswords(spec, current) } : own, call);
+      return checked().updateService(unmasked(own), call);
     },
     removeService: (request, call) => checked().removeService(find.ownService(request), call),
     rebalanceService: (request, call) => checked().rebalanceService(find.ownService(request), call),
@@ -246,7 +248,7 @@ function limitedServiceChanges({ caller, view, checked, proveImages }: LimitedCa
       if (updateNode !== undefined) throw denied(caller, 'plan a change of a node', SWARM_OPERATOR);
       const request = {
         ...(createService && { createService }),
-        ...(updateService && { updateService: find.ownService(updateService) }),
+        ...(updateService && { updateService: unmasked(find.ownService(updateService)) }),
         ...(removeService && { removeService: find.ownService(removeService) }),
       };
       await proveImages([createService ?? updateService ?? {}]);

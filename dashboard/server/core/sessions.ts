@@ -75,7 +75,3 @@ export function hasValidToken({ links, sessions }: Sessions, nowMs: number): boo
 export function callerOnPage({ role, caller }: Visitor, address: string): Caller {
   return { kind: 'user', name: '', role, nodeId: '', proof: 'link', ...caller, way: 'page', address };
 }
-
-export function hasSameRights(left: Visitor, right: Visitor): boolean {
-  return JSON.stringify(left.caller?.rights) === JSON.stringify(right.caller?.rights);
-}

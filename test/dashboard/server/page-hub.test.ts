@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { applyMessage, EMPTY_CLUSTER } from '../../../dashboard/page/state/cluster.ts';
 import type { ServerMessage } from '../../../dashboard/protocol.ts';
 import {
   createPageHub,
@@ -7,12 +8,15 @@ import {
   type SendText,
 } from '../../../dashboard/server/page-connections.ts';
 import type { Store } from '../../../manager/store/store.ts';
+import { DEPLOYER, openTwoStacks } from '../../manager/access/two-stacks.ts';
+import { task } from '../../manager/api/cluster-samples.ts';
 import {
   createManualClock,
   describedNode,
   openStoreWithNodes,
   put,
 } from '../../manager/dispatcher/cluster-fixture.ts';
+import { ADMINISTRATOR } from '../../samples/call.ts';
 
 /** Returns a page that confirms messages only when `read` is called. */
 function createPage() {
@@ -24,6 +28,7 @@ function createPage() {
   };
   return {
     send,
+    received,
     kinds: () => received.map(({ kind }) => kind),
     last: () => JSON.stringify(received.at(-1)),
     read: () => {
@@ -41,7 +46,7 @@ async function open() {
     await put(store, { ...node, status: { ...node.status, message: name } });
     await time.advance(1_000);
   };
-  return { time, store, rename, hub: createPageHub(store, time.clock) };
+  return { time, store, rename, hub: createPageHub(store, time.clock, ADMINISTRATOR) };
 }
 
 describe('the open pages of a manager', () => {
@@ -76,6 +81,36 @@ describe('the open pages of a manager', () => {
     assert.match(slow.last(), /x5"/);
   });
 
+  it('get only the rows of their stacks in each table, also when a share begins and ends', async () => {
+    const { store, admin } = await openTwoStacks();
+    const time = createManualClock();
+    for (const { id } of [...store.view().services.values()])
+      await put(store, task(`task-${id}`, id, 'RUNNING'));
+    const [limited, whole] = [createPage(), createPage()];
+    createPageHub(store, time.clock, DEPLOYER).add(limited.send);
+    createPageHub(store, time.clock, ADMINISTRATOR).add(whole.send);
+    const rowsOf = async ({ received }: typeof limited) => {
+      await time.advance(1_000);
+      const nameOf = (row: { id: string; name?: string; serviceId?: string }) =>
+        row.name ?? store.view().services.get(row.serviceId ?? '')?.spec.name;
+      const tables = Object.entries(received.reduce(applyMessage, EMPTY_CLUSTER));
+      return Object.fromEntries(tables.map(([table, rows]) => [table, [...rows.values()].map(nameOf)]));
+    };
+    const { nodes, ...others } = await rowsOf(whole);
+    for (const [table, names] of Object.entries(others)) assert.match(names.join(), /blog/, table);
+    const own = { nodes, services: ['shop_web'], tasks: ['shop_web'], networks: ['ingress'], files: [] };
+    assert.deepEqual(await rowsOf(limited), own);
+    await admin('service update -d --env-add A=b blog_web');
+    await admin('service rm blog_edge blog_web');
+    assert.deepEqual(await rowsOf(limited), own);
+    assert.deepEqual(limited.kinds(), ['all']);
+    await admin('share add secret blog_key --stack shop');
+    assert.deepEqual(await rowsOf(limited), { ...own, files: ['blog_key'] });
+    await admin('share rm secret blog_key --stack shop');
+    await admin('service update -d --label-add com.docker.stack.namespace=other shop_web');
+    assert.deepEqual(await rowsOf(limited), { ...own, services: [], tasks: [] });
+  });
+
   it('have no cost if there are none', async () => {
     const { time, store } = await open();
     let watchers = 0;
@@ -106,7 +141,7 @@ describe('the open pages of a manager', () => {
         };
       },
     };
-    const hub = createPageHub(watched, counting);
+    const hub = createPageHub(watched, counting, ADMINISTRATOR);
     assert.deepEqual([watchers, timers], [0, 0]);
     const page = createPage();
     const leave = hub.add(page.send);
