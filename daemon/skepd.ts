@@ -78,7 +78,7 @@ async function serveNode(
     ...parts,
     audit,
     builder: await openNodeBuilder({ ...parts, registrySettings: registrySettings(options) }),
-    dashboard: { link: (role) => dashboard.link(role) },
+    dashboard: { link: (role, creator) => dashboard.link(role, creator) },
     stop: createStop(parts, onStopped),
   });
   const { guarded, close: closeHandlers } = handlers;

@@ -14,7 +14,7 @@ export const LOGOUT_PATH = '/logout';
  */
 export const SESSION_ENDED = 4401;
 
-/** Viewers can only read. Operators can also change the cluster and open terminals. */
+/** Whether a link only reads, or has all rights. */
 export type Role = 'viewer' | 'operator';
 
 export interface NodeRow {
@@ -130,7 +130,6 @@ export type TableName = keyof Tables;
 export type ServerMessage =
   | {
       readonly kind: 'hello';
-      readonly role: Role;
       /** The page uses them to choose its buttons. When they change, the manager closes the connection. */
       readonly rights: readonly Right[];
       readonly user: string;

@@ -1,32 +1,7 @@
 import { printable } from '../../lib/text/printable.ts';
-import type { AuditChange, AuditEntry, AuditSetting } from '../../proto/messages.ts';
+import { outcomeText, summaryOf, wayText, whoText } from '../../proto/audit-text.ts';
+import type { AuditEntry } from '../../proto/messages.ts';
 import { type Column, formatList, isTable, type ListFormat } from './list.ts';
-
-/** A digest is shown with as many digits as the ID of an image. */
-const shorten = (value: string): string => value.replace(/(@sha256:[0-9a-f]{12})[0-9a-f]+$/, '$1');
-
-function settingText({ name, before, after }: AuditSetting): string {
-  if (before === undefined) return after === undefined ? name : `${name} ${shorten(after)}`;
-  return `${name} ${shorten(before)} -> ${shorten(after ?? 'none')}`;
-}
-
-function changeText({ action, object, settings }: AuditChange, entry: AuditEntry): string {
-  const listed = settings.map(settingText).join(', ');
-  if (object === entry.object) return listed;
-  return listed === '' ? `${action} ${object}` : `${action} ${object}: ${listed}`;
-}
-
-function summaryOf(entry: AuditEntry): string {
-  const details = Object.entries(entry.details).filter(([name]) => name !== 'method' && name !== 'start');
-  return [
-    entry.count > 1 ? `${entry.count} times` : '',
-    details.map(([name, value]) => (value === 'true' ? name : `${name} ${value}`)).join(', '),
-    ...entry.changes.map((change) => changeText(change, entry)),
-    entry.omittedChanges > 0 ? `${entry.omittedChanges} more objects` : '',
-  ]
-    .filter((part) => part !== '')
-    .join('; ');
-}
 
 /** Texts are escaped once more, because they come from other nodes. */
 function column(title: string, field: string, text: (entry: AuditEntry) => string): Column<AuditEntry> {
@@ -38,23 +13,15 @@ function timeText({ timeMs }: AuditEntry): string {
   return Number.isNaN(date.getTime()) ? '' : date.toISOString();
 }
 
-function whoText({ user, callerKind }: AuditEntry): string {
-  const isNamed = ['token', 'context', 'repository', 'node'].includes(callerKind);
-  if (callerKind === 'stranger' && user !== 'stranger') return `stranger as ${user}`;
-  return isNamed ? `${callerKind} ${user}` : user;
-}
-
 const TABLE: readonly Column<AuditEntry>[] = [
   column('TIME', 'Time', (entry) => timeText(entry).replace(/\.\d+/, '')),
   column('USER', 'User', whoText),
   column('FROM', 'From', ({ address, node }) => address || node),
-  column('WAY', 'Way', ({ way, proof }) => (proof === '' || proof === 'socket' ? way : `${way} (${proof})`)),
+  column('WAY', 'Way', wayText),
   column('VERB', 'Verb', ({ verb }) => verb),
   column('OBJECT', 'Object', ({ object }) => object),
   column('STACK', 'Stack', ({ stack }) => stack),
-  column('OUTCOME', 'Outcome', ({ outcome, errorCode }) =>
-    outcome === 'failed' ? `failed (${errorCode})` : outcome,
-  ),
+  column('OUTCOME', 'Outcome', outcomeText),
   column('DETAILS', 'Summary', summaryOf),
 ];
 

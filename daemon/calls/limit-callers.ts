@@ -104,7 +104,7 @@ export function limitCallers<Table extends MethodTable>(
     const handlerFor = async ({ caller }: Call): Promise<AnyHandler> => {
       if (limited === undefined) return handlers[name] as AnyHandler;
       // A manager that is cut off may not have heard of a removal.
-      if (caller.rights !== undefined) await replicaOf(dependencies).readBarrier();
+      if (caller.account !== undefined) await replicaOf(dependencies).readBarrier();
       if (caller.rights !== undefined) requireCurrentRights(view(), caller, dependencies.clock.nowMs());
       const handler = isLimited(caller) ? limited[name] : handlers[name];
       if (handler === undefined) throw refusalOf(caller, method, SWARM_OPERATOR);

@@ -112,9 +112,9 @@ export function localHandlers(dependencies: LocalDependencies): Handlers<typeof 
     info: () => describeNode(dependencies),
     events: (request, call) => events.stream(request, call),
     checkPeers: () => checkPeers(engine, membership, systemClock),
-    openDashboard: async ({ readOnly }) => {
+    openDashboard: async ({ readOnly }, { caller }) => {
       membership.requireManager();
-      return dependencies.dashboard.link(readOnly ? 'viewer' : 'operator');
+      return dependencies.dashboard.link(readOnly ? 'viewer' : 'operator', caller);
     },
     stopNode: async () => {
       await dependencies.stop();

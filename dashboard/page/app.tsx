@@ -3,6 +3,7 @@ import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { LOGOUT_PATH } from '../protocol.ts';
 import { type Live, LiveProvider, useConnectedLive } from './live/live.ts';
 import { Command } from './parts/notices.tsx';
+import { isAdmin, limitWord, rightsText } from './state/abilities.ts';
 import { hrefOf, parseRoute, type Route } from './state/route.ts';
 import { MapView } from './views/map.tsx';
 
@@ -18,13 +19,15 @@ const MENU = [
   ['events', 'Events'],
 ] as const;
 
+const ADMIN_MENU = [...MENU, ['users', 'Users'], ['tokens', 'Tokens'], ['audit', 'Audit log']] as const;
+
 /** Loads all views except the map, after the map is visible. */
 const fetchViews = () => import('./views/all-views.tsx');
 
 function View({ route }: { readonly route: Route }) {
   const [views, setViews] = useState<Awaited<ReturnType<typeof fetchViews>>>();
   const [isOutdated, setOutdated] = useState(false);
-  const isMap = !MENU.some(([view]) => view !== '' && view === route.view) && route.view !== 'tasks';
+  const isMap = !ADMIN_MENU.some(([view]) => view !== '' && view === route.view) && route.view !== 'tasks';
   useEffect(() => {
     fetchViews().then(setViews, () => setOutdated(true));
   }, []);
@@ -71,14 +74,15 @@ function useRoute(): Route {
 }
 
 function Header({ live, current }: { readonly live: Live; readonly current: string }) {
-  const { hello } = live;
+  const { hello, visitor } = live;
+  const limit = limitWord(visitor);
   return (
     <header class="top">
       <a class="brand" href="#/" title="Map">
         Skep
       </a>
       <nav aria-label="Views">
-        {MENU.map(([view, title]) => (
+        {(isAdmin(visitor) ? ADMIN_MENU : MENU).map(([view, title]) => (
           <a key={view} href={hrefOf(view)} aria-current={view === current ? 'page' : undefined}>
             {title}
           </a>
@@ -89,7 +93,11 @@ function Header({ live, current }: { readonly live: Live; readonly current: stri
           <span title={`Skep ${hello.version}`}>
             {[hello.user, `cluster ${hello.cluster}`].filter(Boolean).join(' · ')}
           </span>
-          {hello.role === 'viewer' && <span class="badge">read-only</span>}
+          {limit !== '' && (
+            <span class="badge" title={rightsText(visitor)}>
+              {limit}
+            </span>
+          )}
           <button type="submit" class="quiet" title="End this session of the dashboard">
             Log out
           </button>
@@ -105,7 +113,7 @@ function Page() {
   const main = useRef<HTMLElement>(null);
   const isFirst = useRef(true);
   useLayoutEffect(() => {
-    const name = MENU.find(([view]) => view === route.view)?.[1] ?? '';
+    const name = ADMIN_MENU.find(([view]) => view === route.view)?.[1] ?? '';
     document.title = [route.subject || name, 'Skep'].filter(Boolean).join(' – ');
     // Moves the focus of keyboards and screen readers to the new view.
     if (!isFirst.current) main.current?.focus({ preventScroll: true });

@@ -6,6 +6,7 @@ import { SkepError, systemCodeOf } from '../../lib/errors.ts';
 import type { Seams } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { projectRoot } from '../../platform/project.ts';
+import type { Caller } from '../../proto/messages.ts';
 import type { Recorder } from '../../proto/recorder.ts';
 import type { Role } from '../protocol.ts';
 import { LINK_PATH } from './core/request-rules.ts';
@@ -15,6 +16,7 @@ import type { PageServices } from './page-calls.ts';
 import { createPageConnections, type LocalManager } from './page-connections.ts';
 import { createPageServer, type PageFile, readPageFiles } from './page-server.ts';
 import { type DashboardSettings, openTlsServer } from './tls-server.ts';
+import { refreshLink } from './visitors.ts';
 
 const LOOPBACK = '127.0.0.1';
 /** If this port is in use, another one is chosen. */
@@ -39,7 +41,7 @@ export interface Dashboard {
   /** Starts the TLS server if `--dashboard` is set. Throws FAILED_PRECONDITION when the address is in use. */
   open(): Promise<void>;
   /** Returns a single-use login link for a browser on this machine. */
-  link(role: Role): Promise<DashboardLink>;
+  link(role: Role, creator: Caller): Promise<DashboardLink>;
   close(): Promise<void>;
 }
 
@@ -76,7 +78,7 @@ export function createDashboard(dependencies: DashboardDependencies): Dashboard 
     // Browsers share cookies between all ports of a host, so each manager needs its own cookie name.
     cookie: { name: () => `skep-${currentManager()?.nodeId.slice(0, 8)}`, isSecure: false },
     hasManager: () => currentManager() !== undefined,
-    refresh: (visitor) => visitor,
+    refresh: (visitor) => refreshLink(currentManager(), visitor, clock.nowMs()),
     recorder: dependencies.recorder,
     pageConnections,
     clock,
@@ -123,10 +125,10 @@ export function createDashboard(dependencies: DashboardDependencies): Dashboard 
           files: await readFiles(),
         });
     },
-    async link(role) {
+    async link(role, creator) {
       const token = newToken(random);
       const nowMs = clock.nowMs();
-      addLink(sessions, token, role, nowMs);
+      addLink(sessions, token, role, nowMs, creator);
       listening ??= startLoopbackServer().catch((thrown: unknown) => {
         listening = undefined;
         throw thrown;

@@ -11,7 +11,7 @@ import type { Caller } from '../../proto/messages.ts';
 import type { Call, Handlers, Method } from '../../proto/method.ts';
 import type { GuardedNode } from '../../proto/node-services.ts';
 import { endSource } from '../../proto/send-requests.ts';
-import { containerMethods, controlMethods, holdingsMethods } from '../../proto/services.ts';
+import { auditMethods, containerMethods, controlMethods, holdingsMethods } from '../../proto/services.ts';
 import type { ClientMessage } from '../protocol.ts';
 import { messageText, readMessage } from './core/message-json.ts';
 
@@ -21,7 +21,7 @@ const MAX_CALLS = 64;
 const ANSWER_TIMEOUT_MS = 60_000;
 const MAX_UNREAD_MESSAGES = 1_000;
 
-export type PageServices = Pick<GuardedNode, 'control' | 'containers' | 'holdings'>;
+export type PageServices = Pick<GuardedNode, 'control' | 'containers' | 'holdings' | 'audit'>;
 
 export interface PageCallsOptions {
   readonly services: PageServices;
@@ -34,14 +34,19 @@ export interface PageCallsOptions {
 
 type AnyHandler = (request: unknown, call: Call) => unknown;
 
-const TABLES = { control: controlMethods, containers: containerMethods, holdings: holdingsMethods };
+const TABLES = {
+  control: controlMethods,
+  containers: containerMethods,
+  holdings: holdingsMethods,
+  audit: auditMethods,
+};
 
 /** The methods that the page may call, by name. Their names are unique, unlike those of the others. */
 export const PAGE_METHODS: ReadonlyMap<
   string,
   { readonly service: keyof PageServices; readonly method: Method }
 > = new Map(
-  (['control', 'containers', 'holdings'] as const).flatMap((service) =>
+  (['control', 'containers', 'holdings', 'audit'] as const).flatMap((service) =>
     Object.entries<Method>(TABLES[service])
       .filter(([, { rule }]) => rule.onPage === true)
       .map(([name, method]) => [name, { service, method }] as const),

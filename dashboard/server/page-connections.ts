@@ -98,7 +98,6 @@ export function createPageConnections(options: {
         caller,
         hello: {
           kind: 'hello',
-          role: visitor.role,
           rights: rightsOf(caller),
           user: visitor.user,
           cluster: store.view().cluster?.spec.name ?? '',

@@ -1,10 +1,11 @@
 // Who may see the page, and as which caller.
 
 import { type AccountKey, usersOf } from '../../lib/access/accounts.ts';
-import { isLimited, seesEverything } from '../../lib/access/rights.ts';
+import { isLimited } from '../../lib/access/rights.ts';
 import { SkepError, tryOr } from '../../lib/errors.ts';
 import { callerOfAccount, requireCurrentRights } from '../../manager/access/core/callers.ts';
 import type { StoreView } from '../../manager/store/store.ts';
+import { hasPermission } from '../../proto/gate.ts';
 import type { Caller } from '../../proto/messages.ts';
 import type { Visitor } from './core/sessions.ts';
 
@@ -15,8 +16,8 @@ interface Manager {
 
 /** Throws UNAUTHENTICATED unless the page has something to show to the caller. */
 function requirePageRights(caller: Caller): void {
-  if (seesEverything(caller)) return;
-  throw new SkepError('UNAUTHENTICATED', 'The dashboard needs a role for the whole swarm.', {
+  if (hasPermission(caller, 'view')) return;
+  throw new SkepError('UNAUTHENTICATED', 'The dashboard needs a role, and you have none.', {
     help: 'An admin can add one with skep grant add.',
   });
 }
@@ -43,4 +44,19 @@ export function refreshVisitor(
   const user = usersOf(manager?.store.view().cluster).find(({ name }) => name === account.name);
   if (account.kind === 'user' && user?.passwordHash !== passwordHash) return undefined;
   return tryOr(() => ({ ...visitorOfAccount(manager, account, nowMs), passwordHash }), undefined);
+}
+
+/** Returns the visitor of a link; undefined when the account that created the link has lost a right. */
+export function refreshLink(
+  manager: Manager | undefined,
+  visitor: Visitor,
+  nowMs: number,
+): Visitor | undefined {
+  const { creator } = visitor;
+  if (creator?.account === undefined) return visitor;
+  if (manager === undefined) return undefined;
+  return tryOr(() => {
+    requireCurrentRights(manager.store.view(), creator, nowMs);
+    return visitor;
+  }, undefined);
 }

@@ -60,7 +60,7 @@ export async function servePage(
   sockets.on('connection', (socket) => {
     const nodeId = tables.nodes[0]?.id ?? '';
     const cluster = { cluster: 'default', nodeId, version: '0.1.0', nowMs: Date.now() };
-    send(socket, { kind: 'hello', role, rights: [{ role }], user: 'ann', ...cluster });
+    send(socket, { kind: 'hello', rights: [{ role }], user: 'ann', ...cluster });
     send(socket, { kind: 'all', tables });
     socket.on('message', (data) => {
       const message: ClientMessage = JSON.parse(String(data));

@@ -25,6 +25,10 @@ const TABLES: Tables = {
     },
   ],
 };
+const AUDIT = {
+  entries: [],
+  gaps: [{ node: 'w2', reason: 'unreachable', message: 'node w2 is down' }],
+};
 const VIEWS = ['services', 'nodes', 'networks', 'files', 'stacks/shop', `nodes/${TABLES.nodes[0]?.name}`];
 
 describe('tables on a phone', () => {
@@ -32,7 +36,7 @@ describe('tables on a phone', () => {
   let browser: Browser;
 
   before(async () => {
-    double = await servePage(TABLES);
+    double = await servePage(TABLES, ({ method }) => (method === 'readAudit' ? { value: AUDIT } : undefined));
     browser = await openBrowser();
     await browser.page.setViewportSize({ width: 360, height: 740 });
     await browser.page.goto(double.address);
@@ -57,6 +61,11 @@ describe('tables on a phone', () => {
       );
       assert.equal(hidden, 0, view);
     }
+  });
+
+  it('name the nodes whose entries are missing in the audit log', async () => {
+    await browser.page.evaluate(`location.hash = '#/audit'`);
+    await browser.page.getByText('Entries may be missing: node w2 is down').waitFor();
   });
 
   it('show a label in each cell, and stay tables for screen readers', async () => {

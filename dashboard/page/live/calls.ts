@@ -1,14 +1,20 @@
 import type { Network, Node, Service, Task, Volume } from '../../../lib/domain/objects.ts';
 import type {
+  AddUserRequest,
+  AuditPage,
+  AuditQuery,
   ContainerStatsMessage,
   ContainerStatsRequest,
   CreateClusterVolumeRequest,
+  CreatedToken,
   CreateFileRequest,
   CreateNetworkRequest,
   CreateServiceRequest,
+  CreateTokenRequest,
   EventsMessage,
   EventsRequest,
   FileRequest,
+  GrantRequest,
   HeldContainers,
   HeldDisk,
   HeldNetworks,
@@ -16,8 +22,11 @@ import type {
   InspectContainerRequest,
   ListCertificatesResponse,
   ListClusterVolumesResponse,
+  ListGrantsResponse,
   ListRevisionsResponse,
   ListStacksResponse,
+  ListTokensResponse,
+  ListUsersResponse,
   LocalContainer,
   LogsMessage,
   LogsRequest,
@@ -44,6 +53,7 @@ import type {
   UpdateFileResponse,
   UpdateNodeRequest,
   UpdateServiceRequest,
+  UserSummary,
 } from '../../../proto/generated/skep.js';
 
 /** A message in JSON, with bytes in base64. */
@@ -98,6 +108,16 @@ export interface Calls {
   listClusterVolumes: [Nothing, ListClusterVolumesResponse];
   createClusterVolume: [CreateClusterVolumeRequest, Volume];
   moveVolume: [MoveVolumeRequest, Volume];
+  listUsers: [Nothing, ListUsersResponse];
+  addUser: [AddUserRequest, UserSummary];
+  removeUser: [ObjectRequest, Nothing];
+  listTokens: [Nothing, ListTokensResponse];
+  createToken: [CreateTokenRequest, CreatedToken];
+  removeToken: [ObjectRequest, Nothing];
+  listGrants: [Nothing, ListGrantsResponse];
+  addGrant: [GrantRequest, Nothing];
+  removeGrant: [GrantRequest, Nothing];
+  readAudit: [AuditQuery, AuditPage];
 }
 
 /** The streaming methods, each as `[request, response]`. */

@@ -1,5 +1,6 @@
 import { createContext } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
+import { type Holder, isLimited } from '../../../lib/access/rights.ts';
 import type { ServerMessage } from '../../protocol.ts';
 import { applyMessage, type Cluster, EMPTY_CLUSTER } from '../state/cluster.ts';
 import { groupTasks, NO_GROUPS, type TaskGroups } from '../state/task-groups.ts';
@@ -17,7 +18,10 @@ export interface Live {
   readonly cluster: Cluster;
   readonly groups: TaskGroups;
   readonly connection: Connection;
-  readonly mayAct: boolean;
+  /** The rights only decide which buttons are shown. The manager checks each call. */
+  readonly visitor: Holder;
+  /** True for operators and admins of the whole swarm. */
+  readonly mayOperate: boolean;
 }
 
 const LiveContext = createContext<Live | undefined>(undefined);
@@ -37,7 +41,8 @@ const INITIAL: State = {
   isLoaded: false,
   cluster: EMPTY_CLUSTER,
   groups: NO_GROUPS,
-  mayAct: false,
+  visitor: { kind: 'user', name: '' },
+  mayOperate: false,
 };
 
 /** How far the manager's clock is ahead of the browser's. */
@@ -46,7 +51,8 @@ let clockAheadMs = 0;
 function withMessage(state: State, message: ServerMessage): State {
   if (message.kind === 'hello') {
     clockAheadMs = message.nowMs - Date.now();
-    return { ...state, hello: message, mayAct: message.role === 'operator' };
+    const visitor = { kind: 'user', name: message.user, rights: { items: message.rights } };
+    return { ...state, hello: message, visitor, mayOperate: !isLimited(visitor) };
   }
   const cluster = applyMessage(state.cluster, message);
   const groups =

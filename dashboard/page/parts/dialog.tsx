@@ -122,3 +122,30 @@ export function TextField({
     </label>
   );
 }
+
+export function SelectField<Option extends string>({
+  label,
+  options,
+  value,
+  onChoice,
+}: {
+  readonly label: string;
+  readonly options: readonly Option[];
+  readonly value: Option;
+  readonly onChoice: (option: Option) => void;
+}) {
+  return (
+    <label>
+      {label}
+      <select
+        aria-label={label}
+        value={value}
+        onInput={(event) => onChoice(event.currentTarget.value as Option)}
+      >
+        {options.map((option) => (
+          <option key={option}>{option}</option>
+        ))}
+      </select>
+    </label>
+  );
+}

@@ -22,7 +22,7 @@ export function Empty({
 const COPIED_MS = 1_500;
 
 /** Shows a command with a copy button. */
-export function Command({ line }: { readonly line: string }) {
+export function Command({ line, noun = 'command' }: { readonly line: string; readonly noun?: string }) {
   const [isCopied, setCopied] = useState(false);
   const copy = async () => {
     await navigator.clipboard.writeText(line);
@@ -34,7 +34,7 @@ export function Command({ line }: { readonly line: string }) {
       <code>{line}</code>
       {/* Browsers only provide the clipboard API over HTTPS or on localhost. */}
       {navigator.clipboard !== undefined && (
-        <button type="button" class="quiet" onClick={() => void copy()} aria-label="Copy the command">
+        <button type="button" class="quiet" onClick={() => void copy()} aria-label={`Copy the ${noun}`}>
           {isCopied ? 'Copied' : 'Copy'}
         </button>
       )}

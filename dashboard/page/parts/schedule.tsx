@@ -3,6 +3,7 @@ import type { Service } from '../../../lib/domain/objects.ts';
 import { runDuration, runReason } from '../../../lib/schedules/run-text.ts';
 import type { ServiceRow } from '../../protocol.ts';
 import { managerNowMs, useLive } from '../live/live.ts';
+import { mayWithService } from '../state/abilities.ts';
 import { commandLine } from '../state/wanted.ts';
 import { CallDialog } from './dialog.tsx';
 import { Facts, Table } from './tables.tsx';
@@ -30,7 +31,7 @@ const ACTIONS = {
   },
 };
 
-/** Shows when a service runs and how its last runs ended, with buttons for operators. */
+/** Shows when a service runs and how its last runs ended, with buttons for deployers. */
 export function ScheduleOf({
   row,
   service,
@@ -38,7 +39,7 @@ export function ScheduleOf({
   readonly row: ServiceRow;
   readonly service: Service | undefined;
 }) {
-  const { mayAct } = useLive();
+  const { visitor } = useLive();
   const [opened, setOpened] = useState<keyof typeof ACTIONS>();
   if (row.schedule === undefined) return null;
   const { times, nextAtMs, isSuspended, last } = row.schedule;
@@ -52,7 +53,7 @@ export function ScheduleOf({
           ['Last run', last],
         ]}
       />
-      {mayAct && (
+      {mayWithService(visitor, 'deploy', row) && (
         <div class="actions">
           <button type="button" onClick={() => setOpened('run-now')}>
             Run now …

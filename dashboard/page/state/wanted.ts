@@ -100,12 +100,16 @@ export function updateCommand(name: string, flags: readonly FlagWithValue[]): st
 }
 
 /** Returns the `skep service create` command. `flags` are the update flags from `editService`. */
-export function createCommand({ name, task }: ServiceSpec, flags: readonly FlagWithValue[]): string {
+export function createCommand(
+  { name, task }: ServiceSpec,
+  flags: readonly FlagWithValue[],
+  labelWords: readonly string[] = [],
+): string {
   const { image, args } = mainContainerOf(task);
   const words = flags.flatMap(([flag, value]) =>
     flag === 'args' ? [] : flagWords([flag.replace(/-add$/, ''), value]),
   );
-  return commandLine('skep', 'service', 'create', '--name', name, ...words, image, ...args);
+  return commandLine('skep', 'service', 'create', '--name', name, ...labelWords, ...words, image, ...args);
 }
 
 /** The settings that have a field, that the page shows in another place, or that users do not set. */

@@ -13,10 +13,13 @@ import { Command, Empty, Refused } from '../parts/notices.tsx';
 import { Facts, Table } from '../parts/tables.tsx';
 import { TaskState } from '../parts/task-signs.tsx';
 import { TerminalWindow } from '../parts/terminal-window.tsx';
+import { mayWithService } from '../state/abilities.ts';
 import { EVENT_TYPES, eventSubject, eventText, isStep, matchesEvent } from '../state/event-view.ts';
 import { withLines } from '../state/log-text.ts';
 import { hrefOf, type Route } from '../state/route.ts';
 import { hasContainer, hasEnded, taskLabel } from '../state/task-view.ts';
+import { TokensView, UsersView } from './accounts.tsx';
+import { AuditView } from './audit.tsx';
 import { CertificatesView } from './certificates.tsx';
 import { FilesView } from './files.tsx';
 import { NetworksView, StacksView } from './lists.tsx';
@@ -45,6 +48,12 @@ export function viewOf({ view, subject, part }: Route): ComponentChildren {
       return <CertificatesView />;
     case 'networks':
       return <NetworksView />;
+    case 'users':
+      return <UsersView />;
+    case 'tokens':
+      return <TokensView />;
+    case 'audit':
+      return <AuditView />;
     default:
       return <EventsView />;
   }
@@ -212,7 +221,7 @@ function Probes({ task }: { readonly task: TaskRow }) {
 
 /** Shows a task: its state, resource usage, logs, and a terminal in its container. */
 function TaskView({ reference }: { readonly reference: string }) {
-  const { cluster, isLoaded, mayAct } = useLive();
+  const { cluster, isLoaded, visitor } = useLive();
   const [isOpen, setOpen] = useState(false);
   const task = cluster.tasks.get(reference);
   const { answer, refusal } = useAnswer(
@@ -239,7 +248,7 @@ function TaskView({ reference }: { readonly reference: string }) {
       <header class="head">
         <h1>{label}</h1>
         <TaskState task={task} />
-        {mayAct && isRunning && (
+        {mayWithService(visitor, 'terminal', service) && isRunning && (
           <div class="actions">
             <button type="button" onClick={() => setOpen(true)}>
               Open a terminal …

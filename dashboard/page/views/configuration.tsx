@@ -4,6 +4,7 @@ import type { Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { useLive } from '../live/live.ts';
 import { PlannedChange } from '../parts/plan.tsx';
 import { Facts, Lines } from '../parts/tables.tsx';
+import { mayWithService } from '../state/abilities.ts';
 import type { ServiceField } from '../state/service-field.ts';
 import { SECTIONS } from '../state/service-fields.ts';
 import { editService, furtherSettings, replicasOf, type Typed, updateCommand } from '../state/wanted.ts';
@@ -114,7 +115,8 @@ function fieldsFor(spec: ServiceSpec, fields: readonly ServiceField[]): readonly
 
 /** Shows all settings of a service, with buttons to change them. */
 export function Configuration({ service }: { readonly service: Service }) {
-  const { cluster, mayAct } = useLive();
+  const { cluster, visitor } = useLive();
+  const mayDeploy = mayWithService(visitor, 'deploy', cluster.services.get(service.id));
   const [edited, setEdited] = useState<{ readonly service: Service; readonly title: string }>();
   const { spec } = service;
   const further = furtherSettings(spec);
@@ -130,7 +132,7 @@ export function Configuration({ service }: { readonly service: Service }) {
           <section key={title} class="part" aria-label={title}>
             <header class="bar">
               <h2>{title}</h2>
-              {mayAct && (
+              {mayDeploy && (
                 <button
                   type="button"
                   aria-label={`Change: ${title}`}

@@ -4,7 +4,9 @@ import { useAnswer, useLive } from '../live/live.ts';
 import { Ago } from '../parts/ago.tsx';
 import { CallDialog, TextField } from '../parts/dialog.tsx';
 import { Empty } from '../parts/notices.tsx';
+import { useStackChoice } from '../parts/stack-choice.tsx';
 import { type Column, RowAction, ServiceLinks, Table } from '../parts/tables.tsx';
+import { mayChange, mayCreate } from '../state/abilities.ts';
 import { byName } from '../state/cluster.ts';
 import { base64Of, bytesOf, editableText } from '../state/log-text.ts';
 import { hrefOf } from '../state/route.ts';
@@ -49,14 +51,16 @@ function CreateFile({ onClose }: { readonly onClose: () => void }) {
   const [name, setName] = useState('');
   const [text, setText] = useState('');
   const [file, setFile] = useState('');
+  const stack = useStackChoice();
+  const spec = { name: stack.fullName(name), labels: stack.labels };
   const data = file === '' ? inBase64(text) : file;
   return (
     <CallDialog
       title="Create a secret or config"
       verb="Create"
       isReady={name !== '' && data !== ''}
-      command={commandLine('skep', kind, 'create', name, 'FILE')}
-      act={(connection) => connection.call('createFile', { kind, spec: { name, labels: {} }, data })}
+      command={commandLine('skep', kind, 'create', ...stack.flags, spec.name, 'FILE')}
+      act={(connection) => connection.call('createFile', { kind, spec, data })}
       onClose={onClose}
     >
       <div class="fields">
@@ -67,6 +71,7 @@ function CreateFile({ onClose }: { readonly onClose: () => void }) {
             <option>config</option>
           </select>
         </label>
+        {stack.field}
         <TextField label="Name" isRequired value={name} onText={setName} />
       </div>
       <ContentField text={text} onText={setText} onFile={setFile} />
@@ -124,7 +129,8 @@ function ChangeFile({
 }
 
 export function FileTable({ files }: { readonly files: readonly FileRow[] }) {
-  const { cluster, mayAct } = useLive();
+  const { cluster, visitor } = useLive();
+  const hasActions = files.some((file) => mayChange(visitor, file));
   const [opened, setOpened] = useState<{ readonly file: FileRow; readonly isRemoval: boolean }>();
   const usersOf = ({ id }: FileRow) =>
     byName(cluster.services).filter((service) => service.files.includes(id));
@@ -135,7 +141,7 @@ export function FileTable({ files }: { readonly files: readonly FileRow[] }) {
     ['Version', ({ number }) => number],
     ['Changed', ({ updatedAtMs }) => updatedAtMs],
     ['Stack', ({ stack }) => stack],
-    ...(mayAct ? ([['Actions']] as const) : []),
+    ...(hasActions ? ([['Actions']] as const) : []),
   ];
   const close = () => setOpened(undefined);
   return (
@@ -153,7 +159,8 @@ export function FileTable({ files }: { readonly files: readonly FileRow[] }) {
               <Ago ms={file.updatedAtMs} />
             </td>
             <td>{file.stack !== '' && <a href={hrefOf('stacks', file.stack)}>{file.stack}</a>}</td>
-            {mayAct && (
+            {hasActions && !mayChange(visitor, file) && <td />}
+            {mayChange(visitor, file) && (
               <td>
                 <RowAction
                   verb="Change"
@@ -193,14 +200,14 @@ export function FileTable({ files }: { readonly files: readonly FileRow[] }) {
 }
 
 export function FilesView() {
-  const { cluster, isLoaded, mayAct } = useLive();
+  const { cluster, isLoaded, visitor } = useLive();
   const [isCreating, setCreating] = useState(false);
   const files = useMemo(() => byName(cluster.files), [cluster.files]);
   return (
     <>
       <header class="head">
         <h1>Secrets and configs</h1>
-        {mayAct && (
+        {mayCreate(visitor) && (
           <button type="button" class="main" onClick={() => setCreating(true)}>
             Create a secret or config
           </button>

@@ -3,8 +3,10 @@ import type { NetworkRow, ServiceRow } from '../../protocol.ts';
 import { useAnswer, useLive } from '../live/live.ts';
 import { CallDialog, TextField } from '../parts/dialog.tsx';
 import { Empty, Refused } from '../parts/notices.tsx';
+import { useStackChoice } from '../parts/stack-choice.tsx';
 import { type Column, Lines, RowAction, ServiceLinks, Table } from '../parts/tables.tsx';
 import { Count } from '../parts/task-signs.tsx';
+import { mayChange, mayCreate } from '../state/abilities.ts';
 import { byName } from '../state/cluster.ts';
 import { hrefOf } from '../state/route.ts';
 import { commandLine } from '../state/wanted.ts';
@@ -101,7 +103,8 @@ function StackView({ name }: { readonly name: string }) {
 }
 
 function NetworkTable({ networks }: { readonly networks: readonly NetworkRow[] }) {
-  const { cluster, mayAct } = useLive();
+  const { cluster, visitor } = useLive();
+  const hasActions = networks.some((network) => mayChange(visitor, network));
   const [removed, setRemoved] = useState<NetworkRow>();
   const usersOf = ({ id }: NetworkRow) =>
     byName(cluster.services).filter((service) => service.networks.includes(id));
@@ -112,7 +115,7 @@ function NetworkTable({ networks }: { readonly networks: readonly NetworkRow[] }
     ['Subnets', ({ subnets }) => subnets[0]],
     ['Stack', ({ stack }) => stack],
     ['Problem', ({ problem }) => problem],
-    ...(mayAct ? ([['Actions']] as const) : []),
+    ...(hasActions ? ([['Actions']] as const) : []),
   ];
   return (
     <>
@@ -129,9 +132,11 @@ function NetworkTable({ networks }: { readonly networks: readonly NetworkRow[] }
             </td>
             <td>{network.stack !== '' && <a href={hrefOf('stacks', network.stack)}>{network.stack}</a>}</td>
             <td class="long">{network.problem}</td>
-            {mayAct && (
+            {hasActions && (
               <td>
-                <RowAction verb="Remove" of={network.name} onClick={() => setRemoved(network)} />
+                {mayChange(visitor, network) && (
+                  <RowAction verb="Remove" of={network.name} onClick={() => setRemoved(network)} />
+                )}
               </td>
             )}
           </tr>
@@ -154,15 +159,20 @@ function NetworkTable({ networks }: { readonly networks: readonly NetworkRow[] }
 }
 
 function CreateNetwork({ onClose }: { readonly onClose: () => void }) {
+  const { mayOperate } = useLive();
   const [name, setName] = useState('');
   const [subnet, setSubnet] = useState('');
   const [isEncrypted, setEncrypted] = useState(false);
+  const stack = useStackChoice();
   const spec = {
-    ...({ name, labels: {}, driver: 'overlay', internal: false, attachable: false, ingress: false } as const),
+    name: stack.fullName(name),
+    labels: stack.labels,
+    ...({ driver: 'overlay', internal: false, attachable: false, ingress: false } as const),
     ...(subnet === '' ? {} : { subnet }),
     ...(isEncrypted ? { encrypted: true } : {}),
   };
   const flags = [
+    ...stack.flags,
     ...(subnet === '' ? [] : ['--subnet', subnet]),
     ...(isEncrypted ? ['--opt', 'encrypted'] : []),
   ];
@@ -171,13 +181,16 @@ function CreateNetwork({ onClose }: { readonly onClose: () => void }) {
       title="Create a network"
       verb="Create"
       isReady={name !== ''}
-      command={commandLine('skep', 'network', 'create', '--driver', 'overlay', ...flags, name)}
+      command={commandLine('skep', 'network', 'create', '--driver', 'overlay', ...flags, spec.name)}
       act={(connection) => connection.call('createNetwork', { spec })}
       onClose={onClose}
     >
       <div class="fields">
+        {stack.field}
         <TextField label="Name" isRequired value={name} onText={setName} />
-        <TextField label="Subnet" placeholder="the next free one" value={subnet} onText={setSubnet} />
+        {mayOperate && (
+          <TextField label="Subnet" placeholder="the next free one" value={subnet} onText={setSubnet} />
+        )}
       </div>
       <label class="option">
         <input type="checkbox" checked={isEncrypted} onChange={() => setEncrypted(!isEncrypted)} /> Encrypt
@@ -188,14 +201,14 @@ function CreateNetwork({ onClose }: { readonly onClose: () => void }) {
 }
 
 export function NetworksView() {
-  const { cluster, isLoaded, mayAct } = useLive();
+  const { cluster, isLoaded, visitor } = useLive();
   const [isCreating, setCreating] = useState(false);
   const networks = useMemo(() => byName(cluster.networks), [cluster.networks]);
   return (
     <>
       <header class="head">
         <h1>Networks</h1>
-        {mayAct && (
+        {mayCreate(visitor) && (
           <button type="button" class="main" onClick={() => setCreating(true)}>
             Create a network
           </button>

@@ -1,4 +1,5 @@
 import { useMemo, useState } from 'preact/hooks';
+import { seesEverything } from '../../../lib/access/rights.ts';
 import { managerCountWarning, nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Node } from '../../../lib/domain/objects.ts';
 import { isSameData } from '../../../lib/same-data.ts';
@@ -12,6 +13,7 @@ import { PlannedChange } from '../parts/plan.tsx';
 import { type Column, Facts, Table } from '../parts/tables.tsx';
 import { Tabs } from '../parts/tabs.tsx';
 import { Sign } from '../parts/task-signs.tsx';
+import { TaskTable } from '../parts/task-table.tsx';
 import { byName, findRow } from '../state/cluster.ts';
 import { type DiskPart, fullPercent, partsOfDisk } from '../state/disk-view.ts';
 import { trafficText } from '../state/encryption-view.ts';
@@ -213,9 +215,9 @@ function RemoveNode({ node, onClose }: ActionProps) {
 type Action = Availability | 'labels' | 'role' | 'remove';
 
 function NodeActions({ node }: { readonly node: Node }) {
-  const { mayAct } = useLive();
+  const { mayOperate } = useLive();
   const [opened, setOpened] = useState<{ readonly action: Action; readonly node: Node }>();
-  if (!mayAct) return null;
+  if (!mayOperate) return null;
   const { availability, role } = node.spec;
   const actions: readonly (readonly [Action, string])[] = [
     ...(Object.entries(AVAILABILITIES) as [Availability, string][]).filter(([to]) => to !== availability),
@@ -254,7 +256,7 @@ function Load({ node }: { readonly node: NodeRow }) {
   return answer === undefined ? '–' : answer.loadAverage.toFixed(2);
 }
 
-function factsOf(row: NodeRow, node: Node | undefined) {
+function factsOf(row: NodeRow, node: Node | undefined, withLoad: boolean) {
   return [
     ['State', <NodeState node={row} />],
     ['Reason', row.message],
@@ -263,7 +265,7 @@ function factsOf(row: NodeRow, node: Node | undefined) {
     ['Address', row.address],
     ['Traffic to other nodes', trafficText(row)],
     ['CPU', String(row.nanoCpus / NANO_PER_CPU)],
-    ['Load (1 minute)', row.state === 'ready' && <Load node={row} />],
+    ['Load (1 minute)', withLoad && row.state === 'ready' && <Load node={row} />],
     ['Memory', formatMemory(row.memoryBytes)],
     ['Platform', row.platform],
     ['Version', row.version],
@@ -274,7 +276,7 @@ function factsOf(row: NodeRow, node: Node | undefined) {
 
 /** Shows a node: its containers, images, volumes and networks, and its availability. */
 export function NodeView({ reference, part }: { readonly reference: string; readonly part: string }) {
-  const { cluster, isLoaded } = useLive();
+  const { cluster, groups, isLoaded, visitor } = useLive();
   const row = findRow(cluster.nodes, reference);
   const { answer, refusal } = useAnswer(
     (connection) =>
@@ -294,7 +296,20 @@ export function NodeView({ reference, part }: { readonly reference: string; read
         {answer !== undefined && <NodeActions node={answer} />}
       </header>
       {refusal !== undefined && <Refused refusal={refusal} />}
-      <Facts of={factsOf(row, answer)} />
+      <Facts of={factsOf(row, answer, seesEverything(visitor))} />
+      {seesEverything(visitor) ? (
+        <Holdings row={row} node={answer} part={part} />
+      ) : (
+        <TaskTable tasks={groups.byNode.get(row.id) ?? []} withFormer={false} withNode={false} />
+      )}
+    </>
+  );
+}
+
+/** What a node holds belongs to all stacks, so it needs a role for the whole swarm. */
+function Holdings({ row, node, part }: { row: NodeRow; node: Node | undefined; part: string }) {
+  return (
+    <>
       <Tabs
         base={['nodes', row.name]}
         current={part}
@@ -307,7 +322,7 @@ export function NodeView({ reference, part }: { readonly reference: string; read
         ]}
       />
       {part === '' && <Containers node={row} />}
-      {part === 'images' && <Images node={answer} />}
+      {part === 'images' && <Images node={node} />}
       {part === 'volumes' && <Volumes node={row} />}
       {part === 'networks' && <Networks node={row} />}
       {part === 'disk' && <Disk node={row} />}

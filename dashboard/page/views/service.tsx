@@ -17,6 +17,7 @@ import { Facts, Lines } from '../parts/tables.tsx';
 import { Tabs } from '../parts/tabs.tsx';
 import { Count } from '../parts/task-signs.tsx';
 import { TaskTable } from '../parts/task-table.tsx';
+import { mayWithService } from '../state/abilities.ts';
 import { isUpdating, replacedTasks, updateWord } from '../state/attention.ts';
 import { findRow } from '../state/cluster.ts';
 import { hrefOf } from '../state/route.ts';
@@ -94,7 +95,7 @@ function RevisionChanges({ service, from, to }: { service: ServiceRow; from: num
 }
 
 function Revisions({ row, service }: { readonly row: ServiceRow; readonly service: Service | undefined }) {
-  const { mayAct } = useLive();
+  const { visitor } = useLive();
   const [opened, setOpened] = useState(0);
   const [target, setTarget] = useState(0);
   const { answer, refusal } = useAnswer(
@@ -129,7 +130,7 @@ function Revisions({ row, service }: { readonly row: ServiceRow; readonly servic
                     Show changes
                   </button>
                 )}
-                {mayAct && !current && service !== undefined && (
+                {mayWithService(visitor, 'deploy', row) && !current && service !== undefined && (
                   <button type="button" onClick={() => setTarget(number)}>
                     Roll back …
                   </button>
@@ -221,7 +222,7 @@ function ReleaseActions({ service }: { readonly service: Service }): ComponentCh
 
 /** Shows a service: its tasks, resource usage, configuration, logs and revisions. */
 export function ServiceView({ reference, part }: { readonly reference: string; readonly part: string }) {
-  const { cluster, isLoaded, mayAct } = useLive();
+  const { cluster, isLoaded, visitor } = useLive();
   const row = findRow(cluster.services, reference);
   const { answer: service, refusal } = useAnswer(
     (connection) =>
@@ -234,6 +235,7 @@ export function ServiceView({ reference, part }: { readonly reference: string; r
   if (row === undefined) {
     return isLoaded ? <Empty command="skep service ls">There is no service {reference}.</Empty> : null;
   }
+  const mayDeploy = mayWithService(visitor, 'deploy', row);
   const sidecars = (service?.spec.task.sidecars?.items ?? []).map(
     ({ name, container }) => `${name}: ${imageWithoutDigest(container.image)}`,
   );
@@ -242,10 +244,10 @@ export function ServiceView({ reference, part }: { readonly reference: string; r
       <header class="head">
         <h1>{row.name}</h1>
         <Count running={row.running} desired={row.desired} />
-        {service !== undefined && <ServiceActions service={service} />}
+        {service !== undefined && mayDeploy && <ServiceActions service={service} />}
       </header>
       <UpdateLine service={row} />
-      {service !== undefined && mayAct && <ReleaseActions service={service} />}
+      {service !== undefined && mayDeploy && <ReleaseActions service={service} />}
       {row.scaling !== undefined && (
         <p class="update">
           Scaled <Ago ms={row.scaling.changedAtMs} /> from {row.scaling.text}
@@ -415,9 +417,7 @@ function Remove({ service, onClose }: ActionProps) {
 const ACTIONS = { Scale, Update, Restart, Rebalance, Remove };
 
 function ServiceActions({ service }: { readonly service: Service }) {
-  const { mayAct } = useLive();
   const [opened, setOpened] = useState<{ name: keyof typeof ACTIONS; service: Service }>();
-  if (!mayAct) return null;
   const names = Object.keys(ACTIONS) as (keyof typeof ACTIONS)[];
   const Action = opened === undefined ? undefined : ACTIONS[opened.name];
   return (

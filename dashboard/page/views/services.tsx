@@ -7,8 +7,10 @@ import { DomainLinks } from '../parts/domain-links.tsx';
 import { Empty } from '../parts/notices.tsx';
 import { PlannedChange } from '../parts/plan.tsx';
 import { scheduleLines } from '../parts/schedule.tsx';
+import { useStackChoice } from '../parts/stack-choice.tsx';
 import { type Column, Lines, Table } from '../parts/tables.tsx';
 import { Count } from '../parts/task-signs.tsx';
+import { mayCreate } from '../state/abilities.ts';
 import { isUpdating, updateWord } from '../state/attention.ts';
 import { byName } from '../state/cluster.ts';
 import { hrefOf } from '../state/route.ts';
@@ -44,7 +46,11 @@ function CreateService({ onClose }: { readonly onClose: () => void }) {
   const [name, setName] = useState('');
   const [image, setImage] = useState('');
   const [typed, setTyped] = useState<Typed>({});
-  const blank = blankServiceSpec(name, { kind: 'replicated', replicas: 1 }, image);
+  const stack = useStackChoice();
+  const blank = {
+    ...blankServiceSpec(stack.fullName(name), { kind: 'replicated', replicas: 1 }, image),
+    labels: stack.labels,
+  };
   const [first, more] = [fieldsNamed(FIRST_FIELDS), fieldsNamed(MORE_FIELDS)];
   const { spec, flags, faults } = editService(blank, [...first, ...more], typed, networks);
   const isValid = Object.keys(faults).length === 0;
@@ -55,10 +61,11 @@ function CreateService({ onClose }: { readonly onClose: () => void }) {
       verb="Create"
       change={name !== '' && image !== '' && isValid ? { kind: 'create', spec } : undefined}
       missing={isValid ? 'Enter a name and an image.' : 'Correct the fields marked above.'}
-      command={createCommand(spec, flags)}
+      command={createCommand(spec, flags, stack.flags)}
       onClose={onClose}
     >
       <div class="fields">
+        {stack.field}
         <TextField label="Name" isRequired value={name} onText={setName} />
         <TextField label="Image" isRequired placeholder="nginx:1.27" value={image} onText={setImage} />
       </div>
@@ -82,7 +89,7 @@ const COLUMNS: readonly Column<ServiceRow>[] = [
 ];
 
 export function ServicesView() {
-  const { cluster, mayAct } = useLive();
+  const { cluster, visitor } = useLive();
   const [wanted, setWanted] = useState('');
   const [isCreating, setCreating] = useState(false);
   const services = useMemo(() => byName(cluster.services), [cluster.services]);
@@ -98,7 +105,7 @@ export function ServicesView() {
           value={wanted}
           onInput={(event) => setWanted(event.currentTarget.value)}
         />
-        {mayAct && (
+        {mayCreate(visitor) && (
           <button type="button" class="main" onClick={() => setCreating(true)}>
             Create a service
           </button>

@@ -1,14 +1,15 @@
 import { useMemo, useState } from 'preact/hooks';
+import { seesEverything } from '../../../lib/access/rights.ts';
 import type { Volume } from '../../../lib/domain/objects.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
 import type { HeldVolume } from '../../../proto/generated/skep.js';
 import type { NodeRow } from '../../protocol.ts';
 import type { Connection } from '../live/connection.ts';
-import { askEach, refusalOf, useAnswer, useLive } from '../live/live.ts';
+import { askEach, refusalOf, useAnswer, useFreshAnswer, useLive } from '../live/live.ts';
 import { Ago } from '../parts/ago.tsx';
 import { CallDialog, TextField } from '../parts/dialog.tsx';
-import { Empty } from '../parts/notices.tsx';
+import { Empty, Refused } from '../parts/notices.tsx';
 import { type Column, RowAction, ServiceLinks, Table } from '../parts/tables.tsx';
 import { byName } from '../state/cluster.ts';
 import { hrefOf } from '../state/route.ts';
@@ -164,9 +165,56 @@ function moveText(volume: Volume | undefined, nodeNameOf: (id: string) => string
   return problem === undefined ? '' : `Not moved to ${nodeNameOf(toNodeId)}: ${problem}`;
 }
 
-/** Shows the volumes of all nodes that answer. */
+/** Shows the volumes of the visitor's stacks, as far as the managers know them. */
+function OwnVolumes() {
+  const { cluster } = useLive();
+  const { answer, refusal } = useFreshAnswer(
+    (connection) => connection.call('listClusterVolumes', {}),
+    'own',
+  );
+  const volumes = (answer?.volumes ?? []).map(({ name, nodeId }) => ({
+    name,
+    node: cluster.nodes.get(nodeId)?.name ?? nodeId,
+    users: byName(cluster.services).filter((service) => service.volumes.includes(name)),
+  }));
+  return (
+    <>
+      <header class="head">
+        <h1>Volumes</h1>
+      </header>
+      {refusal !== undefined && <Refused refusal={refusal} />}
+      {answer?.volumes.map(({ name, lostBecause }) =>
+        lostBecause === undefined ? null : <LostVolume key={name} name={name} reason={lostBecause} />,
+      )}
+      {answer?.volumes.length === 0 && <Empty>Your services have no named volumes yet.</Empty>}
+      {volumes.length > 0 && (
+        <Table
+          label="Volumes"
+          columns={[['Volume', ({ name }) => name], ['Node', ({ node }) => node], ['Services']]}
+          rows={volumes}
+        >
+          {({ name, node, users }) => (
+            <tr key={`${node} ${name}`}>
+              <th scope="row">{name}</th>
+              <td>{node}</td>
+              <td class="long">
+                <ServiceLinks of={users} />
+              </td>
+            </tr>
+          )}
+        </Table>
+      )}
+    </>
+  );
+}
+
 export function VolumesView() {
-  const { cluster, groups, mayAct } = useLive();
+  return seesEverything(useLive().visitor) ? <AllVolumes /> : <OwnVolumes />;
+}
+
+/** Shows the volumes of all nodes that answer. */
+function AllVolumes() {
+  const { cluster, groups, mayOperate } = useLive();
   const [refreshes, setRefreshes] = useState(0);
   const [isCreating, setCreating] = useState(false);
   const [opened, setOpened] = useState<{ Dialog: typeof MoveVolume; volume: VolumeOnNode }>();
@@ -204,7 +252,7 @@ export function VolumesView() {
     ['In use by', ({ held }) => held?.users.length],
     ['Size', ({ held }) => held?.usedBytes],
     ['Created', ({ held }) => held?.createdAtMs],
-    ...(mayAct ? ([['Actions']] as const) : []),
+    ...(mayOperate ? ([['Actions']] as const) : []),
   ];
   return (
     <>
@@ -214,7 +262,7 @@ export function VolumesView() {
           <button type="button" onClick={refresh}>
             Refresh
           </button>
-          {mayAct && (
+          {mayOperate && (
             <button type="button" class="main" onClick={() => setCreating(true)}>
               Create a volume
             </button>
@@ -258,7 +306,7 @@ export function VolumesView() {
                 <td class="long">{shortList((held?.users ?? []).map((user) => userLabel(user, node)))}</td>
                 <td>{held?.usedBytes === undefined ? '' : formatByteSize(held.usedBytes)}</td>
                 <td>{held !== undefined && <Ago ms={held.createdAtMs} />}</td>
-                {mayAct && (
+                {mayOperate && (
                   <td>
                     {held !== undefined && nodes.length > 1 && (
                       <RowAction

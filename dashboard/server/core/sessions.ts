@@ -16,6 +16,8 @@ export interface Visitor {
   readonly passwordHash: string;
   /** The caller with its account and rights; absent for a session that began with a link. */
   readonly caller?: Caller;
+  /** Who asked for the link with which the session began. */
+  readonly creator?: Caller;
 }
 
 interface ExpiringVisitor extends Visitor {
@@ -43,8 +45,19 @@ function addEntry(
   if (table.size > maxSize && oldest !== undefined) table.delete(oldest);
 }
 
-export function addLink({ links }: Sessions, token: string, role: Role, nowMs: number): void {
-  addEntry(links, token, { user: '', role, passwordHash: '', endsAtMs: nowMs + LINK_MS }, MAX_LINKS);
+export function addLink(
+  { links }: Sessions,
+  token: string,
+  role: Role,
+  nowMs: number,
+  creator?: Caller,
+): void {
+  addEntry(
+    links,
+    token,
+    { user: '', role, passwordHash: '', ...(creator && { creator }), endsAtMs: nowMs + LINK_MS },
+    MAX_LINKS,
+  );
 }
 
 /** Uses up a link; undefined when it is invalid or expired. */
@@ -73,5 +86,16 @@ export function hasValidToken({ links, sessions }: Sessions, nowMs: number): boo
 
 /** Returns the caller for the calls and logins of a visitor. That of a link has no node yet. */
 export function callerOnPage({ role, caller }: Visitor, address: string): Caller {
-  return { kind: 'user', name: '', role, nodeId: '', proof: 'link', ...caller, way: 'page', address };
+  // Only admins can create a link. Managers of earlier releases ignore `rights`, and see an operator.
+  const ofLink = role === 'operator' ? ({ rights: { items: [{ role: 'admin' }] } } as const) : {};
+  return {
+    kind: 'user',
+    name: '',
+    role,
+    nodeId: '',
+    proof: 'link',
+    ...(caller ?? ofLink),
+    way: 'page',
+    address,
+  };
 }

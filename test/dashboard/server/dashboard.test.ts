@@ -99,6 +99,7 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
     // The page sends back the specification without passwords.
     const labelled = { ...(withoutPasswords(service.spec) as ServiceSpec), labels: { changed: 'yes' } };
     const plain = { env: [], workdir: '', user: '', privileged: false, detach: false, tty: false };
+    const grant = { grantee: { kind: 'user', name: 'linus' }, right: { role: 'viewer' } };
     const requests: Readonly<Record<string, unknown>> = {
       getService: of('web'),
       listRevisions: of('web'),
@@ -144,6 +145,16 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
       runService: of('other'),
       suspendService: { reference: 'other', suspended: true },
       removeService: of('other'),
+      addUser: { name: 'linus', password: PASSWORD },
+      addGrant: grant,
+      listGrants: {},
+      removeGrant: grant,
+      listUsers: {},
+      removeUser: of('linus'),
+      createToken: { name: 'ci', rights: [grant.right] },
+      listTokens: {},
+      removeToken: of('ci'),
+      readAudit: {},
     };
     const inputs = [{ data: Buffer.from('typed').toString('base64') }, { end: true }];
     assert.deepEqual(Object.keys(requests).sort(), [...PAGE_METHODS.keys()].sort());
@@ -200,7 +211,7 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
     assert.deepEqual(await state(), before);
   });
 
-  it('lets an operator call all methods, and never shows a secret', async () => {
+  it('lets the owner of a link call all methods, and never shows a secret', async () => {
     const { origin, cookie } = await enter('operator');
     await node.control().addDashboardUser({ name: 'grace', role: 'viewer', password: PASSWORD });
     const calls = await everyCall();
@@ -287,13 +298,21 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
     const headers = { cookie: cookieOf(right), origin: TEAM };
     const page = { url: `${TEAM}/live`, headers, ca, calls: [] };
     const [hello] = (await browser.visit(page))[0]?.received ?? [];
-    assert.ok(hello?.kind === 'hello' && hello.user === 'ada' && hello.role === 'operator');
+    assert.ok(hello?.kind === 'hello' && hello.user === 'ada' && hello.rights[0]?.role === 'operator');
     const grantee = { kind: 'user', name: 'ada' } as const;
     await node.control().addGrant({ grantee, right: { role: 'deployer', stack: 'shop' } });
-    assert.equal((await browser.visit(page))[0]?.received?.[0]?.kind, 'hello');
+    const ofAdmins = (await everyCall()).filter(
+      ({ method }) => PAGE_METHODS.get(method)?.method.rule.permission === 'administer',
+    );
+    const [tried] = await browser.visit({ ...page, calls: ofAdmins });
+    assert.deepEqual(
+      tried?.answers.map(([first]) => first?.kind === 'refused' && first.code),
+      ofAdmins.map(() => 'PERMISSION_DENIED'),
+    );
     await node.control().removeGrant({ grantee, right: { role: 'operator' } });
+    await node.control().removeGrant({ grantee, right: { role: 'deployer', stack: 'shop' } });
     const statuses = (await browser.visit(page, login(PASSWORD))).map(({ status }) => status);
-    assert.deepEqual(statuses, [401, 401], 'a role for one stack must not show the whole swarm');
+    assert.deepEqual(statuses, [401, 401], 'a user without a role');
     await node.control().addGrant({ grantee, right: { role: 'operator' } });
     await node.control().removeDashboardUser({ reference: 'ada' });
     assert.equal((await browser.visit(page))[0]?.status, 401);

@@ -10,10 +10,16 @@ import type { PageCall, Seen, Visit } from './visits.ts';
 
 const NOTHING = { headers: {}, text: '', received: [], answers: [] };
 
-function ask({ url, method = 'GET', headers = {}, body = '', ca }: Visit): Promise<Seen> {
+function ask({ url, path, method = 'GET', headers = {}, body = '', ca }: Visit): Promise<Seen> {
   return new Promise((resolve, reject) => {
     const send = url.startsWith('https:') ? requestSecure : requestPlain;
-    const request = send(url, { method, headers, ...(ca === undefined ? {} : { ca }), agent: false });
+    const request = send(url, {
+      method,
+      headers,
+      ...(path && { path }),
+      ...(ca === undefined ? {} : { ca }),
+      agent: false,
+    });
     request.on('error', reject);
     request.on('response', async (response) => {
       const { statusCode = 0, headers: answered } = response;

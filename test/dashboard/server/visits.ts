@@ -8,6 +8,8 @@ import { projectRoot } from '../../../platform/project.ts';
 /** A request of a browser, or calls of a page. */
 export interface Visit {
   readonly url: string;
+  /** Sent in place of the path of `url`, with its `..` and `//`. */
+  readonly path?: string;
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;

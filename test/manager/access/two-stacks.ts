@@ -26,7 +26,7 @@ const resolve: ImageResolver = async (reference, login) =>
     ? { kind: 'failed', reference, reason: 'denied' }
     : { kind: 'digest', reference, digest: DIGEST };
 
-const BLOG = `services:
+export const BLOG = `services:
   web:
     image: web:2
     environment: [KEY=blog-value]
