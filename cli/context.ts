@@ -86,26 +86,30 @@ export interface Context extends NodeClients {
   readonly onWarning?: (text: string) => void;
 }
 
-/** Returns the path in `unix:///run/x`. Rejects TCP addresses, because TCP does not identify the calling user. */
+/** Returns the path in `unix:///run/x`. Rejects plain TCP, which does not identify the calling user. */
 function socketPathOf(host: string): string {
   const path = /^unix:(?:\/\/)?(\/.+)$/.exec(host)?.[1] ?? (host.startsWith('/') ? host : undefined);
   if (path === undefined) {
     throw new SkepError('INVALID_ARGUMENT', `invalid address of a Skep daemon "${host}"`, {
-      help: `use a unix socket or a server, for example ${DEFAULT_HOST} or ssh://root@server`,
+      help: `use a unix socket or a server, for example ${DEFAULT_HOST}, ssh://root@server or https://server:8443`,
     });
   }
   return path;
 }
 
+export function isOverTls(host: string): boolean {
+  return /^https:\/\//i.test(host);
+}
+
 export function isRemote(host: string): boolean {
-  return host.startsWith('ssh://');
+  return host.startsWith('ssh://') || isOverTls(host);
 }
 
 /** Throws when the daemon is remote. For commands that inspect or change the local machine directly. */
 export function requireLocalDaemon(context: Context, command: string): void {
   const host = context.host();
   if (!isRemote(host)) return;
-  const [server = ''] = host.slice('ssh://'.length).split(',');
+  const [server = ''] = isOverTls(host) ? ['USER@HOST'] : host.slice('ssh://'.length).split(',');
   throw new SkepError('FAILED_PRECONDITION', `${command} only works on the machine of the daemon`, {
     help: `for the server: ssh ${server} ${command}; for this machine: skep --host ${DEFAULT_HOST} ${command.replace('skep ', '')}`,
   });
@@ -130,6 +134,16 @@ function headersOf(
   return isLocal && repository ? { headers: { [REPOSITORY_HEADER]: repository } } : {};
 }
 
+async function openDaemon(host: string, { environment }: Terminal): Promise<RemoteDaemon> {
+  if (isOverTls(host))
+    return (await import('./remote/tls-daemon.ts')).openTlsDaemon(
+      host,
+      environment,
+      tokenOf({ environment }),
+    );
+  return (await import('./remote/remote-socket.ts')).openRemoteDaemon(host, environment);
+}
+
 export function createContext(
   terminal: Terminal,
   host: () => string,
@@ -137,13 +151,11 @@ export function createContext(
 ): Context {
   let daemon: Promise<RemoteDaemon> | undefined;
   const openRemote = () => {
-    daemon ??= import('./remote/remote-socket.ts')
-      .then(({ openRemoteDaemon }) => openRemoteDaemon(host(), terminal.environment))
-      .catch((thrown: unknown) => {
-        // The next call tries again, because the daemon may be starting.
-        daemon = undefined;
-        throw thrown;
-      });
+    daemon ??= openDaemon(host(), terminal).catch((thrown: unknown) => {
+      // The next call tries again, because the daemon may be starting.
+      daemon = undefined;
+      throw thrown;
+    });
     return daemon;
   };
   const lazily = <Table extends MethodTable>(table: CallTable<Table>): (() => RpcClient<Table>) => {
@@ -151,8 +163,9 @@ export function createContext(
     return () => {
       client ??= isRemote(host())
         ? connectLocally(table, host(), {
-            openSocket: async () => (await openRemote()).socketPath,
-            ...headersOf(terminal, false),
+            openSocket: async () => (await openRemote()).openSocket(),
+            // Over TLS, the token belongs to the connection.
+            ...(isOverTls(host()) ? {} : headersOf(terminal, false)),
           })
         : connectLocally(table, `unix:${socketPathOf(host())}`, headersOf(terminal, true));
       return client;

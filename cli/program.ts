@@ -34,7 +34,7 @@ function buildProgram(terminal: Terminal, exitWith: (code: number) => void) {
     })
     .option(
       '-H, --host <address>',
-      `Daemon: a unix socket or ssh://USER@HOST (default SKEP_HOST, or ${DEFAULT_HOST})`,
+      `Daemon: a unix socket, ssh://USER@HOST or https://HOST:PORT (default SKEP_HOST, or ${DEFAULT_HOST})`,
     )
     .enablePositionalOptions();
   return { program, context };
@@ -172,6 +172,7 @@ export const COMMAND_GROUPS: readonly CommandPart[] = [
     load: async () => (await import('./commands/access/accounts.ts')).addAccounts,
   },
   { names: ['grant', 'share'], load: async () => (await import('./commands/access/grants.ts')).addGrants },
+  { names: ['sso'], load: async () => (await import('./commands/access/sign-on.ts')).addSignOn },
   { names: ['network'], load: async () => addNetwork },
   ...IMAGE_PARTS,
   ...BUILDER_PARTS,
@@ -222,7 +223,7 @@ const HELP_SECTIONS: readonly (readonly [title: string, names: readonly string[]
       'context',
     ],
   ],
-  ['Access Commands:', ['user', 'token', 'grant', 'share', 'whoami', 'audit']],
+  ['Access Commands:', ['user', 'token', 'grant', 'share', 'sso', 'whoami', 'audit']],
   [
     'Management Commands:',
     ['container', 'image', 'network', 'volume', 'compose', 'builder', 'system', 'playground'],

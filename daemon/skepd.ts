@@ -22,7 +22,7 @@ import { imageFolder, type StartedEngine, startEngine } from './engine/engine.ts
 import { linkDockerSocket } from './entrances/docker-link.ts';
 import { openDockerSockets } from './entrances/docker-sockets.ts';
 import { openMetrics } from './entrances/open-metrics.ts';
-import { openSkepSocket } from './entrances/skep-socket.ts';
+import { openSkepSocket, serveTokenClient } from './entrances/skep-socket.ts';
 import { createTokenCallers } from './entrances/token-callers.ts';
 import { registrySettings } from './options/image-options.ts';
 import type { DaemonOptions } from './options/options.ts';
@@ -93,6 +93,7 @@ async function serveNode(
     currentManager,
     services: guarded,
     recorder: guarded.recorder,
+    entrance: { identify: identifyToken, serve: (...client) => serveTokenClient(guarded, ...client) },
     ...seams,
   });
   cleanups.push(() => dashboard.close());

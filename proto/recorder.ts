@@ -17,6 +17,8 @@ export interface EntranceEvent {
   readonly caller: Caller;
   /** The endpoint of Docker's API that the caller may not use, such as `POST /containers/{id}/stop`. */
   readonly endpoint?: string;
+  /** What the provider of a sign-on said about the person. */
+  readonly details?: Readonly<Record<string, string>>;
   /** What was thrown; absent on success. Only its code is recorded. */
   readonly error?: unknown;
 }

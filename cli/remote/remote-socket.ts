@@ -27,8 +27,8 @@ function greet(path: string, signal?: AbortSignal): Promise<Answer> {
 }
 
 export interface RemoteDaemon {
-  /** A local socket that leads to the daemon. */
-  readonly socketPath: string;
+  /** Returns the path of a local socket that leads to the daemon. The caller must connect to it. */
+  openSocket(): Promise<string>;
   /** Converts a URL of the server's loopback address to one that works on this machine. */
   localUrl(url: string): Promise<string>;
 }
@@ -45,7 +45,7 @@ async function openDaemonOf(connection: SshConnection, signal?: AbortSignal): Pr
     });
   }
   return {
-    socketPath: relayed ?? forwarded,
+    openSocket: async () => relayed ?? forwarded,
     async localUrl(url) {
       if (relayed !== undefined) {
         throw new SkepError('FAILED_PRECONDITION', `sshd on ${server} does not forward ports`, {

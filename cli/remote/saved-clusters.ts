@@ -6,9 +6,9 @@ import { SkepError, systemCodeOf } from '../../lib/errors.ts';
 import { shortList } from '../../lib/lists.ts';
 import { replaceFile } from '../../platform/files.ts';
 
-/** A cluster that this machine controls over SSH. */
+/** A cluster that this machine controls over SSH or TLS. */
 export interface SavedCluster {
-  /** As USER@HOST or USER@HOST:PORT. */
+  /** As USER@HOST or USER@HOST:PORT, or a single https://HOST:PORT. */
   readonly servers: readonly string[];
   /** The node IDs by server, to remove a server that no longer answers. */
   readonly nodeIds?: Readonly<Record<string, string>>;
@@ -24,7 +24,7 @@ export interface SavedClusters {
   readonly clusters: Readonly<Record<string, SavedCluster>>;
 }
 
-type Environment = Readonly<Record<string, string | undefined>>;
+export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Returns the path of the file: `$XDG_CONFIG_HOME/skep/clusters.json` or `~/.config/skep/clusters.json`. */
 export function savedClustersPath(environment: Environment): string {
@@ -67,9 +67,14 @@ export async function writeSavedClusters(environment: Environment, saved: SavedC
   }
 }
 
+/** Returns undefined for a cluster that is controlled over SSH. */
+export function tlsAddressOf({ servers }: SavedCluster): string | undefined {
+  return servers.find((server) => server.startsWith('https://'));
+}
+
 /** Returns the address of the daemons of a saved cluster, which are tried in this order. */
-export function addressOfCluster({ servers }: SavedCluster): string {
-  return `ssh://${servers.join(',')}`;
+export function addressOfCluster(cluster: SavedCluster): string {
+  return tlsAddressOf(cluster) ?? `ssh://${cluster.servers.join(',')}`;
 }
 
 /** Names a cluster in messages: `cluster main (root@a, root@b)`. */

@@ -80,7 +80,7 @@ const MAX_OUTPUT_CHARACTERS = 200_000;
 const MAX_FOLDER_LENGTH = 61;
 
 /** Returns the private folder for the sockets of ssh. Its path is short, because the length of socket paths is limited. */
-async function controlFolder(environment: SshOptions['environment']): Promise<string> {
+export async function controlFolder(environment: SshOptions['environment']): Promise<string> {
   const userId = process.getuid?.() ?? 0;
   const runtime = environment.XDG_RUNTIME_DIR ?? '';
   // WSL may name a folder that does not exist.

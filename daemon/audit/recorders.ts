@@ -189,8 +189,8 @@ function recorderOf(journal: Journal, entrance: Entrance): Recorder {
         subject: subjectOf(method, undefined),
       }));
     },
-    record({ verb, caller, endpoint, error }) {
-      const details = endpoint === undefined ? {} : { endpoint };
+    record({ verb, caller, endpoint, details: given, error }) {
+      const details = { ...given, ...(endpoint === undefined ? {} : { endpoint }) };
       const outcome = error === undefined ? ALLOWED : outcomeOf(error);
       // A login is also refused after too many attempts.
       const isBlocked = outcome.errorCode === 'RESOURCE_EXHAUSTED';

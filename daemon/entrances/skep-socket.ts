@@ -1,16 +1,17 @@
 import { rm } from 'node:fs/promises';
+import type { Duplex } from 'node:stream';
 import { SkepError } from '../../lib/errors.ts';
 import { findGroupId, listenOnSocket, USER_GROUP } from '../../platform/listen.ts';
-import { admit, type Guarded } from '../../proto/gate.ts';
+import { admit, type Guarded, handlersOf } from '../../proto/gate.ts';
 import {
   AS_DEPLOYER,
   REPOSITORY_HEADER,
   REPOSITORY_VARIABLE,
   TOKEN_HEADER,
 } from '../../proto/local/local-call.ts';
-import { createLocalServer } from '../../proto/local/local-server.ts';
+import { createLocalServer, type LocalServer } from '../../proto/local/local-server.ts';
 import type { Caller } from '../../proto/messages.ts';
-import type { Arrival, MethodTable } from '../../proto/method.ts';
+import type { Arrival, Handlers, MethodTable } from '../../proto/method.ts';
 import type { GuardedNode } from '../../proto/node-services.ts';
 import {
   auditMethods,
@@ -42,19 +43,12 @@ function callerOnSocket(arrival: Arrival, nodeId: string, identifyToken: Identif
   });
 }
 
-/** Serves `skep` and gRPC clients on a unix socket. `nodeId` returns an empty string outside a swarm. */
-export async function openSkepSocket(
-  path: string,
-  node: GuardedNode,
-  nodeId: () => string,
-  identifyToken: IdentifyToken,
-): Promise<{ close(): Promise<void> }> {
+type Admit = <Table extends MethodTable>(table: Table, guarded: Guarded<Table>) => Handlers<Table, Arrival>;
+
+function serverOf(node: GuardedNode, admitted: Admit): LocalServer {
   const server = createLocalServer();
   const open = <Table extends MethodTable>(table: Table, guarded: Guarded<Table>): void =>
-    server.serve(
-      table,
-      admit(table, guarded, (arrival) => callerOnSocket(arrival, nodeId(), identifyToken)),
-    );
+    server.serve(table, admitted(table, guarded));
   open(controlMethods, node.control);
   open(localMethods, node.local);
   open(containerMethods, node.containers);
@@ -62,6 +56,43 @@ export async function openSkepSocket(
   open(nodeNetworksMethods, node.networks);
   open(holdingsMethods, node.holdings);
   open(auditMethods, node.audit);
+  return server;
+}
+
+/** Serves a client of the dashboard's TLS port. Only its token says who it is, so the headers of its calls are dropped. */
+export function serveTokenClient(
+  node: GuardedNode,
+  connection: Duplex,
+  peerAddress: string,
+  identify: () => Caller,
+): void {
+  const server = serverOf(node, (table, guarded) => {
+    const handlers = admit(table, guarded, identify);
+    return handlersOf(table, (_, name) => (input, { signal, callerFormat }: Arrival) => {
+      const handler = handlers[name] as (input: unknown, arrival: Arrival) => unknown;
+      return handler(input, {
+        peerCertificate: null,
+        peerAddress,
+        signal,
+        callerFormat,
+        header: () => undefined,
+      });
+    });
+  });
+  connection.once('close', () => server.close());
+  server.accept(connection);
+}
+
+/** Serves `skep` and gRPC clients on a unix socket. `nodeId` returns an empty string outside a swarm. */
+export async function openSkepSocket(
+  path: string,
+  node: GuardedNode,
+  nodeId: () => string,
+  identifyToken: IdentifyToken,
+): Promise<{ close(): Promise<void> }> {
+  const server = serverOf(node, (table, guarded) =>
+    admit(table, guarded, (arrival) => callerOnSocket(arrival, nodeId(), identifyToken)),
+  );
   await listenOnSocket(server.listener, path, { groupId: await findGroupId(USER_GROUP) });
   return {
     async close() {

@@ -9,6 +9,7 @@ import { projectRoot } from '../../platform/project.ts';
 import type { Caller } from '../../proto/messages.ts';
 import type { Recorder } from '../../proto/recorder.ts';
 import type { Role } from '../protocol.ts';
+import type { TokenEntrance } from './command-lines.ts';
 import { LINK_PATH } from './core/request-rules.ts';
 import { addLink, hasValidToken, LINK_MS, noSessions } from './core/sessions.ts';
 import { createGate, newToken } from './logins.ts';
@@ -29,6 +30,7 @@ export interface DashboardDependencies extends Seams {
   /** Returns undefined when this node is not a manager. */
   readonly currentManager: () => LocalManager | undefined;
   readonly services: PageServices;
+  readonly entrance: TokenEntrance;
   readonly recorder: Pick<Recorder, 'record'>;
 }
 

@@ -33,6 +33,12 @@ export interface GateOptions {
   readonly identify?: (name: string, password: string, address: string) => Promise<Visitor>;
   /** Reports whether a user has this name. The audit log keeps no other names, which may be passwords. */
   readonly hasUser?: (name: string) => boolean;
+  readonly signOn?: {
+    /** Returns the visitor whose browser has come back from the provider, and records the login. */
+    finish(query: string, cookies: string | undefined, address: string): Promise<Visitor>;
+    /** Removes the token of a session. */
+    end(tokenName: string): Promise<void>;
+  };
   readonly recorder: Pick<Recorder, 'record'>;
   readonly pageConnections: PageConnections;
   readonly clock: Clock;
@@ -53,25 +59,30 @@ function refuseLogin(
   throw error;
 }
 
+function cookieOf({ cookie }: GateOptions, value: string, maxAgeMs: number): string {
+  return [
+    `${cookie.name()}=${value}`,
+    'Path=/',
+    'HttpOnly',
+    'SameSite=Strict',
+    `Max-Age=${Math.floor(maxAgeMs / 1_000)}`,
+    ...(cookie.isSecure ? ['Secure'] : []),
+  ].join('; ');
+}
+
 /** Creates the dashboard's authentication: users log in with a link or a password, and then get a session cookie. */
 export function createGate(options: GateOptions): Gate {
-  const { sessions, cookie, hasManager, refresh, identify, pageConnections, clock, random } = options;
+  const { sessions, cookie, hasManager, refresh, identify, signOn, pageConnections, clock, random } = options;
   const help =
     identify === undefined ? 'Run skep dashboard on this machine, and open the link that it prints.' : '';
-  const cookieOf = (value: string, maxAgeMs: number): string =>
-    [
-      `${cookie.name()}=${value}`,
-      'Path=/',
-      'HttpOnly',
-      'SameSite=Strict',
-      `Max-Age=${Math.floor(maxAgeMs / 1_000)}`,
-      ...(cookie.isSecure ? ['Secure'] : []),
-    ].join('; ');
-  const createSession = (visitor: Visitor, address: string): string => {
-    options.recorder.record({ verb: 'login', caller: callerOnPage(visitor, address) });
+  const begin = (visitor: Visitor): string => {
     const token = newToken(random);
     beginSession(sessions, token, visitor, clock.nowMs());
-    return cookieOf(token, SESSION_MS);
+    return cookieOf(options, token, SESSION_MS);
+  };
+  const createSession = (visitor: Visitor, address: string): string => {
+    options.recorder.record({ verb: 'login', caller: callerOnPage(visitor, address) });
+    return begin(visitor);
   };
   /** The error is deliberately vague: unauthenticated clients must not learn the addresses of other managers. */
   const requireManager = (): void => {
@@ -103,13 +114,16 @@ export function createGate(options: GateOptions): Gate {
             return createSession(await identify(name, password, address).catch(refuse), address);
           },
         }),
-    logOut(cookies, address) {
+    ...(signOn && { finishSignOn: async (...request) => begin(await signOn.finish(...request)) }),
+    async logOut(cookies, address) {
       const visitor = findVisitor(sessionToken(cookies));
       if (visitor !== undefined)
         options.recorder.record({ verb: 'logout', caller: callerOnPage(visitor, address) });
       endSession(sessions, sessionToken(cookies));
       pageConnections.check();
-      return cookieOf('', 0);
+      const account = visitor?.caller?.account;
+      if (account?.kind === 'token') await signOn?.end(account.name);
+      return cookieOf(options, '', 0);
     },
     requireVisitor(cookies) {
       requireManager();

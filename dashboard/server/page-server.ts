@@ -10,13 +10,23 @@ import { type WebSocket, WebSocketServer } from 'ws';
 import { describeError, type ErrorCode, SkepError, toSkepError } from '../../lib/errors.ts';
 import { PROXY_KEY_HEADER } from '../../lib/ingress/swarm-settings.ts';
 import type { Log } from '../../lib/seams.ts';
-import { findRoute, type PageAddress, type RequestHead } from './core/request-rules.ts';
+import { errorToDetail } from '../../proto/error-detail.ts';
+import type { CommandLines } from './command-lines.ts';
+import {
+  type CliAction,
+  findRoute,
+  isForCli,
+  type PageAddress,
+  type RequestHead,
+} from './core/request-rules.ts';
+import { CONTINUE_PAGE, loginPage, PLAIN_POLICY, refusalPage } from './plain-pages.ts';
+import type { SignOns } from './sign-on.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
 const MAX_CONNECTIONS = 1_000;
 /** The limit for a message of a page, which may contain a service's specification. */
 const MAX_MESSAGE_BYTES = 4 * 1024 ** 2;
-const MAX_FORM_BYTES = 4_096;
+const MAX_FORM_BYTES = 8_192;
 const MIN_TLS_VERSION = 'TLSv1.2';
 
 export const PAGE_POLICY =
@@ -50,8 +60,10 @@ export interface Gate {
    * are accepted.
    */
   readonly logIn?: (name: string, password: string, address: string) => Promise<string>;
+  /** Returns the cookie for a browser that has come back from the provider. */
+  readonly finishSignOn?: (query: string, cookies: string | undefined, address: string) => Promise<string>;
   /** Ends the session, and returns a cookie that clears the session cookie. */
-  logOut(cookies: string | undefined, address: string): string;
+  logOut(cookies: string | undefined, address: string): Promise<string>;
   /** Throws UNAUTHENTICATED without a valid session, and UNAVAILABLE without a manager. */
   requireVisitor(cookies: string | undefined): void;
   /** Receives the socket of an authenticated page. */
@@ -67,6 +79,9 @@ export interface PageServerOptions {
   readonly onHook?: (repositoryId: string, peerAddress: string) => Promise<void>;
   /** Returns the key that nodes send with the requests for the dashboard's domain; undefined = there is none. */
   readonly proxyKey?: () => string | undefined;
+  /** Both are absent without TLS. */
+  readonly signOns?: Pick<SignOns, 'startUrl' | 'beginInBrowser'>;
+  readonly commandLines?: CommandLines;
 }
 
 const digestOf = (text: string): Buffer => createHash('sha256').update(text).digest();
@@ -132,7 +147,7 @@ function sendFile(request: IncomingMessage, response: ServerResponse, file: Page
   response.end(request.method === 'HEAD' ? undefined : body);
 }
 
-async function readForm(request: IncomingMessage): Promise<URLSearchParams> {
+async function readBody(request: IncomingMessage): Promise<string> {
   const parts: Buffer[] = [];
   let bytes = 0;
   for await (const part of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
@@ -140,10 +155,28 @@ async function readForm(request: IncomingMessage): Promise<URLSearchParams> {
     if (bytes > MAX_FORM_BYTES) throw new SkepError('INVALID_ARGUMENT', 'the login form is too long');
     parts.push(part);
   }
-  return new URLSearchParams(Buffer.concat(parts).toString());
+  return Buffer.concat(parts).toString();
 }
 
 const HOME = { Location: '/' };
+const AS_JSON = { 'Content-Type': 'application/json' };
+
+function present<Part>(part: Part | undefined): Part {
+  if (part === undefined) throw new SkepError('NOT_FOUND', 'no such page');
+  return part;
+}
+
+async function answerCli(
+  options: PageServerOptions,
+  request: IncomingMessage,
+  action: CliAction,
+): Promise<object> {
+  const commandLines = present(options.commandLines);
+  const address = clientOf(options, request);
+  if (action === 'login') return commandLines.logIn(await readBody(request), address);
+  if (action === 'logout') return commandLines.logOut(request.headers.authorization, address);
+  return commandLines.beginSignOn(address);
+}
 
 async function answer(
   options: PageServerOptions,
@@ -161,7 +194,7 @@ async function answer(
     }
     case 'login': {
       if (gate.logIn === undefined) throw new SkepError('NOT_FOUND', 'this dashboard has no login');
-      const form = await readForm(request);
+      const form = new URLSearchParams(await readBody(request));
       const address = clientOf(options, request);
       const newCookie = await gate.logIn(form.get('name') ?? '', form.get('password') ?? '', address);
       sendPlain(response, 303, '', { ...HOME, 'Set-Cookie': newCookie });
@@ -170,12 +203,24 @@ async function answer(
     case 'logout':
       sendPlain(response, 303, '', {
         ...HOME,
-        'Set-Cookie': gate.logOut(cookie, clientOf(options, request)),
+        'Set-Cookie': await gate.logOut(cookie, clientOf(options, request)),
       });
       return;
+    case 'sign-on': {
+      const begun = await present(options.signOns).beginInBrowser(clientOf(options, request));
+      sendPlain(response, 303, '', { Location: begun.url, 'Set-Cookie': begun.cookie });
+      return;
+    }
+    case 'signed-on': {
+      const newCookie = await present(gate.finishSignOn)(route.query, cookie, clientOf(options, request));
+      sendPlain(response, 200, CONTINUE_PAGE, { 'Set-Cookie': newCookie });
+      return;
+    }
+    case 'cli':
+      sendPlain(response, 200, JSON.stringify(await answerCli(options, request, route.action)), AS_JSON);
+      return;
     case 'hook':
-      if (onHook === undefined) throw new SkepError('NOT_FOUND', 'no such page');
-      await onHook(route.repositoryId, clientOf(options, request));
+      await present(onHook)(route.repositoryId, clientOf(options, request));
       sendPlain(response, 202, '');
       return;
     case 'live':
@@ -189,19 +234,33 @@ async function answer(
   }
 }
 
-function sendError({ gate, log }: PageServerOptions, response: ServerResponse, thrown: unknown): void {
+/** Leaves out the causes, because the client may be a stranger. */
+function refusalJson(error: SkepError): string {
+  return JSON.stringify({ ...errorToDetail(error), causes: [] });
+}
+
+function sendError(
+  { gate, signOns, log }: PageServerOptions,
+  response: ServerResponse,
+  thrown: unknown,
+): void {
   const error = toSkepError(thrown);
   const status = STATUS[error.code] ?? 500;
   if (status === 500) log('warn', 'A request to the dashboard failed.', { error: describeError(error) });
   const mayLogIn = gate.logIn !== undefined && (status === 401 || status === 429);
-  const text = mayLogIn ? loginPage(error.message) : refusalPage(error.message, error.help);
+  const hint = error.help === '' ? '' : `(${error.help})`;
   // Closes the connection, because the rest of the body is not read.
-  sendPlain(response, status, text, { Connection: 'close' });
+  const closing = { Connection: 'close' };
+  if (isForCli(response.req.url ?? ''))
+    sendPlain(response, status, refusalJson(error), { ...closing, ...AS_JSON });
+  else if (mayLogIn)
+    sendPlain(response, status, loginPage(`${error.message} ${hint}`.trim(), signOns?.startUrl()), closing);
+  else sendPlain(response, status, refusalPage(error.message, error.help), closing);
 }
 
-function refuseUpgrade(socket: Socket, thrown: unknown): void {
+function refuseUpgrade({ url = '' }: IncomingMessage, socket: Socket, thrown: unknown): void {
   const error = toSkepError(thrown);
-  const text = `${error.message}\n`;
+  const text = isForCli(url) ? refusalJson(error) : `${error.message}\n`;
   const head = [
     `HTTP/1.1 ${STATUS[error.code] ?? 500} Refused`,
     'Connection: close',
@@ -228,13 +287,19 @@ function serveOn(server: Server | SecureServer, options: PageServerOptions): voi
   server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
     socket.on('error', () => undefined);
     try {
-      findRoute(headOf(request, true), pageAddress);
+      if (findRoute(headOf(request, true), pageAddress).kind === 'cli') {
+        const receive = present(options.commandLines).accept(
+          request.headers.authorization,
+          clientOf(options, request),
+        );
+        return sockets.handleUpgrade(request, socket, head, receive);
+      }
       gate.requireVisitor(request.headers.cookie);
       sockets.handleUpgrade(request, socket, head, (opened) =>
         gate.receive(opened, request.headers.cookie, clientOf(options, request)),
       );
     } catch (thrown) {
-      refuseUpgrade(socket, thrown);
+      refuseUpgrade(request, socket, thrown);
     }
   });
 }
@@ -316,47 +381,4 @@ function chooseBody({ bodies }: PageFile, acceptEncoding: string): readonly [Enc
     if (body !== undefined && accepted.includes(encoding)) return [encoding, body];
   }
   return ['identity', bodies.identity];
-}
-
-const STYLE = `:root{color-scheme:light dark;font:15px/1.5 system-ui,sans-serif;background:light-dark(#f5f5f1,#14171a)}
-body{max-width:22rem;margin:15vh auto;padding:.5rem 1.75rem 1.5rem;border:1px solid light-dark(#d9d9d1,#343a41);
-border-radius:10px;background:light-dark(#fff,#1c2024)}h1{font-size:1.3rem}label{display:block;margin:1rem 0}
-input{display:block;box-sizing:border-box;width:100%;font:inherit;padding:.4rem}button{font:inherit;padding:.4rem 1.2rem}`;
-const STYLE_HASH = createHash('sha256').update(STYLE).digest('base64');
-
-/** The Content-Security-Policy of the pages below. It allows only their inline style and forms to the same origin. */
-const PLAIN_POLICY = `default-src 'none'; style-src 'sha256-${STYLE_HASH}'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'`;
-
-function page(head: string, body: string): string {
-  return `<!doctype html><html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width">
-<title>Skep</title>${head}<style>${STYLE}</style></head><body><h1>Skep</h1>${body}</body></html>
-`;
-}
-
-function escapeText(text: string): string {
-  return text.replaceAll(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
-}
-
-/**
- * The response to a login link. It uses a meta refresh instead of an HTTP redirect, because after a redirect that began
- * on another site, the browser would not send the new SameSite cookie.
- */
-const CONTINUE_PAGE = page(
-  '<meta http-equiv="refresh" content="0;url=/">',
-  '<p><a href="/">Continue</a></p>',
-);
-
-function refusalPage(message: string, help: string): string {
-  return page('', `<p>${escapeText(message)}</p><p>${escapeText(help)}</p>`);
-}
-
-/** Returns the login page; `problem` describes the last failure. */
-function loginPage(problem: string): string {
-  return page(
-    '',
-    `<form method="post" action="/login"><p role="alert">${escapeText(problem)}</p>
-<label>Name <input name="name" autocomplete="username" required autofocus></label>
-<label>Password <input name="password" type="password" autocomplete="current-password" required></label>
-<button>Log in</button></form>`,
-  );
 }

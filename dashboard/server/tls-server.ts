@@ -1,25 +1,25 @@
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { Server } from 'node:https';
-import { type Accounts, usersOf } from '../../lib/access/accounts.ts';
-import type { User } from '../../lib/domain/objects.ts';
+import { usersOf } from '../../lib/access/accounts.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
-import type { Clock, Seams } from '../../lib/seams.ts';
+import type { Seams } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
-import { type FailureTable, isBlocked, recordFailure } from '../../manager/ca/core/failure-limit.ts';
-import { matchesPasswordHash } from '../../manager/ca/dashboard-users.ts';
 import { createCertifier } from '../../manager/ca/server-certifier.ts';
 import { listenOnAddress } from '../../platform/listen.ts';
-import { createSerialQueue } from '../../platform/slots.ts';
 import { createCall } from '../../proto/gate.ts';
 import type { Caller } from '../../proto/messages.ts';
 import type { Recorder } from '../../proto/recorder.ts';
+import { createCommandLines, type TokenEntrance } from './command-lines.ts';
 import { noSessions } from './core/sessions.ts';
+import { createLoginTokens } from './login-tokens.ts';
 import { createGate } from './logins.ts';
 import type { PageServices } from './page-calls.ts';
 import type { LocalManager, PageConnections } from './page-connections.ts';
 import { createSecurePageServer, type PageFile } from './page-server.ts';
+import { createPasswordCheck } from './passwords.ts';
+import { createSignOns } from './sign-on.ts';
 import { refreshVisitor, visitorOfAccount } from './visitors.ts';
 
 export const DEFAULT_DASHBOARD_PORT = 8443;
@@ -45,6 +45,7 @@ export interface TlsServerOptions extends Seams {
   readonly currentManager: () => LocalManager | undefined;
   readonly pageConnections: PageConnections;
   readonly control: PageServices['control'];
+  readonly entrance: TokenEntrance;
   readonly recorder: Pick<Recorder, 'record'>;
   readonly files: ReadonlyMap<string, PageFile>;
 }
@@ -98,15 +99,15 @@ function certificateOf(server: Server, options: TlsServerOptions) {
   return { check, knows: (name: string) => hostNames.includes(name) };
 }
 
-/**
- * Serves the dashboard over TLS while this node is a manager. Throws FAILED_PRECONDITION when the address is in use, or
- * a file is unreadable.
- */
-export async function openTlsServer(options: TlsServerOptions): Promise<{ close(): void }> {
-  const { settings, currentManager, pageConnections, files, clock, random, log } = options;
+/** Creates the ways in for browsers and for `skep`. They share the limits for wrong passwords. */
+function createEntrances(options: TlsServerOptions) {
+  const { currentManager, clock } = options;
   const cluster = () => currentManager()?.store.view().cluster;
-  const checkPassword = createIdentification(cluster, clock);
+  const checkPassword = createPasswordCheck(cluster, clock);
+  const tokens = createLoginTokens(options);
+  const signOns = createSignOns({ ...options, cluster, tokens });
   const gate = createGate({
+    ...options,
     sessions: noSessions(),
     cookie: { name: () => '__Host-skep', isSecure: true },
     hasManager: () => currentManager() !== undefined,
@@ -117,11 +118,35 @@ export async function openTlsServer(options: TlsServerOptions): Promise<{ close(
       return { ...visitorOfAccount(currentManager(), account, clock.nowMs()), passwordHash };
     },
     hasUser: (name) => usersOf(cluster()).some((user) => user.name === name),
-    recorder: options.recorder,
-    pageConnections,
-    clock,
-    random,
+    signOn: {
+      async finish(...request) {
+        const { name, createdAtMs } = (await signOns.finishInBrowser(...request)).token;
+        try {
+          return visitorOfAccount(
+            currentManager(),
+            { kind: 'token', name, createdAtMs, groups: [] },
+            clock.nowMs(),
+          );
+        } catch (thrown) {
+          await tokens.remove(name);
+          throw thrown;
+        }
+      },
+      end: tokens.remove,
+    },
   });
+  const commandLines = createCommandLines({ ...options, cluster, checkPassword, tokens, signOns });
+  return { gate, signOns, commandLines };
+}
+
+/**
+ * Serves the dashboard over TLS while this node is a manager. Throws FAILED_PRECONDITION when the address is in use, or
+ * a file is unreadable.
+ */
+export async function openTlsServer(options: TlsServerOptions): Promise<{ close(): void }> {
+  const { settings, currentManager, pageConnections, files, clock, log } = options;
+  const cluster = () => currentManager()?.store.view().cluster;
+  const { gate, signOns, commandLines } = createEntrances(options);
   const isKnownName = (name: string) =>
     name === cluster()?.spec.ingress?.dashboardDomain || certificate.knows(name);
   const pageAddress = { scheme: 'https', isKnownName } as const;
@@ -138,7 +163,16 @@ export async function openTlsServer(options: TlsServerOptions): Promise<{ close(
     const call = createCall(caller, { peerCertificate: null, peerAddress, signal, header: () => undefined });
     await options.control.checkRepository({ reference }, call);
   };
-  const server = createSecurePageServer({ pageAddress, gate, files, log, onHook, proxyKey });
+  const server = createSecurePageServer({
+    pageAddress,
+    gate,
+    files,
+    log,
+    onHook,
+    proxyKey,
+    signOns,
+    commandLines,
+  });
   const certificate = certificateOf(server, options);
   await certificate.check().catch((cause: unknown) => {
     throw new SkepError('FAILED_PRECONDITION', 'cannot load the certificate of the dashboard', {
@@ -153,6 +187,7 @@ export async function openTlsServer(options: TlsServerOptions): Promise<{ close(
   let lastError = '';
   const stopChecking = runPeriodically(clock, CHECK_PERIOD_MS, async () => {
     pageConnections.check();
+    commandLines.check();
     await certificate.check().then(
       () => {
         lastError = '';
@@ -168,91 +203,9 @@ export async function openTlsServer(options: TlsServerOptions): Promise<{ close(
   return {
     close() {
       stopChecking();
+      commandLines.close();
       server.close();
       server.closeAllConnections();
     },
   };
-}
-
-/** A dummy hash for unknown users. Checking it takes as long as a real hash, so timing does not reveal user names. */
-const UNKNOWN_USER_HASH = `scrypt$32768$8$3$${'A'.repeat(22)}$${'A'.repeat(43)}`;
-
-/** Identifies users by name and password, one at a time. Throws UNAUTHENTICATED or RESOURCE_EXHAUSTED. */
-function createIdentification(
-  accounts: () => Accounts | undefined,
-  clock: Clock,
-): (name: string, password: string, address: string) => Promise<User> {
-  const attempts = createLoginAttempts();
-  const runSerially = createSerialQueue();
-  return async (name, password, address) => {
-    const attempt = { name, address };
-    const refusal = beginAttempt(attempts, attempt, clock.nowMs());
-    if (refusal !== undefined) throw new SkepError('RESOURCE_EXHAUSTED', refusal);
-    const user = usersOf(accounts()).find((candidate) => candidate.name === name);
-    const hash = user?.passwordHash ?? UNKNOWN_USER_HASH;
-    const matches = await runSerially(() => matchesPasswordHash(password, hash)).catch(() => false);
-    const isCorrect = matches && user !== undefined;
-    endAttempt(attempts, attempt, isCorrect, clock.nowMs());
-    if (!isCorrect) throw new SkepError('UNAUTHENTICATED', 'Wrong name or password.');
-    return user;
-  };
-}
-
-/** The maximum number of passwords that wait to be checked. Each check takes a quarter of a second. */
-const MAX_WAITING = 20;
-/** The limit for each client address, so that one client cannot block the others. */
-const MAX_WAITING_FROM_ADDRESS = 4;
-
-/**
- * Login attempts. Failures are counted per pair of name and address, so that an attacker cannot lock out a user. Only
- * functions in this file modify the tables.
- */
-interface LoginAttempts {
-  readonly failures: FailureTable;
-  readonly waiting: Map<string, number>;
-}
-
-interface Attempt {
-  readonly name: string;
-  readonly address: string;
-}
-
-function callerOf({ name, address }: Attempt): string {
-  return `${address} ${name}`;
-}
-
-export function createLoginAttempts(): LoginAttempts {
-  return { failures: new Map(), waiting: new Map() };
-}
-
-/**
- * Starts a login attempt. Returns the reason if the attempt is refused. Otherwise returns undefined, and the caller
- * must check the password and call {@link endAttempt}.
- */
-export function beginAttempt(
-  { failures, waiting }: LoginAttempts,
-  attempt: Attempt,
-  nowMs: number,
-): string | undefined {
-  if (isBlocked(failures, callerOf(attempt), nowMs))
-    return 'There were too many wrong passwords: wait a minute.';
-  const fromAddress = waiting.get(attempt.address) ?? 0;
-  const all = [...waiting.values()].reduce((sum, count) => sum + count, 0);
-  if (fromAddress >= MAX_WAITING_FROM_ADDRESS || all >= MAX_WAITING)
-    return 'Too many logins are in progress: try again in a moment.';
-  waiting.set(attempt.address, fromAddress + 1);
-  return undefined;
-}
-
-export function endAttempt(
-  { failures, waiting }: LoginAttempts,
-  attempt: Attempt,
-  isCorrect: boolean,
-  nowMs: number,
-): void {
-  const fromAddress = (waiting.get(attempt.address) ?? 1) - 1;
-  if (fromAddress === 0) waiting.delete(attempt.address);
-  else waiting.set(attempt.address, fromAddress);
-  if (isCorrect) failures.delete(callerOf(attempt));
-  else recordFailure(failures, callerOf(attempt), nowMs);
 }

@@ -26,7 +26,8 @@ function requirePageRights(caller: Caller): void {
 export function visitorOfAccount(manager: Manager | undefined, account: AccountKey, nowMs: number): Visitor {
   if (manager === undefined) throw new SkepError('UNAVAILABLE', 'This node is not a manager.');
   const view = manager.store.view();
-  const proof = account.kind === 'sign-on' ? 'sign-on' : 'password';
+  // The session of a person who has signed on is a token.
+  const proof = account.kind === 'user' ? 'password' : 'sign-on';
   const caller: Caller = { ...callerOfAccount(view, account, manager.nodeId, nowMs), proof };
   requirePageRights(caller);
   requireCurrentRights(view, caller, nowMs);

@@ -18,7 +18,8 @@ import { hashPassword, newDashboardAccess, requirePassword } from '../ca/dashboa
 import { exportContext } from '../ca/docker-access.ts';
 import type { AuthorityDependencies } from '../ca/root-authority.ts';
 import { requireFormat } from '../store/core/manager-formats.ts';
-import { requireCluster, type Store } from '../store/store.ts';
+import { requireCluster } from '../store/store.ts';
+import { changeAccounts } from './change-accounts.ts';
 import {
   requireNewAccount,
   withGrant,
@@ -29,6 +30,7 @@ import {
   withShare,
   withToken,
 } from './core/account-rules.ts';
+import { signOnCalls } from './sign-on-control.ts';
 import { newTokenSecret } from './tokens.ts';
 
 type Calls = Partial<Handlers<typeof controlMethods>>;
@@ -38,21 +40,6 @@ const MAX_TTL_MS = 10 * MAX_DURATION_MS;
 
 function byName(left: { readonly name: string }, right: { readonly name: string }): number {
   return left.name < right.name ? -1 : 1;
-}
-
-/** Stores a change of the accounts. Throws FAILED_PRECONDITION if a manager would not know them. */
-export async function changeAccounts(
-  store: Store,
-  change: (cluster: Cluster) => Cluster,
-): Promise<Record<string, never>> {
-  await store.update((view) => {
-    const before = requireCluster(view);
-    const cluster = change(before);
-    if (cluster.access !== undefined && before.access === undefined)
-      requireFormat(view, 'users, tokens and grants', FOURTH_FORMAT);
-    return [{ kind: 'put', object: cluster }];
-  });
-  return {};
 }
 
 function summaryOf(cluster: Cluster, { hash: _, owner, ...token }: Token): TokenSummary {
@@ -113,7 +100,9 @@ function tokenCalls(dependencies: AuthorityDependencies) {
       // The certificates with which managers serve tokens over TLS need this root.
       const dashboardAccess = await newDashboardAccess(dependencies);
       await changeAccounts(store, (cluster) => withToken({ dashboardAccess, ...cluster }, token, rights));
-      return { token: summaryOf(requireCluster(store.view()), token), secret };
+      const cluster = requireCluster(store.view());
+      const authorityPem = (cluster.dashboardAccess ?? dashboardAccess).authority.certificatePem;
+      return { token: summaryOf(cluster, token), secret, authorityPem };
     },
     listTokens: async () => {
       const cluster = requireCluster(store.view());
@@ -143,6 +132,7 @@ export function accountControl(dependencies: AuthorityDependencies) {
   return {
     ...userCalls(dependencies),
     ...tokenCalls(dependencies),
+    ...signOnCalls(dependencies),
     exportLimitedContext: async ({ context, rights }) => {
       if (context === undefined || rights.length === 0)
         throw invalidArgument('a limited context needs a name and a role');

@@ -1,5 +1,6 @@
-import { createServer, type Socket, type Server as SocketServer } from 'node:net';
-import { Server, ServerCredentials } from '@grpc/grpc-js';
+import { createServer, type Server as SocketServer } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { type ConnectionInjector, Server, ServerCredentials } from '@grpc/grpc-js';
 import { invalidArgument, SkepError } from '../../lib/errors.ts';
 import { ownEntry } from '../../lib/same-data.ts';
 import type { Codec } from '../codec.ts';
@@ -17,6 +18,8 @@ export interface LocalServer {
   serve<Table extends MethodTable>(table: Table, handlers: Handlers<Table, Arrival>): void;
   /** Not yet listening. */
   readonly listener: SocketServer;
+  /** Serves a connection that did not come from the listener. */
+  accept(connection: Duplex): void;
   close(): void;
 }
 
@@ -32,42 +35,54 @@ type Served = Map<string, { readonly method: Method; readonly handler: AnyHandle
 const THIRD_GREETING = JSON.stringify({ contract: '9c67c24835445619' });
 
 export function createLocalServer(): LocalServer {
-  const server = new Server({
-    'grpc.max_receive_message_length': MAX_MESSAGE_BYTES,
-    'grpc.enable_channelz': 0,
-  });
-  const grpc = server.createConnectionInjector(ServerCredentials.createInsecure());
   const served: Served = new Map();
-  const callers = new Set<Socket>();
-  const listener = createServer((socket) => {
+  const registrations: ((server: Server) => void)[] = [];
+  let grpc: { readonly server: Server; readonly injector: ConnectionInjector } | undefined;
+  // A client over TLS has a server of its own, and rarely needs gRPC.
+  const startGrpc = () => {
+    const server = new Server({
+      'grpc.max_receive_message_length': MAX_MESSAGE_BYTES,
+      'grpc.enable_channelz': 0,
+    });
+    for (const register of registrations) register(server);
+    return { server, injector: server.createConnectionInjector(ServerCredentials.createInsecure()) };
+  };
+  const callers = new Set<Duplex>();
+  const accept = (socket: Duplex): void => {
     socket.on('error', () => undefined);
     socket.once('data', (first: Buffer) => {
       socket.pause();
       socket.unshift(first);
-      if (first[0] !== GREETING.charCodeAt(0)) return grpc.injectConnection(socket);
+      if (first[0] !== GREETING.charCodeAt(0)) {
+        grpc ??= startGrpc();
+        return grpc.injector.injectConnection(socket);
+      }
       callers.add(socket);
       socket.on('close', () => callers.delete(socket));
       void answerCaller(socket, served);
     });
-  });
+  };
+  const listener = createServer(accept);
   return {
     serve: (table, handlers) => {
-      serve(server, table, handlers);
+      if (grpc === undefined) registrations.push((server) => serve(server, table, handlers));
+      else serve(grpc.server, table, handlers);
       for (const [name, method] of Object.entries(table)) {
         served.set(method.path, { method, handler: handlers[name] as AnyHandler });
       }
     },
     listener,
+    accept,
     close: () => {
       listener.close();
-      server.forceShutdown();
+      grpc?.server.forceShutdown();
       for (const socket of callers) socket.destroy();
     },
   };
 }
 
 /** Answers the single call on a socket. */
-async function answerCaller(socket: Socket, served: Served): Promise<void> {
+async function answerCaller(socket: Duplex, served: Served): Promise<void> {
   const abort = new AbortController();
   const { signal } = abort;
   // Read one request ahead, to notice a disconnect even when the handler does not read.

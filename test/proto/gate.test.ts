@@ -83,7 +83,7 @@ const FOR_ADMINISTRATORS = ofServices(
   'Details',
   'Audit',
   'NodeAudit',
-).filter((name) => name !== 'Control/NoteTokenUse');
+).filter((name) => !['Control/NoteTokenUse', 'Control/CreateLogin'].includes(name));
 const FOR_WORKERS = [
   ...ofServices('Dispatcher', 'ImageBroker', 'LogBroker', 'NetworkBroker', 'VolumeBroker'),
   ...['Tunnel/Listen', 'Tunnel/Serve', 'Managers/Leave'],

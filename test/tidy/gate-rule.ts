@@ -8,6 +8,7 @@ export const ENTRANCES: readonly string[] = [
   'daemon/entrances/token-callers.ts',
   'docker-api/server/docker-server.ts',
   'dashboard/server/page-calls.ts',
+  'dashboard/server/login-tokens.ts',
   // Webhooks.
   'dashboard/server/tls-server.ts',
   'daemon/cluster/cluster-port.ts',

@@ -3,6 +3,7 @@ import type { TokenSummary, UserSummary } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
 import { agoColumn, type Column, type FilterTests, filterRows, formatList } from '../../format/list.ts';
+import { fingerprintOf } from '../../remote/fingerprint.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { readPasswordInput } from '../../user-file.ts';
 import { actOnEach } from '../each.ts';
@@ -96,11 +97,14 @@ function addToken(program: SkepCommand, context: Context): void {
       if (rights.length === 0)
         throw new UsageError('a token needs --role', 'for example --role deployer --stack shop');
       const request = { name, rights, ...ttlOf(textFlag(flags, 'ttl') ?? DEFAULT_TTL) };
-      const { token, secret } = await context.control().createToken(request);
+      const { token, secret, authorityPem } = await context.control().createToken(request);
       terminal.writeOut(`${secret}\n`);
       const expiry = describeExpiry(token.expiresAtMs, token.createdAtMs);
       terminal.writeError(
         `Token ${name} is ${describeRights(token.rights)}, and expires ${expiry}. It is not shown again; clients read it from SKEP_TOKEN.\n`,
+      );
+      terminal.writeError(
+        `If the dashboard has the swarm's own certificate, clients over TLS also need SKEP_FINGERPRINT=${fingerprintOf(authorityPem)}\n`,
       );
     });
   addListCommand(parent, 'List tokens', async (options) => {

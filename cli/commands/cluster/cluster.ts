@@ -2,13 +2,21 @@ import { SkepError } from '../../../lib/errors.ts';
 import type { Context } from '../../context.ts';
 import { countFlag, type Flags, textFlag } from '../../flag-values.ts';
 import { formatList } from '../../format/list.ts';
-import { readSavedClusters, type SavedCluster, writeSavedClusters } from '../../remote/saved-clusters.ts';
+import {
+  readSavedClusters,
+  type SavedCluster,
+  tlsAddressOf,
+  writeSavedClusters,
+} from '../../remote/saved-clusters.ts';
+import { saveLogin } from '../../remote/saved-logins.ts';
 import { parseSshTarget } from '../../remote/ssh.ts';
+import { originOf } from '../../remote/tls-manager.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { forEachReference } from '../each.ts';
 import { addListCommand, addListOption, addSwitchOption, type ListOptions } from '../options.ts';
 import { awaitEncryption } from './encryption.ts';
 import { warnOfExposure } from './exposure.ts';
+import { logIn, logOut } from './login.ts';
 import { type ClusterUp, setUpServers } from './up.ts';
 
 const DEFAULT_NAME = 'main';
@@ -25,7 +33,7 @@ function requireName(name: string): string {
 }
 
 /** Returns a saved cluster, by default the current cluster. Throws NOT_FOUND, listing the available clusters. */
-export function requireCluster(
+function findCluster(
   { terminal }: Context,
   requestedName?: string,
 ): { readonly name: string; readonly cluster: SavedCluster } {
@@ -40,6 +48,19 @@ export function requireCluster(
         ? 'set one up with skep cluster up USER@HOST…'
         : `available clusters: ${names.join(', ')}`,
   });
+}
+
+/** Like `findCluster`, for commands that work on the servers. */
+export function requireCluster(context: Context, requestedName?: string): ReturnType<typeof findCluster> {
+  const found = findCluster(context, requestedName);
+  if (tlsAddressOf(found.cluster) === undefined) return found;
+  throw new SkepError(
+    'FAILED_PRECONDITION',
+    `cluster ${found.name} is a login over TLS, and this needs SSH`,
+    {
+      help: 'select a cluster that skep cluster up has set up',
+    },
+  );
 }
 
 /** Saves the servers of a cluster. The current cluster only changes with `makeCurrent`. */
@@ -126,20 +147,67 @@ async function use(context: Context, name: string): Promise<void> {
   const { terminal } = context;
   const { clusters } = readSavedClusters(terminal.environment);
   if (name === LOCAL_NAME) await writeSavedClusters(terminal.environment, { clusters });
-  else await saveCluster(context, name, requireCluster(context, name).cluster, true);
+  else await saveCluster(context, name, findCluster(context, name).cluster, true);
   terminal.writeOut(`${name}\n`);
 }
 
 async function remove(context: Context, names: readonly string[]): Promise<void> {
   const { terminal } = context;
   await forEachReference(context, names, async (name) => {
-    requireCluster(context, name);
+    const origin = tlsAddressOf(findCluster(context, name).cluster);
     const { current, clusters } = readSavedClusters(terminal.environment);
     const { [name]: _, ...others } = clusters;
     const selection = current === undefined || current === name ? {} : { current };
     await writeSavedClusters(terminal.environment, { ...selection, clusters: others });
+    if (origin !== undefined && !Object.values(others).some((other) => tlsAddressOf(other) === origin)) {
+      await logOut(context, origin).finally(() => saveLogin(terminal.environment, origin, {}));
+    }
     terminal.writeOut(`${name}\n`);
   });
+}
+
+function requireTlsCluster(context: Context, requestedName: string | undefined) {
+  const { name, cluster } = findCluster(context, requestedName);
+  const origin = tlsAddressOf(cluster);
+  if (origin !== undefined) return { name, origin };
+  throw new SkepError('FAILED_PRECONDITION', `cluster ${name} is controlled over SSH, and has no login`, {
+    help: 'skep cluster login URL creates one',
+  });
+}
+
+async function login(context: Context, address: string | undefined, flags: Flags): Promise<void> {
+  const requested = textFlag(flags, 'name');
+  const { current, clusters } = readSavedClusters(context.terminal.environment);
+  if (address === undefined) {
+    if ((requested ?? current) === undefined)
+      throw new UsageError('the first login needs an address', 'for example https://swarm.example:8443');
+    const { name, origin } = requireTlsCluster(context, requested);
+    return logIn(context, origin, name, flags);
+  }
+  const origin = originOf(address.includes('://') ? address : `https://${address}`);
+  const [known] = Object.entries(clusters).find(([, cluster]) => tlsAddressOf(cluster) === origin) ?? [];
+  const ofHost = new URL(origin).hostname.replaceAll(/^\[:*|\]$/g, '').replaceAll(':', '-');
+  return logIn(context, origin, requireName(requested ?? known ?? ofHost), flags);
+}
+
+function addLogin(parent: SkepCommand, context: Context): void {
+  parent
+    .command('login')
+    .description('Log in to a manager over TLS, and select it for all commands')
+    .argument('[url]', 'address of the dashboard (default that of the current cluster)')
+    .option('-u, --user <name>', 'Log in with a password, which is entered or read from standard input')
+    .option('--fingerprint <sha256>', "Fingerprint of the swarm's own authority (default SKEP_FINGERPRINT)")
+    .option('--name <name>', 'Name of the cluster on this machine (default the host in the address)')
+    .action((address: string | undefined, flags: Flags) => login(context, address, flags));
+  parent
+    .command('logout')
+    .description('End the login to a cluster')
+    .argument('[name]', 'a cluster (default the current one)')
+    .action(async (requested: string | undefined) => {
+      const { name, origin } = requireTlsCluster(context, requested);
+      await logOut(context, origin);
+      context.terminal.writeOut(`Logged out of cluster ${name}\n`);
+    });
 }
 
 export function addInstallOptions(command: SkepCommand): void {
@@ -186,6 +254,7 @@ export function addCluster(program: SkepCommand, context: Context): void {
   addSetUpOptions(upCommand);
   upCommand.addHelpText('after', EXAMPLES);
   upCommand.action((servers: string[], flags: Flags) => up(context, servers, flags));
+  addLogin(parent, context);
   addListCommand(parent, 'List the clusters that this machine can control', (options) =>
     list(context, options),
   );

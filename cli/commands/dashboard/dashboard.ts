@@ -4,9 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SkepError } from '../../../lib/errors.ts';
 import type { DashboardUserSummary } from '../../../proto/messages.ts';
-import type { Context, Terminal } from '../../context.ts';
+import { type Context, isOverTls, type Terminal } from '../../context.ts';
 import { booleanFlag, type Flags, textFlag } from '../../flag-values.ts';
 import { agoColumn, type Column, type FilterTests, filterRows, formatList } from '../../format/list.ts';
+import { fingerprintOf } from '../../remote/fingerprint.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { ADD_USER_TIMEOUT_MS, readNewPassword } from '../access/accounts.ts';
 import { actOnEach } from '../each.ts';
@@ -14,20 +15,26 @@ import { addListCommand, type ListOptions } from '../options.ts';
 
 async function open(context: Context, flags: Flags): Promise<void> {
   const { terminal } = context;
-  const answer = await context.local().openDashboard({ readOnly: booleanFlag(flags, 'readOnly') === true });
-  const url = await context.localUrl(answer.url);
+  const readOnly = booleanFlag(flags, 'readOnly') === true;
+  const isLoginPage = isOverTls(context.host());
+  if (isLoginPage && readOnly) throw new UsageError('--read-only needs a link, and there are none over TLS');
+  const url = await context.localUrl(
+    isLoginPage ? '' : (await context.local().openDashboard({ readOnly })).url,
+  );
   terminal.writeOut(`${url}\n`);
   if (terminal.outputIsTerminal && hasDesktop(terminal)) await openBrowser(url);
 }
 
-async function printRoot(context: Context): Promise<void> {
+async function printRoot(context: Context, flags: Flags): Promise<void> {
   const { authorityPem } = await context.control().listDashboardUsers({});
   if (authorityPem === '') {
     throw new SkepError('FAILED_PRECONDITION', 'the dashboard has no root certificate yet', {
       help: 'it is created with the first user: skep dashboard user add NAME',
     });
   }
-  context.terminal.writeOut(authorityPem);
+  context.terminal.writeOut(
+    booleanFlag(flags, 'fingerprint') === true ? `${fingerprintOf(authorityPem)}\n` : authorityPem,
+  );
 }
 
 export function addDashboard(program: SkepCommand, context: Context): void {
@@ -37,7 +44,8 @@ export function addDashboard(program: SkepCommand, context: Context): void {
   parent
     .command('ca')
     .description('Print the root certificate of the dashboard in PEM format')
-    .action(() => printRoot(context));
+    .option('--fingerprint', 'Print its fingerprint, for SKEP_FINGERPRINT and skep cluster login')
+    .action((flags: Flags) => printRoot(context, flags));
 }
 
 /** The time that a browser gets to start and read the file before the file is removed. */

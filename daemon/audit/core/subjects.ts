@@ -105,6 +105,8 @@ function detailsOf(request: JsonRecord): Labels {
   const rights = request.right === undefined ? itemsOf(request.rights) : [request.right];
   if (rights.length > 0) details.rights = rights.map(rightText).join(', ');
   if (isRecord(request.grantee)) details.grantee = textOf(request.grantee.kind);
+  if (textOf(fieldsOf(request.spec).issuer).match(/^https:[^@?#]*$/))
+    details.issuer = textOf(fieldsOf(request.spec).issuer);
   const image = textOf(fieldsOf(fieldsOf(request.spec).container).image);
   if (image !== '') details.image = image;
   return details;

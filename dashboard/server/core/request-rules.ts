@@ -1,9 +1,17 @@
 import { SkepError } from '../../../lib/errors.ts';
 import { parseAddress, parseAddress6 } from '../../../lib/network/ip-address.ts';
+import { RETURN_PATH } from '../../../manager/access/core/sign-on-rules.ts';
+import {
+  CALLS_PATH,
+  CLI_LOGIN_PATH,
+  CLI_LOGOUT_PATH,
+  CLI_SIGN_ON_PATH,
+} from '../../../proto/local/over-tls.ts';
 import { LIVE_PATH, LOGOUT_PATH } from '../../protocol.ts';
 
 export const LINK_PATH = '/link/';
 export const LOGIN_PATH = '/login';
+export const SIGN_ON_PATH = '/sign-on';
 /** Followed by the ID of a repository, for webhooks of git servers. */
 const HOOK_PATH = '/hooks/';
 
@@ -22,11 +30,16 @@ export interface PageAddress {
   readonly isKnownName: (name: string) => boolean;
 }
 
+export type CliAction = 'calls' | 'login' | 'logout' | 'sign-on';
+
 export type Route =
   | { readonly kind: 'link'; readonly token: string }
   | { readonly kind: 'login' }
   | { readonly kind: 'logout' }
   | { readonly kind: 'live' }
+  | { readonly kind: 'sign-on' }
+  | { readonly kind: 'signed-on'; readonly query: string }
+  | { readonly kind: 'cli'; readonly action: CliAction }
   | { readonly kind: 'hook'; readonly repositoryId: string }
   | { readonly kind: 'file'; readonly name: string };
 
@@ -64,6 +77,27 @@ const POST_ROUTES: Readonly<Record<string, Route>> = {
   [LOGOUT_PATH]: { kind: 'logout' },
 };
 
+const CLI_ACTIONS: ReadonlyMap<string, CliAction> = new Map([
+  [CALLS_PATH, 'calls'],
+  [CLI_LOGIN_PATH, 'login'],
+  [CLI_LOGOUT_PATH, 'logout'],
+  [CLI_SIGN_ON_PATH, 'sign-on'],
+]);
+
+/** Reports whether the request is one of `skep`, which reads JSON. */
+export function isForCli(url: string): boolean {
+  return CLI_ACTIONS.has(url);
+}
+
+function cliRoute({ method, origin, isUpgrade }: RequestHead, action: CliAction): Route {
+  if (origin !== undefined) throw new SkepError('PERMISSION_DENIED', 'this path is not for browsers');
+  if (action === 'calls' ? isUpgrade : method === 'POST' && !isUpgrade) return { kind: 'cli', action };
+  if (action !== 'calls') throw new SkepError('UNIMPLEMENTED', 'this path only supports the method POST');
+  throw new SkepError('INVALID_ARGUMENT', 'this path only accepts WebSockets', {
+    help: 'a proxy must pass them on',
+  });
+}
+
 /** Throws PERMISSION_DENIED, NOT_FOUND, or UNIMPLEMENTED for an unsupported method. */
 export function findRoute(head: RequestHead, pageAddress: PageAddress): Route {
   requireKnownHost(head, pageAddress);
@@ -74,6 +108,8 @@ export function findRoute(head: RequestHead, pageAddress: PageAddress): Route {
   if (method === 'POST' && path.startsWith(HOOK_PATH)) {
     return { kind: 'hook', repositoryId: path.slice(HOOK_PATH.length) };
   }
+  const action = CLI_ACTIONS.get(url);
+  if (action !== undefined) return cliRoute(head, action);
   if (isUpgrade || !isRead) requireSameOrigin(head, pageAddress);
   if (isUpgrade) {
     if (path === LIVE_PATH && method === 'GET') return { kind: 'live' };
@@ -90,6 +126,9 @@ export function findRoute(head: RequestHead, pageAddress: PageAddress): Route {
     if (method === 'GET') return { kind: 'link', token: path.slice(LINK_PATH.length) };
     throw new SkepError('UNIMPLEMENTED', 'a login link only supports the method GET');
   }
+  if (method === 'GET' && path === SIGN_ON_PATH) return { kind: 'sign-on' };
+  if (method === 'GET' && path === RETURN_PATH)
+    return { kind: 'signed-on', query: url.slice(path.length + 1) };
   return { kind: 'file', name: path === '/' ? 'index.html' : path.slice(1) };
 }
 

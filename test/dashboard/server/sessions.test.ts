@@ -19,7 +19,7 @@ import {
   NEW_READER,
   needsSnapshot,
 } from '../../../dashboard/server/page-connections.ts';
-import { beginAttempt, createLoginAttempts, endAttempt } from '../../../dashboard/server/tls-server.ts';
+import { beginAttempt, createLoginAttempts, endAttempt } from '../../../dashboard/server/passwords.ts';
 import { MAX_FAILURES_PER_CALLER } from '../../../manager/ca/core/failure-limit.ts';
 
 describe('a link to the dashboard', () => {

@@ -1,0 +1,174 @@
+// The requests to a provider of OpenID Connect. The libraries are loaded with the first one.
+
+import type * as OpenId from 'openid-client';
+import type { SignOnSpec } from '../lib/domain/objects.ts';
+import { SkepError } from '../lib/errors.ts';
+import type { JsonRecord } from '../lib/text/json-fields.ts';
+
+const TIMEOUT_S = 10;
+const CLOCK_TOLERANCE_S = 60;
+const MAX_ANSWER_BYTES = 1024 ** 2;
+const DEVICE_GRANT = 'urn:ietf:params:oauth:grant-type:device_code';
+/** RFC 8628 prescribes it for a provider that names none. */
+const DEFAULT_INTERVAL_S = 5;
+
+/** The values that tie the answer of the provider to one browser. */
+export interface Challenge {
+  readonly state: string;
+  readonly nonce: string;
+  readonly verifier: string;
+}
+
+type Tokens = OpenId.TokenEndpointResponse & OpenId.TokenEndpointResponseHelpers;
+
+function fieldOf(thrown: unknown, name: string): string {
+  const value = (thrown as JsonRecord | undefined)?.[name];
+  return typeof value === 'string' ? value : '';
+}
+
+/** Does not keep the cause, which may contain the tokens of the provider. */
+function explain({ issuer }: SignOnSpec, thrown: unknown): SkepError {
+  if (thrown instanceof SkepError) return thrown;
+  const refusal = fieldOf(thrown, 'error');
+  if (refusal !== '') {
+    // The address of a browser can carry any text in this field.
+    const code = /^[a-z_]{1,40}$/.test(refusal) ? refusal : 'an unknown error';
+    return new SkepError('UNAUTHENTICATED', `the provider ${issuer} refused the sign-on with ${code}`);
+  }
+  const cause = (thrown as Error).cause;
+  const reason = fieldOf(cause, 'message') || fieldOf(thrown, 'message');
+  const code = fieldOf(thrown, 'code');
+  if (code === 'OAUTH_JWT_TIMESTAMP_CHECK_FAILED') {
+    return new SkepError('UNAUTHENTICATED', `the answer of ${issuer} has expired, or is not valid yet`, {
+      help: `the clocks of the provider and the manager must agree within ${CLOCK_TOLERANCE_S} seconds`,
+    });
+  }
+  const status = cause instanceof Response ? ` ${cause.status}` : '';
+  return new SkepError('UNAVAILABLE', `cannot use the provider ${issuer}: ${reason}${status}`, {
+    help: 'try again; users with a password do not need the provider',
+  });
+}
+
+function authenticationOf(library: typeof OpenId, secret: string): OpenId.ClientAuth {
+  if (secret === '') return library.None();
+  return (server, ...rest) => {
+    // Basic is the default of the standard, both for providers and for their clients.
+    const hasBasic = server.token_endpoint_auth_methods_supported?.includes('client_secret_basic') ?? true;
+    return (hasBasic ? library.ClientSecretBasic : library.ClientSecretPost)(secret)(server, ...rest);
+  };
+}
+
+/** Reads the provider's description, and runs `use`. Throws UNAUTHENTICATED or UNAVAILABLE. */
+async function withProvider<Result>(
+  spec: SignOnSpec,
+  use: (library: typeof OpenId, configuration: OpenId.Configuration) => Promise<Result>,
+): Promise<Result> {
+  const [library, { Agent, fetch }] = await Promise.all([import('openid-client'), import('undici')]);
+  const connect = { rejectUnauthorized: true, ...(spec.caPem === '' ? {} : { ca: spec.caPem }) };
+  const dispatcher = new Agent({ connect, maxResponseSize: MAX_ANSWER_BYTES });
+  const send: OpenId.CustomFetch = async (url, { body, ...options }) => {
+    const answer = await fetch(url, { ...options, ...(body ? { body: String(body) } : {}), dispatcher });
+    // The library accepts only the Response of Node.js, which is another class than that of undici.
+    const text = await answer.text();
+    return new Response(text === '' ? null : text, { status: answer.status, headers: [...answer.headers] });
+  };
+  try {
+    const configuration = await library.discovery(
+      new URL(spec.issuer),
+      spec.clientId,
+      { [library.clockTolerance]: CLOCK_TOLERANCE_S },
+      authenticationOf(library, spec.clientSecret),
+      { [library.customFetch]: send, timeout: TIMEOUT_S, execute: [library.enableNonRepudiationChecks] },
+    );
+    return await use(library, configuration);
+  } catch (thrown) {
+    throw explain(spec, thrown);
+  } finally {
+    await dispatcher.destroy();
+  }
+}
+
+/** Some providers put only the subject into the ID token, and tell the rest when they are asked. */
+async function claimsOf(
+  library: typeof OpenId,
+  configuration: OpenId.Configuration,
+  tokens: Tokens,
+  isComplete: (claims: JsonRecord) => boolean,
+): Promise<JsonRecord> {
+  const claims = tokens.claims();
+  if (claims === undefined) throw new SkepError('UNAUTHENTICATED', 'the provider sent no ID token');
+  if (isComplete(claims) || configuration.serverMetadata().userinfo_endpoint === undefined) return claims;
+  return { ...(await library.fetchUserInfo(configuration, tokens.access_token, claims.sub)), ...claims };
+}
+
+/** Throws unless the provider describes itself under its address. */
+export function checkProvider(spec: SignOnSpec): Promise<void> {
+  return withProvider(spec, async () => undefined);
+}
+
+/** Returns the page of the provider to which a browser goes. */
+export function beginCodeFlow(spec: SignOnSpec, returnUrl: string, challenge: Challenge): Promise<string> {
+  return withProvider(spec, async (library, configuration) => {
+    const parameters = {
+      redirect_uri: returnUrl,
+      scope: spec.scopes.join(' '),
+      state: challenge.state,
+      nonce: challenge.nonce,
+      code_challenge: await library.calculatePKCECodeChallenge(challenge.verifier),
+      code_challenge_method: 'S256',
+    };
+    return library.buildAuthorizationUrl(configuration, parameters).href;
+  });
+}
+
+/** Returns the claims about the person whose browser has come back to `url`. */
+export function finishCodeFlow(
+  spec: SignOnSpec,
+  url: string,
+  { state, nonce, verifier }: Challenge,
+  isComplete: (claims: JsonRecord) => boolean,
+): Promise<JsonRecord> {
+  return withProvider(spec, async (library, configuration) => {
+    const checks = { expectedState: state, expectedNonce: nonce, pkceCodeVerifier: verifier };
+    const tokens = await library.authorizationCodeGrant(configuration, new URL(url), checks);
+    return claimsOf(library, configuration, tokens, isComplete);
+  });
+}
+
+export function beginDeviceFlow(spec: SignOnSpec) {
+  return withProvider(spec, async (library, configuration) => {
+    if (configuration.serverMetadata().device_authorization_endpoint === undefined) {
+      throw new SkepError('FAILED_PRECONDITION', `the provider ${spec.issuer} has no sign-on for terminals`, {
+        help: 'enable its device flow, or log in with --user',
+      });
+    }
+    const answer = await library.initiateDeviceAuthorization(configuration, { scope: spec.scopes.join(' ') });
+    return {
+      deviceCode: answer.device_code,
+      userCode: answer.user_code,
+      url: answer.verification_uri_complete ?? answer.verification_uri,
+      intervalMs: (answer.interval ?? DEFAULT_INTERVAL_S) * 1_000,
+      ttlMs: answer.expires_in * 1_000,
+    };
+  });
+}
+
+/** Asks once whether the person has confirmed the code, and returns the claims if so. */
+export function askForDevice(
+  spec: SignOnSpec,
+  deviceCode: string,
+  isComplete: (claims: JsonRecord) => boolean,
+): Promise<JsonRecord | 'pending' | 'slow-down'> {
+  return withProvider(spec, async (library, configuration) => {
+    try {
+      const tokens = await library.genericGrantRequest(configuration, DEVICE_GRANT, {
+        device_code: deviceCode,
+      });
+      return await claimsOf(library, configuration, tokens, isComplete);
+    } catch (thrown) {
+      if (fieldOf(thrown, 'error') === 'authorization_pending') return 'pending';
+      if (fieldOf(thrown, 'error') === 'slow_down') return 'slow-down';
+      throw thrown;
+    }
+  });
+}

@@ -1,0 +1,51 @@
+// usage: provider-program.js ISSUER RETURN_URL
+// A real provider of OpenID Connect, with provider.pem and provider.key of the current folder. It signs on whoever the
+// header X-Person names, and its clock is off by the seconds in the file `offset`.
+import { generateKeyPairSync } from 'node:crypto';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:https';
+import Provider from 'oidc-provider';
+
+const [issuer = '', returnUrl = ''] = process.argv.slice(2);
+const GROUPS: Readonly<Record<string, readonly string[]>> = {
+  ada: ['staff', 'shop-team'],
+  'grace@example.com': ['staff', 'ops'],
+  linus: ['staff', 'guests'],
+};
+
+let offsetMs = 0;
+const realNow = Date.now;
+Date.now = () => realNow() + offsetMs;
+
+const provider = new Provider(issuer, {
+  clients: [
+    {
+      client_id: 'skep',
+      client_secret: 'the-secret-of-the-client',
+      redirect_uris: [returnUrl],
+      grant_types: ['authorization_code', 'urn:ietf:params:oauth:grant-type:device_code'],
+    },
+  ],
+  jwks: { keys: [generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey.export({ format: 'jwk' })] },
+  cookies: { keys: ['cookies'] },
+  claims: { profile: ['preferred_username'], groups: ['groups'] },
+  features: { devInteractions: { enabled: false }, deviceFlow: { enabled: true } },
+  pkce: { required: () => true },
+  // Shorter than the offsets, so that only the tolerance lets a token pass.
+  ttl: { IdToken: 50 },
+  findAccount: (_, accountId) => ({
+    accountId,
+    claims: () => ({ sub: accountId, preferred_username: accountId, groups: GROUPS[accountId] }),
+  }),
+});
+const answer = provider.callback();
+const tls = { cert: readFileSync('provider.pem'), key: readFileSync('provider.key') };
+createServer(tls, async (request, response) => {
+  offsetMs = Number(readFileSync('offset', 'utf8')) * 1_000;
+  if (!request.url?.startsWith('/interaction/')) return answer(request, response);
+  const accountId = String(request.headers['x-person']);
+  const grant = new provider.Grant({ accountId, clientId: 'skep' });
+  grant.addOIDCScope('openid profile groups');
+  const result = { login: { accountId }, consent: { grantId: await grant.save() } };
+  await provider.interactionFinished(request, response, result);
+}).listen(Number(new URL(issuer).port), () => writeFileSync('provider.pid', String(process.pid)));
