@@ -3,6 +3,7 @@ import { describe, it } from 'node:test';
 import type { Node } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { parsePublish } from '../../../lib/specification/service-port.ts';
+import { newStatus } from '../../../manager/api/core/repository-rules.ts';
 import { createManagers, LEAVE_TIMEOUT_MS } from '../../../manager/quorum/managers.ts';
 import { startQuorumLoop } from '../../../manager/quorum/quorum-loop.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
@@ -95,6 +96,24 @@ describe('a manager that joins', () => {
     const ports = parsePublish('127.0.0.1:5432:5432');
     await put(store, service('s1', { endpoint: { mode: 'vip', ports } }));
     await assert.rejects(managers.join('n', ENDPOINTS), refusal('FAILED_PRECONDITION', /private ports/));
+    assert.equal((await managers.join('n', { ...ENDPOINTS, logFormat: LOG_FORMAT })).raftId, 10);
+  });
+
+  it('is refused if it would give all rights to a repository with a role', async () => {
+    const { store, managers } = await open();
+    const spec = {
+      ...{ name: 'shop', url: 'https://example.com/shop.git', branch: '', path: '', secret: '' },
+      ...{ intervalMs: 60_000, selfHeal: false, prune: false, suspended: false },
+      role: 'deployer',
+    } as const;
+    const all = [...['a', 'b', 'c'].map((id, index) => managerNode(id, index + 1)), NEWCOMER];
+    await put(
+      store,
+      ...all.map((node) => ({ ...node, description: { ...descriptionOf(node.id), logFormat: LOG_FORMAT } })),
+    );
+    const times = { version: 0, createdAtMs: 0, updatedAtMs: 0 };
+    await put(store, { kind: 'repository', id: 'r1', ...times, spec, status: newStatus(0), syncRequests: 0 });
+    await assert.rejects(managers.join('n', ENDPOINTS), refusal('FAILED_PRECONDITION', /give all rights/));
     assert.equal((await managers.join('n', { ...ENDPOINTS, logFormat: LOG_FORMAT })).raftId, 10);
   });
 
