@@ -1,3 +1,4 @@
+import { accessOf, usersOf } from '../../../lib/access/accounts.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { ClusterSpec, IngressSpec, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
@@ -134,7 +135,7 @@ function dashboardWarnings(view: StoreView, { acme }: ClusterSpec, domain: strin
           `service "${spec.name}" publishes port ${publishedPort} and gets all requests there: ${domain} will work once that port is no longer published`,
       ),
   );
-  const hasUsers = (view.cluster?.dashboardAccess?.users.length ?? 0) > 0;
+  const hasUsers = usersOf(view.cluster).length > 0 || accessOf(view.cluster).signOn !== undefined;
   return [
     ...publishers,
     ...(advice === '' ? [] : [`browsers will not trust the certificate of ${domain}: ${advice}`]),
