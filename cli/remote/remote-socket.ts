@@ -27,7 +27,7 @@ function greet(path: string, signal?: AbortSignal): Promise<Answer> {
 }
 
 export interface RemoteDaemon {
-  /** Returns the path of a local socket that leads to the daemon. The caller must connect to it. */
+  /** Returns the path of a local socket that leads to the daemon. It may be good for only one connection. */
   openSocket(): Promise<string>;
   /** Converts a URL of the server's loopback address to one that works on this machine. */
   localUrl(url: string): Promise<string>;

@@ -1,6 +1,5 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
@@ -18,7 +17,7 @@ export function fingerprintIn({ SKEP_FINGERPRINT }: Environment): string | undef
 }
 
 function relay(socket: Socket, stream: Duplex): void {
-  if (socket.destroyed) return void stream.destroy();
+  socket.on('error', () => undefined);
   socket.once('close', () => stream.destroy());
   // The caller may still be sending when the manager refuses. It must be able to read why.
   stream.once('close', () => socket.unpipe(stream).resume().end());
@@ -26,9 +25,20 @@ function relay(socket: Socket, stream: Duplex): void {
 }
 
 /**
- * Serves a private local socket until this process ends, and relays each of its connections to a manager. gRPC, which
- * is needed for a manager of another version, can only connect to a socket.
+ * Returns the path of a socket in a private folder that leads to the stream, and disappears with its first connection.
+ * gRPC, which is needed for a manager of another version, can only connect to a socket.
  */
+async function offerOnce(folder: string, stream: Duplex): Promise<string> {
+  const path = join(folder, `tls.${randomBytes(8).toString('hex')}`);
+  const server = createServer((socket) => {
+    server.close();
+    relay(socket, stream);
+  });
+  await once(server.listen(path), 'listening');
+  server.unref();
+  return path;
+}
+
 export async function openTlsDaemon(
   address: string,
   environment: Environment,
@@ -44,24 +54,10 @@ export async function openTlsDaemon(
     });
   }
   const manager = await findManager(environment, origin, givenFingerprint ?? saved.fingerprint);
-  const open = async () => streamOverWebSocket(await openCalls(manager, token));
-  const prepared: Duplex[] = [];
-  const server = createServer(async (socket) => {
-    socket.on('error', () => undefined);
-    const stream = prepared.shift() ?? (await open().catch(() => undefined));
-    if (stream === undefined) socket.destroy();
-    else relay(socket, stream);
-  });
-  const path = join(await controlFolder(environment), `tls.${randomBytes(8).toString('hex')}`);
-  await once(server.listen(path), 'listening');
-  server.unref();
-  process.once('exit', () => rmSync(path, { force: true }));
+  const folder = await controlFolder(environment);
   return {
     // Connects first, so that the call fails with the reason of a refusal.
-    async openSocket() {
-      prepared.push(await open());
-      return path;
-    },
+    openSocket: async () => offerOnce(folder, streamOverWebSocket(await openCalls(manager, token))),
     localUrl: async () => origin,
   };
 }

@@ -33,7 +33,7 @@ const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 interface Callee extends CallShape {
   /** The daemon's address, for errors. */
   readonly address: string;
-  /** Returns the path of the daemon's socket. */
+  /** Returns the path of the daemon's socket, for one connection. */
   readonly openSocket: () => Promise<string>;
   readonly headers?: Readonly<Record<string, string>>;
 }
@@ -154,7 +154,7 @@ async function* exchange(
       if (callee.headers?.[TOKEN_HEADER] !== undefined) await requireTokenSupport(callee, path);
       // The daemon has another version, as during an upgrade. Load gRPC only for this case.
       const { callThroughGrpc } = await import('../grpc-call.ts');
-      yield* callThroughGrpc({ ...callee, address: `unix:${path}` }, input, {
+      yield* callThroughGrpc({ ...callee, address: `unix:${await callee.openSocket()}` }, input, {
         ...settings,
         ...(callee.headers && { headers: callee.headers }),
       });

@@ -32,7 +32,7 @@ const run = (host: string, line: string) =>
     cluster,
     host,
     `H1=${addressOf('h1')} H2=${addressOf('h2')} ISSUER=https://${addressOf(CLIENT_HOST)}:9443; URL=https://$H2:8443
-    export XDG_RUNTIME_DIR=$PWD TMPDIR=$PWD
+    export XDG_RUNTIME_DIR=$PWD
     by() { t=$1; shift; SKEP_HOST=$URL SKEP_FINGERPRINT=$(cat fingerprint) SKEP_TOKEN=$(cat $t) \${SKEP:-skep} "$@"; }
     on() { p=$1; shift; env -u SKEP_HOST XDG_CONFIG_HOME=$PWD/$p skep "$@"; }
     browse() { ${process.execPath} ${PROGRAMS}/browser-program.js "$@"; }
@@ -117,7 +117,7 @@ function testTokens(): void {
       ],
       ['SKEP=other/bin/skep; by ci whoami; by ci user ls', /^token ci.*\n.*that needs the role admin/, 1],
       ['SKEP=other/bin/skep; by admin exec -i box /busybox cat < large | cmp - large', /^$/],
-      ['by admin rm -f box', /box/],
+      ['by admin rm -f box && ls skep-ssh', /^box$/],
     ]));
 
   it('sends no token to a server that it cannot verify', () =>
