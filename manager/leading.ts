@@ -11,6 +11,8 @@ import { createDnsProviders } from './ca/sites/dns-provider.ts';
 import { CONTROLLERS, type ControlLoopDependencies, startControlLoop } from './control-loop.ts';
 import { createDispatcher, type Dispatcher } from './dispatcher/dispatcher.ts';
 import { createLogBroker, type LogBroker } from './logbroker/log-broker.ts';
+import { startAlertLoop } from './operations/alerts/alert-loop.ts';
+import type { SendMessage } from './operations/alerts/send-message.ts';
 import { startCertificateLoop } from './operations/certificates/certificate-steps.ts';
 import { startRotationLoop } from './operations/certificates/root-rotation.ts';
 import { startImageTracking } from './operations/images/image-tracking.ts';
@@ -49,6 +51,7 @@ export interface LeadingDependencies extends Seams {
   /** Gets what the leader changes by itself, for the audit log. */
   readonly onOwnChanges?: (changes: readonly ObjectChange[]) => void;
   readonly askAuthority: AskAuthority;
+  readonly send: SendMessage;
   /** The git working copies of the repositories that stacks follow. */
   readonly copies: WorkingCopies;
   /** Reports whether the machine of a silent node still answers connections. */
@@ -133,6 +136,7 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
     isAnswered: dispatcher.isAnswered,
   });
   const repositories = startRepositoryLoop({ store, copies: dependencies.copies, clock, log });
+  const stopAlerts = startAlertLoop({ store, clock, random, log, send: dependencies.send });
   dispatcher.start().catch((thrown: unknown) => {
     log('warn', 'This manager could not start as leader; retrying.', {
       error: describeError(thrown),
@@ -155,6 +159,7 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
       stopRotating();
       stopCertificates();
       repositories.close();
+      stopAlerts();
       dispatcher.stop();
       logBroker.stop();
       tunnels.stop();

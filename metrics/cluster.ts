@@ -2,11 +2,13 @@ import { unreachedPairs } from '../lib/cluster/encryption-progress.ts';
 import {
   isWanted,
   type Node,
+  type Problem,
   type Service,
   TASK_STATE_ORDER,
   type Task,
   type TaskState,
 } from '../lib/domain/objects.ts';
+import { groupBy } from '../lib/lists.ts';
 import { ENCRYPTION_STAGES, type EncryptionStage } from '../lib/network/node-encryption.ts';
 import type { Distribution } from '../lib/time/histogram.ts';
 import { each, type Family, type FamilyDefinition, single } from './family.ts';
@@ -41,6 +43,7 @@ export interface ClusterFacts {
   /** The number of voting managers; undefined when etcd stores the state. */
   readonly voters: { readonly all: number; readonly reachable: number } | undefined;
   readonly certificates: readonly SiteCertificateFacts[];
+  readonly problems: readonly Problem[];
   readonly objects: readonly { readonly kind: string; readonly count: number }[];
   readonly schedulingSeconds: Distribution;
   readonly startSeconds: Distribution;
@@ -152,6 +155,13 @@ const CERTIFICATE_FAILURES: FamilyDefinition = {
   help: 'Orders of a certificate that failed since the last success.',
   labels: ['certificate', 'source'],
 };
+const PROBLEMS: FamilyDefinition = {
+  ...OF_CLUSTER,
+  name: 'skep_problem',
+  type: 'gauge',
+  help: '1 for each row of `skep alert ls`, also if it is silenced.',
+  labels: ['kind', 'severity', 'object'],
+};
 const OBJECTS: FamilyDefinition = {
   ...OF_CLUSTER,
   name: 'skep_store_objects',
@@ -163,7 +173,7 @@ const OBJECTS: FamilyDefinition = {
 export const CLUSTER_DEFINITIONS = [
   ...[NODES, NODE_READY, ENCRYPTION, UNREACHED_PAIRS, VOTERS, REACHABLE],
   ...[WANTED, READY, RESTARTS, QUICK_FAILURES, OUT_OF_MEMORY, UPDATE],
-  ...[TASKS, SCHEDULING, STARTING, CERTIFICATE_EXPIRY, CERTIFICATE_FAILURES, OBJECTS],
+  ...[TASKS, SCHEDULING, STARTING, CERTIFICATE_EXPIRY, CERTIFICATE_FAILURES, PROBLEMS, OBJECTS],
 ];
 
 /** Counts the tasks of a service; `wanted` is the desired count that `service ls` shows. */
@@ -183,6 +193,10 @@ export function tallyService(
   }
   const updateState = updateStatus?.state ?? '';
   return { service: spec.name, wanted, ready, restarts, quickFailures, outOfMemory, updateState };
+}
+
+function labelsOf({ kind, severity, object }: Problem): readonly string[] {
+  return [kind, severity, object];
 }
 
 function countNodes(nodes: readonly Node[]): Family {
@@ -238,6 +252,15 @@ export function clusterFamilies(facts: ClusterFacts): readonly Family[] {
       labels: [name, source],
       value: failedOrders,
     })),
+    // Two nodes can have the same name, but no two samples the same labels.
+    each(
+      PROBLEMS,
+      [...groupBy(facts.problems, (problem) => labelsOf(problem).join()).values()],
+      ([first]) => ({
+        labels: first === undefined ? [] : labelsOf(first),
+        value: 1,
+      }),
+    ),
     each(OBJECTS, facts.objects, ({ kind, count }) => ({ labels: [kind], value: count })),
   ];
 }

@@ -23,6 +23,7 @@ export const THIRD_FORMAT = 7;
 export const FOURTH_FORMAT = 8;
 
 export function formatOfKind(kind: StoreObjectKind): number {
+  if (kind === 'alert') return FOURTH_FORMAT;
   if (THIRD_KINDS.includes(kind)) return THIRD_FORMAT;
   return SECOND_KINDS.includes(kind) ? SECOND_FORMAT : 0;
 }

@@ -107,6 +107,7 @@ async function startRole(settings: ManagerSettings): Promise<ManagerRole> {
     first: isFirst ? objects.map((object) => withManager(object, settings)) : null,
     onFailure: (error) => log('error', error.message),
     registry,
+    send: async () => undefined,
     askAuthority: () => Promise.reject(new Error('there are no domains')),
     clock: systemClock,
     random: systemRandom,

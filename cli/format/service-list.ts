@@ -22,6 +22,8 @@ import {
 export interface ServiceRow {
   readonly service: Service;
   readonly status: ServiceStatus | undefined;
+  /** The kinds of its problems. */
+  readonly problems?: readonly string[];
 }
 
 function replicas({ service, status }: ServiceRow): string {
@@ -46,6 +48,13 @@ export const scheduleColumns = (nowMs: number): readonly Column<ServiceRow>[] =>
   { title: 'NEXT RUN', field: 'NextRun', cell: ({ service }) => scheduleSummary(service, nowMs)?.next ?? '' },
   { title: 'LAST RUN', field: 'LastRun', cell: ({ service }) => scheduleSummary(service, nowMs)?.last ?? '' },
 ];
+
+/** The column that is added when any listed service has a problem. */
+export const PROBLEM_COLUMN: Column<ServiceRow> = {
+  title: 'PROBLEM',
+  field: 'Problem',
+  cell: ({ problems = [] }) => problems.join(', '),
+};
 
 export const serviceColumns: readonly Column<ServiceRow>[] = [
   { title: 'ID', field: 'ID', cell: ({ service }) => shortId(service.id) },

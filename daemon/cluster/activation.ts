@@ -6,12 +6,14 @@ import { requireFreePorts } from '../../lib/host-check/port-check.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
 import { OVERLAY_LINK } from '../../lib/network/link-names.ts';
 import { nodePorts } from '../../lib/network/ports.ts';
+import { createSender } from '../../manager/operations/alerts/send-message.ts';
 import { readPortHolders } from '../../platform/host-facts/port-holders.ts';
 import type { ManagerAddress, RaftPeer } from '../../proto/messages.ts';
 import { renewIdentity } from '../identity/join-cluster.ts';
 import { createIdentityHolder, type IdentityHolder, type NodeIdentity } from '../identity/node-identity.ts';
 import type { NodeSecrets } from '../identity/node-secrets.ts';
 import { startRenewal } from '../identity/renewal.ts';
+import { registrySettings } from '../options/image-options.ts';
 import { startAgent } from './agent-role.ts';
 import { type ManagerRole, startManager } from './manager-role.ts';
 import type { MembershipContext } from './membership-context.ts';
@@ -72,6 +74,7 @@ export function startManagerOf(
     recorder: context.recorders.clusterPort,
     onOwnChanges: context.recorders.ownChanges,
     askAuthority: context.engine.authorities.ask,
+    send: createSender(registrySettings(options).certificateFolders),
     clock,
     random,
     log,

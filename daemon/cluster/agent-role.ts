@@ -23,7 +23,7 @@ import { createVolumeClaims, describeVolumes, type VolumeClaims } from '../../ag
 import { createVolumeMoves, type VolumeMoves } from '../../agent/volumes/volume-moves.ts';
 import { dashboardAddressOf, portOnAllAddresses } from '../../dashboard/server/tls-server.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
-import { isTerminal, type NodeDescription, type Task } from '../../lib/domain/objects.ts';
+import { type FullDisk, isTerminal, type NodeDescription, type Task } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { normalArchitecture } from '../../lib/images/platform.ts';
 import { reportedPorts } from '../../lib/ingress/default-port.ts';
@@ -60,6 +60,7 @@ import { type NodeSeams, pausedFolder } from '../engine/engine.ts';
 import { withManager } from '../identity/ask-managers.ts';
 import { channelCredentials } from '../identity/channel-credentials.ts';
 import { describeRoots, type IdentityHolder } from '../identity/node-identity.ts';
+import { followFullDisk } from './full-disk.ts';
 import type { NodeState } from './node-state.ts';
 import { type NodeTransfer, startNodeTransfer } from './node-transfer.ts';
 
@@ -162,10 +163,11 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     throw thrown;
   });
   for (const [taskId, status] of worker.statuses()) reporter.add(taskId, status);
+  const disk = await followFullDisk(options.dataRoot, clock);
   const session: Session = openSession({
     managers: dependencies.managers,
     connectTo: (address) => connect(dispatcherMethods, address, channelCredentials(identities)),
-    describeNode: () => describeNode(dependencies, transfer.port, hostRoutes.current()),
+    describeNode: () => describeNode(dependencies, transfer.port, hostRoutes.current(), disk.current()),
     reporter,
     clock,
     log,
@@ -195,6 +197,8 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     moves.close,
     hostRoutes.onChange(session.describe),
     hostRoutes.close,
+    disk.onChange(session.describe),
+    disk.close,
     engine.network.encryption()?.onChange(session.describe) ?? (() => undefined),
     followIdentity(identities, session),
     engine.forwarding.addSources(() => taskLogSources(worker, options.logDriver)),
@@ -334,6 +338,7 @@ function describeNode(
   { options, state, engine, identities }: AgentDependencies,
   transferPort: number | undefined,
   hostRoutes: readonly string[],
+  fullDisk: FullDisk | undefined,
 ): NodeDescription {
   const encryptionKeys = engine.network.encryption()?.keys() ?? [];
   const encryption = engine.network.encryption()?.report();
@@ -376,6 +381,7 @@ function describeNode(
       ? {}
       : { dashboardAddress: dashboardAddressOf(options.dashboard, innerAddress ?? state.advertiseAddress) }),
     ...(webProblems.length === 0 ? {} : { webProblems: { items: webProblems } }),
+    ...(fullDisk === undefined ? {} : { fullDisk }),
     ...(generic.length === 0 ? {} : { generic: { items: generic } }),
   };
 }

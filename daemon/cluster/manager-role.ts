@@ -25,6 +25,9 @@ import { parseStoreAddress } from '../../manager/etcd/core/records.ts';
 import { createEtcdReplica } from '../../manager/etcd/etcd-replica.ts';
 import { followLeadership } from '../../manager/leading.ts';
 import { countAtManager, type ManagerCounts } from '../../manager/manager-counts.ts';
+import { alertControl } from '../../manager/operations/alerts/alert-control.ts';
+import { reportMissingLeader } from '../../manager/operations/alerts/alert-loop.ts';
+import type { SendMessage } from '../../manager/operations/alerts/send-message.ts';
 import { certificateControl } from '../../manager/operations/certificates/certificate-control.ts';
 import { createImageResolver } from '../../manager/operations/images/registry-answers.ts';
 import { repositoryControl } from '../../manager/operations/repositories/repository-control.ts';
@@ -85,6 +88,7 @@ export interface ManagerDependencies extends Seams {
   /** Resolves image tags to digests. */
   readonly registry: RegistryClient;
   readonly askAuthority: AskAuthority;
+  readonly send: SendMessage;
   readonly recorder: Recorder;
   readonly onOwnChanges: Recorders['ownChanges'];
 }
@@ -246,6 +250,7 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
     volumes: volumeCalls(leader),
     certificates: certificateControl(leader),
     repositories: repositoryControl(leader),
+    alerts: alertControl({ ...leader, send: dependencies.send }),
     store,
     logBroker: () => toLeader.requireLeading().logBroker,
     dispatcher: () => toLeader.requireLeading().dispatcher,
@@ -273,9 +278,11 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   });
   const stopAnnouncing = announceWhenMoved({ ...dependencies, replica, toLeader });
   const stopRecording = recordFormats(folder, replica, log);
+  const stopReporting = reportMissingLeader(dependencies, replica, nodeId);
   async function close(): Promise<void> {
     stopAnnouncing();
     stopRecording();
+    stopReporting();
     unwatch();
     lock.close();
     counts.close();

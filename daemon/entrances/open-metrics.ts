@@ -24,6 +24,7 @@ import { nameOfCertificate } from '../../manager/api/core/certificate-rules.ts';
 import { serviceStatus } from '../../manager/api/core/service-status.ts';
 import { isServing } from '../../manager/dispatcher/core/traffic-shares.ts';
 import type { ManagerCounts } from '../../manager/manager-counts.ts';
+import { findProblems } from '../../manager/operations/alerts/core/problems.ts';
 import type { MemberStatus } from '../../manager/raft/member/thread-messages.ts';
 import { membersOf } from '../../manager/raft-quorum.ts';
 import type { Store, StoreView } from '../../manager/store/store.ts';
@@ -236,6 +237,7 @@ export async function readClusterFacts(
       reachable: voters.filter(({ isReachable }) => isReachable).length,
     },
     certificates: certificatesOf(store.view()),
+    problems: findProblems(store.view(), Date.now()).problems,
     objects: objectsOf(store.view()),
     schedulingSeconds: counts.schedulingSeconds(),
     startSeconds: counts.startSeconds(),

@@ -1,5 +1,5 @@
 import { DEFAULT_REPLACE_AFTER_MS } from '../defaults.ts';
-import type { ClusterSpec, Node } from '../domain/objects.ts';
+import type { ClusterSpec, FullDisk, Node } from '../domain/objects.ts';
 import { failedPrecondition, type SkepError } from '../errors.ts';
 
 /** Reports whether the node has missed its heartbeats, so that its tasks get no traffic. It may not be down yet. */
@@ -14,6 +14,23 @@ export function replaceAfterMs(spec: Pick<ClusterSpec, 'replaceAfterMs'> | undef
 /** Returns when a node fell silent. Earlier versions did not store this time, so the last update stands in for it. */
 export function downSinceMs({ status, updatedAtMs }: Pick<Node, 'status' | 'updatedAtMs'>): number {
   return status.downSinceMs ?? updatedAtMs;
+}
+
+const DISK_LEVELS_PERCENT = [95, 80];
+/** A level ends this far below itself, so that a disk at the level does not come and go. */
+const DISK_MARGIN_PERCENT = 5;
+
+/** Returns the level that the use of a disk has passed; `before` itself if that has not changed. */
+export function fullDiskAfter(
+  before: FullDisk | undefined,
+  usedPercent: number,
+  nowMs: number,
+): FullDisk | undefined {
+  const percent = DISK_LEVELS_PERCENT.find(
+    (level) => usedPercent >= level - (level <= (before?.percent ?? 0) ? DISK_MARGIN_PERCENT : 0),
+  );
+  if (percent === before?.percent) return before;
+  return percent === undefined ? undefined : { percent, sinceMs: before?.sinceMs ?? nowMs };
 }
 
 export function nodeName(node: Node): string {

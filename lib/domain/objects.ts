@@ -1,4 +1,5 @@
 import type {
+  Alert,
   Attachment,
   Backup,
   Cluster,
@@ -133,7 +134,8 @@ export type StoreObject =
   | Volume
   | Backup
   | SiteCertificate
-  | Repository;
+  | Repository
+  | Alert;
 export type StoreObjectKind = StoreObject['kind'];
 
 /** One write of a transaction. The store sets `version` and the timestamps. */

@@ -139,7 +139,8 @@ function noteOf(claim: Claim): string {
 }
 
 /** Returns why requests with these schemes do not reach HAProxy; empty if they do. */
-function waitingReason({ services, nodes }: RouteFacts, scheme: ListedRoute['scheme']): string {
+/** Returns why requests do not reach HAProxy; empty if they do. */
+export function waitingReason({ services, nodes }: RouteFacts, scheme: ListedRoute['scheme']): string {
   if (!nodes.some(({ description }) => description?.webServer !== undefined)) return 'no node has HAProxy';
   const wanted = scheme === 'http' ? [80] : scheme === 'https' ? [443] : [443, 80];
   for (const port of wanted) {

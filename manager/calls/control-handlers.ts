@@ -26,6 +26,7 @@ import type { RootControl } from '../ca/rotate-root.ts';
 import { CONTROLLERS } from '../control-loop.ts';
 import type { Dispatcher } from '../dispatcher/dispatcher.ts';
 import type { LogBroker } from '../logbroker/log-broker.ts';
+import type { AlertControl } from '../operations/alerts/alert-control.ts';
 import type { CertificateControl } from '../operations/certificates/certificate-control.ts';
 import {
   answersForRequest,
@@ -51,6 +52,7 @@ export interface ControlHandlersOptions {
   readonly volumes: VolumeCalls;
   readonly certificates: CertificateControl;
   readonly repositories: RepositoryControl;
+  readonly alerts: AlertControl;
   readonly store: Store;
   /** Throws NOT_LEADER. */
   readonly logBroker: () => LogBroker;
@@ -145,6 +147,7 @@ function handlersOver(options: HandlerParts): Control {
     ...options.volumes,
     ...options.certificates,
     ...options.repositories.over(store),
+    ...options.alerts,
     createService: async (request, call) => {
       const answers = await answersForRequest(store, resolve, request, call.signal);
       const { registryLogin, writtenForm } = request;

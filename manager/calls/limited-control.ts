@@ -164,6 +164,8 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
     getCluster: (request, call) => visible().getCluster(request, call),
     getRootRotation: (request, call) => checked().getRootRotation(request, call),
     listShares: (request, call) => checked().listShares(request, call),
+    // A problem can depend on the objects of others. The handler leaves out what the caller may not see.
+    listProblems: (request, call) => checked().listProblems(request, call),
     whoAmI: (request, call) => checked().whoAmI(request, call),
     listClusterVolumes: async (request, call) => {
       const { volumes } = await checked().listClusterVolumes(request, call);

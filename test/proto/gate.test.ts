@@ -45,7 +45,7 @@ const FOR_VIEWERS = [
     `GetService ListRevisions GetRevision ExplainTask GetTask GetNode NetworkUse ListClusterVolumes
     ListStacks ListCertificates PlanRollBack ServiceConnections Events Logs
     ListServices ListTasks ListNodes ListNetworks GetNetwork ListFiles GetCluster Watch ListShares WhoAmI
-    GetRootRotation`,
+    GetRootRotation ListProblems`,
   ),
   ...named('Holdings', 'NodeContainers NodeVolumes NodeNetworks NodeDisk NodeLoad'),
   ...named('Containers', 'Inspect Stats List Top Logs'),
@@ -70,7 +70,10 @@ const WITH_TERMINAL = named('Containers', 'Exec Diff StatPath CopyFrom CopyTo');
 const FOR_OPERATORS = [
   ...FOR_DEPLOYERS,
   ...WITH_TERMINAL,
-  ...named('Control', 'CreateClusterVolume MoveVolume UpdateNode RemoveNode'),
+  ...named(
+    'Control',
+    'CreateClusterVolume MoveVolume UpdateNode RemoveNode AddSilence ListSilences RemoveSilence',
+  ),
   ...named('Holdings', 'CreateNodeVolume RemoveNodeVolume'),
 ];
 const FOR_ADMINISTRATORS = ofServices(

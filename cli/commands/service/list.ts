@@ -1,8 +1,11 @@
 import type { Service } from '../../../lib/domain/objects.ts';
+import { hasCode } from '../../../lib/errors.ts';
+import { groupBy } from '../../../lib/lists.ts';
 import { scheduleOf } from '../../../lib/schedules/schedule.ts';
 import type { Context } from '../../context.ts';
 import { filterRows, formatList, isTable } from '../../format/list.ts';
 import {
+  PROBLEM_COLUMN,
   RAW_SERVICE,
   scheduleColumns,
   serviceColumns,
@@ -12,17 +15,38 @@ import {
 import type { SkepCommand } from '../../usage.ts';
 import { addListCommand, type ListOptions } from '../options.ts';
 
+function showsProblems({ quiet, format = '' }: ListOptions): boolean {
+  return quiet !== true && (!format.includes('{{') || /Problem|json/.test(format));
+}
+
+/** Returns undefined for a daemon of release 0.3.0 or earlier, which knows no problems. */
+async function problemsByService(context: Context) {
+  try {
+    return groupBy((await context.control().listProblems({})).problems, ({ problem }) => problem.serviceId);
+  } catch (thrown) {
+    if (hasCode(thrown, 'UNIMPLEMENTED')) return undefined;
+    throw thrown;
+  }
+}
+
 /** Prints the matching services, sorted by name. */
 export async function printServices(
   context: Context,
   options: ListOptions,
   isWanted: (service: Service) => boolean = () => true,
 ): Promise<void> {
-  const { services, statuses } = await context.control().listServices({});
+  const [{ services, statuses }, problems] = await Promise.all([
+    context.control().listServices({}),
+    showsProblems(options) ? problemsByService(context) : undefined,
+  ]);
   const byId = new Map(statuses.map((status) => [status.serviceId, status]));
   const rows = services
     .filter(isWanted)
-    .map((service) => ({ service, status: byId.get(service.id) }))
+    .map((service) => ({
+      service,
+      status: byId.get(service.id),
+      problems: problems?.get(service.id)?.map(({ problem }) => problem.kind) ?? [],
+    }))
     .sort((left, right) => (left.service.spec.name < right.service.spec.name ? -1 : 1));
   const matching = filterRows(rows, options.filter ?? [], serviceFilters);
   const nowMs = context.terminal.nowMs();
@@ -31,6 +55,7 @@ export async function printServices(
   const columns = [
     ...(isTable(options) ? serviceColumns : serviceFields),
     ...(showsSchedules ? scheduleColumns(nowMs) : []),
+    ...(!isTable(options) || matching.some((row) => row.problems.length > 0) ? [PROBLEM_COLUMN] : []),
   ];
   context.terminal.writeOut(formatList(columns, matching, options, ({ service }) => service.id, RAW_SERVICE));
 }

@@ -80,6 +80,7 @@ function kindOf(method: Method, request: JsonRecord): string {
   const { target } = method.rule;
   if (methodName(method).startsWith('Swarm')) return 'swarm';
   if (target === 'file') return request.kind === 'config' ? 'config' : 'secret';
+  if (target === 'alert') return methodName(method).includes('Silence') ? 'silence' : 'channel';
   if (target !== 'account') return target;
   return (
     /(User|Token|Grant|Share|Context|Dashboard|SignOn)s?$/.exec(methodName(method))?.[1]?.toLowerCase() ??

@@ -147,6 +147,7 @@ function visibleTables(view: StoreView, caller: Holder) {
     repositories: filtered(view.repositories, ({ spec }) => may(caller, 'view', { stack: spec.name })),
     backups: filtered(view.backups, () => false),
     attachments: filtered(view.attachments, () => false),
+    alerts: filtered(view.alerts, () => false),
   } satisfies Record<keyof Tables | 'servicesBy', unknown>;
 }
 

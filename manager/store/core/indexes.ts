@@ -26,6 +26,7 @@ const TABLE_OF = {
   backup: 'backups',
   certificate: 'certificates',
   repository: 'repositories',
+  alert: 'alerts',
 } as const satisfies Record<Exclude<StoreObjectKind, 'cluster'>, string>;
 
 type Kind = keyof typeof TABLE_OF;
@@ -70,11 +71,11 @@ export function* objectsOf(tables: ObjectTables): Generator<StoreObject, void> {
 
 /** Returns the first log format (proto/log-format.ts) that can contain these objects. */
 export function formatOfObjects(tables: ObjectTables): number {
-  const { dashboardAccess, dockerAccess, access } = tables.cluster ?? {};
+  const { dashboardAccess, dockerAccess, access, alerting } = tables.cluster ?? {};
   const kinds = Object.keys(TABLE_OF) as readonly Kind[];
   const formats = kinds.map((kind) => (tableOf(tables, kind).size === 0 ? 0 : formatOfKind(kind)));
   const hasLimits = [...tables.repositories.values()].some(({ spec }) => spec.role !== undefined);
-  if (access !== undefined || hasLimits) formats.push(FOURTH_FORMAT);
+  if ((access ?? alerting) !== undefined || hasLimits) formats.push(FOURTH_FORMAT);
   return Math.max((dashboardAccess ?? dockerAccess) === undefined ? 0 : SECOND_FORMAT, ...formats);
 }
 

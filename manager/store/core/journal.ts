@@ -92,6 +92,7 @@ export function recordChange(journal: Journal, object: StoreObject, previous: St
       return;
     case 'revision':
     case 'repository':
+    case 'alert':
       // No decision depends on these objects.
       return;
     default:

@@ -77,6 +77,7 @@ const FOURTH_FIELDS: FieldPaths = {
     ['description', 'dashboardAddress'],
     ['description', 'advertiseAddress'],
     ['description', 'encryption'],
+    ['description', 'fullDisk'],
     ['description', 'images', 'volumes'],
     ['description', 'images', 'exposedPorts'],
   ],

@@ -14,7 +14,7 @@ import { LOCAL_CALL } from '../../samples/call.ts';
 import { nodeDescription } from '../../samples/node.ts';
 import { CLUSTER, openApi } from '../api/api-store.ts';
 import { serviceSpec } from '../api/cluster-samples.ts';
-import { accountsOf, certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
+import { accountsOf, alertsOf, certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
 
 const described = () => Promise.resolve();
 
@@ -33,6 +33,7 @@ async function openManager(...more: readonly StoreObject[]) {
     volumes: volumesOf(store),
     certificates: certificatesOf(store),
     repositories: repositoriesOf(),
+    alerts: alertsOf(store),
     accounts: accountsOf(store),
     api,
     root: createRootControl({ store, nowMs: Date.now, random: systemRandom, log: () => undefined }),

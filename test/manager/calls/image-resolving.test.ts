@@ -19,7 +19,7 @@ import { steppedClock } from '../../harness/stepped-clock.ts';
 import { LOCAL_CALL } from '../../samples/call.ts';
 import { CLUSTER, openApi } from '../api/api-store.ts';
 import { NOW_MS, service, serviceSpec, taskSpec } from '../api/cluster-samples.ts';
-import { accountsOf, certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
+import { accountsOf, alertsOf, certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
 
 const DIGEST = `sha256:${'d'.repeat(64)}`;
 const LOGIN: RegistryLogin = {
@@ -114,6 +114,7 @@ describe('a manager that creates or updates a service', () => {
       volumes: volumesOf(store),
       certificates: certificatesOf(store),
       repositories: repositoriesOf(),
+      alerts: alertsOf(store),
       accounts: accountsOf(store),
       ...{ api, root, store, logBroker, dispatcher, resolve },
     });

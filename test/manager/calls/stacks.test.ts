@@ -11,7 +11,7 @@ import { type DaemonDouble, withDaemon } from '../../cli/daemon-double.ts';
 import { LOCAL_CALL } from '../../samples/call.ts';
 import { openApi, PRESENT_CLUSTER } from '../api/api-store.ts';
 import { counter, NOW_MS, network, task } from '../api/cluster-samples.ts';
-import { accountsOf, certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
+import { accountsOf, alertsOf, certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
 
 /** Creates a task for each service with a status according to its name, and removes tasks without a service. */
 function simulateNodes(view: StoreView): readonly Change[] {
@@ -44,6 +44,7 @@ async function openControl(...objects: readonly StoreObject[]) {
     volumes: volumesOf(store),
     certificates: certificatesOf(store),
     repositories: repositoriesOf(),
+    alerts: alertsOf(store),
     accounts: accountsOf(store),
     ...{ api, root, store },
     logBroker: () => assert.fail('nobody asked for logs'),

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { accountControl } from '../../../manager/access/account-control.ts';
+import { alertControl } from '../../../manager/operations/alerts/alert-control.ts';
 import {
   type CertificateControl,
   certificateControl,
@@ -35,4 +36,9 @@ export function repositoriesOf(): RepositoryControl {
 
 export function accountsOf(store: Store) {
   return accountControl({ store, nowMs: Date.now, random: systemRandom, log: () => undefined });
+}
+
+export function alertsOf(store: Store) {
+  const send = () => assert.fail('no message is sent');
+  return alertControl({ store, send, clock: systemClock, random: systemRandom, log: () => undefined });
 }

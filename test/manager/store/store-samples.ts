@@ -120,6 +120,17 @@ export function sampleObject(kind: StoreObject['kind'], id: string, note: string
       const flags = { selfHeal: false, prune: false, suspended: false };
       return { ...META, kind, id, spec: { ...spec, ...flags }, status: newStatus(0), syncRequests: 0 };
     }
+    case 'alert': {
+      const about = {
+        key: id,
+        kind: 'node-lost',
+        severity: 'critical',
+        object: 'node/h1',
+        stack: '',
+      } as const;
+      const problem = { ...about, summary: note, cause: '', help: '', sinceMs: 0 };
+      return { ...META, kind, id, problem, edition: 1, delivered: {} };
+    }
     case 'backup': {
       const place = { volume: note, to: '/backups', schedule: '', timeZone: 'UTC', secret: '' };
       const spec = { ...place, keep: KEEP_ALL, before: '', during: 'run' } as const;

@@ -175,6 +175,7 @@ function leadWhenElected(
     quorum: null,
     resolve: unused,
     askAuthority: unused,
+    send: unused,
     copies: { read: unused, deploy: unused, remove: unused, clear: async () => undefined },
     ...inputs.outside?.(api),
     // A machine may not respond although its programs are running, and vice versa.

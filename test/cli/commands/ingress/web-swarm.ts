@@ -7,7 +7,13 @@ import type { ReplicatedStore } from '../../../../manager/store/memory-store.ts'
 import { systemRandom } from '../../../../platform/system-clock.ts';
 import { LOG_FORMAT } from '../../../../proto/log-format.ts';
 import { openApi, PRESENT_CLUSTER } from '../../../manager/api/api-store.ts';
-import { accountsOf, certificatesOf, repositoriesOf, volumesOf } from '../../../manager/calls/volumes-of.ts';
+import {
+  accountsOf,
+  alertsOf,
+  certificatesOf,
+  repositoriesOf,
+  volumesOf,
+} from '../../../manager/calls/volumes-of.ts';
 import { type DaemonDouble, withDaemon } from '../../daemon-double.ts';
 
 export const USER = 'admin:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=';
@@ -42,6 +48,7 @@ export async function withWebSwarm(
   const control = controlHandlers({
     ...{ api, store, volumes: volumesOf(store), certificates: certificatesOf(store) },
     repositories: repositoriesOf(),
+    alerts: alertsOf(store),
     accounts: accountsOf(store),
     root: createRootControl({ store, nowMs: Date.now, random: systemRandom, log: () => undefined }),
     logBroker: () => assert.fail('nobody asked for logs'),

@@ -1,0 +1,106 @@
+import { may, seesEverything } from '../../../lib/access/rights.ts';
+import type { AlertChannel, Problem } from '../../../lib/domain/objects.ts';
+import { SkepError } from '../../../lib/errors.ts';
+import { newId } from '../../../lib/identifiers.ts';
+import { hasPermission } from '../../../proto/gate.ts';
+import type { Caller, ChannelSummary } from '../../../proto/messages.ts';
+import type { Handlers } from '../../../proto/method.ts';
+import type { controlMethods } from '../../../proto/services.ts';
+import { seesService } from '../../access/core/visible.ts';
+import { commit } from '../../api/control-api.ts';
+import type { StoreView } from '../../store/store.ts';
+import { type AlertDependencies, swarmNameOf } from './alert-loop.ts';
+import { channelsOf, silencedUntilMs } from './core/alert-steps.ts';
+import {
+  activeSilences,
+  addChannel,
+  addSilence,
+  alertingOf,
+  findChannel,
+  recordResult,
+  removeChannel,
+  removeSilence,
+} from './core/channel-rules.ts';
+import { findProblems } from './core/problems.ts';
+
+export type AlertControl = ReturnType<typeof alertControl>;
+
+type Kinds = readonly Problem['kind'][];
+
+/** Problems of objects that only admins can list. Their causes may name accounts, storages and repositories. */
+const OF_ADMINS: Kinds = ['access-expires', 'channel-failed'];
+const CAUSE_FOR_ADMINS: Kinds = ['backup-failed'];
+const OF_NODES: Kinds = ['node-lost', 'quorum-at-risk', 'disk-full'];
+
+/** Returns the problem as the caller may see it; nothing if not at all. */
+function visibleProblem(view: StoreView, caller: Caller, problem: Problem): readonly Problem[] {
+  const { kind, stack, serviceId } = problem;
+  if (hasPermission(caller, 'administer')) return [problem];
+  const service = view.services.get(serviceId ?? '');
+  const sees =
+    seesEverything(caller) ||
+    OF_NODES.includes(kind) ||
+    (service === undefined
+      ? stack !== '' && may(caller, 'view', { stack })
+      : seesService(view, caller, service));
+  if (!sees || OF_ADMINS.includes(kind)) return [];
+  const isHidden =
+    CAUSE_FOR_ADMINS.includes(kind) ||
+    (kind === 'commit-failed' && !may(caller, 'deploy', { stack })) ||
+    // The reason may name a service of another stack.
+    (kind === 'route-not-served' && !seesEverything(caller));
+  return [isHidden ? { ...problem, cause: '' } : problem];
+}
+
+function summaryOf({ name, kind, address, recipients, createdAtMs, failure }: AlertChannel): ChannelSummary {
+  return { name, kind, host: new URL(address).host, recipients, createdAtMs, ...(failure && { failure }) };
+}
+
+/** Returns the handlers for problems, channels and silences. No response contains the address of a channel. */
+export function alertControl({ store, clock, random, log, send }: AlertDependencies) {
+  return {
+    async listProblems(_, { caller }) {
+      const [view, nowMs] = [store.view(), clock.nowMs()];
+      const silences = activeSilences(view, nowMs);
+      const problems = findProblems(view, nowMs)
+        .problems.flatMap((problem) => visibleProblem(view, caller, problem))
+        .map((problem) => {
+          const untilMs = silencedUntilMs(silences, problem, nowMs);
+          return untilMs === undefined ? { problem } : { problem, silencedUntilMs: untilMs };
+        });
+      return { problems, hasChannels: channelsOf(view).length > 0 };
+    },
+    async addChannel(request) {
+      await store.update((view) => addChannel(view, request, newId(random), clock.nowMs()));
+      log('info', 'Added a channel for alerts.', { name: request.name, kind: request.kind });
+      return summaryOf(findChannel(store.view(), request.name));
+    },
+    listChannels: async () => ({
+      channels: alertingOf(store.view())
+        .channels.map(summaryOf)
+        .sort((left, right) => (left.name < right.name ? -1 : 1)),
+    }),
+    async removeChannel({ reference }) {
+      await store.update((view) => removeChannel(view, reference));
+      log('info', 'Removed a channel for alerts.', { name: reference });
+      return {};
+    },
+    async testChannel({ reference }, { signal }) {
+      const channel = findChannel(store.view(), reference);
+      const refusal = await send(channel, { swarm: swarmNameOf(store.view()), notices: [] }, signal);
+      if (!signal.aborted)
+        await store.update((view) => recordResult(view, channel.id, refusal?.problem, clock.nowMs()));
+      if (refusal === undefined) return {};
+      throw new SkepError(
+        'FAILED_PRECONDITION',
+        `channel "${channel.name}" did not accept the test: ${refusal.problem}`,
+      );
+    },
+    addSilence: (request) => commit(store, (view) => addSilence(view, request, clock.nowMs())),
+    listSilences: async () => ({ silences: activeSilences(store.view(), clock.nowMs()) }),
+    async removeSilence({ reference }) {
+      await store.update((view) => removeSilence(view, reference, clock.nowMs()));
+      return {};
+    },
+  } satisfies Partial<Handlers<typeof controlMethods>>;
+}

@@ -1,0 +1,201 @@
+// Sends the messages. The leader stores each alert before it sends it, so a new leader may repeat a message but loses
+// none. Each channel has its own job, so a slow receiver delays nobody else.
+
+import { nodeName } from '../../../lib/cluster/nodes.ts';
+import type { AlertChannel, Problem } from '../../../lib/domain/objects.ts';
+import { describeError } from '../../../lib/errors.ts';
+import { newId, shortId } from '../../../lib/identifiers.ts';
+import type { Seams } from '../../../lib/seams.ts';
+import { HOUR_MS, MINUTE_MS } from '../../../lib/text/units.ts';
+import { createDelayedRun, pauseAfterMs, runPeriodically } from '../../../lib/time/timing.ts';
+import type { Replica } from '../../store/replica.ts';
+import type { Store, StoreView } from '../../store/store.ts';
+import { type Job, startRunner } from '../runner.ts';
+import {
+  channelsOf,
+  decideAlerts,
+  NO_SIGHTINGS,
+  pendingAlerts,
+  recordDelivery,
+  silencedUntilMs,
+} from './core/alert-steps.ts';
+import { alertingOf, recordResult } from './core/channel-rules.ts';
+import type { Notice } from './core/messages.ts';
+import type { SendMessage } from './send-message.ts';
+
+/** After a change of the store, the list is made again in this time, however many changes follow. */
+const LOOK_DELAY_MS = 5_000;
+const RETRY_PAUSES = { firstMs: 5_000, longestMs: 5 * MINUTE_MS };
+/** The shortest time between two messages to one channel, which is the limit of the public server of ntfy. */
+const MESSAGE_PAUSE_MS = 5_000;
+const HEARTBEAT_MS = MINUTE_MS;
+const LEADER_CHECK_MS = 10_000;
+const NO_LEADER_MS = MINUTE_MS;
+
+export interface AlertDependencies extends Seams {
+  readonly store: Store;
+  readonly send: SendMessage;
+}
+
+/** Most swarms have the name `default`, which tells nobody anything. */
+export function swarmNameOf({ cluster }: StoreView): string {
+  if (cluster !== undefined && cluster.spec.name !== 'default') return cluster.spec.name;
+  return cluster?.spec.ingress?.dashboardDomain ?? shortId(cluster?.id ?? '');
+}
+
+/** Keeps the stored alerts equal to the problems. Does nothing while nothing changes, or no channel exists. */
+function followProblems({ store, clock, random, log }: AlertDependencies): () => void {
+  let sightings = NO_SIGHTINGS;
+  let isSoon = false;
+  const next = createDelayedRun(clock, look);
+
+  function lookSoon(): void {
+    const { cluster, alerts } = store.view();
+    if (isSoon || (cluster?.alerting === undefined && alerts.size === 0)) return;
+    isSoon = true;
+    next.in(LOOK_DELAY_MS);
+  }
+
+  async function look(): Promise<void> {
+    isSoon = false;
+    try {
+      await store.update((view) => {
+        const nowMs = clock.nowMs();
+        const step = decideAlerts(view, sightings, nowMs, () => newId(random));
+        sightings = step.sightings;
+        if (!isSoon) next.in(Math.min(Math.max(step.nextAtMs - nowMs, LOOK_DELAY_MS), HOUR_MS));
+        return step.changes;
+      });
+    } catch (thrown) {
+      log('warn', 'The alerts could not be stored; retrying.', { error: describeError(thrown) });
+      lookSoon();
+    }
+  }
+
+  const unwatch = store.watch(lookSoon);
+  lookSoon();
+  return () => {
+    unwatch();
+    next.close();
+  };
+}
+
+/** Starts the leader's part, and returns a function that stops it. */
+export function startAlertLoop(dependencies: AlertDependencies): () => void {
+  const { store, clock, log, send } = dependencies;
+  const turns = new Map<string, { readonly dueAtMs: number; readonly failures: number }>();
+
+  async function deliver(channel: AlertChannel, signal: AbortSignal): Promise<void> {
+    const { id, name, kind } = channel;
+    const notices = kind === 'heartbeat' ? [] : pendingAlerts(store.view(), channel);
+    const refusal = await send(channel, { swarm: swarmNameOf(store.view()), notices }, signal);
+    if (signal.aborted) return;
+    const failures = refusal === undefined ? 0 : (turns.get(id)?.failures ?? 0) + 1;
+    const usualMs = kind === 'heartbeat' ? HEARTBEAT_MS : MESSAGE_PAUSE_MS;
+    const backOffMs = Math.min(
+      pauseAfterMs(RETRY_PAUSES, Math.max(1, failures)),
+      kind === 'heartbeat' ? usualMs : HOUR_MS,
+    );
+    const pauseMs =
+      refusal === undefined ? usualMs : Math.min(Math.max(backOffMs, refusal.retryAfterMs), HOUR_MS);
+    turns.set(id, { dueAtMs: clock.nowMs() + pauseMs, failures });
+    if (failures === 1)
+      log('warn', 'A channel did not accept a message; retrying.', { name, error: refusal?.problem });
+    await store.update((view) => [
+      ...(refusal === undefined ? recordDelivery(view, id, notices) : []),
+      ...recordResult(view, id, refusal?.problem, clock.nowMs()),
+    ]);
+  }
+
+  function pending(view: StoreView, nowMs: number): readonly Job[] {
+    const { channels } = alertingOf(view);
+    for (const id of turns.keys()) if (!channels.some((channel) => channel.id === id)) turns.delete(id);
+    return channels
+      .filter((channel) => channel.kind === 'heartbeat' || pendingAlerts(view, channel).length > 0)
+      .map((channel) => {
+        const dueAtMs = turns.get(channel.id)?.dueAtMs ?? nowMs;
+        return {
+          id: channel.id,
+          // A time further away than the longest pause comes from a clock that was set back.
+          dueAtMs: dueAtMs > nowMs + HOUR_MS ? nowMs : dueAtMs,
+          fields: { name: channel.name },
+          run: (signal) => deliver(channel, signal),
+        };
+      });
+  }
+
+  const failure = 'The delivery of a message could not be stored.';
+  const runner = startRunner(dependencies, {
+    failure,
+    kinds: ['alert', 'cluster'],
+    retryMs: RETRY_PAUSES.firstMs,
+    pending,
+  });
+  const stopFollowing = followProblems(dependencies);
+  return () => {
+    stopFollowing();
+    runner.close();
+  };
+}
+
+function noLeaderProblem(view: StoreView, nodeId: string, sinceMs: number): Problem {
+  const node = view.nodes.get(nodeId);
+  const name = node === undefined ? nodeId : nodeName(node);
+  return {
+    ...{
+      key: `no-leader/${nodeId}`,
+      kind: 'no-leader',
+      severity: 'critical',
+      object: 'swarm',
+      stack: '',
+      sinceMs,
+    },
+    summary: `manager ${name} has no leader, so nothing can be changed or repaired from it`,
+    cause: 'too few managers answer; running tasks continue',
+    help: `on ${name}: skep node ls`,
+  };
+}
+
+/** Lets any manager report that it has no leader, and when it has one again. Returns a function that stops this. */
+export function reportMissingLeader(
+  { clock, send }: Pick<AlertDependencies, 'clock' | 'send'>,
+  replica: Pick<Replica, 'store' | 'readBarrier'>,
+  nodeId: string,
+): () => void {
+  const abort = new AbortController();
+  let missingSinceMs: number | undefined;
+  /** The notices that channels have accepted, by their IDs. */
+  const told = new Map<string, Notice>();
+
+  async function tell(channel: AlertChannel, notice: Notice): Promise<void> {
+    const message = { swarm: swarmNameOf(replica.store.view()), notices: [notice] };
+    if ((await send(channel, message, abort.signal)) !== undefined) return;
+    if (notice.endedAtMs === undefined) told.set(channel.id, notice);
+    else told.delete(channel.id);
+  }
+
+  const stop = runPeriodically(clock, LEADER_CHECK_MS, async () => {
+    if (channelsOf(replica.store.view()).length === 0) return;
+    const askedAtMs = clock.nowMs();
+    const hasLeader = await replica.readBarrier().then(
+      () => true,
+      () => false,
+    );
+    missingSinceMs = hasLeader ? undefined : (missingSinceMs ?? askedAtMs);
+    const [view, nowMs] = [replica.store.view(), clock.nowMs()];
+    const problem = noLeaderProblem(view, nodeId, missingSinceMs ?? nowMs);
+    const isDue =
+      nowMs >= problem.sinceMs + NO_LEADER_MS &&
+      silencedUntilMs(alertingOf(view).silences, problem, nowMs) === undefined;
+    const sendings = channelsOf(view).flatMap((channel) => {
+      const known = told.get(channel.id);
+      if (known === undefined) return isDue ? tell(channel, { problem }) : [];
+      return hasLeader ? tell(channel, { ...known, endedAtMs: nowMs }) : [];
+    });
+    await Promise.all(sendings);
+  });
+  return () => {
+    stop();
+    abort.abort();
+  };
+}

@@ -1,0 +1,169 @@
+// Decides when a problem becomes an alert, when that ends, and what each channel still has to be told.
+
+import type { Alert, AlertChannel, Change, Problem, Silence } from '../../../../lib/domain/objects.ts';
+import { groupBy, shortList } from '../../../../lib/lists.ts';
+import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
+import type { StoreView } from '../../../store/store.ts';
+import { findProblems } from './problems.ts';
+
+/** A problem must be seen for this long, so that what belongs together is in one message. */
+const CONFIRM_MS = 5_000;
+/** A problem must be gone for this long. After its cause has ended, a problem gets as long to end too. */
+const SETTLE_MS = MINUTE_MS;
+/** How long an ended alert waits for a channel that does not accept it. */
+const GIVE_UP_MS = DAY_MS;
+/** Further problems stay on the list, and get their messages when others have ended. */
+export const MAX_ALERTS = 2_000;
+
+/** What the leader has seen, by the key of the problem. A new leader begins with nothing, and so waits again. */
+export interface Sightings {
+  /** When a problem may become an alert. */
+  readonly confirmedAtMs: ReadonlyMap<string, number>;
+  /** When an alert may end. */
+  readonly endsAtMs: ReadonlyMap<string, number>;
+  /** The problems that another one explains. */
+  readonly explained: ReadonlySet<string>;
+}
+
+export const NO_SIGHTINGS: Sightings = {
+  confirmedAtMs: new Map(),
+  endsAtMs: new Map(),
+  explained: new Set(),
+};
+
+export interface AlertStep {
+  readonly changes: readonly Change[];
+  readonly sightings: Sightings;
+  /** When to decide again if nothing changes; infinite for never. */
+  readonly nextAtMs: number;
+}
+
+/** Returns the channels that get messages. */
+export function channelsOf({ cluster }: Pick<StoreView, 'cluster'>): readonly AlertChannel[] {
+  return (cluster?.alerting?.channels ?? []).filter(({ kind }) => kind !== 'heartbeat');
+}
+
+/** Returns the end of the last silence that covers the problem; undefined if none does. */
+export function silencedUntilMs(
+  silences: readonly Silence[],
+  { object, stack }: Pick<Problem, 'object' | 'stack'>,
+  nowMs: number,
+): number | undefined {
+  const names = ['all', object.toLowerCase(), `stack/${stack.toLowerCase()}`];
+  const ends = silences.flatMap((one) =>
+    one.untilMs > nowMs && names.includes(one.object.toLowerCase()) ? one.untilMs : [],
+  );
+  return ends.length === 0 ? undefined : Math.max(...ends);
+}
+
+export function isDelivered({ delivered, edition }: Alert, { id }: AlertChannel): boolean {
+  return delivered[id] === edition;
+}
+
+/** A channel that is younger than the end of an alert has no use for it. */
+export function pendingAlerts(
+  { alerts }: Pick<StoreView, 'alerts'>,
+  channel: AlertChannel,
+): readonly Alert[] {
+  return [...alerts.values()].filter(
+    (alert) =>
+      !isDelivered(alert, channel) && (alert.endedAtMs ?? Number.POSITIVE_INFINITY) >= channel.createdAtMs,
+  );
+}
+
+/** Records the editions that a channel has accepted, which may no longer be the newest. */
+export function recordDelivery(
+  { alerts }: StoreView,
+  channelId: string,
+  sent: readonly Alert[],
+): readonly Change[] {
+  return sent.flatMap(({ id, edition }) => {
+    const alert = alerts.get(id);
+    if (alert === undefined) return [];
+    return { kind: 'put', object: { ...alert, delivered: { ...alert.delivered, [channelId]: edition } } };
+  });
+}
+
+function isNews(problem: Problem, known: Problem): boolean {
+  const isWorse = problem.severity === 'critical' && known.severity !== 'critical';
+  return isWorse || (problem.occurrence !== undefined && problem.occurrence !== known.occurrence);
+}
+
+function withEffects(problem: Problem, effects: readonly Problem[] = []): Problem {
+  const names = [...new Set(effects.map(({ object }) => object))].filter((name) => name !== problem.object);
+  if (names.length === 0) return problem;
+  const affected = `it affects ${shortList(names.map((name) => name.replace('/', ' ')))}`;
+  return { ...problem, cause: problem.cause === '' ? affected : `${problem.cause}; ${affected}` };
+}
+
+function removals(view: StoreView, nowMs: number): readonly Change[] {
+  const channels = channelsOf(view);
+  const pending = new Set(channels.flatMap((channel) => pendingAlerts(view, channel)));
+  const isDone = (alert: Alert) =>
+    alert.endedAtMs !== undefined && (!pending.has(alert) || nowMs >= alert.endedAtMs + GIVE_UP_MS);
+  return [...view.alerts.values()]
+    .filter((alert) => channels.length === 0 || isDone(alert))
+    .map(({ id }) => ({ kind: 'remove', objectKind: 'alert', id }));
+}
+
+export function decideAlerts(
+  view: StoreView,
+  before: Sightings,
+  nowMs: number,
+  newId: () => string,
+): AlertStep {
+  const changes = [...removals(view, nowMs)];
+  if (channelsOf(view).length === 0)
+    return { changes, sightings: NO_SIGHTINGS, nextAtMs: Number.POSITIVE_INFINITY };
+  const { problems, changesAtMs } = findProblems(view, nowMs);
+  const silences = view.cluster?.alerting?.silences ?? [];
+  const effects = groupBy(problems, ({ causedBy }) => causedBy);
+  const open = new Map(
+    [...view.alerts.values()].flatMap((alert) =>
+      alert.endedAtMs === undefined ? [[alert.problem.key, alert]] : [],
+    ),
+  );
+  const sightings = {
+    confirmedAtMs: new Map<string, number>(),
+    endsAtMs: new Map<string, number>(),
+    explained: new Set<string>(),
+  };
+  let nextAtMs = changesAtMs;
+  let room = MAX_ALERTS - view.alerts.size;
+  const isDue = (atMs: number): boolean => {
+    if (atMs > nowMs) nextAtMs = Math.min(nextAtMs, atMs);
+    return atMs <= nowMs;
+  };
+  for (const problem of problems) {
+    const { key } = problem;
+    const alert = open.get(key);
+    open.delete(key);
+    if (problem.causedBy !== undefined) sightings.explained.add(key);
+    if (problem.causedBy !== undefined || (alert !== undefined && !isNews(problem, alert.problem))) continue;
+    const confirmedAtMs =
+      before.confirmedAtMs.get(key) ?? nowMs + (before.explained.has(key) ? SETTLE_MS : CONFIRM_MS);
+    sightings.confirmedAtMs.set(key, confirmedAtMs);
+    if (!isDue(Math.max(confirmedAtMs, silencedUntilMs(silences, problem, nowMs) ?? 0))) continue;
+    if (alert === undefined && room-- <= 0) continue;
+    const known = alert ?? {
+      kind: 'alert',
+      id: newId(),
+      version: 0,
+      createdAtMs: nowMs,
+      updatedAtMs: nowMs,
+      edition: 0,
+      delivered: {},
+    };
+    const object = { ...known, problem: withEffects(problem, effects.get(key)), edition: known.edition + 1 };
+    changes.push({ kind: 'put', object });
+  }
+  for (const [key, alert] of open) {
+    const endsAtMs = before.endsAtMs.get(key) ?? nowMs + SETTLE_MS;
+    sightings.endsAtMs.set(key, endsAtMs);
+    if (!isDue(endsAtMs)) continue;
+    changes.push({ kind: 'put', object: { ...alert, endedAtMs: nowMs, edition: alert.edition + 1 } });
+  }
+  for (const { endedAtMs } of view.alerts.values())
+    if (endedAtMs !== undefined) isDue(endedAtMs + GIVE_UP_MS);
+  return { changes, sightings, nextAtMs };
+}

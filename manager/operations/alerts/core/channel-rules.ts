@@ -1,0 +1,195 @@
+// The rules for channels and silences. No error repeats an address, because it is a secret.
+
+import { nodeName } from '../../../../lib/cluster/nodes.ts';
+import type {
+  AlertChannel,
+  Alerting,
+  Change,
+  ChannelFailure,
+  Silence,
+} from '../../../../lib/domain/objects.ts';
+import { notFound, SkepError, tryOr } from '../../../../lib/errors.ts';
+import { requireName } from '../../../../lib/text/names.ts';
+import { invalid, listOr, quote, requireOneOf } from '../../../../lib/text/requirements.ts';
+import { isSameName } from '../../../../lib/text/same-name.ts';
+import { DAY_MS, MS_PER_SECOND } from '../../../../lib/text/units.ts';
+import { FOURTH_FORMAT } from '../../../../proto/log-format.ts';
+import type { AddChannelRequest, AddSilenceRequest } from '../../../../proto/messages.ts';
+import { findNode, findService } from '../../../api/core/references.ts';
+import { requireFormat } from '../../../store/core/manager-formats.ts';
+import { requireCluster, type StoreView } from '../../../store/store.ts';
+
+const CHANNEL_KINDS = ['webhook', 'slack', 'discord', 'telegram', 'ntfy', 'mail', 'heartbeat'];
+const SILENCED_KINDS = [
+  'node',
+  'service',
+  'stack',
+  'volume',
+  'backup',
+  'repository',
+  'certificate',
+  'token',
+  'context',
+  'channel',
+];
+const MAX_CHANNELS = 20;
+const MAX_RECIPIENTS = 50;
+const MAX_SILENCES = 200;
+const MAX_SILENCE_DAYS = 90;
+const MAX_ADDRESS_LENGTH = 2_048;
+const MAX_NAME_LENGTH = 300;
+const MAX_COMMENT_LENGTH = 500;
+const BOT_TOKEN = /^\d+:[\w-]+$/;
+const MAIL_ADDRESS = /^[^\s@<>(),;:"\\\p{Cc}]{1,64}@[^\s@<>(),;:"\\\p{Cc}]{1,255}$/u;
+
+export function alertingOf({ cluster }: Pick<StoreView, 'cluster'>): Alerting {
+  return cluster?.alerting ?? { channels: [], silences: [] };
+}
+
+/** Without channels and silences the field is absent, so that earlier releases can take over. */
+function changeAlerting(view: StoreView, changed: Partial<Alerting>): readonly Change[] {
+  const { alerting: before, ...cluster } = requireCluster(view);
+  const alerting = { ...alertingOf(view), ...changed };
+  const isEmpty = alerting.channels.length + alerting.silences.length === 0;
+  if (before === undefined) requireFormat(view, 'alerts', FOURTH_FORMAT);
+  return [{ kind: 'put', object: isEmpty ? cluster : { ...cluster, alerting } }];
+}
+
+/** Telegram's address may be the token of a bot alone. */
+function addressOf(subject: string, { kind, address }: AddChannelRequest): string {
+  if (address.length > MAX_ADDRESS_LENGTH)
+    throw invalid(subject, `the address is longer than ${MAX_ADDRESS_LENGTH} characters`);
+  const text =
+    kind === 'telegram' && BOT_TOKEN.test(address) ? `https://api.telegram.org/bot${address}` : address;
+  const url = /\s/.test(text) ? undefined : tryOr(() => new URL(text), undefined);
+  const schemes = kind === 'mail' ? ['smtp:', 'smtps:'] : ['https:', 'http:'];
+  if (url === undefined || url.hostname === '' || !schemes.includes(url.protocol)) {
+    const expected = `a URL that begins with ${listOr(schemes.map((scheme) => `${scheme}//`))}`;
+    throw invalid(
+      subject,
+      `the address must be ${kind === 'telegram' ? `the token of a bot, or ${expected}` : expected}`,
+      'in a password, write characters such as / and # as %2F and %23',
+    );
+  }
+  if (tryOr(() => decodeURIComponent(`${url.username}:${url.password}`), undefined) === undefined)
+    throw invalid(
+      subject,
+      'the user or password in the address has a % without two hexadecimal digits',
+      'write % as %25',
+    );
+  if (kind === 'ntfy' && url.pathname === '/') throw invalid(subject, 'the address must end with the topic');
+  if (kind === 'telegram' && !url.pathname.endsWith('/sendMessage'))
+    url.pathname = `${url.pathname.replace(/\/$/, '')}/sendMessage`;
+  return url.href;
+}
+
+function requireRecipients(subject: string, { kind, recipients, sender }: AddChannelRequest): void {
+  if (kind !== 'mail' && sender !== '') throw invalid(subject, 'only mail has --from');
+  if (kind === 'telegram') {
+    if (recipients.length === 1 && /^(?:-?\d{1,20}|@\w{1,64})$/.test(recipients[0] ?? '')) return;
+    throw invalid(subject, 'Telegram needs one chat', 'add --to with its number, or with @NAME of a channel');
+  }
+  if (kind !== 'mail') {
+    if (recipients.length > 0) throw invalid(subject, 'only mail and Telegram have --to');
+    return;
+  }
+  if (recipients.length === 0 || sender === '') throw invalid(subject, 'mail needs --from and --to');
+  if (recipients.length > MAX_RECIPIENTS)
+    throw invalid(subject, `it has more than ${MAX_RECIPIENTS} recipients`);
+  const wrong = [sender, ...recipients].find((text) => !MAIL_ADDRESS.test(text));
+  if (wrong !== undefined)
+    throw invalid(
+      subject,
+      `${quote(wrong)} is not a mail address`,
+      'give each as NAME@DOMAIN, with a flag of its own',
+    );
+}
+
+export function addChannel(
+  view: StoreView,
+  request: AddChannelRequest,
+  id: string,
+  nowMs: number,
+): readonly Change[] {
+  const { name, kind, recipients, sender } = request;
+  requireName('channel', name);
+  const subject = `channel "${name}"`;
+  requireOneOf(subject, 'kind', kind, CHANNEL_KINDS);
+  const address = addressOf(subject, request);
+  requireRecipients(subject, request);
+  const { channels } = alertingOf(view);
+  if (channels.some((other) => isSameName(other.name, name)))
+    throw new SkepError('ALREADY_EXISTS', `${subject} exists`, {
+      help: `remove it first with skep alert channel rm ${name}`,
+    });
+  if (channels.length >= MAX_CHANNELS) throw invalid(subject, `a swarm has at most ${MAX_CHANNELS} channels`);
+  return changeAlerting(view, {
+    channels: [...channels, { id, name, kind, address, recipients, sender, createdAtMs: nowMs }],
+  });
+}
+
+export function findChannel(view: StoreView, name: string): AlertChannel {
+  const channel = alertingOf(view).channels.find((one) => isSameName(one.name, name));
+  if (channel !== undefined) return channel;
+  throw notFound(`no such channel: ${name}`, { help: 'skep alert channel ls lists the channels' });
+}
+
+export function removeChannel(view: StoreView, name: string): readonly Change[] {
+  const channel = findChannel(view, name);
+  return changeAlerting(view, { channels: alertingOf(view).channels.filter((other) => other !== channel) });
+}
+
+/** Records the result of a request, if it differs from that of the last one. `problem` is undefined after a success. */
+export function recordResult(
+  view: StoreView,
+  id: string,
+  problem: string | undefined,
+  nowMs: number,
+): readonly Change[] {
+  const { channels } = alertingOf(view);
+  const channel = channels.find((one) => one.id === id);
+  if (channel === undefined || channel.failure?.message === problem) return [];
+  const { failure: before, ...others } = channel;
+  const failure: ChannelFailure | undefined =
+    problem === undefined ? undefined : { sinceMs: before?.sinceMs ?? nowMs, message: problem };
+  const changed = failure === undefined ? others : { ...others, failure };
+  return changeAlerting(view, { channels: channels.map((one) => (one === channel ? changed : one)) });
+}
+
+export function activeSilences(view: StoreView, nowMs: number): readonly Silence[] {
+  return alertingOf(view).silences.filter(({ untilMs }) => untilMs > nowMs);
+}
+
+/** Nodes and services must exist, so that a misspelled name does not look like a silence. */
+function silencedObject(view: StoreView, text: string): string {
+  if (text === 'all' || text === 'swarm') return text;
+  const [, kind = '', name = ''] = /^(\w+)\/([^\s\p{Cc}]+)$/u.exec(text) ?? [];
+  if (!SILENCED_KINDS.includes(kind) || name.length > MAX_NAME_LENGTH)
+    throw invalid(
+      'silence',
+      `cannot silence ${quote(text)}`,
+      'use all, or an object as in skep alert ls, such as node/h2, service/web or stack/shop',
+    );
+  if (kind === 'node') return `node/${nodeName(findNode(view, name))}`;
+  return kind === 'service' ? `service/${findService(view, name).spec.name}` : text;
+}
+
+export function addSilence(view: StoreView, { name, durationMs, comment }: AddSilenceRequest, nowMs: number) {
+  const object = silencedObject(view, name);
+  if (!(durationMs >= MS_PER_SECOND && durationMs <= MAX_SILENCE_DAYS * DAY_MS))
+    throw invalid('silence', `it must last from one second to ${MAX_SILENCE_DAYS} days`);
+  if (comment.length > MAX_COMMENT_LENGTH || /\p{Cc}/u.test(comment))
+    throw invalid('silence', `the comment must be one line of at most ${MAX_COMMENT_LENGTH} characters`);
+  const others = activeSilences(view, nowMs).filter((other) => !isSameName(other.object, object));
+  if (others.length >= MAX_SILENCES)
+    throw invalid('silence', `a swarm has at most ${MAX_SILENCES}`, 'silence a stack, or all');
+  const silence = { object, untilMs: nowMs + durationMs, comment };
+  return { changes: changeAlerting(view, { silences: [...others, silence] }), result: silence };
+}
+
+export function removeSilence(view: StoreView, object: string, nowMs: number): readonly Change[] {
+  const silences = activeSilences(view, nowMs);
+  const others = silences.filter((other) => !isSameName(other.object, object));
+  if (others.length < silences.length) return changeAlerting(view, { silences: others });
+  throw notFound(`no silence for ${object}`, { help: 'skep alert silences lists them' });
+}

@@ -1,0 +1,289 @@
+// The list of what is wrong with a swarm. `skep alert ls`, the metrics and the messages all show it.
+
+import { accessOf, contextsOf } from '../../../../lib/access/accounts.ts';
+import { downSinceMs, isSilent, nodeName, quorumOf } from '../../../../lib/cluster/nodes.ts';
+import type {
+  Backup,
+  Node,
+  Problem,
+  Repository,
+  SiteCertificate,
+  Volume,
+} from '../../../../lib/domain/objects.ts';
+import { listRoutes, unreachableServices, waitingReason } from '../../../../lib/ingress/route-list.ts';
+import { groupBy, shortList } from '../../../../lib/lists.ts';
+import { isCommandJob } from '../../../../lib/services/deploy-commands.ts';
+import { stackOf } from '../../../../lib/text/labels.ts';
+import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
+import { nameOfCertificate } from '../../../api/core/certificate-rules.ts';
+import { waysOut, whyLost } from '../../../store/core/volume-places.ts';
+import type { StoreView } from '../../../store/store.ts';
+import { aboutService, type Condition, serviceConditions } from './service-problems.ts';
+
+/** Tasks move after seconds, but a reboot should wake nobody. */
+const NODE_MS = MINUTE_MS;
+const ROUTE_MS = MINUTE_MS;
+const OVERDUE_BACKUP_MS = HOUR_MS;
+/** How long a repository, a certificate authority or a receiver may fail before it counts. */
+const OUTSIDE_MS = 5 * MINUTE_MS;
+const CERTIFICATE_WARNING_MS = 14 * DAY_MS;
+const ACCESS_WARNING_MS = 7 * DAY_MS;
+const CRITICAL_DISK_PERCENT = 95;
+/** Longer causes are cut off; the next command shows all of it. */
+const MAX_CAUSE_LENGTH = 500;
+
+export interface ProblemList {
+  /** The most serious first. */
+  readonly problems: readonly Problem[];
+  /** When the list changes if the state does not; infinite for never. */
+  readonly changesAtMs: number;
+}
+
+function about(kind: string, name: string, id = name) {
+  return { key: `${kind}/${id}`, object: `${kind}/${name}`, stack: '' };
+}
+
+function dayOf(timeMs: number): string {
+  return new Date(timeMs).toISOString().slice(0, 'YYYY-MM-DD'.length);
+}
+
+function nodeCondition(node: Node): Condition | undefined {
+  const name = nodeName(node);
+  if (isSilent(node)) {
+    if (node.spec.availability === 'drain') return undefined;
+    const sinceMs = downSinceMs(node);
+    return {
+      ...about('node', name, node.id),
+      ...{
+        kind: 'node-lost',
+        severity: 'critical',
+        summary: `node ${name} is lost`,
+        cause: node.status.message,
+      },
+      ...{ help: `on ${name}: systemctl status skepd`, sinceMs, dueAtMs: sinceMs + NODE_MS },
+    };
+  }
+  const disk = node.description?.fullDisk;
+  if (disk === undefined) return undefined;
+  return {
+    ...about('node', name),
+    key: `disk/${node.id}`,
+    kind: 'disk-full',
+    severity: disk.percent >= CRITICAL_DISK_PERCENT ? 'critical' : 'warning',
+    summary: `the disk of node ${name} has passed ${disk.percent} % of its size`,
+    ...{ cause: '', help: `on ${name}: skep system df`, sinceMs: disk.sinceMs },
+  };
+}
+
+/** A drained manager counts too, because it votes. */
+function quorumCondition({ nodes, cluster }: StoreView): Condition | undefined {
+  const managers = [...nodes.values()].filter(({ manager }) => manager !== undefined);
+  const away = managers.filter((node) => isSilent(node) || node.manager?.reachability === 'unreachable');
+  const reachable = managers.length - away.length;
+  const needed = cluster?.storeAddress === '' ? quorumOf(managers.length) : 1;
+  if (away.length === 0 || reachable > needed) return undefined;
+  const sinceMs = Math.max(...away.map(downSinceMs));
+  return {
+    ...{ key: 'quorum', object: 'swarm', stack: '', kind: 'quorum-at-risk', severity: 'critical' },
+    summary: `${reachable} of ${managers.length} managers ${reachable === 1 ? 'is' : 'are'} reachable, and the loss of another one stops all changes`,
+    cause: `no answer from ${shortList(away.map(nodeName))}`,
+    ...{ help: 'skep node ls', sinceMs, dueAtMs: sinceMs + NODE_MS },
+  };
+}
+
+function volumeCondition(view: StoreView, volume: Volume): Condition | undefined {
+  const cause = whyLost(view, volume);
+  if (cause === undefined) return undefined;
+  return {
+    ...about('volume', volume.id),
+    ...{ stack: stackOf(volume) ?? '', kind: 'volume-lost', severity: 'critical' },
+    ...{ summary: `the data of volume ${volume.id} is lost`, cause, help: waysOut(view, volume) },
+    sinceMs: Math.max(volume.updatedAtMs, view.nodes.get(volume.nodeId)?.updatedAtMs ?? 0),
+  };
+}
+
+function backupCondition(
+  view: StoreView,
+  { spec, last, nextAtMs, run, stack = '' }: Backup,
+): Condition | undefined {
+  const volume = view.volumes.get(spec.volume);
+  const node = view.nodes.get(volume?.nodeId ?? '');
+  const isLost = volume !== undefined && whyLost(view, volume) !== undefined;
+  const common = {
+    ...about('backup', spec.volume),
+    stack,
+    severity: 'warning',
+    help: `skep volume backup ls ${spec.volume}`,
+    ...(node !== undefined && isSilent(node) ? { causedBy: `node/${node.id}` } : {}),
+    ...(isLost ? { causedBy: `volume/${spec.volume}` } : {}),
+  } as const;
+  if (last?.problem !== undefined) {
+    const summary = `the backup of volume ${spec.volume} has failed`;
+    return { ...common, kind: 'backup-failed', summary, cause: last.problem, sinceMs: last.endedAtMs };
+  }
+  if (nextAtMs === undefined) return undefined;
+  return {
+    ...common,
+    kind: 'backup-overdue',
+    summary: `the backup of volume ${spec.volume} is overdue`,
+    cause: run === undefined ? 'the volume is not available' : 'the previous backup has not ended',
+    ...{ sinceMs: nextAtMs, dueAtMs: nextAtMs + OVERDUE_BACKUP_MS },
+  };
+}
+
+function repositoryCondition({ spec, status }: Repository): Condition | undefined {
+  if (status.state !== 'failed' || spec.suspended) return undefined;
+  const commit = status.failure?.commit ?? (status.attempt?.failure && status.attempt.commit);
+  return {
+    ...about('repository', spec.name),
+    ...{ stack: spec.name, kind: 'commit-failed', severity: 'warning', cause: status.message },
+    summary: `stack ${spec.name} cannot follow its repository`,
+    ...{ help: 'skep gitops ls', sinceMs: status.sinceMs },
+    ...(commit ? { occurrence: commit } : { dueAtMs: status.sinceMs + OUTSIDE_MS }),
+  };
+}
+
+/** A swarm in which another proxy has the ports is not asked to serve the routes. */
+function routeConditions(view: StoreView): readonly Condition[] {
+  const onWeb = view.servicesBy.onWeb();
+  if (onWeb.length === 0) return [];
+  const networks = [...view.networks.values()];
+  const facts = {
+    ...{ services: [...view.services.values()], nodes: [...view.nodes.values()], networks },
+    settings: view.cluster?.spec.ingress,
+    unreachable: unreachableServices(
+      onWeb.flatMap(({ id }) => view.tasksOfService(id)),
+      networks,
+    ),
+  };
+  if (waitingReason(facts, 'http(s)') !== '') return [];
+  const refused = listRoutes(facts).routes.filter(({ state }) => state === 'not-served');
+  return [...groupBy(refused, ({ service }) => service)].flatMap(([name, routes]) =>
+    view.servicesBy.named(name).map((service) => ({
+      ...aboutService(service, 'routes'),
+      ...({ kind: 'route-not-served', severity: 'warning', help: 'skep ingress ls' } as const),
+      summary: `service ${name} is not served at ${shortList(routes.map(({ address }) => address))}`,
+      cause: routes[0]?.reason ?? '',
+      ...{ sinceMs: service.updatedAtMs, dueAtMs: service.updatedAtMs + ROUTE_MS },
+    })),
+  );
+}
+
+/** Returns what is or will be wrong, in the order of time. */
+function certificateConditions(certificate: SiteCertificate): readonly Condition[] {
+  const { source, server, problem, notAfterMs, createdAtMs, unusedSinceMs } = certificate;
+  if (unusedSinceMs !== undefined) return [];
+  const name = nameOfCertificate(certificate);
+  const help = source === 'own' ? 'skep certificate add --help' : `skep certificate inspect ${name}`;
+  const common = { ...about('certificate', name), cause: problem?.message ?? '', help };
+  if (source !== 'own' && server === undefined) {
+    if (problem === undefined) return [];
+    const summary = `the certificate for ${name} cannot be ordered`;
+    const times = { sinceMs: createdAtMs, dueAtMs: createdAtMs + OUTSIDE_MS };
+    return [{ ...common, kind: 'certificate-failed', severity: 'warning', summary, ...times }];
+  }
+  const isRenewed = source !== 'own' && problem === undefined;
+  return expiryConditions({ ...common, kind: 'certificate-expires' }, `the certificate for ${name}`, {
+    warnAtMs: isRenewed ? notAfterMs : notAfterMs - CERTIFICATE_WARNING_MS,
+    expiresAtMs: notAfterMs,
+  });
+}
+
+function expiryConditions(
+  common: Omit<Problem, 'severity' | 'summary' | 'sinceMs'>,
+  subject: string,
+  { warnAtMs, expiresAtMs }: { readonly warnAtMs: number; readonly expiresAtMs: number },
+): readonly Condition[] {
+  const soon = { sinceMs: warnAtMs, dueAtMs: warnAtMs, untilMs: expiresAtMs };
+  const expired = { sinceMs: expiresAtMs, dueAtMs: expiresAtMs };
+  return [
+    { ...common, severity: 'warning', summary: `${subject} expires on ${dayOf(expiresAtMs)}`, ...soon },
+    { ...common, severity: 'critical', summary: `${subject} has expired`, ...expired },
+  ];
+}
+
+/** Tokens of people, and those that were made for a few days, are meant to expire. */
+function accessConditions({ cluster }: StoreView): readonly Condition[] {
+  const tokens = accessOf(cluster).tokens.filter(({ owner }) => owner === undefined);
+  return [
+    ...tokens.map((token) => ({ kind: 'token', ...token })),
+    ...contextsOf(cluster).map((context) => ({ kind: 'context', ...context })),
+  ].flatMap(({ kind, name, createdAtMs, expiresAtMs }) => {
+    if (expiresAtMs === undefined || expiresAtMs - createdAtMs <= ACCESS_WARNING_MS) return [];
+    const help = `skep ${kind} rm ${name}, then skep ${kind} ${kind === 'token' ? 'create' : 'export'} ${name}`;
+    const common = { ...about(kind, name), kind: 'access-expires', cause: '', help } as const;
+    return expiryConditions(common, `${kind} ${name}`, {
+      warnAtMs: expiresAtMs - ACCESS_WARNING_MS,
+      expiresAtMs,
+    });
+  });
+}
+
+function channelConditions({ cluster }: StoreView): readonly Condition[] {
+  return (cluster?.alerting?.channels ?? []).flatMap(({ name, failure }) => {
+    if (failure === undefined) return [];
+    return {
+      ...about('channel', name),
+      ...({ kind: 'channel-failed', severity: 'warning' } as const),
+      ...{ summary: `channel ${name} cannot be reached`, cause: failure.message },
+      ...{
+        help: `skep alert channel test ${name}`,
+        sinceMs: failure.sinceMs,
+        dueAtMs: failure.sinceMs + OUTSIDE_MS,
+      },
+    };
+  });
+}
+
+function conditionsOf(view: StoreView, nowMs: number): readonly Condition[] {
+  const services = [...view.services.values()].filter((service) => !isCommandJob(service));
+  return [
+    ...[...view.nodes.values()].map(nodeCondition),
+    quorumCondition(view),
+    ...[...view.volumes.values()].map((volume) => volumeCondition(view, volume)),
+    ...services.flatMap((service) => serviceConditions(view, service, nowMs)),
+    ...[...view.backups.values()].map((backup) => backupCondition(view, backup)),
+    ...[...view.repositories.values()].map(repositoryCondition),
+    ...routeConditions(view),
+    ...[...view.certificates.values()].flatMap(certificateConditions),
+    ...accessConditions(view),
+    ...channelConditions(view),
+  ].filter((condition) => condition !== undefined);
+}
+
+/** Causes come from programs and servers, and may have any length and characters. */
+function plainLine(text: string): string {
+  const line = text
+    .slice(0, 2 * MAX_CAUSE_LENGTH)
+    .replace(/[\p{Cc}\p{Cf}\s]+/gu, ' ')
+    .trim();
+  const characters = [...line];
+  return characters.length > MAX_CAUSE_LENGTH ? `${characters.slice(0, MAX_CAUSE_LENGTH).join('')}…` : line;
+}
+
+function bySeverity(left: Problem, right: Problem): number {
+  const rank = ({ severity, causedBy }: Problem) =>
+    (causedBy === undefined ? 0 : 2) + Number(severity === 'warning');
+  return rank(left) - rank(right) || (left.object < right.object ? -1 : Number(left.object > right.object));
+}
+
+/** Returns the problems that have lasted long enough. A problem whose cause is not due yet waits for it. */
+export function findProblems(view: StoreView, nowMs: number): ProblemList {
+  const conditions = conditionsOf(view, nowMs).filter(
+    ({ untilMs = Number.POSITIVE_INFINITY }) => untilMs > nowMs,
+  );
+  const dueTimes = new Map(conditions.map(({ key, dueAtMs = nowMs }) => [key, dueAtMs]));
+  const problems: Problem[] = [];
+  let changesAtMs = Number.POSITIVE_INFINITY;
+  for (const { dueAtMs = nowMs, untilMs = Number.POSITIVE_INFINITY, causedBy, ...problem } of conditions) {
+    const causeDueAtMs = dueTimes.get(causedBy ?? '');
+    const listedAtMs = Math.max(dueAtMs, causeDueAtMs ?? dueAtMs);
+    changesAtMs = Math.min(changesAtMs, listedAtMs > nowMs ? listedAtMs : untilMs);
+    if (listedAtMs > nowMs) continue;
+    problems.push({
+      ...{ ...problem, summary: plainLine(problem.summary), cause: plainLine(problem.cause) },
+      ...(causedBy === undefined || causeDueAtMs === undefined ? {} : { causedBy }),
+    });
+  }
+  return { problems: problems.sort(bySeverity), changesAtMs };
+}

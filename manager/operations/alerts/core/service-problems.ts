@@ -1,0 +1,267 @@
+// What can be wrong with a service: its tasks, its last deploy, and its scheduled runs.
+
+import { downSinceMs, isSilent } from '../../../../lib/cluster/nodes.ts';
+import {
+  isTerminal,
+  isWanted,
+  type Problem,
+  type Service,
+  type Task,
+} from '../../../../lib/domain/objects.ts';
+import { groupBy } from '../../../../lib/lists.ts';
+import { runReason } from '../../../../lib/schedules/run-text.ts';
+import { lastResult } from '../../../../lib/schedules/runs.ts';
+import { jobOf, scheduleOf } from '../../../../lib/schedules/schedule.ts';
+import { commandProblem } from '../../../../lib/services/deploy-commands.ts';
+import { releaseText } from '../../../../lib/services/release.ts';
+import { endedByItself } from '../../../../lib/services/restart-rule.ts';
+import { isLeftBehind } from '../../../../lib/services/service-mode.ts';
+import { imageProgress, taskReason } from '../../../../lib/services/task-reason.ts';
+import { stackOf } from '../../../../lib/text/labels.ts';
+import { counted, MINUTE_MS } from '../../../../lib/text/units.ts';
+import { isServing } from '../../../dispatcher/core/traffic-shares.ts';
+import { oneNodeVolumes, whyLost } from '../../../store/core/volume-places.ts';
+import type { StoreView } from '../../../store/store.ts';
+
+/** A problem, with the times between which it is on the list if nothing changes. */
+export interface Condition extends Problem {
+  /** Absent = at once. */
+  readonly dueAtMs?: number;
+  /** Absent = until something changes. */
+  readonly untilMs?: number;
+}
+
+const NO_TASKS_MS = MINUTE_MS;
+const TOO_FEW_TASKS_MS = 5 * MINUTE_MS;
+/** A crash loop is this many failures of one slot within CRASH_WINDOW_MS. */
+const CRASHES = 3;
+const CRASH_WINDOW_MS = 10 * MINUTE_MS;
+/** A person who has just deployed needs no message that the new version waits. */
+const PROMOTION_MS = MINUTE_MS;
+/** The time in which a repository takes over the failure of an update that it began. */
+const REPOSITORY_MS = MINUTE_MS;
+/** A schedule is overdue after this many runs in a row were skipped because an earlier one had not ended. */
+const OVERLAPS = 3;
+
+export function aboutService(service: Service, topic: string) {
+  const { id, spec } = service;
+  return {
+    key: `${topic}/${id}`,
+    object: `service/${spec.name}`,
+    stack: stackOf(service) ?? '',
+    serviceId: id,
+  };
+}
+
+function hasFailed(task: Task): boolean {
+  return endedByItself(task) && task.status.state !== 'COMPLETE';
+}
+
+function latest(tasks: readonly Task[]): Task | undefined {
+  return tasks.reduce<Task | undefined>(
+    (last, task) => (last === undefined || task.statusAppliedAtMs > last.statusAppliedAtMs ? task : last),
+    undefined,
+  );
+}
+
+function isLooping(failures: readonly Task[]): boolean {
+  const times = failures
+    .map(({ statusAppliedAtMs }) => statusAppliedAtMs)
+    .sort((left, right) => right - left);
+  // The managers may keep fewer tasks than have failed.
+  const isQuick = (latest(failures)?.restarts?.quickFailures ?? 0) >= CRASHES - 1;
+  return isQuick || (times[0] ?? 0) - (times[CRASHES - 1] ?? Number.NEGATIVE_INFINITY) <= CRASH_WINDOW_MS;
+}
+
+function crashLoop(service: Service, tasks: readonly Task[]): Condition | undefined {
+  const failures = tasks.filter((task) => task.specVersion === service.specVersion && hasFailed(task));
+  const slots = groupBy(failures, ({ slot, nodeId }) => slot || nodeId);
+  const looping = [...slots.values()].filter(isLooping).flat();
+  const last = latest(looping);
+  if (last === undefined) return undefined;
+  const { name } = service.spec;
+  const isOutOfMemory = last.status.container?.oomKilled === true;
+  return {
+    ...aboutService(service, 'tasks'),
+    kind: isOutOfMemory ? 'out-of-memory' : 'crash-loop',
+    severity: 'critical',
+    summary: `the tasks of service ${name} ${isOutOfMemory ? 'keep running out of memory' : 'keep failing'}`,
+    cause: taskReason(last),
+    help: isOutOfMemory
+      ? `skep service update --limit-memory SIZE ${name}`
+      : `skep service ${last.status.state === 'REJECTED' ? 'ps --no-trunc' : 'logs --tail 50'} ${name}`,
+    sinceMs: Math.min(...looping.map(({ statusAppliedAtMs }) => statusAppliedAtMs)),
+    untilMs: last.statusAppliedAtMs + CRASH_WINDOW_MS,
+  };
+}
+
+/** Returns the key of a lost node or volume that would explain missing tasks. */
+function lossBehind(view: StoreView, service: Service, tasks: readonly Task[]): string | undefined {
+  const volumes = oneNodeVolumes(view, service.spec.task);
+  const lost = volumes.find((volume) => whyLost(view, volume) !== undefined);
+  if (lost !== undefined) return `volume/${lost.id}`;
+  const nodeId = [...volumes, ...tasks.filter(({ status }) => !isTerminal(status.state))]
+    .map((user) => user.nodeId)
+    .find((id) => isSilent(view.nodes.get(id) ?? { status: { state: 'ready', message: '', address: '' } }));
+  return nodeId === undefined ? undefined : `node/${nodeId}`;
+}
+
+function missingTasks(view: StoreView, service: Service, tasks: readonly Task[]): Condition | undefined {
+  const { mode, name } = service.spec;
+  const silentSinceMs = ({ nodeId }: Task) => {
+    const node = view.nodes.get(nodeId);
+    return node !== undefined && isSilent(node) ? downSinceMs(node) : undefined;
+  };
+  const isReady = (task: Task) => isServing(task) && silentSinceMs(task) === undefined;
+  const wanted = tasks.filter(
+    (task) => isWanted(task) && !isLeftBehind(service, view.nodes.get(task.nodeId)),
+  );
+  const desired =
+    mode.kind === 'replicated' ? mode.replicas : new Set(wanted.map(({ nodeId }) => nodeId)).size;
+  const ready = wanted.filter(isReady).length;
+  // A job that restarts whenever it has completed is between two runs most of the time.
+  const last = ready >= desired ? undefined : latest(tasks.filter(endedByItself));
+  if (
+    ready >= desired ||
+    (last?.status.state === 'COMPLETE' && service.spec.task.restart.condition !== 'none')
+  )
+    return undefined;
+  const waiting = wanted.filter((task) => !isReady(task));
+  const sinceOf = (task: Task) =>
+    silentSinceMs(task) ?? (isTerminal(task.status.state) ? task.statusAppliedAtMs : task.createdAtMs);
+  const sinceMs =
+    waiting.length > 0
+      ? waiting.reduce((first, task) => Math.min(first, sinceOf(task)), Number.POSITIVE_INFINITY)
+      : Math.max(service.updatedAtMs, last?.statusAppliedAtMs ?? 0);
+  const reasons = [...waiting.map(taskReason), ...waiting.map(imageProgress), last && taskReason(last)];
+  const causedBy = lossBehind(view, service, tasks);
+  const isDown = ready === 0;
+  // A first start may have to download a large image.
+  const hasRun = tasks.some(({ runningSinceMs }) => runningSinceMs !== undefined);
+  return {
+    ...aboutService(service, 'tasks'),
+    kind: isDown ? 'no-tasks' : 'too-few-tasks',
+    severity: isDown ? 'critical' : 'warning',
+    summary: `service ${name} has ${isDown ? 'no ready task' : `${ready} of ${desired} ready tasks`}`,
+    cause: reasons.find(Boolean) ?? '',
+    help: `skep service ps --no-trunc ${name}`,
+    sinceMs,
+    dueAtMs: sinceMs + (isDown && hasRun ? NO_TASKS_MS : TOO_FEW_TASKS_MS),
+    ...(causedBy === undefined ? {} : { causedBy }),
+  };
+}
+
+type Finding = Pick<Condition, 'kind' | 'summary' | 'cause' | 'help' | 'sinceMs' | 'dueAtMs' | 'occurrence'>;
+
+function failedDeploy({
+  spec: { name },
+  updateStatus: status,
+  release,
+  deployment,
+}: Service): Finding | undefined {
+  const result = deployment?.result;
+  if (result?.problem !== undefined) {
+    const summary = `a deploy command of service ${name} has failed`;
+    const cause = commandProblem(result) ?? '';
+    return {
+      kind: 'command-failed',
+      summary,
+      cause,
+      help: `skep service ps ${name}`,
+      sinceMs: result.endedAtMs,
+    };
+  }
+  if (status === undefined) return undefined;
+  const { state, reason, message, startedAtMs: sinceMs } = status;
+  const help = `skep service ps --no-trunc ${name}`;
+  if (state === 'paused' || state === 'rollback_paused') {
+    const summary = `the ${state === 'paused' ? 'update' : 'rollback'} of service ${name} is paused`;
+    return { kind: 'update-paused', summary, cause: message, help, sinceMs };
+  }
+  const isByUser =
+    reason === undefined ||
+    (release !== undefined &&
+      release.sinceMs >= sinceMs &&
+      ['aborted', 'replaced'].includes(release.failure?.cause ?? ''));
+  if (!state.startsWith('rollback') || isByUser) return undefined;
+  const summary = `the new version of service ${name} was withdrawn`;
+  return { kind: 'update-withdrawn', summary, cause: reason, help, sinceMs };
+}
+
+function deployProblem(view: StoreView, service: Service): Condition | undefined {
+  const { spec, release, origin, specVersion } = service;
+  const about = { ...aboutService(service, 'deploy'), severity: 'warning' } as const;
+  if (release?.state === 'watching' && release.policy.promote === 'manual') {
+    return {
+      ...about,
+      kind: 'awaits-promotion',
+      summary: `the new version of service ${spec.name} waits for a decision`,
+      cause: releaseText(service),
+      help: `skep service promote ${spec.name}`,
+      sinceMs: release.sinceMs,
+      dueAtMs: release.sinceMs + PROMOTION_MS,
+      occurrence: `${specVersion}.${release.step}`,
+    };
+  }
+  const failure = failedDeploy(service);
+  if (failure === undefined) return undefined;
+  const problem = { ...about, ...failure, occurrence: String(specVersion) };
+  const repository = origin && [...view.repositories.values()].find((one) => one.spec.name === about.stack);
+  if (repository === undefined) return problem;
+  return repository.status.state === 'failed'
+    ? { ...problem, causedBy: `repository/${repository.spec.name}` }
+    : { ...problem, dueAtMs: service.updatedAtMs + REPOSITORY_MS };
+}
+
+function runProblem(service: Service): Condition | undefined {
+  const { items = [], suspended = false } = service.runs ?? {};
+  const { name } = service.spec;
+  const last = lastResult(service);
+  if (suspended || last === undefined) return undefined;
+  const about = { ...aboutService(service, 'runs'), severity: 'warning' } as const;
+  if (last.state === 'failed') {
+    const results = items.filter(({ state }) => state === 'failed' || state === 'succeeded');
+    const failures = results.slice(results.findLastIndex(({ state }) => state === 'succeeded') + 1);
+    return {
+      ...about,
+      kind: 'run-failed',
+      summary: `the last ${failures.length === 1 ? 'run' : counted(failures.length, 'run')} of service ${name} failed`,
+      cause: runReason(last),
+      help: `skep service logs ${name}`,
+      sinceMs: failures[0]?.endedAtMs ?? last.plannedAtMs,
+    };
+  }
+  const skipped = items.slice(items.findLastIndex(({ state }) => state !== 'skipped') + 1);
+  const newest = skipped.at(-1) ?? (last.cause === 'no-node' ? last : undefined);
+  if (newest === undefined || (newest.cause === 'overlap' && skipped.length < OVERLAPS)) return undefined;
+  return {
+    ...about,
+    kind: 'run-overdue',
+    summary: `service ${name} has missed its runs`,
+    cause: runReason(newest),
+    help: `skep service runs ${name}`,
+    sinceMs: (skipped[0] ?? newest).plannedAtMs,
+  };
+}
+
+export function serviceConditions(view: StoreView, service: Service, nowMs: number): readonly Condition[] {
+  if (scheduleOf(service.spec) !== undefined) return [runProblem(service) ?? []].flat();
+  const tasks = view.tasksOfService(service.id);
+  const { mode } = service.spec;
+  const isStopped = 'replicas' in mode && mode.replicas === 0;
+  const loop = isStopped ? undefined : crashLoop(service, tasks);
+  const missing = jobOf(service.spec) === undefined ? missingTasks(view, service, tasks) : undefined;
+  const ofTasks = loop !== undefined && nowMs < (loop.untilMs ?? 0) ? loop : missing;
+  const deploy = deployProblem(view, service);
+  const isExplained = deploy?.kind === 'update-paused' || deploy?.kind === 'command-failed';
+  if (deploy === undefined || ofTasks === undefined || !isExplained)
+    return [deploy ?? [], ofTasks ?? []].flat();
+  // The tasks of a version that has stopped its update are no news, unless none of them serves.
+  const isDown = missing?.kind === 'no-tasks';
+  return [
+    isDown
+      ? { ...deploy, severity: 'critical', summary: `${deploy.summary}, and it has no ready task` }
+      : deploy,
+    { causedBy: deploy.key, ...ofTasks },
+  ];
+}

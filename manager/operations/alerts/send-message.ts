@@ -1,0 +1,133 @@
+import type { AlertChannel } from '../../../lib/domain/objects.ts';
+import { systemCodeOf } from '../../../lib/errors.ts';
+import { MS_PER_SECOND } from '../../../lib/text/units.ts';
+import { isLoopback } from '../../../registry/core/endpoints.ts';
+import { createTransport, NoAnswer, secureContextOf } from '../../../registry/transport.ts';
+import { type Message, requestOf, textOf, titleOf } from './core/messages.ts';
+
+const TIMEOUT_MS = 15_000;
+const SMTP_PORTS = { 'smtp:': 587, 'smtps:': 465 } as const;
+
+/** Why a receiver did not accept a message. `problem` has nothing of the address but its host. */
+export interface Refusal {
+  readonly problem: string;
+  /** The pause that the receiver asks for; 0 for none. */
+  readonly retryAfterMs: number;
+}
+
+/** Resolves with undefined if the receiver accepted the message. Never rejects, and never takes long. */
+export type SendMessage = (
+  channel: AlertChannel,
+  message: Message,
+  signal: AbortSignal,
+) => Promise<Refusal | undefined>;
+
+function adviceFor(status: number): string {
+  if (status >= 300 && status < 400) return '; Skep follows no redirects';
+  return [400, 401, 403, 404, 410].includes(status) ? '; check the address of the channel' : '';
+}
+
+function retryAfterMsOf(header = ''): number {
+  const pauseMs = /^[\d.]+$/.test(header) ? Number(header) * MS_PER_SECOND : Date.parse(header) - Date.now();
+  return Math.max(pauseMs || 0, 0);
+}
+
+/** The body of an answer is not read, because servers repeat the address in it. */
+async function sendRequest(
+  certificateFolders: readonly string[],
+  channel: AlertChannel,
+  message: Message,
+  signal: AbortSignal,
+): Promise<Refusal | undefined> {
+  const transport = createTransport({ insecure: [], mirrors: [], certificateFolders }, TIMEOUT_MS);
+  const request = requestOf(channel, message, Date.now());
+  const url = new URL(request.url);
+  try {
+    const trust = url.protocol === 'http:' ? 'plain' : 'checked';
+    const answer = await transport.send({ ...request, url, trust, signal });
+    await answer.discard();
+    const { status } = answer;
+    if (status >= 200 && status < 300) return undefined;
+    const problem = `${url.host} answered with status ${status}${adviceFor(status)}`;
+    return { problem, retryAfterMs: retryAfterMsOf(answer.header('retry-after')) };
+  } finally {
+    await transport.close();
+  }
+}
+
+async function sendMail(
+  certificateFolders: readonly string[],
+  { address, sender, recipients }: AlertChannel,
+  message: Message,
+): Promise<Refusal | undefined> {
+  const url = new URL(address);
+  const auth = { user: decodeURIComponent(url.username), pass: decodeURIComponent(url.password) };
+  const hasLogin = auth.user !== '';
+  const isLocal = isLoopback(url.host);
+  const { default: nodemailer } = await import('nodemailer');
+  const mailer = nodemailer.createTransport({
+    host: url.hostname.replace(/^\[(.*)\]$/, '$1'),
+    port: Number(url.port) || SMTP_PORTS[url.protocol as keyof typeof SMTP_PORTS],
+    secure: url.protocol === 'smtps:',
+    // A password never crosses a network in plain text. A relay on the node itself has no certificate for its address.
+    requireTLS: hasLogin && !isLocal,
+    ignoreTLS: isLocal,
+    tls: { secureContext: await secureContextOf(url.host, certificateFolders) },
+    ...(hasLogin ? { auth } : {}),
+    ...{
+      connectionTimeout: TIMEOUT_MS,
+      greetingTimeout: TIMEOUT_MS,
+      socketTimeout: TIMEOUT_MS,
+      dnsTimeout: TIMEOUT_MS,
+    },
+  });
+  try {
+    const mail = {
+      from: sender,
+      to: [...recipients],
+      subject: titleOf(message),
+      text: textOf(message, 'mail'),
+    };
+    await mailer.sendMail({ ...mail, headers: { 'Auto-Submitted': 'auto-generated' } });
+    return undefined;
+  } finally {
+    mailer.close();
+  }
+}
+
+/** Returns the same text for the same failure, without words of the server. */
+function describeFailure(thrown: unknown): string {
+  const code = thrown instanceof NoAnswer ? thrown.failureCode : systemCodeOf(thrown);
+  const { responseCode, message = '' } = thrown as { responseCode?: number; message?: string };
+  const status = responseCode === undefined ? '' : ` with status ${responseCode}`;
+  if (code === 'EAUTH') return `refused the login${status}`;
+  if (code === 'ETLS') return `does not offer STARTTLS${status}, without which Skep sends no password`;
+  if (responseCode !== undefined) return `refused the mail${status}`;
+  return `cannot be reached: ${code === 'ESOCKET' || code === '' ? message.slice(0, 200) : code}`;
+}
+
+/** Receivers are reached like registries: through the proxies of the environment, and with the same trusted roots. */
+export function createSender(certificateFolders: readonly string[]): SendMessage {
+  return async (channel, message, stop) => {
+    const { host } = new URL(channel.address);
+    const abort = new AbortController();
+    const end = () => abort.abort();
+    const timer = setTimeout(end, TIMEOUT_MS);
+    stop.addEventListener('abort', end);
+    const late = new Promise<Refusal>((resolve) => {
+      const problem = `${host} did not answer within ${TIMEOUT_MS / MS_PER_SECOND} s`;
+      abort.signal.addEventListener('abort', () => resolve({ problem, retryAfterMs: 0 }));
+    });
+    const sending =
+      channel.kind === 'mail'
+        ? sendMail(certificateFolders, channel, message)
+        : sendRequest(certificateFolders, channel, message, abort.signal);
+    const failed = (thrown: unknown) => ({ problem: `${host} ${describeFailure(thrown)}`, retryAfterMs: 0 });
+    try {
+      return await Promise.race([late, sending.catch(failed)]);
+    } finally {
+      clearTimeout(timer);
+      stop.removeEventListener('abort', end);
+    }
+  };
+}

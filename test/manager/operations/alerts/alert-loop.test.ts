@@ -1,0 +1,172 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { reportMissingLeader } from '../../../../manager/operations/alerts/alert-loop.ts';
+import { addSilence, removeChannel } from '../../../../manager/operations/alerts/core/channel-rules.ts';
+import { service, taskSpec } from '../../api/cluster-samples.ts';
+import { brief, openWatchedSwarm } from './watched-swarm.ts';
+
+const ONE = { mode: { kind: 'replicated', replicas: 1 } } as const;
+const pinned = (name: string) =>
+  service(name, {
+    ...ONE,
+    task: taskSpec({ placement: { constraints: ['node.id==w1'], maxReplicasPerNode: 0 } }),
+  });
+const LOST = ['+node/w1 node-lost', '-node/w1 node-lost'];
+
+describe('the messages of a leader', () => {
+  it('are none for a node that is away for 10 s', async () => {
+    const swarm = await openWatchedSwarm(pinned('db'));
+    await swarm.setNode('w1', 'down');
+    await swarm.pass(10);
+    await swarm.setNode('w1', 'ready');
+    await swarm.pass(600);
+    assert.deepEqual(swarm.messages, []);
+  });
+
+  for (const afterMs of [0, 30_000, 240_000]) {
+    it(`are one for an hour of crashes after ${afterMs} ms, and one at its end`, async () => {
+      const swarm = await openWatchedSwarm(service('web', ONE));
+      swarm.crash = { afterMs };
+      await swarm.pass(3_600);
+      assert.deepEqual(swarm.messages.map(brief), ['+service/web crash-loop']);
+      assert.equal(swarm.messages[0]?.notices[0]?.problem.cause, 'task: non-zero exit (3)');
+      swarm.crash = undefined;
+      await swarm.pass(800);
+      assert.deepEqual(swarm.messages.map(brief), ['+service/web crash-loop', '-service/web crash-loop']);
+      assert.equal(swarm.store.view().alerts.size, 0);
+    });
+  }
+
+  it('are one for a lost node with 50 services, and one at its return', async () => {
+    const swarm = await openWatchedSwarm(...Array.from({ length: 50 }, (_, index) => pinned(`db${index}`)));
+    await swarm.setNode('w1', 'down');
+    await swarm.pass(400);
+    assert.equal(swarm.problems().length, 51);
+    assert.match(swarm.messages[0]?.notices[0]?.problem.cause ?? '', /^it affects service db0, /);
+    await swarm.setNode('w1', 'ready');
+    await swarm.pass(200);
+    assert.deepEqual(swarm.messages.map(brief), LOST);
+  });
+
+  it('are not lost when the leader is killed, at any second or during a request', async () => {
+    for (let killAt = 55; killAt < 185; killAt += killAt % 100 < 85 ? 1 : 10) {
+      const swarm = await openWatchedSwarm();
+      // A request takes three seconds, and one that is cut off does not arrive.
+      swarm.answer = (_channel, _message, signal) =>
+        new Promise(
+          (resolve) =>
+            void swarm.clock.schedule(3_000, () =>
+              resolve(signal.aborted ? { problem: 'cut', retryAfterMs: 0 } : undefined),
+            ),
+        );
+      await swarm.setNode('w1', 'down');
+      for (let second = 0; second < 280; second++) {
+        if (second === 100) await swarm.setNode('w1', 'ready');
+        if (second === killAt) swarm.killLeader();
+        await swarm.pass(1);
+      }
+      assert.deepEqual(swarm.messages.map(brief), LOST, `killed after ${killAt} s`);
+    }
+  });
+
+  it('are repeated by the next leader if the last one could not record them', async () => {
+    const swarm = await openWatchedSwarm();
+    swarm.answer = async () => {
+      swarm.answer = async () => undefined;
+      swarm.killLeader();
+      return undefined;
+    };
+    await swarm.setNode('w1', 'down');
+    await swarm.pass(200);
+    assert.deepEqual(swarm.messages.map(brief), [LOST[0], LOST[0]]);
+  });
+
+  it('reach one channel while others refuse or never answer, and then report those', async () => {
+    const swarm = await openWatchedSwarm();
+    const tries: Record<string, number> = { busy: 0, broken: 0, mute: 0 };
+    for (const name of Object.keys(tries)) await swarm.addChannel(name);
+    swarm.answer = async ({ name }) => {
+      tries[name] = (tries[name] ?? 0) + 1;
+      if (name === 'mute') return new Promise(() => undefined);
+      return name === 'ops' ? undefined : { problem: name, retryAfterMs: name === 'busy' ? 200_000 : 0 };
+    };
+    await swarm.setNode('w1', 'down');
+    await swarm.pass(80);
+    assert.deepEqual(swarm.messages.map(brief), [LOST[0]]);
+    await swarm.pass(320);
+    assert.deepEqual(tries, { busy: 2, broken: 7, mute: 1, ops: 2 });
+    assert.equal(
+      swarm.messages.map(brief)[1],
+      '+channel/broken channel-failed, +channel/busy channel-failed',
+    );
+  });
+
+  it('tell a channel that was unreachable about a problem that has ended meanwhile', async () => {
+    const swarm = await openWatchedSwarm();
+    swarm.answer = async () => ({ problem: 'down', retryAfterMs: 0 });
+    await swarm.setNode('w1', 'down');
+    await swarm.pass(80);
+    await swarm.setNode('w1', 'ready');
+    await swarm.pass(100);
+    swarm.answer = async () => undefined;
+    await swarm.pass(200);
+    assert.deepEqual(swarm.messages.map(brief), [LOST[1]]);
+    assert.equal(swarm.store.view().cluster?.alerting?.channels[0]?.failure, undefined);
+  });
+
+  it('wait for the end of a silence', async () => {
+    const swarm = await openWatchedSwarm(pinned('db'));
+    const request = { name: 'node/w1', durationMs: 600_000, comment: '' };
+    await swarm.store.update((view) => addSilence(view, request, swarm.clock.nowMs()).changes);
+    await swarm.setNode('w1', 'down');
+    await swarm.pass(595);
+    assert.deepEqual(swarm.messages, []);
+    await swarm.pass(20);
+    assert.deepEqual(swarm.messages.map(brief), [LOST[0]]);
+  });
+
+  it('leave nothing stored after the last channel is removed', async () => {
+    const swarm = await openWatchedSwarm();
+    await swarm.setNode('w1', 'down');
+    await swarm.pass(80);
+    await swarm.store.update((view) => removeChannel(view, 'ops'));
+    await swarm.pass(10);
+    assert.deepEqual([swarm.store.view().alerts.size, swarm.store.view().cluster?.alerting], [0, undefined]);
+  });
+
+  it('need no work while nothing changes', async () => {
+    const swarm = await openWatchedSwarm(service('web', ONE));
+    const before = swarm.views;
+    await swarm.pass(1_800);
+    assert.equal(swarm.views, before);
+  });
+
+  it('include a heartbeat every minute', async () => {
+    const swarm = await openWatchedSwarm();
+    let beats = 0;
+    swarm.answer = async () => void beats++;
+    await swarm.addChannel('beat', 'heartbeat');
+    await swarm.pass(290);
+    assert.equal(beats, 5);
+  });
+});
+
+describe('a manager without a leader', () => {
+  it('says so after a minute, and when it has one again', async () => {
+    const swarm = await openWatchedSwarm();
+    const told: string[] = [];
+    let hasLeader = false;
+    const readBarrier = async () => assert.ok(hasLeader);
+    reportMissingLeader(
+      { clock: swarm.clock, send: async (_, message) => void told.push(brief(message)) },
+      { store: swarm.store, readBarrier },
+      'm1',
+    );
+    await swarm.pass(55);
+    assert.deepEqual(told, []);
+    await swarm.pass(300);
+    hasLeader = true;
+    await swarm.pass(60);
+    assert.deepEqual(told, ['+swarm no-leader', '-swarm no-leader']);
+  });
+});

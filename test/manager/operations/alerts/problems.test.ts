@@ -1,0 +1,278 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { fullDiskAfter } from '../../../../lib/cluster/nodes.ts';
+import type {
+  Backup,
+  FullDisk,
+  Node,
+  Repository,
+  Service,
+  ServiceRun,
+  SiteCertificate,
+  StoreObject,
+  Volume,
+} from '../../../../lib/domain/objects.ts';
+import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
+import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
+import { stateFromObjects, viewOfState } from '../../../../manager/store/core/memory-state.ts';
+import { ADMINISTRATOR } from '../../../samples/call.ts';
+import { DEPLOYER, openTwoStacks } from '../../access/two-stacks.ts';
+import { UPGRADED_CLUSTER } from '../../api/api-store.ts';
+import { cluster, NOW_MS, node, service, task } from '../../api/cluster-samples.ts';
+import { sampleObject } from '../../store/store-samples.ts';
+
+const ONE = { mode: { kind: 'replicated', replicas: 1 } } as const;
+const running = task('t', 'web', 'RUNNING', {
+  nodeId: 'w1',
+  runningSinceMs: NOW_MS,
+  desiredState: 'RUNNING',
+});
+const web = (fields: Partial<Service>) => [service('web', ONE, fields), running];
+const status = (state: 'paused' | 'rollback_completed', more = {}) => ({
+  updateStatus: { state, startedAtMs: NOW_MS, message: 'm', ...more },
+});
+const RELEASE = {
+  sinceMs: NOW_MS,
+  startedAtMs: NOW_MS,
+  newVersion: 1,
+  step: 0,
+  share: 10,
+  policy: { kind: 'canary', steps: [10], promote: 'manual' },
+} as const;
+const job = (...items: readonly Partial<ServiceRun>[]) =>
+  service(
+    'job',
+    { mode: { kind: 'replicated-job', replicas: 1 }, schedule: { cron: '@daily' } },
+    {
+      runs: { plannedBy: '', items: items.map((run) => ({ plannedAtMs: NOW_MS, state: 'failed', ...run })) },
+    },
+  );
+const OVERLAP = { state: 'skipped', cause: 'overlap' } as const;
+const sample = <Kind extends StoreObject>(kind: Kind['kind'], fields: Partial<Kind>) =>
+  ({ ...sampleObject(kind, 'a', 'a'), createdAtMs: NOW_MS, ...fields }) as Kind;
+const down = (id: string, changes: Partial<Node> = {}): Node => ({
+  ...node(id),
+  status: { state: 'down', message: '', address: '', downSinceMs: NOW_MS },
+  ...changes,
+});
+const manager = {
+  raftId: 1,
+  address: '',
+  leader: false,
+  reachability: 'reachable',
+  raftAddress: '',
+} as const;
+const failedOrder = { message: 'no', atMs: NOW_MS, attempts: 1, pauses: [] };
+const token = (days: number) => ({
+  ...cluster(),
+  access: {
+    users: [],
+    contexts: [],
+    grants: [],
+    shares: [],
+    tokens: [{ name: 'ci', hash: '', createdAtMs: NOW_MS, expiresAtMs: NOW_MS + days * DAY_MS }],
+  },
+});
+const repository = sample<Repository>('repository', {});
+const oomKilled = (id: string) =>
+  task(id, 'web', 'FAILED', {
+    desiredState: 'SHUTDOWN',
+    slot: 1,
+    statusAppliedAtMs: NOW_MS,
+    status: { state: 'FAILED', timestampMs: 0, message: '', container: { containerId: id, oomKilled: true } },
+  });
+
+/** The objects, the kinds of their problems, and when these appear. */
+const CASES: Readonly<Record<string, readonly [readonly StoreObject[], string, number?]>> = {
+  'a healthy service': [web({}), ''],
+  'a stopped service': [[service('web', { mode: { kind: 'replicated', replicas: 0 } })], ''],
+  'a lost node': [[down('w2')], 'node-lost', MINUTE_MS],
+  'a drained node that is down': [
+    [down('w2', { spec: { role: 'worker', availability: 'drain', labels: {} } })],
+    '',
+  ],
+  'two of three managers': [
+    [{ ...node('m2'), manager }, { ...node('m3'), manager }, down('m4', { manager })],
+    'node-lost quorum-at-risk',
+    MINUTE_MS,
+  ],
+  'a full disk': [[node('w2', { description: { fullDisk: { percent: 80, sinceMs: NOW_MS } } })], 'disk-full'],
+  'a volume of a removed node': [[sample<Volume>('volume', { nodeId: 'gone' })], 'volume-lost'],
+  'a service that never started': [
+    [service('web', ONE), task('t', 'web', 'PENDING')],
+    'no-tasks',
+    5 * MINUTE_MS,
+  ],
+  'one of two tasks': [
+    [service('web'), running, task('u', 'web', 'PENDING', { slot: 2 })],
+    'too-few-tasks',
+    5 * MINUTE_MS,
+  ],
+  'three kills for memory': [[...web({}), ...['x', 'y', 'z'].map(oomKilled)], 'out-of-memory'],
+  'kills of the previous version': [[...web({ specVersion: 2 }), ...['x', 'y', 'z'].map(oomKilled)], ''],
+  'a paused update': [web(status('paused')), 'update-paused'],
+  'a rollback by the managers': [web(status('rollback_completed', { reason: 'crash' })), 'update-withdrawn'],
+  'a rollback by a user': [web(status('rollback_completed')), ''],
+  'an aborted canary': [
+    web({
+      ...status('rollback_completed', { reason: 'abort' }),
+      release: { ...RELEASE, state: 'withdrawn', failure: { cause: 'aborted' } },
+    }),
+    '',
+  ],
+  'a canary for a person': [
+    web({ release: { ...RELEASE, state: 'watching' } }),
+    'awaits-promotion',
+    MINUTE_MS,
+  ],
+  'a failed migration': [
+    web({
+      ...status('paused'),
+      deployment: {
+        phase: 'failed',
+        result: { command: 'before', endedAtMs: NOW_MS, problem: 'exit code 1' },
+      },
+    }),
+    'command-failed',
+  ],
+  'a failed run': [[job({}, { state: 'running' })], 'run-failed'],
+  'a run after a failed one': [[job({}, { state: 'succeeded' })], ''],
+  'one skipped run': [[job({ state: 'running' }, OVERLAP)], ''],
+  'a run that never ends': [[job({ state: 'running' }, OVERLAP, OVERLAP, OVERLAP)], 'run-overdue'],
+  'a failed backup': [
+    [
+      sample<Backup>('backup', {
+        last: {
+          startedAtMs: 0,
+          endedAtMs: 0,
+          nodeId: '',
+          backupId: '',
+          totalBytes: 0,
+          fileCount: 0,
+          problem: 'no',
+        },
+      }),
+    ],
+    'backup-failed',
+  ],
+  'a backup that does not begin': [
+    [sample<Backup>('backup', { nextAtMs: NOW_MS })],
+    'backup-overdue',
+    HOUR_MS,
+  ],
+  'an unreadable repository': [
+    [{ ...repository, status: { ...repository.status, state: 'failed', sinceMs: NOW_MS } }],
+    'commit-failed',
+    5 * MINUTE_MS,
+  ],
+  'a failed first order': [
+    [sample<SiteCertificate>('certificate', { problem: failedOrder })],
+    'certificate-failed',
+    5 * MINUTE_MS,
+  ],
+  'a certificate of a user': [
+    [sample<SiteCertificate>('certificate', { source: 'own', notAfterMs: NOW_MS + 15 * DAY_MS })],
+    'certificate-expires',
+    DAY_MS,
+  ],
+  'a renewal that fails': [
+    [
+      sample<SiteCertificate>('certificate', {
+        server: 's',
+        notAfterMs: NOW_MS + DAY_MS,
+        problem: failedOrder,
+      }),
+    ],
+    'certificate-expires',
+  ],
+  'a token': [[token(90)], 'access-expires', 83 * DAY_MS],
+  'a token for a day': [[token(1)], ''],
+};
+
+describe('the list of problems', () => {
+  for (const [title, [objects, kinds, afterMs = 0]] of Object.entries(CASES)) {
+    it(`has ${kinds || 'nothing'} for ${title}`, () => {
+      const others = UPGRADED_CLUSTER.filter(
+        ({ kind, id }) => !objects.some((one) => one.kind === kind && one.id === id),
+      );
+      const view = viewOfState(stateFromObjects([...others, ...objects], 1));
+      if (afterMs > 0)
+        assert.deepEqual(findProblems(view, NOW_MS + afterMs - 1), {
+          problems: [],
+          changesAtMs: NOW_MS + afterMs,
+        });
+      const { problems } = findProblems(view, NOW_MS + (kinds === '' ? 5 * MINUTE_MS : afterMs));
+      assert.equal(problems.map(({ kind }) => kind).join(' '), kinds);
+      for (const { help } of problems) assert.match(help, /skep/);
+    });
+  }
+
+  it('keeps the level of a disk until its use is five points lower', () => {
+    let disk: FullDisk | undefined;
+    const levels = [79, 80, 76, 95, 91, 89, 74, 79].map((used) => {
+      disk = fullDiskAfter(disk, used, 0);
+      return disk?.percent;
+    });
+    assert.deepEqual(levels, [undefined, 80, 80, 95, 95, 80, undefined, undefined]);
+  });
+
+  it('marks services in their list, and shows a deployer only the problems of its stack', async () => {
+    const { store, must, admin, skep } = await openTwoStacks();
+    await store.update((view) =>
+      [...view.services.values()].map((one) => ({
+        kind: 'put',
+        object: { ...one, ...status('paused', { message: `\u001b[31m${one.spec.name}\nfailed` }) },
+      })),
+    );
+    assert.match(await admin('service ls'), /PROBLEM\n(.*\n)*.*shop_web .* update-paused/);
+    assert.match(
+      await admin('alert ls'),
+      /service\/blog_web +update-paused .*\n +the update .*: \[31mblog_web failed\n +next: skep service ps/,
+    );
+    assert.doesNotMatch(await must(DEPLOYER, 'alert ls'), /blog/);
+    await admin('alert silence stack/shop --for 2h');
+    assert.match(await must(DEPLOYER, 'alert ls'), /service\/shop_web +update-paused .* in \d+ \w+\n/);
+    assert.match((await skep(DEPLOYER, 'alert silence all --for 2h')).output, /operator/);
+    await admin('alert unsilence stack/shop');
+    assert.equal(store.view().cluster?.alerting, undefined);
+  });
+});
+
+describe('a channel', () => {
+  it('never shows its address, also not when it is refused', async () => {
+    const { skep, admin } = await openTwoStacks();
+    await admin('alert channel add ops --slack -', '\uFEFFhttps://chat.test/hooks/sesame\r\n');
+    await admin('alert channel add bot --telegram 12:sesame --to -100');
+    assert.match(
+      await admin('alert channel ls'),
+      /bot +telegram +api.telegram.org +-100 .*\nops +slack +chat.test /,
+    );
+    assert.doesNotMatch(await admin('alert channel ls --format json'), /sesame/);
+    for (const [flags, reason] of [
+      ['OPS --webhook https://a.test/sesame', /exists/],
+      ['x --webhook ftp://a.test/sesame', /https:\/\/ or http:\/\//],
+      ['x --webhook https://a:sesame%@a.test/', /%25/],
+      ['x --webhook https://a.test/sesame --to a@b.test', /only mail and Telegram/],
+      ['x --webhook https://a.test/sesame --ntfy https://a.test/sesame', /exactly one/],
+      ['x --telegram 12:sesame', /one chat/],
+      ['x --mail smtp://a:sesame@a.test --to a@b.test', /--from/],
+      ['x --mail smtp://a:sesame@a.test --from a@b.test --to a@b.test,c@d.test', /not a mail address/],
+    ] as const) {
+      const { code, output } = await skep(ADMINISTRATOR, `alert channel add ${flags}`);
+      assert.notEqual(code, 0);
+      assert.match(output, reason);
+      assert.doesNotMatch(output, /sesame/);
+    }
+  });
+
+  it('is refused while a manager has an earlier release', async () => {
+    const { store, skep } = await openTwoStacks();
+    await store.update(() => [
+      { kind: 'put', object: node('m2', { spec: { role: 'manager' }, description: { logFormat: 7 } }) },
+    ]);
+    assert.match(
+      (await skep(ADMINISTRATOR, 'alert channel add ops --webhook http://a.test')).output,
+      /earlier version of Skep without support for alerts/,
+    );
+  });
+});

@@ -1,0 +1,180 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer, type IncomingHttpHeaders, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { text as readText } from 'node:stream/consumers';
+import { describe, it, type TestContext } from 'node:test';
+import { SMTPServer } from 'smtp-server';
+import type { AlertChannel, Problem } from '../../../../lib/domain/objects.ts';
+import type { Message } from '../../../../manager/operations/alerts/core/messages.ts';
+import { createSender } from '../../../../manager/operations/alerts/send-message.ts';
+
+const CAUSE = '<!channel> @everyone *bold* [a](http://b.test) & Größe';
+const PROBLEM: Problem = {
+  ...{
+    key: 'tasks/1',
+    kind: 'crash-loop',
+    severity: 'critical',
+    object: 'service/shop_web',
+    stack: 'shop',
+    sinceMs: 0,
+  },
+  ...{
+    summary: 'the tasks of service shop_web keep failing',
+    cause: CAUSE,
+    help: 'skep service logs shop_web',
+  },
+};
+const MESSAGE: Message = { swarm: 'zürich', notices: [{ problem: PROBLEM }] };
+const TEXT = `Swarm zürich\n\nCRITICAL: ${PROBLEM.summary}\nCause: ${CAUSE}\nNext: ${PROBLEM.help}`;
+
+function send(
+  kind: AlertChannel['kind'],
+  address: string,
+  message = MESSAGE,
+  signal = new AbortController().signal,
+) {
+  const people = { recipients: [kind === 'mail' ? 'ops@example.com' : '-100'], sender: 'skep@example.com' };
+  return createSender([])(
+    { id: 'c', name: 'ops', kind, address, createdAtMs: 0, ...people },
+    message,
+    signal,
+  );
+}
+
+async function openReceiver(
+  test: TestContext,
+  answer = (response: ServerResponse): unknown => response.end(),
+) {
+  const requests: { readonly line: string; readonly headers: IncomingHttpHeaders; readonly body: string }[] =
+    [];
+  const server = createServer(async (request, response) => {
+    requests.push({
+      line: `${request.method} ${request.url}`,
+      headers: request.headers,
+      body: await readText(request),
+    });
+    answer(response);
+  }).listen(0, '127.0.0.1');
+  test.after(() => void server.close().closeAllConnections());
+  await once(server, 'listening');
+  const host = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const received = async (kind: AlertChannel['kind'], message = MESSAGE) => {
+    assert.equal(await send(kind, `http://ada:p%40ss@${host}/sesame`, message), undefined);
+    return requests.at(-1) ?? assert.fail();
+  };
+  return { host, received };
+}
+
+describe('a message', () => {
+  it('has the format of Alertmanager at a webhook', async (test) => {
+    const { received } = await openReceiver(test);
+    const { line, headers, body } = await received('webhook', {
+      ...MESSAGE,
+      notices: [{ problem: PROBLEM, endedAtMs: 1_000 }],
+    });
+    assert.deepEqual([line, headers.authorization], ['POST /sesame', `Basic ${btoa('ada:p@ss')}`]);
+    const { version, status, alerts, commonLabels } = JSON.parse(body);
+    const labels = {
+      alertname: 'crash-loop',
+      severity: 'critical',
+      swarm: 'zürich',
+      object: 'service/shop_web',
+      stack: 'shop',
+    };
+    assert.deepEqual([version, status, commonLabels], ['4', 'resolved', labels]);
+    const { fingerprint, ...alert } = alerts[0];
+    assert.match(fingerprint, /^[0-9a-f]{16}$/);
+    assert.deepEqual(alert, {
+      ...{
+        status,
+        labels,
+        generatorURL: '',
+        startsAt: '1970-01-01T00:00:00.000Z',
+        endsAt: '1970-01-01T00:00:01.000Z',
+      },
+      annotations: { summary: PROBLEM.summary, description: CAUSE, help: PROBLEM.help },
+    });
+  });
+
+  it('stays text in each chat', async (test) => {
+    const { received } = await openReceiver(test);
+    const slack = JSON.parse((await received('slack')).body);
+    assert.match(slack.text, /Cause: &lt;!channel&gt; .* &amp; Größe/);
+    assert.equal(slack.mrkdwn, false);
+    const discord = JSON.parse((await received('discord')).body);
+    assert.ok(discord.content.includes('\\<!channel\\> \\@everyone \\*bold\\* \\[a\\](http'));
+    assert.deepEqual(discord.allowed_mentions, { parse: [] });
+    const telegram = JSON.parse((await received('telegram')).body);
+    assert.deepEqual([telegram.chat_id, telegram.text, telegram.parse_mode], ['-100', TEXT, undefined]);
+    const { headers, body } = await received('ntfy');
+    const title = `=?UTF-8?B?${Buffer.from(`[zürich] CRITICAL: ${PROBLEM.summary}`).toString('base64')}?=`;
+    assert.deepEqual([body, headers['x-title'], headers['x-priority']], [TEXT, title, 'high']);
+    assert.equal((await received('heartbeat')).line, 'GET /sesame');
+  });
+
+  it('fits the limit of each chat, and counts what is left out', async (test) => {
+    const { received } = await openReceiver(test);
+    for (const cause of ['short', '😀'.repeat(500)]) {
+      const many = {
+        ...MESSAGE,
+        notices: Array.from({ length: 200 }, () => ({ problem: { ...PROBLEM, cause } })),
+      };
+      const { content } = JSON.parse((await received('discord', many)).body);
+      const { body } = await received('ntfy', many);
+      assert.ok(content.length <= 2_000 && Buffer.byteLength(body) <= 4_096);
+      for (const text of [content, body])
+        assert.match(text, /keep failing[\s\S]*\n1\d\d more alerts: skep alert ls$/);
+    }
+  });
+
+  it('is refused with the status and the pause of the receiver, and without the address', async (test) => {
+    const { host } = await openReceiver(test, (response) =>
+      response.writeHead(429, { 'retry-after': '7' }).end('/sesame'),
+    );
+    assert.deepEqual(await send('slack', `http://${host}/sesame`), {
+      problem: `${host} answered with status 429`,
+      retryAfterMs: 7_000,
+    });
+  });
+
+  it('does not outlast its leader at a receiver that never answers', async (test) => {
+    const abort = new AbortController();
+    const { host } = await openReceiver(test, () => abort.abort());
+    assert.notEqual(await send('slack', `http://${host}/`, MESSAGE, abort.signal), undefined);
+  });
+
+  it('reaches a mail server with a login', async (test) => {
+    const mails: string[] = [];
+    const server = new SMTPServer({
+      ...{
+        disabledCommands: ['STARTTLS'],
+        allowInsecureAuth: true,
+        disableReverseLookup: true,
+        closeTimeout: 1,
+      },
+      onAuth: ({ password }, _session, done) =>
+        password === 'p@ss' ? done(null, { user: 'ada' }) : done(new Error('no')),
+      onData: async (stream, { envelope }, done) => {
+        mails.push(`${envelope.rcptTo[0]?.address}\n${await readText(stream)}`);
+        done();
+      },
+    });
+    test.after(() => server.close());
+    const listener = server.listen(0, '127.0.0.1');
+    await once(listener, 'listening');
+    const { port } = listener.address() as AddressInfo;
+    assert.equal(await send('mail', `smtp://ada:p%40ss@127.0.0.1:${port}`), undefined);
+    assert.match(
+      mails.join(),
+      /^ops@example.com\n[\s\S]*Content-Type: text\/plain[\s\S]*Next: skep service logs shop_web/,
+    );
+    assert.equal(
+      (await send('mail', `smtp://ada:x@127.0.0.1:${port}`))?.problem,
+      `127.0.0.1:${port} refused the login with status 535`,
+    );
+    // This form of the address reaches the same server, but does not count as one of the node.
+    const refusal = await send('mail', `smtp://ada:p%40ss@0.0.0.0:${port}`);
+    assert.match(refusal?.problem ?? '', /does not offer STARTTLS.*no password/);
+  });
+});
