@@ -10,6 +10,8 @@ const unreachable = (await isInHistory(FIRST_RELEASE))
   ? false
   : 'the first release is not in the history of this checkout';
 
+const TOKEN = ['token', 'create', 'ci', '--role', 'deployer', '--stack', 'shop'];
+
 describe('a swarm of the first release that is upgraded under load', {
   skip: skip || unreachable,
 }, () => {
@@ -39,6 +41,8 @@ describe('a swarm of the first release that is upgraded under load', {
     await assert.rejects(cluster.run('h3', 'secret', 'create', 'word', '/etc/hostname'), earlier);
     const flags = ['--detach', '--name', 'eager', '--priority', '5'];
     await assert.rejects(cluster.run('h3', 'service', 'create', ...flags, 'hello-web:1'), earlier);
+    await assert.rejects(cluster.run('h3', ...TOKEN), earlier);
+    await assert.rejects(cluster.run('h3', 'alert', 'silence', 'all', '--for', '1h'), earlier);
   });
 
   it('can be downgraded until the last manager is upgraded', async () => {
@@ -52,5 +56,6 @@ describe('a swarm of the first release that is upgraded under load', {
     await rolling.install('h1', PRESENT);
     await rolling.tryService('h1');
     await cluster.run('h1', 'secret', 'create', 'word', '/etc/hostname');
+    await cluster.run('h1', ...TOKEN);
   });
 });
