@@ -2,6 +2,7 @@ import { failedPrecondition } from '../lib/errors.ts';
 import type { RegistryClient } from '../registry/registry-client.ts';
 import type { createExecutor } from './containers/executor/executor-factory.ts';
 import type { LogForwarding } from './containers/logs/forward/forwarding.ts';
+import type { KeptLogs } from './containers/logs/kept/kept-logs.ts';
 import type { NodeFacts } from './containers/request/container-request.ts';
 import { isLocalContainerId } from './containers/standalone/core/container-record.ts';
 import type { UsageReader } from './containers/standalone/usage-reader.ts';
@@ -34,6 +35,7 @@ export interface Engine {
 /** The components that a node only runs in a cluster. */
 export interface SwarmAgent {
   readonly worker: Worker;
+  readonly keptLogs: KeptLogs;
   /** Connects containers of this node to networks of the cluster. */
   readonly networkBroker: NetworkBrokerClient;
   readonly volumeClaims: VolumeClaims;

@@ -124,7 +124,9 @@ async function measureDisk(sources: HoldingsSources): Promise<HeldDisk> {
   const containerBytes =
     layers === undefined || standaloneLogs === undefined ? undefined : Math.max(0, layers - standaloneLogs);
   const logBytes =
-    standaloneLogs === undefined || taskLogs === undefined ? undefined : standaloneLogs + taskLogs;
+    standaloneLogs === undefined || taskLogs === undefined
+      ? undefined
+      : standaloneLogs + taskLogs + (images.keptLogsBytes ?? 0);
   const { layersBytes, reclaimableBytes, buildCacheBytes } = images;
   return {
     folder: dataRoot,

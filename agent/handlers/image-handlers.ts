@@ -3,6 +3,7 @@ import type { ImageChunk, PruneImagesRequest } from '../../proto/messages.ts';
 import type { Cancellable } from '../../proto/method.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { imageMethods } from '../../proto/services.ts';
+import { totalBytes } from '../containers/logs/kept/core/retention.ts';
 import type { LocalContainers } from '../containers/standalone/local-containers.ts';
 import { type Engine, requireUsageKnown, type SwarmLink } from '../engine.ts';
 import type { Builder } from '../images/build/builder.ts';
@@ -30,6 +31,13 @@ async function* chunks(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<ImageCh
     for (let offset = 0; offset < chunk.length; offset += CHUNK_BYTES)
       yield { data: chunk.subarray(offset, offset + CHUNK_BYTES) };
   }
+}
+
+async function pruneKeptLogs({ membership }: ImageDependencies, untilMs: number): Promise<PrunedImages> {
+  const { keptLogs } = membership.active()?.agent ?? {};
+  const removed = (await keptLogs?.remove(({ endedAtMs }) => untilMs === 0 || endedAtMs < untilMs)) ?? [];
+  const deleted = removed.map(({ serviceName, taskId }) => `${serviceName} ${taskId}`);
+  return { untagged: [], deleted, reclaimedBytes: totalBytes(removed) };
 }
 
 async function prune(dependencies: ImageDependencies, request: PruneImagesRequest): Promise<PrunedImages> {
@@ -62,11 +70,19 @@ export function imageHandlers(dependencies: ImageDependencies): Handlers<typeof 
       return chunks(images.save(references, signal));
     },
     history: async ({ reference }) => ({ entries: await images.history(reference) }),
-    prune: (request) => prune(dependencies, request),
+    prune: (request) =>
+      request.keptLogs === true ? pruneKeptLogs(dependencies, request.untilMs) : prune(dependencies, request),
     verify: ({ references }, { signal }) => images.verify(references, signal),
     diskUsage: async () => {
       const { bytes: buildCacheBytes, entries: buildCacheEntries } = builder.usage();
-      return { ...images.diskUsage(imageKeepersOf(dependencies)), buildCacheBytes, buildCacheEntries };
+      const logs = (await dependencies.membership.active()?.agent.keptLogs.list()) ?? [];
+      const kept = logs.length === 0 ? {} : { keptLogs: logs.length, keptLogsBytes: totalBytes(logs) };
+      return {
+        ...images.diskUsage(imageKeepersOf(dependencies)),
+        buildCacheBytes,
+        buildCacheEntries,
+        ...kept,
+      };
     },
   };
 }

@@ -75,5 +75,8 @@ export function formatDiskUsage({ images, containers, volumes }: DiskUsage, choi
       reclaimableBytes: images.buildCacheBytes,
     },
   ];
-  return formatList(COLUMNS, rows, choices, ({ type }) => type);
+  const { keptLogs: total = 0, keptLogsBytes: sizeBytes } = images;
+  const logs =
+    total === 0 ? [] : [{ type: 'Kept Logs', total, active: 0, sizeBytes, reclaimableBytes: sizeBytes }];
+  return formatList(COLUMNS, [...rows, ...logs], choices, ({ type }) => type);
 }

@@ -2,6 +2,7 @@ import { cpus, totalmem } from 'node:os';
 import { join } from 'node:path';
 import type { ContainerNetwork } from '../../agent/containers/executor/executor.ts';
 import { taskLogSources } from '../../agent/containers/logs/forward/log-sources.ts';
+import { openKeptLogs } from '../../agent/containers/logs/kept/kept-logs.ts';
 import { publishLogs } from '../../agent/containers/logs/log-publisher.ts';
 import {
   createContentOf,
@@ -141,6 +142,8 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     clock,
     log,
   });
+  const folder = workerFolder(options.dataRoot);
+  const keptLogs = openKeptLogs({ ...options.keptLogs, folder: join(folder, 'kept-logs'), clock, log });
   const worker = await createWorker({
     executor: engine.executor,
     keeperInstance: engine.executor.keeperInstance,
@@ -152,13 +155,15 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     secrets,
     networkFor: (task) => networkFor(engine.network, task),
     facts: engine.facts,
-    folder: workerFolder(options.dataRoot),
+    folder,
+    keepLog: keptLogs.keep,
     clock,
     log,
     report: reporter.add,
   }).catch(async (thrown: unknown) => {
     moves.close();
     hostRoutes.close();
+    await keptLogs.close();
     await transfer.close();
     throw thrown;
   });
@@ -186,7 +191,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
           end();
         }),
         askAboutVolumes(dependencies, volumeClaims, { address, sessionId, signal }),
-        serveLogs(dependencies, worker, address, sessionId, signal),
+        serveLogs(dependencies, { worker, keptLogs }, address, sessionId, signal),
         serveContainers(dependencies, { moves, copies }, address, sessionId, signal),
       ]),
   });
@@ -211,11 +216,13 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   }
   async function closeWorker(): Promise<void> {
     worker.close();
+    await keptLogs.close();
     await secrets.close();
   }
 
   return {
     worker,
+    keptLogs,
     session,
     transfer,
     networkBroker,
@@ -416,14 +423,14 @@ function askAboutVolumes(
 
 async function serveLogs(
   { options, identities, state, clock, log }: AgentDependencies,
-  worker: Worker,
+  { worker, keptLogs }: Pick<SwarmAgent, 'worker' | 'keptLogs'>,
   address: string,
   sessionId: string,
   signal: AbortSignal,
 ): Promise<void> {
   const { tasks, isLive, logPath } = worker;
   const { logDriver } = options;
-  const publisher = { nodeId: state.nodeId, tasks, isLive, logPath, logDriver, clock, log };
+  const publisher = { nodeId: state.nodeId, tasks, isLive, logPath, keptLogs, logDriver, clock, log };
   await withManager(logBrokerMethods, address, channelCredentials(identities), (calls) =>
     publishLogs(calls, sessionId, publisher, signal),
   );

@@ -1,5 +1,6 @@
 import { hostname } from 'node:os';
 import { Command, InvalidArgumentError, Option } from 'commander';
+import type { KeepSettings } from '../../agent/containers/logs/kept/core/retention.ts';
 import type { GenericDevices } from '../../agent/containers/request/node-options.ts';
 import type { DashboardSettings } from '../../dashboard/server/tls-server.ts';
 import { isNamedDevice } from '../../lib/containers/device.ts';
@@ -19,6 +20,7 @@ import { type AuditSettings, addAuditOptions, auditSettingsOf } from './audit-op
 import { addDashboardOptions, dashboardSettingsOf } from './dashboard-options.ts';
 import { addEtcdOptions, type EtcdFiles, etcdFilesOf } from './etcd-access.ts';
 import { addImageOptions, append, type ImageOptions, imageOptionsOf } from './image-options.ts';
+import { addKeptLogOptions, keepSettingsOf } from './kept-log-options.ts';
 import { addMetricsOptions, type MetricsOptions, metricsOptionsOf } from './metrics-options.ts';
 
 export interface DaemonOptions extends ImageOptions {
@@ -56,6 +58,7 @@ export interface DaemonOptions extends ImageOptions {
   readonly metrics: MetricsOptions;
   readonly web: WebOptions;
   readonly audit: AuditSettings;
+  readonly keptLogs: KeepSettings;
 }
 
 const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];
@@ -118,7 +121,9 @@ function genericOptionsOf(command: Command): Pick<DaemonOptions, 'genericResourc
 export function daemonCommand(): Command {
   return addWebOptions(
     addMetricsOptions(
-      addDashboardOptions(addEtcdOptions(addImageOptions(addAuditOptions(new Command('skepd'))))),
+      addDashboardOptions(
+        addEtcdOptions(addImageOptions(addAuditOptions(addKeptLogOptions(new Command('skepd'))))),
+      ),
     ),
   )
     .description('The Skep daemon: one process on every node.')
@@ -204,6 +209,7 @@ export function parseDaemonOptions(argv: readonly string[]): DaemonOptions {
     metrics: metricsOptionsOf(command),
     web: webOptionsOf(command),
     audit: auditSettingsOf(command),
+    keptLogs: keepSettingsOf(command),
     ...imageOptionsOf(command),
   };
 }

@@ -1,4 +1,5 @@
 import type { Service, ServiceSpec } from '../../lib/domain/objects.ts';
+import { hasCode } from '../../lib/errors.ts';
 import { isDigest } from '../../lib/images/image-reference.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
 import { mainContainerOf } from '../../lib/services/sidecars.ts';
@@ -8,6 +9,7 @@ import { logLine, outputFrame, outputType } from '../containers/log-frames.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
 import { filtersOf } from '../filters.ts';
 import { cacheJson, withField } from '../json/json-text.ts';
+import { forgottenTaskJson, rememberWriter } from '../swarm/forgotten-tasks.ts';
 import { versionOf } from '../swarm/no-manager.ts';
 import { SERVICE_FILTERS, serviceFilter, TASK_FILTERS, taskFilter } from '../swarm/object-filters.ts';
 import type { NetworksById } from '../swarm/object-json.ts';
@@ -158,6 +160,7 @@ async function* logFrames(
   for await (const { lines } of control.logs({ selector, options }, call)) {
     for (const line of lines) {
       if (!outputs.includes(line.stream)) continue;
+      rememberWriter(line);
       const time = line.time ?? new Date(line.timestampMs).toISOString();
       const details = query.flag('details') ? contextOf(line) : '';
       yield outputFrame(line.stream, logLine({ ...line, time }, { timestamps, details }));
@@ -211,7 +214,14 @@ async function listTasks({ query, call }: DockerRequest, node: NodeCalls): Promi
 
 async function inspectTask({ parameters, call }: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { control } = node;
-  const task = await control.getTask({ reference: parameters.id ?? '' }, call);
+  const reference = parameters.id ?? '';
+  const forgotten = forgottenTaskJson(reference);
+  const task = await control.getTask({ reference }, call).catch(async (thrown: unknown) => {
+    if (forgotten === undefined || !hasCode(thrown, 'NOT_FOUND')) throw thrown;
+    await control.getService({ reference: forgotten.ServiceID }, call).catch(() => Promise.reject(thrown));
+    return undefined;
+  });
+  if (task === undefined) return { kind: 'json', value: forgotten };
   const [{ services }, networks] = await Promise.all([
     control.listServices({}, call),
     networksById(node, call),

@@ -68,6 +68,9 @@ function logBrokerHandlers(toLeader: ToLeader): Handlers<typeof logBrokerMethods
     publish: async (requests, call) => {
       return toLeader.requireLeading().logBroker.publish(requests, callingNodeOf(call));
     },
+    findRemoved: async ({ serviceIds }) => ({
+      serviceIds: toLeader.requireLeading().logBroker.findRemoved(serviceIds),
+    }),
   };
 }
 

@@ -3,7 +3,9 @@ import { hasReached, type Node, type Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { groupBy } from '../../lib/lists.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
+import { compileLogPattern } from '../../lib/text/log-pattern.ts';
 import { createWakeup } from '../../lib/time/timing.ts';
+import { FOURTH_FORMAT } from '../../proto/log-format.ts';
 import type {
   Empty,
   LogLine,
@@ -52,6 +54,7 @@ export interface LogBroker {
   publish(requests: AsyncIterable<PublishLogsRequest>, caller: CallingNode): Promise<Empty>;
   /** Yields lines as they arrive when following, otherwise sorted by time; ends when every node is done. */
   logs(request: LogsRequest, signal: AbortSignal): AsyncIterable<LogsMessage>;
+  findRemoved(serviceIds: readonly string[]): readonly string[];
   stop(): void;
 }
 
@@ -75,6 +78,7 @@ export function createLogBroker(options: LogBrokerOptions): LogBroker {
       return {};
     },
     logs: (request, signal) => streamLogs(state, request, signal),
+    findRemoved: (serviceIds) => serviceIds.filter((id) => !state.store.view().services.has(id)),
     stop() {
       stopNodeStreams(state, new SkepError('UNAVAILABLE', 'this manager is no longer the leader'));
       wakeQueries(state);
@@ -88,6 +92,8 @@ async function* streamLogs(
   signal: AbortSignal,
 ): AsyncGenerator<LogsMessage> {
   requireSelection(state.store.view(), request.selector);
+  const { grep } = request.options;
+  if (grep !== undefined) compileLogPattern(grep);
   if (state.queries.size >= MAX_REQUESTS) {
     throw new SkepError('RESOURCE_EXHAUSTED', `${MAX_REQUESTS} log requests are already in progress`, {
       help: 'end another log request first',
@@ -95,12 +101,17 @@ async function* streamLogs(
   }
   const query = createLogQuery(request, state.clock.nowMs(), createWakeup(signal));
   state.queries.add(query);
+  if (request.selector.serviceIds.length > 0 && request.options.tail !== 0)
+    for (const node of state.store.view().nodes.values())
+      if (keepsAndSearches(node)) query.keepers.add(node.id);
   const unwatch = state.store.watch(() => query.wakeup.wake());
   let cancelCheck: () => void = () => undefined;
   try {
+    if (grep !== undefined) yield { lines: [], warning: '', searches: true };
     while (!signal.aborted) {
       if (state.stopped !== undefined) throw state.stopped;
       requestMissingLogs(state, query);
+      requestKeptLogs(state, query);
       const message = nextMessage(state, query);
       if (message !== undefined) {
         yield message;
@@ -123,7 +134,7 @@ function nextMessage(state: BrokerState, query: LogQuery): LogsMessage | undefin
   if (warning !== undefined) return { lines: [], warning };
   const parts = [...query.parts.values()];
   const lines = query.request.options.follow
-    ? takeAvailable(parts, MAX_LINES_PER_MESSAGE)
+    ? takeKeptFirst(parts, state.clock.nowMs())
     : takeInOrder(parts, MAX_LINES_PER_MESSAGE, state.clock.nowMs());
   if (lines.length === 0) return undefined;
   for (const part of parts) resumePublishers(part);
@@ -158,6 +169,8 @@ function requirePart(state: BrokerState, id: string, nodeId: string) {
 function accept(state: BrokerState, query: LogQuery, part: LogPart, request: PublishLogsRequest): void {
   const { tasks } = state.store.view();
   for (const line of request.lines) {
+    if (part.isKept && !tasks.has(line.taskId) && query.request.selector.serviceIds.includes(line.serviceId))
+      part.lines.push({ ...line, nodeId: part.nodeId });
     if (!part.taskIds.has(line.taskId)) continue;
     // After a lost connection, the node continues all its tasks from the same time.
     if (line.timestampMs <= (part.receivedUntilMs.get(line.taskId) ?? -1)) continue;
@@ -228,7 +241,7 @@ function requestMissingLogs(state: BrokerState, query: LogQuery): void {
   const view = state.store.view();
   for (const part of [...query.parts.values()]) {
     const isSilent = part.lines.length === 0 && nowMs - part.lastActivityMs >= PUBLISH_TIMEOUT_MS;
-    if (isSilent && !options.follow && !part.done) {
+    if (isSilent && (part.isKept || !options.follow) && !part.done) {
       losePart(query, part, `node ${part.nodeId} does not respond`);
       state.parts.delete(part.id);
     }
@@ -239,14 +252,51 @@ function requestMissingLogs(state: BrokerState, query: LogQuery): void {
     const listener = state.listeners.get(nodeId);
     const mayStillConnect = nowMs - query.startedAtMs < CONNECT_TIMEOUT_MS;
     const isExpected = listener !== undefined || mayStillConnect;
-    const reason = whyUnavailable(nodeId, view.nodes.get(nodeId), isExpected);
+    const node = view.nodes.get(nodeId);
+    const reason = whyUnavailable(nodeId, node, isExpected);
     if (reason !== undefined) {
+      query.keepers.delete(nodeId);
       warn(query, `${reason}: cannot read the logs of its tasks`);
       // With --follow, these lines are read when the node returns.
       if (!options.follow) for (const task of tasks) query.covered.add(task.id);
+    } else if (listener !== undefined && (options.grep ?? '') !== '' && !keepsAndSearches(node)) {
+      const name = node?.description?.hostname ?? nodeId;
+      warn(
+        query,
+        `node ${name} runs an earlier release, which cannot search: the logs of its tasks are left out`,
+      );
+      for (const task of tasks) query.covered.add(task.id);
     } else if (listener !== undefined) {
       askNode(state, query, listener, tasks);
     }
+  }
+}
+
+function keepsAndSearches(node: Node | undefined): boolean {
+  return (node?.description?.logFormat ?? 0) >= FOURTH_FORMAT;
+}
+
+/** Asks every node once, because the store does not know where forgotten tasks ran. */
+function requestKeptLogs(state: BrokerState, query: LogQuery): void {
+  if (query.keepers.size === 0) return;
+  const view = state.store.view();
+  const { selector, options } = query.request;
+  const mayStillConnect = state.clock.nowMs() - query.startedAtMs < CONNECT_TIMEOUT_MS;
+  const known = groupBy(selectTasks(view, selector), (task) => task.nodeId);
+  for (const nodeId of query.keepers) {
+    const listener = state.listeners.get(nodeId);
+    const reason = whyUnavailable(nodeId, view.nodes.get(nodeId), listener !== undefined || mayStillConnect);
+    if (reason !== undefined) {
+      warn(query, `${reason}: cannot read the logs that it may keep of earlier tasks`);
+    } else if (listener === undefined) {
+      continue;
+    } else {
+      const { id } = addPart(state, query, { nodeId, taskIds: [], isKept: true });
+      const exceptTaskIds = (known.get(nodeId) ?? []).map((task) => task.id);
+      const kept = { serviceIds: selector.serviceIds, exceptTaskIds };
+      sendToNode(listener, { id, taskIds: [], options: { ...options, follow: false }, close: false, kept });
+    }
+    query.keepers.delete(nodeId);
   }
 }
 
@@ -260,12 +310,15 @@ function forgetPart(query: LogQuery, part: LogPart, view: StoreView): void {
   }
 }
 
-function askNode(state: BrokerState, query: LogQuery, listener: Listener, tasks: readonly Task[]): void {
-  const taskIds = tasks.map((task) => task.id);
-  const isFirst = state.clock.nowMs() - query.startedAtMs < CONNECT_TIMEOUT_MS;
+function addPart(
+  state: BrokerState,
+  query: LogQuery,
+  { nodeId, taskIds, isKept }: Pick<LogPart, 'nodeId' | 'isKept'> & { readonly taskIds: readonly string[] },
+): LogPart {
   const part: LogPart = {
     id: state.newId(),
-    nodeId: listener.nodeId,
+    nodeId,
+    isKept,
     taskIds: new Set(taskIds),
     lines: [],
     receivedUntilMs: new Map(taskIds.map((id) => [id, query.newestMs.get(id)])),
@@ -275,12 +328,20 @@ function askNode(state: BrokerState, query: LogQuery, listener: Listener, tasks:
   };
   query.parts.set(part.id, part);
   state.parts.set(part.id, { query, part });
+  return part;
+}
+
+function askNode(state: BrokerState, query: LogQuery, listener: Listener, tasks: readonly Task[]): void {
+  const taskIds = tasks.map((task) => task.id);
+  const isFirst = state.clock.nowMs() - query.startedAtMs < CONNECT_TIMEOUT_MS;
+  const part = addPart(state, query, { nodeId: listener.nodeId, taskIds, isKept: false });
   for (const taskId of taskIds) query.covered.add(taskId);
   sendToNode(listener, { id: part.id, taskIds, options: partOptions(query, taskIds, isFirst), close: false });
 }
 
 /** Reports whether no more lines can arrive. With --follow, that means that the selected objects were removed. */
 function isComplete(state: BrokerState, query: LogQuery): boolean {
+  if (query.keepers.size > 0) return false;
   for (const part of query.parts.values()) {
     if (part.lines.length > 0 || !part.done) return false;
   }
@@ -374,6 +435,16 @@ export function takeInOrder(queues: readonly LineQueue[], limit: number, nowMs: 
     bytes += line.data.length;
   }
   return taken;
+}
+
+/** With `follow`, lines are passed on as they come, but the kept logs are older than the others and go first. */
+function takeKeptFirst(parts: readonly LogPart[], nowMs: number): LogLine[] {
+  const kept = parts.filter(({ isKept }) => isKept);
+  const isSending = ({ lines, done, lastActivityMs }: LogPart) =>
+    lines.length > 0 || (!done && nowMs - lastActivityMs < MERGE_TIMEOUT_MS);
+  return kept.some(isSending)
+    ? takeInOrder(kept, MAX_LINES_PER_MESSAGE, nowMs)
+    : takeAvailable(parts, MAX_LINES_PER_MESSAGE);
 }
 
 /** Takes up to `limit` available lines, one from each queue in turn. */

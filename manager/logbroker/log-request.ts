@@ -6,6 +6,8 @@ export interface LogPart {
   readonly id: string;
   readonly nodeId: string;
   readonly taskIds: ReadonlySet<string>;
+  /** True if the part has the kept logs of forgotten tasks, instead of `taskIds`. */
+  readonly isKept: boolean;
   readonly lines: LogLine[];
   /** For each task, the timestamp of the newest line that arrived before this part began. */
   readonly receivedUntilMs: ReadonlyMap<string, number | undefined>;
@@ -27,6 +29,8 @@ export interface LogQuery {
   readonly covered: Set<string>;
   /** The timestamp of the newest line of each task, from which to continue after a lost connection. */
   readonly newestMs: Map<string, number>;
+  /** The IDs of nodes that have yet to be asked for their kept logs. */
+  readonly keepers: Set<string>;
   readonly warned: Set<string>;
   readonly warnings: string[];
 }
@@ -39,6 +43,7 @@ export function createLogQuery(request: LogsRequest, startedAtMs: number, wakeup
     parts: new Map(),
     covered: new Set(),
     newestMs: new Map(),
+    keepers: new Set(),
     warned: new Set(),
     warnings: [],
   };
@@ -70,7 +75,8 @@ export function partOptions(query: LogQuery, taskIds: readonly string[], isFirst
 export function losePart(query: LogQuery, part: LogPart, reason: string): void {
   if (part.done) return;
   part.done = true;
-  if (query.request.options.follow) for (const taskId of part.taskIds) query.covered.delete(taskId);
+  if (part.isKept) warn(query, `${reason}: lines of its earlier tasks may be missing`);
+  else if (query.request.options.follow) for (const taskId of part.taskIds) query.covered.delete(taskId);
   else warn(query, `${reason}: lines of ${part.taskIds.size} of its tasks may be missing`);
   resumePublishers(part);
   query.wakeup.wake();

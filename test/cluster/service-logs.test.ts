@@ -5,6 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 
+import { hostPaths } from '../../playground/core/names.ts';
+import { execInHost } from '../../playground/playground.ts';
 import { duringSuite } from '../harness/during-suite.ts';
 import { bringUp, eventually, requireSkep, skep, skip } from './test-cluster.ts';
 
@@ -100,6 +102,42 @@ describe('the log driver of a service', { skip }, () => {
       server.close();
       rmSync(folder, { recursive: true, force: true });
     }
+  });
+
+  it('keeps the first crash when the managers have forgotten its task, and searches in it', async () => {
+    await manage('swarm', 'update', '--task-history-limit', '1');
+    const createLoop = (script: string) =>
+      manage(...'service create -qd --name loop --restart-delay 100ms'.split(' '), IMAGE, 'sh', '-c', script);
+    await createLoop('echo starting; echo "crash of $(hostname)"; exit 3');
+    const read = (...flags: string[]) => manage('service', 'logs', ...flags, 'loop');
+    const tasks = () => manage('service', 'ps', '--quiet', 'loop');
+    let first = '';
+    await eventually('the first task is forgotten', async () => {
+      first ||= /crash of (\w+)/.exec(await read())?.[1] ?? '';
+      const isKept = /^Kept Logs/m.test(await manage('system', 'df'));
+      return first !== '' && isKept && !(await tasks()).includes(first) ? '' : 'not yet';
+    });
+    await manage('service', 'update', '-qd', '--restart-condition', 'none', '--args', 'true', 'loop');
+    const line = `loop.1.${first}@h1    | crash of ${first}\n`;
+    assert.ok((await read()).startsWith(`loop.1.${first}@h1    | starting\n${line}`));
+    assert.equal(await read('--grep', `of ${first}$`, '--tail', '1'), line);
+    assert.match(
+      (await skep(cluster, HOST, 'service', 'logs', '--grep', '(', 'loop')).stderr,
+      /invalid pattern/,
+    );
+    const docker = ['docker', '-H', `unix://${hostPaths(cluster.name, HOST).run}/docker.sock`];
+    const shown = await execInHost(cluster.name, HOST, [...docker, 'service', 'logs', 'loop']);
+    assert.ok(shown.exitCode === 0 && shown.stdout.includes(line), JSON.stringify(shown));
+    await manage('service', 'rm', 'loop');
+    await createLoop('echo second; exec sleep 100000');
+    await eventually('the namesake runs', async () =>
+      (await read('--raw')) === 'second\n' ? '' : 'not yet',
+    );
+    await manage('service', 'scale', '-d', 'loop=0');
+    await eventually('a log is pruned', async () =>
+      /^Deleted Logs:\nloop /m.test(await manage('system', 'prune', '--force')) ? '' : 'not yet',
+    );
+    await manage('service', 'rm', 'loop');
   });
 
   it('is refused if it is unknown', async () => {

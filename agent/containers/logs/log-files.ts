@@ -26,7 +26,7 @@ function keyOf({ dev, ino, birthtimeNs }: FileIdentity): string {
 }
 
 /** Returns the existing files of a log, newest first. */
-async function pathsOf(path: string): Promise<readonly string[]> {
+export async function pathsOf(path: string): Promise<readonly string[]> {
   const names = (await nullIfMissing(readdir(dirname(path)))) ?? [];
   const logName = basename(path);
   const numbers = names

@@ -2,6 +2,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import type { ImageProgress } from '../../../lib/domain/image.ts';
 import { isTerminal, type Task, type TaskStatus } from '../../../lib/domain/objects.ts';
 import { describeError, hasCode, ignoreNotFound, SkepError, unreachable } from '../../../lib/errors.ts';
+import { isSidecar } from '../../../lib/services/sidecar-task.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
 import { checkBinds } from '../../containers/executor/bind-sources.ts';
@@ -187,7 +188,9 @@ async function forget(context: WorkerContext, record: TaskRecord): Promise<void>
   const { id } = record.task;
   record.releaseImage();
   await context.volumes.releaseAndPrune(id);
-  await rm(taskLogFolder(context.folder, id), { recursive: true, force: true });
+  const logFolder = taskLogFolder(context.folder, id);
+  if (!isSidecar(record.task)) await context.keepLog?.(record.task, record.status, logFolder);
+  await rm(logFolder, { recursive: true, force: true });
   await context.files.remove(id);
   context.records.delete(id);
 }

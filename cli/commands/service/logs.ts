@@ -10,6 +10,7 @@ import { addLogOptions, addUnsupportedOptions, type LogFlags, logOptions } from 
 
 export interface ServiceLogFlags extends LogFlags {
   readonly raw?: boolean;
+  readonly grep?: string;
   readonly trunc: boolean;
   readonly resolve: boolean;
   readonly taskIds: boolean;
@@ -38,11 +39,12 @@ function createPrefixer(context: Context, flags: ServiceLogFlags) {
   };
   return async (line: LogLine): Promise<string> => {
     // The refresh fails if the service was removed. The prefix then shows IDs instead of names.
-    if (!tasks.has(line.taskId)) await refresh(line.serviceId).catch(() => undefined);
-    const task = tasks.get(line.taskId);
+    const isKnown = line.forgotten === undefined ? tasks.has(line.taskId) : nodes.has(line.nodeId);
+    if (!isKnown) await refresh(line.serviceId).catch(() => undefined);
+    const task = tasks.get(line.taskId) ?? line.forgotten;
     const id = flags.trunc ? shortId(line.taskId) : line.taskId;
     const slotName =
-      task === undefined ? '' : `${task.serviceName}.${task.slot > 0 ? task.slot : task.nodeId}`;
+      task === undefined ? '' : `${task.serviceName}.${task.slot > 0 ? task.slot : line.nodeId}`;
     const name = slotName === '' ? id : flags.taskIds ? `${slotName}.${id}` : slotName;
     return `${name}@${flags.resolve ? (nodes.get(line.nodeId) ?? line.nodeId) : line.nodeId}`;
   };
@@ -63,11 +65,15 @@ export async function printTaskLogs(
   flags: ServiceLogFlags,
 ): Promise<void> {
   const { terminal } = context;
-  const options = logOptions(flags, terminal.nowMs());
+  const { grep } = flags;
+  const options = { ...logOptions(flags, terminal.nowMs()), ...(grep === undefined ? {} : { grep }) };
+  let isAsAsked = grep === undefined;
   const prefixOf = createPrefixer(context, flags);
   let width = 0;
   await untilInterrupted(terminal, async (signal) => {
     for await (const message of context.control().logs({ selector, options }, { signal })) {
+      isAsAsked ||= message.searches === true;
+      if (!isAsAsked) break;
       if (message.warning !== '') terminal.writeError(`Warning: ${message.warning}\n`);
       for (const line of message.lines) {
         const name = flags.raw === true ? undefined : await prefixOf(line);
@@ -77,6 +83,10 @@ export async function printTaskLogs(
         else terminal.writeOut(output);
       }
     }
+    if (isAsAsked || signal.aborted) return;
+    throw new SkepError('UNIMPLEMENTED', 'cannot search the logs: a manager runs an earlier release', {
+      help: 'upgrade the managers, or pipe the output to grep',
+    });
   });
 }
 
@@ -86,6 +96,7 @@ export function addTaskLogOptions(command: SkepCommand): SkepCommand {
     until: 'Show logs before a timestamp or relative time',
   });
   return command
+    .option('--grep <pattern>', 'Show only lines that match a regular expression')
     .option('--raw', 'Do not neatly format logs')
     .option('--no-trunc', 'Do not truncate output')
     .option('--no-resolve', 'Do not map IDs to names in output')

@@ -426,6 +426,7 @@ function warningOf({ all, volumes, filters }: PruneOptions): string {
     ...(volumes ? ['all anonymous volumes not used by at least one container'] : []),
     all ? 'all images without at least one container associated to them' : 'all dangling images',
     all ? 'all build cache' : 'unused build cache',
+    'the kept logs of earlier tasks',
   ];
   const list = (lines: readonly string[]) => lines.map((line) => `  - ${line}\n`).join('');
   const filtered =
@@ -434,8 +435,8 @@ function warningOf({ all, volumes, filters }: PruneOptions): string {
 }
 
 /**
- * Prunes containers first, so that their networks, volumes and images become unused. The build cache has no labels, so
- * it is skipped when there is a label filter.
+ * Prunes containers first, so that their networks, volumes and images become unused. The build cache and logs have no labels, so
+ * they are skipped when there is a label filter.
  */
 async function pruneAll(
   context: Context,
@@ -451,12 +452,15 @@ async function pruneAll(
     pruned.push(prunedVolumes(answer));
     printKept(context, answer);
   }
-  const request = (what: { readonly images: boolean; readonly buildCache: boolean }) =>
-    context.images().prune(pruneRequest(filters, all, what, context.terminal.nowMs()), settings);
+  const request = (what: { readonly images: boolean; readonly buildCache: boolean }, more = {}) =>
+    context
+      .images()
+      .prune({ ...pruneRequest(filters, all, what, context.terminal.nowMs()), ...more }, settings);
   pruned.push(prunedImages(await request({ images: true, buildCache: false })));
-  if (filters.every((filter) => filter.startsWith('until=')))
-    pruned.push(prunedBuilds(await request({ images: false, buildCache: true })));
-  return pruned;
+  if (!filters.every((filter) => filter.startsWith('until='))) return pruned;
+  pruned.push(prunedBuilds(await request({ images: false, buildCache: true })));
+  const { deleted, reclaimedBytes } = await request({ images: false, buildCache: false }, { keptLogs: true });
+  return [...pruned, { heading: 'Deleted Logs', lines: deleted, reclaimedBytes }];
 }
 
 function addPrune(parent: SkepCommand, context: Context): void {

@@ -16,6 +16,8 @@ const FOLLOW_PX = 40;
 interface Line {
   readonly key: number;
   readonly taskId: string;
+  /** The name of a task that the managers have forgotten. */
+  readonly formerName?: string | undefined;
   readonly atMs: number;
   readonly isError: boolean;
   readonly text: string;
@@ -25,9 +27,12 @@ const decoder = new TextDecoder();
 let lastKey = 0;
 
 function linesOf({ lines, warning }: InJson<LogsMessage>): readonly Line[] {
-  const rows = lines.map(({ taskId, timestampMs, stream, data }) => ({
+  const rows = lines.map(({ taskId, timestampMs, stream, data, forgotten }) => ({
     key: ++lastKey,
     taskId,
+    formerName:
+      forgotten &&
+      `${forgotten.serviceName}.${forgotten.slot > 0 ? `${forgotten.slot}.` : ''}${taskId.slice(0, 12)}`,
     atMs: timestampMs,
     isError: stream === 'stderr',
     text: plainLine(decoder.decode(bytesOf(data))),
@@ -37,7 +42,7 @@ function linesOf({ lines, warning }: InJson<LogsMessage>): readonly Line[] {
 }
 
 /** Streams the log lines of a service or task while the component is mounted. */
-function useLines(serviceId: string, taskId: string) {
+function useLines(serviceId: string, taskId: string, sinceMs: number | undefined) {
   const { connection, status } = useLive();
   const [lines, setLines] = useState<readonly Line[]>([]);
   const [refusal, setRefusal] = useState<Refusal>();
@@ -51,24 +56,51 @@ function useLines(serviceId: string, taskId: string) {
       if (received.length === 0) return;
       const more = received;
       received = [];
-      setLines((current) => withLines(current, more, MAX_LINES));
+      setLines((current) =>
+        sinceMs === undefined
+          ? withLines(current, more, MAX_LINES)
+          : [...current, ...more].slice(0, MAX_LINES),
+      );
     };
     const timer = setInterval(show, RENDER_MS);
     const selector = {
       serviceIds: serviceId === '' ? [] : [serviceId],
       taskIds: taskId === '' ? [] : [taskId],
     };
-    const request = { selector, options: { follow: true, tail: FIRST_LINES } };
-    const stream = connection.stream('logs', request, {
-      item: (message) => received.push(...linesOf(message)),
-      end: setRefusal,
-    });
+    const options =
+      sinceMs === undefined ? { follow: true, tail: FIRST_LINES } : { follow: false, tail: -1, sinceMs };
+    let count = 0;
+    const stream = connection.stream(
+      'logs',
+      { selector, options },
+      {
+        item: (message) => {
+          received.push(...linesOf(message));
+          count += message.lines.length;
+          if (sinceMs !== undefined && count >= MAX_LINES) stream.cancel();
+        },
+        end: setRefusal,
+      },
+    );
     return () => {
       clearInterval(timer);
       stream.cancel();
     };
-  }, [serviceId, taskId, isLive]);
+  }, [serviceId, taskId, sinceMs, isLive]);
   return { lines, refusal };
+}
+
+/** Chooses the time from which lines are read. Without one, the newest lines are shown. */
+function Since({ onChange }: { readonly onChange: (sinceMs: number | undefined) => void }) {
+  return (
+    <label>
+      Since{' '}
+      <input
+        type="datetime-local"
+        onChange={({ currentTarget: { value } }) => onChange(value === '' ? undefined : Date.parse(value))}
+      />
+    </label>
+  );
 }
 
 export function Logs({
@@ -79,13 +111,15 @@ export function Logs({
   readonly taskId?: string;
 }) {
   const { cluster } = useLive();
-  const { lines, refusal } = useLines(serviceId, taskId);
+  const [sinceMs, setSinceMs] = useState<number>();
+  const { lines, refusal } = useLines(serviceId, taskId, sinceMs);
   const [searched, setSearched] = useState('');
   const [isFollowing, setFollowing] = useState(true);
   const box = useRef<HTMLDivElement>(null);
   const shown = searched === '' ? lines : lines.filter(({ text }) => text.includes(searched));
   useLayoutEffect(() => {
-    if (isFollowing && box.current !== null) box.current.scrollTop = box.current.scrollHeight;
+    if (isFollowing && sinceMs === undefined && box.current !== null)
+      box.current.scrollTop = box.current.scrollHeight;
   }, [shown, isFollowing]);
   const width = useRef(0);
   const onScroll = () => {
@@ -113,20 +147,24 @@ export function Logs({
           value={searched}
           onInput={(event) => setSearched(event.currentTarget.value)}
         />
+        <Since onChange={setSinceMs} />
         <label>
           <input type="checkbox" checked={isFollowing} onChange={() => setFollowing(!isFollowing)} /> Follow
         </label>
       </div>
+      {sinceMs !== undefined && lines.length >= MAX_LINES && (
+        <p class="faint">These are the first {MAX_LINES} lines. Choose a later time for more.</p>
+      )}
       {refusal !== undefined && <Refused refusal={refusal} />}
       {lines.length === 0 && refusal === undefined && <Empty>The log is empty.</Empty>}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls, by keys too */}
       <div class="lines" ref={box} onScroll={onScroll} tabIndex={0} role="log" aria-live="off">
-        {shown.map(({ key, taskId: writer, atMs, isError, text }) => (
+        {shown.map(({ key, taskId: writer, formerName, atMs, isError, text }) => (
           <div key={key} class={isError ? 'error' : ''}>
             {atMs > 0 && (
               <time title={new Date(atMs).toISOString()}>{new Date(atMs).toLocaleTimeString()}</time>
             )}
-            {taskId === '' && writer !== '' && <span class="writer">{nameOf(writer)}</span>}
+            {taskId === '' && writer !== '' && <span class="writer">{formerName ?? nameOf(writer)}</span>}
             <span class="text">{text}</span>
           </div>
         ))}
