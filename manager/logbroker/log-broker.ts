@@ -167,7 +167,11 @@ function requirePart(state: BrokerState, id: string, nodeId: string) {
 }
 
 function accept(state: BrokerState, query: LogQuery, part: LogPart, request: PublishLogsRequest): void {
-  const { tasks } = state.store.view();
+  const { tasks, nodes } = state.store.view();
+  if (request.problem !== undefined) {
+    const name = nodes.get(part.nodeId)?.description?.hostname ?? part.nodeId;
+    warn(query, `lines of node ${name} are missing: ${request.problem}`);
+  }
   for (const line of request.lines) {
     if (part.isKept && !tasks.has(line.taskId) && query.request.selector.serviceIds.includes(line.serviceId))
       part.lines.push({ ...line, nodeId: part.nodeId });

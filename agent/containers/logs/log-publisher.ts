@@ -131,9 +131,13 @@ async function* publishRequests(
     if (missing.includes(log.taskId)) sources.push(keptLines(reading, [log]));
   if (kept !== undefined) sources.push(...(await keptSources(reading, kept)));
   const merged = mergeByTime(sources, options.follow, clock);
-  for await (const lines of options.follow ? merged : withSignsOfLife(merged, clock, () => batches)) {
-    if (signal.aborted) return;
-    yield { subscriptionId, lines, done: false };
+  try {
+    for await (const lines of options.follow ? merged : withSignsOfLife(merged, clock, () => batches)) {
+      if (signal.aborted) return;
+      yield { subscriptionId, lines, done: false };
+    }
+  } catch (thrown) {
+    return yield { subscriptionId, lines: [], done: true, problem: describeError(thrown) };
   }
   yield { subscriptionId, lines: [], done: true };
 }

@@ -426,7 +426,7 @@ function warningOf({ all, volumes, filters }: PruneOptions): string {
     ...(volumes ? ['all anonymous volumes not used by at least one container'] : []),
     all ? 'all images without at least one container associated to them' : 'all dangling images',
     all ? 'all build cache' : 'unused build cache',
-    'the kept logs of earlier tasks',
+    ...(filters.every((filter) => filter.startsWith('until=')) ? ['the kept logs of earlier tasks'] : []),
   ];
   const list = (lines: readonly string[]) => lines.map((line) => `  - ${line}\n`).join('');
   const filtered =

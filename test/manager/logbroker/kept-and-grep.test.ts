@@ -75,6 +75,16 @@ describe('the broker of logs', () => {
     assert.deepEqual(seen, ['searches', old, AWAY]);
   });
 
+  it('says why a node could not read its logs', async () => {
+    const { broker, asked, seen, ended } = await read({ grep: 'boom' });
+    const requests = async function* () {
+      yield { subscriptionId: asked.get('new')?.id ?? '', lines: [], done: true, problem: 'I/O error' };
+    };
+    await broker.publish(requests(), { nodeId: 'new', signal: new AbortController().signal });
+    await ended;
+    assert.equal(seen.at(-1), 'lines of node new are missing: I/O error');
+  });
+
   it('refuses patterns that are invalid, long or complex', async () => {
     await assert.rejects((await read({ grep: 'a(' })).ended, /invalid pattern "a\(" for --grep/);
     await assert.rejects((await read({ grep: 'a'.repeat(1_001) })).ended, /the limit is 1000/);

@@ -34,7 +34,8 @@ function fullNode() {
     },
     control: { listNetworks: async () => ({ networks: [] }) },
     images: {
-      prune: async ({ all, images }: PruneImagesRequest) => {
+      prune: async ({ all, images, keptLogs }: PruneImagesRequest) => {
+        if (keptLogs) return { untagged: [], deleted: ['web t1'], reclaimedBytes: 1_000 };
         asked.push(`${images ? 'images' : 'builds'} ${all}`);
         return { untagged: images ? ['web:1'] : [], deleted: ['sha256:1'], reclaimedBytes: 3_000 };
       },
@@ -52,7 +53,7 @@ describe('skep system prune', () => {
         stdout,
         `Deleted Containers:\n${CONTAINER_ID}\n\nDeleted Networks:\nfront\n\nDeleted Volumes:\nf00d\n\n` +
           'Deleted Images:\nuntagged: web:1\ndeleted: sha256:1\n\nDeleted build cache objects:\nsha256:1\n\n' +
-          'Total reclaimed space: 9kB\n',
+          'Deleted Logs:\nweb t1\n\nTotal reclaimed space: 10kB\n',
         stderr,
       );
     });
