@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 
-import { hostPaths } from '../../playground/core/names.ts';
 import { execInHost } from '../../playground/playground.ts';
 import { duringSuite } from '../harness/during-suite.ts';
 import { bringUp, eventually, requireSkep, skep, skip } from './test-cluster.ts';
@@ -125,7 +124,7 @@ describe('the log driver of a service', { skip }, () => {
       (await skep(cluster, HOST, 'service', 'logs', '--grep', '(', 'loop')).stderr,
       /invalid pattern/,
     );
-    const docker = ['docker', '-H', `unix://${hostPaths(cluster.name, HOST).run}/docker.sock`];
+    const docker = ['docker', '-H', 'unix:///run/skep/docker.sock'];
     const shown = await execInHost(cluster.name, HOST, [...docker, 'service', 'logs', 'loop']);
     assert.ok(shown.exitCode === 0 && shown.stdout.includes(line), JSON.stringify(shown));
     await manage('service', 'rm', 'loop');
