@@ -1,3 +1,4 @@
+import type { BuildRecord } from '../lib/domain/objects.ts';
 import { SkepError } from '../lib/errors.ts';
 import {
   auditCalls,
@@ -84,6 +85,8 @@ export interface Context extends NodeClients {
   readonly checkout?: string;
   /** Gets the warnings about stack files, which are printed too. */
   readonly onWarning?: (text: string) => void;
+  /** Gets the output of each build that has succeeded. */
+  readonly onBuilt?: (imageId: string, build: BuildRecord) => void;
 }
 
 /** Returns the path in `unix:///run/x`. Rejects plain TCP, which does not identify the calling user. */

@@ -2,7 +2,7 @@
 // `all`, then sends changes, and answers calls. A page that reads too slowly gets `all` again, which replaces its
 // state.
 
-import type { Right } from '../lib/domain/objects.ts';
+import type { Problem, Right } from '../lib/domain/objects.ts';
 
 export const LIVE_PATH = '/live';
 /** `POST` ends the session. */
@@ -39,6 +39,9 @@ export interface NodeRow {
   readonly labels: Readonly<Record<string, string>>;
 }
 
+/** Why a service does not run the version that was last deployed, or why that deploy is incomplete. */
+export type Setback = 'before-failed' | 'after-failed' | 'paused' | 'withdrawn';
+
 export interface ServiceRow {
   readonly id: string;
   /** The version of the stored service. Update calls must pass this version. */
@@ -52,6 +55,15 @@ export interface ServiceRow {
   readonly desired: number;
   /** The number of running tasks that an update still has to replace; absent = none. */
   readonly outdated?: number;
+  /** The `version` and the image of those tasks; absent = none. */
+  readonly outdatedVersions?: readonly { readonly version: number; readonly image: string }[];
+  readonly setback?: Setback;
+  /** Set while the command before the deploy has not ended. */
+  readonly awaitsCommand?: true;
+  /** Only while a new version runs beside the old one. `share` is its percentage of the traffic. */
+  readonly release?: { readonly kind: 'canary' | 'blue-green'; readonly share: number };
+  /** Only with autoscaling. */
+  readonly autoscale?: { readonly minReplicas: number; readonly maxReplicas: number };
   /** Only for jobs. */
   readonly completed?: number;
   /** As `service ls` shows them: `*:80->8080/tcp`. */
@@ -76,6 +88,8 @@ export interface ServiceRow {
     readonly isSuspended: boolean;
     /** The result of the last run: `failed (3)`; empty before the first one. */
     readonly last: string;
+    /** Set if the last run that has ended has failed. */
+    readonly hasFailed?: true;
   };
 }
 
@@ -90,6 +104,9 @@ export interface TaskRow {
   readonly state: string;
   readonly desiredState: string;
   readonly sinceMs: number;
+  /** The `specVersion` of the task. */
+  readonly version: number;
+  readonly image: string;
   /** Why the task failed or what it waits for; otherwise empty. */
   readonly message: string;
   readonly health?: 'starting' | 'healthy' | 'failing' | 'unhealthy';
@@ -114,6 +131,12 @@ export interface FileRow {
   readonly updatedAtMs: number;
   /** The number of the current version. */
   readonly number: number;
+}
+
+export interface ProblemRow {
+  readonly problem: Problem;
+  /** Absent = no silence covers it. */
+  readonly silencedUntilMs?: number;
 }
 
 /** The tables that the manager keeps up to date on the page. */
@@ -147,6 +170,8 @@ export type ServerMessage =
       /** The IDs of removed rows. */
       readonly gone: Partial<Readonly<Record<TableName, readonly string[]>>>;
     }
+  /** The list of `skep alert ls`, whenever it changes. Absent = the manager cannot tell it now. */
+  | { readonly kind: 'problems'; readonly problems?: readonly ProblemRow[] }
   | { readonly kind: 'answer'; readonly call: number; readonly value: unknown }
   /** One message of a stream, which ends with `end` or `refused`. */
   | { readonly kind: 'item'; readonly call: number; readonly value: unknown }

@@ -117,6 +117,7 @@ export function formatRevisions(
       cell: ({ askedAtMs }) => (askedAtMs === 0 ? '' : new Date(askedAtMs).toISOString()),
     },
     { title: 'CURRENT', field: 'Current', cell: ({ current }) => String(current) },
+    { title: 'COMMIT', field: 'Commit', cell: ({ commit = '' }) => commit },
   ];
   const rows = revisions.toReversed();
   return formatList(forTable ? columns : [...columns, ...templateColumns], rows, choices, ({ number }) =>

@@ -19,7 +19,13 @@ const MENU = [
   ['events', 'Events'],
 ] as const;
 
-const ADMIN_MENU = [...MENU, ['users', 'Users'], ['tokens', 'Tokens'], ['audit', 'Audit log']] as const;
+const ADMIN_MENU = [
+  ...MENU,
+  ['backups', 'Backups'],
+  ['users', 'Users'],
+  ['tokens', 'Tokens'],
+  ['audit', 'Audit log'],
+] as const;
 
 /** Loads all views except the map, after the map is visible. */
 const fetchViews = () => import('./views/all-views.tsx');

@@ -117,6 +117,17 @@ export interface PageCalls {
   close(): void;
 }
 
+/** Asks through the gate, so that the visitor gets what `skep alert ls` would show. */
+export async function listProblemsFor({
+  services,
+  caller,
+  peerAddress,
+}: Omit<PageCallsOptions, 'send' | 'clock'>) {
+  const { signal } = new AbortController();
+  const call = createCall(caller, { peerCertificate: null, peerAddress, signal, header: () => undefined });
+  return (await services.control.listProblems({}, call)).problems;
+}
+
 function readClientMessage(text: string): ClientMessage {
   const message: Partial<ClientMessage> | null = tryOr(() => JSON.parse(text), null);
   const isKnown = message?.kind === 'call' || message?.kind === 'say' || message?.kind === 'cancel';

@@ -21,7 +21,8 @@ import {
 } from './core/live-tables.ts';
 import type { Visitor } from './core/sessions.ts';
 import { callerOnPage } from './core/sessions.ts';
-import { createPageCalls, type PageServices } from './page-calls.ts';
+import { createPageCalls, listProblemsFor, type PageServices } from './page-calls.ts';
+import { createProblemFeed, type ProblemFeed } from './problem-feed.ts';
 
 const MAX_PAGES = 200;
 /** WebSocket close codes after which the page may reconnect: its manager or rights change, or too many are open. */
@@ -34,6 +35,7 @@ interface PageConnection {
   readonly currentVisitor: () => Visitor | undefined;
   readonly store: Store;
   readonly hub: PageHub;
+  readonly feed: ProblemFeed;
   /** The caller when the page connected. */
   readonly caller: Caller;
 }
@@ -69,6 +71,12 @@ export function createPageConnections(options: {
     const same = [...pageConnections].find((one) => one.store === store && scopeOf(one.caller) === scope);
     return same?.hub ?? createPageHub(store, clock, caller);
   };
+  // Pages that see the same rows may still differ in the causes that they may read.
+  const feedOf = (store: Store, caller: Caller): ProblemFeed => {
+    const isSame = (one: PageConnection) =>
+      one.store === store && rightsText(one.caller) === rightsText(caller);
+    return [...pageConnections].find(isSame)?.feed ?? createProblemFeed(store, clock);
+  };
   const check = ({ page, currentVisitor, store, caller }: PageConnection): void => {
     const visitor = currentVisitor();
     if (visitor === undefined) page.close(SESSION_ENDED, 'the session is over');
@@ -90,7 +98,7 @@ export function createPageConnections(options: {
       const caller: Caller = { ...callerOnPage(visitor, peerAddress), nodeId };
       // The live tables come from the store and not from a handler.
       if (!hasPermission(caller, 'view')) return socket.close(SESSION_ENDED, 'you may not view this swarm');
-      const hub = hubOf(store, caller);
+      const [hub, feed] = [hubOf(store, caller), feedOf(store, caller)];
       const unwatch = store.watch((changes) => {
         if (mayAffect(changes, 'cluster')) check(connection);
       });
@@ -106,6 +114,7 @@ export function createPageConnections(options: {
           nowMs: clock.nowMs(),
         },
         hub,
+        feed,
         services,
         peerAddress,
         clock,
@@ -114,7 +123,7 @@ export function createPageConnections(options: {
           pageConnections.delete(connection);
         },
       });
-      const connection: PageConnection = { page, currentVisitor, store, hub, caller };
+      const connection: PageConnection = { page, currentVisitor, store, hub, feed, caller };
       pageConnections.add(connection);
     },
     /** Closes the connections whose session, rights or manager have changed, or whose browser no longer responds. */
@@ -135,6 +144,7 @@ interface OpenPageOptions {
   readonly caller: Caller;
   readonly hello: Extract<ServerMessage, { readonly kind: 'hello' }>;
   readonly hub: PageHub;
+  readonly feed: ProblemFeed;
   readonly services: PageServices;
   readonly peerAddress: string;
   readonly clock: Clock;
@@ -145,7 +155,7 @@ type OpenPage = ReturnType<typeof openPage>;
 
 /** Serves the page behind a socket until either side closes it. */
 function openPage(socket: WebSocket, options: OpenPageOptions) {
-  const { caller, hello, hub, services, peerAddress, clock, onClosed } = options;
+  const { caller, hello, hub, feed, services, peerAddress, clock, onClosed } = options;
   let lastMessageAtMs = clock.nowMs();
   let lastPingAtMs = lastMessageAtMs;
   const sendText = (text: Buffer | string, onSent: () => void): void =>
@@ -167,7 +177,12 @@ function openPage(socket: WebSocket, options: OpenPageOptions) {
     }
   });
   void send(JSON.stringify(hello));
-  const leave = hub.add(sendText);
+  const leaveHub = hub.add(sendText);
+  const leaveFeed = feed.add({ list: () => listProblemsFor(options), send: (text) => void send(text) });
+  const leave = (): void => {
+    leaveHub();
+    leaveFeed();
+  };
   socket.once('close', () => {
     leave();
     calls.close();

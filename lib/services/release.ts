@@ -70,9 +70,12 @@ export function newTasksOf(release: Pick<Release, 'policy' | 'step'>, replicas: 
 /** Advances the release to its next step, or with `toEnd` to its last step. The step begins by starting its tasks. */
 export function withNextStep(release: Release, nowMs: number, toEnd = false): Release {
   if (release.state === 'keeping') return { ...release, state: 'finishing', sinceMs: nowMs };
-  const { numbers: _ofThisStep, ...others } = release;
+  const { numbers, ...others } = release;
   const step = toEnd ? stepsOf(release.policy) : release.step + 1;
-  return { ...others, state: 'starting', sinceMs: nowMs, step };
+  const next: Release = { ...others, state: 'starting', sinceMs: nowMs, step };
+  if (release.state !== 'watching') return next;
+  const ended = { share: release.share, endedAtMs: nowMs, ...(numbers && { numbers }) };
+  return { ...next, endedSteps: { items: [...(release.endedSteps?.items ?? []), ended] } };
 }
 
 /** Withdraws a release: the old version keeps the current number of replicas, and gets all the traffic at once. */
@@ -146,7 +149,7 @@ export function judgeNumbers(policy: ReleasePolicy, numbers: ReleaseNumbers | un
 }
 
 /** Returns the share of successful answers in percent, rounded down so that 100 means all. */
-export function successRateOf({ requests, errors }: ReleaseNumbers): number {
+export function successRateOf({ requests, errors }: Pick<ReleaseNumbers, 'requests' | 'errors'>): number {
   return requests === 0 ? 100 : Math.floor((1_000 * (requests - errors)) / requests) / 10;
 }
 

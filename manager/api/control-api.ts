@@ -55,6 +55,7 @@ import {
   updateServiceRule,
 } from './core/service-rules.ts';
 import { listServices } from './core/service-status.ts';
+import { shownStackRepository } from './core/stack-repository.ts';
 import { deployStackSteps, removeStackRule } from './core/stack-rules.ts';
 import { filesOfStack, type StackAnswers } from './core/stack-services.ts';
 import { ingressSpecWarnings } from './core/swarm-ingress-rules.ts';
@@ -173,7 +174,10 @@ function apiCalls(dependencies: ControlApiDependencies) {
     checkPlan,
     defer = setImmediate,
   } = dependencies;
-  const context = (author = '') => ({ nowMs: nowMs(), newId, author });
+  const context = (author = '', { commit, build, services }: DeploySource = {}): RuleContext => ({
+    ...{ nowMs: nowMs(), newId, author, commit },
+    buildOf: (name) => build ?? services?.find(({ spec }) => spec.name === name)?.build,
+  });
   const asStored = (service: Service) => withoutLogin(store.view().services.get(service.id) ?? service);
   const changeService = async (message: string, rule: Rule<ServiceResponse>, login?: RegistryLogin) => {
     const logins = login && checkPlan === undefined ? loginsOf(store.view()) : undefined;
@@ -235,7 +239,7 @@ function apiCalls(dependencies: ControlApiDependencies) {
       log('info', 'Removed a network.', { networkId: network.id, name: network.spec.name });
       return {};
     },
-    listStacks: async () => ({ stacks: listStacks(store.view()) }),
+    listStacks: async ({ withEmpty = false } = {}) => ({ stacks: listStacks(store.view(), withEmpty) }),
     removeStack: async ({ reference: name }) => {
       const response = await commit(store, (view) => removeStackRule(view, context(), name));
       log('info', 'Removing a stack.', { name });
@@ -259,15 +263,15 @@ function apiCalls(dependencies: ControlApiDependencies) {
 
   return {
     ...calls,
-    createService: async (spec: ServiceSpec, extras?: ServiceExtras) => {
+    createService: async (spec: ServiceSpec, extras?: ServiceExtras, source?: DeploySource) => {
       const rule: Rule<ServiceResponse> = (view) =>
-        createServiceRule(view, context(extras?.author), spec, extras);
+        createServiceRule(view, context(extras?.author, source), spec, extras);
       return changeService('Created a service.', rule, extras?.registryLogin);
     },
     /** `answers` are the results of looking up the images. For `author`, see RuleContext. */
     updateService: async (request: UpdateServiceRequest, answers?: ImageAnswers, author?: string) => {
       const rule: Rule<ServiceResponse> = (view) =>
-        updateServiceRule(view, context(author), request, answers);
+        updateServiceRule(view, context(author, request), request, answers);
       const message = request.rollback ? 'Rolled back a service.' : 'Updated a service.';
       return changeService(message, rule, request.registryLogin);
     },
@@ -277,7 +281,7 @@ function apiCalls(dependencies: ControlApiDependencies) {
       changeService('Rolled back a service.', (view) => rollBackServiceRule(view, context(author), request)),
     /** `answers` are the results of looking up the stack's images in their registries. */
     deployStack: async (request: DeployStackRequest, answers: StackAnswers, author: string) => {
-      const rule = (view: StoreView) => deployStackSteps(view, context(author), request, answers);
+      const rule = (view: StoreView) => deployStackSteps(view, context(author, request), request, answers);
       const withLogins = request.services.filter(({ registryLogin }) => registryLogin !== undefined);
       const logins = withLogins.length === 0 || checkPlan !== undefined ? undefined : loginsOf(store.view());
       const response = await commitInSteps(store, rule, defer);
@@ -407,8 +411,12 @@ function removalObstacle(
   return '';
 }
 
+/** What a request says about the origin of its images. */
+type DeploySource = Pick<UpdateServiceRequest, 'commit' | 'build'> &
+  Partial<Pick<DeployStackRequest, 'services'>>;
+
 /** Returns every stack by name, including those known only by their label, as created by Docker's tools. */
-function listStacks(view: StoreView): readonly StackSummary[] {
+function listStacks(view: StoreView, withEmpty: boolean): readonly StackSummary[] {
   const stacks = new Map<string, { services: number; networks: number }>();
   const countsOf = (name: string) => {
     const counts = stacks.get(name) ?? { services: 0, networks: 0 };
@@ -425,13 +433,22 @@ function listStacks(view: StoreView): readonly StackSummary[] {
   }
   const stored = new Map([...view.stacks.values()].map((stack) => [stack.name, stack]));
   for (const name of stored.keys()) countsOf(name);
+  const repositories = new Map([...view.repositories.values()].map((one) => [one.spec.name, one]));
+  if (withEmpty) for (const name of repositories.keys()) countsOf(name);
   return [...stacks]
     .sort(([left], [right]) => (left < right ? -1 : 1))
     .map(([name, counts]) => {
       const stack = stored.get(name);
       const removing = stack?.removing === true;
       const obstacle = stack === undefined ? '' : removalObstacle(view, stack);
-      return { name, ...counts, removing, waitsFor: obstacle };
+      const repository = repositories.get(name);
+      return {
+        name,
+        ...counts,
+        removing,
+        waitsFor: obstacle,
+        ...(repository && { repository: shownStackRepository(repository) }),
+      };
     });
 }
 

@@ -1,4 +1,4 @@
-import type { Change } from '../../lib/domain/objects.ts';
+import type { BuildRecord, Change } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import type { StoreView } from '../store/store.ts';
 
@@ -24,6 +24,10 @@ export interface RuleContext {
   readonly newId: () => string;
   /** The name of the node that sent the request, if known. */
   readonly author?: string;
+  /** The git commit that the request deploys. */
+  readonly commit?: string | undefined;
+  /** Returns the build that the client made for the service with this name. */
+  readonly buildOf?: (name: string) => BuildRecord | undefined;
   /** True for one of the services of a stack, whose sites are compared after the last one. */
   readonly isInStack?: boolean;
 }

@@ -151,12 +151,16 @@ function handlersOver(options: HandlerParts): Control {
     createService: async (request, call) => {
       const answers = await answersForRequest(store, resolve, request, call.signal);
       const { registryLogin, writtenForm } = request;
-      return api.createService(request.spec, {
-        registryLogin,
-        writtenForm,
-        ...answers,
-        author: by(call, request.commit),
-      });
+      return api.createService(
+        request.spec,
+        {
+          registryLogin,
+          writtenForm,
+          ...answers,
+          author: by(call, request.commit),
+        },
+        request,
+      );
     },
     updateService: async (request, call) => {
       const answers = await answersForRequest(store, resolve, request, call.signal);

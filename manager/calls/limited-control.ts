@@ -25,6 +25,7 @@ import type {
   FileRequest,
   ObjectRequest,
   PlanResponse,
+  ServiceRevision,
   UpdateServiceRequest,
 } from '../../proto/messages.ts';
 import type { Call, Handlers } from '../../proto/method.ts';
@@ -138,8 +139,6 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
   return {
     getService: (request, call) => visible().getService(find.seenService(request), call),
     listServices: (request, call) => visible().listServices(request, call),
-    listRevisions: (request, call) => visible().listRevisions(find.seenService(request), call),
-    getRevision: (request, call) => visible().getRevision(find.seenService(request), call),
     listTasks: (request, call) => {
       for (const reference of request.serviceReferences) find.seenService({ reference });
       return visible().listTasks(request, call);
@@ -160,7 +159,17 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
         requireAbility(caller, 'deploy', { stack: stackOf(file) }, `read the config "${file.spec.name}"`);
       return visible().getFile(request, call);
     },
-    listStacks: (request, call) => visible().listStacks(request, call),
+    listStacks: async (request, call) => {
+      const { stacks } = await visible().listStacks(request, call);
+      // The message of a repository can quote its files, and the output of a build.
+      return {
+        stacks: stacks.map((stack) =>
+          stack.repository === undefined || may(caller, 'deploy', { stack: stack.name })
+            ? stack
+            : { ...stack, repository: { ...stack.repository, message: '' } },
+        ),
+      };
+    },
     getCluster: (request, call) => visible().getCluster(request, call),
     getRootRotation: (request, call) => checked().getRootRotation(request, call),
     listShares: (request, call) => checked().listShares(request, call),
@@ -195,6 +204,26 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
           .filter(({ id }) => own.has(id))
           .map((one) => ({ ...one, services: one.services.filter(isSeen) })),
       };
+    },
+  } satisfies Partial<Control>;
+}
+
+function limitedRevisions({ caller, view, visible }: LimitedCall, find: Finders) {
+  /** The output of a build can contain its arguments, which are no part of the service. */
+  const shown = ({ reference }: ObjectRequest, revision: ServiceRevision): ServiceRevision => {
+    const { build } = revision;
+    const mayRead = may(caller, 'deploy', placeOfService(view(), findService(view(), reference)));
+    return build === undefined || mayRead ? revision : { ...revision, build: { ...build, log: '' } };
+  };
+  return {
+    listRevisions: async (request, call) => {
+      const seen = find.seenService(request);
+      const { revisions } = await visible().listRevisions(seen, call);
+      return { revisions: revisions.map((revision) => shown(seen, revision)) };
+    },
+    getRevision: async (request, call) => {
+      const seen = find.seenService(request);
+      return shown(seen, await visible().getRevision(seen, call));
     },
   } satisfies Partial<Control>;
 }
@@ -338,6 +367,7 @@ export function limitedControl(limited: LimitedCall): Partial<Control> {
   const find = createFinders(limited);
   return {
     ...limitedReads(limited, find),
+    ...limitedRevisions(limited, find),
     ...limitedStreams(limited, find),
     ...limitedServiceChanges(limited, find),
     ...limitedStackChanges(limited, find),

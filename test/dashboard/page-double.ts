@@ -62,6 +62,7 @@ export async function servePage(
     const cluster = { cluster: 'default', nodeId, version: '0.1.0', nowMs: Date.now() };
     send(socket, { kind: 'hello', rights: [{ role }], user: 'ann', ...cluster });
     send(socket, { kind: 'all', tables });
+    send(socket, { kind: 'problems', problems: [] });
     socket.on('message', (data) => {
       const message: ClientMessage = JSON.parse(String(data));
       if (message.kind !== 'call') return;

@@ -24,7 +24,7 @@ export function taskRow(service: string, slot: number, node: string, fields: Par
   return {
     ...{ id: `${service}-${slot}`, serviceId: `service-${service}`, slot },
     ...{ nodeId: node === '' ? '' : `node-${node}`, state: 'RUNNING', desiredState: 'RUNNING' },
-    ...{ sinceMs: 1_700_000_000_000, message: '' },
+    ...{ sinceMs: 1_700_000_000_000, message: '', version: 1, image: 'web:1' },
     ...fields,
   };
 }

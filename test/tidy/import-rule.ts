@@ -53,6 +53,7 @@ function allowedImports(filePath: string): readonly string[] | undefined {
           'manager/store/',
           'manager/api/core/',
           'manager/access/core/',
+          'manager/operations/alerts/core/',
           'manager/ca/',
           'dashboard/protocol.ts',
           'dashboard/server/',

@@ -1,5 +1,6 @@
 import type { RegistryLogin } from '../../../lib/domain/image.ts';
 import { describeError, SkepError } from '../../../lib/errors.ts';
+import { boundedBuild } from '../../../lib/services/build-record.ts';
 import type { BuildHeader, BuildInput, BuildMessage } from '../../../proto/messages.ts';
 import type { Context, Terminal } from '../../context.ts';
 import { drawBuild, plainLines } from '../../format/build-view.ts';
@@ -63,6 +64,12 @@ async function sendBuild(
   kind: 'plain' | 'tty' | 'quiet',
 ): Promise<NonNullable<BuildMessage['result']>> {
   const output = createBuildOutput(context.terminal, kind);
+  const startedAtMs = context.terminal.nowMs();
+  let record = { durationMs: 0, log: '', isCut: false };
+  const writeError = (text: string) => {
+    record = boundedBuild({ ...record, log: record.log + text });
+  };
+  const recorded = context.onBuilt && plainOutput({ ...context.terminal, writeError });
   let result: BuildMessage['result'];
   let isDone = false;
   let sendContext: () => void = () => undefined;
@@ -75,6 +82,7 @@ async function sendBuild(
       for await (const message of context.images().build(inputs, { signal })) {
         if (message.contextWanted === true) sendContext();
         output.show(message);
+        recorded?.show(message);
         result = message.result ?? result;
       }
     });
@@ -83,6 +91,7 @@ async function sendBuild(
     output.finish(!isDone);
   }
   if (result === undefined) throw new SkepError('INTERNAL', 'the build finished without a result');
+  context.onBuilt?.(result.imageId, { ...record, durationMs: context.terminal.nowMs() - startedAtMs });
   return result;
 }
 

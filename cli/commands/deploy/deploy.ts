@@ -1,6 +1,6 @@
 import { readdir, writeFile } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
-import type { Service } from '../../../lib/domain/objects.ts';
+import type { BuildRecord, Service } from '../../../lib/domain/objects.ts';
 import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import { ingressOf, urlOf } from '../../../lib/ingress/ingress.ts';
 import { versionOfRange } from '../../../lib/network/port-access.ts';
@@ -8,7 +8,7 @@ import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { hasPort } from '../../../lib/settings/route-text.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { pathExists } from '../../../platform/files.ts';
-import type { Context } from '../../context.ts';
+import type { Context, ControlClient } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { openBuildSource } from '../builder/build-context.ts';
@@ -202,6 +202,20 @@ async function rollOut(
   });
 }
 
+/** Returns a context whose changes of a service tell the managers about the build of its image. */
+function withBuild(context: Context, build: BuildRecord | undefined): Context {
+  if (build === undefined) return context;
+  const control = (): ControlClient => {
+    const client = context.control();
+    return {
+      ...client,
+      createService: (request, options) => client.createService({ ...request, build }, options),
+      updateService: (request, options) => client.updateService({ ...request, build }, options),
+    };
+  };
+  return { ...context, control };
+}
+
 async function deployDockerfile(
   context: Context,
   folder: string,
@@ -226,9 +240,10 @@ async function deployDockerfile(
     ...(await withVariablesOfFiles(context, options.serviceFlags ?? {}, environmentFiles)),
     ...(before === undefined && stack !== undefined ? { label: [`${STACK_LABEL}=${stack}`] } : {}),
   };
-  await buildFolder(context, folder, name, isQuiet);
+  const builds: BuildRecord[] = [];
+  await buildFolder({ ...context, onBuilt: (_, build) => builds.push(build) }, folder, name, isQuiet);
   await withOutputOfFailure(context, before, (check) =>
-    rollOut(context, name, before, { ...options, serviceFlags }, check),
+    rollOut(withBuild(context, builds[0]), name, before, { ...options, serviceFlags }, check),
   );
   const service = await findService(context, name);
   if (service !== undefined) await printAddresses(context, service);

@@ -1,5 +1,5 @@
 import { relative } from 'node:path';
-import type { FileReferences, ServiceSpec } from '../../../lib/domain/objects.ts';
+import type { BuildRecord, FileReferences, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import type { DataDifference } from '../../../lib/same-data.ts';
 import { shownDifferences } from '../../../lib/services/shown-differences.ts';
@@ -124,6 +124,18 @@ export function requireNoFolders(root: string, { services }: DesiredStack): void
   }
 }
 
+/** Adds to each service the build of its image. `builds` are by the ID of their image. */
+function withBuilds(
+  request: DeployStackRequest,
+  builds: ReadonlyMap<string, BuildRecord>,
+): DeployStackRequest {
+  const services = request.services.map((service) => {
+    const build = builds.get(mainContainerOf(service.spec.task).imageId ?? '');
+    return build === undefined ? service : { ...service, build };
+  });
+  return { ...request, services };
+}
+
 /** Deploys a stack, and waits until it runs. */
 export async function deployStack(
   context: Context,
@@ -131,9 +143,11 @@ export async function deployStack(
   options: DeployStackOptions,
 ): Promise<void> {
   const { terminal } = context;
-  const stack = await withBuiltImages(context, options, await loadStack(context, name, options));
+  const builds = new Map<string, BuildRecord>();
+  const building: Context = { ...context, onBuilt: (imageId, build) => builds.set(imageId, build) };
+  const stack = await withBuiltImages(building, options, await loadStack(context, name, options));
   const { parts, warnings } = await sendStack(context, options, stack, (request) =>
-    context.control().deployStack(request, SERVICE_CALL),
+    context.control().deployStack(withBuilds(request, builds), SERVICE_CALL),
   );
   const checkTime = deadlineOf(context, options.waitTimeoutMs);
   for (const warning of warnings) {

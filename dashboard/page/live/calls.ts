@@ -1,8 +1,9 @@
-import type { Network, Node, Service, Task, Volume } from '../../../lib/domain/objects.ts';
+import type { Network, Node, Repository, Service, Task, Volume } from '../../../lib/domain/objects.ts';
 import type {
   AddUserRequest,
   AuditPage,
   AuditQuery,
+  BackupReference,
   ContainerStatsMessage,
   ContainerStatsRequest,
   CreateClusterVolumeRequest,
@@ -20,10 +21,12 @@ import type {
   HeldNetworks,
   HeldVolumes,
   InspectContainerRequest,
+  ListBackupsResponse,
   ListCertificatesResponse,
   ListClusterVolumesResponse,
   ListGrantsResponse,
   ListRevisionsResponse,
+  ListStacksRequest,
   ListStacksResponse,
   ListTokensResponse,
   ListUsersResponse,
@@ -39,14 +42,17 @@ import type {
   PlanResponse,
   PromoteServiceRequest,
   RemoveRequest,
+  RestoreBackupRequest,
   RevisionRequest,
   RollBackServiceRequest,
   ServiceConnectionsMessage,
   ServiceResponse,
   ServiceRevision,
+  StoredBackupList,
   StoredFile,
   StreamInput,
   StreamOutput,
+  SuspendRepositoryRequest,
   SuspendServiceRequest,
   TaskExplanation,
   UpdateFileRequest,
@@ -54,6 +60,7 @@ import type {
   UpdateNodeRequest,
   UpdateServiceRequest,
   UserSummary,
+  VolumeProgress,
 } from '../../../proto/generated/skep.js';
 
 /** A message in JSON, with bytes in base64. */
@@ -82,7 +89,10 @@ export interface Calls {
   nodeNetworks: [ObjectRequest, HeldNetworks];
   nodeDisk: [ObjectRequest, HeldDisk];
   nodeLoad: [ObjectRequest, MachineLoad];
-  listStacks: [Nothing, ListStacksResponse];
+  listStacks: [ListStacksRequest, ListStacksResponse];
+  syncRepository: [ObjectRequest, Repository];
+  suspendRepository: [SuspendRepositoryRequest, Repository];
+  listBackups: [Nothing, ListBackupsResponse];
   listCertificates: [Nothing, ListCertificatesResponse];
   planChange: [PlanRequest, PlanResponse];
   planRollBack: [RollBackServiceRequest, PlanResponse];
@@ -123,6 +133,8 @@ export interface Calls {
 /** The streaming methods, each as `[request, response]`. */
 export interface Streams {
   serviceConnections: [ObjectRequest, ServiceConnectionsMessage];
+  listStoredBackups: [BackupReference, StoredBackupList];
+  restoreBackup: [Partial<RestoreBackupRequest>, VolumeProgress];
   events: [EventsRequest, EventsMessage];
   logs: [LogsRequest, LogsMessage];
   stats: [ContainerStatsRequest, ContainerStatsMessage];

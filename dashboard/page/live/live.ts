@@ -1,7 +1,7 @@
 import { createContext } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
 import { type Holder, isLimited } from '../../../lib/access/rights.ts';
-import type { ServerMessage } from '../../protocol.ts';
+import type { ProblemRow, ServerMessage } from '../../protocol.ts';
 import { applyMessage, type Cluster, EMPTY_CLUSTER } from '../state/cluster.ts';
 import { groupTasks, NO_GROUPS, type TaskGroups } from '../state/task-groups.ts';
 import { type Connection, type ConnectionStatus, openConnection, Refusal } from './connection.ts';
@@ -17,6 +17,8 @@ export interface Live {
   readonly isLoaded: boolean;
   readonly cluster: Cluster;
   readonly groups: TaskGroups;
+  /** Undefined while the manager has not told them. */
+  readonly problems: readonly ProblemRow[] | undefined;
   readonly connection: Connection;
   /** The rights only decide which buttons are shown. The manager checks each call. */
   readonly visitor: Holder;
@@ -41,6 +43,7 @@ const INITIAL: State = {
   isLoaded: false,
   cluster: EMPTY_CLUSTER,
   groups: NO_GROUPS,
+  problems: undefined,
   visitor: { kind: 'user', name: '' },
   mayOperate: false,
 };
@@ -54,6 +57,7 @@ function withMessage(state: State, message: ServerMessage): State {
     const visitor = { kind: 'user', name: message.user, rights: { items: message.rights } };
     return { ...state, hello: message, visitor, mayOperate: !isLimited(visitor) };
   }
+  if (message.kind === 'problems') return { ...state, problems: message.problems };
   const cluster = applyMessage(state.cluster, message);
   const groups =
     cluster.tasks === state.cluster.tasks ? state.groups : groupTasks(cluster.tasks, state.groups);

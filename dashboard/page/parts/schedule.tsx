@@ -1,14 +1,20 @@
 import { useState } from 'preact/hooks';
-import type { Service } from '../../../lib/domain/objects.ts';
+import type { Service, ServiceRun } from '../../../lib/domain/objects.ts';
 import { runDuration, runReason } from '../../../lib/schedules/run-text.ts';
 import type { ServiceRow } from '../../protocol.ts';
 import { managerNowMs, useLive } from '../live/live.ts';
 import { mayWithService } from '../state/abilities.ts';
+import { hrefOf } from '../state/route.ts';
+import { newestFirst, type Tone } from '../state/task-view.ts';
 import { commandLine } from '../state/wanted.ts';
 import { CallDialog } from './dialog.tsx';
 import { Facts, Table } from './tables.tsx';
+import { State } from './task-signs.tsx';
 
-const timeText = (timeMs: number): string => new Date(timeMs).toLocaleString();
+/** Names the browser's time zone, because a schedule may have another one. */
+export function timeText(timeMs: number): string {
+  return new Date(timeMs).toLocaleString(undefined, { timeZoneName: 'short' });
+}
 
 /** Summarizes a service's schedule, its next run and its last result. */
 export function scheduleLines({ schedule }: ServiceRow): readonly string[] {
@@ -31,26 +37,22 @@ const ACTIONS = {
   },
 };
 
-/** Shows when a service runs and how its last runs ended, with buttons for deployers. */
-export function ScheduleOf({
-  row,
-  service,
-}: {
-  readonly row: ServiceRow;
-  readonly service: Service | undefined;
-}) {
+/** Shows when a service runs, with buttons for deployers. */
+export function ScheduleOf({ row }: { readonly row: ServiceRow }) {
   const { visitor } = useLive();
   const [opened, setOpened] = useState<keyof typeof ACTIONS>();
   if (row.schedule === undefined) return null;
-  const { times, nextAtMs, isSuspended, last } = row.schedule;
-  const runs = (service?.runs?.items ?? []).toReversed();
+  const { times, nextAtMs, isSuspended, last, hasFailed } = row.schedule;
   return (
     <section class="schedule">
       <Facts
         of={[
           ['Schedule', times],
           ['Next run', isSuspended ? 'suspended' : nextAtMs === undefined ? 'never' : timeText(nextAtMs)],
-          ['Last run', last],
+          [
+            'Last run',
+            last !== '' && <span class={hasFailed && last !== 'running' ? 'bad' : ''}>{last}</span>,
+          ],
         ]}
       />
       {mayWithService(visitor, 'deploy', row) && (
@@ -62,22 +64,6 @@ export function ScheduleOf({
             {isSuspended ? 'Resume …' : 'Suspend …'}
           </button>
         </div>
-      )}
-      {runs.length > 0 && (
-        <Table
-          label="Runs"
-          columns={['Planned', 'Duration', 'Result', 'Reason'].map((title) => [title])}
-          rows={runs}
-        >
-          {(run) => (
-            <tr key={run.plannedAtMs}>
-              <th scope="row">{run.manual === true ? 'by hand' : timeText(run.plannedAtMs)}</th>
-              <td>{runDuration(run, managerNowMs())}</td>
-              <td>{run.state}</td>
-              <td>{runReason(run)}</td>
-            </tr>
-          )}
-        </Table>
       )}
       {opened !== undefined && (
         <CallDialog
@@ -95,5 +81,45 @@ export function ScheduleOf({
         </CallDialog>
       )}
     </section>
+  );
+}
+
+const RUN_TONES: Readonly<Record<ServiceRun['state'], Tone>> = {
+  running: 'starting',
+  succeeded: 'running',
+  failed: 'failed',
+  stopped: 'stopping',
+  skipped: 'waiting',
+};
+
+export function Runs({ service }: { readonly service: Service }) {
+  const tasks = useLive().groups.byService.get(service.id)?.toSorted(newestFirst) ?? [];
+  const runs = (service.runs?.items ?? []).toReversed();
+  if (runs.length === 0) return null;
+  return (
+    <Table
+      label="Runs"
+      columns={['Planned', 'Duration', 'Result', 'Reason', 'Output'].map((title) => [title])}
+      rows={runs}
+    >
+      {(run) => {
+        const ofRun = tasks.filter(({ version }) => version === run.specVersion);
+        const task = ofRun.find(({ state }) => run.state === 'failed' && state === 'FAILED') ?? ofRun[0];
+        return (
+          <tr key={run.plannedAtMs}>
+            <th scope="row">
+              {timeText(run.plannedAtMs)}
+              {run.manual === true && <small>by hand</small>}
+            </th>
+            <td>{runDuration(run, managerNowMs())}</td>
+            <td>
+              <State of={{ tone: RUN_TONES[run.state], text: run.state }} />
+            </td>
+            <td class="long">{runReason(run)}</td>
+            <td>{task !== undefined && <a href={hrefOf('tasks', task.id)}>Log</a>}</td>
+          </tr>
+        );
+      }}
+    </Table>
   );
 }

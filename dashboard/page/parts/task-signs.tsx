@@ -1,5 +1,6 @@
-import type { TaskRow } from '../../protocol.ts';
+import type { ServiceRow, TaskRow } from '../../protocol.ts';
 import { useLive } from '../live/live.ts';
+import { imagesOf, isJob, type Standing, standingOf } from '../state/service-state.ts';
 import { stateWord, type Tone, toneOf } from '../state/task-view.ts';
 
 /** A coloured status icon. Without `label` it is hidden from screen readers, because text next to it says the same. */
@@ -20,12 +21,44 @@ export function TaskState({ task }: { readonly task: TaskRow }) {
   );
 }
 
-export function Count({ running, desired }: { readonly running: number; readonly desired: number }) {
+export function State({ of: { tone, text } }: { readonly of: Standing }) {
   return (
-    <span class={`count ${running < desired ? 'short' : ''}`}>
-      <b>{running}</b>
+    <span class={`standing-of ${tone}`}>
+      <Sign tone={tone} /> {text}
+    </span>
+  );
+}
+
+/** Shows the running and the wanted tasks. Tasks beyond those, as during a canary, are counted apart. */
+export function Count({ of: service }: { readonly of: ServiceRow }) {
+  const { running, desired } = service;
+  const shown = isJob(service) ? running : Math.min(running, desired);
+  const tone = standingOf(service)?.tone;
+  const mark =
+    tone === 'failed' ? 'troubled' : running < desired ? 'short' : tone === 'starting' ? 'changing' : '';
+  return (
+    <span class={`count ${mark}`}>
+      <b>{shown}</b>
       <span class="of">/{desired}</span>
+      {running > shown && <span class="of">&nbsp;+{running - shown}</span>}
       <meter min={0} max={Math.max(1, desired)} value={Math.min(running, desired)} aria-hidden="true" />
     </span>
+  );
+}
+
+export function ServiceNote({ of: service }: { readonly of: ServiceRow }) {
+  const standing = standingOf(service);
+  return standing === undefined ? null : (
+    <small class={standing.tone === 'failed' ? 'bad' : ''}>{standing.text}</small>
+  );
+}
+
+export function Images({ of: service }: { readonly of: ServiceRow }) {
+  const { inUse, notRunning } = imagesOf(service);
+  return (
+    <>
+      {inUse.join(', ')}
+      {notRunning !== undefined && <small class="reason">no task runs {notRunning}</small>}
+    </>
   );
 }

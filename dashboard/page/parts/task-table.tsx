@@ -2,6 +2,7 @@ import { useState } from 'preact/hooks';
 import type { TaskRow } from '../../protocol.ts';
 import { useLive } from '../live/live.ts';
 import { hrefOf } from '../state/route.ts';
+import { versionWord } from '../state/service-state.ts';
 import { currentTasks, slotsOf, stateWord, taskLabel, toneOf } from '../state/task-view.ts';
 import { Ago } from './ago.tsx';
 import { type Column, Table } from './tables.tsx';
@@ -19,6 +20,7 @@ interface TaskLineProps {
 function TaskLine({ task, label, isFormer, withNode }: TaskLineProps) {
   const { cluster } = useLive();
   const node = cluster.nodes.get(task.nodeId);
+  const word = versionWord(task, cluster.services.get(task.serviceId));
   return (
     <tr class={isFormer ? 'former' : ''}>
       <th scope="row">
@@ -27,6 +29,9 @@ function TaskLine({ task, label, isFormer, withNode }: TaskLineProps) {
       <td class="long">
         <TaskState task={task} />
         {task.message !== '' && <small class="reason">{task.message}</small>}
+      </td>
+      <td class="long">
+        {task.image} {word !== '' && <span class={`badge ${word}`}>{word}</span>}
       </td>
       <td>
         <Ago ms={toneOf(task, node) === 'lost' ? (node?.downSinceMs ?? task.sinceMs) : task.sinceMs} />
@@ -63,6 +68,7 @@ export function TaskTable({
   const columns: readonly Column<readonly TaskRow[]>[] = [
     ['Task', ([task]) => task && labelOf(task)],
     ['State', ([task]) => task && stateWord(task, cluster.nodes.get(task.nodeId))],
+    ['Version', ([task]) => task?.version],
     ['Since', ([task]) => task?.sinceMs],
     ...(withNode ? [nodeColumn] : []),
   ];

@@ -5,10 +5,12 @@ import { hrefOf } from './route.ts';
 import type { TaskGroups } from './task-groups.ts';
 import { hasEnded, isDesired, newestFirst, slotKey, toneOf } from './task-view.ts';
 
-/** A problem in the list above the cluster map. It is shown as a link (`about`) followed by `sentence`. */
+/** A hint above the cluster map, which appears before the managers count it as a problem. It is shown as a link (`about`) followed by `sentence`. */
 export interface Concern {
   readonly key: string;
   readonly tone: 'failed' | 'sick' | 'waiting';
+  /** The kind of problems that replace it; absent = none. */
+  readonly topic?: 'node' | 'tasks' | 'update' | undefined;
   readonly about: string;
   readonly href: string;
   readonly sentence: string;
@@ -27,6 +29,7 @@ function nodeConcerns({ nodes }: Cluster): readonly Concern[] {
       : [
           {
             key: `node ${id}`,
+            topic: 'node' as const,
             tone: 'failed' as const,
             about: name,
             href: hrefOf('nodes', name),
@@ -71,7 +74,7 @@ function hasNoProblems({ running, desired }: ServiceRow, tasks: readonly TaskRow
 
 function taskConcerns(service: ServiceRow, tasks: readonly TaskRow[]): readonly Concern[] {
   if (hasNoProblems(service, tasks)) return [];
-  const common = { about: service.name, href: hrefOf('services', service.name) };
+  const common = { topic: 'tasks' as const, about: service.name, href: hrefOf('services', service.name) };
   const concerns = (tone: Concern['tone'], affected: readonly TaskRow[], defaultSentence: string) =>
     [...countByMessage(affected)].map(([message, count]) => ({
       ...common,
@@ -100,7 +103,15 @@ function updateConcern({ id, name, update }: ServiceRow): readonly Concern[] {
   if (update === undefined || !update.state.endsWith('paused')) return [];
   const sentence = update.message || updateWord(update.state);
   return [
-    { key: `update ${id}`, tone: 'failed', about: name, href: hrefOf('services', name), sentence, count: 1 },
+    {
+      key: `update ${id}`,
+      topic: 'update',
+      tone: 'failed',
+      about: name,
+      href: hrefOf('services', name),
+      sentence,
+      count: 1,
+    },
   ];
 }
 
@@ -121,7 +132,9 @@ export function isUpdating({ update }: ServiceRow): boolean {
   return update?.state === 'updating' || update?.state === 'rollback_started';
 }
 
-export function replacedTasks({ running, outdated = 0, desired }: ServiceRow): string {
+export function replacedTasks({ running, outdated = 0, desired, release }: ServiceRow): string {
+  // A release replaces no task before its end.
+  if (release !== undefined) return `${running - outdated} new and ${outdated} old tasks`;
   return `${Math.min(running - outdated, desired)} of ${desired} tasks replaced`;
 }
 
@@ -129,7 +142,10 @@ export function replacedTasks({ running, outdated = 0, desired }: ServiceRow): s
 export function updateProgress(service: ServiceRow): string {
   const { update } = service;
   if (update === undefined || !isUpdating(service)) return '';
-  return `${updateWord(update.state)}, ${replacedTasks(service)}`;
+  const { release, awaitsCommand } = service;
+  if (awaitsCommand) return 'updating, waits for the command before the deploy';
+  const word = release === undefined ? updateWord(update.state) : `${release.kind} at ${release.share} %`;
+  return `${word}, ${replacedTasks(service)}`;
 }
 
 /** Returns everything that waits, failed or is unhealthy, the most serious first. */

@@ -6,6 +6,7 @@ import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { describeDifferences, titleInDiffs } from '../../../lib/settings/differences.ts';
 import type { NetworkNames } from '../../../lib/settings/setting.ts';
+import { STACK_LABEL } from '../../../lib/text/labels.ts';
 import { formatCommand } from '../../../lib/text/shell-script.ts';
 import { type Difference, lineDifference, valueText } from './plan-view.ts';
 import type { Edit, FlagWithValue, ServiceField } from './service-field.ts';
@@ -134,7 +135,11 @@ function furtherDifferences(before: ServiceSpec, after: ServiceSpec): readonly D
 /** Returns the non-default settings for which the page has no field. */
 export function furtherSettings(spec: ServiceSpec): readonly (readonly [title: string, text: string])[] {
   const blank = blankServiceSpec(spec.name, { kind: 'global' }, '');
-  return furtherDifferences(blank, spec).map(({ title, added }) => [title, added.join(', ')]);
+  // A stack gives each of its containers this label.
+  const isOwn = (text: string) => !text.startsWith(`${STACK_LABEL}=`);
+  return furtherDifferences(blank, spec).flatMap(({ title, added }) =>
+    added.some(isOwn) ? [[title, added.filter(isOwn).join(', ')] as const] : [],
+  );
 }
 
 /** Returns the differences between two specifications, by the titles of the fields. */

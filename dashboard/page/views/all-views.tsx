@@ -20,12 +20,14 @@ import { hrefOf, type Route } from '../state/route.ts';
 import { hasContainer, hasEnded, taskLabel } from '../state/task-view.ts';
 import { TokensView, UsersView } from './accounts.tsx';
 import { AuditView } from './audit.tsx';
+import { BackupsView } from './backups.tsx';
 import { CertificatesView } from './certificates.tsx';
 import { FilesView } from './files.tsx';
-import { NetworksView, StacksView } from './lists.tsx';
+import { NetworksView } from './networks.tsx';
 import { NodesView, NodeView } from './nodes.tsx';
 import { ServiceView } from './service.tsx';
 import { ServicesView } from './services.tsx';
+import { StacksView, StackView } from './stacks.tsx';
 import { VolumesView } from './volumes.tsx';
 
 /** Returns the view for a route. The map is not included, because it is loaded first, from a separate file. */
@@ -39,7 +41,9 @@ export function viewOf({ view, subject, part }: Route): ComponentChildren {
     case 'tasks':
       return <TaskView key={subject} reference={subject} />;
     case 'stacks':
-      return <StacksView name={subject} />;
+      return subject === '' ? <StacksView /> : <StackView key={subject} name={subject} />;
+    case 'backups':
+      return <BackupsView key={subject} volume={subject} />;
     case 'files':
       return <FilesView />;
     case 'volumes':
@@ -262,6 +266,7 @@ function TaskView({ reference }: { readonly reference: string }) {
         of={[
           ['Service', service !== undefined && <a href={hrefOf('services', service.name)}>{service.name}</a>],
           ['Node', node !== undefined && <a href={hrefOf('nodes', node.name)}>{node.name}</a>],
+          ['Image', task.image],
           ['Since', <Ago ms={task.sinceMs} />],
           ['Health', task.health],
           ['ID', <code>{task.id}</code>],

@@ -1,14 +1,16 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { counted } from '../../../lib/text/units.ts';
-import type { NodeRow, ServiceRow, TaskRow } from '../../protocol.ts';
+import type { NodeRow, ProblemRow, ServiceRow, TaskRow } from '../../protocol.ts';
 import { type Live, useLive } from '../live/live.ts';
 import { Ago } from '../parts/ago.tsx';
 import { memo } from '../parts/memo.ts';
 import { Empty } from '../parts/notices.tsx';
-import { Count, Sign } from '../parts/task-signs.tsx';
-import { type Concern, concernsOf, underusedNodes, updateProgress } from '../state/attention.ts';
+import { ProblemMark, Problems } from '../parts/problems.tsx';
+import { Count, ServiceNote, Sign } from '../parts/task-signs.tsx';
+import { type Concern, concernsOf, underusedNodes } from '../state/attention.ts';
 import { byName, type Cluster } from '../state/cluster.ts';
 import { hasRoomForNames, movesBetween } from '../state/map.ts';
+import { problemsOfService, withoutListed } from '../state/problem-view.ts';
 import { hrefOf } from '../state/route.ts';
 import { stateWord, TONE_WORDS, type Tone, taskLabel, toneOf } from '../state/task-view.ts';
 
@@ -127,7 +129,7 @@ function useMoves({ groups }: Live): void {
 
 function Concerns({ of: concerns }: { readonly of: readonly Concern[] }) {
   const [isOpen, setOpen] = useState(false);
-  if (concerns.length === 0) return <p class="calm">Everything is running as configured.</p>;
+  if (concerns.length === 0) return null;
   const shown = isOpen ? concerns : concerns.slice(0, MAX_CONCERNS);
   return (
     <section class="concerns" aria-label="What needs attention">
@@ -158,16 +160,34 @@ function Concerns({ of: concerns }: { readonly of: readonly Concern[] }) {
   );
 }
 
+/** Shows the managers' list of problems, and below it what is too recent for that list. */
+function Attention() {
+  const { cluster, groups, problems } = useLive();
+  const concerns = useMemo(
+    () => withoutListed(concernsOf(cluster, groups), problems ?? []),
+    [cluster, groups, problems],
+  );
+  return (
+    <>
+      {problems === undefined && <p class="calm">Waiting for the list of problems …</p>}
+      {problems?.length === 0 && concerns.length === 0 && (
+        <p class="calm">Everything is running as configured.</p>
+      )}
+      <Problems of={problems ?? []} />
+      <Concerns of={concerns} />
+    </>
+  );
+}
+
 const ServiceLine = memo(
   ({
     service,
-    progress,
+    problem,
     isMarked,
     mark,
   }: {
     readonly service: ServiceRow;
-    /** The state of the service's update. */
-    readonly progress: string;
+    readonly problem: ProblemRow | undefined;
     readonly isMarked: boolean;
     readonly mark: (id: string) => void;
   }) => (
@@ -175,8 +195,9 @@ const ServiceLine = memo(
       <a href={hrefOf('services', service.name)} title={service.name}>
         {service.name}
       </a>
-      {progress !== '' && <small>{progress}</small>}
-      <Count running={service.running} desired={service.desired} />
+      <ProblemMark of={problem} />
+      <ServiceNote of={service} />
+      <Count of={service} />
       <button
         type="button"
         class="quiet"
@@ -212,7 +233,6 @@ export function MapView() {
   useMoves(live);
   const nodes = useMemo(() => byName(cluster.nodes), [cluster.nodes]);
   const services = useMemo(() => byName(cluster.services), [cluster.services]);
-  const concerns = useMemo(() => concernsOf(cluster, groups), [cluster, groups]);
   const nameList = useMemo(
     () => JSON.stringify([...cluster.services.values()].map(({ id, name }) => [id, name])),
     [cluster.services],
@@ -230,7 +250,7 @@ export function MapView() {
   return (
     <>
       <h1 class="hidden">Map</h1>
-      <Concerns of={concerns} />
+      <Attention />
       <div class="map">
         <section class="services" aria-label="Services">
           <h2>Services</h2>
@@ -241,13 +261,7 @@ export function MapView() {
           )}
           <ul>
             {services.map((service) => (
-              <ServiceLine
-                key={service.id}
-                service={service}
-                progress={updateProgress(service)}
-                isMarked={marked === service.id}
-                mark={mark}
-              />
+              <ServiceLine key={service.id} service={service} isMarked={marked === service.id} mark={mark} />
             ))}
           </ul>
         </section>

@@ -2,6 +2,7 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Service, ServiceEndpoint } from '../../../lib/domain/objects.ts';
 import { imageWithoutDigest } from '../../../lib/images/image-reference.ts';
+import { formatAutoscale } from '../../../lib/specification/autoscale-text.ts';
 import { counted } from '../../../lib/text/units.ts';
 import type { ServiceRow } from '../../protocol.ts';
 import { useAnswer, useLive } from '../live/live.ts';
@@ -11,27 +12,26 @@ import { CallDialog } from '../parts/dialog.tsx';
 import { DomainLinks } from '../parts/domain-links.tsx';
 import { Logs } from '../parts/logs.tsx';
 import { Command, Empty, Refused } from '../parts/notices.tsx';
-import { Differences, PlannedChange } from '../parts/plan.tsx';
-import { ScheduleOf } from '../parts/schedule.tsx';
+import { PlannedChange } from '../parts/plan.tsx';
+import { Problems } from '../parts/problems.tsx';
+import { CurrentRelease } from '../parts/release.tsx';
+import { GitNote } from '../parts/repository.tsx';
+import { Runs, ScheduleOf } from '../parts/schedule.tsx';
 import { Facts, Lines } from '../parts/tables.tsx';
 import { Tabs } from '../parts/tabs.tsx';
-import { Count } from '../parts/task-signs.tsx';
+import { Count, Images, ServiceNote } from '../parts/task-signs.tsx';
 import { TaskTable } from '../parts/task-table.tsx';
 import { mayWithService } from '../state/abilities.ts';
 import { isUpdating, replacedTasks, updateWord } from '../state/attention.ts';
 import { findRow } from '../state/cluster.ts';
+import { isAboutUpdate, problemsOfService } from '../state/problem-view.ts';
 import { hrefOf } from '../state/route.ts';
 import { SECTIONS } from '../state/service-fields.ts';
+import { modeText } from '../state/service-state.ts';
 import { currentTasks, hasContainer, isDesired, slotsOf } from '../state/task-view.ts';
-import {
-  commandLine,
-  readReplicas,
-  replicasOf,
-  restarted,
-  scaled,
-  serviceDifferences,
-} from '../state/wanted.ts';
+import { commandLine, readReplicas, replicasOf, restarted, scaled } from '../state/wanted.ts';
 import { Configuration, EditService } from './configuration.tsx';
+import { Deploys } from './deploys.tsx';
 
 /** Reports whether a service has a VIP or a published port. Only connections to these are counted. */
 function takesConnections(endpoint: ServiceEndpoint | undefined): boolean {
@@ -81,84 +81,19 @@ function Tasks({ service, endpoint }: { service: ServiceRow; endpoint: ServiceEn
   );
 }
 
-function RevisionChanges({ service, from, to }: { service: ServiceRow; from: number; to: number }) {
-  const { networks } = useLive().cluster;
-  const { answer, refusal } = useAnswer(async (connection) => {
-    const read = (number: number) => connection.call('getRevision', { reference: service.id, number });
-    const [before, after] = await Promise.all([read(from), read(to)]);
-    if (before.spec === undefined || after.spec === undefined) return [];
-    return serviceDifferences(before.spec, after.spec, networks);
-  }, `${service.id} ${from} ${to}`);
-  if (refusal !== undefined) return <Refused refusal={refusal} />;
-  if (answer === undefined) return <p class="faint">Comparing …</p>;
-  return answer.length === 0 ? <p>Nothing changed.</p> : <Differences differences={answer} />;
-}
-
-function Revisions({ row, service }: { readonly row: ServiceRow; readonly service: Service | undefined }) {
-  const { visitor } = useLive();
-  const [opened, setOpened] = useState(0);
-  const [target, setTarget] = useState(0);
-  const { answer, refusal } = useAnswer(
-    (connection) => connection.call('listRevisions', { reference: row.id }),
-    row.id,
-    [row.version],
-  );
-  if (refusal !== undefined) return <Refused refusal={refusal} />;
-  const revisions = answer?.revisions ?? [];
-  return (
-    <>
-      <ol class="revisions" reversed>
-        {revisions
-          .map((revision, index) => ({ ...revision, former: revisions[index - 1]?.number }))
-          .reverse()
-          .map(({ number, current, askedAtMs, author, outcome, image, former }) => (
-            <li key={number} class={current ? 'current' : ''}>
-              <div class="bar">
-                <b>Revision {number}</b>
-                {current && <span class="badge">current</span>}
-                <span class="faint">{outcome}</span>
-                <span>{imageWithoutDigest(image)}</span>
-                <span class="faint">
-                  <Ago ms={askedAtMs} /> {author !== '' && `by ${author}`}
-                </span>
-                {former !== undefined && (
-                  <button
-                    type="button"
-                    aria-expanded={opened === number}
-                    onClick={() => setOpened(opened === number ? 0 : number)}
-                  >
-                    Show changes
-                  </button>
-                )}
-                {mayWithService(visitor, 'deploy', row) && !current && service !== undefined && (
-                  <button type="button" onClick={() => setTarget(number)}>
-                    Roll back …
-                  </button>
-                )}
-              </div>
-              {opened === number && former !== undefined && (
-                <RevisionChanges service={row} from={former} to={number} />
-              )}
-            </li>
-          ))}
-      </ol>
-      {target > 0 && service !== undefined && (
-        <RollBack service={service} number={target} onClose={() => setTarget(0)} />
-      )}
-    </>
-  );
-}
-
 function UpdateLine({ service }: { readonly service: ServiceRow }): ComponentChildren {
-  const { update } = service;
-  if (update === undefined) return null;
+  const { update, setback, release, awaitsCommand } = service;
+  // A release has its own picture.
+  if (update === undefined || (release !== undefined && setback === undefined)) return null;
   const sentence = update.message || updateWord(update.state);
-  const isPaused = update.state.endsWith('paused');
   return (
-    <div class={isPaused ? 'warning' : 'update'}>
+    <div class={setback === undefined ? 'update' : 'warning'}>
       <p>
         {sentence.charAt(0).toUpperCase() + sentence.slice(1)} (started <Ago ms={update.startedAtMs} />
-        {isUpdating(service) && `; ${replacedTasks(service)}`})
+        {isUpdating(service) && !awaitsCommand && `; ${replacedTasks(service)}`}){' '}
+        {(setback !== undefined || awaitsCommand) && (
+          <a href={hrefOf('services', service.name, 'deploys')}>Show the deploy</a>
+        )}
       </p>
       {update.state === 'paused' && (
         <>
@@ -170,60 +105,58 @@ function UpdateLine({ service }: { readonly service: ServiceRow }): ComponentChi
   );
 }
 
-/** The buttons that promote or abort a canary or blue-green update. */
-function ReleaseActions({ service }: { readonly service: Service }): ComponentChildren {
-  const [chosen, choose] = useState<'promote' | 'abort'>();
-  const state = service.release?.state;
-  if (state !== 'starting' && state !== 'watching' && state !== 'keeping') return null;
-  const { name } = service.spec;
-  const close = () => choose(undefined);
+function Summary({ row, service }: { readonly row: ServiceRow; readonly service: Service | undefined }) {
+  const { visitor, problems } = useLive();
+  const mayDeploy = mayWithService(visitor, 'deploy', row);
+  // The state of the update is shown anyway.
+  const own = problemsOfService(problems, row.id).filter(({ problem }) => !isAboutUpdate(problem));
+  const sidecars = (service?.spec.task.sidecars?.items ?? []).map(
+    ({ name, container }) => `${name}: ${imageWithoutDigest(container.image)}`,
+  );
+  const dependencies = (service?.spec.dependsOn?.items ?? []).map(({ service: name, condition }) => (
+    <div key={name}>
+      <a href={hrefOf('services', name)}>{name}</a> ({condition})
+    </div>
+  ));
+  const autoscale = service?.spec.autoscale;
   return (
-    <p class="bar">
-      {state !== 'starting' && (
-        <button type="button" onClick={() => choose('promote')}>
-          Promote …
-        </button>
+    <div class="summary">
+      <header class="head">
+        <h1>{row.name}</h1>
+        <Count of={row} />
+        <ServiceNote of={row} />
+      </header>
+      <Problems of={own} />
+      <UpdateLine service={row} />
+      {service !== undefined && <CurrentRelease row={row} service={service} mayDeploy={mayDeploy} />}
+      {row.scaling !== undefined && (
+        <p class="update">
+          Scaled <Ago ms={row.scaling.changedAtMs} /> from {row.scaling.text}
+        </p>
       )}
-      <button type="button" onClick={() => choose('abort')}>
-        Abort …
-      </button>
-      {chosen === 'promote' && (
-        <CallDialog
-          title={`Promote the new version of ${name}`}
-          verb="Promote"
-          command={commandLine('skep', 'service', 'promote', name)}
-          act={(connection) => connection.call('promoteService', { reference: service.id, full: false })}
-          onClose={close}
-        >
-          <p>
-            {state === 'keeping'
-              ? 'The old tasks stop now.'
-              : 'The new version gets its next share of the traffic when its tasks are ready.'}
-          </p>
-        </CallDialog>
-      )}
-      {chosen === 'abort' && (
-        <CallDialog
-          title={`Abort the update of ${name}`}
-          verb="Abort"
-          command={commandLine('skep', 'service', 'abort', name)}
-          act={(connection) => connection.call('abortService', { reference: service.id })}
-          onClose={close}
-        >
-          <p>
-            The old version gets all the traffic at once, and the new tasks stop. If the update only brings
-            new content of a secret, the old content returns.
-          </p>
-        </CallDialog>
-      )}
-    </p>
+      <Facts
+        of={[
+          ['Image', <Images of={row} />],
+          ['Sidecars', sidecars.length > 0 && <Lines of={sidecars} />],
+          ['Depends on', dependencies.length > 0 && dependencies],
+          ['Mode', autoscale === undefined ? modeText(row) : `autoscaled, ${formatAutoscale(autoscale)}`],
+          ['Ports', row.ports.join(', ')],
+          ['Domains', row.domains.length > 0 && <DomainLinks of={row.domains} />],
+          ['Stack', row.stack !== '' && <a href={hrefOf('stacks', row.stack)}>{row.stack}</a>],
+        ]}
+      />
+      {row.stack !== '' && <GitNote stack={row.stack} />}
+      <ScheduleOf row={row} />
+      {service !== undefined && mayDeploy && <ServiceActions service={service} />}
+    </div>
   );
 }
 
-/** Shows a service: its tasks, resource usage, configuration, logs and revisions. */
+/** Shows a service: its tasks, resource usage, configuration, logs and deploys. */
 export function ServiceView({ reference, part }: { readonly reference: string; readonly part: string }) {
-  const { cluster, isLoaded, visitor } = useLive();
-  const row = findRow(cluster.services, reference);
+  const { cluster, isLoaded } = useLive();
+  const isCommandJob = reference.endsWith('.deploy');
+  const row = findRow(cluster.services, isCommandJob ? reference.slice(0, -'.deploy'.length) : reference);
   const { answer: service, refusal } = useAnswer(
     (connection) =>
       row === undefined
@@ -235,50 +168,27 @@ export function ServiceView({ reference, part }: { readonly reference: string; r
   if (row === undefined) {
     return isLoaded ? <Empty command="skep service ls">There is no service {reference}.</Empty> : null;
   }
-  const mayDeploy = mayWithService(visitor, 'deploy', row);
-  const sidecars = (service?.spec.task.sidecars?.items ?? []).map(
-    ({ name, container }) => `${name}: ${imageWithoutDigest(container.image)}`,
-  );
+  // Earlier versions called the deploys revisions.
+  const tab = part === 'revisions' || isCommandJob ? 'deploys' : part;
   return (
     <>
-      <header class="head">
-        <h1>{row.name}</h1>
-        <Count running={row.running} desired={row.desired} />
-        {service !== undefined && mayDeploy && <ServiceActions service={service} />}
-      </header>
-      <UpdateLine service={row} />
-      {service !== undefined && mayDeploy && <ReleaseActions service={service} />}
-      {row.scaling !== undefined && (
-        <p class="update">
-          Scaled <Ago ms={row.scaling.changedAtMs} /> from {row.scaling.text}
-        </p>
-      )}
+      <Summary row={row} service={service} />
       {refusal !== undefined && <Refused refusal={refusal} />}
-      <Facts
-        of={[
-          ['Image', row.image],
-          ['Sidecars', sidecars.length > 0 && <Lines of={sidecars} />],
-          ['Mode', row.mode],
-          ['Ports', row.ports.join(', ')],
-          ['Domains', row.domains.length > 0 && <DomainLinks of={row.domains} />],
-          ['Stack', row.stack !== '' && <a href={hrefOf('stacks', row.stack)}>{row.stack}</a>],
-        ]}
-      />
-      <ScheduleOf row={row} service={service} />
       <Tabs
         base={['services', row.name]}
-        current={part}
+        current={tab}
         parts={[
           ['', 'Tasks'],
           ['configuration', 'Configuration'],
           ['logs', 'Logs'],
-          ['revisions', 'Revisions'],
+          ['deploys', 'Deploys'],
         ]}
       />
-      {part === '' && <Tasks service={row} endpoint={service?.endpoint} />}
-      {part === 'configuration' && service !== undefined && <Configuration service={service} />}
-      {part === 'logs' && <Logs serviceId={row.id} />}
-      {part === 'revisions' && <Revisions row={row} service={service} />}
+      {tab === '' && service !== undefined && <Runs service={service} />}
+      {tab === '' && <Tasks service={row} endpoint={service?.endpoint} />}
+      {tab === 'configuration' && service !== undefined && <Configuration service={service} />}
+      {tab === 'logs' && <Logs serviceId={row.id} />}
+      {tab === 'deploys' && <Deploys row={row} service={service} />}
     </>
   );
 }
@@ -372,18 +282,6 @@ function Rebalance({ service, onClose }: ActionProps) {
   );
 }
 
-function RollBack({ service, number, onClose }: ActionProps & { readonly number: number }) {
-  return (
-    <PlannedChange
-      title={`Roll ${service.spec.name} back to revision ${number}`}
-      verb="Roll back"
-      change={{ kind: 'rollBack', service, number }}
-      command={commandLine('skep', 'service', 'rollback', '--to', String(number), service.spec.name)}
-      onClose={onClose}
-    />
-  );
-}
-
 function Remove({ service, onClose }: ActionProps) {
   const { name } = service.spec;
   const running = useLive().cluster.services.get(service.id)?.running ?? 0;
@@ -422,11 +320,12 @@ function ServiceActions({ service }: { readonly service: Service }) {
   const Action = opened === undefined ? undefined : ACTIONS[opened.name];
   return (
     <div class="actions">
-      <a class="button" href={hrefOf('services', service.spec.name, 'revisions')}>
+      <a class="button" href={hrefOf('services', service.spec.name, 'deploys')}>
         Roll back …
       </a>
       {names
         .filter((name) => name !== 'Scale' || replicasOf(service.spec) !== undefined)
+        .filter((name) => name !== 'Rebalance' || !service.spec.mode.kind.endsWith('job'))
         .map((name) => (
           <button key={name} type="button" onClick={() => setOpened({ name, service })}>
             {name} …

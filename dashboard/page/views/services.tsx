@@ -6,16 +6,18 @@ import { TextField } from '../parts/dialog.tsx';
 import { DomainLinks } from '../parts/domain-links.tsx';
 import { Empty } from '../parts/notices.tsx';
 import { PlannedChange } from '../parts/plan.tsx';
+import { ProblemMark } from '../parts/problems.tsx';
 import { scheduleLines } from '../parts/schedule.tsx';
 import { useStackChoice } from '../parts/stack-choice.tsx';
 import { type Column, Lines, Table } from '../parts/tables.tsx';
-import { Count } from '../parts/task-signs.tsx';
+import { Count, Images, ServiceNote } from '../parts/task-signs.tsx';
 import { mayCreate } from '../state/abilities.ts';
-import { isUpdating, updateWord } from '../state/attention.ts';
 import { byName } from '../state/cluster.ts';
+import { problemsOfService } from '../state/problem-view.ts';
 import { hrefOf } from '../state/route.ts';
 import type { ServiceField } from '../state/service-field.ts';
 import { SECTIONS } from '../state/service-fields.ts';
+import { modeText } from '../state/service-state.ts';
 import { createCommand, editService, type Typed } from '../state/wanted.ts';
 import { ServiceInputs } from './configuration.tsx';
 
@@ -81,7 +83,7 @@ function CreateService({ onClose }: { readonly onClose: () => void }) {
 const COLUMNS: readonly Column<ServiceRow>[] = [
   ['Name', ({ name }) => name],
   ['Tasks', ({ running }) => running],
-  ['Mode', ({ mode }) => mode],
+  ['Mode', modeText],
   ['Image', ({ image }) => image],
   ['Ports', ({ ports }) => ports[0]],
   ['Domains', ({ domains }) => domains[0]],
@@ -89,7 +91,7 @@ const COLUMNS: readonly Column<ServiceRow>[] = [
 ];
 
 export function ServicesView() {
-  const { cluster, visitor } = useLive();
+  const { cluster, visitor, problems } = useLive();
   const [wanted, setWanted] = useState('');
   const [isCreating, setCreating] = useState(false);
   const services = useMemo(() => byName(cluster.services), [cluster.services]);
@@ -123,18 +125,19 @@ export function ServicesView() {
           {(service) => (
             <tr key={service.id}>
               <th scope="row">
-                <a href={hrefOf('services', service.name)}>{service.name}</a>
-                {isUpdating(service) && <small>{updateWord(service.update?.state ?? '')}</small>}
+                <a href={hrefOf('services', service.name)}>{service.name}</a>{' '}
+                <ProblemMark of={problemsOfService(problems, service.id)[0]} />
+                <ServiceNote of={service} />
               </th>
               <td>
-                <Count running={service.running} desired={service.desired} />
+                <Count of={service} />
               </td>
               <td>
-                {service.mode}
+                {modeText(service)}
                 {service.schedule !== undefined && <Lines of={scheduleLines(service)} />}
               </td>
-              <td class="long" title={service.image}>
-                {service.image}
+              <td class="long">
+                <Images of={service} />
               </td>
               <td>
                 <Lines of={service.ports} />

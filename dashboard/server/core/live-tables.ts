@@ -13,6 +13,7 @@ import { imageWithoutDigest } from '../../../lib/images/image-reference.ts';
 import { urlsOf } from '../../../lib/ingress/ingress.ts';
 import { listedPorts, publishedRanges } from '../../../lib/network/ports.ts';
 import { scheduleSummary } from '../../../lib/schedules/run-text.ts';
+import { lastResult } from '../../../lib/schedules/runs.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { fileIdOf, versionOf } from '../../../lib/services/file-versions.ts';
 import { mainContainerOf, mountsOf } from '../../../lib/services/sidecars.ts';
@@ -24,8 +25,8 @@ import { showFile } from '../../../manager/api/core/file-rules.ts';
 import { serviceStatus } from '../../../manager/api/core/service-status.ts';
 import { newestFiles } from '../../../manager/store/core/file-users.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
-import type { ServiceStatus } from '../../../proto/messages.ts';
 import type { FileRow, NetworkRow, NodeRow, ServiceRow, TableName, TaskRow } from '../../protocol.ts';
+import { deployStateOf } from './deploy-state.ts';
 
 type PerTable<T> = Readonly<Record<TableName, T>>;
 
@@ -141,7 +142,7 @@ function rowTexts({ serviceOfTask, waitingTasks }: LiveTables, view: StoreView):
     services: (id) => {
       const service = view.services.get(id);
       const isShown = service !== undefined && !isCommandJob(service);
-      return textOf(isShown ? service : undefined, (shown) => serviceRow(shown, serviceStatus(view, shown)));
+      return textOf(isShown ? service : undefined, (shown) => serviceRow(view, shown));
     },
     tasks: (id) => {
       const task = view.tasks.get(id);
@@ -260,12 +261,14 @@ function scheduleOfRow(service: Service): Pick<ServiceRow, 'schedule'> {
       times: summary.schedule,
       isSuspended: suspended === true,
       last: summary.last,
+      ...(lastResult(service)?.state === 'failed' ? { hasFailed: true } : {}),
       ...(nextAtMs === undefined ? {} : { nextAtMs }),
     },
   };
 }
 
-function serviceRow(service: Service, { running, desired, completed, outdated }: ServiceStatus): ServiceRow {
+function serviceRow(view: StoreView, service: Service): ServiceRow {
+  const { running, desired, completed, outdated } = serviceStatus(view, service);
   const { id, version, spec, updateStatus, scaling } = service;
   return {
     id,
@@ -281,6 +284,10 @@ function serviceRow(service: Service, { running, desired, completed, outdated }:
     ports: publishedRanges(listedPorts(service)),
     domains: urlsOf(spec),
     ...usedBy(service),
+    ...deployStateOf(view, service, outdated !== undefined),
+    ...(spec.autoscale && {
+      autoscale: { minReplicas: spec.autoscale.minReplicas, maxReplicas: spec.autoscale.maxReplicas },
+    }),
     ...scheduleOfRow(service),
     ...(scaling && { scaling: { text: formatScaling(scaling), changedAtMs: scaling.changedAtMs } }),
     ...(updateStatus === undefined
@@ -310,6 +317,8 @@ function taskRow(task: Task): TaskRow {
     state: status.state,
     desiredState,
     sinceMs: status.timestampMs,
+    version: task.specVersion,
+    image: imageWithoutDigest(mainContainerOf(task.spec).image),
     message: taskReason(task) || imageProgress(task) || restartWait(task),
     ...(status.health === undefined ? {} : { health: status.health }),
   };

@@ -4,6 +4,7 @@ import { isSameData } from '../../../lib/same-data.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import type { RollBackServiceRequest, ServiceResponse, ServiceRevision } from '../../../proto/messages.ts';
 import { unpackSpec } from '../../../proto/packed-spec.ts';
+import { courseOf } from '../../store/core/deploy-course.ts';
 import { requireFormat } from '../../store/core/manager-formats.ts';
 import { outcomeOf, outcomeOfVersion, revisionsOf } from '../../store/core/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -27,8 +28,9 @@ export function listRevisions(view: StoreView, reference: string): readonly Serv
   const service = findService(view, reference);
   const revisions = requireRevisions(view, service);
   return revisions.map((revision, index) => {
-    const { number, askedAtMs, author, packedSpec } = revision;
+    const { number, askedAtMs, author, packedSpec, commit, build } = revision;
     const next = revisions[index + 1];
+    const course = next === undefined ? courseOf(view, service, askedAtMs) : next.formerCourse;
     return {
       number,
       askedAtMs,
@@ -36,6 +38,9 @@ export function listRevisions(view: StoreView, reference: string): readonly Serv
       current: next === undefined,
       outcome: next === undefined ? currentOutcome(view, service) : (next.formerOutcome ?? 'unknown'),
       image: mainContainerOf(unpackSpec(packedSpec).task).image,
+      ...(commit === undefined ? {} : { commit }),
+      ...(build && { build }),
+      ...(course && { course }),
     };
   });
 }

@@ -29,12 +29,17 @@ export function storeService(
   before: Service | undefined,
   { service: requested, warnings }: ServiceResponse,
 ): Outcome<ServiceResponse> {
-  const { nowMs, author = '' } = context;
+  const { nowMs, author = '', commit, buildOf } = context;
   const volumes = volumesOfNewMounts(view, context, requested.spec, before?.spec);
   const allVolumes = new Map([...view.volumes, ...volumes.map((volume) => [volume.id, volume] as const)]);
   const withVolumes = { ...view, volumes: allVolumes };
   const service = withSeparateVolumes(withVolumes, requested, before);
-  const revisions = revisionChanges(view, before, service, { nowMs, author });
+  const revisions = revisionChanges(view, before, service, {
+    nowMs,
+    author,
+    commit,
+    build: buildOf?.(service.spec.name),
+  });
   requirePossibleRelease(withVolumes, service.spec);
   const put: Change = { kind: 'put', object: service };
   return {

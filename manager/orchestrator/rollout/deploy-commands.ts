@@ -22,6 +22,7 @@ import {
 import { isLeftBehind } from '../../../lib/services/service-mode.ts';
 import { mainContainerOf, mapContainers } from '../../../lib/services/sidecars.ts';
 import { formatDuration } from '../../../lib/text/units.ts';
+import { commandTaskOf } from '../../store/core/deploy-course.ts';
 import { createOutdatedCheck } from '../../store/core/outdated.ts';
 import { createPlacementCheck } from '../../store/core/placement-check.ts';
 import { oneNodeVolumes } from '../../store/core/volume-places.ts';
@@ -131,7 +132,7 @@ function startCommand(
   { command }: DeployCommand,
 ) {
   const { nowMs, newId } = context;
-  const { result: _, ...deployment } = service.deployment ?? { phase: 'before' };
+  const { result, ...deployment } = service.deployment ?? { phase: 'before' };
   const isBefore = deployment.phase === 'before';
   const { registryLogin } = service;
   const id = job?.id ?? newId();
@@ -152,7 +153,13 @@ function startCommand(
   put(pass, {
     ...service,
     ...(isBefore ? { updateStatus } : {}),
-    deployment: { ...deployment, phase: isBefore ? 'before' : 'after', jobId: id, jobVersion: specVersion },
+    deployment: {
+      ...deployment,
+      phase: isBefore ? 'before' : 'after',
+      jobId: id,
+      jobVersion: specVersion,
+      ...(!isBefore && result?.command === 'before' ? { beforeResult: result } : {}),
+    },
   });
 }
 
@@ -198,7 +205,12 @@ function checkCommand(
   const outcome = job === undefined ? { problem: 'its job was removed' } : outcomeOf(scope, job, command);
   if (outcome === undefined || service.deployment === undefined) return;
   if (job !== undefined) stopJob(scope, job);
-  const result: DeployResult = { command: kind, endedAtMs: context.nowMs, ...outcome };
+  const result: DeployResult = {
+    command: kind,
+    endedAtMs: context.nowMs,
+    ...outcome,
+    ...commandTaskOf(scope.view, service),
+  };
   const { jobVersion: _, ...rest } = service.deployment;
   const problem = commandProblem(result);
   const { updateStatus } = service;

@@ -12,6 +12,7 @@ import { taskPlace } from '../../../lib/identifiers.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import {
+  addCounts,
   LOAD_WINDOW_MS,
   type LoadWindow,
   requestsSince,
@@ -265,6 +266,8 @@ function measure({ pass, view, context, service, release }: ReleasePass): Releas
   if (window === undefined || countedSinceMs === undefined) return undefined;
   const sinceMs = Math.max(release.sinceMs, countedSinceMs, nowMs - LONGEST_WINDOW_MS);
   const counts = requestsSince(window, { sinceMs, specVersion: release.newVersion });
+  const old = addCounts(requestsSince(window, { sinceMs }), counts, -1);
+  const oldLatencyMs = Math.ceil(responseTimeMs(old, 0.95) ?? 0);
   const { latencyMs } = release.policy;
   return {
     sinceMs,
@@ -273,6 +276,9 @@ function measure({ pass, view, context, service, release }: ReleasePass): Releas
     errors: counts.errors,
     slow: latencyMs === undefined ? 0 : Math.round(slowerThan(counts, latencyMs)),
     latencyMs: Math.ceil(responseTimeMs(counts, 0.95) ?? 0),
+    ...(old.requests > 0
+      ? { old: { requests: old.requests, errors: old.errors, latencyMs: oldLatencyMs } }
+      : {}),
   };
 }
 

@@ -94,7 +94,12 @@ const FOURTH_FIELDS: FieldPaths = {
     ['prunedUntilMs'],
     ['leavesAtMs'],
     ['volumeLabels'],
+    ['deployment', 'beforeResult'],
+    ['deployment', 'result', 'taskId'],
+    ['release', 'endedSteps'],
+    ['release', 'numbers', 'old'],
   ],
+  revision: [['commit'], ['build'], ['formerCourse']],
   volume: [['identity'], ['lineage'], ['removedNodeName']],
   backup: [
     ['spec', 'beforeService'],

@@ -1,8 +1,16 @@
-import type { Change, Revision, Service, ServiceSpec, TaskSpec } from '../../../lib/domain/objects.ts';
+import type {
+  BuildRecord,
+  Change,
+  Revision,
+  Service,
+  ServiceSpec,
+  TaskSpec,
+} from '../../../lib/domain/objects.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { canServePorts } from '../../../lib/network/ports.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { isSameButForReplicas, withStateOf } from '../../../lib/services/autoscale.ts';
+import { boundedBuild } from '../../../lib/services/build-record.ts';
 import { isHeldBack, withDeployment } from '../../../lib/services/deploy-commands.ts';
 import { isSameTaskButForContents, isSameTaskSpec } from '../../../lib/services/file-versions.ts';
 import {
@@ -15,6 +23,7 @@ import { isJob } from '../../../lib/services/service-mode.ts';
 import { SECOND_FORMAT } from '../../../proto/log-format.ts';
 import { packSpec, unpackSpec } from '../../../proto/packed-spec.ts';
 import type { StoreView } from '../store.ts';
+import { endedCourseOf } from './deploy-course.ts';
 import { commonFormat } from './manager-formats.ts';
 
 /*
@@ -32,6 +41,8 @@ export interface Authorship {
   readonly nowMs: number;
   /** Has the same format as `author` of a revision. */
   readonly author: string;
+  readonly commit?: string | undefined;
+  readonly build?: BuildRecord | undefined;
 }
 
 /** Returns whether the current specification of the service ran, failed, or was not tried, based on its tasks. */
@@ -56,7 +67,8 @@ export function outcomeOf(
   return outcome === 'untried' && !isUpdating && scaling !== undefined ? 'ran' : outcome;
 }
 
-function revisionOf({ id, spec }: Service, number: number, { nowMs, author }: Authorship): Revision {
+function revisionOf({ id, spec }: Service, number: number, authorship: Authorship): Revision {
+  const { nowMs, author, commit, build } = authorship;
   return {
     kind: 'revision',
     id: `${id}-${number}`,
@@ -68,6 +80,8 @@ function revisionOf({ id, spec }: Service, number: number, { nowMs, author }: Au
     askedAtMs: nowMs,
     author,
     packedSpec: packSpec(spec),
+    ...(commit === undefined ? {} : { commit }),
+    ...(build === undefined ? {} : { build: boundedBuild(build) }),
   };
 }
 
@@ -141,7 +155,11 @@ export function revisionChanges(
   const former = before === undefined ? [] : revisionsOf(view, before);
   const next = revisionOf(after, (former.at(-1)?.number ?? 0) + 1, authorship);
   const formerOutcome = before === undefined ? undefined : (outcome ?? outcomeOf(view, before));
-  const all = [...former, formerOutcome === undefined ? next : { ...next, formerOutcome }];
+  const formerCourse = before && endedCourseOf(view, before, after, former.at(-1)?.askedAtMs ?? 0);
+  const all = [
+    ...former,
+    { ...next, ...(formerOutcome && { formerOutcome }), ...(formerCourse && { formerCourse }) },
+  ];
   const added = all.slice(-MAX_REVISIONS).filter(({ id }) => !view.revisions.has(id));
   const removed = all.slice(0, -MAX_REVISIONS).filter(({ id }) => view.revisions.has(id));
   return [

@@ -155,6 +155,11 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
       listTokens: {},
       removeToken: of('ci'),
       readAudit: {},
+      listBackups: {},
+      listStoredBackups: { volume: 'absent' },
+      restoreBackup: { backup: { volume: 'absent' } },
+      syncRepository: of('absent'),
+      suspendRepository: { reference: 'absent', suspended: true },
     };
     const inputs = [{ data: Buffer.from('typed').toString('base64') }, { end: true }];
     assert.deepEqual(Object.keys(requests).sort(), [...PAGE_METHODS.keys()].sort());
@@ -224,7 +229,8 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
       const code = refused?.kind === 'refused' ? refused.code : undefined;
       // There is no canary to promote or abort.
       const isRefused = ['removeNode', 'moveVolume', 'promoteService', 'abortService'].includes(method ?? '');
-      const expected = isRefused ? 'FAILED_PRECONDITION' : undefined;
+      const isAbsent = JSON.stringify(calls[place]?.request).includes('"absent"');
+      const expected = isRefused ? 'FAILED_PRECONDITION' : isAbsent ? 'NOT_FOUND' : undefined;
       assert.equal(code, expected, `${method}: ${JSON.stringify(refused)}`);
     }
     const changed = await node.control().getRevision({ reference: 'web', number: 2 });

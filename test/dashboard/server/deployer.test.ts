@@ -115,6 +115,8 @@ describe('a deployer of one stack on the dashboard', { skip: skipReason }, () =>
       ...each('createClusterVolume', { spec: { name: 'shop_x', scope: 'one-node' }, node: nodeId }),
       ...each('moveVolume', { name: 'blog_data', toNode: nodeId }),
       ...each('listUsers listTokens listGrants readAudit', {}),
+      ...each('listBackups listStoredBackups restoreBackup', {}),
+      ...each('syncRepository suspendRepository', of('blog')),
       ...each('addGrant removeGrant', grant),
       ...each('addUser', { name: 'eve', password: PASSWORD, rights: [grant.right] }),
       ...each('createToken', { name: 'eve', rights: [grant.right] }),

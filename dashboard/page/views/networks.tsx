@@ -1,108 +1,16 @@
 import { useMemo, useState } from 'preact/hooks';
-import type { NetworkRow, ServiceRow } from '../../protocol.ts';
-import { useAnswer, useLive } from '../live/live.ts';
+import type { NetworkRow } from '../../protocol.ts';
+import { useLive } from '../live/live.ts';
 import { CallDialog, TextField } from '../parts/dialog.tsx';
-import { Empty, Refused } from '../parts/notices.tsx';
+import { Empty } from '../parts/notices.tsx';
 import { useStackChoice } from '../parts/stack-choice.tsx';
 import { type Column, Lines, RowAction, ServiceLinks, Table } from '../parts/tables.tsx';
-import { Count } from '../parts/task-signs.tsx';
 import { mayChange, mayCreate } from '../state/abilities.ts';
 import { byName } from '../state/cluster.ts';
 import { hrefOf } from '../state/route.ts';
 import { commandLine } from '../state/wanted.ts';
-import { FileTable } from './files.tsx';
 
-export function StacksView({ name }: { readonly name: string }) {
-  const { cluster } = useLive();
-  const { answer, refusal } = useAnswer((connection) => connection.call('listStacks', {}), 'stacks', [
-    cluster.services.size,
-    cluster.networks.size,
-  ]);
-  if (name !== '') return <StackView name={name} />;
-  const stacks = answer?.stacks ?? [];
-  return (
-    <>
-      <header class="head">
-        <h1>Stacks</h1>
-      </header>
-      {refusal !== undefined && <Refused refusal={refusal} />}
-      {answer !== undefined && stacks.length === 0 && (
-        <Empty command="skep stack deploy --compose-file compose.yaml shop">There are no stacks yet.</Empty>
-      )}
-      {stacks.length > 0 && (
-        <Table
-          label="Stacks"
-          columns={[
-            ['Name', (stack) => stack.name],
-            ['Services', ({ services }) => services],
-            ['Networks', (stack) => stack.networks],
-            ['State', ({ removing }) => Number(removing)],
-          ]}
-          rows={stacks}
-        >
-          {(stack) => (
-            <tr key={stack.name}>
-              <th scope="row">
-                <a href={hrefOf('stacks', stack.name)}>{stack.name}</a>
-              </th>
-              <td>{stack.services}</td>
-              <td>{stack.networks}</td>
-              <td class="long">
-                {stack.removing ? `being removed${stack.waitsFor && `: ${stack.waitsFor}`}` : 'deployed'}
-              </td>
-            </tr>
-          )}
-        </Table>
-      )}
-    </>
-  );
-}
-
-const SERVICE_COLUMNS: readonly Column<ServiceRow>[] = [
-  ['Service', ({ name }) => name],
-  ['Tasks', ({ running }) => running],
-  ['Image', ({ image }) => image],
-  ['Ports', ({ ports }) => ports[0]],
-];
-
-function StackView({ name }: { readonly name: string }) {
-  const { cluster, isLoaded } = useLive();
-  const ofStack = ({ stack }: { readonly stack: string }) => stack === name;
-  const services = byName(cluster.services).filter(ofStack);
-  const networks = byName(cluster.networks).filter(ofStack);
-  const files = byName(cluster.files).filter(ofStack);
-  if (!isLoaded) return null;
-  if (services.length + networks.length + files.length === 0) {
-    return <Empty command="skep stack ls">There is no stack {name}.</Empty>;
-  }
-  return (
-    <>
-      <header class="head">
-        <h1>{name}</h1>
-      </header>
-      <Table label="Services" columns={SERVICE_COLUMNS} rows={services}>
-        {(service) => (
-          <tr key={service.id}>
-            <th scope="row">
-              <a href={hrefOf('services', service.name)}>{service.name}</a>
-            </th>
-            <td>
-              <Count running={service.running} desired={service.desired} />
-            </td>
-            <td class="long">{service.image}</td>
-            <td>
-              <Lines of={service.ports} />
-            </td>
-          </tr>
-        )}
-      </Table>
-      {networks.length > 0 && <NetworkTable networks={networks} />}
-      {files.length > 0 && <FileTable files={files} />}
-    </>
-  );
-}
-
-function NetworkTable({ networks }: { readonly networks: readonly NetworkRow[] }) {
+export function NetworkTable({ networks }: { readonly networks: readonly NetworkRow[] }) {
   const { cluster, visitor } = useLive();
   const hasActions = networks.some((network) => mayChange(visitor, network));
   const [removed, setRemoved] = useState<NetworkRow>();

@@ -1,0 +1,64 @@
+import { useState } from 'preact/hooks';
+import type { ProblemRow } from '../../protocol.ts';
+import { useLive } from '../live/live.ts';
+import { isAdmin } from '../state/abilities.ts';
+import { hrefOfProblem } from '../state/problem-view.ts';
+import { Ago } from './ago.tsx';
+import { Sign } from './task-signs.tsx';
+
+const MAX_PROBLEMS = 6;
+
+function ProblemSign({ of: { problem }, label }: { readonly of: ProblemRow; readonly label: string }) {
+  return <Sign tone={problem.severity === 'critical' ? 'failed' : 'sick'} label={label} />;
+}
+
+/** Marks a service in a list with the first of its problems. */
+export function ProblemMark({ of: row }: { readonly of: ProblemRow | undefined }) {
+  return row === undefined ? null : <ProblemSign of={row} label={row.problem.summary} />;
+}
+
+function Item({ row }: { readonly row: ProblemRow }) {
+  const { problem, silencedUntilMs } = row;
+  const { summary, cause, help, sinceMs, severity } = problem;
+  const href = hrefOfProblem(problem, isAdmin(useLive().visitor));
+  return (
+    <li>
+      <ProblemSign of={row} label={severity} />
+      <div>
+        {href === undefined ? summary : <a href={href}>{summary}</a>}{' '}
+        <small>
+          <Ago ms={sinceMs} />
+        </small>{' '}
+        {silencedUntilMs !== undefined && (
+          <span class="badge">
+            silenced until{' '}
+            {new Date(silencedUntilMs).toLocaleString(undefined, { dateStyle: 'short', timeStyle: 'short' })}
+          </span>
+        )}
+        {cause !== '' && <p>{cause}</p>}
+        <p class="faint">
+          Next: <code>{help}</code>
+        </p>
+      </div>
+    </li>
+  );
+}
+
+export function Problems({ of: problems }: { readonly of: readonly ProblemRow[] }) {
+  const [isOpen, setOpen] = useState(false);
+  if (problems.length === 0) return null;
+  return (
+    <section class="concerns problems" aria-label="Problems">
+      <ul>
+        {(isOpen ? problems : problems.slice(0, MAX_PROBLEMS)).map((row) => (
+          <Item key={row.problem.key} row={row} />
+        ))}
+      </ul>
+      {problems.length > MAX_PROBLEMS && (
+        <button type="button" class="quiet" onClick={() => setOpen(!isOpen)}>
+          {isOpen ? 'Show fewer' : `Show all ${problems.length}`}
+        </button>
+      )}
+    </section>
+  );
+}

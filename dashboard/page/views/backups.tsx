@@ -1,0 +1,297 @@
+import { useState } from 'preact/hooks';
+import { formatRetention } from '../../../lib/backups/retention.ts';
+import type { BackupSpec } from '../../../lib/domain/objects.ts';
+import { counted, formatByteSize } from '../../../lib/text/units.ts';
+import type { BackupState, StoredBackup, VolumeProgress } from '../../../proto/generated/skep.js';
+import type { InJson, Streams } from '../live/calls.ts';
+import type { Connection } from '../live/connection.ts';
+import { useAnswer, useFreshAnswer, useLive } from '../live/live.ts';
+import { Ago } from '../parts/ago.tsx';
+import { CallDialog, TextField } from '../parts/dialog.tsx';
+import { Empty, Refused, Waiting } from '../parts/notices.tsx';
+import { timeText } from '../parts/schedule.tsx';
+import { Facts, RowAction, ServiceLinks, Table } from '../parts/tables.tsx';
+import { State } from '../parts/task-signs.tsx';
+import { byName } from '../state/cluster.ts';
+import { hrefOf } from '../state/route.ts';
+import { commandLine } from '../state/wanted.ts';
+
+const shortId = (id: string): string => id.slice(0, 8);
+
+/** Resolves with all messages of a stream at its end. */
+function readAll<Method extends 'listStoredBackups' | 'restoreBackup'>(
+  connection: Connection,
+  method: Method,
+  request: InJson<Streams[Method][0]>,
+  onItem?: (item: InJson<Streams[Method][1]>) => void,
+): Promise<readonly InJson<Streams[Method][1]>[]> {
+  const items: InJson<Streams[Method][1]>[] = [];
+  return new Promise((resolve, reject) => {
+    connection.stream(method, request, {
+      item: (item) => {
+        items.push(item);
+        onItem?.(item);
+      },
+      end: (refusal) => (refusal === undefined ? resolve(items) : reject(refusal)),
+    });
+  });
+}
+
+function LastResult({ of: { run, doing, last } }: { readonly of: BackupState }) {
+  const note = last?.problem ?? last?.warning;
+  const tone = last?.problem !== undefined ? 'failed' : note === undefined ? 'running' : 'sick';
+  return (
+    <>
+      {run !== undefined && (
+        <div>
+          <State of={{ tone: 'starting', text: doing || 'running' }} />
+        </div>
+      )}
+      {last === undefined && run === undefined && <State of={{ tone: 'waiting', text: 'no backup yet' }} />}
+      {last !== undefined && (
+        <div>
+          <State of={{ tone, text: tone === 'failed' ? 'failed' : 'succeeded' }} />{' '}
+          <Ago ms={last.endedAtMs} />
+          {note !== undefined && <small class="reason">{note}</small>}
+        </div>
+      )}
+    </>
+  );
+}
+
+function LastGood({ of: { lastGood } }: { readonly of: BackupState }) {
+  if (lastGood === undefined) return <span class="bad">none</span>;
+  return (
+    <>
+      <Ago ms={lastGood.endedAtMs} />
+      <small class="reason">
+        {formatByteSize(lastGood.totalBytes)}, {counted(lastGood.fileCount, 'file')}
+      </small>
+    </>
+  );
+}
+
+function Schedule({ of: { spec, nextAtMs } }: { readonly of: BackupState }) {
+  return (
+    <>
+      {spec.schedule === '' ? 'none' : `${spec.schedule} ${spec.timeZone}`}
+      {nextAtMs !== undefined && <small class="reason">next {timeText(nextAtMs)}</small>}
+    </>
+  );
+}
+
+function progressText({ doing, copiedBytes, totalBytes }: VolumeProgress): string {
+  return totalBytes === 0
+    ? doing
+    : `${doing}: ${formatByteSize(copiedBytes)} of ${formatByteSize(totalBytes)}`;
+}
+
+interface RestoreProps {
+  readonly spec: BackupSpec;
+  readonly backup: StoredBackup;
+  readonly onRestored: (result: VolumeProgress) => void;
+  readonly onClose: () => void;
+}
+
+function WhatIsReplaced({ spec: { volume }, backup }: Pick<RestoreProps, 'spec' | 'backup'>) {
+  const users = byName(useLive().cluster.services).filter(({ volumes }) => volumes.includes(volume));
+  return (
+    <div class="warning">
+      <p>
+        All files in volume <b>{volume}</b> are replaced by those of {timeText(backup.createdAtMs)}. What was
+        written since then is no longer in the volume.
+      </p>
+      {users.length > 0 && (
+        <p>
+          These services stop during the restore, and then start again: <ServiceLinks of={users} />
+        </p>
+      )}
+    </div>
+  );
+}
+
+function Restore({ spec, backup, onRestored, onClose }: RestoreProps) {
+  const { volume, to } = spec;
+  const [replaces, setReplaces] = useState(false);
+  const [newName, setNewName] = useState(`${volume}_restored`);
+  const [confirmation, setConfirmation] = useState('');
+  const [progress, setProgress] = useState<VolumeProgress>();
+  const into = replaces ? '' : newName;
+  const act = async (connection: Connection) => {
+    const request = { backup: { volume, to }, id: backup.id, into, stop: replaces };
+    const steps = await readAll(connection, 'restoreBackup', request, setProgress).finally(() =>
+      setProgress(undefined),
+    );
+    const done = steps.findLast(({ doing }) => doing === 'done');
+    if (done === undefined) throw new Error('the restore ended without a result');
+    onRestored(done);
+  };
+  const flags = ['--from', to, ...(replaces ? ['--stop'] : ['--to', into])];
+  return (
+    <CallDialog
+      title={`Restore backup ${shortId(backup.id)} of ${volume}`}
+      verb={replaces ? 'Replace the files' : 'Restore'}
+      isDangerous={replaces}
+      isReady={replaces ? confirmation === volume : newName !== ''}
+      command={commandLine('skep', 'volume', 'backup', 'restore', ...flags, volume, shortId(backup.id))}
+      act={act}
+      onClose={onClose}
+    >
+      <label>
+        <input type="radio" name="target" checked={!replaces} onChange={() => setReplaces(false)} /> Into a
+        new volume; nothing is replaced
+      </label>
+      <label>
+        <input type="radio" name="target" checked={replaces} onChange={() => setReplaces(true)} /> In place of
+        the files of {volume}
+      </label>
+      {backup.isEmpty === true && <p class="warning">This backup has no files.</p>}
+      {backup.origin === 'earlier' && (
+        <p class="warning">This backup is of an earlier volume with the same name.</p>
+      )}
+      {replaces && <WhatIsReplaced spec={spec} backup={backup} />}
+      <div class="fields">
+        {replaces ? (
+          <TextField label={`Type ${volume} to confirm`} value={confirmation} onText={setConfirmation} />
+        ) : (
+          <TextField label="Name of the new volume" isRequired value={newName} onText={setNewName} />
+        )}
+      </div>
+      <p class="faint" role="status">
+        {progress === undefined ? 'Keep this page open until the restore has ended.' : progressText(progress)}
+      </p>
+    </CallDialog>
+  );
+}
+
+function Restored({ of: { backupId, volume, former, warning } }: { readonly of: VolumeProgress }) {
+  return (
+    <p class={warning === undefined ? 'update' : 'warning'} role="status">
+      Restored backup {shortId(backupId)} into volume {volume}.{' '}
+      {former !== '' && `The previous files are in volume ${former}.`} {warning}
+    </p>
+  );
+}
+
+/** Shows the backups of a volume at one destination. */
+function Destination({ of: state }: { readonly of: BackupState }) {
+  const { spec, lastGood } = state;
+  const [chosen, choose] = useState<StoredBackup>();
+  const [restored, setRestored] = useState<VolumeProgress>();
+  const stored = useAnswer(
+    async (connection) => {
+      const lists = await readAll(connection, 'listStoredBackups', { volume: spec.volume, to: spec.to });
+      return lists
+        .flatMap(({ backups }) => backups)
+        .sort((left, right) => right.createdAtMs - left.createdAtMs);
+    },
+    state.id,
+    [lastGood?.backupId],
+  );
+  return (
+    <section class="summary" aria-label={spec.to}>
+      <Facts
+        of={[
+          ['Storage', spec.to],
+          ['Last result', <LastResult of={state} />],
+          ['Last good backup', <LastGood of={state} />],
+          ['Schedule', <Schedule of={state} />],
+          ['Keeps', formatRetention(spec.keep)],
+        ]}
+      />
+      {restored !== undefined && <Restored of={restored} />}
+      <Waiting result={stored} />
+      {stored.answer?.length === 0 && <Empty>The storage has no backup of this volume.</Empty>}
+      {stored.answer !== undefined && stored.answer.length > 0 && (
+        <Table
+          label="Stored backups"
+          columns={[['Created', ({ createdAtMs }) => createdAtMs], ['ID'], ['Node'], ['Note'], ['Actions']]}
+          rows={stored.answer}
+        >
+          {(backup) => (
+            <tr key={backup.id}>
+              <th scope="row">{timeText(backup.createdAtMs)}</th>
+              <td>
+                <code>{shortId(backup.id)}</code>
+              </td>
+              <td>{backup.nodeName}</td>
+              <td>
+                {[backup.isEmpty && 'no files', backup.origin === 'earlier' && 'of an earlier volume']
+                  .filter(Boolean)
+                  .join(', ')}
+              </td>
+              <td class="buttons">
+                <RowAction verb="Restore" of={shortId(backup.id)} onClick={() => choose(backup)} />
+              </td>
+            </tr>
+          )}
+        </Table>
+      )}
+      {chosen !== undefined && (
+        <Restore spec={spec} backup={chosen} onRestored={setRestored} onClose={() => choose(undefined)} />
+      )}
+    </section>
+  );
+}
+
+/** Lists the volumes that are backed up, or with `volume` the backups of one. */
+export function BackupsView({ volume }: { readonly volume: string }) {
+  const { answer, refusal } = useFreshAnswer((connection) => connection.call('listBackups', {}), 'backups');
+  const backups = answer?.backups.filter(({ spec }) => volume === '' || spec.volume === volume) ?? [];
+  return (
+    <>
+      <header class="head">
+        <h1>{volume === '' ? 'Backups' : `Backups of ${volume}`}</h1>
+      </header>
+      {refusal !== undefined && <Refused refusal={refusal} />}
+      {answer !== undefined && backups.length === 0 && (
+        <Empty
+          command={commandLine(
+            'skep',
+            'volume',
+            'backup',
+            volume || 'data',
+            '--to',
+            '/mnt/backups',
+            '--schedule',
+            '@daily',
+          )}
+        >
+          {volume === '' ? 'No volume is backed up.' : 'This volume is not backed up.'}
+        </Empty>
+      )}
+      {volume !== '' && backups.map((state) => <Destination key={state.id} of={state} />)}
+      {volume === '' && backups.length > 0 && (
+        <Table
+          label="Backups"
+          columns={[
+            ['Volume', ({ spec }) => spec.volume],
+            ['Last result', ({ last }) => last?.endedAtMs],
+            ['Last good backup', ({ lastGood }) => lastGood?.endedAtMs],
+            ['Schedule', ({ nextAtMs }) => nextAtMs],
+            ['Storage', ({ spec }) => spec.to],
+          ]}
+          rows={backups}
+        >
+          {(state) => (
+            <tr key={state.id}>
+              <th scope="row">
+                <a href={hrefOf('backups', state.spec.volume)}>{state.spec.volume}</a>
+              </th>
+              <td class="long">
+                <LastResult of={state} />
+              </td>
+              <td>
+                <LastGood of={state} />
+              </td>
+              <td>
+                <Schedule of={state} />
+              </td>
+              <td class="long">{state.spec.to}</td>
+            </tr>
+          )}
+        </Table>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,240 @@
+import type { ComponentChildren } from 'preact';
+import { useState } from 'preact/hooks';
+import type { BuildRecord, DeployResult, Service } from '../../../lib/domain/objects.ts';
+import { imageWithoutDigest } from '../../../lib/images/image-reference.ts';
+import { formatCommand } from '../../../lib/text/shell-script.ts';
+import { formatDuration } from '../../../lib/text/units.ts';
+import type { ServiceRevision } from '../../../proto/generated/skep.js';
+import type { ServiceRow } from '../../protocol.ts';
+import { useAnswer, useFreshAnswer, useLive } from '../live/live.ts';
+import { Ago } from '../parts/ago.tsx';
+import { Logs } from '../parts/logs.tsx';
+import { Refused } from '../parts/notices.tsx';
+import { Differences, PlannedChange } from '../parts/plan.tsx';
+import { Steps } from '../parts/release.tsx';
+import { State } from '../parts/task-signs.tsx';
+import { mayWithService } from '../state/abilities.ts';
+import { commandStanding, resultOf } from '../state/deploy-view.ts';
+import { plainLine } from '../state/log-text.ts';
+import { commandLine, serviceDifferences } from '../state/wanted.ts';
+
+function Stage({ title, children }: { readonly title: string; readonly children: ComponentChildren }) {
+  return (
+    <section class="stage" aria-label={title}>
+      <h3>{title}</h3>
+      <div>{children}</div>
+    </section>
+  );
+}
+
+/** Renders its content only while it is open, so that no log is streamed in vain. */
+function Output({
+  isOpen = false,
+  children,
+}: {
+  readonly isOpen?: boolean;
+  readonly children: ComponentChildren;
+}) {
+  const [chosen, choose] = useState<boolean>();
+  const isShown = chosen ?? isOpen;
+  return (
+    <>
+      <button type="button" class="quiet" aria-expanded={isShown} onClick={() => choose(!isShown)}>
+        {isShown ? 'Hide the log' : 'Show the log'}
+      </button>
+      {isShown && children}
+    </>
+  );
+}
+
+function Build({ of: { durationMs, log, isCut } }: { readonly of: BuildRecord }) {
+  return (
+    <Stage title="Build">
+      <State
+        of={{ tone: 'running', text: `built in ${formatDuration(Math.round(durationMs / 100) * 100)}` }}
+      />
+      {log !== '' && (
+        <Output>
+          {isCut && <p class="faint">Only the end of the output is kept.</p>}
+          <pre class="output">{log.split('\n').map(plainLine).join('\n')}</pre>
+        </Output>
+      )}
+    </Stage>
+  );
+}
+
+function DeployCommand({
+  result,
+  words,
+  isCurrent,
+}: {
+  readonly result: DeployResult;
+  readonly words: readonly string[] | undefined;
+  readonly isCurrent: boolean;
+}) {
+  const { command, taskId, problem, endedAtMs } = result;
+  return (
+    <Stage title={command === 'before' ? 'Before the deploy' : 'After the deploy'}>
+      <State of={commandStanding(result, isCurrent)} />{' '}
+      {words !== undefined && <code>{formatCommand(words)}</code>}
+      {taskId !== undefined && (
+        <Output isOpen={problem !== undefined || endedAtMs === 0}>
+          <Logs taskId={taskId} />
+        </Output>
+      )}
+    </Stage>
+  );
+}
+
+interface DeployProps {
+  readonly row: ServiceRow;
+  readonly revision: ServiceRevision;
+  /** The number of the revision before it; absent = that is no longer stored. */
+  readonly former: number | undefined;
+}
+
+function Stages({ row, revision, former }: DeployProps) {
+  const { networks } = useLive().cluster;
+  const { number, commit, build, course, current, outcome } = revision;
+  const { answer, refusal } = useAnswer(async (connection) => {
+    const read = async (wanted: number) =>
+      (await connection.call('getRevision', { reference: row.id, number: wanted })).spec;
+    const [before, spec] = await Promise.all([former === undefined ? undefined : read(former), read(number)]);
+    return {
+      commands: spec?.deployCommands,
+      changes: before && spec && serviceDifferences(before, spec, networks),
+    };
+  }, `${row.id} ${former} ${number}`);
+  const commands = (when: DeployResult['command']) =>
+    course?.commands
+      .filter(({ command }) => command === when)
+      .map((result) => (
+        <DeployCommand
+          key={when}
+          result={result}
+          words={answer?.commands?.[when]?.command}
+          isCurrent={current}
+        />
+      ));
+  const result = resultOf(revision);
+  const isOver = !current && course?.release?.state !== 'promoted';
+  // The steps tell more than the message of a release in progress.
+  const message =
+    course?.withdrawnBecause ?? (course?.release && outcome !== 'failed' ? '' : course?.update?.message);
+  return (
+    <div class="stages">
+      {commit !== undefined && (
+        <Stage title="Commit">
+          <code>{commit}</code>
+        </Stage>
+      )}
+      <Stage title="Changes">
+        {refusal !== undefined && <Refused refusal={refusal} />}
+        {former === undefined &&
+          (number === 1 ? 'The service was created.' : 'The revision before it is no longer stored.')}
+        {answer?.changes?.length === 0 && 'No setting changed.'}
+        {answer?.changes !== undefined && <Differences differences={answer.changes} />}
+      </Stage>
+      {build !== undefined && <Build of={build} />}
+      {commands('before')}
+      {course?.release !== undefined && (
+        <Stage title="Steps">
+          <Steps release={course.release} ending={isOver ? result : undefined} />
+        </Stage>
+      )}
+      {commands('after')}
+      <Stage title="Result">
+        <State of={result} /> {message && <span class="faint">{message}</span>}
+        {course?.failedTaskId !== undefined && (
+          <Output>
+            <Logs taskId={course.failedTaskId} />
+          </Output>
+        )}
+      </Stage>
+    </div>
+  );
+}
+
+/** Lists the deploys of a service, newest first. The current one and one that was just withdrawn start open. */
+export function Deploys({
+  row,
+  service,
+}: {
+  readonly row: ServiceRow;
+  readonly service: Service | undefined;
+}) {
+  const { visitor } = useLive();
+  const [chosen, choose] = useState<Readonly<Record<number, boolean>>>({});
+  const [target, setTarget] = useState(0);
+  const { answer, refusal } = useFreshAnswer(
+    (connection) => connection.call('listRevisions', { reference: row.id }),
+    row.id,
+    [row.version],
+  );
+  if (refusal !== undefined) return <Refused refusal={refusal} />;
+  const revisions = answer?.revisions ?? [];
+  const withdrawn = revisions.at(-2)?.course?.withdrawnBecause === undefined ? undefined : revisions.at(-2);
+  const mayRollBack = mayWithService(visitor, 'deploy', row) && service !== undefined;
+  const items = revisions.map((revision, index) => {
+    const { number, current, askedAtMs, author, image } = revision;
+    const isOpen = chosen[number] ?? revision === (withdrawn ?? revisions.at(-1));
+    return (
+      <li key={number} class={current ? 'current' : ''} aria-label={`Revision ${number}`}>
+        <div class="bar">
+          <b>Revision {number}</b>
+          {current && <span class="badge">current</span>}
+          <State of={resultOf(revision)} />
+          <span>{imageWithoutDigest(image)}</span>
+          <span class="faint">
+            <Ago ms={askedAtMs} /> {author !== '' && `by ${author}`}
+          </span>
+          <span class="actions">
+            <button
+              type="button"
+              aria-expanded={isOpen}
+              onClick={() => choose({ ...chosen, [number]: !isOpen })}
+            >
+              Details
+            </button>
+            {mayRollBack && !current && (
+              <button type="button" onClick={() => setTarget(number)}>
+                Roll back …
+              </button>
+            )}
+          </span>
+        </div>
+        {isOpen && <Stages row={row} revision={revision} former={revisions[index - 1]?.number} />}
+      </li>
+    );
+  });
+  return (
+    <>
+      <ol class="revisions" reversed>
+        {items.reverse()}
+      </ol>
+      {target > 0 && service !== undefined && (
+        <RollBack service={service} number={target} onClose={() => setTarget(0)} />
+      )}
+    </>
+  );
+}
+
+function RollBack({
+  service,
+  number,
+  onClose,
+}: {
+  readonly service: Service;
+  readonly number: number;
+  readonly onClose: () => void;
+}) {
+  return (
+    <PlannedChange
+      title={`Roll ${service.spec.name} back to revision ${number}`}
+      verb="Roll back"
+      change={{ kind: 'rollBack', service, number }}
+      command={commandLine('skep', 'service', 'rollback', '--to', String(number), service.spec.name)}
+      onClose={onClose}
+    />
+  );
+}

@@ -1,0 +1,180 @@
+import { groupBy } from '../../../lib/lists.ts';
+import type { StackSummary } from '../../../proto/generated/skep.js';
+import type { ServiceRow } from '../../protocol.ts';
+import { useLive } from '../live/live.ts';
+import { Ago } from '../parts/ago.tsx';
+import { Empty, Refused } from '../parts/notices.tsx';
+import { ProblemMark } from '../parts/problems.tsx';
+import { RepositoryActions, sourceText, useStacks } from '../parts/repository.tsx';
+import { type Column, Facts, Lines, Table } from '../parts/tables.tsx';
+import { Count, Images, ServiceNote, State } from '../parts/task-signs.tsx';
+import { byName } from '../state/cluster.ts';
+import { problemsOfService } from '../state/problem-view.ts';
+import { hrefOf } from '../state/route.ts';
+import { shortCommit, stackStandings } from '../state/service-state.ts';
+import { FileTable } from './files.tsx';
+import { NetworkTable } from './networks.tsx';
+
+function StackState({
+  stack,
+  services,
+}: {
+  readonly stack: StackSummary;
+  readonly services: readonly ServiceRow[];
+}) {
+  const { problems = [] } = useLive();
+  return (
+    <>
+      {stackStandings(stack, services, problems).map((standing) => (
+        <div key={standing.text}>
+          <State of={standing} />
+        </div>
+      ))}
+    </>
+  );
+}
+
+export function StacksView() {
+  const { answer, refusal, refresh } = useStacks();
+  const ofStack = groupBy(byName(useLive().cluster.services), ({ stack }) => stack);
+  const servicesOf = ({ name }: StackSummary) => ofStack.get(name) ?? [];
+  const stacks = answer?.stacks ?? [];
+  const hasGit = stacks.some(({ repository }) => repository !== undefined);
+  const gitColumns: readonly Column<StackSummary>[] = [
+    ['Repository', ({ repository }) => repository?.url],
+    ['Commit'],
+    ['Actions'],
+  ];
+  return (
+    <>
+      <header class="head">
+        <h1>Stacks</h1>
+      </header>
+      {refusal !== undefined && <Refused refusal={refusal} />}
+      {answer !== undefined && stacks.length === 0 && (
+        <Empty command="skep stack deploy --compose-file compose.yaml shop">There are no stacks yet.</Empty>
+      )}
+      {stacks.length > 0 && (
+        <Table
+          label="Stacks"
+          columns={[
+            ['Name', ({ name }) => name],
+            ['State', (stack) => stackStandings(stack, servicesOf(stack), [])[0]?.text],
+            ['Services', ({ services }) => services],
+            ['Networks', ({ networks }) => networks],
+            ...(hasGit ? gitColumns : []),
+          ]}
+          rows={stacks}
+        >
+          {(stack) => (
+            <tr key={stack.name}>
+              <th scope="row">
+                <a href={hrefOf('stacks', stack.name)}>{stack.name}</a>
+              </th>
+              <td class="long">
+                <StackState stack={stack} services={servicesOf(stack)} />
+              </td>
+              <td>{stack.services}</td>
+              <td>{stack.networks}</td>
+              {hasGit && <GitCells stack={stack} onChanged={refresh} />}
+            </tr>
+          )}
+        </Table>
+      )}
+    </>
+  );
+}
+
+function GitCells({
+  stack: { name, repository },
+  onChanged,
+}: {
+  readonly stack: StackSummary;
+  readonly onChanged: () => void;
+}) {
+  return (
+    <>
+      <td class="long">{repository && sourceText(repository)}</td>
+      <td>{repository?.commit && <code>{shortCommit(repository.commit)}</code>}</td>
+      <td class="buttons">
+        {repository && <RepositoryActions stack={name} repository={repository} onChanged={onChanged} />}
+      </td>
+    </>
+  );
+}
+
+const SERVICE_COLUMNS: readonly Column<ServiceRow>[] = [
+  ['Service', ({ name }) => name],
+  ['Tasks', ({ running }) => running],
+  ['Image', ({ image }) => image],
+  ['Ports', ({ ports }) => ports[0]],
+];
+
+function ServiceTable({ services }: { readonly services: readonly ServiceRow[] }) {
+  const { problems } = useLive();
+  return (
+    <Table label="Services" columns={SERVICE_COLUMNS} rows={services}>
+      {(service) => (
+        <tr key={service.id}>
+          <th scope="row">
+            <a href={hrefOf('services', service.name)}>{service.name}</a>{' '}
+            <ProblemMark of={problemsOfService(problems, service.id)[0]} />
+            <ServiceNote of={service} />
+          </th>
+          <td>
+            <Count of={service} />
+          </td>
+          <td class="long">
+            <Images of={service} />
+          </td>
+          <td>
+            <Lines of={service.ports} />
+          </td>
+        </tr>
+      )}
+    </Table>
+  );
+}
+
+export function StackView({ name }: { readonly name: string }) {
+  const { cluster } = useLive();
+  const { answer, refusal, refresh } = useStacks();
+  const stack = answer?.stacks.find((one) => one.name === name);
+  const repository = stack?.repository;
+  const ofStack = (row: { readonly stack: string }) => row.stack === name;
+  const services = byName(cluster.services).filter(ofStack);
+  const networks = byName(cluster.networks).filter(ofStack);
+  const files = byName(cluster.files).filter(ofStack);
+  if (stack === undefined && services.length + networks.length + files.length === 0) {
+    if (refusal !== undefined) return <Refused refusal={refusal} />;
+    return answer === undefined ? null : <Empty command="skep stack ls">There is no stack {name}.</Empty>;
+  }
+  return (
+    <>
+      <div class="summary">
+        <header class="head">
+          <h1>{name}</h1>
+        </header>
+        {refusal !== undefined && <Refused refusal={refusal} />}
+        <Facts
+          of={[
+            ['State', stack && <StackState stack={stack} services={services} />],
+            ['Repository', repository && sourceText(repository)],
+            [
+              'Commit',
+              repository?.commit && <code title={repository.commit}>{shortCommit(repository.commit)}</code>,
+            ],
+            ['Last change', repository && <Ago ms={repository.sinceMs} />],
+          ]}
+        />
+        {repository?.message && (
+          <p class={repository.state === 'failed' ? 'refused verbatim' : 'warning'}>{repository.message}</p>
+        )}
+        {repository && <RepositoryActions stack={name} repository={repository} onChanged={refresh} />}
+      </div>
+      {services.length > 0 && <ServiceTable services={services} />}
+      {networks.length > 0 && <NetworkTable networks={networks} />}
+      {files.length > 0 && <FileTable files={files} />}
+    </>
+  );
+}

@@ -1,0 +1,81 @@
+import type { Clock } from '../../lib/seams.ts';
+import { activeSilences } from '../../manager/operations/alerts/core/channel-rules.ts';
+import { findProblems } from '../../manager/operations/alerts/core/problems.ts';
+import type { Store } from '../../manager/store/store.ts';
+import type { ProblemRow, ServerMessage } from '../protocol.ts';
+
+/** Changes of the store within this time cause one new list. */
+const COALESCE_MS = 2_000;
+const RETRY_MS = 10_000;
+/** Timers cannot wait for weeks. */
+const LONGEST_WAIT_MS = 24 * 3_600_000;
+
+export interface ProblemReader {
+  /** Returns the problems that the page's visitor may see. */
+  readonly list: () => Promise<readonly ProblemRow[]>;
+  readonly send: (text: string) => void;
+}
+
+export type ProblemFeed = ReturnType<typeof createProblemFeed>;
+
+/**
+ * Sends the list of problems to pages with the same rights, whenever it changes. It only makes the list after a change
+ * of the store, and when a problem or the end of a silence is due. Without pages it does nothing.
+ */
+export function createProblemFeed(store: Pick<Store, 'view' | 'watch'>, clock: Clock) {
+  /** The last message of each page. */
+  const readers = new Map<ProblemReader, string>();
+  let unwatch: (() => void) | undefined;
+  let timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
+  let newest = 0;
+
+  const refreshIn = (delayMs: number): void => {
+    const atMs = clock.nowMs() + delayMs;
+    if (readers.size === 0 || (timer !== undefined && timer.atMs <= atMs)) return;
+    timer?.cancel();
+    timer = { atMs, cancel: clock.schedule(delayMs, () => void refresh()) };
+  };
+
+  const untilDueMs = (): number => {
+    const [view, nowMs] = [store.view(), clock.nowMs()];
+    const ends = activeSilences(view, nowMs).map(({ untilMs }) => untilMs);
+    return Math.min(findProblems(view, nowMs).changesAtMs, nowMs + LONGEST_WAIT_MS, ...ends) - nowMs;
+  };
+
+  const refresh = async (): Promise<void> => {
+    timer = undefined;
+    const [first] = readers.keys();
+    if (first === undefined) return;
+    const own = ++newest;
+    let message: ServerMessage = { kind: 'problems' };
+    try {
+      refreshIn(untilDueMs());
+      message = { kind: 'problems', problems: await first.list() };
+    } catch {
+      refreshIn(RETRY_MS);
+    }
+    if (own !== newest) return;
+    const text = JSON.stringify(message);
+    for (const [reader, sent] of readers) {
+      if (sent === text) continue;
+      readers.set(reader, text);
+      reader.send(text);
+    }
+  };
+
+  return {
+    /** Returns a function that removes the page. */
+    add(reader: ProblemReader): () => void {
+      readers.set(reader, '');
+      unwatch ??= store.watch(() => refreshIn(COALESCE_MS));
+      refreshIn(0);
+      return () => {
+        readers.delete(reader);
+        if (readers.size > 0) return;
+        unwatch?.();
+        timer?.cancel();
+        [unwatch, timer] = [undefined, undefined];
+      };
+    },
+  };
+}
