@@ -261,7 +261,13 @@ export function MapView() {
           )}
           <ul>
             {services.map((service) => (
-              <ServiceLine key={service.id} service={service} isMarked={marked === service.id} mark={mark} />
+              <ServiceLine
+                key={service.id}
+                service={service}
+                problem={problemsOfService(live.problems, service.id)[0]}
+                isMarked={marked === service.id}
+                mark={mark}
+              />
             ))}
           </ul>
         </section>

@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { createProblemFeed } from '../../../dashboard/server/problem-feed.ts';
+import { openWatchedSwarm } from '../../manager/operations/alerts/watched-swarm.ts';
+
+async function open() {
+  const swarm = await openWatchedSwarm();
+  const page = { lists: 0, isRefused: false, received: [] as string[] };
+  const leave = createProblemFeed(swarm.store, swarm.clock).add({
+    list: async () => {
+      page.lists++;
+      if (page.isRefused) throw new Error('no answer');
+      return swarm.problems().map((problem) => ({ problem }));
+    },
+    send: (text) => page.received.push(text),
+  });
+  await swarm.pass(10);
+  const [worker] = [...swarm.store.view().nodes.values()].filter(({ spec }) => spec.role === 'worker');
+  return { swarm, page, leave, loseNode: () => swarm.setNode(worker?.id ?? '', 'down') };
+}
+
+describe('the problems of open pages', () => {
+  it('are not listed again while nothing changes, or after the last page has closed', async () => {
+    const { swarm, page, leave, loseNode } = await open();
+    const { lists } = page;
+    await swarm.pass(600);
+    leave();
+    await loseNode();
+    await swarm.pass(120);
+    assert.deepEqual([page.lists, page.received], [lists, ['{"kind":"problems","problems":[]}']]);
+  });
+
+  it('include one that becomes due without a change of the store', async () => {
+    const { swarm, page, loseNode } = await open();
+    await loseNode();
+    await swarm.pass(5);
+    assert.equal(page.received.length, 1);
+    await swarm.pass(120);
+    assert.match(page.received[1] ?? '', /node-lost/);
+  });
+
+  it('are unknown, and not empty, while the manager cannot list them', async () => {
+    const { swarm, page, loseNode } = await open();
+    page.isRefused = true;
+    await loseNode();
+    await swarm.pass(5);
+    assert.equal(page.received.at(-1), '{"kind":"problems"}');
+    page.isRefused = false;
+    await swarm.pass(15);
+    assert.match(page.received.at(-1) ?? '', /"problems":\[/);
+  });
+});
