@@ -69,7 +69,7 @@ async function sendBuild(
   const writeError = (text: string) => {
     record = boundedBuild({ ...record, log: record.log + text });
   };
-  const recorded = context.onBuilt && plainOutput({ ...context.terminal, writeError });
+  const recorded = context.onBuilt && plainOutput({ nowMs: () => context.terminal.nowMs(), writeError });
   let result: BuildMessage['result'];
   let isDone = false;
   let sendContext: () => void = () => undefined;
@@ -147,7 +147,7 @@ function quietOutput(terminal: Terminal): BuildOutput {
   };
 }
 
-function plainOutput(terminal: Terminal): BuildOutput {
+function plainOutput(terminal: Pick<Terminal, 'nowMs' | 'writeError'>): BuildOutput {
   let view = newBuild(terminal.nowMs());
   let lastStep: number | undefined;
   return {

@@ -3,7 +3,15 @@ import type { TaskRow } from '../../protocol.ts';
 import { useLive } from '../live/live.ts';
 import { hrefOf } from '../state/route.ts';
 import { versionWord } from '../state/service-state.ts';
-import { currentTasks, slotsOf, stateWord, taskLabel, toneOf } from '../state/task-view.ts';
+import {
+  currentTasks,
+  hasEnded,
+  isDesired,
+  slotsOf,
+  stateWord,
+  taskLabel,
+  toneOf,
+} from '../state/task-view.ts';
 import { Ago } from './ago.tsx';
 import { type Column, Table } from './tables.tsx';
 import { TaskState } from './task-signs.tsx';
@@ -79,7 +87,13 @@ export function TaskTable({
           (withFormer ? slot : currentTasks(slot)).map((task, index) => {
             const label = labelOf(task);
             return (
-              <TaskLine key={task.id} task={task} label={label} isFormer={index > 0} withNode={withNode} />
+              <TaskLine
+                key={task.id}
+                task={task}
+                label={label}
+                isFormer={index > 0 && (hasEnded(task) || !isDesired(task))}
+                withNode={withNode}
+              />
             );
           })
         }

@@ -125,7 +125,7 @@ export function ServicesView() {
           {(service) => (
             <tr key={service.id}>
               <th scope="row">
-                <a href={hrefOf('services', service.name)}>{service.name}</a>{' '}
+                <a href={hrefOf('services', service.name)}>{service.name}</a>
                 <ProblemMark of={problemsOfService(problems, service.id)[0]} />
                 <ServiceNote of={service} />
               </th>

@@ -117,7 +117,7 @@ function ServiceTable({ services }: { readonly services: readonly ServiceRow[] }
       {(service) => (
         <tr key={service.id}>
           <th scope="row">
-            <a href={hrefOf('services', service.name)}>{service.name}</a>{' '}
+            <a href={hrefOf('services', service.name)}>{service.name}</a>
             <ProblemMark of={problemsOfService(problems, service.id)[0]} />
             <ServiceNote of={service} />
           </th>

@@ -156,8 +156,8 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
       removeToken: of('ci'),
       readAudit: {},
       listBackups: {},
-      listStoredBackups: { volume: 'absent' },
-      restoreBackup: { backup: { volume: 'absent' } },
+      listStoredBackups: { volume: 'files' },
+      restoreBackup: { backup: { volume: 'files' } },
       syncRepository: of('absent'),
       suspendRepository: { reference: 'absent', suspended: true },
     };
@@ -227,8 +227,15 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
       const method = calls[place]?.method;
       // The last manager cannot be removed, and a volume cannot move to its current node.
       const code = refused?.kind === 'refused' ? refused.code : undefined;
-      // There is no canary to promote or abort.
-      const isRefused = ['removeNode', 'moveVolume', 'promoteService', 'abortService'].includes(method ?? '');
+      // There is no canary to promote or abort, and no backup.
+      const isRefused = [
+        'removeNode',
+        'moveVolume',
+        'promoteService',
+        'abortService',
+        'listStoredBackups',
+        'restoreBackup',
+      ].includes(method ?? '');
       const isAbsent = JSON.stringify(calls[place]?.request).includes('"absent"');
       const expected = isRefused ? 'FAILED_PRECONDITION' : isAbsent ? 'NOT_FOUND' : undefined;
       assert.equal(code, expected, `${method}: ${JSON.stringify(refused)}`);

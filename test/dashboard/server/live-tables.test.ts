@@ -128,7 +128,7 @@ describe('the tables of the dashboard', () => {
     };
     const task = sampleTask('t', 's', 'n');
     assert.match(change(task, 1) ?? '', /"tasks":\[\{"id":"t"/);
-    assert.equal(change({ ...task, specVersion: 2 }, 2), undefined);
+    assert.equal(change({ ...task, statusAppliedAtMs: 99 }, 2), undefined);
   });
 
   it('have rows for all objects, without the content of secrets', () => {
@@ -170,7 +170,7 @@ describe('the tables of the dashboard', () => {
     });
     assert.deepEqual(rowOf('tasks', 't'), {
       ...{ id: 't', serviceId: 's', slot: 1, nodeId: 'n', state: 'RUNNING', desiredState: 'RUNNING' },
-      ...{ sinceMs: 7, message: '' },
+      ...{ sinceMs: 7, message: '', version: 1, image: 'web:1' },
     });
     assert.deepEqual(rowOf('files', 'x'), {
       ...{ id: 'x', kind: 'secret', name: 'password', stack: '', createdAtMs: 1, updatedAtMs: 1, number: 1 },
