@@ -183,7 +183,7 @@ describe('deploys in the dashboard', { skip }, () => {
     await page.getByRole('log').getByText('no disk').waitFor();
     await open('');
     const problem = region('Problems').getByRole('listitem').filter({ hasText: 'skep service logs nightly' });
-    await problem.waitFor();
+    await problem.getByText('Last output: no disk').waitFor();
     await skep('alert silence service/nightly --for 2h');
     await problem.getByText('silenced until').waitFor();
     await fits('map');
@@ -203,7 +203,7 @@ describe('deploys in the dashboard', { skip }, () => {
     await skep('volume backup data --schedule @yearly --to', storage);
     await skep('exec db.1 sh -c', 'echo second >/data/file');
     await open('backups');
-    await page.getByRole('row', { name: /data succeeded/ }).waitFor();
+    await page.getByRole('row', { name: /data succeeded.*1 file/ }).waitFor();
     await fits('backups');
     await page.getByRole('link', { name: 'data' }).click();
     await page.getByRole('button', { name: /^Restore / }).click();

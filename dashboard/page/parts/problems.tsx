@@ -1,8 +1,10 @@
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type { ProblemRow } from '../../protocol.ts';
 import { useLive } from '../live/live.ts';
 import { isAdmin } from '../state/abilities.ts';
+import { bytesOf, plainLine } from '../state/log-text.ts';
 import { hrefOfProblem } from '../state/problem-view.ts';
+import { newestFirst } from '../state/task-view.ts';
 import { Ago } from './ago.tsx';
 import { Sign } from './task-signs.tsx';
 
@@ -17,9 +19,35 @@ export function ProblemMark({ of: row }: { readonly of: ProblemRow | undefined }
   return row === undefined ? null : <ProblemSign of={row} label={row.problem.summary} />;
 }
 
+const MAX_LINE_LENGTH = 300;
+
+/** Shows the last line that the newest failed task of a service wrote. */
+function LastLine({ serviceId }: { readonly serviceId: string }) {
+  const { connection, groups } = useLive();
+  const [line, setLine] = useState('');
+  const failed = groups.byService.get(serviceId)?.filter(({ state }) => state === 'FAILED');
+  const taskId = failed?.sort(newestFirst)[0]?.id;
+  useEffect(() => {
+    if (taskId === undefined) return;
+    const request = { selector: { serviceIds: [], taskIds: [taskId] }, options: { follow: false, tail: 1 } };
+    const stream = connection.stream('logs', request, {
+      item: ({ lines }) => {
+        for (const { data } of lines) setLine(plainLine(new TextDecoder().decode(bytesOf(data))));
+      },
+      end: () => undefined,
+    });
+    return () => stream.cancel();
+  }, [taskId]);
+  return line === '' ? null : (
+    <p class="faint">
+      Last output: <code>{line.slice(0, MAX_LINE_LENGTH)}</code>
+    </p>
+  );
+}
+
 function Item({ row }: { readonly row: ProblemRow }) {
   const { problem, silencedUntilMs } = row;
-  const { summary, cause, help, sinceMs, severity } = problem;
+  const { summary, cause, help, sinceMs, severity, kind, serviceId } = problem;
   const href = hrefOfProblem(problem, isAdmin(useLive().visitor));
   return (
     <li>
@@ -36,6 +64,9 @@ function Item({ row }: { readonly row: ProblemRow }) {
           </span>
         )}
         {cause !== '' && <p>{cause}</p>}
+        {(kind === 'crash-loop' || kind === 'run-failed') && serviceId !== undefined && (
+          <LastLine serviceId={serviceId} />
+        )}
         <p class="faint">
           Next: <code>{help}</code>
         </p>

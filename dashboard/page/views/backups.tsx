@@ -4,8 +4,8 @@ import type { BackupSpec } from '../../../lib/domain/objects.ts';
 import { counted, formatByteSize } from '../../../lib/text/units.ts';
 import type { BackupState, StoredBackup, VolumeProgress } from '../../../proto/generated/skep.js';
 import type { InJson, Streams } from '../live/calls.ts';
-import type { Connection } from '../live/connection.ts';
-import { useAnswer, useFreshAnswer, useLive } from '../live/live.ts';
+import { type Connection, Refusal } from '../live/connection.ts';
+import { refusalOf, useAnswer, useFreshAnswer, useLive } from '../live/live.ts';
 import { Ago } from '../parts/ago.tsx';
 import { CallDialog, TextField } from '../parts/dialog.tsx';
 import { Empty, Refused, Waiting } from '../parts/notices.tsx';
@@ -59,7 +59,13 @@ function LastResult({ of: { run, doing, last } }: { readonly of: BackupState }) 
   );
 }
 
-function LastGood({ of: { lastGood } }: { readonly of: BackupState }) {
+/** The managers keep `lastGood` only beside a failure. */
+function lastGoodOf({ last, lastGood }: BackupState) {
+  return last?.problem === undefined ? last : lastGood;
+}
+
+function LastGood({ of: state }: { readonly of: BackupState }) {
+  const lastGood = lastGoodOf(state);
   if (lastGood === undefined) return <span class="bad">none</span>;
   return (
     <>
@@ -89,7 +95,8 @@ function progressText({ doing, copiedBytes, totalBytes }: VolumeProgress): strin
 interface RestoreProps {
   readonly spec: BackupSpec;
   readonly backup: StoredBackup;
-  readonly onRestored: (result: VolumeProgress) => void;
+  /** A restore goes on when its dialog is closed, so the page shows its course too. */
+  readonly onCourse: (course: VolumeProgress | Refusal) => void;
   readonly onClose: () => void;
 }
 
@@ -110,7 +117,7 @@ function WhatIsReplaced({ spec: { volume }, backup }: Pick<RestoreProps, 'spec' 
   );
 }
 
-function Restore({ spec, backup, onRestored, onClose }: RestoreProps) {
+function Restore({ spec, backup, onCourse, onClose }: RestoreProps) {
   const { volume, to } = spec;
   const [replaces, setReplaces] = useState(false);
   const [newName, setNewName] = useState(`${volume}_restored`);
@@ -119,12 +126,17 @@ function Restore({ spec, backup, onRestored, onClose }: RestoreProps) {
   const into = replaces ? '' : newName;
   const act = async (connection: Connection) => {
     const request = { backup: { volume, to }, id: backup.id, into, stop: replaces };
-    const steps = await readAll(connection, 'restoreBackup', request, setProgress).finally(() =>
-      setProgress(undefined),
-    );
-    const done = steps.findLast(({ doing }) => doing === 'done');
-    if (done === undefined) throw new Error('the restore ended without a result');
-    onRestored(done);
+    try {
+      const steps = await readAll(connection, 'restoreBackup', request, (step) => {
+        setProgress(step);
+        onCourse(step);
+      });
+      if (steps.at(-1)?.doing !== 'done') throw new Refusal('INTERNAL', 'the restore ended without a result');
+    } catch (thrown) {
+      setProgress(undefined);
+      onCourse(refusalOf(thrown));
+      throw thrown;
+    }
   };
   const flags = ['--from', to, ...(replaces ? ['--stop'] : ['--to', into])];
   return (
@@ -137,14 +149,16 @@ function Restore({ spec, backup, onRestored, onClose }: RestoreProps) {
       act={act}
       onClose={onClose}
     >
-      <label>
-        <input type="radio" name="target" checked={!replaces} onChange={() => setReplaces(false)} /> Into a
-        new volume; nothing is replaced
-      </label>
-      <label>
-        <input type="radio" name="target" checked={replaces} onChange={() => setReplaces(true)} /> In place of
-        the files of {volume}
-      </label>
+      <div class="choices">
+        <label>
+          <input type="radio" name="target" checked={!replaces} onChange={() => setReplaces(false)} /> Into a
+          new volume; nothing is replaced
+        </label>
+        <label>
+          <input type="radio" name="target" checked={replaces} onChange={() => setReplaces(true)} /> In place
+          of the files of {volume}
+        </label>
+      </div>
       {backup.isEmpty === true && <p class="warning">This backup has no files.</p>}
       {backup.origin === 'earlier' && (
         <p class="warning">This backup is of an earlier volume with the same name.</p>
@@ -164,7 +178,11 @@ function Restore({ spec, backup, onRestored, onClose }: RestoreProps) {
   );
 }
 
-function Restored({ of: { backupId, volume, former, warning } }: { readonly of: VolumeProgress }) {
+function RestoreCourse({ of: course }: { readonly of: VolumeProgress | Refusal }) {
+  if (course instanceof Refusal) return <Refused refusal={course} />;
+  if (course.doing !== 'done')
+    return <p class="warning">A restore is in progress ({progressText(course)}).</p>;
+  const { backupId, volume, former, warning } = course;
   return (
     <p class={warning === undefined ? 'update' : 'warning'} role="status">
       Restored backup {shortId(backupId)} into volume {volume}.{' '}
@@ -175,9 +193,9 @@ function Restored({ of: { backupId, volume, former, warning } }: { readonly of: 
 
 /** Shows the backups of a volume at one destination. */
 function Destination({ of: state }: { readonly of: BackupState }) {
-  const { spec, lastGood } = state;
+  const { spec } = state;
   const [chosen, choose] = useState<StoredBackup>();
-  const [restored, setRestored] = useState<VolumeProgress>();
+  const [course, setCourse] = useState<VolumeProgress | Refusal>();
   const stored = useAnswer(
     async (connection) => {
       const lists = await readAll(connection, 'listStoredBackups', { volume: spec.volume, to: spec.to });
@@ -186,7 +204,7 @@ function Destination({ of: state }: { readonly of: BackupState }) {
         .sort((left, right) => right.createdAtMs - left.createdAtMs);
     },
     state.id,
-    [lastGood?.backupId],
+    [lastGoodOf(state)?.backupId],
   );
   return (
     <section class="summary" aria-label={spec.to}>
@@ -199,7 +217,7 @@ function Destination({ of: state }: { readonly of: BackupState }) {
           ['Keeps', formatRetention(spec.keep)],
         ]}
       />
-      {restored !== undefined && <Restored of={restored} />}
+      {course !== undefined && <RestoreCourse of={course} />}
       <Waiting result={stored} />
       {stored.answer?.length === 0 && <Empty>The storage has no backup of this volume.</Empty>}
       {stored.answer !== undefined && stored.answer.length > 0 && (
@@ -228,7 +246,7 @@ function Destination({ of: state }: { readonly of: BackupState }) {
         </Table>
       )}
       {chosen !== undefined && (
-        <Restore spec={spec} backup={chosen} onRestored={setRestored} onClose={() => choose(undefined)} />
+        <Restore spec={spec} backup={chosen} onCourse={setCourse} onClose={() => choose(undefined)} />
       )}
     </section>
   );
@@ -267,7 +285,7 @@ export function BackupsView({ volume }: { readonly volume: string }) {
           columns={[
             ['Volume', ({ spec }) => spec.volume],
             ['Last result', ({ last }) => last?.endedAtMs],
-            ['Last good backup', ({ lastGood }) => lastGood?.endedAtMs],
+            ['Last good backup', (state) => lastGoodOf(state)?.endedAtMs],
             ['Schedule', ({ nextAtMs }) => nextAtMs],
             ['Storage', ({ spec }) => spec.to],
           ]}
