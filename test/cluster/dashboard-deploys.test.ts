@@ -11,7 +11,15 @@ import { CLIENT_HOST, hostPaths } from '../../playground/core/names.ts';
 import { execInHost } from '../../playground/playground.ts';
 import { type Browser, openBrowser } from '../dashboard/browser.ts';
 import { serveSsh } from './ssh-host.ts';
-import { bringUp, eventually, requireSkep, skip, type TestCluster } from './test-cluster.ts';
+import {
+  bringUp,
+  eventually,
+  requireSkep,
+  serviceOf,
+  skip,
+  type TestCluster,
+  tasksOf,
+} from './test-cluster.ts';
 
 const PATIENCE_MS = 120_000;
 const SIZES = { phone: { width: 390, height: 844 }, desktop: { width: 1280, height: 800 } };
@@ -124,6 +132,17 @@ describe('deploys in the dashboard', { skip }, () => {
       .getByText(/\d compiled-2/)
       .waitFor();
     await fits('migration');
+    await skep('swarm update --task-history-limit 1');
+    await eventually('the managers forget the first commands', async () => {
+      const { deployment } = await serviceOf(cluster, 'shop_web');
+      return (await tasksOf(cluster, deployment?.jobId ?? '')).length === 1 ? '' : 'they know them';
+    });
+    const earlier = page.getByRole('listitem', { name: 'Revision 1' });
+    await earlier.getByRole('button', { name: 'Details' }).click();
+    await earlier.getByRole('region', { name: 'Before the deploy' }).getByRole('button').click();
+    await earlier.getByText('<b>migration</b> 1').waitFor();
+    assert.equal(await earlier.getByRole('log').locator('.text').count(), 1);
+    await skep('swarm update --task-history-limit 5');
     assert.equal(await skep('service history --format {{.Commit}} shop_web'), `${second}\n${first}\n`);
   });
 

@@ -41,7 +41,7 @@ function linesOf({ lines, warning }: InJson<LogsMessage>): readonly Line[] {
   return [...rows, { key: ++lastKey, taskId: '', atMs: 0, isError: true, text: warning }];
 }
 
-/** Streams the log lines of a service or task while the component is mounted. */
+/** Streams the log lines of a service or task while the component is mounted. With both, the task may be forgotten. */
 function useLines(serviceId: string, taskId: string, sinceMs: number | undefined) {
   const { connection, status } = useLive();
   const [lines, setLines] = useState<readonly Line[]>([]);
@@ -65,7 +65,7 @@ function useLines(serviceId: string, taskId: string, sinceMs: number | undefined
     const timer = setInterval(show, RENDER_MS);
     const selector = {
       serviceIds: serviceId === '' ? [] : [serviceId],
-      taskIds: taskId === '' ? [] : [taskId],
+      taskIds: serviceId === '' && taskId !== '' ? [taskId] : [],
     };
     const options =
       sinceMs === undefined ? { follow: true, tail: FIRST_LINES } : { follow: false, tail: -1, sinceMs };
@@ -75,8 +75,9 @@ function useLines(serviceId: string, taskId: string, sinceMs: number | undefined
       { selector, options },
       {
         item: (message) => {
-          received.push(...linesOf(message));
-          count += message.lines.length;
+          const own = message.lines.filter((line) => taskId === '' || line.taskId === taskId);
+          received.push(...linesOf({ ...message, lines: own }));
+          count += own.length;
           if (sinceMs !== undefined && count >= MAX_LINES) stream.cancel();
         },
         end: setRefusal,
@@ -106,12 +107,15 @@ function Since({ onChange }: { readonly onChange: (sinceMs: number | undefined) 
 export function Logs({
   serviceId = '',
   taskId = '',
+  firstSinceMs,
 }: {
   readonly serviceId?: string;
   readonly taskId?: string;
+  /** Absent = the newest lines are shown at first. */
+  readonly firstSinceMs?: number;
 }) {
   const { cluster } = useLive();
-  const [sinceMs, setSinceMs] = useState<number>();
+  const [sinceMs, setSinceMs] = useState(firstSinceMs);
   const { lines, refusal } = useLines(serviceId, taskId, sinceMs);
   const [searched, setSearched] = useState('');
   const [isFollowing, setFollowing] = useState(true);

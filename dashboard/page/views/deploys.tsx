@@ -18,6 +18,9 @@ import { commandStanding, resultOf } from '../state/deploy-view.ts';
 import { plainLine } from '../state/log-text.ts';
 import { commandLine, serviceDifferences } from '../state/wanted.ts';
 
+/** The clock of a node may be behind that of the leader. */
+const CLOCK_MARGIN_MS = 60_000;
+
 function Stage({ title, children }: { readonly title: string; readonly children: ComponentChildren }) {
   return (
     <section class="stage" aria-label={title}>
@@ -63,23 +66,45 @@ function Build({ of: { durationMs, log, isCut } }: { readonly of: BuildRecord })
   );
 }
 
+/** Shows the log of a command. Nodes keep it longer than the managers keep its task, and find it by its job. */
+function CommandLog({
+  taskId,
+  jobId,
+  sinceMs,
+}: {
+  readonly taskId: string;
+  readonly jobId: string | undefined;
+  readonly sinceMs: number;
+}) {
+  const { answer, refusal } = useAnswer(
+    (connection) => connection.call('getTask', { reference: taskId }),
+    taskId,
+  );
+  if (answer === undefined && refusal === undefined) return null;
+  if (refusal?.code !== 'NOT_FOUND') return <Logs taskId={taskId} />;
+  if (jobId === undefined) return <p class="faint">The log is no longer kept.</p>;
+  return <Logs serviceId={jobId} taskId={taskId} firstSinceMs={sinceMs - CLOCK_MARGIN_MS} />;
+}
+
 function DeployCommand({
   result,
   words,
-  isCurrent,
+  revision,
+  jobId,
 }: {
   readonly result: DeployResult;
   readonly words: readonly string[] | undefined;
-  readonly isCurrent: boolean;
+  readonly revision: ServiceRevision;
+  readonly jobId: string | undefined;
 }) {
   const { command, taskId, problem, endedAtMs } = result;
   return (
     <Stage title={command === 'before' ? 'Before the deploy' : 'After the deploy'}>
-      <State of={commandStanding(result, isCurrent)} />{' '}
+      <State of={commandStanding(result, revision.current)} />{' '}
       {words !== undefined && <code>{formatCommand(words)}</code>}
       {taskId !== undefined && (
         <Output isOpen={problem !== undefined || endedAtMs === 0}>
-          <Logs taskId={taskId} />
+          <CommandLog taskId={taskId} jobId={jobId} sinceMs={revision.askedAtMs} />
         </Output>
       )}
     </Stage>
@@ -91,9 +116,11 @@ interface DeployProps {
   readonly revision: ServiceRevision;
   /** The number of the revision before it; absent = that is no longer stored. */
   readonly former: number | undefined;
+  /** The job that runs the commands of the service. */
+  readonly jobId: string | undefined;
 }
 
-function Stages({ row, revision, former }: DeployProps) {
+function Stages({ row, revision, former, jobId }: DeployProps) {
   const { networks } = useLive().cluster;
   const { number, commit, build, course, current, outcome } = revision;
   const { answer, refusal } = useAnswer(async (connection) => {
@@ -113,7 +140,8 @@ function Stages({ row, revision, former }: DeployProps) {
           key={when}
           result={result}
           words={answer?.commands?.[when]?.command}
-          isCurrent={current}
+          revision={revision}
+          jobId={jobId}
         />
       ));
   const result = resultOf(revision);
@@ -203,7 +231,14 @@ export function Deploys({
             )}
           </span>
         </div>
-        {isOpen && <Stages row={row} revision={revision} former={revisions[index - 1]?.number} />}
+        {isOpen && (
+          <Stages
+            row={row}
+            revision={revision}
+            former={revisions[index - 1]?.number}
+            jobId={service?.deployment?.jobId}
+          />
+        )}
       </li>
     );
   });
