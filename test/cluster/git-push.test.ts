@@ -6,7 +6,16 @@ import { type CommandResult, requireCommand } from '../../playground/command.ts'
 import { CLIENT_HOST } from '../../playground/core/names.ts';
 import { execInHost, killDaemon } from '../../playground/playground.ts';
 import { type SshHost, serveSsh } from './ssh-host.ts';
-import { bringUp, eventually, requireSkep, serviceOf, skep, skip, type TestCluster } from './test-cluster.ts';
+import {
+  ask,
+  bringUp,
+  eventually,
+  requireSkep,
+  serviceOf,
+  skep,
+  skip,
+  type TestCluster,
+} from './test-cluster.ts';
 
 const DOCKERFILE = `FROM hello-web:1
 EXPOSE 8080
@@ -63,6 +72,9 @@ describe('git push to a node', { skip }, () => {
     assert.match(stderr, /^remote: .*COPY note \/note/m);
     assert.match(stderr, /^remote: https:\/\/shop\.example/m);
     assert.equal(await noteOf('shop'), 'one');
+    const [first] = (await ask(cluster, (call) => call.listRevisions({ reference: 'shop' }))).revisions;
+    assert.equal(first?.commit, (await stored('main')).stdout.trim());
+    assert.match(first?.build?.log ?? '', /COPY note \/note/);
   });
 
   it('keeps the branch and the service if the build fails', async () => {
