@@ -11,6 +11,7 @@ import type { ImageExchange } from './images/store/image-exchange.ts';
 import type { ImageStore } from './images/store/image-store.ts';
 import type { NetworkBrokerClient } from './network/local/network-broker-client.ts';
 import type { NodeNetwork } from './network/node-network.ts';
+import type { LoadHistory } from './swarm/history/load-history.ts';
 import type { Worker } from './swarm/worker/worker.ts';
 import type { VolumeClaims } from './volumes/volume-claims.ts';
 import type { VolumeStore } from './volumes/volume-store.ts';
@@ -36,6 +37,7 @@ export interface Engine {
 export interface SwarmAgent {
   readonly worker: Worker;
   readonly keptLogs: KeptLogs;
+  readonly history: LoadHistory;
   /** Connects containers of this node to networks of the cluster. */
   readonly networkBroker: NetworkBrokerClient;
   readonly volumeClaims: VolumeClaims;

@@ -23,6 +23,7 @@ import type {
   nodeNetworksMethods,
 } from '../../proto/services.ts';
 import { diskSpaceOf } from '../images/store/upkeep.ts';
+import type { LoadHistory } from '../swarm/history/load-history.ts';
 
 /** The dashboard lists at most this many containers, volumes or networks of a node. The command line lists all. */
 export const MAX_ENTRIES = 500;
@@ -41,6 +42,8 @@ export interface HoldingsSources {
   readonly networks: Pick<Handlers<typeof nodeNetworksMethods, Cancellable>, 'list'>;
   readonly images: Pick<Handlers<typeof imageMethods, Cancellable>, 'diskUsage'>;
   readonly checkPaths: () => Promise<PeerChecks>;
+  /** Returns undefined outside a swarm. */
+  readonly history: () => Pick<LoadHistory, 'read'> | undefined;
   readonly dataRoot: string;
   /** The folders with the writable layers of tasks and of standalone containers. */
   readonly layerFolders: readonly string[];
@@ -161,6 +164,11 @@ export function holdingsHandlers(sources: HoldingsSources): Handlers<typeof hold
       return { networks: networks.slice(0, MAX_ENTRIES).map(toNetwork), total: networks.length };
     },
     nodeDisk: disk,
+    serviceHistory: async (request) => {
+      const history = sources.history();
+      if (history === undefined) throw new SkepError('UNAVAILABLE', 'the node is starting');
+      return history.read(request);
+    },
     nodePaths: singleFlight(sources.checkPaths),
     nodeLoad: async () => ({ loadAverage: loadavg()[0] ?? 0 }),
     createNodeVolume: async ({ name, labels = {} }, call) => {

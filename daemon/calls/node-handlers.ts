@@ -32,7 +32,7 @@ import type { CalledNodeHandlers } from '../cluster/agent-role.ts';
 import type { Membership } from '../cluster/membership.ts';
 import { registrySettings } from '../options/image-options.ts';
 import type { DaemonOptions } from '../options/options.ts';
-import { routeHoldings } from './ask-node.ts';
+import { type AskNodeDependencies, type Holdings, routeHoldings } from './ask-node.ts';
 import { checkPaths } from './check-peers.ts';
 import { remoteContainersOf, routeContainers } from './container-router.ts';
 import { createImageLimits } from './image-limits.ts';
@@ -40,6 +40,7 @@ import { type Limits, limitCallers } from './limit-callers.ts';
 import { localHandlers } from './local-handlers.ts';
 import { CONTAINER_LIMITS, DETAILS_LIMITS, HOLDINGS_LIMITS, NETWORK_LIMITS } from './node-limits.ts';
 import { auditHandlers } from './read-audit.ts';
+import { type ReadHistoryOptions, readHistory } from './read-history.ts';
 
 export interface NodeHandlersOptions {
   readonly options: DaemonOptions;
@@ -61,6 +62,14 @@ export interface NodeHandlers {
   /** The handlers for this node alone, which never forward a call. The agent guards them for its tunnels. */
   readonly called: CalledNodeHandlers;
   close(): void;
+}
+
+function holdingsOfSwarm(
+  parts: AskNodeDependencies & Pick<ReadHistoryOptions, 'control'>,
+  clock: Clock,
+): Holdings {
+  const options = { ...parts, local: parts.local.serviceHistory, clock };
+  return { ...routeHoldings(parts), serviceHistory: (request, call) => readHistory(options, request, call) };
 }
 
 /** Connects all handlers of the node, and puts them behind the gate. */
@@ -89,6 +98,7 @@ export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
     networks: nodeNetworks,
     images,
     checkPaths: () => checkPaths(engine, membership),
+    history: () => membership.active()?.agent.history,
     dataRoot: options.dataRoot,
     layerFolders: [context.taskLayersFolder, context.folder],
     nowMs: clock.nowMs,
@@ -120,7 +130,7 @@ export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
       networks: gate(nodeNetworksMethods, nodeNetworks, NETWORK_LIMITS),
       holdings: gate(
         holdingsMethods,
-        routeHoldings({ control, local: localHoldings, remoteContainers }),
+        holdingsOfSwarm({ control, local: localHoldings, remoteContainers }, clock),
         HOLDINGS_LIMITS,
       ),
       details: gate(detailsMethods, details, DETAILS_LIMITS),

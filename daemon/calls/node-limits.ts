@@ -7,6 +7,7 @@ import { requireUsableImage } from '../../manager/access/core/images.ts';
 import { wayToHost } from '../../manager/access/core/ordinary-fields.ts';
 import { placeOfService } from '../../manager/access/core/owners.ts';
 import { seesTask, visibleEvents, visibleView } from '../../manager/access/core/visible.ts';
+import { findService } from '../../manager/api/core/references.ts';
 import { findVisible, requireAbility } from '../../manager/calls/limited-control.ts';
 import type { StoreView } from '../../manager/store/store.ts';
 import { findTaskOfContainer } from '../../manager/tunnel/core/find-task.ts';
@@ -173,7 +174,7 @@ export const DETAILS_LIMITS: Limits<typeof detailsMethods> = (all, view) => ({
 });
 
 /** What a node holds belongs to all stacks, so it is only for viewers of the whole swarm. */
-export const HOLDINGS_LIMITS: Limits<typeof holdingsMethods> = (all) => {
+export const HOLDINGS_LIMITS: Limits<typeof holdingsMethods> = (all, view) => {
   const ofSwarm =
     <Response>(handler: (request: ObjectRequest, call: Call) => Promise<Response>) =>
     async (request: ObjectRequest, call: Call) => {
@@ -187,5 +188,9 @@ export const HOLDINGS_LIMITS: Limits<typeof holdingsMethods> = (all) => {
     nodeNetworks: ofSwarm(all.nodeNetworks),
     nodeDisk: ofSwarm(all.nodeDisk),
     nodeLoad: ofSwarm(all.nodeLoad),
+    serviceHistory: async ({ reference, spanMs }, call) => {
+      const { id } = findVisible(view(), call.caller, { noun: 'service', reference }, findService);
+      return all.serviceHistory({ reference: id, spanMs }, call);
+    },
   };
 };

@@ -15,6 +15,8 @@ import { createImageSupply } from '../../agent/images/supply/image-supply.ts';
 import { createLoginOf } from '../../agent/images/supply/task-login.ts';
 import { createNetworkBrokerClient } from '../../agent/network/local/network-broker-client.ts';
 import type { NodeNetwork } from '../../agent/network/node-network.ts';
+import { type LoadHistory, openLoadHistory } from '../../agent/swarm/history/load-history.ts';
+import { readTaskCounters } from '../../agent/swarm/history/read-tasks.ts';
 import { openSession, type Session } from '../../agent/swarm/session/session.ts';
 import { createStatusReporter } from '../../agent/swarm/session/status-reporter.ts';
 import { serveTunnels } from '../../agent/swarm/tunnel/serve-tunnels.ts';
@@ -169,6 +171,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   });
   for (const [taskId, status] of worker.statuses()) reporter.add(taskId, status);
   const disk = await followFullDisk(options.dataRoot, clock);
+  const history = openHistory(dependencies, worker);
   const session: Session = openSession({
     managers: dependencies.managers,
     connectTo: (address) => connect(dispatcherMethods, address, channelCredentials(identities)),
@@ -216,13 +219,14 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   }
   async function closeWorker(): Promise<void> {
     worker.close();
-    await keptLogs.close();
+    await Promise.all([keptLogs.close(), history.close()]);
     await secrets.close();
   }
 
   return {
     worker,
     keptLogs,
+    history,
     session,
     transfer,
     networkBroker,
@@ -277,6 +281,17 @@ function openTaskSecrets({ options, log }: AgentDependencies, { broker }: NodeTr
   const { runRoot, hostname } = options;
   const contentOf = createContentOf(broker);
   return createTaskSecrets({ folder: join(runRoot, 'secrets'), hostname, contentOf, log });
+}
+
+function openHistory({ options, engine, clock, log }: AgentDependencies, worker: Worker): LoadHistory {
+  return openLoadHistory({
+    path: join(workerFolder(options.dataRoot), 'load-history'),
+    hostname: options.hostname,
+    readTasks: () => readTaskCounters(worker.containers(), options.cgroupParent),
+    readRequests: engine.ingress.totals,
+    clock,
+    log,
+  });
 }
 
 function openVolumeMoves({ options, engine, identities, clock, log }: AgentDependencies): VolumeMoves {

@@ -2,6 +2,7 @@ import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import { type AccessLog, followAccessLog } from '../../agent/network/ingress/access-log.ts';
 import { createIngress, type Ingress } from '../../agent/network/ingress/ingress.ts';
+import type { NamedRequests } from '../../agent/swarm/history/core/differences.ts';
 import type { IngressState } from '../../lib/domain/assignment.ts';
 import type { WebProblem } from '../../lib/domain/objects.ts';
 import { isUsableHaproxy } from '../../lib/host-check/check-host.ts';
@@ -33,6 +34,8 @@ export interface NodeIngress {
   /** Calls the listener when these change, and when HAProxy was installed, upgraded or removed. */
   onChange(listener: () => void): () => void;
   facts(): Promise<readonly IngressFacts[]>;
+  /** Returns the requests since the daemon started, by name of the service. */
+  totals(): Promise<ReadonlyMap<string, NamedRequests>>;
   /**
    * Returns the request counts of the services, by service ID and task. Counting starts with the first call. Services
    * that this node does not route are left out.
@@ -141,6 +144,7 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
         open: openCounts.get(serviceFacts.service) ?? 0,
       }));
     },
+    totals: () => totalsOf(accessLog, latest),
     load: (serviceIds) =>
       loadOf({ accessLog, ingress, clock }, version === undefined ? undefined : latest, serviceIds),
     async leave() {
@@ -156,6 +160,20 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
       await accessLog.close();
     },
   };
+}
+
+async function totalsOf(accessLog: AccessLog, state: IngressState | undefined) {
+  const ids = new Map(state?.balancers.map(({ name, id }) => [name, id]));
+  const totals = new Map<string, NamedRequests>();
+  for (const { service, statuses, responseSeconds } of await accessLog.requests()) {
+    totals.set(service, {
+      serviceId: ids.get(service),
+      requests: [...statuses.values()].reduce((sum, count) => sum + count, 0),
+      errors: statuses.get('5xx') ?? 0,
+      responseTimes: responseSeconds.counts,
+    });
+  }
+  return totals;
 }
 
 interface LoadSources {

@@ -109,6 +109,7 @@ describe('the dashboard in a browser', { skip }, () => {
   it('shows new connections to a service, which are also a metric of the node', async () => {
     await withServiceOn(cluster, 'counted', ['--publish', '8080:8080', 'hello-web:1'], async () => {
       await open('#/services/counted');
+      await button('Live').click();
       const figure = browser.page.locator('.curve').filter({ hasText: 'Connections' }).locator('b');
       const { address } =
         cluster.state.hosts.find(({ host }) => host === 'h2') ?? assert.fail('there is an h2');

@@ -47,7 +47,7 @@ const FOR_VIEWERS = [
     ListServices ListTasks ListNodes ListNetworks GetNetwork ListFiles GetCluster Watch ListShares WhoAmI
     GetRootRotation ListProblems`,
   ),
-  ...named('Holdings', 'NodeContainers NodeVolumes NodeNetworks NodeDisk NodeLoad'),
+  ...named('Holdings', 'NodeContainers NodeVolumes NodeNetworks NodeDisk NodeLoad ServiceHistory'),
   ...named('Containers', 'Inspect Stats List Top Logs'),
   ...named('Local', 'Info Events'),
   ...named('NodeNetworks', 'List Inspect'),

@@ -12,30 +12,12 @@ import {
   parseNetworkBytes,
   parseOomKills,
   parseUsage,
+  USAGE_FILES,
   type UsageFolders,
   usageFolders,
 } from './core/usage.ts';
 import { createOpenFileCache } from './open-file-cache.ts';
 import type { ContainerToRead, UsageReading, UsageRequest, UsageResponse } from './usage-reader.ts';
-
-const FILES = {
-  1: {
-    cpu: 'cpuacct.usage',
-    memory: 'memory.usage_in_bytes',
-    limit: null,
-    oomKills: 'memory.oom_control',
-    maxMemory: 'memory.max_usage_in_bytes',
-    blocks: 'blkio.throttle.io_service_bytes_recursive',
-  },
-  2: {
-    cpu: 'cpu.stat',
-    memory: 'memory.current',
-    limit: 'memory.max',
-    oomKills: 'memory.events',
-    maxMemory: 'memory.peak',
-    blocks: 'io.stat',
-  },
-} as const;
 
 const NO_BYTES: NetworkBytes = { receivedBytes: 0, sentBytes: 0 };
 
@@ -89,7 +71,7 @@ function networkOf({ id, pid }: ContainerToRead, { links }: Round): NetworkBytes
 function readUsage(container: ContainerToRead, round: Round): UsageReading {
   const { id, pid, cgroupPath } = container;
   const { version, cpu, memory, pids, blocks } = round.roots;
-  const names = FILES[version];
+  const names = USAGE_FILES[version];
   // Include the PID: a restarted container has new control groups at the same paths, which must be reopened.
   const owner = `${id} ${pid}`;
   const read = (root: string | undefined, name: string | null): string =>

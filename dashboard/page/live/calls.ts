@@ -46,6 +46,8 @@ import type {
   RevisionRequest,
   RollBackServiceRequest,
   ServiceConnectionsMessage,
+  ServiceHistoryRequest,
+  ServiceHistoryResponse,
   ServiceResponse,
   ServiceRevision,
   StoredBackupList,
@@ -88,6 +90,7 @@ export interface Calls {
   nodeVolumes: [ObjectRequest, HeldVolumes];
   nodeNetworks: [ObjectRequest, HeldNetworks];
   nodeDisk: [ObjectRequest, HeldDisk];
+  serviceHistory: [ServiceHistoryRequest, ServiceHistoryResponse];
   nodeLoad: [ObjectRequest, MachineLoad];
   listStacks: [ListStacksRequest, ListStacksResponse];
   syncRepository: [ObjectRequest, Repository];

@@ -32,3 +32,29 @@ export function curvePath(
     })
     .join('');
 }
+
+/** Formats a response time: `4 ms`, `1.2 s`. */
+export function shortDuration(durationMs: number): string {
+  return durationMs < 1_000 ? `${Math.round(durationMs)} ms` : `${shortRate(durationMs / 1_000)} s`;
+}
+
+interface HistoryBox {
+  readonly width: number;
+  readonly height: number;
+  readonly startMs: number;
+  readonly spanMs: number;
+  readonly stepMs: number;
+  readonly ceiling: number;
+}
+
+/** Returns the SVG path of the averages of steps. It has a gap where steps are missing, and a dot for a single one. */
+export function historyPath(samples: readonly Sample[], box: HistoryBox): string {
+  const { width, height, startMs, spanMs, stepMs, ceiling } = box;
+  return samples
+    .map(({ atMs, value }, index) => {
+      const x = Math.max(0, Math.min(1, (atMs + stepMs / 2 - startMs) / spanMs)) * width;
+      const place = `${x.toFixed(1)} ${(height - 1 - (value / ceiling) * (height - 2)).toFixed(1)}`;
+      return samples[index - 1]?.atMs === atMs - stepMs ? `L${place}` : `M${place}h0`;
+    })
+    .join('');
+}

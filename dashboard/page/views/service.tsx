@@ -10,6 +10,7 @@ import { Ago } from '../parts/ago.tsx';
 import { UsageCurves } from '../parts/curves.tsx';
 import { CallDialog } from '../parts/dialog.tsx';
 import { DomainLinks } from '../parts/domain-links.tsx';
+import { ServiceCharts } from '../parts/history.tsx';
 import { Logs } from '../parts/logs.tsx';
 import { Command, Empty, Refused } from '../parts/notices.tsx';
 import { PlannedChange } from '../parts/plan.tsx';
@@ -49,13 +50,17 @@ function Tasks({ service, endpoint }: { service: ServiceRow; endpoint: ServiceEn
   const former = tasks.length - slotsOf(tasks).flatMap(currentTasks).length;
   return (
     <>
-      <UsageCurves
-        taskIds={running.slice(0, MAX_WITH_USAGE)}
-        serviceId={takesConnections(endpoint) ? service.id : undefined}
-      />
-      {running.length > MAX_WITH_USAGE && (
-        <p class="faint">Usage of the first {MAX_WITH_USAGE} tasks. Connections are counted for all tasks.</p>
-      )}
+      <ServiceCharts key={service.id} serviceId={service.id}>
+        <UsageCurves
+          taskIds={running.slice(0, MAX_WITH_USAGE)}
+          serviceId={takesConnections(endpoint) ? service.id : undefined}
+        />
+        {running.length > MAX_WITH_USAGE && (
+          <p class="faint">
+            Usage of the first {MAX_WITH_USAGE} tasks. Connections are counted for all tasks.
+          </p>
+        )}
+      </ServiceCharts>
       {tasks.length === 0 ? (
         <Empty
           command={

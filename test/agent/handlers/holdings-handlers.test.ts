@@ -55,6 +55,7 @@ function nodeWith(resources: Resources, fields: Partial<HoldingsSources> = {}) {
       createVolume: async ({ name }) => volume(name, '/'),
       removeVolume: async () => ({}),
     },
+    history: () => undefined,
     checkPaths: () => assert.fail('no test checks paths'),
     networks: { list: async () => ({ networks: resources.networks ?? [] }) },
     images: { diskUsage: async () => ({ ...NO_IMAGES, buildCacheBytes: 0, buildCacheEntries: 0 }) },

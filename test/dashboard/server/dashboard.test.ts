@@ -113,6 +113,7 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
       nodeNetworks: of(own.id),
       nodeDisk: of(own.id),
       nodeLoad: of(own.id),
+      serviceHistory: { reference: 'web', spanMs: 3_600_000 },
       createNodeVolume: { reference: own.id, name: 'data' },
       removeNodeVolume: { reference: own.id, name: 'data' },
       listClusterVolumes: {},

@@ -11,6 +11,26 @@ export interface UsageFolders {
   readonly blocks?: string;
 }
 
+/** The names of the files, by version of control groups. */
+export const USAGE_FILES = {
+  1: {
+    cpu: 'cpuacct.usage',
+    memory: 'memory.usage_in_bytes',
+    limit: null,
+    oomKills: 'memory.oom_control',
+    maxMemory: 'memory.max_usage_in_bytes',
+    blocks: 'blkio.throttle.io_service_bytes_recursive',
+  },
+  2: {
+    cpu: 'cpu.stat',
+    memory: 'memory.current',
+    limit: 'memory.max',
+    oomKills: 'memory.events',
+    maxMemory: 'memory.peak',
+    blocks: 'io.stat',
+  },
+} as const;
+
 /** The contents of a container's usage files; empty for missing ones. */
 export interface UsageTexts {
   readonly version: 1 | 2;
