@@ -138,14 +138,9 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   const hostRoutes = await followHostRoutes(clock);
   const networkBroker = createNetworkBrokerClient();
   const secrets = openTaskSecrets(dependencies, transfer);
-  const volumeClaims = createVolumeClaims({
-    volumes: engine.volumes,
-    described: () => session.described(),
-    clock,
-    log,
-  });
-  const folder = workerFolder(options.dataRoot);
-  const keptLogs = openKeptLogs({ ...options.keptLogs, folder: join(folder, 'kept-logs'), clock, log });
+  const described = () => session.described();
+  const volumeClaims = createVolumeClaims({ volumes: engine.volumes, described, clock, log });
+  const keptLogs = openLogsOfEarlierTasks(dependencies);
   const worker = await createWorker({
     executor: engine.executor,
     keeperInstance: engine.executor.keeperInstance,
@@ -157,7 +152,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     secrets,
     networkFor: (task) => networkFor(engine.network, task),
     facts: engine.facts,
-    folder,
+    folder: workerFolder(options.dataRoot),
     keepLog: keptLogs.keep,
     clock,
     log,
@@ -283,11 +278,15 @@ function openTaskSecrets({ options, log }: AgentDependencies, { broker }: NodeTr
   return createTaskSecrets({ folder: join(runRoot, 'secrets'), hostname, contentOf, log });
 }
 
+function openLogsOfEarlierTasks({ options, clock, log }: AgentDependencies) {
+  return openKeptLogs({ ...options.keptLogs, folder: join(workerFolder(options.dataRoot), 'kept-logs'), clock, log });
+}
+
 function openHistory({ options, engine, clock, log }: AgentDependencies, worker: Worker): LoadHistory {
   return openLoadHistory({
     path: join(workerFolder(options.dataRoot), 'load-history'),
     hostname: options.hostname,
-    readTasks: () => readTaskCounters(worker.containers(), options.cgroupParent),
+    readTasks: () => readTaskCounters(worker.containers(), options.cgroupParent, engine.usage),
     readRequests: engine.ingress.totals,
     clock,
     log,

@@ -1,12 +1,13 @@
-// Unlike the reader for `stats`, this needs no thread, which would take memory on every node all the time.
-
 import { open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isSidecar } from '../../../lib/services/sidecar-task.ts';
-import { parseUsage, USAGE_FILES, usageFolders } from '../../containers/standalone/core/usage.ts';
+import { parseUsage, USAGE_FILES, type UsageFigures, usageFolders } from '../../containers/standalone/core/usage.ts';
+import type { ContainerToRead, UsageReader } from '../../containers/standalone/usage-reader.ts';
 import type { TaskContainer } from '../worker/worker.ts';
 import type { TaskCounters } from './core/differences.ts';
 
+/** The thread of the usage reader is faster, but a node with few tasks should not pay for its memory all the time. */
+const MAX_READ_DIRECTLY = 100;
 /** More than the size of memory.stat. */
 const FILE_BYTES = 8 * 1024;
 const UNREAD = { memoryLimit: '', pids: '', blocks: '', network: { receivedBytes: 0, sentBytes: 0 } };
@@ -25,30 +26,36 @@ async function textOf(path: string): Promise<string> {
   }
 }
 
-/** Reads the processor time and memory of the main containers that run, by task ID. */
-export async function readTaskCounters(
-  containers: readonly Pick<TaskContainer, 'task' | 'container'>[],
-  cgroupParent: string,
-): Promise<ReadonlyMap<string, TaskCounters>> {
-  const counters = new Map<string, TaskCounters>();
-  const running = containers.filter(({ task, container }) => container.exit === null && !isSidecar(task));
-  if (running.length === 0) return counters;
+async function readDirectly(containers: readonly ContainerToRead[]): Promise<readonly UsageFigures[]> {
   const { version, ...roots } = usageFolders(await readFile('/proc/self/mountinfo', 'latin1'), '');
-  for (const { task, container } of running) {
+  const figures: UsageFigures[] = [];
+  for (const { cgroupPath } of containers) {
     const read = (root: string | undefined, name: string) =>
-      root === undefined ? '' : textOf(join(root, cgroupParent, task.id, name));
+      root === undefined ? '' : textOf(join(root, cgroupPath, name));
     const [cpu, memory, memoryStat] = await Promise.all([
       read(roots.cpu, USAGE_FILES[version].cpu),
       read(roots.memory, USAGE_FILES[version].memory),
       read(roots.memory, 'memory.stat'),
     ]);
-    const { cpuTimeMs, memoryBytes } = parseUsage({ ...UNREAD, version, cpu, memory, memoryStat }, Infinity);
-    counters.set(task.id, {
-      serviceId: task.serviceId,
-      startedAtMs: container.startedAtMs,
-      cpuTimeMs,
-      memoryBytes,
-    });
+    figures.push(parseUsage({ ...UNREAD, version, cpu, memory, memoryStat }, Infinity));
   }
-  return counters;
+  return figures;
+}
+
+/** Reads the processor time and memory of the main containers that run, by task ID. */
+export async function readTaskCounters(
+  containers: readonly Pick<TaskContainer, 'task' | 'container'>[],
+  cgroupParent: string,
+  reader: Pick<UsageReader, 'read'>,
+): Promise<ReadonlyMap<string, TaskCounters>> {
+  const running = containers.filter(({ task, container }) => container.exit === null && !isSidecar(task));
+  if (running.length === 0) return new Map();
+  const toRead = running.map(({ task: { id }, container: { pid } }) => ({ id, pid, cgroupPath: join(cgroupParent, id) }));
+  const figures = await (toRead.length > MAX_READ_DIRECTLY ? reader.read(toRead, false) : readDirectly(toRead));
+  return new Map(
+    running.map(({ task: { id, serviceId }, container: { startedAtMs } }, index) => {
+      const { cpuTimeMs = 0, memoryBytes = 0 } = figures[index] ?? {};
+      return [id, { serviceId, startedAtMs, cpuTimeMs, memoryBytes }];
+    }),
+  );
 }
