@@ -279,7 +279,12 @@ function openTaskSecrets({ options, log }: AgentDependencies, { broker }: NodeTr
 }
 
 function openLogsOfEarlierTasks({ options, clock, log }: AgentDependencies) {
-  return openKeptLogs({ ...options.keptLogs, folder: join(workerFolder(options.dataRoot), 'kept-logs'), clock, log });
+  return openKeptLogs({
+    ...options.keptLogs,
+    folder: join(workerFolder(options.dataRoot), 'kept-logs'),
+    clock,
+    log,
+  });
 }
 
 function openHistory({ options, engine, clock, log }: AgentDependencies, worker: Worker): LoadHistory {

@@ -22,7 +22,9 @@ function savedDay(serviceId: string): Uint8Array {
     addSample(rings, {
       atMs: Date.now() - age * MINUTE_MS,
       usage: new Map([[serviceId, { cpus: requests / 1_000, memoryBytes: 1e8 - (age % 500) * 1e5 }]]),
-      requests: new Map([[serviceId, { requests, errors, responseTimes: [0, 0, requests - errors, 0, errors] }]]),
+      requests: new Map([
+        [serviceId, { requests, errors, responseTimes: [0, 0, requests - errors, 0, errors] }],
+      ]),
     });
   }
   return serialize(rings);
@@ -33,7 +35,9 @@ describe('the charts of a service', { skip }, () => {
 
   it('show what the nodes have measured and saved, and name a node that is away', async (test) => {
     const manage = (line: string) => requireSkep(cluster, 'h1', ...line.split(' '));
-    await manage('service create -qd --name web --constraint node.role==manager --domain a.test:8080 --domain-http hello-web:1');
+    await manage(
+      'service create -qd --name web --constraint node.role==manager --domain a.test:8080 --domain-http hello-web:1',
+    );
     await manage('service create -qd --name saved --replicas 0 hello-web:1');
     await stopHost(cluster.name, 'h2');
     const init = await findInit(await readHierarchies(), hostPaths(cluster.name, 'h1').cgroup);
@@ -59,7 +63,11 @@ describe('the charts of a service', { skip }, () => {
     const { id } = await serviceOf(cluster, 'saved');
     await writeFile(join(hostPaths(cluster.name, 'h2').data, 'worker', 'load-history'), savedDay(id));
     await startHost(cluster.name, 'h2');
-    await untilShown('saved', 'Day', /highest 600\/minErrors.*highest 30\/minLatency.*CPU.*highest 0.60Memory/);
+    await untilShown(
+      'saved',
+      'Day',
+      /highest 600\/minErrors.*highest 30\/minLatency.*CPU.*highest 0.60Memory/,
+    );
     for (const width of [1440, 390]) {
       await page.setViewportSize({ width, height: 900 });
       assert.equal(await page.evaluate('document.documentElement.scrollWidth'), width);
@@ -68,7 +76,12 @@ describe('the charts of a service', { skip }, () => {
     const request = async () => {
       await execInHost(cluster.name, 'h1', ['curl', '-sS', '-H', 'Host: a.test', 'http://127.0.0.1/']);
     };
-    await untilShown('web', 'Hour', /Requests.*highest [1-9].*Latency.*highest \d.*Memory.*highest [1-9]/, request);
+    await untilShown(
+      'web',
+      'Hour',
+      /Requests.*highest [1-9].*Latency.*highest \d.*Memory.*highest [1-9]/,
+      request,
+    );
     assert.deepEqual(browser.complaints, []);
   });
 });

@@ -1,7 +1,12 @@
 import { open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isSidecar } from '../../../lib/services/sidecar-task.ts';
-import { parseUsage, USAGE_FILES, type UsageFigures, usageFolders } from '../../containers/standalone/core/usage.ts';
+import {
+  parseUsage,
+  USAGE_FILES,
+  type UsageFigures,
+  usageFolders,
+} from '../../containers/standalone/core/usage.ts';
 import type { ContainerToRead, UsageReader } from '../../containers/standalone/usage-reader.ts';
 import type { TaskContainer } from '../worker/worker.ts';
 import type { TaskCounters } from './core/differences.ts';
@@ -50,8 +55,14 @@ export async function readTaskCounters(
 ): Promise<ReadonlyMap<string, TaskCounters>> {
   const running = containers.filter(({ task, container }) => container.exit === null && !isSidecar(task));
   if (running.length === 0) return new Map();
-  const toRead = running.map(({ task: { id }, container: { pid } }) => ({ id, pid, cgroupPath: join(cgroupParent, id) }));
-  const figures = await (toRead.length > MAX_READ_DIRECTLY ? reader.read(toRead, false) : readDirectly(toRead));
+  const toRead = running.map(({ task: { id }, container: { pid } }) => ({
+    id,
+    pid,
+    cgroupPath: join(cgroupParent, id),
+  }));
+  const figures = await (toRead.length > MAX_READ_DIRECTLY
+    ? reader.read(toRead, false)
+    : readDirectly(toRead));
   return new Map(
     running.map(({ task: { id, serviceId }, container: { startedAtMs } }, index) => {
       const { cpuTimeMs = 0, memoryBytes = 0 } = figures[index] ?? {};

@@ -10,6 +10,8 @@ import { Refused } from './notices.tsx';
 const SIZE = { width: 240, height: 56 };
 const REFRESH_MS = 30_000;
 const MAX_WARNINGS = 3;
+/** With fewer points, the page opens with the live charts. */
+const MIN_POINTS = 3;
 const LIVE = 0;
 const RANGES = [
   ['Live', LIVE],
@@ -110,8 +112,8 @@ export function ServiceCharts({
     [refreshes],
   );
   const isEmpty = history?.points.length === 0;
-  // A service of less than a minute has no history yet.
-  const rangeMs = chosenMs ?? (isEmpty ? LIVE : HOUR_MS);
+  const isNew = history !== undefined && history.points.length < MIN_POINTS;
+  const rangeMs = chosenMs ?? (isNew ? LIVE : HOUR_MS);
   const measures = history?.points.some(({ requests }) => requests > 0) ? [...WEB, ...USAGE] : USAGE;
   const shown = rangeMs === LIVE ? undefined : history;
   const warnings = shown?.warnings ?? [];

@@ -152,9 +152,11 @@ export function Logs({
           onInput={(event) => setSearched(event.currentTarget.value)}
         />
         <Since onChange={setSinceMs} />
-        <label>
-          <input type="checkbox" checked={isFollowing} onChange={() => setFollowing(!isFollowing)} /> Follow
-        </label>
+        {sinceMs === undefined && (
+          <label>
+            <input type="checkbox" checked={isFollowing} onChange={() => setFollowing(!isFollowing)} /> Follow
+          </label>
+        )}
       </div>
       {sinceMs !== undefined && lines.length >= MAX_LINES && (
         <p class="faint">These are the first {MAX_LINES} lines. Choose a later time for more.</p>

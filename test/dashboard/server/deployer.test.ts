@@ -88,6 +88,7 @@ describe('a deployer of one stack on the dashboard', { skip: skipReason }, () =>
     const filtered = [
       ...each('listStacks listClusterVolumes listCertificates', {}),
       ...each('getNode', of(nodeId)),
+      ...each('serviceHistory', { reference: 'shop_web', spanMs: 3_600_000 }),
       ...each('networkUse', of('ingress')),
       ...each('events', { sinceMs: 1 }),
       ...each('stats', { references: [] }),
