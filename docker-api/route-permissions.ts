@@ -22,10 +22,11 @@ export const ROUTE_PERMISSIONS: ReadonlyMap<string, Permission> = new Map([
     'view',
     'GET',
     `/version /info /events /plugins /plugins/{name...}/json /swarm /nodes /nodes/{id} /networks /networks/{id}
-    /services /services/{id} /services/{id}/logs /tasks /tasks/{id} /tasks/{id}/logs /secrets /configs
+    /services /services/{id} /services/{id}/logs /tasks /tasks/{id} /tasks/{id}/logs /secrets /secrets/{id} /configs
+    /volumes /volumes/{name}
     /containers/json /containers/{id}/json /containers/{id}/logs /containers/{id}/stats /containers/{id}/top`,
   ),
-  ...each('deploy', 'GET', '/distribution/{name...}/json /secrets/{id} /configs/{id}'),
+  ...each('deploy', 'GET', '/distribution/{name...}/json /configs/{id}'),
   ...each(
     'deploy',
     'POST',
@@ -44,8 +45,8 @@ export const ROUTE_PERMISSIONS: ReadonlyMap<string, Permission> = new Map([
     '/containers/{id}/archive /containers/{id}/export /containers/{id}/changes /exec/{id}/json',
   ),
   ...each('terminal', 'POST', '/containers/{id}/exec /exec/{id}/start /exec/{id}/resize'),
-  ...each('operate', 'POST', '/nodes/{id}/update'),
-  ...each('operate', 'DELETE', '/nodes/{id}'),
+  ...each('operate', 'POST', '/nodes/{id}/update /volumes/create /volumes/prune'),
+  ...each('operate', 'DELETE', '/nodes/{id} /volumes/{name}'),
 ]);
 
 /** Throws PERMISSION_DENIED. */

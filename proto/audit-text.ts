@@ -20,7 +20,9 @@ export function summaryOf(entry: AuditEntry): string {
   const details = Object.entries(entry.details).filter(([name]) => name !== 'method' && name !== 'start');
   return [
     entry.count > 1 ? `${entry.count} times` : '',
-    details.map(([name, value]) => (value === 'true' ? name : `${name} ${value}`)).join(', '),
+    details
+      .map(([name, value]) => (value === 'true' ? name : name === 'reason' ? value : `${name} ${value}`))
+      .join(', '),
     ...entry.changes.map((change) => changeText(change, entry)),
     entry.omittedChanges > 0 ? `${entry.omittedChanges} more objects` : '',
   ]

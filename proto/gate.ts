@@ -75,7 +75,7 @@ export function refusalOf(
   needed = NEEDED[method.rule.permission],
 ): SkepError {
   const { permission, target, changesState } = method.rule;
-  const asked = `call ${methodName(method)}, which ${changesState ? 'changes' : 'reads'} ${/^[ai]/.test(target) ? 'an' : 'a'} ${target}`;
+  const asked = `call ${methodName(method)}, which ${changesState ? 'changes' : 'reads'} ${/^[ai]/.test(target) ? 'an' : 'a'} ${target === 'file' ? 'secret or config' : target}`;
   if (needed !== undefined) return denied(caller, asked, needed);
   return denied(caller, asked, `the permission "${permission}"`, 'only Skep itself makes this call');
 }

@@ -49,10 +49,12 @@ async function bringUp(context: Context, flags: Flags): Promise<void> {
   const [managers, workers] = [countFlag(flags, 'managers'), countFlag(flags, 'workers')];
   const dataLimitBytes = byteFlag(flags, 'dataLimit');
   const routers = listFlag(flags, 'nat').flatMap((text) => text.split(','));
+  const daemonOptions = listFlag(flags, 'daemonOption');
   const formsSwarm = flags.swarm !== false;
   const state = await up({
     name: nameOf(flags),
     formsSwarm,
+    ...(daemonOptions.length === 0 ? {} : { daemonOptions }),
     ...(routers.length === 0 ? {} : { nat: parseRouters(routers) }),
     ...(managers === undefined ? {} : { managers }),
     ...(workers === undefined ? {} : { workers }),
@@ -131,6 +133,11 @@ export function addPlayground(program: SkepCommand, context: Context): void {
     .option('--no-swarm', 'Only start the daemons, for swarm init and swarm join by hand')
     .action((flags: Flags) => bringUp(context, flags));
   addListOption(upCommand, '--nat <host=kind>', `Put a host behind a router: ${NAT_KINDS.join(', ')}`);
+  addListOption(
+    upCommand,
+    '--daemon-option <flag>',
+    'Pass a flag to each skepd: --daemon-option=--dashboard=0.0.0.0:8443',
+  );
 
   const listCommand = withName(playground.command('ls').description('List playgrounds and their hosts'));
   listCommand.option('--json', 'Format output as JSON').action((flags: Flags) => list(context, flags));

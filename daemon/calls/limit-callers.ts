@@ -16,6 +16,7 @@ import { endSource } from '../../proto/send-requests.ts';
 
 /** Tokens expire, and managers stop, without a change of the store. */
 const CHECK_PERIOD_MS = 1_000;
+const LEADER_CHECK_PERIOD_MS = 10_000;
 
 export interface LimitDependencies {
   /** Returns undefined when this node is not a manager. */
@@ -54,7 +55,12 @@ function watchRights(dependencies: LimitDependencies, caller: Caller) {
       if (mayAffect(changes, 'cluster')) check();
     });
     const stopChecking = runPeriodically(clock, CHECK_PERIOD_MS, async () => check());
+    // A manager that is cut off would not hear of a removal.
+    const stopAsking = runPeriodically(clock, LEADER_CHECK_PERIOD_MS, async () => {
+      if (caller.account !== undefined) await dependencies.replica()?.readBarrier().catch(reject);
+    });
     stop = () => {
+      stopAsking();
       unwatch();
       stopChecking();
     };

@@ -2,6 +2,7 @@
 
 import { denied, SWARM_OPERATOR, seesEverything } from '../../lib/access/rights.ts';
 import { invalidArgument, notFound } from '../../lib/errors.ts';
+import { mayMount } from '../../lib/services/volume-mounts.ts';
 import { findNetwork } from '../../lib/text/same-name.ts';
 import { requireUsableImage } from '../../manager/access/core/images.ts';
 import { wayToHost } from '../../manager/access/core/ordinary-fields.ts';
@@ -10,8 +11,8 @@ import { seesTask, visibleEvents, visibleView } from '../../manager/access/core/
 import { findService } from '../../manager/api/core/references.ts';
 import { findVisible, requireAbility } from '../../manager/calls/limited-control.ts';
 import type { StoreView } from '../../manager/store/store.ts';
-import { findTaskOfContainer } from '../../manager/tunnel/core/find-task.ts';
-import type { Caller, NodeNetworkMessage, ObjectRequest } from '../../proto/messages.ts';
+import { allSidecars, findTaskOfContainer } from '../../manager/tunnel/core/find-task.ts';
+import type { Caller, NodeNetworkMessage, ObjectRequest, VolumeMessage } from '../../proto/messages.ts';
 import type { Call } from '../../proto/method.ts';
 import type {
   containerMethods,
@@ -73,27 +74,33 @@ async function* withFirst<Message>(
   }
 }
 
-function seesContainer(view: StoreView, caller: Caller, taskId: string | undefined): boolean {
-  const task = view.tasks.get(taskId ?? '');
-  return seesEverything(caller) || (task !== undefined && seesTask(view, caller, task));
+/** Returns a test of the ID of a task or sidecar. Like `view`, it is valid until the next change. */
+function seesContainer(view: StoreView, caller: Caller): (id: string | undefined) => boolean {
+  if (seesEverything(caller)) return () => true;
+  const visible = visibleView(view, caller);
+  const ids = new Set([...visible.tasks.keys(), ...allSidecars(visible).map(({ id }) => id)]);
+  return (id) => ids.has(id ?? '');
 }
 
 export const CONTAINER_LIMITS: Limits<typeof containerMethods> = (all, view) => ({
   list: async (request, call) => {
     const { containers } = await all.list(request, call);
-    return { containers: containers.filter(({ taskId }) => seesContainer(view(), call.caller, taskId)) };
+    const sees = seesContainer(view(), call.caller);
+    return { containers: containers.filter(({ taskId }) => sees(taskId)) };
   },
   inspect: (request, call) => all.inspect(seen(view(), call, request), call),
   logs: (request, call) => all.logs(seen(view(), call, request), call),
   // The arguments go to the ps of the node, which can show the variables of processes.
-  top: (request, call) => {
+  top: async (request, call) => {
+    // `skep top tasks` with flags first has to learn that no container has this name.
+    const processes = await all.top({ ...seen(view(), call, request), psArguments: [] }, call);
     if (request.psArguments.length > 0) throw denied(call.caller, 'pass arguments to ps', SWARM_OPERATOR);
-    return all.top(seen(view(), call, request), call);
+    return processes;
   },
   async *stats(request, call) {
     const references = request.references.map((reference) => seen(view(), call, { reference }).reference);
     for await (const { containers } of all.stats({ ...request, references }, call)) {
-      const isSeen = (id: string) => references.length > 0 || seesContainer(view(), call.caller, id);
+      const isSeen = references.length > 0 ? () => true : seesContainer(view(), call.caller);
       yield { containers: containers.filter(({ id }) => isSeen(id)) };
     }
   },
@@ -119,9 +126,35 @@ export const CONTAINER_LIMITS: Limits<typeof containerMethods> = (all, view) => 
     ),
 });
 
+/** Returns the volumes that the caller may see, without their options, which can have passwords. */
+function visibleVolumes(
+  view: StoreView,
+  caller: Caller,
+  all: readonly VolumeMessage[],
+): readonly VolumeMessage[] {
+  const { volumes, services } = visibleView(view, caller);
+  const specs = [...services.values()].map(({ spec }) => spec);
+  const isSeen = ({ name }: VolumeMessage) => volumes.has(name) || specs.some((spec) => mayMount(spec, name));
+  const isSeenUser = (user: string) => specs.some(({ name }) => user.startsWith(`${name}.`));
+  if (seesEverything(caller)) return all.map((volume) => ({ ...volume, options: {} }));
+  return all
+    .filter(isSeen)
+    .map((volume) => ({ ...volume, options: {}, users: volume.users.filter(isSeenUser) }));
+}
+
 /** image-limits.ts adds the methods for images. */
 export const LOCAL_LIMITS: Limits<typeof localMethods> = (all, view) => ({
   info: all.info,
+  listVolumes: async (request, call) => {
+    const { volumes } = await all.listVolumes(request, call);
+    return { volumes: visibleVolumes(view(), call.caller, volumes) };
+  },
+  inspectVolume: async (request, call) => {
+    const found = await all.inspectVolume(request, call);
+    const [volume] = visibleVolumes(view(), call.caller, [found]);
+    if (volume !== undefined) return volume;
+    throw denied(call.caller, `see the volume "${request.reference}"`, 'the role viewer for its stack');
+  },
   async *events(request, call) {
     for await (const { events } of all.events(request, call))
       yield { events: visibleEvents(view(), call.caller, events) };
@@ -135,11 +168,12 @@ function visibleNetworks(
 ): readonly NodeNetworkMessage[] {
   if (seesEverything(caller)) return all;
   const { networks } = visibleView(view, caller);
+  const sees = seesContainer(view, caller);
   return all
     .filter(({ network }) => networks.has(network.id))
     .map((one) => ({
       ...one,
-      members: one.members.filter(({ containerId }) => seesContainer(view, caller, containerId)),
+      members: one.members.filter(({ containerId }) => sees(containerId)),
     }));
 }
 

@@ -2,6 +2,7 @@ import { notFound, toCancellation } from '../../lib/errors.ts';
 import { EVENT_FILTERS, eventFilter } from '../../lib/events/event-filter.ts';
 import { localMachine } from '../../platform/machine.ts';
 import { localOperatingSystem } from '../../platform/operating-system.ts';
+import { hasPermission } from '../../proto/gate.ts';
 import type { ImageMessage, LocalContainerMessage, NodeInfo, VolumeMessage } from '../../proto/messages.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
 import { filtersOf } from '../filters.ts';
@@ -28,7 +29,8 @@ async function ping({ call }: DockerRequest, { local }: NodeCalls): Promise<Answ
     'Builder-Version': '1',
     'Cache-Control': 'no-cache, no-store, must-revalidate',
     Pragma: 'no-cache',
-    Swarm: swarmHeader(await local.info({}, call)),
+    // Clients learn the version of the API here, so an account without rights gets an answer too.
+    ...(hasPermission(call.caller, 'view') ? { Swarm: swarmHeader(await local.info({}, call)) } : {}),
   };
   return { kind: 'text', text: 'OK', headers };
 }

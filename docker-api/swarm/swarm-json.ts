@@ -32,9 +32,15 @@ export function clusterJson(cluster: ClusterResponse, isRotating: boolean): Json
   };
 }
 
+/** Docker's client prints any token in a command, also an empty one. */
+const HIDDEN_TOKEN = 'hidden-without-the-role-admin';
+
 export function swarmJson(cluster: ClusterResponse, isRotating: boolean): Json {
   const { worker, manager } = cluster.joinTokens;
-  return { ...clusterJson(cluster, isRotating), JoinTokens: { Worker: worker, Manager: manager } };
+  return {
+    ...clusterJson(cluster, isRotating),
+    JoinTokens: { Worker: worker || HIDDEN_TOKEN, Manager: manager || HIDDEN_TOKEN },
+  };
 }
 
 /** Data that only managers have. */

@@ -118,8 +118,15 @@ export const SWARM_OPERATOR = 'the role operator for the whole swarm';
 
 export const RIGHTS_HELP = 'skep whoami shows your rights; an admin adds one with skep grant add';
 
+function helpFor(holder: Holder): string {
+  if (rightsOf(holder).length === 0) return 'it has no rights; an admin adds one with skep grant add';
+  return holder.kind === 'repository'
+    ? 'an admin lifts the limit with skep gitops add --role admin'
+    : RIGHTS_HELP;
+}
+
 /** `asked` continues "may not", and `needed` continues "that needs". */
-export function denied(holder: Holder, asked: string, needed: string, help = RIGHTS_HELP): SkepError {
+export function denied(holder: Holder, asked: string, needed: string, help = helpFor(holder)): SkepError {
   const message = `${describeHolder(holder)} may not ${asked}: that needs ${needed}`;
   return new SkepError('PERMISSION_DENIED', message, { help });
 }

@@ -18,8 +18,8 @@ function hideInMount(mount: Mount): Mount {
 
 /**
  * Returns a response with the passwords in volume options masked. Omits `writtenForm`, the specification as a Docker
- * client sent it, which would repeat them. With `hidesHashes`, also masks the hashes of domain users, which only a user
- * who can change the service has to send back.
+ * client sent it, which would repeat them. With `hidesHashes`, also masks the hashes of domain users and the values of
+ * request headers, which only a user who can change the service has to send back.
  */
 export function withoutPasswords(value: unknown, hidesHashes = false): unknown {
   if (Array.isArray(value)) return value.map((item) => withoutPasswords(item, hidesHashes));
@@ -28,6 +28,8 @@ export function withoutPasswords(value: unknown, hidesHashes = false): unknown {
     Object.entries(value).flatMap(([name, inner]) => {
       if (name === 'writtenForm') return [];
       if (name === 'passwordHash' && hidesHashes) return [[name, HIDDEN]];
+      if (name === 'requestHeaders' && hidesHashes && isPlainObject(inner) && Array.isArray(inner.items))
+        return [[name, { items: inner.items.map((header: PlainObject) => ({ ...header, value: HIDDEN })) }]];
       const isMounts = name === 'mounts' && Array.isArray(inner);
       return [
         [

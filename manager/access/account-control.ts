@@ -22,6 +22,7 @@ import { requireCluster } from '../store/store.ts';
 import { changeAccounts } from './change-accounts.ts';
 import {
   requireNewAccount,
+  requireUnusedShare,
   withGrant,
   withGrants,
   withoutExistingAccount,
@@ -154,7 +155,12 @@ export function accountControl(dependencies: AuthorityDependencies) {
     listShares: async (_, { caller }) => ({
       shares: accessOf(store.view().cluster).shares.filter(({ stack }) => may(caller, 'view', { stack })),
     }),
-    removeShare: (request) => changeAccounts(store, (cluster) => withoutShare(cluster, request)),
+    removeShare: ({ force, ...request }) =>
+      changeAccounts(store, (cluster, view) => {
+        const without = withoutShare(cluster, request);
+        if (force !== true) requireUnusedShare(view, request);
+        return without;
+      }),
     whoAmI: async (_, { caller }) => {
       const { kind, name, account } = caller;
       const { expiresAtMs } =

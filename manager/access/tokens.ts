@@ -25,7 +25,9 @@ export function findToken({ cluster }: Pick<StoreView, 'cluster'>, secret: strin
   const token = accessOf(cluster).tokens.find((candidate) => candidate.hash === hash);
   const help = 'an admin creates one with skep token create';
   if (token === undefined)
-    throw new SkepError('UNAUTHENTICATED', 'the token is not one of this swarm, or was removed', { help });
+    throw new SkepError('UNAUTHENTICATED', 'the token is not one of this swarm, or was removed', {
+      help: `after a login, run skep cluster login again; otherwise ${help}`,
+    });
   const { name, expiresAtMs, owner } = token;
   if (expiresAtMs === undefined || nowMs < expiresAtMs) return token;
   throw new SkepError(

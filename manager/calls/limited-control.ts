@@ -36,7 +36,7 @@ import { placeOfService } from '../access/core/owners.ts';
 import { requireLimitedRepository, shownRepository } from '../access/core/repositories.ts';
 import { ownsOrShares, visibleEvents, visibleView } from '../access/core/visible.ts';
 import { filesOf } from '../api/core/file-rules.ts';
-import { findFile, findNetwork, findService, findTask } from '../api/core/references.ts';
+import { findCertificate, findFile, findNetwork, findService, findTask } from '../api/core/references.ts';
 import type { ImageResolver } from '../operations/images/registry-answers.ts';
 import { findTaskOfSlot } from '../plan/explain-task.ts';
 import type { StoreView } from '../store/store.ts';
@@ -103,7 +103,12 @@ export function findVisible<Found>(
 }
 
 export function requireAbility(caller: Caller, ability: Ability, place: Place, asked: string): void {
-  if (!may(caller, ability, place)) throw denied(caller, asked, `${NEEDED_FOR[ability]} for its stack`);
+  if (may(caller, ability, place)) return;
+  throw denied(
+    caller,
+    asked,
+    `${NEEDED_FOR[ability]} for ${place.stack === undefined ? 'the whole swarm' : 'its stack'}`,
+  );
 }
 
 /** Each function returns the request with the ID of its object, so that the handler cannot find another one. */
@@ -154,9 +159,17 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
     listFiles: (request, call) => visible().listFiles(request, call),
     getFile: (request, call) => {
       const file = find.file(request);
-      const isShared = !may(caller, 'view', { stack: stackOf(file) }) && ownsOrShares(view(), caller, file);
+      const isShared =
+        hasPermission(caller, 'deploy') &&
+        !may(caller, 'view', { stack: stackOf(file) }) &&
+        ownsOrShares(view(), caller, file);
       if (file.kind === 'config' && !isShared)
-        requireAbility(caller, 'deploy', { stack: stackOf(file) }, `read the config "${file.spec.name}"`);
+        requireAbility(
+          caller,
+          'deploy',
+          { stack: stackOf(file) },
+          `read the content of the config "${file.spec.name}"`,
+        );
       return visible().getFile(request, call);
     },
     listStacks: async (request, call) => {
@@ -193,6 +206,14 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
           services: (one.services ?? []).filter(isSeen),
           moveWarnings: [],
         })),
+      };
+    },
+    getCertificate: async ({ reference }, call) => {
+      const { id } = findVisible(view(), caller, { noun: 'certificate', reference }, findCertificate);
+      const found = await checked().getCertificate({ reference: id }, call);
+      return {
+        ...found,
+        services: found.services.filter((name) => seen().servicesBy.named(name).length > 0),
       };
     },
     listCertificates: async (request, call) => {

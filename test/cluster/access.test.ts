@@ -5,6 +5,7 @@ import { after, before, describe, it } from 'node:test';
 import { ROUTE_PERMISSIONS } from '../../docker-api/route-permissions.ts';
 import { ROUTES } from '../../docker-api/routes.ts';
 import { CLIENT_HOST } from '../../playground/core/names.ts';
+import { cutHost, healHost } from '../../playground/playground.ts';
 import { runLine, whyNoDocker } from '../docker-clients/docker-cli.ts';
 import { awaitUp, bringUp, eventually, type TestCluster, tasksOf } from './test-cluster.ts';
 
@@ -14,6 +15,7 @@ const stackFile = (variable: string) => `services:
     environment: [KEY=${variable}]
     volumes: [data:/data]
     secrets: [password]
+    x-sidecars: {side: {image: "hello-web:1", command: sleep 1000, stop_grace_period: 0s}}
     deploy: {placement: {constraints: [node.role==worker]}, update_config: {monitor: 100ms}}
 volumes: {data: }
 secrets: {password: {file: ./password}}
@@ -95,13 +97,16 @@ describe('a deployer of one stack', { skip: whyNoDocker() }, () => {
         /with a path of the host: that needs the role operator/,
         1,
       ],
+      ['ci logs shop_web.1.side && ci top tasks --no-stream', /shop_web/],
+      ['ci top shop_web e', /may not pass arguments to ps/, 1],
+      ['ci volume ls | grep -o "[a-z]*_data"', /^shop_data$/],
       ['ci exec shop_web true', /that needs a grant with --terminal/, 1],
       ['ci run --rm hello-web:1 true', /that needs the role admin/, 125],
       ['ci swarm join-token -q manager', /may not .* that needs the role admin/, 1],
       ['SKEP_TOKEN= skep service ls', /SKEP_TOKEN is set, but empty/, 1],
       ['SKEP_TOKEN=skep_guess skep service ls', /not one of this swarm/, 1],
       ["skep token ls --format '{{.LastUsed}}'", /ago/],
-      ['skep audit --user ci --refused', /shop_web/],
+      ['skep audit --user token:ci --refused', /shop_web.* with a path of the host: that needs/],
     ]));
 
   it("does the same with Docker's client", () =>
@@ -123,14 +128,14 @@ describe('a deployer of one stack', { skip: whyNoDocker() }, () => {
         /options of a volume/,
         1,
       ],
-      ['dev volume create -o type=none -o o=bind -o device=/ shop_x', /needs the role admin/, 1],
+      ['dev volume create -o type=none -o o=bind -o device=/ shop_x', /needs the role operator/, 1],
       ['dev service logs {task}', /may not see/, 1],
       ['dev exec {task} true', /may not see/, 1],
       [
         'api dev GET /tasks/{task}; api dev GET "/tasks/{task}/logs?stdout=1"',
         /may not see the task.*\n?.*may not see the task/,
       ],
-      ['api dev GET /swarm', /"JoinTokens":\{"Worker":"","Manager":""\}/],
+      ['api dev GET /swarm', /"JoinTokens":\{"Worker":"hidden[\w-]*","Manager":"hidden[\w-]*"\}/],
     ]));
 
   it("meets a refusal at each of Docker's endpoints for another stack, whichever way the path is written", async () => {
@@ -185,15 +190,34 @@ describe('a deployer of one stack', { skip: whyNoDocker() }, () => {
 
   it('gets a terminal only with that right, and only in its stack', async () => {
     await expect('h1', [['skep grant add token:ci deployer --stack shop --terminal', /with terminals/]]);
+    await expect('h2', [
+      ['skep volume create blog_local', /blog/],
+      ['ci volume ls -q; ci volume inspect blog_local', /^(\[\]\s*)?Error: .*may not see the volume/, 1],
+    ]);
     await eventually('the terminal', async () => {
       const { output } = await run('h2', 'ci exec shop_web cat /run/secrets/password');
       return output === 'honey' ? '' : output;
     });
     await expect('h2', [
+      ['ci exec shop_web.1.side echo here', /^here$/],
+      ['ci exec blog_web.1.side true', /may not see the container/, 1],
       ['ci exec {task} true', /may not see the container/, 1],
       ['ci exec --privileged shop_web true', /may not run a privileged program/, 1],
       ['ci cp {task}:/etc/hostname stolen', /may not see the container/, 1],
     ]);
+  });
+
+  it('loses its open connections on a manager that is cut off', async () => {
+    const following = run('h2', 'ci events --since 1h > before-cut');
+    await eventually('the stream', async () =>
+      (await run('h1', 'test -s before-cut')).code === 0 ? '' : 'empty',
+    );
+    await cutHost(cluster.name, 'h2');
+    assert.match((await following).output, /leader/);
+    await healHost(cluster.name, 'h2');
+    await eventually('the quorum', async () =>
+      (await run('h2', 'ci service ls')).code === 0 ? '' : 'not yet',
+    );
   });
 
   it('loses its open connections on other managers with its token', async () => {
@@ -206,5 +230,7 @@ describe('a deployer of one stack', { skip: whyNoDocker() }, () => {
     assert.match(output, /token ci was removed/);
     assert.equal(code, 1);
     await expect('h1', [["skep grant ls --format '{{.Name}}'", /^context:dev\ncontext:guest$/]]);
+    await expect('h2', [['skep grant rm context:dev deployer --stack shop', /no longer deployer/]]);
+    await expect(CLIENT_HOST, [['api dev GET /_ping; dev service ls', /^OK.*it has no rights/, 1]]);
   });
 });

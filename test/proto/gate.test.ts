@@ -43,13 +43,13 @@ const FOR_VIEWERS = [
   ...named(
     'Control',
     `GetService ListRevisions GetRevision ExplainTask GetTask GetNode NetworkUse ListClusterVolumes
-    ListStacks ListCertificates PlanRollBack ServiceConnections Events Logs
+    ListStacks GetCertificate ListCertificates PlanRollBack ServiceConnections Events Logs
     ListServices ListTasks ListNodes ListNetworks GetNetwork ListFiles GetCluster Watch ListShares WhoAmI
-    GetRootRotation ListProblems`,
+    GetRootRotation GetFile ListProblems`,
   ),
   ...named('Holdings', 'NodeContainers NodeVolumes NodeNetworks NodeDisk NodeLoad ServiceHistory'),
   ...named('Containers', 'Inspect Stats List Top Logs'),
-  ...named('Local', 'Info Events'),
+  ...named('Local', 'Info Events ListVolumes InspectVolume'),
   ...named('NodeNetworks', 'List Inspect'),
   ...named('Details', 'TasksOnNode GetRegistryRules'),
 ];
@@ -58,7 +58,7 @@ const FOR_DEPLOYERS = [
   ...named(
     'Control',
     `PlanChange CreateService UpdateService RollBackService RebalanceService RunService SuspendService PromoteService
-    AbortService RemoveService CreateNetwork RemoveNetwork GetFile CreateFile UpdateFile RemoveFile
+    AbortService RemoveService CreateNetwork RemoveNetwork CreateFile UpdateFile RemoveFile
     DeployStack PlanStack RemoveStack
     FollowRepository ListRepositories RemoveRepository SuspendRepository SyncRepository`,
   ),
@@ -72,8 +72,9 @@ const FOR_OPERATORS = [
   ...WITH_TERMINAL,
   ...named(
     'Control',
-    'CreateClusterVolume MoveVolume UpdateNode RemoveNode AddSilence ListSilences RemoveSilence',
+    'CreateClusterVolume RemoveClusterVolume MoveVolume UpdateNode RemoveNode AddSilence ListSilences RemoveSilence',
   ),
+  ...named('Local', 'CreateVolume RemoveVolume PruneVolumes'),
   ...named('Holdings', 'CreateNodeVolume RemoveNodeVolume'),
 ];
 const FOR_ADMINISTRATORS = ofServices(

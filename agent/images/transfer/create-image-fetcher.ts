@@ -1,5 +1,6 @@
 import { type ImageOrigin, imageMessage } from '../../../lib/domain/image.ts';
 import { SkepError, toSkepError } from '../../../lib/errors.ts';
+import { parseReference, repositoryOf } from '../../../lib/images/image-reference.ts';
 import type { Seams } from '../../../lib/seams.ts';
 import { createSlots } from '../../../platform/slots.ts';
 import { pauseUnlessCancelled } from '../../../registry/cancellation.ts';
@@ -92,9 +93,15 @@ function withoutDuplicates(layers: readonly OfferedLayer[]): readonly OfferedLay
   return [...new Map(layers.map((layer) => [layer.diffId, layer])).values()];
 }
 
-function originOf({ localReferences, digests }: OfferedImage, reference: string): ImageOrigin {
-  if (reference !== '') return localReferences.includes(reference) ? 'local' : 'registry';
-  return digests.length === 0 ? 'local' : 'registry';
+function originOf(
+  { id, localReferences, digests }: OfferedImage,
+  { reference, digest }: FetchRequest,
+): ImageOrigin {
+  if (reference === '') return digests.length === 0 ? 'local' : 'registry';
+  if (localReferences.includes(reference)) return 'local';
+  // The source of an image that was asked for by its ID may only have it under other names.
+  const repository = repositoryOf(parseReference(reference));
+  return digest === id && !digests.some((known) => known.startsWith(`${repository}@`)) ? 'local' : 'registry';
 }
 
 /** A copy keeps the time at which the user named the original, so that it does not count as newer. */
@@ -142,7 +149,7 @@ async function fetchImage(
       references: reference === '' ? [] : [reference],
       digests: image.digests,
       manifests: image.manifests,
-      origin: originOf(image, reference),
+      origin: originOf(image, request),
       namedAtMs: namedAtMs(image, reference),
       canBeFetchedAgain: true,
     });

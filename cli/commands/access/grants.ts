@@ -61,7 +61,9 @@ function addGrant(program: SkepCommand, context: Context): void {
       const grantee = parseGrantee(who);
       for (const right of rightsFor(role, flags)) {
         await act({ grantee, right });
-        terminal.writeOut(`${formatGrantee(grantee)}: ${describeRight(right)}\n`);
+        terminal.writeOut(
+          `${formatGrantee(grantee)}: ${name === 'rm' ? 'no longer ' : ''}${describeRight(right)}\n`,
+        );
       }
     });
   addTerminalOption(
@@ -103,7 +105,8 @@ function addShare(program: SkepCommand, context: Context): void {
           throw new UsageError(`unknown kind "${text}"`, `use one of ${SHARE_KINDS.join(', ')}`);
         const stacks = listFlag(flags, 'stack');
         if (stacks.length === 0) throw new UsageError('a share needs --stack');
-        for (const stack of stacks) await act({ kind, name, stack });
+        for (const stack of stacks)
+          await act({ kind, name, stack, ...(flags.force === true ? { force: true } : {}) });
         terminal.writeOut(`${name}\n`);
       });
   };
@@ -121,9 +124,9 @@ function addShare(program: SkepCommand, context: Context): void {
     const rows = filterRows(shares, options.filter ?? [], shareFilters);
     terminal.writeOut(formatList(columns, rows, options, ({ name }) => name));
   });
-  command('rm', 'End a share; services that use it keep running as they are', (request) =>
-    context.control().removeShare(request),
-  ).alias('remove');
+  command('rm', 'End a share', (request) => context.control().removeShare(request))
+    .alias('remove')
+    .option('-f, --force', 'End it although services of the stack use it, which keep it');
 }
 
 export function addGrants(program: SkepCommand, context: Context): void {

@@ -4,6 +4,7 @@ import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Cluster, Service, ServiceSpec, StoreObject } from '../../../lib/domain/objects.ts';
 import { dataDifferences, isSameData } from '../../../lib/same-data.ts';
 import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
+import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { describeDifferences, type SettingDifference } from '../../../lib/settings/differences.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
@@ -140,10 +141,11 @@ export function describeChanges(changes: readonly ObjectChange[]): {
       omittedChanges++;
       continue;
     }
-    // All versions of a secret are removed together.
+    // All versions of a secret are removed together, and a deploy may store a service twice.
     for (const one of describeChange(change)) {
-      if (one.action !== 'removed' || !seen.has(one.object)) described.push(one);
-      if (one.action === 'removed') seen.add(one.object);
+      const key = JSON.stringify(one);
+      if (!seen.has(key)) described.push(one);
+      seen.add(key);
     }
   }
   return { changes: described, omittedChanges };
@@ -166,7 +168,7 @@ function hasNewRun(before: Service, after: Service): boolean {
 
 /** Returns what a change by the leader itself means to users; undefined for its bookkeeping. */
 export function ownActionOf({ before, after }: ObjectChange): OwnAction | undefined {
-  if (before?.kind !== 'service') return undefined;
+  if (before?.kind !== 'service' || isCommandJob(before)) return undefined;
   if (after?.kind !== 'service') return { verb: 'remove', way: 'automatic', service: before };
   if (hasNewRun(before, after)) return { verb: 'run', way: 'schedule', service: after };
   if (isSameData(before.spec, after.spec)) return undefined;

@@ -79,13 +79,19 @@ function userOf({ kind, name }: Caller): string {
   return kind === 'user' ? 'link' : kind;
 }
 
-export type Outcome = Pick<AuditEntry, 'outcome' | 'errorCode'>;
+export interface Outcome extends Pick<AuditEntry, 'outcome' | 'errorCode'> {
+  /** What was asked, and the missing right. Unlike other errors, these quote only names. */
+  readonly reason?: string;
+}
+
 export const ALLOWED: Outcome = { outcome: 'allowed', errorCode: '' };
 
 export function outcomeOf(thrown: unknown): Outcome {
   const errorCode = thrown instanceof SkepError ? thrown.code : 'INTERNAL';
   const isRefused = errorCode === 'PERMISSION_DENIED' || errorCode === 'UNAUTHENTICATED';
-  return { outcome: isRefused ? 'refused' : 'failed', errorCode };
+  const reason =
+    thrown instanceof SkepError && errorCode === 'PERMISSION_DENIED' ? { reason: thrown.message } : {};
+  return { outcome: isRefused ? 'refused' : 'failed', errorCode, ...reason };
 }
 
 export interface EntryFacts extends Outcome, Pick<AuditEntry, 'id' | 'timeMs' | 'node' | 'verb' | 'way'> {
@@ -100,7 +106,7 @@ function cleanDetails(details: Labels): Labels {
 }
 
 export function entryOf(facts: EntryFacts): AuditEntry {
-  const { caller, subject, changes: all = [], omittedChanges = 0 } = facts;
+  const { caller, subject, reason, changes: all = [], omittedChanges = 0 } = facts;
   const changes = fitting(all);
   return {
     timeMs: facts.timeMs,
@@ -111,13 +117,15 @@ export function entryOf(facts: EntryFacts): AuditEntry {
     proof: clean(caller.proof ?? ''),
     address: clientAddressOf(caller.address ?? '').slice(0, MAX_TEXT_LENGTH),
     way: clean(facts.way),
-    verb: facts.verb,
+    verb: subject.verb ?? facts.verb,
     object: subject.name === '' ? subject.kind : `${subject.kind}/${clean(subject.name)}`,
     stack: clean(subject.stack),
     service: clean(subject.service),
     outcome: facts.outcome,
     errorCode: facts.errorCode,
-    details: cleanDetails(subject.details),
+    details: cleanDetails(
+      reason === undefined || caller.kind === 'stranger' ? subject.details : { ...subject.details, reason },
+    ),
     changes,
     omittedChanges: omittedChanges + all.length - changes.length,
     count: 1,

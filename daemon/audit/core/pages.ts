@@ -45,13 +45,18 @@ function createFilter(query: AuditQuery): (entry: AuditEntry) => boolean {
   );
   const isObject = (text: string): boolean => {
     const whole = text.toLowerCase();
-    return (
-      whole === object || whole.split('/', 1)[0] === object || whole.slice(whole.indexOf('/') + 1) === object
+    const untagged = whole.startsWith('image/') ? whole.replace(/:[^/]*$/, '') : whole;
+    return [whole, untagged].some(
+      (name) =>
+        name === object || name.split('/', 1)[0] === object || name.slice(name.indexOf('/') + 1) === object,
     );
   };
   return (entry) =>
     (!query.refused || entry.outcome === 'refused') &&
-    (!user || entry.user.toLowerCase() === user) &&
+    (!user ||
+      ['', `${entry.callerKind}:`, `${entry.callerKind} `].some(
+        (kind) => `${kind}${entry.user}`.toLowerCase() === user,
+      )) &&
     (!stack || [entry, ...entry.changes].some((one) => one.stack.toLowerCase() === stack)) &&
     (!object ||
       [entry, ...entry.changes].some((one) => isObject(one.object)) ||

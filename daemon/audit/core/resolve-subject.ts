@@ -4,6 +4,7 @@ import { tryOr } from '../../../lib/errors.ts';
 import { taskName } from '../../../lib/identifiers.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
+import { knownStacks, stackOfName } from '../../../manager/access/core/owners.ts';
 import {
   findFile,
   findNetwork,
@@ -67,6 +68,8 @@ function find(lookups: Lookups, { kind, name }: Subject): Found {
 
 /** Replaces an ID by the name of its object, and adds the stack. An unknown reference stays as it was typed. */
 export function resolveSubject(lookups: Lookups, subject: Subject): Subject {
+  if (subject.kind === 'image' && lookups.view !== undefined)
+    return { ...subject, stack: stackOfName(knownStacks(lookups.view), subject.name, '_-') ?? '' };
   if (!subject.isReference)
     return subject.kind === 'repository' ? { ...subject, stack: subject.name } : subject;
   // The ID of a repository is the secret of its webhook.

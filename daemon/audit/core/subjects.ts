@@ -17,6 +17,8 @@ export interface Subject {
   /** The service of a container. */
   readonly service: string;
   readonly details: Labels;
+  /** Absent = that of the method. */
+  readonly verb?: string;
 }
 
 const VERBS: Readonly<Record<string, string>> = {
@@ -69,7 +71,7 @@ const WRAPPERS = ['exec', 'attach', 'header', 'backup', 'context'];
 const NAMES = ['name', 'volume', 'network', 'target'];
 const DETAILS = `force signal suspended full number rollback prune commit role readOnly rotateWorkerToken
   rotateManagerToken rotateUnlockKey forceNewCluster node toNode fromNode into snapshot path container source all volumes
-  privileged tty user`.split(/\s+/);
+  privileged tty user branch`.split(/\s+/);
 
 const fieldsOf = (value: unknown): JsonRecord => (isRecord(value) ? value : {});
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
@@ -108,6 +110,11 @@ function detailsOf(request: JsonRecord): Labels {
   if (isRecord(request.grantee)) details.grantee = textOf(request.grantee.kind);
   if (textOf(fieldsOf(request.spec).issuer).match(/^https:[^@?#]*$/))
     details.issuer = textOf(fieldsOf(request.spec).issuer);
+  // The user or the query of an address may be a token.
+  if (textOf(request.url) !== '')
+    details.url = textOf(request.url)
+      .replace(/^(\w+:\/\/)?.*@/s, '$1')
+      .replace(/\?.*/s, '');
   const image = textOf(fieldsOf(fieldsOf(request.spec).container).image);
   if (image !== '') details.image = image;
   return details;
@@ -120,8 +127,10 @@ export function subjectOf(method: Method, message: unknown): Subject {
   const spec = fieldsOf(request.spec);
   const kind = kindOf(method, request);
   const named = firstText([
-    ...NAMES.map((name) => request[name]),
-    ...[spec.name, spec.volume, fieldsOf(request.grantee).name, itemsOf(request.references)[0]],
+    itemsOf(request.references)[0],
+    // The network and the target of a build do not name it.
+    ...(request.dockerfile === undefined ? NAMES : []).map((name) => request[name]),
+    ...[spec.name, spec.volume, fieldsOf(request.grantee).name],
   ]);
   // The reference of a call for the volume of a node names the node.
   const isAtNode = method.rule.place === 'named-node' && kind !== 'node';
@@ -135,5 +144,14 @@ export function subjectOf(method: Method, message: unknown): Subject {
     ...(isAtNode ? { node: textOf(request.reference) } : {}),
     ...(reference !== '' && textOf(request.name) !== '' ? { name: textOf(request.name) } : {}),
   };
-  return { kind, name, isReference: reference !== '', stack, service: '', details };
+  const isResumed = request.suspended === false && verbOf(method) === 'suspend';
+  return {
+    kind,
+    name,
+    isReference: reference !== '',
+    stack,
+    service: '',
+    details,
+    ...(isResumed ? { verb: 'resume' } : {}),
+  };
 }

@@ -13,15 +13,22 @@ import {
   withRoleAsGrant,
 } from '../../../lib/access/accounts.ts';
 import { describePlace, describeRight, isForSwarm, isSamePlace, ROLES } from '../../../lib/access/rights.ts';
-import type { Cluster, Grantee, Right, Share, Token } from '../../../lib/domain/objects.ts';
-import { invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
+import type { Cluster, Grantee, Right, Share, TaskSpec, Token } from '../../../lib/domain/objects.ts';
+import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
 import { parseReference, repositoryOf } from '../../../lib/images/image-reference.ts';
 import { parseHost } from '../../../lib/ingress/domain.ts';
+import { shortList } from '../../../lib/lists.ts';
+import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
+import { filesOfSpec } from '../../../lib/services/file-versions.ts';
+import { containersOf, mountsOf } from '../../../lib/services/sidecars.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
 import { requireName, requireVolumeName } from '../../../lib/text/names.ts';
 import { invalid, quote } from '../../../lib/text/requirements.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
 import type { GrantRequest, ShareRequest } from '../../../proto/messages.ts';
+import type { StoreView } from '../../store/store.ts';
 import { MAX_RIGHTS } from './callers.ts';
+import { versionsInPlay } from './ordinary-fields.ts';
 
 /** All accounts are stored in a single object, the cluster, which must fit in one log entry. */
 const MAX_ACCOUNTS = 500;
@@ -219,4 +226,32 @@ export function withoutShare(cluster: Cluster, request: ShareRequest): Cluster {
   throw notFound(`the ${wanted.kind} ${wanted.name} is not shared with stack ${quote(wanted.stack)}`, {
     help: 'skep share ls lists the shares',
   });
+}
+
+/** A service would keep the object after the end of its share, and get each new version of a secret. */
+export function requireUnusedShare(view: StoreView, { kind, name, stack }: ShareRequest): void {
+  const isNamed = (other: string | undefined) => isSameName(other ?? '', name);
+  const uses = (task: TaskSpec): boolean => {
+    if (kind === 'network')
+      return task.networks.some(({ target }) => isNamed(view.networks.get(target)?.spec.name));
+    if (kind === 'volume')
+      return mountsOf(task).some((mount) => mount.kind === 'volume' && isNamed(mount.source));
+    if (kind !== 'secret' && kind !== 'config') return false;
+    return containersOf(task).some((container) =>
+      filesOfSpec(container, kind).some((file) => isNamed(file.name)),
+    );
+  };
+  const users = [...view.services.values()].filter(
+    (service) =>
+      isSameName(stackOf(service) ?? '', stack) &&
+      !isCommandJob(service) &&
+      versionsInPlay(view, service).some(uses),
+  );
+  if (users.length === 0) return;
+  throw failedPrecondition(
+    `the ${kind} ${name} is in use by ${shortList(users.map(({ spec }) => spec.name))}, which would keep it`,
+    {
+      help: 'remove it from them first, or end only the share with --force',
+    },
+  );
 }

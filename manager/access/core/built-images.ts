@@ -5,7 +5,7 @@ import type { NodeImage } from '../../../lib/domain/objects.ts';
 import { imagesOf } from '../../../lib/services/sidecars.ts';
 import type { StoreView } from '../../store/store.ts';
 import { createImageRule, repositoryOfImage } from './images.ts';
-import { wayToHost } from './ordinary-fields.ts';
+import { serviceWayToHost, versionsInPlay } from './ordinary-fields.ts';
 import { isSameStack, isShared, knownStacks, placeOfService, stackOfName } from './owners.ts';
 
 type Names = Pick<NodeImage, 'references' | 'digests' | 'localReferences'>;
@@ -51,6 +51,9 @@ export function requireOwnImageName(
   const stack = ownStackOfImage(knownStacks(view), caller, name);
   const repository = repositoryOfImage(name) ?? '';
   if (stack === undefined) {
+    const owner = stackOfName(knownStacks(view), repository, '_-');
+    if (owner !== undefined)
+      throw denied(caller, asked, `stack ${owner}, for which the name is reserved`, 'choose another name');
     const [own = 'STACK'] = deployedStacks(caller).filter((one) => one !== ALL_STACKS);
     const help = `begin its name with ${own}-, without a registry; in the file of stack ${own}, omit "image"`;
     throw denied(caller, `${asked}, which is not one of its stacks`, SWARM_OPERATOR, help);
@@ -62,9 +65,10 @@ export function requireOwnImageName(
   if (all.some((image) => isPulled(image, repository)))
     throw denied(caller, `${asked}, which comes from a registry`, SWARM_OPERATOR, 'choose another name');
   for (const service of view.services.values()) {
-    const { task } = service.spec;
-    if (!imagesOf(task).some((image) => repositoryOfImage(image) === repository)) continue;
-    const special = wayToHost(view, task);
+    const versions = versionsInPlay(view, service);
+    if (!versions.flatMap((task) => imagesOf(task)).some((image) => repositoryOfImage(image) === repository))
+      continue;
+    const special = serviceWayToHost(view, service);
     if (special !== undefined)
       throw denied(caller, `${asked}, which a service with ${special} uses`, SWARM_OPERATOR);
     const user = placeOfService(view, service).stack;

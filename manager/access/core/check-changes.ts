@@ -31,7 +31,7 @@ import { mayNeedFile, newestNamed } from '../../store/core/file-users.ts';
 import { findObject } from '../../store/core/indexes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { requireOwnImages } from './images.ts';
-import { specialSettingOf, specialSettingOfNetwork, wayToHost } from './ordinary-fields.ts';
+import { serviceWayToHost, specialSettingOf, specialSettingOfNetwork, wayToHost } from './ordinary-fields.ts';
 import { isSameStack, knownStacks, placeOfService, stackOfName } from './owners.ts';
 import { type Candidate, requireOwnReferences } from './references.ts';
 import { requireLimitedRepository, requireOwnRepository } from './repositories.ts';
@@ -117,7 +117,9 @@ function checkService(check: Check, service: Service): Candidate | undefined {
     requireSameLabel(check, before, service);
     if (isSameProgram(before.spec, spec)) return undefined;
   }
-  const special = wayToHost(view, spec.task) ?? specialSettingOf(spec);
+  // Part of a change, such as the content of a secret, stays when an earlier version returns.
+  const special =
+    wayToHost(view, spec.task) ?? specialSettingOf(spec) ?? (before && serviceWayToHost(view, before));
   if (special !== undefined)
     throw denied(
       caller,
@@ -135,7 +137,7 @@ function checkService(check: Check, service: Service): Candidate | undefined {
 function requireOrdinaryUsers({ view, caller }: Check, file: Secret | Config, isRemoved = false): void {
   const asked = `change the ${file.kind} "${file.spec.name}"`;
   for (const service of view.services.values()) {
-    const special = mayNeedFile(service, file) ? wayToHost(view, service.spec.task) : undefined;
+    const special = mayNeedFile(service, file) ? serviceWayToHost(view, service) : undefined;
     if (special !== undefined)
       throw denied(caller, `${asked}, which a service with ${special} uses`, SWARM_OPERATOR);
   }

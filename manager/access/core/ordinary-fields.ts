@@ -2,8 +2,15 @@
 // before somebody has looked at it. Whose secrets, volumes, networks, images and domains they name is checked elsewhere.
 
 import { DEFAULT_CAPABILITIES } from '../../../lib/containers/default-capabilities.ts';
-import type { NetworkSpec, ServiceSpec, TaskSpec } from '../../../lib/domain/objects.ts';
+import {
+  isTerminal,
+  type NetworkSpec,
+  type Service,
+  type ServiceSpec,
+  type TaskSpec,
+} from '../../../lib/domain/objects.ts';
 import { ownEntry } from '../../../lib/same-data.ts';
+import { isReleasing } from '../../../lib/services/release.ts';
 import type { StoreView } from '../../store/store.ts';
 
 /** Returns what the value asks for if that is not ordinary. */
@@ -223,4 +230,21 @@ export function specialSettingOfNetwork(spec: NetworkSpec): string | undefined {
 export function wayToHost({ networks }: Pick<StoreView, 'networks'>, task: TaskSpec): string | undefined {
   const isOnHost = task.networks.some(({ target }) => networks.get(target)?.spec.driver === 'host');
   return isOnHost ? 'the network of the host' : firstRefused(TASK, task);
+}
+
+/** Returns the versions that a service runs or may run without a further check, as after an automatic rollback. */
+export function versionsInPlay(view: StoreView, service: Service): readonly TaskSpec[] {
+  const { spec, previousSpec, updateStatus } = service;
+  const mayReturn =
+    previousSpec !== undefined && (updateStatus?.state !== 'completed' || isReleasing(service));
+  const running = view.tasksOfService(service.id).filter(({ status }) => !isTerminal(status.state));
+  return [
+    ...new Set([spec.task, ...(mayReturn ? [previousSpec.task] : []), ...running.map((task) => task.spec)]),
+  ];
+}
+
+export function serviceWayToHost(view: StoreView, service: Service): string | undefined {
+  return versionsInPlay(view, service)
+    .map((task) => wayToHost(view, task))
+    .find(Boolean);
 }

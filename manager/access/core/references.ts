@@ -39,11 +39,14 @@ export function needsShare(
   name: string,
   why: string,
 ): SkepError {
-  const asked = `give service "${service.spec.name}" the ${kind} ${name}, ${why}`;
-  if (stack === undefined) return denied(caller, asked, 'the role deployer for a stack that may use it');
+  const asked = `give service "${service.spec.name}" the ${kind} ${name}`;
+  if (stack === undefined) {
+    const help = 'a right for a single service only lets it keep what it has';
+    return denied(caller, asked, 'the role deployer for a stack that may use it', help);
+  }
   return denied(
     caller,
-    asked,
+    `${asked}, ${why}`,
     'a share',
     `an admin can run: skep share add ${kind} ${name} --stack ${stack}`,
   );

@@ -100,10 +100,10 @@ function minimalEnvironment(): NodeJS.ProcessEnv {
 }
 
 /** Returns the variables of `skep`. A stack file can read them, and the logins to registries are below HOME. */
-function skepEnvironment(spec: RepositorySpec, emptyHome: string): NodeJS.ProcessEnv {
+function skepEnvironment(spec: RepositorySpec): NodeJS.ProcessEnv {
   const all = minimalEnvironment();
   if (!isLimitedRepository(spec)) return { ...all, [REPOSITORY_VARIABLE]: spec.name };
-  return { HOME: emptyHome, LC_ALL: all.LC_ALL, [REPOSITORY_VARIABLE]: `${spec.name}${AS_DEPLOYER}` };
+  return { HOME: '/nonexistent', LC_ALL: all.LC_ALL, [REPOSITORY_VARIABLE]: `${spec.name}${AS_DEPLOYER}` };
 }
 
 interface CopyPaths {
@@ -134,14 +134,14 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
   });
 
   const runSkep = async (
-    { id, spec }: Pick<RepositorySource, 'id' | 'spec'>,
+    { spec }: Pick<RepositorySource, 'spec'>,
     args: readonly string[],
     timeoutMs: number,
     signal: AbortSignal,
   ) => {
     const [path, ...first] = program;
     const result = await runUntilExit(path, [...first, ...args, spec.name], {
-      env: { ...skepEnvironment(spec, pathsOf(id).home), SKEP_HOST: `unix://${socket}` },
+      env: { ...skepEnvironment(spec), SKEP_HOST: `unix://${socket}` },
       cwd: folder,
       maxCharacters: MAX_OUTPUT_CHARACTERS,
       timeoutMs,
@@ -226,12 +226,7 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
         ...(spec.prune ? ['--prune'] : []),
         ...['--root', pathsOf(id).files, '--compose-file', stackFiles.get(id) ?? ''],
       ];
-      const { warnings } = await runSkep(
-        { id, spec },
-        ['gitops', 'deploy', ...flags],
-        DEPLOY_TIMEOUT_MS,
-        signal,
-      );
+      const { warnings } = await runSkep({ spec }, ['gitops', 'deploy', ...flags], DEPLOY_TIMEOUT_MS, signal);
       for (const warning of warnings) onWarning(warning);
     },
     async remove(id) {

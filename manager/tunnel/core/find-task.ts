@@ -34,10 +34,15 @@ export function findTaskOfContainer(view: StoreView, text: string): Task | undef
       tasks.filter(({ id }) => idPrefix !== '' && id.startsWith(idPrefix)),
     );
   }
-  return onlyOne(
-    reference,
-    [...view.tasks.values()].filter(({ id }) => id.startsWith(reference)),
+  const hasPrefix = ({ id }: Task) => id.startsWith(reference);
+  return (
+    onlyOne(reference, [...view.tasks.values()].filter(hasPrefix)) ??
+    onlyOne(reference, allSidecars(view).filter(hasPrefix))
   );
+}
+
+export function allSidecars({ tasks }: StoreView): readonly Task[] {
+  return [...tasks.values()].flatMap((task) => sidecarsOf(task).map((spec) => sidecarTask(task, spec)));
 }
 
 /** Finds a sidecar by `NAME` or `NAME.<container id>`. */

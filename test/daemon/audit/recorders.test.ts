@@ -100,7 +100,7 @@ const METHODS = contract.services.flatMap(({ fullName, methods }) =>
 /** The last parts of the fields that may be in the log. Add one only if it can never hold a secret. */
 const HARMLESS =
   `reference references name volume network target image signal commit role node toNode fromNode into
-  snapshot path container source user stack service kind`.split(/\s+/);
+  snapshot path container source user stack service kind url branch`.split(/\s+/);
 
 describe('the audit log', () => {
   it('has each change and refusal of all methods, without any field that may hold a secret', async () => {
@@ -168,6 +168,29 @@ describe('the audit log', () => {
     return { ...web, spec };
   };
 
+  it('names the image of a build, a resumed schedule, and the address of a repository without its login', async () => {
+    const { entries, call } = setUp();
+    await call(
+      generated.imagesMethods.build,
+      { header: { references: ['shop-a'], dockerfile: '', network: 'default' } },
+      ADMINISTRATOR,
+    );
+    await call(control.suspendService, { reference: 'job', suspended: false }, ADMINISTRATOR);
+    await call(
+      control.followRepository,
+      { name: 'shop', url: 'https://sesame@git.test/shop?sesame' },
+      ADMINISTRATOR,
+    );
+    assert.deepEqual(
+      entries.map(({ verb, object, details }) => [verb, object, details.url]),
+      [
+        ['build', 'image/shop-a', undefined],
+        ['resume', 'service/job', undefined],
+        ['follow', 'repository/shop', 'https://git.test/shop'],
+      ],
+    );
+  });
+
   it('says what changed', async () => {
     const { entries, call } = setUp();
     const change = {
@@ -190,7 +213,10 @@ describe('the audit log', () => {
       'a',
       Array.from({ length: 100 }, (_, index) => `VARIABLE_${index}=1`),
     );
-    const changes = Array.from({ length: 300 }, () => ({ before: undefined, after }));
+    const changes = Array.from({ length: 300 }, (_, index) => ({
+      before: undefined,
+      after: { ...after, spec: { ...after.spec, name: `web${index}` } },
+    }));
     await call(control.deployStack, { name: 'shop' }, ADMINISTRATOR, ({ trail }) => trail?.changed(changes));
     assert.ok(JSON.stringify(entries).length < 17_000);
     assert.equal((entries[0]?.changes.length ?? 0) + (entries[0]?.omittedChanges ?? 0), 300);

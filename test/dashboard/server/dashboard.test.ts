@@ -203,7 +203,8 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
   it('lets a viewer read, but not change anything', async () => {
     const { origin, cookie } = await enter('viewer');
     const before = await state();
-    const calls = (await everyCall()).filter(({ method }) => method !== 'planRollBack');
+    // These two have nothing to read yet.
+    const calls = (await everyCall()).filter(({ method }) => !['planRollBack', 'getFile'].includes(method));
     const [responses] = await browser.visit({ url: `${origin}/live`, headers: { cookie, origin }, calls });
     const outcomes = responses?.answers.map(([first], place) => {
       const { method = '' } = calls[place] ?? {};

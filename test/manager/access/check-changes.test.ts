@@ -12,7 +12,7 @@ import {
 import { projectRoot } from '../../../platform/project.ts';
 import { readContract } from '../../../proto/generator/contract.ts';
 import type { Caller } from '../../../proto/messages.ts';
-import { callBy, LOCAL_CALL, tokenCaller } from '../../samples/call.ts';
+import { ADMINISTRATOR, callBy, LOCAL_CALL, tokenCaller } from '../../samples/call.ts';
 import { contentOf } from '../api/api-store.ts';
 import { node, serviceSpec, WEB_2 } from '../api/cluster-samples.ts';
 import { HOLES } from './holes.ts';
@@ -208,6 +208,8 @@ describe('a deployer of one stack', () => {
       /may not remove the network/,
     );
     await refuses(swarm, DEPLOYER, 'secret update blog_key -', /change the secret/, 'mine');
+    await refuses(swarm, ADMINISTRATOR, 'share rm secret blog_key --stack shop', /in use by shop_web/);
+    await swarm.admin('share rm --force secret blog_key --stack shop');
   });
 
   it('can only scale and restart a service that an admin has given a way to the host', async () => {
@@ -216,6 +218,8 @@ describe('a deployer of one stack', () => {
     await swarm.admin(
       'service update -d --mount-add type=bind,src=/,dst=/host --config-add shop_script shop_web',
     );
+    const viewer = tokenCaller({ role: 'viewer', stack: 'shop' });
+    await refuses(swarm, viewer, 'config inspect shop_script', /may not read the content of the config/);
     await swarm.must(DEPLOYER, 'service scale -d shop_web=3');
     await swarm.must(DEPLOYER, 'service update -d --force shop_web');
     await refuses(swarm, DEPLOYER, 'service update -d --args sh shop_web', /a path of the host/);
@@ -226,7 +230,10 @@ describe('a deployer of one stack', () => {
       /a service with a path of the host uses/,
       'sh',
     );
+    await refuses(swarm, DEPLOYER, 'service update -d --mount-rm /host shop_web', /a path of the host/);
     await swarm.admin('service update -d --mount-rm /host shop_web');
+    // This update can still be rolled back automatically.
+    await refuses(swarm, DEPLOYER, 'config update shop_script -', /a path of the host/, 'sh');
     await refuses(swarm, DEPLOYER, 'service rollback -d --to 2 shop_web', /a path of the host/);
   });
 

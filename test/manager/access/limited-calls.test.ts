@@ -24,7 +24,7 @@ function forLimitedCallers(table: MethodTable): readonly string[] {
 
 /** Endpoints that nobody but an admin may use. */
 const FOR_ADMINS =
-  /^\w+ \/(auth|system|images\/(create|load|get|search|prune|.*\/(get|push|history))|build\/prune|commit|swarm\/|volumes|networks\/(prune|.*connect)|containers\/(create|prune|\{id\}($|\/(start|stop|restart|kill|pause|unpause|rename|update|wait|attach|resize))))/;
+  /^\w+ \/(auth|system|images\/(create|load|get|search|prune|.*\/(get|push|history))|build\/prune|commit|swarm\/|networks\/(prune|.*connect)|containers\/(create|prune|\{id\}($|\/(start|stop|restart|kill|pause|unpause|rename|update|wait|attach|resize))))/;
 
 describe('what limited callers reach', () => {
   it('is classified for each method', () => {
@@ -51,6 +51,18 @@ describe('what limited callers reach', () => {
       [...ROUTE_PERMISSIONS.keys()].filter((key) => !keys.includes(key)),
       [],
     );
+  });
+
+  it('has no values of request headers for a viewer', async () => {
+    const { admin, must } = await openTwoStacks();
+    await admin(
+      'service update -d --domain-add shop.example.com:80 --domain-request-header-add Key:sesame shop_web',
+    );
+    assert.doesNotMatch(
+      await must(tokenCaller({ ...SHOP, role: 'viewer' }), 'service inspect shop_web'),
+      /sesame/,
+    );
+    assert.match(await must(DEPLOYER, 'service inspect shop_web'), /sesame/);
   });
 
   it('leaves a webhook the check of a repository', async () => {

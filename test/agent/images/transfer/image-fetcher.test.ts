@@ -97,6 +97,12 @@ describe('the fetcher of images', () => {
     }
   });
 
+  it('does not take a name for one of a registry because the source has the image under another', async () => {
+    const [source, target] = [await node(image), await node()];
+    await target.fetcher.fetch(requestOf([source], image.documents.id, 'shop-api:latest'), silentOptions());
+    assert.equal(target.exchange.received[0]?.origin, 'local');
+  });
+
   it('fetches only missing layers', async () => {
     const [source, target] = [await node(image), await node()];
     const [[bigLayer, bytes] = ['', new Uint8Array()]] = image.layers;
