@@ -208,7 +208,10 @@ describe('a deployer of one stack', () => {
       /may not remove the network/,
     );
     await refuses(swarm, DEPLOYER, 'secret update blog_key -', /change the secret/, 'mine');
-    await refuses(swarm, ADMINISTRATOR, 'share rm secret blog_key --stack shop', /in use by shop_web/);
+    assert.match(
+      (await swarm.skep(ADMINISTRATOR, 'share rm secret blog_key --stack shop')).output,
+      /in use by shop_web/,
+    );
     await swarm.admin('share rm --force secret blog_key --stack shop');
   });
 
@@ -231,8 +234,11 @@ describe('a deployer of one stack', () => {
       'sh',
     );
     await refuses(swarm, DEPLOYER, 'service update -d --mount-rm /host shop_web', /a path of the host/);
+    // Once the version has run, the next update can be rolled back to it automatically.
+    await swarm.store.update((view) =>
+      view.servicesBy.named('shop_web').map(({ unproven: _, ...object }) => ({ kind: 'put', object })),
+    );
     await swarm.admin('service update -d --mount-rm /host shop_web');
-    // This update can still be rolled back automatically.
     await refuses(swarm, DEPLOYER, 'config update shop_script -', /a path of the host/, 'sh');
     await refuses(swarm, DEPLOYER, 'service rollback -d --to 2 shop_web', /a path of the host/);
   });
