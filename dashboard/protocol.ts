@@ -58,6 +58,8 @@ export interface ServiceRow {
   /** The `version` and the image of those tasks; absent = none. */
   readonly outdatedVersions?: readonly { readonly version: number; readonly image: string }[];
   readonly setback?: Setback;
+  /** Set for a paused update that has no version to return to. */
+  readonly isFirstVersion?: true;
   /** Set while the command before the deploy has not ended. */
   readonly awaitsCommand?: true;
   /** Only while a new version runs beside the old one. `share` is its percentage of the traffic. */

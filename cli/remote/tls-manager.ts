@@ -62,7 +62,7 @@ function explain(origin: string, thrown: unknown): SkepError {
   }
   const reason = code.startsWith('ERR_SSL_') ? 'the TLS handshake failed' : message || code;
   return new SkepError('UNAVAILABLE', `cannot connect to ${origin}: ${reason}`, {
-    help: 'the manager must run with --dashboard, and the swarm needs a user or a token',
+    help: 'if the manager is down, use another one; it must run with --dashboard, and the swarm needs a user or a token',
   });
 }
 

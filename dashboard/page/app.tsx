@@ -47,7 +47,7 @@ function View({ route }: { readonly route: Route }) {
   );
 }
 
-function ConnectionStatus({ live: { status, connection } }: { readonly live: Live }) {
+function ConnectionStatus({ live: { status, connection, isCutOff } }: { readonly live: Live }) {
   if (status.kind === 'ended') {
     return (
       <div class="standing" role="alert">
@@ -55,6 +55,15 @@ function ConnectionStatus({ live: { status, connection } }: { readonly live: Liv
           Your session has ended. <a href="/">Log in again</a>, or get a new link:
         </p>
         <Command line="skep dashboard" />
+      </div>
+    );
+  }
+  if (status.kind === 'live' && isCutOff) {
+    return (
+      <div class="standing" role="alert">
+        <p>
+          This manager cannot reach a leader, so this page may be out of date, and nothing can be changed from it. Bring back the other managers, or open the dashboard of another one.
+        </p>
       </div>
     );
   }

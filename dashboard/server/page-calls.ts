@@ -118,14 +118,14 @@ export interface PageCalls {
 }
 
 /** Asks through the gate, so that the visitor gets what `skep alert ls` would show. */
-export async function listProblemsFor({
-  services,
-  caller,
-  peerAddress,
-}: Omit<PageCallsOptions, 'send' | 'clock'>) {
+export function problemCallsFor({ services, caller, peerAddress }: Omit<PageCallsOptions, 'send' | 'clock'>) {
   const { signal } = new AbortController();
   const call = createCall(caller, { peerCertificate: null, peerAddress, signal, header: () => undefined });
-  return (await services.control.listProblems({}, call)).problems;
+  return {
+    list: async () => (await services.control.listProblems({}, call)).problems,
+    // The cheapest read that a leader has to confirm.
+    confirm: async () => services.control.whoAmI({}, call),
+  };
 }
 
 function readClientMessage(text: string): ClientMessage {

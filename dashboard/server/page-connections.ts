@@ -21,7 +21,7 @@ import {
 } from './core/live-tables.ts';
 import type { Visitor } from './core/sessions.ts';
 import { callerOnPage } from './core/sessions.ts';
-import { createPageCalls, listProblemsFor, type PageServices } from './page-calls.ts';
+import { createPageCalls, type PageServices, problemCallsFor } from './page-calls.ts';
 import { createProblemFeed, type ProblemFeed } from './problem-feed.ts';
 
 const MAX_PAGES = 200;
@@ -178,7 +178,7 @@ function openPage(socket: WebSocket, options: OpenPageOptions) {
   });
   void send(JSON.stringify(hello));
   const leaveHub = hub.add(sendText);
-  const leaveFeed = feed.add({ list: () => listProblemsFor(options), send: (text) => void send(text) });
+  const leaveFeed = feed.add({ ...problemCallsFor(options), send: (text) => void send(text) });
   const leave = (): void => {
     leaveHub();
     leaveFeed();

@@ -1,4 +1,5 @@
 import type { Clock } from '../../lib/seams.ts';
+import { runPeriodically } from '../../lib/time/timing.ts';
 import { activeSilences } from '../../manager/operations/alerts/core/channel-rules.ts';
 import { findProblems } from '../../manager/operations/alerts/core/problems.ts';
 import type { Store } from '../../manager/store/store.ts';
@@ -7,12 +8,16 @@ import type { ProblemRow, ServerMessage } from '../protocol.ts';
 /** Changes of the store within this time cause one new list. */
 const COALESCE_MS = 2_000;
 const RETRY_MS = 10_000;
+/** A manager without a leader sees no changes, so it has to ask whether it still has one. */
+const CONFIRM_PERIOD_MS = 5_000;
 /** Timers cannot wait for weeks. */
 const LONGEST_WAIT_MS = 24 * 3_600_000;
 
 export interface ProblemReader {
   /** Returns the problems that the page's visitor may see. */
   readonly list: () => Promise<readonly ProblemRow[]>;
+  /** Rejects if the manager cannot reach a leader. */
+  readonly confirm: () => Promise<unknown>;
   readonly send: (text: string) => void;
 }
 
@@ -54,7 +59,28 @@ export function createProblemFeed(store: Pick<Store, 'view' | 'watch'>, clock: C
     } catch {
       refreshIn(RETRY_MS);
     }
-    if (own !== newest) return;
+    if (own === newest) publish(message);
+  };
+
+  const confirm = async (): Promise<void> => {
+    const [first] = readers.keys();
+    await first?.confirm().catch(() => {
+      publish({ kind: 'problems' });
+      refreshIn(RETRY_MS);
+    });
+  };
+
+  const follow = (): (() => void) => {
+    const stops = [
+      store.watch(() => refreshIn(COALESCE_MS)),
+      runPeriodically(clock, CONFIRM_PERIOD_MS, confirm),
+    ];
+    return () => {
+      for (const stop of stops) stop();
+    };
+  };
+
+  const publish = (message: ServerMessage): void => {
     const text = JSON.stringify(message);
     for (const [reader, sent] of readers) {
       if (sent === text) continue;
@@ -67,7 +93,7 @@ export function createProblemFeed(store: Pick<Store, 'view' | 'watch'>, clock: C
     /** Returns a function that removes the page. */
     add(reader: ProblemReader): () => void {
       readers.set(reader, '');
-      unwatch ??= store.watch(() => refreshIn(COALESCE_MS));
+      unwatch ??= follow();
       refreshIn(0);
       return () => {
         readers.delete(reader);

@@ -24,13 +24,16 @@ function swarmHeader({ swarmState, role }: Pick<NodeInfo, 'swarmState' | 'role'>
 }
 
 async function ping({ call }: DockerRequest, { local }: NodeCalls): Promise<Answer> {
+  // Clients learn the version of the API here, and would report any failure as a wrong version.
+  const info = hasPermission(call.caller, 'view')
+    ? await local.info({}, call).catch(() => undefined)
+    : undefined;
   const headers = {
     // Clients before version 23 obey this and use the classic builder. Later ones use buildx if they have it.
     'Builder-Version': '1',
     'Cache-Control': 'no-cache, no-store, must-revalidate',
     Pragma: 'no-cache',
-    // Clients learn the version of the API here, so an account without rights gets an answer too.
-    ...(hasPermission(call.caller, 'view') ? { Swarm: swarmHeader(await local.info({}, call)) } : {}),
+    ...(info && { Swarm: swarmHeader(info) }),
   };
   return { kind: 'text', text: 'OK', headers };
 }

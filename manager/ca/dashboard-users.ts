@@ -90,6 +90,16 @@ export function createDashboardUsers(dependencies: AuthorityDependencies) {
         authorityPem: cluster.dashboardAccess?.authority.certificatePem ?? '',
       };
     },
+    async rotateDashboardRoot(): Promise<Empty> {
+      const authority = await createRootAuthority({ nowMs: nowMs(), random, commonName: ROOT_NAME });
+      await store.update((view) => {
+        const { dashboardAccess, ...cluster } = requireCluster(view);
+        if (dashboardAccess === undefined) return [];
+        return [{ kind: 'put', object: { ...cluster, dashboardAccess: { ...dashboardAccess, authority } } }];
+      });
+      log('info', 'Replaced the root certificate of the dashboard.');
+      return {};
+    },
     /** Removes a user and ends the user's sessions. Throws NOT_FOUND. */
     async removeDashboardUser({ reference: name }: ObjectRequest): Promise<Empty> {
       await store.update((view) => {

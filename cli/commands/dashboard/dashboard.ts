@@ -26,6 +26,7 @@ async function open(context: Context, flags: Flags): Promise<void> {
 }
 
 async function printRoot(context: Context, flags: Flags): Promise<void> {
+  if (booleanFlag(flags, 'rotate') === true) await context.control().rotateDashboardRoot({});
   const { authorityPem } = await context.control().listDashboardUsers({});
   if (authorityPem === '') {
     throw new SkepError('FAILED_PRECONDITION', 'the dashboard has no root certificate yet', {
@@ -45,6 +46,7 @@ export function addDashboard(program: SkepCommand, context: Context): void {
     .command('ca')
     .description('Print the root certificate of the dashboard in PEM format')
     .option('--fingerprint', 'Print its fingerprint, for SKEP_FINGERPRINT and skep cluster login')
+    .option('--rotate', 'Replace it first; browsers and clients that trust the old one need the new one')
     .action((flags: Flags) => printRoot(context, flags));
 }
 

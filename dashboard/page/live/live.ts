@@ -19,6 +19,8 @@ export interface Live {
   readonly groups: TaskGroups;
   /** Undefined while the manager has not told them. */
   readonly problems: readonly ProblemRow[] | undefined;
+  /** True while the manager cannot confirm that its state is the newest. */
+  readonly isCutOff: boolean;
   readonly connection: Connection;
   /** The rights only decide which buttons are shown. The manager checks each call. */
   readonly visitor: Holder;
@@ -44,6 +46,7 @@ const INITIAL: State = {
   cluster: EMPTY_CLUSTER,
   groups: NO_GROUPS,
   problems: undefined,
+  isCutOff: false,
   visitor: { kind: 'user', name: '' },
   mayOperate: false,
 };
@@ -57,7 +60,8 @@ function withMessage(state: State, message: ServerMessage): State {
     const visitor = { kind: 'user', name: message.user, rights: { items: message.rights } };
     return { ...state, hello: message, visitor, mayOperate: !isLimited(visitor) };
   }
-  if (message.kind === 'problems') return { ...state, problems: message.problems };
+  if (message.kind === 'problems')
+    return { ...state, problems: message.problems, isCutOff: message.problems === undefined };
   const cluster = applyMessage(state.cluster, message);
   const groups =
     cluster.tasks === state.cluster.tasks ? state.groups : groupTasks(cluster.tasks, state.groups);

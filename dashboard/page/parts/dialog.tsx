@@ -64,13 +64,22 @@ export function CallDialog({
   const { connection } = useLive();
   const [isBusy, setBusy] = useState(false);
   const [refusal, setRefusal] = useState<Refusal>();
+  const isOpen = useRef(true);
+  useLayoutEffect(
+    () => () => {
+      isOpen.current = false;
+    },
+    [],
+  );
   const submit = async (event: Event) => {
     event.preventDefault();
     if (isBusy || !isReady) return;
     setBusy(true);
+    setRefusal(undefined);
     try {
       await act(connection);
-      onClose();
+      // After the user has closed this dialog, another one may be open.
+      if (isOpen.current) onClose();
     } catch (thrown) {
       setRefusal(refusalOf(thrown));
       setBusy(false);

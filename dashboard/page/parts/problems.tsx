@@ -55,7 +55,7 @@ function Item({ row }: { readonly row: ProblemRow }) {
       <div>
         {href === undefined ? summary : <a href={href}>{summary}</a>}{' '}
         <small>
-          <Ago ms={sinceMs} />
+          (since <Ago ms={sinceMs} />)
         </small>{' '}
         {silencedUntilMs !== undefined && (
           <span class="badge">

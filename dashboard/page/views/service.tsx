@@ -100,7 +100,7 @@ function UpdateLine({ service }: { readonly service: ServiceRow }): ComponentChi
           <a href={hrefOf('services', service.name, 'deploys')}>Show the deploy</a>
         )}
       </p>
-      {update.state === 'paused' && (
+      {update.state === 'paused' && !service.isFirstVersion && (
         <>
           <p>Return to the previous version, or fix the cause and update again:</p>
           <Command line={commandLine('skep', 'service', 'rollback', service.name)} />

@@ -32,11 +32,12 @@ export function deployStateOf(
   view: StoreView,
   service: Service,
   hasOutdated: boolean,
-): Pick<ServiceRow, 'setback' | 'release' | 'awaitsCommand' | 'outdatedVersions'> {
+): Pick<ServiceRow, 'setback' | 'isFirstVersion' | 'release' | 'awaitsCommand' | 'outdatedVersions'> {
   const { release, deployment } = service;
   const setback = setbackOf(service);
   return {
     ...(setback && { setback }),
+    ...(setback && setback !== 'withdrawn' && service.previousSpec === undefined && { isFirstVersion: true }),
     ...(release && isReleasing(service) && { release: { kind: release.policy.kind, share: release.share } }),
     ...(deployment?.phase === 'before' && { awaitsCommand: true }),
     ...(hasOutdated && { outdatedVersions: outdatedVersions(view, service) }),

@@ -48,9 +48,17 @@ function namesOf(cluster: Cluster, kind: Exclude<Grantee['kind'], 'group'>): rea
   return accounts[kind].map(({ name }) => name);
 }
 
+const NAMES_IN_AUDIT_LOG = ['link', 'skep', 'socket', 'stranger', 'webhook'];
+
 /** Throws if the name is taken, or no more accounts of the kind can be stored. */
 export function requireNewAccount(cluster: Cluster, kind: 'user' | 'token', name: string): void {
   requireAccountName(kind, name);
+  if (NAMES_IN_AUDIT_LOG.includes(name.toLowerCase()))
+    throw invalid(
+      kind,
+      `the name ${quote(name)} has another meaning in the audit log`,
+      'choose another name',
+    );
   const names = namesOf(cluster, kind);
   if (names.includes(name)) {
     throw new SkepError('ALREADY_EXISTS', `a ${kind} "${name}" already exists`, {

@@ -191,7 +191,7 @@ function withoutWebhook(event: Event): Event {
 
 /** Returns the events that the caller may see. Those of a removed object count for the stack in its name. */
 export function visibleEvents(view: StoreView, caller: Holder, all: readonly Event[]): readonly Event[] {
-  const events = all.map(withoutWebhook);
+  const events = all.map(withoutWebhook).map((event) => withoutOutput(caller, event));
   if (seesEverything(caller)) return events;
   const visible = visibleView(view, caller);
   const stacks = once(() => knownStacks(view));
@@ -208,4 +208,11 @@ export function visibleEvents(view: StoreView, caller: Holder, all: readonly Eve
     if (scope !== 'swarm' || type === 'image' || type === 'volume') return false;
     return seesIn(`${type}s`, id, attributes.name);
   });
+}
+
+/** The message of a repository can have the output of a build, which is only for those who may deploy. */
+function withoutOutput(caller: Holder, event: Event): Event {
+  if (event.type !== 'repository' || may(caller, 'deploy', { stack: event.id })) return event;
+  const kept = Object.entries(event.attributes).filter(([name]) => !name.startsWith('message'));
+  return { ...event, attributes: Object.fromEntries(kept) };
 }

@@ -248,4 +248,10 @@ describe('the TLS port of managers', { skip }, () => {
   testTokens();
   testPasswords();
   testSignOn();
+
+  it('gets another root certificate on all managers', async () => {
+    await expect('h1', [['skep dashboard ca --rotate --fingerprint > rotated', /^$/]]);
+    await expectSoon(CLIENT_HOST, 'by admin whoami', /does not come from/);
+    await expect(CLIENT_HOST, [['mv rotated fingerprint; by admin whoami', /^token admin/]]);
+  });
 });

@@ -12,6 +12,7 @@ async function open() {
       if (page.isRefused) throw new Error('no answer');
       return swarm.problems().map((problem) => ({ problem }));
     },
+    confirm: async () => assert.ok(!page.isRefused),
     send: (text) => page.received.push(text),
   });
   await swarm.pass(10);
@@ -39,11 +40,10 @@ describe('the problems of open pages', () => {
     assert.match(page.received[1] ?? '', /node-lost/);
   });
 
-  it('are unknown, and not empty, while the manager cannot list them', async () => {
-    const { swarm, page, loseNode } = await open();
+  it('are unknown, and not empty, while the manager has no leader', async () => {
+    const { swarm, page } = await open();
     page.isRefused = true;
-    await loseNode();
-    await swarm.pass(5);
+    await swarm.pass(7);
     assert.equal(page.received.at(-1), '{"kind":"problems"}');
     page.isRefused = false;
     await swarm.pass(15);

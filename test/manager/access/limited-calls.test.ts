@@ -10,7 +10,7 @@ import { findToken } from '../../../manager/access/tokens.ts';
 import { limitedControl } from '../../../manager/calls/limited-control.ts';
 import type { Call, MethodTable } from '../../../proto/method.ts';
 import * as services from '../../../proto/services.ts';
-import { callBy, tokenCaller } from '../../samples/call.ts';
+import { ADMINISTRATOR, callBy, tokenCaller } from '../../samples/call.ts';
 import { contentOf } from '../api/api-store.ts';
 import { node, task } from '../api/cluster-samples.ts';
 import { DEPLOYER, openTwoStacks, SHOP } from './two-stacks.ts';
@@ -63,6 +63,11 @@ describe('what limited callers reach', () => {
       /sesame/,
     );
     assert.match(await must(DEPLOYER, 'service inspect shop_web'), /sesame/);
+  });
+
+  it('has no account that the audit log would show as root', async () => {
+    const { skep } = await openTwoStacks();
+    assert.match((await skep(ADMINISTRATOR, 'token create socket --role viewer')).output, /another meaning/);
   });
 
   it('leaves a webhook the check of a repository', async () => {

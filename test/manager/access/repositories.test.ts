@@ -71,6 +71,13 @@ describe('the repositories of a deployer', () => {
       for (const verb of ['rm', 'sync', 'suspend'])
         await refuses(DEPLOYER, `gitops ${verb} ${reference}`, /needs the role deployer/);
     }
+    const failure = { type: 'repository', action: 'update', id: 'r', scope: 'swarm', timeMs: 0 } as const;
+    const attributes = { name: 'shop', 'message.new': 'output' };
+    assert.deepEqual(
+      visibleEvents(store.view(), tokenCaller({ role: 'viewer' }), [{ ...failure, attributes }])[0]
+        ?.attributes,
+      { name: 'shop' },
+    );
     const events = [shop, blog].map(
       ({ id, spec: { name } }) =>
         ({

@@ -80,7 +80,8 @@ describe('the list of later settings', () => {
     ['BackupSpec', LATER_BACKUP_SETTINGS],
     ['NetworkSpec', new Map<number, string[]>()],
     ['FileSpec', new Map<number, string[]>()],
-    ['RepositorySpec', new Map<number, string[]>()],
+    // The rule for repositories keeps the role of a request that has none.
+    ['RepositorySpec', new Map([[8, ['role']]])],
   ] as const) {
     it(`has every new field of ${message}`, () => {
       const listed = [...settings].flatMap(([format, paths]) => paths.map((path) => `${format} ${path}`));

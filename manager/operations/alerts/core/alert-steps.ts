@@ -115,7 +115,7 @@ export function decideAlerts(
   const changes = [...removals(view, nowMs)];
   if (channelsOf(view).length === 0)
     return { changes, sightings: NO_SIGHTINGS, nextAtMs: Number.POSITIVE_INFINITY };
-  const { problems, changesAtMs } = findProblems(view, nowMs);
+  const { problems, changesAtMs, begun } = findProblems(view, nowMs);
   const silences = view.cluster?.alerting?.silences ?? [];
   const effects = groupBy(problems, ({ causedBy }) => causedBy);
   const open = new Map(
@@ -158,6 +158,7 @@ export function decideAlerts(
     changes.push({ kind: 'put', object });
   }
   for (const [key, alert] of open) {
+    if (begun.has(key)) continue;
     const endsAtMs = before.endsAtMs.get(key) ?? nowMs + SETTLE_MS;
     sightings.endsAtMs.set(key, endsAtMs);
     if (!isDue(endsAtMs)) continue;

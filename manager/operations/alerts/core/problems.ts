@@ -28,6 +28,7 @@ const OVERDUE_BACKUP_MS = HOUR_MS;
 const OUTSIDE_MS = 5 * MINUTE_MS;
 const CERTIFICATE_WARNING_MS = 14 * DAY_MS;
 const ACCESS_WARNING_MS = 7 * DAY_MS;
+const SHORT_COMMIT_LENGTH = 7;
 const CRITICAL_DISK_PERCENT = 95;
 /** Longer causes are cut off; the next command shows all of it. */
 const MAX_CAUSE_LENGTH = 500;
@@ -37,6 +38,8 @@ export interface ProblemList {
   readonly problems: readonly Problem[];
   /** When the list changes if the state does not; infinite for never. */
   readonly changesAtMs: number;
+  /** The keys of what is wrong already, but has not lasted long enough to be listed. */
+  readonly begun: ReadonlySet<string>;
 }
 
 function about(kind: string, name: string, id = name) {
@@ -118,8 +121,17 @@ function backupCondition(
     ...(isLost ? { causedBy: `volume/${spec.volume}` } : {}),
   } as const;
   if (last?.problem !== undefined) {
-    const summary = `the backup of volume ${spec.volume} has failed`;
-    return { ...common, kind: 'backup-failed', summary, cause: last.problem, sinceMs: last.endedAtMs };
+    return {
+      ...common,
+      ...{ kind: 'backup-failed', summary: `the last backup of volume ${spec.volume} has failed` },
+      ...{
+        cause: `at that time: ${last.problem}`,
+        help: `skep volume backup ${spec.volume}`,
+        sinceMs: last.endedAtMs,
+      },
+      // The next attempt may be about to succeed.
+      ...(run === undefined ? {} : { dueAtMs: run.startedAtMs + OUTSIDE_MS }),
+    };
   }
   if (nextAtMs === undefined) return undefined;
   return {
@@ -136,8 +148,12 @@ function repositoryCondition({ spec, status }: Repository): Condition | undefine
   const commit = status.failure?.commit ?? (status.attempt?.failure && status.attempt.commit);
   return {
     ...about('repository', spec.name),
-    ...{ stack: spec.name, kind: 'commit-failed', severity: 'warning', cause: status.message },
-    summary: `stack ${spec.name} cannot follow its repository`,
+    ...{ stack: spec.name, kind: 'commit-failed', severity: 'warning' },
+    // Further lines are the output of a build, which may have passwords.
+    cause: status.message.replace(/(?: \([^(\n]*)?\n.*/s, ''),
+    summary: commit
+      ? `commit ${commit.slice(0, SHORT_COMMIT_LENGTH)} of stack ${spec.name} has failed`
+      : `stack ${spec.name} cannot follow its repository`,
     ...{ help: 'skep gitops ls', sinceMs: status.sinceMs },
     ...(commit ? { occurrence: commit } : { dueAtMs: status.sinceMs + OUTSIDE_MS }),
   };
@@ -174,7 +190,10 @@ function certificateConditions(certificate: SiteCertificate): readonly Condition
   const { source, server, problem, notAfterMs, createdAtMs, unusedSinceMs } = certificate;
   if (unusedSinceMs !== undefined) return [];
   const name = nameOfCertificate(certificate);
-  const help = source === 'own' ? 'skep certificate add --help' : `skep certificate inspect ${name}`;
+  const help =
+    source === 'own'
+      ? `skep certificate add ${name} --cert FILE --key FILE`
+      : `skep certificate inspect ${name}`;
   const common = { ...about('certificate', name), cause: problem?.message ?? '', help };
   if (source !== 'own' && server === undefined) {
     if (problem === undefined) return [];
@@ -183,10 +202,14 @@ function certificateConditions(certificate: SiteCertificate): readonly Condition
     return [{ ...common, kind: 'certificate-failed', severity: 'warning', summary, ...times }];
   }
   const isRenewed = source !== 'own' && problem === undefined;
-  return expiryConditions({ ...common, kind: 'certificate-expires' }, `the certificate for ${name}`, {
-    warnAtMs: isRenewed ? notAfterMs : notAfterMs - CERTIFICATE_WARNING_MS,
-    expiresAtMs: notAfterMs,
-  });
+  return expiryConditions(
+    { ...common, kind: 'certificate-expires' },
+    `the certificate for ${shortList(certificate.names)}`,
+    {
+      warnAtMs: isRenewed ? notAfterMs : Math.max(createdAtMs, notAfterMs - CERTIFICATE_WARNING_MS),
+      expiresAtMs: notAfterMs,
+    },
+  );
 }
 
 function expiryConditions(
@@ -272,18 +295,23 @@ export function findProblems(view: StoreView, nowMs: number): ProblemList {
   const conditions = conditionsOf(view, nowMs).filter(
     ({ untilMs = Number.POSITIVE_INFINITY }) => untilMs > nowMs,
   );
-  const dueTimes = new Map(conditions.map(({ key, dueAtMs = nowMs }) => [key, dueAtMs]));
+  const byKey = new Map(conditions.map((condition) => [condition.key, condition]));
   const problems: Problem[] = [];
+  const begun = new Set<string>();
   let changesAtMs = Number.POSITIVE_INFINITY;
   for (const { dueAtMs = nowMs, untilMs = Number.POSITIVE_INFINITY, causedBy, ...problem } of conditions) {
-    const causeDueAtMs = dueTimes.get(causedBy ?? '');
-    const listedAtMs = Math.max(dueAtMs, causeDueAtMs ?? dueAtMs);
+    const origin = byKey.get(causedBy ?? '');
+    const listedAtMs = Math.max(dueAtMs, origin?.dueAtMs ?? dueAtMs);
     changesAtMs = Math.min(changesAtMs, listedAtMs > nowMs ? listedAtMs : untilMs);
-    if (listedAtMs > nowMs) continue;
+    if (listedAtMs > nowMs) {
+      if (problem.sinceMs <= nowMs) begun.add(problem.key);
+      continue;
+    }
+    const cause = [origin?.summary, problem.cause].filter(Boolean).join('; ');
     problems.push({
-      ...{ ...problem, summary: plainLine(problem.summary), cause: plainLine(problem.cause) },
-      ...(causedBy === undefined || causeDueAtMs === undefined ? {} : { causedBy }),
+      ...{ ...problem, summary: plainLine(problem.summary), cause: plainLine(cause) },
+      ...(origin === undefined ? {} : { causedBy: origin.key }),
     });
   }
-  return { problems: problems.sort(bySeverity), changesAtMs };
+  return { problems: problems.sort(bySeverity), changesAtMs, begun };
 }

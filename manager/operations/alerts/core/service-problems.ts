@@ -100,7 +100,7 @@ function lossBehind(view: StoreView, service: Service, tasks: readonly Task[]): 
   const volumes = oneNodeVolumes(view, service.spec.task);
   const lost = volumes.find((volume) => whyLost(view, volume) !== undefined);
   if (lost !== undefined) return `volume/${lost.id}`;
-  const nodeId = [...volumes, ...tasks.filter(({ status }) => !isTerminal(status.state))]
+  const nodeId = [...volumes, ...tasks]
     .map((user) => user.nodeId)
     .find((id) => isSilent(view.nodes.get(id) ?? { status: { state: 'ready', message: '', address: '' } }));
   return nodeId === undefined ? undefined : `node/${nodeId}`;
@@ -134,7 +134,11 @@ function missingTasks(view: StoreView, service: Service, tasks: readonly Task[])
       ? waiting.reduce((first, task) => Math.min(first, sinceOf(task)), Number.POSITIVE_INFINITY)
       : Math.max(service.updatedAtMs, last?.statusAppliedAtMs ?? 0);
   const reasons = [...waiting.map(taskReason), ...waiting.map(imageProgress), last && taskReason(last)];
-  const causedBy = lossBehind(view, service, tasks);
+  const causedBy = lossBehind(
+    view,
+    service,
+    tasks.filter(({ status }) => !isTerminal(status.state)),
+  );
   const isDown = ready === 0;
   // A first start may have to download a large image.
   const hasRun = tasks.some(({ runningSinceMs }) => runningSinceMs !== undefined);
@@ -213,7 +217,7 @@ function deployProblem(view: StoreView, service: Service): Condition | undefined
     : { ...problem, dueAtMs: service.updatedAtMs + REPOSITORY_MS };
 }
 
-function runProblem(service: Service): Condition | undefined {
+function runProblem(view: StoreView, service: Service): Condition | undefined {
   const { items = [], suspended = false } = service.runs ?? {};
   const { name } = service.spec;
   const last = lastResult(service);
@@ -234,18 +238,27 @@ function runProblem(service: Service): Condition | undefined {
   const skipped = items.slice(items.findLastIndex(({ state }) => state !== 'skipped') + 1);
   const newest = skipped.at(-1) ?? (last.cause === 'no-node' ? last : undefined);
   if (newest === undefined || (newest.cause === 'overlap' && skipped.length < OVERLAPS)) return undefined;
+  const tasks = view.tasksOfService(service.id);
+  const waiting = tasks.find((task) => isWanted(task) && task.status.state === 'PENDING');
+  // A run that finds no node may need the one on which the earlier runs were.
+  const causedBy = lossBehind(
+    view,
+    service,
+    tasks.filter(({ status }) => waiting !== undefined || !isTerminal(status.state)),
+  );
   return {
     ...about,
+    ...(causedBy === undefined ? {} : { causedBy }),
     kind: 'run-overdue',
     summary: `service ${name} has missed its runs`,
-    cause: runReason(newest),
+    cause: (waiting && taskReason(waiting)) || runReason(newest),
     help: `skep service runs ${name}`,
     sinceMs: (skipped[0] ?? newest).plannedAtMs,
   };
 }
 
 export function serviceConditions(view: StoreView, service: Service, nowMs: number): readonly Condition[] {
-  if (scheduleOf(service.spec) !== undefined) return [runProblem(service) ?? []].flat();
+  if (scheduleOf(service.spec) !== undefined) return [runProblem(view, service) ?? []].flat();
   const tasks = view.tasksOfService(service.id);
   const { mode } = service.spec;
   const isStopped = 'replicas' in mode && mode.replicas === 0;

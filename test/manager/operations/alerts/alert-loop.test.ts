@@ -37,6 +37,21 @@ describe('the messages of a leader', () => {
     });
   }
 
+  it('do not call a crash loop ended while the next version has no task either', async () => {
+    const swarm = await openWatchedSwarm(service('web', ONE));
+    swarm.crash = { afterMs: 0 };
+    await swarm.pass(120);
+    await swarm.put({ ...pinned('web'), specVersion: 2 });
+    await swarm.put(
+      ...[...swarm.store.view().nodes.values()].map((one) => ({
+        ...one,
+        spec: { ...one.spec, availability: 'drain' as const },
+      })),
+    );
+    await swarm.pass(400);
+    assert.deepEqual(swarm.messages.map(brief), ['+service/web crash-loop']);
+  });
+
   it('are one for a lost node with 50 services, and one at its return', async () => {
     const swarm = await openWatchedSwarm(...Array.from({ length: 50 }, (_, index) => pinned(`db${index}`)));
     await swarm.setNode('w1', 'down');

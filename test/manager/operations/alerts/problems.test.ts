@@ -196,16 +196,35 @@ describe('the list of problems', () => {
         ({ kind, id }) => !objects.some((one) => one.kind === kind && one.id === id),
       );
       const view = viewOfState(stateFromObjects([...others, ...objects], 1));
-      if (afterMs > 0)
-        assert.deepEqual(findProblems(view, NOW_MS + afterMs - 1), {
-          problems: [],
-          changesAtMs: NOW_MS + afterMs,
-        });
+      if (afterMs > 0) {
+        const early = findProblems(view, NOW_MS + afterMs - 1);
+        assert.deepEqual([early.problems, early.changesAtMs], [[], NOW_MS + afterMs]);
+      }
       const { problems } = findProblems(view, NOW_MS + (kinds === '' ? 5 * MINUTE_MS : afterMs));
       assert.equal(problems.map(({ kind }) => kind).join(' '), kinds);
       for (const { help } of problems) assert.match(help, /skep/);
     });
   }
+
+  it('explains the runs that wait for a lost node with that node', () => {
+    const tasks = [
+      task('old', 'job', 'COMPLETE', { nodeId: 'w2' }),
+      task('new', 'job', 'PENDING', { nodeId: '' }),
+    ];
+    const objects = [down('w2'), job({ state: 'running' }, OVERLAP, OVERLAP, OVERLAP), ...tasks];
+    const { problems } = findProblems(viewOfState(stateFromObjects(objects, 1)), NOW_MS + MINUTE_MS);
+    assert.deepEqual(
+      problems.map(({ causedBy }) => causedBy),
+      [undefined, 'node/w2'],
+    );
+  });
+
+  it('has no output of a build', () => {
+    const message = 'step 2 failed (exit code 7) (last lines of its output:\nsesame)';
+    const failed = { ...repository, status: { ...repository.status, state: 'failed', message } } as const;
+    const [problem] = findProblems(viewOfState(stateFromObjects([failed], 1)), NOW_MS).problems;
+    assert.equal(problem?.cause, 'step 2 failed (exit code 7)');
+  });
 
   it('keeps the level of a disk until its use is five points lower', () => {
     let disk: FullDisk | undefined;
