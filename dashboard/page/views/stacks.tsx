@@ -1,3 +1,4 @@
+import { Problems } from '../parts/problems.tsx';
 import { groupBy } from '../../../lib/lists.ts';
 import type { StackSummary } from '../../../proto/generated/skep.js';
 import type { ServiceRow } from '../../protocol.ts';
@@ -137,7 +138,7 @@ function ServiceTable({ services }: { readonly services: readonly ServiceRow[] }
 }
 
 export function StackView({ name }: { readonly name: string }) {
-  const { cluster } = useLive();
+  const { cluster, problems = [] } = useLive();
   const { answer, refusal, refresh } = useStacks();
   const stack = answer?.stacks.find((one) => one.name === name);
   const repository = stack?.repository;
@@ -172,6 +173,7 @@ export function StackView({ name }: { readonly name: string }) {
         )}
         {repository && <RepositoryActions stack={name} repository={repository} onChanged={refresh} />}
       </div>
+      <Problems of={problems.filter(({ problem }) => ofStack(problem) && problem.kind !== 'commit-failed')} />
       {services.length > 0 && <ServiceTable services={services} />}
       {networks.length > 0 && <NetworkTable networks={networks} />}
       {files.length > 0 && <FileTable files={files} />}

@@ -121,11 +121,12 @@ function backupCondition(
     ...(isLost ? { causedBy: `volume/${spec.volume}` } : {}),
   } as const;
   if (last?.problem !== undefined) {
+    const place = view.nodes.get(last.nodeId);
     return {
       ...common,
       ...{ kind: 'backup-failed', summary: `the last backup of volume ${spec.volume} has failed` },
       ...{
-        cause: `at that time: ${last.problem}`,
+        cause: `${place === undefined ? 'at that time' : `on ${nodeName(place)}`}: ${last.problem}`,
         help: `skep volume backup ${spec.volume}`,
         sinceMs: last.endedAtMs,
       },

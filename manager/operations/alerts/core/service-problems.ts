@@ -11,15 +11,16 @@ import {
 import { groupBy } from '../../../../lib/lists.ts';
 import { runReason } from '../../../../lib/schedules/run-text.ts';
 import { lastResult } from '../../../../lib/schedules/runs.ts';
-import { jobOf, scheduleOf } from '../../../../lib/schedules/schedule.ts';
+import { DEFAULT_RUN_HISTORY, jobOf, scheduleOf } from '../../../../lib/schedules/schedule.ts';
 import { commandProblem } from '../../../../lib/services/deploy-commands.ts';
 import { releaseText } from '../../../../lib/services/release.ts';
-import { endedByItself } from '../../../../lib/services/restart-rule.ts';
+import { endedByItself, mayRestart } from '../../../../lib/services/restart-rule.ts';
 import { isLeftBehind } from '../../../../lib/services/service-mode.ts';
 import { imageProgress, taskReason } from '../../../../lib/services/task-reason.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { counted, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { isServing } from '../../../dispatcher/core/traffic-shares.ts';
+import { createPlacementCheck } from '../../../store/core/placement-check.ts';
 import { oneNodeVolumes, whyLost } from '../../../store/core/volume-places.ts';
 import type { StoreView } from '../../../store/store.ts';
 
@@ -155,6 +156,43 @@ function missingTasks(view: StoreView, service: Service, tasks: readonly Task[])
   };
 }
 
+/** A job without a schedule runs once, so nothing repeats it after its last restart. */
+function failedJob(service: Service, tasks: readonly Task[]): Condition | undefined {
+  const last = latest(
+    tasks.filter((task) => task.specVersion === service.specVersion && hasFailed(task) && !mayRestart(task)),
+  );
+  if (last === undefined) return undefined;
+  const { name } = service.spec;
+  return {
+    ...aboutService(service, 'tasks'),
+    ...{
+      kind: 'run-failed',
+      severity: 'warning',
+      summary: `job ${name} has failed`,
+      cause: taskReason(last),
+    },
+    ...{ help: `skep service logs ${name}`, sinceMs: last.statusAppliedAtMs },
+  };
+}
+
+/** A global service without a suitable node has no task that could show the reason. */
+function unplacedService(view: StoreView, service: Service, tasks: readonly Task[]): Condition | undefined {
+  const { name, mode, task } = service.spec;
+  if (mode.kind !== 'global' || tasks.some(isWanted)) return undefined;
+  const placement = createPlacementCheck();
+  const broken = [...view.nodes.values()].map((node) => placement(task.placement.constraints, node));
+  if (broken.includes(undefined)) return undefined;
+  return {
+    ...aboutService(service, 'tasks'),
+    ...{ kind: 'no-tasks', severity: 'warning', summary: `service ${name} runs on no node` },
+    ...{
+      cause: `no node satisfies ${[...new Set(broken)].join(' and ')}`,
+      help: `skep service inspect --pretty ${name}`,
+    },
+    ...{ sinceMs: service.updatedAtMs, dueAtMs: service.updatedAtMs + TOO_FEW_TASKS_MS },
+  };
+}
+
 type Finding = Pick<Condition, 'kind' | 'summary' | 'cause' | 'help' | 'sinceMs' | 'dueAtMs' | 'occurrence'>;
 
 function failedDeploy({
@@ -226,10 +264,16 @@ function runProblem(view: StoreView, service: Service): Condition | undefined {
   if (last.state === 'failed') {
     const results = items.filter(({ state }) => state === 'failed' || state === 'succeeded');
     const failures = results.slice(results.findLastIndex(({ state }) => state === 'succeeded') + 1);
+    // The managers only keep the newest runs.
+    const count =
+      failures.length === results.length &&
+      results.length >= (service.spec.schedule?.history ?? DEFAULT_RUN_HISTORY)
+        ? `${failures.length} or more runs`
+        : counted(failures.length, 'run');
     return {
       ...about,
       kind: 'run-failed',
-      summary: `the last ${failures.length === 1 ? 'run' : counted(failures.length, 'run')} of service ${name} failed`,
+      summary: `the last ${failures.length === 1 ? 'run' : count} of service ${name} failed`,
       cause: runReason(last),
       help: `skep service logs ${name}`,
       sinceMs: failures[0]?.endedAtMs ?? last.plannedAtMs,
@@ -263,7 +307,10 @@ export function serviceConditions(view: StoreView, service: Service, nowMs: numb
   const { mode } = service.spec;
   const isStopped = 'replicas' in mode && mode.replicas === 0;
   const loop = isStopped ? undefined : crashLoop(service, tasks);
-  const missing = jobOf(service.spec) === undefined ? missingTasks(view, service, tasks) : undefined;
+  const missing =
+    jobOf(service.spec) === undefined
+      ? (missingTasks(view, service, tasks) ?? unplacedService(view, service, tasks))
+      : failedJob(service, tasks);
   const ofTasks = loop !== undefined && nowMs < (loop.untilMs ?? 0) ? loop : missing;
   const deploy = deployProblem(view, service);
   const isExplained = deploy?.kind === 'update-paused' || deploy?.kind === 'command-failed';

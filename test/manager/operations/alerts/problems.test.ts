@@ -18,7 +18,7 @@ import { stateFromObjects, viewOfState } from '../../../../manager/store/core/me
 import { ADMINISTRATOR } from '../../../samples/call.ts';
 import { DEPLOYER, openTwoStacks } from '../../access/two-stacks.ts';
 import { UPGRADED_CLUSTER } from '../../api/api-store.ts';
-import { cluster, NOW_MS, node, service, task } from '../../api/cluster-samples.ts';
+import { cluster, NOW_MS, node, service, task, taskSpec } from '../../api/cluster-samples.ts';
 import { sampleObject } from '../../store/store-samples.ts';
 
 const ONE = { mode: { kind: 'replicated', replicas: 1 } } as const;
@@ -134,6 +134,25 @@ const CASES: Readonly<Record<string, readonly [readonly StoreObject[], string, n
       },
     }),
     'command-failed',
+  ],
+  'a job that has failed for good': [
+    [
+      service('job', { mode: { kind: 'replicated-job', replicas: 1 } }),
+      task('t', 'job', 'FAILED', {
+        spec: taskSpec({ restart: { ...taskSpec().restart, condition: 'none' } }),
+      }),
+    ],
+    'run-failed',
+  ],
+  'a global service that suits no node': [
+    [
+      service('web', {
+        mode: { kind: 'global' },
+        task: taskSpec({ placement: { constraints: ['node.labels.typo==x'], maxReplicasPerNode: 0 } }),
+      }),
+    ],
+    'no-tasks',
+    5 * MINUTE_MS,
   ],
   'a failed run': [[job({}, { state: 'running' })], 'run-failed'],
   'a run after a failed one': [[job({}, { state: 'succeeded' })], ''],
