@@ -152,7 +152,7 @@ function noLeaderProblem(view: StoreView, nodeId: string, sinceMs: number): Prob
     },
     summary: `manager ${name} has no leader, so nothing can be changed or repaired from it`,
     cause: 'too few managers answer; running tasks continue',
-    help: `on ${name}: skep node ls`,
+    help: `on ${name}: skep info`,
   };
 }
 

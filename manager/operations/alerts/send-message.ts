@@ -101,7 +101,7 @@ function describeFailure(thrown: unknown): string {
   const { responseCode, message = '' } = thrown as { responseCode?: number; message?: string };
   const status = responseCode === undefined ? '' : ` with status ${responseCode}`;
   if (code === 'EAUTH') return `refused the login${status}`;
-  if (code === 'ETLS') return `does not offer STARTTLS${status}, without which Skep sends no password`;
+  if (code === 'ETLS') return `does not offer STARTTLS, without which Skep sends no password`;
   if (responseCode !== undefined) return `refused the mail${status}`;
   return `cannot be reached: ${code === 'ESOCKET' || code === '' ? message.slice(0, 200) : code}`;
 }

@@ -14,6 +14,7 @@ import type { Holds } from './holds.ts';
 /** The number of attempts when the connection to the node is lost. */
 const MAX_ATTEMPTS = 3;
 const RETRY_MS = 1_000;
+const NODE_WAIT_MS = 60_000;
 
 export interface BackupProgress {
   readonly doing: string;
@@ -163,9 +164,21 @@ export function failedOutcome(thrown: unknown, nodeId: string): BackupOutcome {
   return { nodeId, backupId: '', totalBytes: 0, fileCount: 0, problem: describeError(thrown) };
 }
 
+/** A new leader begins the backups that are due before it has heard from the nodes. */
+async function untilNodeIsKnown({ store, clock, signal }: BackupContext, volume: string): Promise<void> {
+  const deadlineMs = clock.nowMs() + NODE_WAIT_MS;
+  while (!signal.aborted && clock.nowMs() < deadlineMs) {
+    const { nodes, volumes } = store.view();
+    if (nodes.get(volumes.get(volume)?.nodeId ?? '')?.status.state !== 'unknown') return;
+    await pause(clock, RETRY_MS, signal);
+  }
+}
+
 async function runBackup(context: BackupContext, backup: Backup, run: BackupRun): Promise<void> {
   const { store, clock, log, signal } = context;
   const { startedAtMs } = run;
+  await untilNodeIsKnown(context, backup.spec.volume);
+  if (signal.aborted) return;
   const outcome = await makeBackup(context, backup, run).catch((thrown: unknown) => {
     if (signal.aborted) throw thrown;
     return failedOutcome(thrown, '');

@@ -249,7 +249,7 @@ function channelConditions({ cluster }: StoreView): readonly Condition[] {
     return {
       ...about('channel', name),
       ...({ kind: 'channel-failed', severity: 'warning' } as const),
-      ...{ summary: `channel ${name} cannot be reached`, cause: failure.message },
+      ...{ summary: `channel ${name} does not accept its messages`, cause: failure.message },
       ...{
         help: `skep alert channel test ${name}`,
         sinceMs: failure.sinceMs,

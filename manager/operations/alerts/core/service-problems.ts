@@ -1,6 +1,7 @@
 // What can be wrong with a service: its tasks, its last deploy, and its scheduled runs.
 
 import { downSinceMs, isSilent } from '../../../../lib/cluster/nodes.ts';
+import { DEFAULT_RESTART_POLICY } from '../../../../lib/defaults.ts';
 import {
   isTerminal,
   isWanted,
@@ -13,13 +14,14 @@ import { runReason } from '../../../../lib/schedules/run-text.ts';
 import { lastResult } from '../../../../lib/schedules/runs.ts';
 import { DEFAULT_RUN_HISTORY, jobOf, scheduleOf } from '../../../../lib/schedules/schedule.ts';
 import { commandProblem } from '../../../../lib/services/deploy-commands.ts';
-import { releaseText } from '../../../../lib/services/release.ts';
+import { DEFAULT_PAUSE_MS, releaseText } from '../../../../lib/services/release.ts';
 import { endedByItself, mayRestart } from '../../../../lib/services/restart-rule.ts';
 import { isLeftBehind } from '../../../../lib/services/service-mode.ts';
 import { imageProgress, taskReason } from '../../../../lib/services/task-reason.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { counted, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { isServing } from '../../../dispatcher/core/traffic-shares.ts';
+import { isUpdating } from '../../../orchestrator/rollout/update-progress.ts';
 import { createPlacementCheck } from '../../../store/core/placement-check.ts';
 import { oneNodeVolumes, whyLost } from '../../../store/core/volume-places.ts';
 import type { StoreView } from '../../../store/store.ts';
@@ -37,8 +39,10 @@ const TOO_FEW_TASKS_MS = 5 * MINUTE_MS;
 /** A crash loop is this many failures of one slot within CRASH_WINDOW_MS. */
 const CRASHES = 3;
 const CRASH_WINDOW_MS = 10 * MINUTE_MS;
+const AT_ONCE_MS = 10_000;
 /** A person who has just deployed needs no message that the new version waits. */
 const PROMOTION_MS = MINUTE_MS;
+const STUCK_RELEASE_MS = 15 * MINUTE_MS;
 /** The time in which a repository takes over the failure of an update that it began. */
 const REPOSITORY_MS = MINUTE_MS;
 /** A schedule is overdue after this many runs in a row were skipped because an earlier one had not ended. */
@@ -58,6 +62,20 @@ function hasFailed(task: Task): boolean {
   return endedByItself(task) && task.status.state !== 'COMPLETE';
 }
 
+function slotOf({ slot, nodeId }: Task): number | string {
+  return slot || nodeId;
+}
+
+function hasOwnDelay({ spec }: Task): boolean {
+  return spec.restart.delayMs > DEFAULT_RESTART_POLICY.delayMs;
+}
+
+/** A server that puts itself into the background ends at once with the exit code 0, again and again. */
+function endsAtOnce(task: Task): boolean {
+  const ranMs = task.statusAppliedAtMs - (task.runningSinceMs ?? task.statusAppliedAtMs);
+  return task.status.state === 'COMPLETE' && ranMs < AT_ONCE_MS && mayRestart(task) && !hasOwnDelay(task);
+}
+
 function latest(tasks: readonly Task[]): Task | undefined {
   return tasks.reduce<Task | undefined>(
     (last, task) => (last === undefined || task.statusAppliedAtMs > last.statusAppliedAtMs ? task : last),
@@ -75,8 +93,11 @@ function isLooping(failures: readonly Task[]): boolean {
 }
 
 function crashLoop(service: Service, tasks: readonly Task[]): Condition | undefined {
-  const failures = tasks.filter((task) => task.specVersion === service.specVersion && hasFailed(task));
-  const slots = groupBy(failures, ({ slot, nodeId }) => slot || nodeId);
+  const isServer = jobOf(service.spec) === undefined;
+  const failures = tasks.filter(
+    (task) => task.specVersion === service.specVersion && (hasFailed(task) || (isServer && endsAtOnce(task))),
+  );
+  const slots = groupBy(failures, slotOf);
   const looping = [...slots.values()].filter(isLooping).flat();
   const last = latest(looping);
   if (last === undefined) return undefined;
@@ -87,7 +108,7 @@ function crashLoop(service: Service, tasks: readonly Task[]): Condition | undefi
     kind: isOutOfMemory ? 'out-of-memory' : 'crash-loop',
     severity: 'critical',
     summary: `the tasks of service ${name} ${isOutOfMemory ? 'keep running out of memory' : 'keep failing'}`,
-    cause: taskReason(last),
+    cause: taskReason(last) || 'the program ends at once, with the exit code 0',
     help: isOutOfMemory
       ? `skep service update --limit-memory SIZE ${name}`
       : `skep service ${last.status.state === 'REJECTED' ? 'ps --no-trunc' : 'logs --tail 50'} ${name}`,
@@ -107,6 +128,62 @@ function lossBehind(view: StoreView, service: Service, tasks: readonly Task[]): 
   return nodeId === undefined ? undefined : `node/${nodeId}`;
 }
 
+/**
+ * Returns the slots that are meant to have no running task now: their program has succeeded, and is not restarted, or
+ * only after a delay that the user has chosen.
+ */
+function restingSlots(service: Service, tasks: readonly Task[]): ReadonlySet<number | string> {
+  const ended = groupBy(
+    tasks.filter((task) => task.specVersion === service.specVersion && endedByItself(task)),
+    slotOf,
+  );
+  const lastTasks = [...ended.values()].flatMap((ofSlot) => latest(ofSlot) ?? []);
+  const isResting = (task: Task) =>
+    task.status.state === 'COMPLETE' && (!mayRestart(task) || hasOwnDelay(task));
+  const unplaced = new Set(
+    tasks.filter((task) => isWanted(task) && task.status.state === 'PENDING').map(slotOf),
+  );
+  return new Set(
+    lastTasks
+      .filter(isResting)
+      .map(slotOf)
+      .filter((slot) => !unplaced.has(slot)),
+  );
+}
+
+function waitingReason(task: Task): string {
+  const isStarting = task.status.health === 'starting' && !isTerminal(task.status.state);
+  return (
+    taskReason(task) ||
+    imageProgress(task) ||
+    (isStarting ? 'a new task has not passed its health check yet' : '')
+  );
+}
+
+/**
+ * Returns since when fewer tasks than `desired` have run at the same time, as far back as the kept tasks tell. Where
+ * replicas take turns at too few places, none of them waits for long.
+ */
+function shortSinceMs(service: Service, tasks: readonly Task[], desired: number): number {
+  const firstTimes = [...groupBy(tasks, slotOf).values()].map((ofSlot) =>
+    Math.min(...ofSlot.map(({ createdAtMs }) => createdAtMs)),
+  );
+  let sinceMs = firstTimes.reduce((last, atMs) => Math.max(last, atMs), service.updatedAtMs);
+  const steps = tasks.flatMap(({ runningSinceMs, status, statusAppliedAtMs }) => {
+    if (runningSinceMs === undefined) return [];
+    const start = { atMs: runningSinceMs, change: 1 };
+    return isTerminal(status.state) ? [start, { atMs: statusAppliedAtMs, change: -1 }] : [start];
+  });
+  let running = 0;
+  for (const { atMs, change } of steps.sort(
+    (left, right) => left.atMs - right.atMs || right.change - left.change,
+  )) {
+    if (running >= desired) sinceMs = Math.max(sinceMs, atMs);
+    running += change;
+  }
+  return running >= desired ? Number.POSITIVE_INFINITY : sinceMs;
+}
+
 function missingTasks(view: StoreView, service: Service, tasks: readonly Task[]): Condition | undefined {
   const { mode, name } = service.spec;
   const silentSinceMs = ({ nodeId }: Task) => {
@@ -117,30 +194,29 @@ function missingTasks(view: StoreView, service: Service, tasks: readonly Task[])
   const wanted = tasks.filter(
     (task) => isWanted(task) && !isLeftBehind(service, view.nodes.get(task.nodeId)),
   );
-  const desired =
-    mode.kind === 'replicated' ? mode.replicas : new Set(wanted.map(({ nodeId }) => nodeId)).size;
-  const ready = wanted.filter(isReady).length;
-  // A job that restarts whenever it has completed is between two runs most of the time.
-  const last = ready >= desired ? undefined : latest(tasks.filter(endedByItself));
-  if (
-    ready >= desired ||
-    (last?.status.state === 'COMPLETE' && service.spec.task.restart.condition !== 'none')
-  )
-    return undefined;
-  const waiting = wanted.filter((task) => !isReady(task));
+  const desired = mode.kind === 'replicated' ? mode.replicas : new Set(wanted.map(slotOf)).size;
+  const serving = new Set(wanted.filter(isReady).map(slotOf));
+  const ready = serving.size;
+  if (ready >= desired) return undefined;
+  const fine = new Set([...serving, ...restingSlots(service, tasks)]);
+  if (fine.size >= desired) return undefined;
+  const last = latest(tasks.filter(endedByItself));
+  const waiting = wanted.filter((task) => !fine.has(slotOf(task)));
   const sinceOf = (task: Task) =>
     silentSinceMs(task) ?? (isTerminal(task.status.state) ? task.statusAppliedAtMs : task.createdAtMs);
-  const sinceMs =
+  const waitsSinceMs =
     waiting.length > 0
       ? waiting.reduce((first, task) => Math.min(first, sinceOf(task)), Number.POSITIVE_INFINITY)
       : Math.max(service.updatedAtMs, last?.statusAppliedAtMs ?? 0);
-  const reasons = [...waiting.map(taskReason), ...waiting.map(imageProgress), last && taskReason(last)];
   const causedBy = lossBehind(
     view,
     service,
     tasks.filter(({ status }) => !isTerminal(status.state)),
   );
   const isDown = ready === 0;
+  // An update takes one replica after another away on purpose.
+  const isSteady = !isDown && fine.size === ready && !isUpdating(service);
+  const sinceMs = isSteady ? Math.min(waitsSinceMs, shortSinceMs(service, tasks, desired)) : waitsSinceMs;
   // A first start may have to download a large image.
   const hasRun = tasks.some(({ runningSinceMs }) => runningSinceMs !== undefined);
   return {
@@ -148,7 +224,7 @@ function missingTasks(view: StoreView, service: Service, tasks: readonly Task[])
     kind: isDown ? 'no-tasks' : 'too-few-tasks',
     severity: isDown ? 'critical' : 'warning',
     summary: `service ${name} has ${isDown ? 'no ready task' : `${ready} of ${desired} ready tasks`}`,
-    cause: reasons.find(Boolean) ?? '',
+    cause: [...waiting.map(waitingReason), last && taskReason(last)].find(Boolean) ?? '',
     help: `skep service ps --no-trunc ${name}`,
     sinceMs,
     dueAtMs: sinceMs + (isDown && hasRun ? NO_TASKS_MS : TOO_FEW_TASKS_MS),
@@ -233,7 +309,10 @@ function failedDeploy({
 function deployProblem(view: StoreView, service: Service): Condition | undefined {
   const { spec, release, origin, specVersion } = service;
   const about = { ...aboutService(service, 'deploy'), severity: 'warning' } as const;
-  if (release?.state === 'watching' && release.policy.promote === 'manual') {
+  const isManual = release?.policy.promote === 'manual';
+  if (release?.state === 'watching') {
+    // An automatic release waits for ever for the requests by which it would be judged.
+    const waitMs = isManual ? PROMOTION_MS : (release.policy.pauseMs ?? DEFAULT_PAUSE_MS) + STUCK_RELEASE_MS;
     return {
       ...about,
       kind: 'awaits-promotion',
@@ -241,7 +320,7 @@ function deployProblem(view: StoreView, service: Service): Condition | undefined
       cause: releaseText(service),
       help: `skep service promote ${spec.name}`,
       sinceMs: release.sinceMs,
-      dueAtMs: release.sinceMs + PROMOTION_MS,
+      dueAtMs: release.sinceMs + waitMs,
       occurrence: `${specVersion}.${release.step}`,
     };
   }
@@ -313,11 +392,12 @@ export function serviceConditions(view: StoreView, service: Service, nowMs: numb
       : failedJob(service, tasks);
   const ofTasks = loop !== undefined && nowMs < (loop.untilMs ?? 0) ? loop : missing;
   const deploy = deployProblem(view, service);
-  const isExplained = deploy?.kind === 'update-paused' || deploy?.kind === 'command-failed';
+  const isExplained = deploy?.kind === 'update-paused' || service.deployment?.phase === 'failed';
   if (deploy === undefined || ofTasks === undefined || !isExplained)
     return [deploy ?? [], ofTasks ?? []].flat();
   // The tasks of a version that has stopped its update are no news, unless none of them serves.
-  const isDown = missing?.kind === 'no-tasks';
+  const isDown =
+    missing?.kind === 'no-tasks' && missing.causedBy === undefined && nowMs >= (ofTasks.dueAtMs ?? nowMs);
   return [
     isDown
       ? { ...deploy, severity: 'critical', summary: `${deploy.summary}, and it has no ready task` }

@@ -11,6 +11,14 @@ const pinned = (name: string) =>
     ...ONE,
     task: taskSpec({ placement: { constraints: ['node.id==w1'], maxReplicasPerNode: 0 } }),
   });
+const restarting = (restart: object) => ({
+  ...ONE,
+  task: taskSpec({ restart: { ...taskSpec().restart, ...restart } }),
+});
+const CROWDED = {
+  mode: { kind: 'replicated', replicas: 4 },
+  task: taskSpec({ placement: { constraints: [], maxReplicasPerNode: 1 } }),
+} as const;
 const LOST = ['+node/w1 node-lost', '-node/w1 node-lost'];
 
 describe('the messages of a leader', () => {
@@ -34,6 +42,21 @@ describe('the messages of a leader', () => {
       await swarm.pass(800);
       assert.deepEqual(swarm.messages.map(brief), ['+service/web crash-loop', '-service/web crash-loop']);
       assert.equal(swarm.store.view().alerts.size, 0);
+    });
+  }
+
+  const EXIT_0 = { state: 'COMPLETE', error: '' } as const;
+  for (const [title, spec, afterMs, expected] of [
+    ['a server that ends at once', ONE, 0, ['+service/web crash-loop']],
+    ['a program that runs once', restarting({ condition: 'none' }), 0, []],
+    ['a program that runs every five minutes', restarting({ delayMs: 300_000 }), 0, []],
+    ['a replica without a node, while the others restart', CROWDED, 100_000, ['+service/web too-few-tasks']],
+  ] as const) {
+    it(`are ${expected.length} for ${title}`, async () => {
+      const swarm = await openWatchedSwarm(service('web', spec));
+      swarm.crash = { afterMs, status: EXIT_0 };
+      await swarm.pass(900);
+      assert.deepEqual(swarm.messages.map(brief), expected);
     });
   }
 

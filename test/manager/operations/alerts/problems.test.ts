@@ -125,6 +125,11 @@ const CASES: Readonly<Record<string, readonly [readonly StoreObject[], string, n
     'awaits-promotion',
     MINUTE_MS,
   ],
+  'a canary without requests': [
+    web({ release: { ...RELEASE, state: 'watching', policy: { kind: 'canary', steps: [10] } } }),
+    'awaits-promotion',
+    20 * MINUTE_MS,
+  ],
   'a failed migration': [
     web({
       ...status('paused'),
@@ -236,6 +241,12 @@ describe('the list of problems', () => {
       problems.map(({ causedBy }) => causedBy),
       [undefined, 'node/w2'],
     );
+  });
+
+  it('does not blame a paused update for a lost node', () => {
+    const view = viewOfState(stateFromObjects([down('w1'), ...web(status('paused'))], 1));
+    const { problems } = findProblems(view, NOW_MS + 2 * MINUTE_MS);
+    assert.equal(problems.find(({ kind }) => kind === 'update-paused')?.severity, 'warning');
   });
 
   it('has no output of a build', () => {
