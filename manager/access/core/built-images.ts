@@ -53,7 +53,12 @@ export function requireOwnImageName(
   if (stack === undefined) {
     const owner = stackOfName(knownStacks(view), repository, '_-');
     if (owner !== undefined)
-      throw denied(caller, asked, `stack ${owner}, for which the name is reserved`, 'choose another name');
+      throw denied(
+        caller,
+        `${asked}, which is not one of its stacks`,
+        `stack ${owner}, for which the name is reserved`,
+        'choose another name',
+      );
     const [own = 'STACK'] = deployedStacks(caller).filter((one) => one !== ALL_STACKS);
     const help = `begin its name with ${own}-, without a registry; in the file of stack ${own}, omit "image"`;
     throw denied(caller, `${asked}, which is not one of its stacks`, SWARM_OPERATOR, help);

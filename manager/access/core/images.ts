@@ -30,17 +30,16 @@ export function isImageOfOthers(
   repository: string,
 ): boolean {
   if (isShared(view, stack, 'image', repository)) return false;
-  const uses = [...view.services.values()].flatMap((service) =>
-    containersOf(service.spec.task)
-      .filter(({ image }) => image.includes(repository) && repositoryOfImage(image) === repository)
-      .map(({ imageId }) => ({
-        service,
-        isPrivate: imageId !== undefined || service.registryLogin !== undefined,
-      })),
-  );
-  if (uses.some(({ service }) => isOwnService(service))) return false;
+  let isPrivate = false;
+  for (const service of view.services.values()) {
+    for (const { image, imageId } of containersOf(service.spec.task)) {
+      if (!image.includes(repository) || repositoryOfImage(image) !== repository) continue;
+      if (isOwnService(service)) return false;
+      isPrivate ||= imageId !== undefined || service.registryLogin !== undefined;
+    }
+  }
   const owner = stackOfName(stacks, repository, '_-');
-  return owner === undefined ? uses.some(({ isPrivate }) => isPrivate) : !isSameStack(owner, stack);
+  return owner === undefined ? isPrivate : !isSameStack(owner, stack);
 }
 
 /** Reports whether an ID or digest, which decides what runs, is that of an image with only other names. */
