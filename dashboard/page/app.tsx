@@ -62,7 +62,8 @@ function ConnectionStatus({ live: { status, connection, isCutOff } }: { readonly
     return (
       <div class="standing" role="alert">
         <p>
-          This manager cannot reach a leader, so this page may be out of date, and nothing can be changed from it. Bring back the other managers, or open the dashboard of another one.
+          This manager cannot reach a leader, so this page may be out of date, and nothing can be changed from
+          it. Bring back the other managers, or open the dashboard of another one.
         </p>
       </div>
     );

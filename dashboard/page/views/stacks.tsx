@@ -1,11 +1,10 @@
-import { Problems } from '../parts/problems.tsx';
 import { groupBy } from '../../../lib/lists.ts';
 import type { StackSummary } from '../../../proto/generated/skep.js';
 import type { ServiceRow } from '../../protocol.ts';
 import { useLive } from '../live/live.ts';
 import { Ago } from '../parts/ago.tsx';
 import { Empty, Refused } from '../parts/notices.tsx';
-import { ProblemMark } from '../parts/problems.tsx';
+import { ProblemMark, Problems } from '../parts/problems.tsx';
 import { RepositoryActions, sourceText, useStacks } from '../parts/repository.tsx';
 import { type Column, Facts, Lines, Table } from '../parts/tables.tsx';
 import { Count, Images, ServiceNote, State } from '../parts/task-signs.tsx';
