@@ -130,13 +130,28 @@ function checkPriority(
 }
 
 /** A task only starts after the services that its service depends on. */
-function checkOrder(moment: Moment, before: Task | undefined, task: Task): void {
+function checkOrder(
+  moment: Moment,
+  before: Task | undefined,
+  task: Task,
+  entryTasks: ReadonlyMap<string, Task>,
+): void {
   if (task.desiredState !== 'RUNNING' || before?.desiredState === 'RUNNING') return;
   if (hasReached(task.status.state, 'STARTING')) return;
   const service = moment.services.get(task.serviceId);
   if (service?.spec.dependsOn === undefined) return;
+  // The decisions of one entry are made together, so a dependency that it stops has not stopped before.
+  const tasksOfService = (id: string) =>
+    moment
+      .tasksOfService(id)
+      .map(
+        (one): Task =>
+          entryTasks.has(one.id) && one.desiredState === 'SHUTDOWN'
+            ? { ...one, desiredState: 'RUNNING' }
+            : one,
+      );
   assert.ok(
-    mayStart(moment, service),
+    mayStart(moment, service) || mayStart({ ...moment, tasksOfService }, service),
     `task ${task.id} of ${service.spec.name} starts before its dependencies`,
   );
 }
