@@ -195,7 +195,7 @@ describe('deploys in the dashboard', { skip }, () => {
     await skep('service create --name nightly --schedule @yearly hello-web:1 sh -c', 'echo no disk; exit 2');
     await open('services/nightly');
     await confirm('Run now …', 'Run');
-    await page.getByRole('row', { name: 'non-zero exit (2)' }).waitFor();
+    await page.getByRole('row', { name: 'non-zero exit (2)' }).first().waitFor();
     assert.equal(await button('Rebalance …').count(), 0);
     await fits('schedule');
     await page.getByRole('link', { name: 'Log', exact: true }).click();
