@@ -82,7 +82,7 @@ describe('the problems of a swarm', { skip }, () => {
       await run(`skep alert channel add ${name} --webhook http://${address}:9000/${name}`, 'h2');
     await run(`skep alert channel add beat --heartbeat http://${address}:9000/beat`);
     await run(
-      `skep alert channel add mail --mail smtp://${address}:2525 --from skep@example.com --to ops@example.com`,
+      `skep alert channel add mail --mail smtp://${address}:2525 --from skep@example.com --to ops@example.com --plain-text`,
     );
   });
   after(async () => {

@@ -89,7 +89,8 @@ async function addChannel(context: Context, name: string, flags: Flags): Promise
     terminal.inputIsTerminal ? terminal.readSecret('Address: ') : readPasswordInput(terminal);
   const address = (given === '-' ? await read() : given).trim();
   const sender = textFlag(flags, 'from') ?? '';
-  await context.control().addChannel({ name, kind, address, recipients: listFlag(flags, 'to'), sender });
+  const channel = { name, kind, address, recipients: listFlag(flags, 'to'), sender };
+  await context.control().addChannel({ ...channel, isPlainText: flags.plainText === true });
   terminal.writeOut(`${name}\n`);
   terminal.writeError(`Check it with skep alert channel test ${name}\n`);
 }
@@ -98,7 +99,11 @@ function channelColumns(nowMs: number): readonly Column<ChannelSummary>[] {
   return [
     { title: 'NAME', field: 'Name', cell: ({ name }) => name },
     { title: 'KIND', field: 'Kind', cell: ({ kind }) => kind },
-    { title: 'HOST', field: 'Host', cell: ({ host }) => host },
+    {
+      title: 'HOST',
+      field: 'Host',
+      cell: ({ host, isPlainText }) => (isPlainText ? `${host} (plain text)` : host),
+    },
     { title: 'TO', field: 'To', cell: ({ recipients }) => shortList(recipients) },
     agoColumn('CREATED', 'CreatedAt', nowMs, ({ createdAtMs }) => createdAtMs),
     { title: 'ERROR', field: 'Error', cell: ({ failure }) => failure?.message ?? '' },
@@ -115,6 +120,7 @@ function addChannels(alert: SkepCommand, context: Context): void {
   for (const [kind, help] of Object.entries(CHANNEL_KINDS)) add.option(`--${kind} <address>`, help);
   add.option('--from <address>', 'Sender of the mail');
   addListOption(add, '--to <recipient>', 'Recipient of the mail, or chat of Telegram');
+  add.option('--plain-text', 'Send the mail without TLS, to a server that has none');
   add.action((name: string, flags: Flags) => addChannel(context, name, flags));
   addListCommand(parent, 'List channels', async (options) => {
     const { channels } = await context.control().listChannels({});

@@ -52,8 +52,13 @@ function visibleProblem(view: StoreView, caller: Caller, problem: Problem): read
   return [isHidden ? { ...problem, cause: '' } : problem];
 }
 
-function summaryOf({ name, kind, address, recipients, createdAtMs, failure }: AlertChannel): ChannelSummary {
-  return { name, kind, host: new URL(address).host, recipients, createdAtMs, ...(failure && { failure }) };
+function summaryOf(channel: AlertChannel): ChannelSummary {
+  const { name, kind, address, recipients, createdAtMs, failure, isPlainText } = channel;
+  return {
+    ...{ name, kind, host: new URL(address).host, recipients, createdAtMs },
+    ...(failure && { failure }),
+    ...(isPlainText && { isPlainText }),
+  };
 }
 
 /** Returns the handlers for problems, channels and silences. No response contains the address of a channel. */

@@ -1,10 +1,11 @@
 // Sends the messages. The leader stores each alert before it sends it, so a new leader may repeat a message but loses
-// none. Each channel has its own job, so a slow receiver delays nobody else.
+// none. Each channel has its own job, and so have the recipients that a mail server refuses, so they delay nobody else.
 
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { AlertChannel, Problem } from '../../../lib/domain/objects.ts';
 import { describeError } from '../../../lib/errors.ts';
 import { newId, shortId } from '../../../lib/identifiers.ts';
+import { groupBy } from '../../../lib/lists.ts';
 import type { Seams } from '../../../lib/seams.ts';
 import { HOUR_MS, MINUTE_MS } from '../../../lib/text/units.ts';
 import { createDelayedRun, pauseAfterMs, runPeriodically } from '../../../lib/time/timing.ts';
@@ -13,9 +14,13 @@ import type { Store, StoreView } from '../../store/store.ts';
 import { type Job, startRunner } from '../runner.ts';
 import {
   channelsOf,
+  type Delivery,
   decideAlerts,
+  MAX_ALERTS_AT_ONCE,
   NO_SIGHTINGS,
-  pendingAlerts,
+  onlyFor,
+  pendingDeliveries,
+  receiversOf,
   recordDelivery,
   silencedUntilMs,
 } from './core/alert-steps.ts';
@@ -29,6 +34,7 @@ const RETRY_PAUSES = { firstMs: 5_000, longestMs: 5 * MINUTE_MS };
 /** The shortest time between two messages to one channel, which is the limit of the public server of ntfy. */
 const MESSAGE_PAUSE_MS = 5_000;
 const HEARTBEAT_MS = MINUTE_MS;
+const HEARTBEAT: Delivery = { receivers: [''], alerts: [] };
 const LEADER_CHECK_MS = 10_000;
 const NO_LEADER_MS = MINUTE_MS;
 
@@ -85,10 +91,12 @@ export function startAlertLoop(dependencies: AlertDependencies): () => void {
   const { store, clock, log, send } = dependencies;
   const turns = new Map<string, { readonly dueAtMs: number; readonly failures: number }>();
 
-  async function deliver(channel: AlertChannel, signal: AbortSignal): Promise<void> {
-    const { id, name, kind } = channel;
-    const notices = kind === 'heartbeat' ? [] : pendingAlerts(store.view(), channel);
-    const refusal = await send(channel, { swarm: swarmNameOf(store.view()), notices }, signal);
+  async function deliver(id: string, channel: AlertChannel, delivery: Delivery, signal: AbortSignal) {
+    const { name, kind } = channel;
+    const { receivers } = delivery;
+    const alerts = delivery.alerts.slice(0, MAX_ALERTS_AT_ONCE);
+    const message = { swarm: swarmNameOf(store.view()), notices: alerts };
+    const refusal = await send(onlyFor(channel, receivers), message, signal);
     if (signal.aborted) return;
     const failures = refusal === undefined ? 0 : (turns.get(id)?.failures ?? 0) + 1;
     const usualMs = kind === 'heartbeat' ? HEARTBEAT_MS : MESSAGE_PAUSE_MS;
@@ -101,27 +109,36 @@ export function startAlertLoop(dependencies: AlertDependencies): () => void {
     turns.set(id, { dueAtMs: clock.nowMs() + pauseMs, failures });
     if (failures === 1)
       log('warn', 'A channel did not accept a message; retrying.', { name, error: refusal?.problem });
+    const reached = refusal === undefined ? receivers : (refusal.reached ?? []);
+    const othersWait = (view: StoreView) =>
+      pendingDeliveries(view, channel).some((other) =>
+        other.receivers.some((one) => !receivers.includes(one)),
+      );
     await store.update((view) => [
-      ...(refusal === undefined ? recordDelivery(view, id, notices) : []),
-      ...recordResult(view, id, refusal?.problem, clock.nowMs()),
+      ...recordDelivery(view, channel, { receivers: reached, alerts }),
+      ...(refusal === undefined && othersWait(view)
+        ? []
+        : recordResult(view, channel.id, refusal?.problem, clock.nowMs())),
     ]);
   }
 
   function pending(view: StoreView, nowMs: number): readonly Job[] {
     const { channels } = alertingOf(view);
-    for (const id of turns.keys()) if (!channels.some((channel) => channel.id === id)) turns.delete(id);
-    return channels
-      .filter((channel) => channel.kind === 'heartbeat' || pendingAlerts(view, channel).length > 0)
-      .map((channel) => {
-        const dueAtMs = turns.get(channel.id)?.dueAtMs ?? nowMs;
+    for (const id of turns.keys())
+      if (!channels.some((channel) => id.startsWith(`${channel.id}/`))) turns.delete(id);
+    return channels.flatMap((channel) =>
+      (channel.kind === 'heartbeat' ? [HEARTBEAT] : pendingDeliveries(view, channel)).map((delivery): Job => {
+        const id = `${channel.id}/${delivery.receivers}`;
+        const dueAtMs = turns.get(id)?.dueAtMs ?? nowMs;
         return {
-          id: channel.id,
+          id,
           // A time further away than the longest pause comes from a clock that was set back.
           dueAtMs: dueAtMs > nowMs + HOUR_MS ? nowMs : dueAtMs,
           fields: { name: channel.name },
-          run: (signal) => deliver(channel, signal),
+          run: (signal) => deliver(id, channel, delivery, signal),
         };
-      });
+      }),
+    );
   }
 
   const failure = 'The delivery of a message could not be stored.';
@@ -164,14 +181,16 @@ export function reportMissingLeader(
 ): () => void {
   const abort = new AbortController();
   let missingSinceMs: number | undefined;
-  /** The notices that channels have accepted, by their IDs. */
-  const told = new Map<string, Notice>();
+  /** The problems that have been accepted, by `CHANNEL/RECEIVER`. */
+  const told = new Map<string, Problem>();
 
-  async function tell(channel: AlertChannel, notice: Notice): Promise<void> {
+  async function tell(channel: AlertChannel, receivers: readonly string[], notice: Notice): Promise<void> {
     const message = { swarm: swarmNameOf(replica.store.view()), notices: [notice] };
-    if ((await send(channel, message, abort.signal)) !== undefined) return;
-    if (notice.endedAtMs === undefined) told.set(channel.id, notice);
-    else told.delete(channel.id);
+    const refusal = await send(onlyFor(channel, receivers), message, abort.signal);
+    for (const receiver of refusal === undefined ? receivers : (refusal.reached ?? [])) {
+      if (notice.endedAtMs === undefined) told.set(`${channel.id}/${receiver}`, notice.problem);
+      else told.delete(`${channel.id}/${receiver}`);
+    }
   }
 
   const stop = runPeriodically(clock, LEADER_CHECK_MS, async () => {
@@ -187,11 +206,14 @@ export function reportMissingLeader(
     const isDue =
       nowMs >= problem.sinceMs + NO_LEADER_MS &&
       silencedUntilMs(alertingOf(view).silences, problem, nowMs) === undefined;
-    const sendings = channelsOf(view).flatMap((channel) => {
-      const known = told.get(channel.id);
-      if (known === undefined) return isDue ? tell(channel, { problem }) : [];
-      return hasLeader ? tell(channel, { ...known, endedAtMs: nowMs }) : [];
-    });
+    const sendings = channelsOf(view).flatMap((channel) =>
+      [...groupBy(receiversOf(channel), (one) => told.get(`${channel.id}/${one}`))].flatMap(
+        ([known, receivers]) => {
+          if (known === undefined) return isDue ? tell(channel, receivers, { problem }) : [];
+          return hasLeader ? tell(channel, receivers, { problem: known, endedAtMs: nowMs }) : [];
+        },
+      ),
+    );
     await Promise.all(sendings);
   });
   return () => {

@@ -1,5 +1,7 @@
+import { domainToASCII } from 'node:url';
 import type { AlertChannel } from '../../../lib/domain/objects.ts';
 import { systemCodeOf } from '../../../lib/errors.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { MS_PER_SECOND } from '../../../lib/text/units.ts';
 import { isLoopback } from '../../../registry/core/endpoints.ts';
 import { createTransport, NoAnswer, secureContextOf } from '../../../registry/transport.ts';
@@ -13,6 +15,8 @@ export interface Refusal {
   readonly problem: string;
   /** The pause that the receiver asks for; 0 for none. */
   readonly retryAfterMs: number;
+  /** The recipients of a mail for whom the server has accepted it nevertheless. */
+  readonly reached?: readonly string[];
 }
 
 /** Resolves with undefined if the receiver accepted the message. Never rejects, and never takes long. */
@@ -21,6 +25,14 @@ export type SendMessage = (
   message: Message,
   signal: AbortSignal,
 ) => Promise<Refusal | undefined>;
+
+function withStatus(status: number | undefined): string {
+  return status === undefined ? '' : ` with status ${status}`;
+}
+
+function refusedFor(recipients: readonly string[], status: number | undefined): string {
+  return `refused the mail for ${shortList(recipients)}${withStatus(status)}`;
+}
 
 function adviceFor(status: number): string {
   if (status >= 300 && status < 400) return '; Skep follows no redirects';
@@ -55,23 +67,29 @@ async function sendRequest(
   }
 }
 
+/** Nodemailer reports addresses in the form in which it has sent them. */
+function comparable(mailAddress: string): string {
+  const [name = '', domain = ''] = mailAddress.replaceAll('"', '').split('@');
+  return `${name}@${domainToASCII(domain) || domain}`;
+}
+
 async function sendMail(
   certificateFolders: readonly string[],
-  { address, sender, recipients }: AlertChannel,
+  { address, sender, recipients, isPlainText = false }: AlertChannel,
   message: Message,
 ): Promise<Refusal | undefined> {
   const url = new URL(address);
   const auth = { user: decodeURIComponent(url.username), pass: decodeURIComponent(url.password) };
   const hasLogin = auth.user !== '';
-  const isLocal = isLoopback(url.host);
+  // A relay on the node itself has no certificate for its address.
+  const skipsStartTls = isPlainText || isLoopback(url.host);
   const { default: nodemailer } = await import('nodemailer');
   const mailer = nodemailer.createTransport({
     host: url.hostname.replace(/^\[(.*)\]$/, '$1'),
     port: Number(url.port) || SMTP_PORTS[url.protocol as keyof typeof SMTP_PORTS],
     secure: url.protocol === 'smtps:',
-    // A password never crosses a network in plain text. A relay on the node itself has no certificate for its address.
-    requireTLS: hasLogin && !isLocal,
-    ignoreTLS: isLocal,
+    requireTLS: !skipsStartTls,
+    ignoreTLS: skipsStartTls,
     tls: { secureContext: await secureContextOf(url.host, certificateFolders) },
     ...(hasLogin ? { auth } : {}),
     ...{
@@ -88,22 +106,34 @@ async function sendMail(
       subject: titleOf(message),
       text: textOf(message, 'mail'),
     };
-    await mailer.sendMail({ ...mail, headers: { 'Auto-Submitted': 'auto-generated' } });
-    return undefined;
+    const sent = await mailer.sendMail({ ...mail, headers: { 'Auto-Submitted': 'auto-generated' } });
+    const accepted = new Set(sent.accepted.map(comparable));
+    const reached = recipients.filter((recipient) => accepted.has(comparable(recipient)));
+    const refused = recipients.filter((recipient) => !reached.includes(recipient));
+    if (refused.length === 0) return undefined;
+    const problem = `${url.host} ${refusedFor(refused, sent.rejectedErrors?.[0]?.responseCode)}`;
+    return { problem, retryAfterMs: 0, reached };
   } finally {
     mailer.close();
   }
 }
 
 /** Returns the same text for the same failure, without words of the server. */
-function describeFailure(thrown: unknown): string {
+function describeFailure(thrown: unknown, { address, recipients }: AlertChannel): string {
   const code = thrown instanceof NoAnswer ? thrown.failureCode : systemCodeOf(thrown);
-  const { responseCode, message = '' } = thrown as { responseCode?: number; message?: string };
-  const status = responseCode === undefined ? '' : ` with status ${responseCode}`;
-  if (code === 'EAUTH') return `refused the login${status}`;
-  if (code === 'ETLS') return `does not offer STARTTLS, without which Skep sends no password`;
-  if (responseCode !== undefined) return `refused the mail${status}`;
-  return `cannot be reached: ${code === 'ESOCKET' || code === '' ? message.slice(0, 200) : code}`;
+  const {
+    responseCode,
+    command,
+    message = '',
+  } = thrown as { responseCode?: number; command?: string; message?: string };
+  if (code === 'EAUTH') return `refused the login${withStatus(responseCode)}`;
+  if (code === 'ETLS' && responseCode !== undefined) {
+    const choice = new URL(address).username === '' ? ', or add the channel again with --plain-text' : '';
+    return `does not offer STARTTLS, so nothing was sent; use smtps:// or another port${choice}`;
+  }
+  if (command === 'RCPT TO') return refusedFor(recipients, responseCode);
+  if (responseCode !== undefined) return `refused the mail${withStatus(responseCode)}`;
+  return `cannot be reached: ${['ESOCKET', 'ETLS', ''].includes(code) ? message.slice(0, 200) : code}`;
 }
 
 /** Receivers are reached like registries: through the proxies of the environment, and with the same trusted roots. */
@@ -122,7 +152,10 @@ export function createSender(certificateFolders: readonly string[]): SendMessage
       channel.kind === 'mail'
         ? sendMail(certificateFolders, channel, message)
         : sendRequest(certificateFolders, channel, message, abort.signal);
-    const failed = (thrown: unknown) => ({ problem: `${host} ${describeFailure(thrown)}`, retryAfterMs: 0 });
+    const failed = (thrown: unknown) => ({
+      problem: `${host} ${describeFailure(thrown, channel)}`,
+      retryAfterMs: 0,
+    });
     try {
       return await Promise.race([late, sending.catch(failed)]);
     } finally {

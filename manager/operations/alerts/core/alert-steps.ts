@@ -4,7 +4,7 @@ import type { Alert, AlertChannel, Change, Problem, Silence } from '../../../../
 import { groupBy, shortList } from '../../../../lib/lists.ts';
 import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
 import type { StoreView } from '../../../store/store.ts';
-import { findProblems } from './problems.ts';
+import { findProblems, MAX_ALERTS } from './problems.ts';
 
 /** A problem must be seen for this long, so that what belongs together is in one message. */
 const CONFIRM_MS = 5_000;
@@ -12,8 +12,8 @@ const CONFIRM_MS = 5_000;
 const SETTLE_MS = MINUTE_MS;
 /** How long an ended alert waits for a channel that does not accept it. */
 const GIVE_UP_MS = DAY_MS;
-/** Further problems stay on the list, and get their messages when others have ended. */
-export const MAX_ALERTS = 2_000;
+/** A transaction has a limit. The rest follows in the next step, or the next message. */
+export const MAX_ALERTS_AT_ONCE = 500;
 
 /** What the leader has seen, by the key of the problem. A new leader begins with nothing, and so waits again. */
 export interface Sightings {
@@ -56,31 +56,57 @@ export function silencedUntilMs(
   return ends.length === 0 ? undefined : Math.max(...ends);
 }
 
-export function isDelivered({ delivered, edition }: Alert, { id }: AlertChannel): boolean {
-  return delivered[id] === edition;
+/** Returns the parts of a channel that accept a message or not: each recipient of a mail, otherwise one without a name. */
+export function receiversOf({ kind, recipients }: AlertChannel): readonly string[] {
+  return kind === 'mail' ? recipients : [''];
+}
+
+export function onlyFor(channel: AlertChannel, receivers: readonly string[]): AlertChannel {
+  return channel.kind === 'mail' ? { ...channel, recipients: receivers } : channel;
+}
+
+/** Receivers of a channel that all lack the same alerts. */
+export interface Delivery {
+  readonly receivers: readonly string[];
+  readonly alerts: readonly Alert[];
 }
 
 /** A channel that is younger than the end of an alert has no use for it. */
-export function pendingAlerts(
-  { alerts }: Pick<StoreView, 'alerts'>,
+export function pendingDeliveries(
+  view: Pick<StoreView, 'alerts'>,
   channel: AlertChannel,
-): readonly Alert[] {
-  return [...alerts.values()].filter(
-    (alert) =>
-      !isDelivered(alert, channel) && (alert.endedAtMs ?? Number.POSITIVE_INFINITY) >= channel.createdAtMs,
+): readonly Delivery[] {
+  const { id, createdAtMs } = channel;
+  const pending = [...view.alerts.values()].filter(
+    ({ delivered, edition, endedAtMs = Number.POSITIVE_INFINITY }) =>
+      delivered[id] !== edition && endedAtMs >= createdAtMs,
   );
+  const lacking = (receiver: string) =>
+    pending.filter(({ delivered, edition }) => delivered[`${id}/${receiver}`] !== edition);
+  const groups = groupBy(receiversOf(channel), (receiver) =>
+    lacking(receiver)
+      .map((alert) => alert.id)
+      .join(),
+  );
+  return [...groups.values()]
+    .map((receivers) => ({ receivers, alerts: lacking(receivers[0] ?? '') }))
+    .filter(({ alerts }) => alerts.length > 0);
 }
 
-/** Records the editions that a channel has accepted, which may no longer be the newest. */
+/** Records the editions that receivers have accepted, which may no longer be the newest. */
 export function recordDelivery(
-  { alerts }: StoreView,
-  channelId: string,
-  sent: readonly Alert[],
+  view: StoreView,
+  channel: AlertChannel,
+  { receivers, alerts }: Delivery,
 ): readonly Change[] {
-  return sent.flatMap(({ id, edition }) => {
-    const alert = alerts.get(id);
+  if (receivers.length === 0) return [];
+  const isComplete = receivers.length === receiversOf(channel).length;
+  const keys = isComplete ? [channel.id] : receivers.map((receiver) => `${channel.id}/${receiver}`);
+  return alerts.flatMap(({ id, edition }) => {
+    const alert = view.alerts.get(id);
     if (alert === undefined) return [];
-    return { kind: 'put', object: { ...alert, delivered: { ...alert.delivered, [channelId]: edition } } };
+    const delivered = { ...alert.delivered, ...Object.fromEntries(keys.map((key) => [key, edition])) };
+    return { kind: 'put', object: { ...alert, delivered } };
   });
 }
 
@@ -98,7 +124,9 @@ function withEffects(problem: Problem, effects: readonly Problem[] = []): Proble
 
 function removals(view: StoreView, nowMs: number): readonly Change[] {
   const channels = channelsOf(view);
-  const pending = new Set(channels.flatMap((channel) => pendingAlerts(view, channel)));
+  const pending = new Set(
+    channels.flatMap((channel) => pendingDeliveries(view, channel)).flatMap(({ alerts }) => alerts),
+  );
   const isDone = (alert: Alert) =>
     alert.endedAtMs !== undefined && (!pending.has(alert) || nowMs >= alert.endedAtMs + GIVE_UP_MS);
   return [...view.alerts.values()]
@@ -114,7 +142,11 @@ export function decideAlerts(
 ): AlertStep {
   const changes = [...removals(view, nowMs)];
   if (channelsOf(view).length === 0)
-    return { changes, sightings: NO_SIGHTINGS, nextAtMs: Number.POSITIVE_INFINITY };
+    return {
+      changes: changes.slice(0, MAX_ALERTS_AT_ONCE),
+      sightings: NO_SIGHTINGS,
+      nextAtMs: Number.POSITIVE_INFINITY,
+    };
   const { problems, changesAtMs, begun } = findProblems(view, nowMs);
   const silences = view.cluster?.alerting?.silences ?? [];
   const effects = groupBy(problems, ({ causedBy }) => causedBy);
@@ -144,7 +176,7 @@ export function decideAlerts(
       before.confirmedAtMs.get(key) ?? nowMs + (before.explained.has(key) ? SETTLE_MS : CONFIRM_MS);
     sightings.confirmedAtMs.set(key, confirmedAtMs);
     if (!isDue(Math.max(confirmedAtMs, silencedUntilMs(silences, problem, nowMs) ?? 0))) continue;
-    if (alert === undefined && room-- <= 0) continue;
+    if (alert === undefined && problem.kind !== 'too-many-alerts' && room-- <= 0) continue;
     const known = alert ?? {
       kind: 'alert',
       id: newId(),
@@ -166,5 +198,5 @@ export function decideAlerts(
   }
   for (const { endedAtMs } of view.alerts.values())
     if (endedAtMs !== undefined) isDue(endedAtMs + GIVE_UP_MS);
-  return { changes, sightings, nextAtMs };
+  return { changes: changes.slice(0, MAX_ALERTS_AT_ONCE), sightings, nextAtMs };
 }

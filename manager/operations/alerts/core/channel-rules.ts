@@ -105,26 +105,35 @@ function requireRecipients(subject: string, { kind, recipients, sender }: AddCha
     );
 }
 
+function requirePlainTextFits(subject: string, address: string): void {
+  const { protocol, username } = new URL(address);
+  if (protocol !== 'smtp:') throw invalid(subject, 'only mail to smtp:// has --plain-text');
+  if (username !== '')
+    throw invalid(subject, 'a password is not sent in plain text', 'leave out --plain-text, or the login');
+}
+
 export function addChannel(
   view: StoreView,
   request: AddChannelRequest,
   id: string,
   nowMs: number,
 ): readonly Change[] {
-  const { name, kind, recipients, sender } = request;
+  const { name, kind, recipients, sender, isPlainText = false } = request;
   requireName('channel', name);
   const subject = `channel "${name}"`;
   requireOneOf(subject, 'kind', kind, CHANNEL_KINDS);
   const address = addressOf(subject, request);
   requireRecipients(subject, request);
+  if (isPlainText) requirePlainTextFits(subject, address);
   const { channels } = alertingOf(view);
   if (channels.some((other) => isSameName(other.name, name)))
     throw new SkepError('ALREADY_EXISTS', `${subject} exists`, {
       help: `remove it first with skep alert channel rm ${name}`,
     });
   if (channels.length >= MAX_CHANNELS) throw invalid(subject, `a swarm has at most ${MAX_CHANNELS} channels`);
+  const channel = { id, name, kind, address, recipients, sender, createdAtMs: nowMs };
   return changeAlerting(view, {
-    channels: [...channels, { id, name, kind, address, recipients, sender, createdAtMs: nowMs }],
+    channels: [...channels, isPlainText ? { ...channel, isPlainText } : channel],
   });
 }
 

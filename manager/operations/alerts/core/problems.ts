@@ -32,6 +32,8 @@ const SHORT_COMMIT_LENGTH = 7;
 const CRITICAL_DISK_PERCENT = 95;
 /** Longer causes are cut off; the next command shows all of it. */
 const MAX_CAUSE_LENGTH = 500;
+/** Further problems stay on the list, and get their messages when others have ended. */
+export const MAX_ALERTS = 2_000;
 
 export interface ProblemList {
   /** The most serious first. */
@@ -259,6 +261,20 @@ function channelConditions({ cluster }: StoreView): readonly Condition[] {
   });
 }
 
+function overflowCondition({ alerts }: StoreView): Condition | undefined {
+  if (alerts.size < MAX_ALERTS) return undefined;
+  const own = [...alerts.values()].find(
+    ({ problem, endedAtMs }) => problem.key === 'alerts' && endedAtMs === undefined,
+  );
+  return {
+    ...{ key: 'alerts', object: 'swarm', stack: '', kind: 'too-many-alerts', severity: 'critical' },
+    summary: 'further problems get no messages',
+    cause: `the swarm has ${MAX_ALERTS} alerts that have not ended, or whose end a channel has not accepted`,
+    help: 'skep alert ls',
+    sinceMs: own?.problem.sinceMs ?? Math.max(...[...alerts.values()].map(({ createdAtMs }) => createdAtMs)),
+  };
+}
+
 function conditionsOf(view: StoreView, nowMs: number): readonly Condition[] {
   const services = [...view.services.values()].filter((service) => !isCommandJob(service));
   return [
@@ -272,6 +288,7 @@ function conditionsOf(view: StoreView, nowMs: number): readonly Condition[] {
     ...[...view.certificates.values()].flatMap(certificateConditions),
     ...accessConditions(view),
     ...channelConditions(view),
+    overflowCondition(view),
   ].filter((condition) => condition !== undefined);
 }
 

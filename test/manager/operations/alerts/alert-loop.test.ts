@@ -1,8 +1,15 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import type { Volume } from '../../../../lib/domain/objects.ts';
 import { reportMissingLeader } from '../../../../manager/operations/alerts/alert-loop.ts';
-import { addSilence, removeChannel } from '../../../../manager/operations/alerts/core/channel-rules.ts';
+import {
+  addChannel,
+  addSilence,
+  removeChannel,
+} from '../../../../manager/operations/alerts/core/channel-rules.ts';
+import { MAX_ALERTS } from '../../../../manager/operations/alerts/core/problems.ts';
 import { service, taskSpec } from '../../api/cluster-samples.ts';
+import { sampleObject } from '../../store/store-samples.ts';
 import { brief, openWatchedSwarm } from './watched-swarm.ts';
 
 const ONE = { mode: { kind: 'replicated', replicas: 1 } } as const;
@@ -20,6 +27,28 @@ const CROWDED = {
   task: taskSpec({ placement: { constraints: [], maxReplicasPerNode: 1 } }),
 } as const;
 const LOST = ['+node/w1 node-lost', '-node/w1 node-lost'];
+
+/** Adds a channel for mail, whose server refuses the recipients in `refused`. */
+async function openMailedSwarm() {
+  const swarm = await openWatchedSwarm();
+  const [ada, bob] = ['ada@example.com', 'bob@example.com'];
+  const request = {
+    name: 'mail',
+    kind: 'mail',
+    address: 'smtp://a.test',
+    recipients: [ada, bob],
+    sender: ada,
+  } as const;
+  await swarm.store.update((view) => addChannel(view, request, 'mail', swarm.clock.nowMs()));
+  const refused = new Set([bob]);
+  const mails: string[] = [];
+  swarm.answer = async ({ recipients }, message) => {
+    const reached = recipients.filter((one) => !refused.has(one));
+    mails.push(...reached.map((one) => `${one.split('@')[0]}: ${brief(message)}`));
+    return reached.length === recipients.length ? undefined : { problem: 'no bob', retryAfterMs: 0, reached };
+  };
+  return { swarm, refused, mails };
+}
 
 describe('the messages of a leader', () => {
   it('are none for a node that is away for 10 s', async () => {
@@ -152,6 +181,56 @@ describe('the messages of a leader', () => {
     assert.equal(swarm.store.view().cluster?.alerting?.channels[0]?.failure, undefined);
   });
 
+  it('are repeated only for the recipient that a mail server refuses, who delays nobody', async () => {
+    const { swarm, refused, mails } = await openMailedSwarm();
+    const failure = () => swarm.store.view().cluster?.alerting?.channels[1]?.failure?.message;
+    await swarm.setNode('w1', 'down');
+    await swarm.pass(100);
+    swarm.killLeader();
+    await swarm.pass(400);
+    await swarm.setNode('w1', 'ready');
+    await swarm.pass(80);
+    assert.deepEqual(mails.splice(0), [
+      `ada: ${LOST[0]}`,
+      'ada: +channel/mail channel-failed',
+      `ada: ${LOST[1]}`,
+    ]);
+    assert.equal(failure(), 'no bob');
+    refused.clear();
+    await swarm.pass(400);
+    assert.deepEqual(mails, [
+      `bob: +channel/mail channel-failed, ${LOST[1]}`,
+      ...['ada', 'bob'].map((name) => `${name}: -channel/mail channel-failed`),
+    ]);
+    assert.deepEqual([failure(), swarm.store.view().alerts.size], [undefined, 0]);
+  });
+
+  it('say that there are too many problems for them, and follow when others have ended', async () => {
+    const swarm = await openWatchedSwarm();
+    const volumes = Array.from({ length: MAX_ALERTS + 1 }, (_, index) => ({
+      ...(sampleObject('volume', `v${index}`, `v${index}`) as Volume),
+      nodeId: 'gone',
+    }));
+    await swarm.put(...volumes.slice(0, MAX_ALERTS));
+    await swarm.put(...volumes.slice(MAX_ALERTS));
+    await swarm.pass(60);
+    const told = swarm.messages.splice(0);
+    assert.equal(told.flatMap(({ notices }) => notices).length, MAX_ALERTS + 1);
+    assert.equal(told.map(brief).at(-1), '+swarm too-many-alerts');
+    assert.equal(swarm.problems()[0]?.kind, 'too-many-alerts');
+    await swarm.store.update(() =>
+      volumes.slice(0, 5).map(({ id }) => ({ kind: 'remove', objectKind: 'volume', id })),
+    );
+    await swarm.pass(200);
+    assert.deepEqual(swarm.messages.slice(1).map(brief), [
+      '+volume/v999 volume-lost',
+      '-swarm too-many-alerts',
+    ]);
+    await swarm.store.update((view) => removeChannel(view, 'ops'));
+    await swarm.pass(30);
+    assert.equal(swarm.store.view().alerts.size, 0);
+  });
+
   it('wait for the end of a silence', async () => {
     const swarm = await openWatchedSwarm(pinned('db'));
     const request = { name: 'node/w1', durationMs: 600_000, comment: '' };
@@ -206,5 +285,20 @@ describe('a manager without a leader', () => {
     hasLeader = true;
     await swarm.pass(60);
     assert.deepEqual(told, ['+swarm no-leader', '-swarm no-leader']);
+  });
+
+  it('does not repeat its mail for all recipients because one is refused', async () => {
+    const { swarm, mails } = await openMailedSwarm();
+    let hasLeader = false;
+    const readBarrier = async () => assert.ok(hasLeader);
+    reportMissingLeader(
+      { clock: swarm.clock, send: swarm.answer },
+      { store: swarm.store, readBarrier },
+      'm1',
+    );
+    await swarm.pass(200);
+    hasLeader = true;
+    await swarm.pass(60);
+    assert.deepEqual(mails, ['ada: +swarm no-leader', 'ada: -swarm no-leader']);
   });
 });

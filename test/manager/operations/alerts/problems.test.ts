@@ -296,6 +296,8 @@ describe('a channel', () => {
       await admin('alert channel ls'),
       /bot +telegram +api.telegram.org +-100 .*\nops +slack +chat.test /,
     );
+    await admin('alert channel add relay --mail smtp://a.test --from a@b.test --to a@b.test --plain-text');
+    assert.match(await admin('alert channel ls'), /relay +mail +a.test \(plain text\) /);
     assert.doesNotMatch(await admin('alert channel ls --format json'), /sesame/);
     for (const [flags, reason] of [
       ['OPS --webhook https://a.test/sesame', /exists/],
@@ -304,6 +306,11 @@ describe('a channel', () => {
       ['x --webhook https://a.test/sesame --to a@b.test', /only mail and Telegram/],
       ['x --webhook https://a.test/sesame --ntfy https://a.test/sesame', /exactly one/],
       ['x --telegram 12:sesame', /one chat/],
+      ['x --webhook http://a.test/sesame --plain-text', /only mail to smtp:/],
+      [
+        'x --mail smtp://a:sesame@a.test --from a@b.test --to a@b.test --plain-text',
+        /password is not sent in plain text/,
+      ],
       ['x --mail smtp://a:sesame@a.test --to a@b.test', /--from/],
       ['x --mail smtp://a:sesame@a.test --from a@b.test --to a@b.test,c@d.test', /not a mail address/],
     ] as const) {

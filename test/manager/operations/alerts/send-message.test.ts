@@ -4,7 +4,6 @@ import { createServer, type IncomingHttpHeaders, type ServerResponse } from 'nod
 import type { AddressInfo } from 'node:net';
 import { text as readText } from 'node:stream/consumers';
 import { describe, it, type TestContext } from 'node:test';
-import { SMTPServer } from 'smtp-server';
 import type { AlertChannel, Problem } from '../../../../lib/domain/objects.ts';
 import type { Message } from '../../../../manager/operations/alerts/core/messages.ts';
 import { createSender } from '../../../../manager/operations/alerts/send-message.ts';
@@ -34,7 +33,7 @@ function send(
   message = MESSAGE,
   signal = new AbortController().signal,
 ) {
-  const people = { recipients: [kind === 'mail' ? 'ops@example.com' : '-100'], sender: 'skep@example.com' };
+  const people = { recipients: ['-100'], sender: '' };
   return createSender([])(
     { id: 'c', name: 'ops', kind, address, createdAtMs: 0, ...people },
     message,
@@ -142,39 +141,5 @@ describe('a message', () => {
     const abort = new AbortController();
     const { host } = await openReceiver(test, () => abort.abort());
     assert.notEqual(await send('slack', `http://${host}/`, MESSAGE, abort.signal), undefined);
-  });
-
-  it('reaches a mail server with a login', async (test) => {
-    const mails: string[] = [];
-    const server = new SMTPServer({
-      ...{
-        disabledCommands: ['STARTTLS'],
-        allowInsecureAuth: true,
-        disableReverseLookup: true,
-        closeTimeout: 1,
-      },
-      onAuth: ({ password }, _session, done) =>
-        password === 'p@ss' ? done(null, { user: 'ada' }) : done(new Error('no')),
-      onData: async (stream, { envelope }, done) => {
-        mails.push(`${envelope.rcptTo[0]?.address}\n${await readText(stream)}`);
-        done();
-      },
-    });
-    test.after(() => server.close());
-    const listener = server.listen(0, '127.0.0.1');
-    await once(listener, 'listening');
-    const { port } = listener.address() as AddressInfo;
-    assert.equal(await send('mail', `smtp://ada:p%40ss@127.0.0.1:${port}`), undefined);
-    assert.match(
-      mails.join(),
-      /^ops@example.com\n[\s\S]*Content-Type: text\/plain[\s\S]*Next: skep service logs shop_web/,
-    );
-    assert.equal(
-      (await send('mail', `smtp://ada:x@127.0.0.1:${port}`))?.problem,
-      `127.0.0.1:${port} refused the login with status 535`,
-    );
-    // This form of the address reaches the same server, but does not count as one of the node.
-    const refusal = await send('mail', `smtp://ada:p%40ss@0.0.0.0:${port}`);
-    assert.match(refusal?.problem ?? '', /does not offer STARTTLS.*no password/);
   });
 });
