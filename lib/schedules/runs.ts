@@ -65,13 +65,23 @@ function withRun(service: Service, run: ServiceRun, history: number): Service {
   return { ...service, runs: { ...runs, items: trimHistory([...items, run], history) } };
 }
 
+/** Lets a failed run remember when the failures began, because the history forgets the first ones. */
+function afterEarlier(run: ServiceRun, earlier: readonly ServiceRun[]): ServiceRun {
+  const before = earlier.findLast(({ state }) => state === 'failed' || state === 'succeeded');
+  const failingSinceMs = before?.failingSinceMs ?? before?.endedAtMs;
+  const continues = run.state === 'failed' && before?.state === 'failed' && failingSinceMs !== undefined;
+  return continues ? { ...run, failingSinceMs } : run;
+}
+
 /** Returns the service with changed runs, which are found by their planned time. */
 export function withChangedRuns(service: Service, changed: readonly ServiceRun[], history: number): Service {
   const { runs } = service;
   if (runs === undefined || changed.length === 0) return service;
-  const items = runs.items.map(
-    (run) => changed.find(({ plannedAtMs }) => plannedAtMs === run.plannedAtMs) ?? run,
-  );
+  const items: ServiceRun[] = [];
+  for (const run of runs.items) {
+    const next = changed.find(({ plannedAtMs }) => plannedAtMs === run.plannedAtMs);
+    items.push(next === undefined ? run : afterEarlier(next, items));
+  }
   return { ...service, runs: { ...runs, items: trimHistory(items, history) } };
 }
 

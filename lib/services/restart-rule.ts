@@ -1,9 +1,15 @@
+import { DEFAULT_RESTART_POLICY } from '../defaults.ts';
 import type { Task, TaskState } from '../domain/objects.ts';
+import { MINUTE_MS } from '../text/units.ts';
 
 /**
  * A task remembers at most this many restart times, to stay small. With a restart window, this also caps `maxAttempts`.
  */
 export const MAX_REMEMBERED_RESTARTS = 1_000;
+
+/** Crashes of one slot that are at most this far apart belong together. */
+export const CRASH_WINDOW_MS = 10 * MINUTE_MS;
+const AT_ONCE_MS = 10_000;
 
 const ENDED_BY_ITSELF: readonly TaskState[] = ['COMPLETE', 'FAILED', 'REJECTED'];
 
@@ -28,4 +34,26 @@ export function mayRestart(task: Task): boolean {
   const windowStartMs = task.statusAppliedAtMs - windowMs;
   const recent = recentAtMs.filter((atMs) => atMs > windowStartMs).length;
   return recent < Math.min(maxAttempts, MAX_REMEMBERED_RESTARTS);
+}
+
+export function hasFailed(task: Task): boolean {
+  return endedByItself(task) && task.status.state !== 'COMPLETE';
+}
+
+export function hasOwnDelay({ spec }: Task): boolean {
+  return spec.restart.delayMs > DEFAULT_RESTART_POLICY.delayMs;
+}
+
+/** A server that puts itself into the background ends at once with the exit code 0, again and again. */
+export function endsAtOnce(task: Task): boolean {
+  const ranMs = task.statusAppliedAtMs - (task.runningSinceMs ?? task.statusAppliedAtMs);
+  return task.status.state === 'COMPLETE' && ranMs < AT_ONCE_MS && mayRestart(task) && !hasOwnDelay(task);
+}
+
+/** Returns when the series of crashes began that an ended task belongs to; undefined if it has not crashed. */
+export function failingSinceMs(task: Task): number | undefined {
+  if (!hasFailed(task) && !endsAtOnce(task)) return undefined;
+  const { createdAtMs, statusAppliedAtMs, restarts } = task;
+  const continues = statusAppliedAtMs - createdAtMs <= CRASH_WINDOW_MS;
+  return (continues ? restarts?.failingSinceMs : undefined) ?? statusAppliedAtMs;
 }

@@ -7,7 +7,12 @@ import {
   type Service,
   type Task,
 } from '../../lib/domain/objects.ts';
-import { endedByItself, MAX_REMEMBERED_RESTARTS, mayRestart } from '../../lib/services/restart-rule.ts';
+import {
+  endedByItself,
+  failingSinceMs,
+  MAX_REMEMBERED_RESTARTS,
+  mayRestart,
+} from '../../lib/services/restart-rule.ts';
 import { labelsForTemplates } from '../../lib/services/task-template.ts';
 import type { DecisionContext } from '../store/store.ts';
 
@@ -156,7 +161,9 @@ export function nextHistory(ended: Task, nowMs: number): RestartHistory {
   const isQuick = ended.status.state !== 'COMPLETE' && endedWithin(ended, QUICK_FAILURE_MS);
   const remembered = Math.min(maxAttempts, MAX_REMEMBERED_RESTARTS);
   const countsInWindow = windowMs > 0 && remembered > 0;
+  const sinceMs = failingSinceMs(ended);
   return {
+    ...(sinceMs === undefined ? {} : { failingSinceMs: sinceMs }),
     count: history.count + 1,
     quickFailures: isQuick ? history.quickFailures + 1 : 0,
     recentAtMs: countsInWindow ? [...history.recentAtMs, nowMs].slice(-remembered) : [],

@@ -56,6 +56,8 @@ export function endBackupRun(
       const good = last !== undefined && last.problem === undefined ? last : before;
       // If this run failed, keep the last successful result as `lastGood`.
       const lastGood = result.problem === undefined || good === undefined ? {} : { lastGood: good };
-      return { kind: 'put', object: { ...backup, last: result, ...lastGood } };
+      const failsAgain = result.problem !== undefined && last?.problem !== undefined;
+      const since = failsAgain ? { failingSinceMs: last.failingSinceMs ?? last.endedAtMs } : {};
+      return { kind: 'put', object: { ...backup, last: { ...result, ...since }, ...lastGood } };
     });
 }

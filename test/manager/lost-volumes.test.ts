@@ -118,7 +118,8 @@ describe('a lost volume', () => {
     report(swarm, worker('h3', { data: 'leftover' }));
     swarm.setState('h2', 'down');
     assert.deepEqual(removeNode(swarm, 'h2', true), ['data']);
-    const lost = /volume data is lost, because its node h2 was removed: restore it.*or accept an empty one/;
+    const lost =
+      /volume data is lost, because its node h2 was removed: use .*, or accept an empty one .*knows of no backup/;
     assert.match(reasons(swarm), lost);
     const [id = ''] = swarm.plane.view.services.keys();
     swarm.plane.apply([{ kind: 'remove', objectKind: 'service', id }]);

@@ -1,4 +1,4 @@
-import { may, seesEverything } from '../../../lib/access/rights.ts';
+import { isLimited, may, seesEverything } from '../../../lib/access/rights.ts';
 import type { AlertChannel, Problem } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
@@ -31,6 +31,22 @@ type Kinds = readonly Problem['kind'][];
 const OF_ADMINS: Kinds = ['access-expires', 'channel-failed'];
 const CAUSE_FOR_ADMINS: Kinds = ['backup-failed'];
 const OF_NODES: Kinds = ['node-lost', 'quorum-at-risk', 'disk-full'];
+/** Problems whose next command needs more than the right to see them. */
+const NEXT_FOR_ADMINS: Kinds = ['volume-lost', 'backup-failed', 'backup-overdue', 'certificate-expires'];
+const NEXT_ON_NODE: Kinds = ['node-lost', 'disk-full'];
+const NEXT_FOR_DEPLOYERS: Kinds = ['out-of-memory', 'awaits-promotion', 'commit-failed'];
+
+/** Returns who can take the next step, if the caller cannot. */
+function whoCanAct(
+  caller: Caller,
+  { kind, stack }: Problem,
+  service: string | undefined,
+): string | undefined {
+  if (NEXT_FOR_ADMINS.includes(kind)) return 'an admin';
+  if (NEXT_ON_NODE.includes(kind) && isLimited(caller)) return 'an operator of the swarm';
+  const mayDeploy = may(caller, 'deploy', { stack: stack || undefined, service });
+  return NEXT_FOR_DEPLOYERS.includes(kind) && !mayDeploy ? 'a deployer' : undefined;
+}
 
 /** Returns the problem as the caller may see it; nothing if not at all. */
 function visibleProblem(view: StoreView, caller: Caller, problem: Problem): readonly Problem[] {
@@ -49,7 +65,9 @@ function visibleProblem(view: StoreView, caller: Caller, problem: Problem): read
     (kind === 'commit-failed' && !may(caller, 'deploy', { stack })) ||
     // The reason may name a service of another stack.
     (kind === 'route-not-served' && !seesEverything(caller));
-  return [isHidden ? { ...problem, cause: '' } : problem];
+  const other = whoCanAct(caller, problem, service?.spec.name);
+  const help = other === undefined ? problem.help : `tell ${other}, who can act on it`;
+  return [{ ...problem, help, ...(isHidden ? { cause: '' } : {}) }];
 }
 
 function summaryOf(channel: AlertChannel): ChannelSummary {

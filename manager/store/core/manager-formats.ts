@@ -66,7 +66,7 @@ const FOURTH_FIELDS: FieldPaths = {
     ['dashboardProxyKey'],
     ['encryptionStage'],
   ],
-  task: [['standsInFor'], ['status', 'hasClosedPorts']],
+  task: [['standsInFor'], ['status', 'hasClosedPorts'], ['restarts', 'failingSinceMs']],
   certificate: [
     ['problem', 'unfinished'],
     ['problem', 'pauses'],
@@ -96,6 +96,7 @@ const FOURTH_FIELDS: FieldPaths = {
     ['volumeLabels'],
     ['deployment', 'beforeResult'],
     ['deployment', 'result', 'taskId'],
+    ['runs', 'items', 'failingSinceMs'],
     ['release', 'endedSteps'],
     ['release', 'numbers', 'old'],
   ],
@@ -107,6 +108,7 @@ const FOURTH_FIELDS: FieldPaths = {
     ['run', 'allowsEmpty'],
     ['run', 'allowsNewStorage'],
     ['last', 'lineage'],
+    ['last', 'failingSinceMs'],
     ['lastGood', 'lineage'],
   ],
 };

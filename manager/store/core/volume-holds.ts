@@ -19,7 +19,7 @@ import { holdersOf, servicesMounting, waysOut, whyLost } from './volume-places.t
  * volume object, and the services start again when the hold ends.
  */
 
-export function requireNotLost(view: Pick<StoreView, 'nodes'>, volume: Volume): void {
+export function requireNotLost(view: Pick<StoreView, 'nodes' | 'backups'>, volume: Volume): void {
   const reason = whyLost(view, volume);
   if (reason === undefined) return;
   throw new SkepError('FAILED_PRECONDITION', `volume ${volume.id} is lost, because ${reason}`, {
@@ -31,7 +31,10 @@ export function requireNotLost(view: Pick<StoreView, 'nodes'>, volume: Volume): 
  * Returns the node of a volume. Throws NOT_FOUND when no node has the volume, and FAILED_PRECONDITION when it is
  * lost, several nodes have a volume of this name, or the node cannot be reached.
  */
-export function requireNodeOfVolume(view: Pick<StoreView, 'nodes' | 'volumes'>, name: string): Node {
+export function requireNodeOfVolume(
+  view: Pick<StoreView, 'nodes' | 'volumes' | 'backups'>,
+  name: string,
+): Node {
   const volume = view.volumes.get(name);
   if (volume !== undefined) requireNotLost(view, volume);
   const owners = holdersOf(view, name);

@@ -13,6 +13,8 @@ type Volumes = Pick<StoreView, 'volumes'>;
 
 type Nodes = Pick<StoreView, 'nodes'>;
 
+type Backups = Pick<StoreView, 'backups'>;
+
 const NONE: readonly Volume[] = [];
 
 /**
@@ -112,20 +114,23 @@ export function whyLost({ nodes }: Nodes, volume: Volume): string | undefined {
 }
 
 /** Returns the commands that give a lost volume data again. */
-export function waysOut(view: Nodes, { id, nodeId }: Volume): string {
+export function waysOut(view: Nodes & Backups, { id, nodeId }: Volume): string {
   const hasFolder = holdersOf(view, id).some((node) => node.id !== nodeId || node.status.state === 'ready');
-  const adopt = hasFolder ? `, use a node's folder with skep volume adopt ${id} --node NODE` : '';
+  const hasBackup = [...view.backups.values()].some(({ spec }) => spec.volume === id);
   const copies = [...view.nodes.values()].flatMap(({ status, description }) =>
     status.state === 'ready'
       ? (description?.volumes ?? []).filter((name) => name.startsWith(`${id}_moved_`))
       : [],
   );
   const newest = copies.sort().at(-1);
-  const moved =
-    newest === undefined
-      ? ''
-      : `, go back to the copy from before a move with skep volume restore ${id} ${newest}`;
-  return `restore it with skep volume backup restore ${id} --node NODE${moved}${adopt}, or accept an empty one with skep volume reset ${id} --node NODE`;
+  const ways = [
+    hasBackup && `restore it with skep volume backup restore ${id} --node NODE`,
+    newest !== undefined && `go back to the copy from before a move with skep volume restore ${id} ${newest}`,
+    hasFolder && `use a node's folder with skep volume adopt ${id} --node NODE`,
+  ].filter(Boolean);
+  const reset = `accept an empty one with skep volume reset ${id} --node NODE`;
+  const all = ways.length === 0 ? reset : `${ways.join(', ')}, or ${reset}`;
+  return hasBackup ? all : `${all} (the swarm knows of no backup)`;
 }
 
 /**
@@ -140,7 +145,7 @@ export function candidateNodes(view: Nodes, name: string, { placement }: TaskSpe
 }
 
 /** Returns what the user has to decide before a task can get its volume, on any node; undefined if nothing. */
-export function volumeObstacle(view: Nodes, volume: Volume, spec: TaskSpec): string | undefined {
+export function volumeObstacle(view: Nodes & Backups, volume: Volume, spec: TaskSpec): string | undefined {
   const { id, nodeId } = volume;
   if (nodeId !== '') {
     const reason = whyLost(view, volume);

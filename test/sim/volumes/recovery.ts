@@ -43,10 +43,7 @@ function mayWait({ oracle }: VolumeWorld, view: StoreView, { spec }: Service, re
   const volumes = MOUNTS[spec.name] ?? [];
   const unsafe = volumes.filter((volume) => !oracle.isSafe(volume, (nodeId) => view.nodes.has(nodeId)));
   const isUndecided = (volume: string): boolean =>
-    reason.includes(`skep volume create ${volume} `) ||
-    [`skep volume backup restore ${volume} `, `skep volume reset ${volume} `].every((way) =>
-      reason.includes(way),
-    );
+    reason.includes(`skep volume create ${volume} `) || reason.includes(`skep volume reset ${volume} `);
   const places = new Set(volumes.map((volume) => view.volumes.get(volume)?.nodeId));
   return unsafe.some(isUndecided) || (places.size > 1 && /^PENDING: .*volume/.test(reason));
 }

@@ -1,5 +1,6 @@
 // Decides when a problem becomes an alert, when that ends, and what each channel still has to be told.
 
+import { isSilent } from '../../../../lib/cluster/nodes.ts';
 import type { Alert, AlertChannel, Change, Problem, Silence } from '../../../../lib/domain/objects.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
 import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
@@ -12,8 +13,8 @@ const CONFIRM_MS = 5_000;
 const SETTLE_MS = MINUTE_MS;
 /** How long an ended alert waits for a channel that does not accept it. */
 const GIVE_UP_MS = DAY_MS;
-/** A transaction has a limit. The rest follows in the next step, or the next message. */
-export const MAX_ALERTS_AT_ONCE = 500;
+/** A transaction has at most 1 MiB. The rest follows in the next step, or the next message. */
+export const MAX_ALERTS_AT_ONCE = 200;
 
 /** What the leader has seen, by the key of the problem. A new leader begins with nothing, and so waits again. */
 export interface Sightings {
@@ -122,6 +123,21 @@ function withEffects(problem: Problem, effects: readonly Problem[] = []): Proble
   return { ...problem, cause: problem.cause === '' ? affected : `${problem.cause}; ${affected}` };
 }
 
+/** Tells an end that is no recovery from one that is. */
+function closingOf(view: StoreView, { key, object, serviceId }: Problem): Pick<Alert, 'closedBy'> {
+  const [type, name] = object.split('/');
+  const node = [...view.nodes.values()].find(({ id }) => key.endsWith(`/${id}`));
+  const isGone =
+    (serviceId !== undefined && !view.services.has(serviceId)) ||
+    (type === 'node' && node === undefined) ||
+    (type === 'volume' && !view.volumes.has(name ?? '')) ||
+    (type === 'backup' && ![...view.backups.values()].some(({ spec }) => spec.volume === name)) ||
+    (type === 'repository' && ![...view.repositories.values()].some(({ spec }) => spec.name === name));
+  if (isGone) return { closedBy: 'removal' };
+  const isDrained = type === 'node' && node?.spec.availability === 'drain' && isSilent(node);
+  return isDrained ? { closedBy: 'drain' } : {};
+}
+
 function removals(view: StoreView, nowMs: number): readonly Change[] {
   const channels = channelsOf(view);
   const pending = new Set(
@@ -194,7 +210,8 @@ export function decideAlerts(
     const endsAtMs = before.endsAtMs.get(key) ?? nowMs + SETTLE_MS;
     sightings.endsAtMs.set(key, endsAtMs);
     if (!isDue(endsAtMs)) continue;
-    changes.push({ kind: 'put', object: { ...alert, endedAtMs: nowMs, edition: alert.edition + 1 } });
+    const ending = { ...closingOf(view, alert.problem), endedAtMs: nowMs, edition: alert.edition + 1 };
+    changes.push({ kind: 'put', object: { ...alert, ...ending } });
   }
   for (const { endedAtMs } of view.alerts.values())
     if (endedAtMs !== undefined) isDue(endedAtMs + GIVE_UP_MS);

@@ -3,7 +3,7 @@
 import type { Alert, AlertChannel } from '../../../../lib/domain/objects.ts';
 import { counted, formatAge } from '../../../../lib/text/units.ts';
 
-export type Notice = Pick<Alert, 'problem' | 'endedAtMs'>;
+export type Notice = Pick<Alert, 'problem' | 'endedAtMs' | 'closedBy'>;
 
 export interface Message {
   /** The name by which people know the swarm. */
@@ -34,10 +34,18 @@ function ordered(notices: readonly Notice[]): readonly Notice[] {
   return notices.toSorted((left, right) => rank(right) - rank(left));
 }
 
-function headline({ problem, endedAtMs }: Notice): string {
+function closingText({ problem, closedBy }: Notice): string {
+  return `${problem.object.replace('/', ' ')} was ${closedBy === 'drain' ? 'drained' : 'removed'}`;
+}
+
+function headline(notice: Notice): string {
+  const { problem, endedAtMs, closedBy } = notice;
   if (endedAtMs === undefined)
     return `${problem.severity === 'critical' ? 'CRITICAL' : 'Warning'}: ${problem.summary}`;
-  return `Ended after ${formatAge(endedAtMs - problem.sinceMs).toLowerCase()}: ${problem.summary}`;
+  const age = formatAge(endedAtMs - problem.sinceMs).toLowerCase();
+  const ending =
+    closedBy === undefined ? `Ended after ${age}` : `Closed after ${age}, because ${closingText(notice)}`;
+  return `${ending}: ${problem.summary}`;
 }
 
 function paragraph(notice: Notice): string {
@@ -104,7 +112,12 @@ function alertmanagerBody({ swarm, notices }: Message, receiver: string, nowMs: 
         object,
         ...(stack === '' ? {} : { stack }),
       },
-      annotations: { summary, description: cause, help },
+      annotations: {
+        summary,
+        description: cause,
+        help,
+        ...(notice.closedBy && { closed: closingText(notice) }),
+      },
       startsAt: new Date(sinceMs).toISOString(),
       endsAt:
         notice.endedAtMs === undefined ? '0001-01-01T00:00:00Z' : new Date(notice.endedAtMs).toISOString(),

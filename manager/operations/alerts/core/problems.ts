@@ -130,7 +130,7 @@ function backupCondition(
       ...{
         cause: `${place === undefined ? 'at that time' : `on ${nodeName(place)}`}: ${last.problem}`,
         help: `skep volume backup ${spec.volume}`,
-        sinceMs: last.endedAtMs,
+        sinceMs: last.failingSinceMs ?? last.endedAtMs,
       },
       // The next attempt may be about to succeed.
       ...(run === undefined ? {} : { dueAtMs: run.startedAtMs + OUTSIDE_MS }),

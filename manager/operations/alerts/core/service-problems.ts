@@ -1,7 +1,6 @@
 // What can be wrong with a service: its tasks, its last deploy, and its scheduled runs.
 
 import { downSinceMs, isSilent } from '../../../../lib/cluster/nodes.ts';
-import { DEFAULT_RESTART_POLICY } from '../../../../lib/defaults.ts';
 import {
   isTerminal,
   isWanted,
@@ -15,7 +14,15 @@ import { lastResult } from '../../../../lib/schedules/runs.ts';
 import { DEFAULT_RUN_HISTORY, jobOf, scheduleOf } from '../../../../lib/schedules/schedule.ts';
 import { commandProblem } from '../../../../lib/services/deploy-commands.ts';
 import { DEFAULT_PAUSE_MS, releaseText } from '../../../../lib/services/release.ts';
-import { endedByItself, mayRestart } from '../../../../lib/services/restart-rule.ts';
+import {
+  CRASH_WINDOW_MS,
+  endedByItself,
+  endsAtOnce,
+  failingSinceMs,
+  hasFailed,
+  hasOwnDelay,
+  mayRestart,
+} from '../../../../lib/services/restart-rule.ts';
 import { isLeftBehind } from '../../../../lib/services/service-mode.ts';
 import { imageProgress, taskReason } from '../../../../lib/services/task-reason.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
@@ -38,8 +45,6 @@ const NO_TASKS_MS = MINUTE_MS;
 const TOO_FEW_TASKS_MS = 5 * MINUTE_MS;
 /** A crash loop is this many failures of one slot within CRASH_WINDOW_MS. */
 const CRASHES = 3;
-const CRASH_WINDOW_MS = 10 * MINUTE_MS;
-const AT_ONCE_MS = 10_000;
 /** A person who has just deployed needs no message that the new version waits. */
 const PROMOTION_MS = MINUTE_MS;
 const STUCK_RELEASE_MS = 15 * MINUTE_MS;
@@ -58,22 +63,8 @@ export function aboutService(service: Service, topic: string) {
   };
 }
 
-function hasFailed(task: Task): boolean {
-  return endedByItself(task) && task.status.state !== 'COMPLETE';
-}
-
 function slotOf({ slot, nodeId }: Task): number | string {
   return slot || nodeId;
-}
-
-function hasOwnDelay({ spec }: Task): boolean {
-  return spec.restart.delayMs > DEFAULT_RESTART_POLICY.delayMs;
-}
-
-/** A server that puts itself into the background ends at once with the exit code 0, again and again. */
-function endsAtOnce(task: Task): boolean {
-  const ranMs = task.statusAppliedAtMs - (task.runningSinceMs ?? task.statusAppliedAtMs);
-  return task.status.state === 'COMPLETE' && ranMs < AT_ONCE_MS && mayRestart(task) && !hasOwnDelay(task);
 }
 
 function latest(tasks: readonly Task[]): Task | undefined {
@@ -98,7 +89,7 @@ function crashLoop(service: Service, tasks: readonly Task[]): Condition | undefi
     (task) => task.specVersion === service.specVersion && (hasFailed(task) || (isServer && endsAtOnce(task))),
   );
   const slots = groupBy(failures, slotOf);
-  const looping = [...slots.values()].filter(isLooping).flat();
+  const looping = [...slots.values()].filter(isLooping).flatMap((ofSlot) => latest(ofSlot) ?? []);
   const last = latest(looping);
   if (last === undefined) return undefined;
   const { name } = service.spec;
@@ -112,7 +103,7 @@ function crashLoop(service: Service, tasks: readonly Task[]): Condition | undefi
     help: isOutOfMemory
       ? `skep service update --limit-memory SIZE ${name}`
       : `skep service ${last.status.state === 'REJECTED' ? 'ps --no-trunc' : 'logs --tail 50'} ${name}`,
-    sinceMs: Math.min(...looping.map(({ statusAppliedAtMs }) => statusAppliedAtMs)),
+    sinceMs: Math.min(...looping.flatMap((task) => failingSinceMs(task) ?? [])),
     untilMs: last.statusAppliedAtMs + CRASH_WINDOW_MS,
   };
 }
@@ -184,6 +175,23 @@ function shortSinceMs(service: Service, tasks: readonly Task[], desired: number)
   return running >= desired ? Number.POSITIVE_INFINITY : sinceMs;
 }
 
+/**
+ * If an update is starting a task for the first time, returns when it stopped the last of the earlier ones. The new
+ * task is older than that, because it is prepared while they run.
+ */
+function takeoverMs(service: Service, tasks: readonly Task[], waiting: readonly Task[]): number | undefined {
+  const isFirstTry = ({ specVersion, restarts, nodeId, status }: Task) =>
+    specVersion === service.specVersion &&
+    restarts === undefined &&
+    nodeId !== '' &&
+    !isTerminal(status.state);
+  if (!isUpdating(service) || !waiting.some(isFirstTry)) return undefined;
+  const stopped = tasks.filter(
+    (task) => !isWanted(task) && !endedByItself(task) && task.runningSinceMs !== undefined,
+  );
+  return stopped.reduce((last, { updatedAtMs }) => Math.max(last, updatedAtMs), 0);
+}
+
 function missingTasks(view: StoreView, service: Service, tasks: readonly Task[]): Condition | undefined {
   const { mode, name } = service.spec;
   const silentSinceMs = ({ nodeId }: Task) => {
@@ -216,9 +224,19 @@ function missingTasks(view: StoreView, service: Service, tasks: readonly Task[])
   const isDown = ready === 0;
   // An update takes one replica after another away on purpose.
   const isSteady = !isDown && fine.size === ready && !isUpdating(service);
-  const sinceMs = isSteady ? Math.min(waitsSinceMs, shortSinceMs(service, tasks, desired)) : waitsSinceMs;
-  // A first start may have to download a large image.
-  const hasRun = tasks.some(({ runningSinceMs }) => runningSinceMs !== undefined);
+  const tookOverAtMs = isDown
+    ? takeoverMs(
+        service,
+        tasks,
+        waiting.filter((task) => silentSinceMs(task) === undefined),
+      )
+    : undefined;
+  const sinceMs = isSteady
+    ? Math.min(waitsSinceMs, shortSinceMs(service, tasks, desired))
+    : Math.max(waitsSinceMs, tookOverAtMs ?? 0);
+  // The first start of a service, or of its new version, may have to download a large image or prepare its data.
+  const isStarting =
+    tookOverAtMs !== undefined || tasks.every(({ runningSinceMs }) => runningSinceMs === undefined);
   return {
     ...aboutService(service, 'tasks'),
     kind: isDown ? 'no-tasks' : 'too-few-tasks',
@@ -227,7 +245,7 @@ function missingTasks(view: StoreView, service: Service, tasks: readonly Task[])
     cause: [...waiting.map(waitingReason), last && taskReason(last)].find(Boolean) ?? '',
     help: `skep service ps --no-trunc ${name}`,
     sinceMs,
-    dueAtMs: sinceMs + (isDown && hasRun ? NO_TASKS_MS : TOO_FEW_TASKS_MS),
+    dueAtMs: sinceMs + (isDown && !isStarting ? NO_TASKS_MS : TOO_FEW_TASKS_MS),
     ...(causedBy === undefined ? {} : { causedBy }),
   };
 }
@@ -355,7 +373,7 @@ function runProblem(view: StoreView, service: Service): Condition | undefined {
       summary: `the last ${failures.length === 1 ? 'run' : count} of service ${name} failed`,
       cause: runReason(last),
       help: `skep service logs ${name}`,
-      sinceMs: failures[0]?.endedAtMs ?? last.plannedAtMs,
+      sinceMs: last.failingSinceMs ?? failures[0]?.endedAtMs ?? last.plannedAtMs,
     };
   }
   const skipped = items.slice(items.findLastIndex(({ state }) => state !== 'skipped') + 1);

@@ -7,8 +7,9 @@ import {
   addSilence,
   removeChannel,
 } from '../../../../manager/operations/alerts/core/channel-rules.ts';
+import { requestOf, textOf } from '../../../../manager/operations/alerts/core/messages.ts';
 import { MAX_ALERTS } from '../../../../manager/operations/alerts/core/problems.ts';
-import { service, taskSpec } from '../../api/cluster-samples.ts';
+import { node, service, taskSpec } from '../../api/cluster-samples.ts';
 import { sampleObject } from '../../store/store-samples.ts';
 import { brief, openWatchedSwarm } from './watched-swarm.ts';
 
@@ -67,6 +68,7 @@ describe('the messages of a leader', () => {
       await swarm.pass(3_600);
       assert.deepEqual(swarm.messages.map(brief), ['+service/web crash-loop']);
       assert.equal(swarm.messages[0]?.notices[0]?.problem.cause, 'task: non-zero exit (3)');
+      assert.equal(swarm.problems()[0]?.sinceMs, swarm.messages[0]?.notices[0]?.problem.sinceMs);
       swarm.crash = undefined;
       await swarm.pass(800);
       assert.deepEqual(swarm.messages.map(brief), ['+service/web crash-loop', '-service/web crash-loop']);
@@ -113,6 +115,29 @@ describe('the messages of a leader', () => {
     await swarm.setNode('w1', 'ready');
     await swarm.pass(200);
     assert.deepEqual(swarm.messages.map(brief), LOST);
+  });
+
+  it('do not present a removal or a drain as a recovery', async () => {
+    const swarm = await openWatchedSwarm(node('w2'), node('w3'));
+    for (const id of ['w1', 'w2', 'w3']) await swarm.setNode(id, 'down');
+    await swarm.pass(120);
+    await swarm.setNode('w1', 'ready');
+    await swarm.store.update(({ nodes }) => {
+      const drained = nodes.get('w2') ?? assert.fail();
+      return [
+        { kind: 'put', object: { ...drained, spec: { ...drained.spec, availability: 'drain' } } },
+        { kind: 'remove', objectKind: 'node', id: 'w3' },
+      ];
+    });
+    await swarm.pass(120);
+    const message = swarm.messages[1] ?? assert.fail();
+    assert.deepEqual(textOf(message, 'mail').split('\n\n').slice(1), [
+      'Ended after 3 minutes: node w1 is lost',
+      'Closed after 3 minutes, because node w2 was drained: node w2 is lost',
+      'Closed after 3 minutes, because node w3 was removed: node w3 is lost',
+    ]);
+    const [channel = assert.fail()] = swarm.store.view().cluster?.alerting?.channels ?? [];
+    assert.match(requestOf(channel, message, 0).body ?? '', /"closed":"node w3 was removed"/);
   });
 
   it('are not lost when the leader is killed, at any second or during a request', async () => {
@@ -213,7 +238,7 @@ describe('the messages of a leader', () => {
     }));
     await swarm.put(...volumes.slice(0, MAX_ALERTS));
     await swarm.put(...volumes.slice(MAX_ALERTS));
-    await swarm.pass(60);
+    await swarm.pass(120);
     const told = swarm.messages.splice(0);
     assert.equal(told.flatMap(({ notices }) => notices).length, MAX_ALERTS + 1);
     assert.equal(told.map(brief).at(-1), '+swarm too-many-alerts');
@@ -227,7 +252,7 @@ describe('the messages of a leader', () => {
       '-swarm too-many-alerts',
     ]);
     await swarm.store.update((view) => removeChannel(view, 'ops'));
-    await swarm.pass(30);
+    await swarm.pass(120);
     assert.equal(swarm.store.view().alerts.size, 0);
   });
 

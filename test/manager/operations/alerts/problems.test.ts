@@ -12,10 +12,14 @@ import type {
   StoreObject,
   Volume,
 } from '../../../../lib/domain/objects.ts';
+import { withChangedRuns } from '../../../../lib/schedules/runs.ts';
+import { STACK_LABEL } from '../../../../lib/text/labels.ts';
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
+import { endBackupRun } from '../../../../manager/orchestrator/volume-backups.ts';
 import { stateFromObjects, viewOfState } from '../../../../manager/store/core/memory-state.ts';
-import { ADMINISTRATOR } from '../../../samples/call.ts';
+import type { Caller } from '../../../../proto/messages.ts';
+import { ADMINISTRATOR, callBy, tokenCaller } from '../../../samples/call.ts';
 import { DEPLOYER, openTwoStacks } from '../../access/two-stacks.ts';
 import { UPGRADED_CLUSTER } from '../../api/api-store.ts';
 import { cluster, NOW_MS, node, service, task, taskSpec } from '../../api/cluster-samples.ts';
@@ -28,9 +32,16 @@ const running = task('t', 'web', 'RUNNING', {
   desiredState: 'RUNNING',
 });
 const web = (fields: Partial<Service>) => [service('web', ONE, fields), running];
-const status = (state: 'paused' | 'rollback_completed', more = {}) => ({
+const status = (state: 'updating' | 'paused' | 'rollback_completed', more = {}) => ({
   updateStatus: { state, startedAtMs: NOW_MS, message: 'm', ...more },
 });
+const stopped = task('old', 'web', 'SHUTDOWN', {
+  desiredState: 'SHUTDOWN',
+  runningSinceMs: NOW_MS,
+  updatedAtMs: NOW_MS,
+});
+const starting = task('new', 'web', 'STARTING', { nodeId: 'w1', desiredState: 'RUNNING' });
+const UPDATING = { specVersion: 2, ...status('updating') };
 const RELEASE = {
   sinceMs: NOW_MS,
   startedAtMs: NOW_MS,
@@ -102,6 +113,22 @@ const CASES: Readonly<Record<string, readonly [readonly StoreObject[], string, n
     [service('web', ONE), task('t', 'web', 'PENDING')],
     'no-tasks',
     5 * MINUTE_MS,
+  ],
+  'a task that does not come back': [[service('web', ONE), stopped, starting], 'no-tasks', MINUTE_MS],
+  'an update whose task starts slowly': [
+    [service('web', ONE, UPDATING), stopped, { ...starting, specVersion: 2 }],
+    'no-tasks',
+    5 * MINUTE_MS,
+  ],
+  'an update whose image took long to download': [
+    [service('web', ONE, UPDATING), stopped, { ...starting, specVersion: 2, createdAtMs: NOW_MS - HOUR_MS }],
+    'no-tasks',
+    5 * MINUTE_MS,
+  ],
+  'an update whose task has no node': [
+    [service('web', ONE, UPDATING), stopped, task('new', 'web', 'PENDING', { specVersion: 2, nodeId: '' })],
+    'no-tasks',
+    MINUTE_MS,
   ],
   'one of two tasks': [
     [service('web'), running, task('u', 'web', 'PENDING', { slot: 2 })],
@@ -247,6 +274,82 @@ describe('the list of problems', () => {
     const view = viewOfState(stateFromObjects([down('w1'), ...web(status('paused'))], 1));
     const { problems } = findProblems(view, NOW_MS + 2 * MINUTE_MS);
     assert.equal(problems.find(({ kind }) => kind === 'update-paused')?.severity, 'warning');
+  });
+
+  it('dates failed runs and backups from the first failure of a series', () => {
+    let runs = job();
+    let backup = sample<Backup>('backup', {});
+    const since = [false, true, true, true, true, false, true].map((fails, index) => {
+      const endedAtMs = NOW_MS + index;
+      const run = { plannedAtMs: endedAtMs, endedAtMs, state: fails ? 'failed' : 'succeeded' } as const;
+      runs = withChangedRuns(job(...(runs.runs?.items ?? []), { ...run, state: 'running' }), [run], 2);
+      const backups = new Map([['a', { ...backup, run: { id: 'r', startedAtMs: 0 } }]]);
+      const result = { startedAtMs: 0, endedAtMs, nodeId: '', backupId: '', totalBytes: 0, fileCount: 0 };
+      const [change] = endBackupRun({ backups }, 'r', fails ? { ...result, problem: 'no' } : result);
+      backup = change?.kind === 'put' ? (change.object as Backup) : assert.fail();
+      const { problems } = findProblems(viewOfState(stateFromObjects([runs, backup], 1)), endedAtMs);
+      return problems.map(({ sinceMs }) => sinceMs - NOW_MS).join();
+    });
+    assert.deepEqual(since, ['', '1,1', '1,1', '1,1', '1,1', '', '6,6']);
+  });
+
+  it('advises a restore only for a lost volume that has a backup', () => {
+    const volume = sample<Volume>('volume', { nodeId: 'gone' });
+    const backup = sample<Backup>('backup', {});
+    const helpWith = (name: string) => {
+      const objects = [volume, { ...backup, spec: { ...backup.spec, volume: name } }];
+      return findProblems(viewOfState(stateFromObjects(objects, 1)), NOW_MS).problems[0]?.help ?? '';
+    };
+    assert.match(
+      helpWith(volume.id),
+      /^restore it with skep volume backup restore .*, or accept an empty one/,
+    );
+    assert.match(helpWith('other'), /^accept an empty one with skep volume reset .*knows of no backup\)$/);
+  });
+
+  it('gives users only next commands that they may run', async () => {
+    const { store, control, must, admin } = await openTwoStacks();
+    const web = store.view().servicesBy.named('shop_web')[0] ?? assert.fail();
+    const labels = { [STACK_LABEL]: 'shop' };
+    const volume = sample<Volume>('volume', { nodeId: 'gone' });
+    const objects = [
+      down('w9', { status: { state: 'down', message: '', address: '', downSinceMs: 1 } }),
+      { ...web, release: { ...RELEASE, state: 'watching', sinceMs: 1 } } as const,
+      { ...volume, spec: { ...volume.spec, labels } },
+      sample<Backup>('backup', { nextAtMs: 1, stack: 'shop' }),
+      {
+        ...repository,
+        spec: { ...repository.spec, name: 'shop' },
+        status: { ...repository.status, state: 'failed', sinceMs: 1 },
+      } as const,
+    ];
+    await store.update(() => objects.map((object) => ({ kind: 'put', object })));
+    const next = async (caller: Caller) => {
+      const { problems } = await control.listProblems({}, callBy(caller));
+      return Object.fromEntries(
+        problems.map(({ problem }) => [problem.kind, problem.help.replace(/,.*/, '')]),
+      );
+    };
+    const viewer = tokenCaller({ role: 'viewer', stack: 'shop' });
+    const ofOthers = {
+      'node-lost': 'tell an operator of the swarm',
+      'volume-lost': 'tell an admin',
+      'backup-overdue': 'tell an admin',
+      'no-tasks': 'skep service ps --no-trunc shop_web',
+    };
+    assert.deepEqual(await next(viewer), {
+      ...ofOthers,
+      'awaits-promotion': 'tell a deployer',
+      'commit-failed': 'tell a deployer',
+    });
+    assert.deepEqual(await next(DEPLOYER), {
+      ...ofOthers,
+      'awaits-promotion': 'skep service promote shop_web',
+      'commit-failed': 'skep gitops ls',
+    });
+    assert.doesNotMatch(await admin('alert ls'), /next: tell/);
+    for (const line of ['ingress ls', 'service ps --no-trunc shop_web', 'service inspect --pretty shop_web'])
+      await must(viewer, line);
   });
 
   it('has no output of a build', () => {
