@@ -15,12 +15,12 @@ import {
   parseGenericResource,
   parseNodeResources,
 } from '../../lib/services/generic-resource.ts';
+import { parseByteCount, parseDurationMs } from '../../lib/text/units.ts';
 import { LOG_DRIVER_NAMES, parseLogDriver } from '../../lib/validation/log-driver.ts';
 import { type AuditSettings, addAuditOptions, auditSettingsOf } from './audit-options.ts';
 import { addDashboardOptions, dashboardSettingsOf } from './dashboard-options.ts';
 import { addEtcdOptions, type EtcdFiles, etcdFilesOf } from './etcd-access.ts';
 import { addImageOptions, append, type ImageOptions, imageOptionsOf } from './image-options.ts';
-import { addKeptLogOptions, keepSettingsOf } from './kept-log-options.ts';
 import { addMetricsOptions, type MetricsOptions, metricsOptionsOf } from './metrics-options.ts';
 
 export interface DaemonOptions extends ImageOptions {
@@ -212,6 +212,29 @@ export function parseDaemonOptions(argv: readonly string[]): DaemonOptions {
     keptLogs: keepSettingsOf(command),
     ...imageOptionsOf(command),
   };
+}
+
+const MIN_KEPT_LOGS_BYTES = 1024 * 1024;
+
+function addKeptLogOptions(command: Command): Command {
+  return command
+    .option('--kept-logs-max-age <duration>', 'how long the log of a task is kept after its end', '168h')
+    .option('--kept-logs-max-size <size>', 'size of all such logs on this node; 0 keeps none', '1g');
+}
+
+/** Exits when the options are invalid. */
+function keepSettingsOf(command: Command): KeepSettings {
+  const { keptLogsMaxAge, keptLogsMaxSize } = command.opts<{
+    keptLogsMaxAge: string;
+    keptLogsMaxSize: string;
+  }>();
+  const maxAgeMs = parseDurationMs(keptLogsMaxAge);
+  if (maxAgeMs === undefined)
+    command.error(`--kept-logs-max-age ${keptLogsMaxAge}: expected a duration such as 72h`);
+  const maxBytes = parseByteCount(keptLogsMaxSize);
+  if (maxBytes === undefined || (maxBytes > 0 && maxBytes < MIN_KEPT_LOGS_BYTES))
+    command.error(`--kept-logs-max-size ${keptLogsMaxSize}: expected 0, or a size of at least 1m`);
+  return { maxAgeMs, maxBytes };
 }
 
 interface WebOptions {

@@ -9,7 +9,6 @@ import { logLine, outputFrame, outputType } from '../containers/log-frames.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
 import { filtersOf } from '../filters.ts';
 import { cacheJson, withField } from '../json/json-text.ts';
-import { forgottenTaskJson, rememberWriter } from '../swarm/forgotten-tasks.ts';
 import { versionOf } from '../swarm/no-manager.ts';
 import { SERVICE_FILTERS, serviceFilter, TASK_FILTERS, taskFilter } from '../swarm/object-filters.ts';
 import type { NetworksById } from '../swarm/object-json.ts';
@@ -140,6 +139,39 @@ async function update(request: DockerRequest, node: NodeCalls): Promise<Answer> 
 async function remove({ parameters, call }: DockerRequest, { control }: NodeCalls): Promise<Answer> {
   await control.removeService({ reference: parameters.id ?? '' }, call);
   return { kind: 'empty', status: 200 };
+}
+
+const MAX_WRITERS = 20_000;
+
+type Writer = Pick<LogLine, 'serviceId' | 'nodeId'> & NonNullable<LogLine['forgotten']>;
+
+/**
+ * The forgotten tasks whose lines this daemon has sent lately, oldest first. The Docker CLI inspects the task of each
+ * log line, and stops if that fails.
+ */
+const writers = new Map<string, Writer>();
+
+function rememberWriter({ taskId, serviceId, nodeId, forgotten }: LogLine): void {
+  if (forgotten === undefined) return;
+  writers.delete(taskId);
+  writers.set(taskId, { ...forgotten, serviceId, nodeId });
+  const [oldest = ''] = writers.keys();
+  if (writers.size > MAX_WRITERS) writers.delete(oldest);
+}
+
+/** Returns the little that is known of such a task. Only those who may see its service may get it. */
+function forgottenTaskJson(taskId: string) {
+  const writer = writers.get(taskId);
+  if (writer === undefined) return undefined;
+  const { serviceId, nodeId, slot, state } = writer;
+  return {
+    ID: taskId,
+    ServiceID: serviceId,
+    NodeID: nodeId,
+    ...(slot > 0 ? { Slot: slot } : {}),
+    Status: { State: state.toLowerCase() },
+    DesiredState: 'remove',
+  };
 }
 
 /** Returns the node, service and task IDs of a log line, which the Docker CLI needs. */

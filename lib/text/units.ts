@@ -35,6 +35,11 @@ export function parseDurationMs(text: string): number | undefined {
   return position === text.length ? Math.round(totalMs * 1e6) / 1e6 : undefined;
 }
 
+/** Like {@link parseDurationMs}, but also accepts whole days, such as `90d`. */
+export function parseLongDurationMs(text: string): number | undefined {
+  return /^\d+d$/.test(text) ? Number.parseInt(text, 10) * DAY_MS : parseDurationMs(text);
+}
+
 /** Formats a duration in milliseconds like Go: `1m30s`, `500ms`, `0s`. */
 export function formatDuration(durationMs: number): string {
   if (durationMs === 0) return '0s';

@@ -4,13 +4,10 @@ import {
   compareTaskStates,
   type Service,
   type ServiceSpec,
-  type Stack,
   type Task,
 } from '../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
-import { stackOf } from '../../lib/text/labels.ts';
-import { counted } from '../../lib/text/units.ts';
 import type {
   DeployStackRequest,
   ListTasksRequest,
@@ -18,14 +15,11 @@ import type {
   RollBackServiceRequest,
   ServiceResponse,
   StackPlan,
-  StackSummary,
   UpdateServiceRequest,
 } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/method.ts';
 import type { controlMethods } from '../../proto/services.ts';
-import { isUsedBy } from '../store/core/file-users.ts';
 import { requireFormat } from '../store/core/manager-formats.ts';
-import { describeUsers, networkUsers } from '../store/network-users.ts';
 import { requireCluster, type Store, type StoreView } from '../store/store.ts';
 import { showCluster, updateClusterRule } from './core/cluster-rules.ts';
 import { withWaitingReason } from './core/dependency-rules.ts';
@@ -55,9 +49,9 @@ import {
   updateServiceRule,
 } from './core/service-rules.ts';
 import { listServices } from './core/service-status.ts';
-import { shownStackRepository } from './core/stack-repository.ts';
+import { listStacks } from './core/stack-list.ts';
 import { deployStackSteps, removeStackRule } from './core/stack-rules.ts';
-import { filesOfStack, type StackAnswers } from './core/stack-services.ts';
+import type { StackAnswers } from './core/stack-services.ts';
 import { ingressSpecWarnings } from './core/swarm-ingress-rules.ts';
 import type { Outcome, Rule, RuleContext, SteppedOutcome, Steps } from './rule.ts';
 
@@ -384,73 +378,9 @@ function listTasks(view: StoreView, filter: ListTasksRequest): ListTasksResponse
   return { tasks: tasks.sort(compareTasks).map(withWaitingReason(view)) };
 }
 
-/** Returns what a stack that is being removed still waits for. */
-function removalObstacle(
-  view: StoreView,
-  { name, removing, leavingServices, leavingNetworks }: Stack,
-): string {
-  if (!removing) return '';
-  const tasks = leavingServices.flatMap((id) => view.tasksOfService(id));
-  const [first] = tasks;
-  if (first !== undefined) {
-    const node = view.nodes.get(first.nodeId);
-    const where =
-      node?.status.state === 'down' ? `, one on a node that is down, ${node.description?.hostname}` : '';
-    return `${counted(tasks.length, 'task')} still to end${where}`;
-  }
-  for (const id of leavingNetworks) {
-    const network = view.networks.get(id);
-    const users = network === undefined ? '' : describeUsers(networkUsers(view, network));
-    if (users !== '') return `the network "${network?.spec.name}" is in use by ${users}`;
-  }
-  for (const file of filesOfStack(view, name)) {
-    const user = [...view.services.values()].find((service) => isUsedBy(service, file));
-    if (user !== undefined)
-      return `the ${file.kind} "${file.spec.name}" is in use by service "${user.spec.name}"`;
-  }
-  return '';
-}
-
 /** What a request says about the origin of its images. */
 type DeploySource = Pick<UpdateServiceRequest, 'commit' | 'build'> &
   Partial<Pick<DeployStackRequest, 'services'>>;
-
-/** Returns every stack by name, including those known only by their label, as created by Docker's tools. */
-function listStacks(view: StoreView, withEmpty: boolean): readonly StackSummary[] {
-  const stacks = new Map<string, { services: number; networks: number }>();
-  const countsOf = (name: string) => {
-    const counts = stacks.get(name) ?? { services: 0, networks: 0 };
-    stacks.set(name, counts);
-    return counts;
-  };
-  for (const service of view.services.values()) {
-    const name = stackOf(service);
-    if (name !== undefined) countsOf(name).services += 1;
-  }
-  for (const network of view.networks.values()) {
-    const name = stackOf(network);
-    if (name !== undefined) countsOf(name).networks += 1;
-  }
-  const stored = new Map([...view.stacks.values()].map((stack) => [stack.name, stack]));
-  for (const name of stored.keys()) countsOf(name);
-  const repositories = new Map([...view.repositories.values()].map((one) => [one.spec.name, one]));
-  if (withEmpty) for (const name of repositories.keys()) countsOf(name);
-  return [...stacks]
-    .sort(([left], [right]) => (left < right ? -1 : 1))
-    .map(([name, counts]) => {
-      const stack = stored.get(name);
-      const removing = stack?.removing === true;
-      const obstacle = stack === undefined ? '' : removalObstacle(view, stack);
-      const repository = repositories.get(name);
-      return {
-        name,
-        ...counts,
-        removing,
-        waitsFor: obstacle,
-        ...(repository && { repository: shownStackRepository(repository) }),
-      };
-    });
-}
 
 /** The number of steps per event loop turn. A step, such as one service of a stack, takes up to a millisecond. */
 const STEPS_PER_TURN = 20;

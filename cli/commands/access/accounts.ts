@@ -1,4 +1,4 @@
-import { formatAgo, parseDurationMs } from '../../../lib/text/units.ts';
+import { formatAgo, parseLongDurationMs } from '../../../lib/text/units.ts';
 import type { TokenSummary, UserSummary } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
@@ -12,7 +12,6 @@ import { addRightOptions, describeExpiry, describeRights, rightsColumn, rightsOf
 
 /** The leader hashes the password, which can be slow on a busy machine. */
 export const ADD_USER_TIMEOUT_MS = 60_000;
-const DAY_MS = 24 * 3_600_000;
 const DEFAULT_TTL = '90d';
 
 const filters: FilterTests<UserSummary | TokenSummary> = {
@@ -66,7 +65,7 @@ function addUser(program: SkepCommand, context: Context): void {
 /** Reads `90d`, a duration such as `12h`, or `never`. */
 function ttlOf(text: string): { readonly ttlMs?: number } {
   if (text === 'never') return {};
-  const ttlMs = /^\d+d$/.test(text) ? Number.parseInt(text, 10) * DAY_MS : parseDurationMs(text);
+  const ttlMs = parseLongDurationMs(text);
   if (ttlMs === undefined) throw new UsageError(`invalid --ttl "${text}"`, 'for example 90d, 12h or never');
   return { ttlMs };
 }

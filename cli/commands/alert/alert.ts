@@ -1,7 +1,7 @@
 import type { Silence } from '../../../lib/domain/objects.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { listOr } from '../../../lib/text/requirements.ts';
-import { DAY_MS, formatAgo, parseDurationMs } from '../../../lib/text/units.ts';
+import { formatAgo, parseLongDurationMs } from '../../../lib/text/units.ts';
 import type { ChannelSummary, ListedProblem } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, listFlag, textFlag } from '../../flag-values.ts';
@@ -144,7 +144,7 @@ function addChannels(alert: SkepCommand, context: Context): void {
 
 function silenceDurationMs(text: string | undefined): number {
   if (text === undefined) throw new UsageError('a silence needs --for', 'for example --for 2h or --for 3d');
-  const durationMs = /^\d+d$/.test(text) ? Number.parseInt(text, 10) * DAY_MS : parseDurationMs(text);
+  const durationMs = parseLongDurationMs(text);
   if (durationMs === undefined) throw new UsageError(`invalid --for "${text}"`, 'for example 2h or 3d');
   return durationMs;
 }

@@ -1,7 +1,8 @@
 import { readdir, writeFile } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
+import { allows, type Holder, isLimited, rightsOf } from '../../../lib/access/rights.ts';
 import type { BuildRecord, Service } from '../../../lib/domain/objects.ts';
-import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
+import { hasCode, SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import { ingressOf, urlOf } from '../../../lib/ingress/ingress.ts';
 import { versionOfRange } from '../../../lib/network/port-access.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
@@ -22,7 +23,6 @@ import { buildSettingsOf } from '../stack/build-images.ts';
 import { deployStack } from '../stack/deploy.ts';
 import { COMPOSE_FILE_NAMES, warnOfOverrideFile } from '../stack/read-files.ts';
 import { type SuggestedDockerfile, suggestDockerfile } from './dockerfile.ts';
-import { placeOfFolder, type ServicePlace } from './own-stack.ts';
 import { withRepeatedWarnings } from './repeated-warnings.ts';
 import { nameInStackFile } from './stack-name.ts';
 import { copiesVariablesFile, VARIABLES_FILE, withVariablesOfFiles } from './variables.ts';
@@ -161,6 +161,35 @@ async function printAddresses(context: Context, service: Service): Promise<void>
       return hosts.map((address) => `http://${inUrl(address)}:${publishedPort}`);
     });
   for (const address of [...urls, ...published]) context.terminal.writeOut(`${address}\n`);
+}
+
+interface ServicePlace {
+  readonly name: string;
+  /** Absent = the service is in no stack. */
+  readonly stack?: string;
+}
+
+/** Returns the place of the service for a Dockerfile. That of a deployer is in a stack, and begins with its name. */
+async function placeOfFolder(context: Context, name: string): Promise<ServicePlace> {
+  let caller: Holder;
+  try {
+    const identity = await context.control().whoAmI({});
+    caller = { ...identity, rights: { items: identity.rights } };
+  } catch (thrown) {
+    // Earlier managers have no deployers.
+    if (hasCode(thrown, 'UNIMPLEMENTED')) return { name };
+    throw thrown;
+  }
+  const rights = rightsOf(caller).filter((right) => allows(right, 'deploy') && right.service === undefined);
+  if (!isLimited(caller) || rights.length === 0) return { name };
+  const stacks = rights.flatMap(({ stack = name.split('_').slice(0, -1).join('_') }) => stack || []);
+  const [stack] = stacks
+    .filter((one) => name.startsWith(`${one}_`))
+    .sort((left, right) => right.length - left.length);
+  if (stack !== undefined) return { name, stack };
+  const [only] = stacks;
+  if (only !== undefined && rights.length === 1) return { name: `${only}_${name}`, stack: only };
+  throw new UsageError(`the service ${name} needs a stack`, `use --name ${only ?? 'STACK'}_${name}`);
 }
 
 /** Creates or updates the service, and waits until it runs. */

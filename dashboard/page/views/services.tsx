@@ -3,21 +3,14 @@ import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
 import type { ServiceRow } from '../../protocol.ts';
 import { useLive } from '../live/live.ts';
 import { TextField } from '../parts/dialog.tsx';
-import { DomainLinks } from '../parts/domain-links.tsx';
 import { Empty } from '../parts/notices.tsx';
 import { PlannedChange } from '../parts/plan.tsx';
-import { ProblemMark } from '../parts/problems.tsx';
-import { scheduleLines } from '../parts/schedule.tsx';
+import { ServiceTable } from '../parts/service-table.tsx';
 import { useStackChoice } from '../parts/stack-choice.tsx';
-import { type Column, Lines, Table } from '../parts/tables.tsx';
-import { Count, Images, ServiceNote } from '../parts/task-signs.tsx';
 import { mayCreate } from '../state/abilities.ts';
 import { byName } from '../state/cluster.ts';
-import { problemsOfService } from '../state/problem-view.ts';
-import { hrefOf } from '../state/route.ts';
 import type { ServiceField } from '../state/service-field.ts';
 import { SECTIONS } from '../state/service-fields.ts';
-import { modeText } from '../state/service-state.ts';
 import { createCommand, editService, type Typed } from '../state/wanted.ts';
 import { ServiceInputs } from './configuration.tsx';
 
@@ -80,18 +73,8 @@ function CreateService({ onClose }: { readonly onClose: () => void }) {
   );
 }
 
-const COLUMNS: readonly Column<ServiceRow>[] = [
-  ['Name', ({ name }) => name],
-  ['Tasks', ({ running }) => running],
-  ['Mode', modeText],
-  ['Image', ({ image }) => image],
-  ['Ports', ({ ports }) => ports[0]],
-  ['Domains', ({ domains }) => domains[0]],
-  ['Stack', ({ stack }) => stack],
-];
-
 export function ServicesView() {
-  const { cluster, visitor, problems } = useLive();
+  const { cluster, visitor } = useLive();
   const [wanted, setWanted] = useState('');
   const [isCreating, setCreating] = useState(false);
   const services = useMemo(() => byName(cluster.services), [cluster.services]);
@@ -120,36 +103,7 @@ export function ServicesView() {
         </Empty>
       )}
       {services.length > 0 && shown.length === 0 && <Empty>No service matches.</Empty>}
-      {shown.length > 0 && (
-        <Table label="Services" columns={COLUMNS} rows={shown}>
-          {(service) => (
-            <tr key={service.id}>
-              <th scope="row">
-                <a href={hrefOf('services', service.name)}>{service.name}</a>
-                <ProblemMark of={problemsOfService(problems, service.id)[0]} />
-                <ServiceNote of={service} />
-              </th>
-              <td>
-                <Count of={service} />
-              </td>
-              <td>
-                {modeText(service)}
-                {service.schedule !== undefined && <Lines of={scheduleLines(service)} />}
-              </td>
-              <td class="long">
-                <Images of={service} />
-              </td>
-              <td>
-                <Lines of={service.ports} />
-              </td>
-              <td>
-                <DomainLinks of={service.domains} />
-              </td>
-              <td>{service.stack !== '' && <a href={hrefOf('stacks', service.stack)}>{service.stack}</a>}</td>
-            </tr>
-          )}
-        </Table>
-      )}
+      {shown.length > 0 && <ServiceTable services={shown} showsStack />}
     </>
   );
 }

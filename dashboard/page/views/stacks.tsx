@@ -4,12 +4,12 @@ import type { ServiceRow } from '../../protocol.ts';
 import { useLive } from '../live/live.ts';
 import { Ago } from '../parts/ago.tsx';
 import { Empty, Refused } from '../parts/notices.tsx';
-import { ProblemMark, Problems } from '../parts/problems.tsx';
+import { Problems } from '../parts/problems.tsx';
 import { RepositoryActions, sourceText, useStacks } from '../parts/repository.tsx';
-import { type Column, Facts, Lines, Table } from '../parts/tables.tsx';
-import { Count, Images, ServiceNote, State } from '../parts/task-signs.tsx';
+import { ServiceTable } from '../parts/service-table.tsx';
+import { type Column, Facts, Table } from '../parts/tables.tsx';
+import { State } from '../parts/task-signs.tsx';
 import { byName } from '../state/cluster.ts';
-import { problemsOfService } from '../state/problem-view.ts';
 import { hrefOf } from '../state/route.ts';
 import { shortCommit, stackStandings } from '../state/service-state.ts';
 import { FileTable } from './files.tsx';
@@ -100,39 +100,6 @@ function GitCells({
         {repository && <RepositoryActions stack={name} repository={repository} onChanged={onChanged} />}
       </td>
     </>
-  );
-}
-
-const SERVICE_COLUMNS: readonly Column<ServiceRow>[] = [
-  ['Service', ({ name }) => name],
-  ['Tasks', ({ running }) => running],
-  ['Image', ({ image }) => image],
-  ['Ports', ({ ports }) => ports[0]],
-];
-
-function ServiceTable({ services }: { readonly services: readonly ServiceRow[] }) {
-  const { problems } = useLive();
-  return (
-    <Table label="Services" columns={SERVICE_COLUMNS} rows={services}>
-      {(service) => (
-        <tr key={service.id}>
-          <th scope="row">
-            <a href={hrefOf('services', service.name)}>{service.name}</a>
-            <ProblemMark of={problemsOfService(problems, service.id)[0]} />
-            <ServiceNote of={service} />
-          </th>
-          <td>
-            <Count of={service} />
-          </td>
-          <td class="long">
-            <Images of={service} />
-          </td>
-          <td>
-            <Lines of={service.ports} />
-          </td>
-        </tr>
-      )}
-    </Table>
   );
 }
 

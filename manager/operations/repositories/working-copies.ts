@@ -1,7 +1,10 @@
+import { lookup } from 'node:dns/promises';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { BlockList } from 'node:net';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { isLimitedRepository } from '../../../lib/access/repositories.ts';
+import { isLimitedRepository, serverOfRepository } from '../../../lib/access/repositories.ts';
+import { SWARM_OPERATOR } from '../../../lib/access/rights.ts';
 import type { RepositorySpec } from '../../../lib/domain/objects.ts';
 import { formatErrorFields, SkepError, tryOr } from '../../../lib/errors.ts';
 import { nullIfMissing, replaceFile } from '../../../platform/files.ts';
@@ -13,7 +16,6 @@ import { AS_DEPLOYER, REPOSITORY_VARIABLE } from '../../../proto/local/local-cal
 import type { RepositoryDeploy } from '../../../proto/messages.ts';
 import { type GitAccess, gitAccess, isSshKey } from './core/git-access.ts';
 import type { Comparison } from './core/sync-step.ts';
-import { requireOtherMachine } from './other-machine.ts';
 
 const GIT_TIMEOUT_MS = 10 * 60_000;
 const COMPARE_TIMEOUT_MS = 2 * 60_000;
@@ -104,6 +106,31 @@ function skepEnvironment(spec: RepositorySpec): NodeJS.ProcessEnv {
   const all = minimalEnvironment();
   if (!isLimitedRepository(spec)) return { ...all, [REPOSITORY_VARIABLE]: spec.name };
   return { HOME: '/nonexistent', LC_ALL: all.LC_ALL, [REPOSITORY_VARIABLE]: `${spec.name}${AS_DEPLOYER}` };
+}
+
+/** The addresses that a manager reaches, but not a task: this host, loopback and link-local (RFC 6890). */
+function localAddresses(): BlockList {
+  const list = new BlockList();
+  list.addSubnet('0.0.0.0', 8);
+  list.addSubnet('127.0.0.0', 8);
+  list.addSubnet('169.254.0.0', 16);
+  list.addSubnet('::', 127, 'ipv6');
+  list.addSubnet('fe80::', 10, 'ipv6');
+  return list;
+}
+
+/** Throws PERMISSION_DENIED if the address of a repository leads to the inside of this manager. */
+async function requireOtherMachine(url: string): Promise<void> {
+  const host = serverOfRepository(url);
+  // A name that is unknown here may be known to a proxy. Otherwise git reports it.
+  const found = host === undefined ? undefined : await lookup(host, { all: true }).catch(() => []);
+  const local = localAddresses();
+  if (found?.every(({ address, family }) => !local.check(address, family === 6 ? 'ipv6' : 'ipv4'))) return;
+  throw new SkepError(
+    'PERMISSION_DENIED',
+    `a repository with the role deployer may not be at a local address of the manager: that needs ${SWARM_OPERATOR}`,
+    { help: 'use an address that other machines reach too' },
+  );
 }
 
 interface CopyPaths {

@@ -7,10 +7,21 @@ import {
   formatMemory,
   parseByteCount,
   parseDurationMs,
+  parseLongDurationMs,
   parseNanoCpus,
 } from '../../../lib/text/units.ts';
 
 describe('the parsers and formatters of units', () => {
+  it('read whole days only where long durations are expected', () => {
+    assert.deepEqual(['2d', '48h', '1.5d', '1d2h'].map(parseLongDurationMs), [
+      172_800_000,
+      172_800_000,
+      undefined,
+      undefined,
+    ]);
+    assert.equal(parseDurationMs('2d'), undefined);
+  });
+
   const durations: readonly (readonly [text: string, expected: number | undefined])[] = [
     ['0', 0],
     ['0s', 0],

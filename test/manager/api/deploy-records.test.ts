@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import type { Repository } from '../../../lib/domain/objects.ts';
 import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
 import { boundedBuild, MAX_BUILD_LOG_LENGTH } from '../../../lib/services/build-record.ts';
-import { shownStackRepository } from '../../../manager/api/core/stack-repository.ts';
+import { shownStackRepository } from '../../../manager/api/core/stack-list.ts';
 import { openApi, UPGRADED_CLUSTER } from './api-store.ts';
 
 describe('the record of a deploy', () => {
