@@ -1,15 +1,17 @@
 // The way of a call of the service Control: to the manager of this node, and from there to its place.
 
+import { nodeName } from '../../lib/cluster/nodes.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { handlersOf } from '../../proto/gate.ts';
-import { LOG_FORMAT } from '../../proto/log-format.ts';
-import type { MethodRule } from '../../proto/messages.ts';
+import { FOURTH_FORMAT, LOG_FORMAT } from '../../proto/log-format.ts';
+import type { LogsMessage, LogsRequest, MethodRule } from '../../proto/messages.ts';
 import { type Call, type CallSettings, DEFAULT_CALL_TIMEOUT_MS, type Handlers } from '../../proto/rpc.ts';
 import { controlMethods } from '../../proto/services.ts';
 import { ConnectionError } from '../../proto/wire-error.ts';
 import { completeRequest, replacesSpec } from '../api/core/earlier-clients.ts';
 import { requireKnownRequest } from '../api/core/earlier-leaders.ts';
 import { RESOLVE_TIMEOUT_MS } from '../operations/images/registry-answers.ts';
+import { formatOfNode } from '../store/core/manager-formats.ts';
 import type { Replica } from '../store/replica.ts';
 import { callerHeaders } from './identify.ts';
 import type { ToLeader } from './to-leader.ts';
@@ -87,10 +89,25 @@ async function* fromLeader(responses: AsyncIterable<unknown>, { changesState }: 
   }
 }
 
+/** A leader of an earlier release does not ask the nodes for their kept logs, and cannot say so itself. */
+async function* withLeaderWarning(
+  { store, leadership }: Pick<Replica, 'store' | 'leadership'>,
+  { selector, options }: LogsRequest,
+  messages: AsyncIterable<LogsMessage>,
+): AsyncGenerator<LogsMessage> {
+  const leader = store.view().nodes.get(leadership().leaderId ?? '');
+  const isEarlier = leader !== undefined && formatOfNode(leader) < FOURTH_FORMAT;
+  if (isEarlier && selector.serviceIds.length > 0 && options.tail !== 0) {
+    const warning = `the leader ${nodeName(leader)} runs an earlier release: the logs that nodes keep of earlier tasks are left out until it is upgraded`;
+    yield { lines: [], warning };
+  }
+  yield* messages;
+}
+
 /** Returns the control API of a manager, which runs each call at the place that its method declares. */
 export function answerAtManager(
   handlers: Control,
-  replica: Pick<Replica, 'readBarrier' | 'store'>,
+  replica: Pick<Replica, 'readBarrier' | 'store' | 'leadership'>,
   toLeader: Pick<ToLeader, 'answer'>,
 ): ControlAnswer {
   const answer: ControlAnswer = async (name, request, call) => {
@@ -106,9 +123,11 @@ export function answerAtManager(
       async (calls, settings) => {
         requireKnownRequest(replica.store.view(), rule.spec, request);
         const response = (calls[name] as AnyClient)(request, { ...settings, ...timeoutOf(rule) });
-        return controlMethods[name].kind === 'serverStream'
-          ? fromLeader(response as AsyncIterable<unknown>, rule)
-          : response;
+        if (controlMethods[name].kind !== 'serverStream') return response;
+        const stream = fromLeader(response as AsyncIterable<unknown>, rule);
+        return name === 'logs'
+          ? withLeaderWarning(replica, request as LogsRequest, stream as AsyncIterable<LogsMessage>)
+          : stream;
       },
       callerHeaders,
     );

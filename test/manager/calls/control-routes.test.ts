@@ -7,16 +7,18 @@ import { answerAtManager, controlOnNode } from '../../../manager/calls/control-r
 import type { LeaderCalls, ToLeader } from '../../../manager/calls/to-leader.ts';
 import type { Leading } from '../../../manager/leading.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
+import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { ConnectionError } from '../../../proto/wire-error.ts';
 import { sampleNode } from '../../cli/sample-objects.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { LOCAL_CALL } from '../../samples/call.ts';
 import { nodeDescription } from '../../samples/node.ts';
 import { CLUSTER, openApi } from '../api/api-store.ts';
-import { serviceSpec } from '../api/cluster-samples.ts';
+import { node, serviceSpec } from '../api/cluster-samples.ts';
 import { accountsOf, alertsOf, certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
 
 const described = () => Promise.resolve();
+const leadership = () => ({ isLeader: false, leaderId: 'old', term: 1 });
 
 /** Returns a manager with a real store, which records its steps. */
 async function openManager(...more: readonly StoreObject[]) {
@@ -28,7 +30,7 @@ async function openManager(...more: readonly StoreObject[]) {
       return more.length === 0 ? local({} as Leading) : remote({} as LeaderCalls, {});
     },
   };
-  const replica = { store, readBarrier: async () => void steps.push('read barrier') };
+  const replica = { store, leadership, readBarrier: async () => void steps.push('read barrier') };
   const handlers = controlHandlers({
     volumes: volumesOf(store),
     certificates: certificatesOf(store),
@@ -55,7 +57,11 @@ describe('the control interface of a manager', () => {
     const toLeader: Pick<ToLeader, 'answer'> = {
       answer: (_call, _local, remote) => remote({ logs } as never, {}),
     };
-    const answerControl = answerAtManager({} as never, { store, readBarrier: described }, toLeader);
+    const answerControl = answerAtManager(
+      {} as never,
+      { store, leadership, readBarrier: described },
+      toLeader,
+    );
     const read = async () => {
       for await (const _ of controlOnNode(() => ({ answerControl }), described).logs(
         {} as never,
@@ -63,6 +69,37 @@ describe('the control interface of a manager', () => {
       ));
     };
     await assert.rejects(read, { code: 'UNAVAILABLE', message: 'the leader was lost during this command' });
+  });
+
+  it('warns that a leader of an earlier release leaves out the kept logs', async () => {
+    const warnings = async (logFormat: number, serviceIds: readonly string[]) => {
+      const { store } = await openApi(...CLUSTER, node('old', { description: { logFormat } }));
+      async function* logs() {
+        yield { lines: [], warning: 'from the leader' };
+      }
+      const toLeader: Pick<ToLeader, 'answer'> = {
+        answer: (_call, _local, remote) => remote({ logs } as never, {}),
+      };
+      const answerControl = answerAtManager(
+        {} as never,
+        { store, leadership, readBarrier: described },
+        toLeader,
+      );
+      const request = { selector: { serviceIds, taskIds: ['t'] }, options: { follow: false, tail: -1 } };
+      const seen: string[] = [];
+      for await (const { warning } of controlOnNode(() => ({ answerControl }), described).logs(
+        request,
+        LOCAL_CALL,
+      ))
+        seen.push(warning);
+      return seen.join('; ');
+    };
+    assert.match(
+      await warnings(THIRD_FORMAT, ['web']),
+      /^the leader old runs an earlier release: .*left out.*; from the leader$/,
+    );
+    assert.equal(await warnings(THIRD_FORMAT, []), 'from the leader');
+    assert.equal(await warnings(FOURTH_FORMAT, ['web']), 'from the leader');
   });
 
   it('handles a read locally after a read barrier', async () => {
