@@ -8,7 +8,7 @@ import { findInit } from '../../playground/boot.ts';
 import { readHierarchies } from '../../playground/cgroup.ts';
 import { requireCommand } from '../../playground/command.ts';
 import { CLIENT_HOST, hostPaths } from '../../playground/core/names.ts';
-import { execInHost } from '../../playground/playground.ts';
+import { execInHost, killHost, startHost } from '../../playground/playground.ts';
 import { type Browser, openBrowser } from '../dashboard/browser.ts';
 import { serveSsh } from './ssh-host.ts';
 import {
@@ -26,7 +26,7 @@ const SIZES = { phone: { width: 390, height: 844 }, desktop: { width: 1280, heig
 
 const stackFile = (version: number) => `services:
   web:
-    build: {dockerfile_inline: "FROM hello-web:1\\nRUN echo compiled-${version}\\n"}
+    build: {dockerfile_inline: "FROM hello-web:1\\nRUN echo compiled-${version} && test ${version} != 0\\n"}
     environment: [VERSION=${version}]
     x-before-deploy: sh -c 'echo "<b>migration</b> $$VERSION"; test $$VERSION = 1'
     x-after-deploy: echo announced
@@ -46,7 +46,8 @@ describe('deploys in the dashboard', { skip }, () => {
   }
 
   before(async () => {
-    cluster = await bringUp('deploys', { managers: 1, workers: 0 });
+    cluster = await bringUp('deploys', { managers: 2, workers: 0 });
+    await skep('node update --availability drain h2');
     const init = await findInit(await readHierarchies(), hostPaths(cluster.name, 'h1').cgroup);
     browser = await openBrowser(['nsenter', `--net=/proc/${init}/ns/net`]);
     browser.page.setDefaultTimeout(PATIENCE_MS);
@@ -109,6 +110,14 @@ describe('deploys in the dashboard', { skip }, () => {
     await open('stacks');
     await page.getByRole('row', { name: new RegExp(`deployed.*${first.slice(0, 7)}`) }).waitFor();
 
+    const broken = await commit(0);
+    await confirm('Sync shop', 'Sync');
+    await open('services/shop_web/deploys');
+    const unbuilt = page.getByRole('listitem', { name: `Commit ${broken.slice(0, 7)}` });
+    await unbuilt.getByText(/^compiled-0/m).waitFor();
+    await fits('failed-build');
+    await open('stacks');
+
     const second = await commit(2);
     await confirm('Sync shop', 'Sync');
     await shows('shop_web: the command before the deploy failed');
@@ -131,6 +140,7 @@ describe('deploys in the dashboard', { skip }, () => {
     await region('Build')
       .getByText(/\d compiled-2/)
       .waitFor();
+    assert.equal(await page.getByRole('listitem', { name: /^Commit/ }).count(), 0);
     await fits('migration');
     await skep('swarm update --task-history-limit 1');
     await eventually('the managers forget the first commands', async () => {
@@ -251,5 +261,16 @@ describe('deploys in the dashboard', { skip }, () => {
     assert.equal(await region('Build').getByRole('button').count(), 0);
     assert.equal(await page.getByRole('link', { name: 'Backups' }).count(), 0);
     assert.deepEqual(browser.complaints, []);
+  });
+
+  it('says that its manager has no leader, until it has one again', async () => {
+    const banner = browser.page.getByRole('alert').getByText('This manager cannot reach a leader');
+    await open('');
+    assert.equal(await banner.count(), 0);
+    await killHost(cluster.name, 'h2');
+    await banner.waitFor();
+    await fits('no-leader');
+    await startHost(cluster.name, 'h2');
+    await banner.waitFor({ state: 'hidden' });
   });
 });

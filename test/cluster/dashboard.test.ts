@@ -86,6 +86,10 @@ describe('the dashboard in a browser', { skip }, () => {
       await browser.page.getByRole('link', { name: 'Logs' }).click();
       await shows('<b id=run>no</b>');
       assert.equal(await browser.page.locator('#run').count(), 0);
+      await field('Show only lines that contain').fill('yes');
+      await shows('No line contains that, among the 1 line');
+      await field('Show only lines that contain').fill('ID=Run');
+      await shows('<b id=run>no</b>');
     });
   });
 

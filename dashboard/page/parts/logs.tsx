@@ -1,4 +1,5 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { counted } from '../../../lib/text/units.ts';
 import type { LogsMessage } from '../../../proto/generated/skep.js';
 import type { InJson } from '../live/calls.ts';
 import type { Refusal } from '../live/connection.ts';
@@ -120,7 +121,8 @@ export function Logs({
   const [searched, setSearched] = useState('');
   const [isFollowing, setFollowing] = useState(true);
   const box = useRef<HTMLDivElement>(null);
-  const shown = searched === '' ? lines : lines.filter(({ text }) => text.includes(searched));
+  const shown =
+    searched === '' ? lines : lines.filter(({ text }) => text.toLowerCase().includes(searched.toLowerCase()));
   useLayoutEffect(() => {
     if (isFollowing && sinceMs === undefined && box.current !== null)
       box.current.scrollTop = box.current.scrollHeight;
@@ -163,6 +165,11 @@ export function Logs({
       )}
       {refusal !== undefined && <Refused refusal={refusal} />}
       {lines.length === 0 && refusal === undefined && <Empty>The log is empty.</Empty>}
+      {lines.length > 0 && shown.length === 0 && (
+        <Empty>
+          No line contains that, among the {counted(lines.length, 'line')} that this page has read.
+        </Empty>
+      )}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls, by keys too */}
       <div class="lines" ref={box} onScroll={onScroll} tabIndex={0} role="log" aria-live="off">
         {shown.map(({ key, taskId: writer, formerName, atMs, isError, text }) => (

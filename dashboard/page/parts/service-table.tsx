@@ -10,14 +10,18 @@ import { type Column, Lines, Table } from './tables.tsx';
 import { Count, Images, ServiceNote } from './task-signs.tsx';
 
 const COLUMNS: readonly Column<ServiceRow>[] = [
-  ['Name', ({ name }) => name],
   ['Tasks', ({ running }) => running],
   ['Mode', modeText],
   ['Image', ({ image }) => image],
   ['Ports', ({ ports }) => ports[0]],
   ['Domains', ({ domains }) => domains[0]],
 ];
-const WITH_STACK: readonly Column<ServiceRow>[] = [...COLUMNS, ['Stack', ({ stack }) => stack]];
+const IN_STACK: readonly Column<ServiceRow>[] = [['Service', ({ name }) => name], ...COLUMNS];
+const WITH_STACK: readonly Column<ServiceRow>[] = [
+  ['Name', ({ name }) => name],
+  ...COLUMNS,
+  ['Stack', ({ stack }) => stack],
+];
 
 export function ServiceTable({
   services,
@@ -28,7 +32,7 @@ export function ServiceTable({
 }) {
   const { problems } = useLive();
   return (
-    <Table label="Services" columns={showsStack ? WITH_STACK : COLUMNS} rows={services}>
+    <Table label="Services" columns={showsStack ? WITH_STACK : IN_STACK} rows={services}>
       {(service) => (
         <tr key={service.id}>
           <th scope="row">

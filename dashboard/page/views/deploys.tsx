@@ -12,10 +12,12 @@ import { Logs } from '../parts/logs.tsx';
 import { Refused } from '../parts/notices.tsx';
 import { Differences, PlannedChange } from '../parts/plan.tsx';
 import { Steps } from '../parts/release.tsx';
+import { useStacks } from '../parts/repository.tsx';
 import { State } from '../parts/task-signs.tsx';
 import { mayWithService } from '../state/abilities.ts';
 import { commandStanding, resultOf } from '../state/deploy-view.ts';
 import { plainLine } from '../state/log-text.ts';
+import { shortCommit } from '../state/service-state.ts';
 import { commandLine, serviceDifferences } from '../state/wanted.ts';
 
 /** The clock of a node may be behind that of the leader. */
@@ -183,6 +185,34 @@ function Stages({ row, revision, former, jobId }: DeployProps) {
   );
 }
 
+/** Shows the commit that its stack has failed to deploy, if that has not reached the service, as after a failed build. */
+function FailedCommit({
+  stack,
+  revisions,
+}: {
+  readonly stack: string;
+  readonly revisions: readonly ServiceRevision[];
+}) {
+  const repository = useStacks().answer?.stacks.find(({ name }) => name === stack)?.repository;
+  if (repository?.state !== 'failed') return null;
+  const { failedCommit, message, sinceMs } = repository;
+  if (failedCommit === '' || revisions.some(({ commit }) => commit === failedCommit)) return null;
+  const title = `Commit ${shortCommit(failedCommit)}`;
+  return (
+    <li aria-label={title}>
+      <div class="bar">
+        <b>{title}</b>
+        <State of={{ tone: 'failed', text: 'failed' }} />
+        <span>This service was not changed.</span>
+        <span class="faint">
+          failing since <Ago ms={sinceMs} />
+        </span>
+      </div>
+      {message !== '' && <pre class="output">{message.split('\n').map(plainLine).join('\n')}</pre>}
+    </li>
+  );
+}
+
 /** Lists the deploys of a service, newest first. The current one and one that was just withdrawn start open. */
 export function Deploys({
   row,
@@ -245,6 +275,7 @@ export function Deploys({
   return (
     <>
       <ol class="revisions" reversed>
+        {row.stack !== '' && answer !== undefined && <FailedCommit stack={row.stack} revisions={revisions} />}
         {items.reverse()}
       </ol>
       {target > 0 && service !== undefined && (
