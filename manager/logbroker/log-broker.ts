@@ -3,6 +3,7 @@ import { hasReached, type Node, type Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { groupBy } from '../../lib/lists.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
+import { sidecarsOf } from '../../lib/services/sidecars.ts';
 import { compileLogPattern } from '../../lib/text/log-pattern.ts';
 import { createWakeup } from '../../lib/time/timing.ts';
 import { FOURTH_FORMAT } from '../../proto/log-format.ts';
@@ -92,7 +93,7 @@ async function* streamLogs(
   signal: AbortSignal,
 ): AsyncGenerator<LogsMessage> {
   requireSelection(state.store.view(), request.selector);
-  const { grep } = request.options;
+  const { grep, sidecar } = request.options;
   if (grep !== undefined) compileLogPattern(grep);
   if (state.queries.size >= MAX_REQUESTS) {
     throw new SkepError('RESOURCE_EXHAUSTED', `${MAX_REQUESTS} log requests are already in progress`, {
@@ -101,13 +102,15 @@ async function* streamLogs(
   }
   const query = createLogQuery(request, state.clock.nowMs(), createWakeup(signal));
   state.queries.add(query);
+  if (sidecar !== undefined && !hasSidecar(state.store.view(), request.selector, sidecar))
+    warn(query, `no current task has a sidecar "${sidecar}"; only kept logs of earlier ones are shown`);
   if (request.selector.serviceIds.length > 0 && request.options.tail !== 0)
     for (const node of state.store.view().nodes.values())
       if (keepsAndSearches(node)) query.keepers.add(node.id);
   const unwatch = state.store.watch(() => query.wakeup.wake());
   let cancelCheck: () => void = () => undefined;
   try {
-    if (grep !== undefined) yield { lines: [], warning: '', searches: true };
+    if (grep !== undefined || sidecar !== undefined) yield { lines: [], warning: '', searches: true };
     while (!signal.aborted) {
       if (state.stopped !== undefined) throw state.stopped;
       requestMissingLogs(state, query);
@@ -263,11 +266,16 @@ function requestMissingLogs(state: BrokerState, query: LogQuery): void {
       warn(query, `${reason}: cannot read the logs of its tasks`);
       // With --follow, these lines are read when the node returns.
       if (!options.follow) for (const task of tasks) query.covered.add(task.id);
-    } else if (listener !== undefined && (options.grep ?? '') !== '' && !keepsAndSearches(node)) {
+    } else if (
+      listener !== undefined &&
+      (options.grep || options.sidecar !== undefined) &&
+      !keepsAndSearches(node)
+    ) {
+      const ability = options.sidecar === undefined ? 'search' : 'read sidecars';
       const name = node?.description?.hostname ?? nodeId;
       warn(
         query,
-        `node ${name} runs an earlier release, which cannot search: the logs of its tasks are left out`,
+        `node ${name} runs an earlier release, which cannot ${ability}: the logs of its tasks are left out`,
       );
       for (const task of tasks) query.covered.add(task.id);
     } else if (listener !== undefined) {
@@ -392,6 +400,12 @@ function requireSelection(view: StoreView, selector: LogsRequest['selector']): v
   const task = selector.taskIds.find((id) => !view.tasks.has(id));
   if (service !== undefined) throw new SkepError('NOT_FOUND', `no service "${service}"`);
   if (task !== undefined) throw new SkepError('NOT_FOUND', `no task "${task}"`);
+}
+
+function hasSidecar(view: StoreView, selector: LogsRequest['selector'], name: string): boolean {
+  const ofServices = selector.serviceIds.map((id) => view.services.get(id)?.spec.task);
+  const specs = [...ofServices, ...selectTasks(view, selector).map(({ spec }) => spec)];
+  return specs.some((spec) => spec !== undefined && sidecarsOf({ spec }).some((one) => one.name === name));
 }
 
 function selectionExists(view: StoreView, selector: LogsRequest['selector']): boolean {

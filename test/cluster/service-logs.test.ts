@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -137,6 +137,39 @@ describe('the log driver of a service', { skip }, () => {
       /^Deleted Logs:\nloop /m.test(await manage('system', 'prune', '--force')) ? '' : 'not yet',
     );
     await manage('service', 'rm', 'loop');
+  });
+
+  it('keeps the logs of sidecars, and shows them only when they are asked for', async () => {
+    const file = join(cluster.folder, 'shop.yml');
+    const common = `image: "${IMAGE}", stop_grace_period: 0s`;
+    const says = (word: string) => `command: [sh, -c, 'echo ${word} $$(hostname); exec sleep 100000']`;
+    const sidecars = `x-sidecars: {proxy: {${common}, ${says('proxy')}}}`;
+    writeFileSync(
+      file,
+      `services: {web: {${common}, ${says('main')}, ${sidecars}, deploy: {update_config: {monitor: 0s}}}}`,
+    );
+    await manage('swarm', 'update', '--task-history-limit', '0');
+    await manage('stack', 'deploy', '-q', '-c', file, 'shop');
+    const tasks = async () => (await manage('service', 'ps', '--format', '{{.ID}}', 'shop_web')).trim();
+    const read = (...flags: string[]) => manage('service', 'logs', ...flags, 'shop_web');
+    const ids: string[] = [];
+    for (const isLast of [false, true]) {
+      await eventually('one new task has written', async () => {
+        const id = await tasks();
+        return !id.includes('\n') && !ids.includes(id) && (await read()).includes(`main ${id}`) ? '' : id;
+      });
+      ids.push(await tasks());
+      if (!isLast) await manage('service', 'update', '-q', '--force', 'shop_web');
+    }
+    const lines = (word: string) => ids.map((id) => `shop_web.1.${id}@h1    | ${word} ${id}\n`).join('');
+    await eventually('both are kept', async () => {
+      const texts = [await read(), await read('--sidecar', 'proxy')].join('');
+      return texts === lines('main') + lines('proxy') ? '' : texts || 'nothing';
+    });
+    const { stdout, stderr } = await skep(cluster, HOST, 'service', 'logs', '--sidecar', 'porxy', 'shop_web');
+    assert.equal(stdout, '');
+    assert.match(stderr, /^Warning: no current task has a sidecar "porxy"/);
+    await manage('stack', 'rm', 'shop');
   });
 
   it('is refused if it is unknown', async () => {

@@ -3,6 +3,7 @@ import type { Task } from '../../../lib/domain/objects.ts';
 import { describeError } from '../../../lib/errors.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
+import { sidecarId } from '../../../lib/services/sidecar-task.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { MINUTE_MS } from '../../../lib/text/units.ts';
 import { runPeriodically } from '../../../lib/time/timing.ts';
@@ -48,8 +49,13 @@ interface Reading extends LogPublisherDependencies, Omit<SearchLog, 'isLive'> {
   readonly options: LogOptions;
 }
 
+/** Returns the ID of the container of a task whose log is wanted. */
+function containerIdOf({ sidecar }: LogOptions, taskId: string): string {
+  return sidecar === undefined ? taskId : sidecarId(taskId, sidecar);
+}
+
 async function* linesOf(reading: Reading, writer: Writer, path: string): Lines {
-  const isLive = () => reading.isLive(writer.taskId);
+  const isLive = () => reading.isLive(containerIdOf(reading.options, writer.taskId));
   for await (const records of searchLog(path, reading.options, { ...reading, isLive })) {
     yield records.map(({ stream, timestampMs, time, text }) => ({
       ...writer,
@@ -66,15 +72,22 @@ async function* keptLines(reading: Reading, logs: readonly KeptLog[]): Lines {
   const { nodeId, keptLogs, signal } = reading;
   for (const log of logs.toSorted((left, right) => left.endedAtMs - right.endedAtMs)) {
     if (signal.aborted) return;
-    const { taskId, serviceId, serviceName, slot, state } = log;
-    const writer = { taskId, serviceId, nodeId, forgotten: { serviceName, slot, state } };
+    const { taskId, sidecar, serviceId, serviceName, slot, state } = log;
+    const writer = {
+      taskId: sidecar?.mainTaskId ?? taskId,
+      serviceId,
+      nodeId,
+      forgotten: { serviceName, slot, state },
+    };
     yield* linesOf(reading, writer, keptLogs.pathOf(taskId));
   }
 }
 
 async function keptSources(reading: Reading, selector: KeptLogSelector): Promise<readonly Lines[]> {
-  const known = new Set(selector.exceptTaskIds);
-  const all = (await reading.keptLogs.list()).filter(({ taskId }) => !known.has(taskId));
+  const known = new Set(selector.exceptTaskIds.map((id) => containerIdOf(reading.options, id)));
+  const all = (await reading.keptLogs.list()).filter(
+    ({ taskId, sidecar }) => sidecar?.name === reading.options.sidecar && !known.has(taskId),
+  );
   const byService = groupBy(all, ({ serviceId }) => serviceId);
   return [...new Set(selector.serviceIds)].map((serviceId) => {
     const bySlot = groupBy(byService.get(serviceId) ?? [], ({ slot }) => slot);
@@ -115,18 +128,21 @@ async function* publishRequests(
   const { clock, nodeId } = dependencies;
   let batches = 0;
   const reading = { ...dependencies, options, signal, onProgress: () => void batches++ };
-  const tasks = dependencies.tasks().filter((task) => taskIds.includes(task.id));
+  const taskIdOf = new Map(taskIds.map((id) => [containerIdOf(options, id), id]));
+  const tasks = dependencies.tasks().filter((task) => taskIdOf.has(task.id));
   const hasLog = (task: Task) =>
     effectiveLogDriver(mainContainerOf(task.spec).logDriver, dependencies.logDriver).name !== 'none';
-  const taskIdsWithoutLog = tasks.filter((task) => !hasLog(task)).map((task) => task.id);
+  const taskIdsWithoutLog = tasks
+    .filter((task) => !hasLog(task))
+    .flatMap((task) => taskIdOf.get(task.id) ?? []);
   if (taskIdsWithoutLog.length > 0)
     yield { subscriptionId, lines: [], done: false, unkeptTaskIds: taskIdsWithoutLog };
   const sources = tasks
     .filter(hasLog)
     .map(({ id, serviceId }) =>
-      linesOf(reading, { taskId: id, serviceId, nodeId }, dependencies.logPath(id)),
+      linesOf(reading, { taskId: taskIdOf.get(id) ?? id, serviceId, nodeId }, dependencies.logPath(id)),
     );
-  const missing = taskIds.filter((taskId) => !tasks.some(({ id }) => id === taskId));
+  const missing = [...taskIdOf.keys()].filter((taskId) => !tasks.some(({ id }) => id === taskId));
   for (const log of missing.length === 0 ? [] : await dependencies.keptLogs.list())
     if (missing.includes(log.taskId)) sources.push(keptLines(reading, [log]));
   if (kept !== undefined) sources.push(...(await keptSources(reading, kept)));

@@ -189,7 +189,8 @@ async function forget(context: WorkerContext, record: TaskRecord): Promise<void>
   record.releaseImage();
   await context.volumes.releaseAndPrune(id);
   const logFolder = taskLogFolder(context.folder, id);
-  if (!isSidecar(record.task)) await context.keepLog?.(record.task, record.status, logFolder);
+  const { task, status } = record.sidecar?.main ?? record;
+  if (!isSidecar(task)) await context.keepLog?.(task, status, logFolder, record.sidecar?.name);
   await rm(logFolder, { recursive: true, force: true });
   await context.files.remove(id);
   context.records.delete(id);

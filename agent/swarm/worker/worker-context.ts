@@ -34,7 +34,7 @@ export interface WorkerDependencies {
   /** The folder of `tasks/` and `logs/`. */
   readonly folder: string;
   /** May move the folder of a task's log away before it is removed. Must not reject. */
-  readonly keepLog?: (task: Task, status: TaskStatus, logFolder: string) => Promise<void>;
+  readonly keepLog?: (task: Task, status: TaskStatus, logFolder: string, sidecar?: string) => Promise<void>;
   readonly clock: Clock;
   readonly log: Log;
   readonly report: (taskId: string, status: TaskStatus) => void;

@@ -11,6 +11,7 @@ import { addLogOptions, addUnsupportedOptions, type LogFlags, logOptions } from 
 export interface ServiceLogFlags extends LogFlags {
   readonly raw?: boolean;
   readonly grep?: string;
+  readonly sidecar?: string;
   readonly trunc: boolean;
   readonly resolve: boolean;
   readonly taskIds: boolean;
@@ -65,9 +66,13 @@ export async function printTaskLogs(
   flags: ServiceLogFlags,
 ): Promise<void> {
   const { terminal } = context;
-  const { grep } = flags;
-  const options = { ...logOptions(flags, terminal.nowMs()), ...(grep === undefined ? {} : { grep }) };
-  let isAsAsked = grep === undefined;
+  const { grep, sidecar } = flags;
+  const options = {
+    ...logOptions(flags, terminal.nowMs()),
+    ...(grep === undefined ? {} : { grep }),
+    ...(sidecar === undefined ? {} : { sidecar }),
+  };
+  let isAsAsked = grep === undefined && sidecar === undefined;
   const prefixOf = createPrefixer(context, flags);
   let width = 0;
   await untilInterrupted(terminal, async (signal) => {
@@ -84,8 +89,12 @@ export async function printTaskLogs(
       }
     }
     if (isAsAsked || signal.aborted) return;
-    throw new SkepError('UNIMPLEMENTED', 'cannot search the logs: a manager runs an earlier release', {
-      help: 'upgrade the managers, or pipe the output to grep',
+    const [asked, other] =
+      sidecar === undefined
+        ? ['search the logs', 'pipe the output to grep']
+        : ['read the logs of sidecars', `use skep logs SERVICE.NUMBER.${sidecar}`];
+    throw new SkepError('UNIMPLEMENTED', `cannot ${asked}: a manager runs an earlier release`, {
+      help: `upgrade the managers, or ${other}`,
     });
   });
 }
@@ -97,6 +106,7 @@ export function addTaskLogOptions(command: SkepCommand): SkepCommand {
   });
   return command
     .option('--grep <pattern>', 'Show only lines that match a regular expression')
+    .option('--sidecar <name>', 'Show the logs of this sidecar instead of the main containers')
     .option('--raw', 'Do not neatly format logs')
     .option('--no-trunc', 'Do not truncate output')
     .option('--no-resolve', 'Do not map IDs to names in output')

@@ -75,6 +75,12 @@ describe('the broker of logs', () => {
     assert.deepEqual(seen, ['searches', old, AWAY]);
   });
 
+  it('does not let such a node send the main container in place of a sidecar', async () => {
+    const { asked, seen } = await read({ sidecar: 'proxy' });
+    assert.deepEqual([[...asked.keys()], asked.get('new')?.options.sidecar], [['new'], 'proxy']);
+    assert.match(seen.join(), /^searches,.*node old runs an earlier release, which cannot read sidecars/);
+  });
+
   it('says why a node could not read its logs', async () => {
     const { broker, asked, seen, ended } = await read({ grep: 'boom' });
     const requests = async function* () {

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { isTerminal, type Task, type TaskStatus } from '../../../../lib/domain/objects.ts';
 import { describeError } from '../../../../lib/errors.ts';
 import type { Clock, Log } from '../../../../lib/seams.ts';
+import { sidecarId } from '../../../../lib/services/sidecar-task.ts';
 import { MINUTE_MS } from '../../../../lib/text/units.ts';
 import { runPeriodically } from '../../../../lib/time/timing.ts';
 import { nullIfMissing, pathExists } from '../../../../platform/files.ts';
@@ -25,8 +26,11 @@ export interface KeptLogsOptions extends KeepSettings {
 
 /** The logs of tasks that the managers have forgotten: a folder for each, on the disk of the node. */
 export interface KeptLogs {
-  /** Moves the folder of a task's log here. Never rejects: a log that cannot be kept must not hold up its task. */
-  keep(task: Task, status: TaskStatus, logFolder: string): Promise<void>;
+  /**
+   * Moves the folder of the log of a task, or of its sidecar with that name, here. Never rejects: a log that cannot be
+   * kept must not hold up its task.
+   */
+  keep(task: Task, status: TaskStatus, logFolder: string, sidecar?: string): Promise<void>;
   list(): Promise<readonly KeptLog[]>;
   pathOf(taskId: string): string;
   /** Returns the removed logs. */
@@ -69,11 +73,28 @@ async function adopt(state: State, taskId: string): Promise<void> {
   state.logs.set(taskId, { ...task, bytes });
 }
 
-async function moveIn(state: State, task: Task, status: TaskStatus, logFolder: string): Promise<void> {
+async function moveIn(
+  state: State,
+  task: Task,
+  status: TaskStatus,
+  logFolder: string,
+  name?: string,
+): Promise<void> {
   if (state.maxBytes === 0 || state.maxAgeMs === 0 || !(await pathExists(logFolder))) return;
-  const { id: taskId, serviceId, serviceName, slot, specVersion } = task;
+  const { id, serviceId, serviceName, slot, specVersion } = task;
+  const taskId = name === undefined ? id : sidecarId(id, name);
+  const sidecar = name === undefined ? {} : { sidecar: { name, mainTaskId: id } };
   const endedAtMs = Math.min(state.clock.nowMs(), isTerminal(status.state) ? status.timestampMs : Infinity);
-  const ended = { taskId, serviceId, serviceName, slot, specVersion, state: status.state, endedAtMs };
+  const ended = {
+    taskId,
+    ...sidecar,
+    serviceId,
+    serviceName,
+    slot,
+    specVersion,
+    state: status.state,
+    endedAtMs,
+  };
   const kept = { ...ended, isFirstFailure: isFirstFailure(ended, [...state.logs.values()]) };
   await writeFile(join(logFolder, TASK_FILE), JSON.stringify(kept), { mode: 0o600 });
   await mkdir(state.folder, { recursive: true, mode: 0o700 });
@@ -98,8 +119,8 @@ export function openKeptLogs(options: KeptLogsOptions): KeptLogs {
   }).catch(warn);
   const stop = runPeriodically(options.clock, SWEEP_PERIOD_MS, () => inTurn(() => sweep(state)).catch(warn));
   return {
-    keep: (task, status, logFolder) =>
-      inTurn(() => moveIn(state, task, status, logFolder).finally(() => sweep(state))).catch(warn),
+    keep: (task, status, logFolder, sidecar) =>
+      inTurn(() => moveIn(state, task, status, logFolder, sidecar).finally(() => sweep(state))).catch(warn),
     list: () => inTurn(async () => [...state.logs.values()]),
     pathOf: (taskId) => logPathIn(join(state.folder, taskId), taskId),
     remove: (isUnwanted) =>

@@ -21,7 +21,10 @@ export interface KeepSettings {
 
 /** What a node stores next to the log of a task that the managers have forgotten. */
 export interface KeptTask {
+  /** For a sidecar, its own ID. */
   readonly taskId: string;
+  /** Absent = the log of a main container. The state and the time are those of the task in both cases. */
+  readonly sidecar?: { readonly name: string; readonly mainTaskId: string };
   readonly serviceId: string;
   readonly serviceName: string;
   readonly slot: number;
@@ -46,8 +49,9 @@ export function maxBytesOfLog({ maxBytes }: KeepSettings): number {
 }
 
 export function isFirstFailure(task: Omit<KeptTask, 'isFirstFailure'>, others: readonly KeptTask[]): boolean {
-  const precedes = ({ serviceId, specVersion, state, endedAtMs }: KeptTask) =>
+  const precedes = ({ serviceId, sidecar, specVersion, state, endedAtMs }: KeptTask) =>
     serviceId === task.serviceId &&
+    sidecar?.name === task.sidecar?.name &&
     specVersion === task.specVersion &&
     state === 'FAILED' &&
     endedAtMs < task.endedAtMs &&
@@ -69,7 +73,7 @@ interface Share {
   bytes: number;
 }
 
-/** Returns the logs to remove. Above a limit of the node, the service that has the most gives way. */
+/** Returns the logs to remove. Above a limit of the node, the service or sidecar that has the most gives way. */
 export function logsToRemove(
   logs: readonly KeptLog[],
   { maxAgeMs, maxBytes }: KeepSettings,
@@ -78,7 +82,9 @@ export function logsToRemove(
   const isExpired = ({ endedAtMs }: KeptLog) => nowMs - endedAtMs >= maxAgeMs;
   const removed = logs.filter(isExpired);
   const recent = logs.filter((log) => !isExpired(log));
-  const shares = [...groupBy(recent, ({ serviceId }) => serviceId).values()].map((ofService): Share => {
+  const shares = [
+    ...groupBy(recent, ({ serviceId, sidecar }) => `${serviceId}/${sidecar?.name ?? ''}`).values(),
+  ].map((ofService): Share => {
     const ordered = inOrderOfRemoval(ofService);
     removed.push(...ordered.splice(0, Math.max(0, ordered.length - MAX_LOGS_OF_SERVICE)));
     return { logs: ordered, bytes: totalBytes(ordered) };
