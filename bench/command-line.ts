@@ -2,14 +2,14 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { projectRoot } from '../platform/project.ts';
+import { measuredProgram } from './measured-programs.ts';
 import { inOwnNetwork } from './own-network.ts';
 import { startSkepDaemon } from './skep-daemon.ts';
 import { median, summarize } from './statistics.ts';
 
 const ROUNDS = 51;
 const SERVICES = ['one', 'two', 'three'];
-const SKEP = join(projectRoot(), 'bin/skep');
+const SKEP = measuredProgram('bin/skep');
 const run = promisify(execFile);
 
 /** Measures the processor time of a command, which does not depend on the load of the machine. */

@@ -1,4 +1,7 @@
-// `npm run bench -- NAME...`: all benchmarks without a name. README.md lists them.
+// `npm run bench -- NAME... [--against COMMIT [--runs N]]`: all benchmarks without a name. README.md lists them.
+import { parseArgs } from 'node:util';
+import { describeError, SkepError } from '../lib/errors.ts';
+import { buildCommit, compareBuilds, type Subject } from './against.ts';
 import { benchCommandLine } from './command-line.ts';
 import { benchControlPlane } from './control-plane.ts';
 import { benchConverge } from './converge.ts';
@@ -18,39 +21,70 @@ import { benchRebuild } from './rebuild.ts';
 import { benchSpread } from './spread.ts';
 import { benchStack } from './stack.ts';
 import { benchStart } from './start.ts';
-import { benchSwarm } from './swarm.ts';
+import { benchSecret, benchSwarm, benchUpdate } from './swarm.ts';
 import { benchVolumeCopy } from './volume-copy.ts';
 
-const BENCHMARKS: Readonly<Record<string, () => Promise<void>>> = {
-  start: benchStart,
-  memory: benchMemory,
-  raft: benchRaft,
-  failover: benchFailover,
-  pull: benchPull,
-  spread: benchSpread,
-  mesh: benchMesh,
-  ingress: benchIngress,
-  overlay: benchOverlay,
-  encryption: benchEncryption,
-  swarm: benchSwarm,
-  converge: benchConverge,
-  deploy: benchDeploy,
-  rebuild: benchRebuild,
-  'control-plane': benchControlPlane,
-  'command-line': benchCommandLine,
-  stack: benchStack,
-  'docker-api': benchDockerApi,
-  metrics: benchMetrics,
-  'volume-copy': benchVolumeCopy,
+interface Benchmark {
+  run(): Promise<void>;
+  readonly subject: Subject;
+}
+
+const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
+  start: { run: benchStart, subject: 'modules' },
+  memory: { run: benchMemory, subject: 'programs' },
+  raft: { run: benchRaft, subject: 'modules' },
+  failover: { run: benchFailover, subject: 'modules' },
+  pull: { run: benchPull, subject: 'programs' },
+  spread: { run: benchSpread, subject: 'modules' },
+  mesh: { run: benchMesh, subject: 'modules' },
+  ingress: { run: benchIngress, subject: 'modules' },
+  overlay: { run: benchOverlay, subject: 'modules' },
+  encryption: { run: benchEncryption, subject: 'modules' },
+  swarm: { run: benchSwarm, subject: 'programs' },
+  update: { run: benchUpdate, subject: 'programs' },
+  secret: { run: benchSecret, subject: 'programs' },
+  converge: { run: benchConverge, subject: 'modules' },
+  deploy: { run: benchDeploy, subject: 'programs' },
+  rebuild: { run: benchRebuild, subject: 'programs' },
+  'control-plane': { run: benchControlPlane, subject: 'modules' },
+  'command-line': { run: benchCommandLine, subject: 'programs' },
+  stack: { run: benchStack, subject: 'modules' },
+  'docker-api': { run: benchDockerApi, subject: 'programs' },
+  metrics: { run: benchMetrics, subject: 'programs' },
+  'volume-copy': { run: benchVolumeCopy, subject: 'modules' },
 };
 
-findUnpackedDocker();
-const names = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(BENCHMARKS);
-for (const name of names) {
-  const benchmark = BENCHMARKS[name];
-  if (benchmark === undefined) {
-    console.error(`there is no benchmark "${name}"; known are ${Object.keys(BENCHMARKS).join(', ')}`);
-    process.exit(2);
+function benchmarkOf(name: string): Benchmark {
+  const benchmark = Object.hasOwn(BENCHMARKS, name) ? BENCHMARKS[name] : undefined;
+  if (benchmark !== undefined) return benchmark;
+  const known = Object.keys(BENCHMARKS).join(', ');
+  throw new SkepError('NOT_FOUND', `there is no benchmark "${name}"; known are ${known}`);
+}
+
+async function readArguments() {
+  const { values, positionals } = parseArgs({
+    options: { against: { type: 'string' }, runs: { type: 'string' } },
+    allowPositionals: true,
+  });
+  const runs = Number(values.runs ?? 3);
+  if (!Number.isInteger(runs) || runs < 1 || (values.runs !== undefined && values.against === undefined)) {
+    throw new SkepError('INVALID_ARGUMENT', '--runs needs --against, and a whole number from 1 on');
   }
-  await benchmark();
+  const names = positionals.length > 0 ? positionals : Object.keys(BENCHMARKS);
+  const chosen = names.map((name) => ({ name, ...benchmarkOf(name) }));
+  return {
+    chosen,
+    runs,
+    other: values.against === undefined ? undefined : await buildCommit(values.against),
+  };
+}
+
+const { chosen, runs, other } = await readArguments().catch((thrown: unknown) => {
+  console.error(describeError(thrown));
+  process.exit(2);
+});
+findUnpackedDocker();
+for (const { name, run, subject } of chosen) {
+  if (other === undefined) await run();
+  else compareBuilds(name, subject, other, runs);
 }

@@ -1,6 +1,7 @@
 import { connectControl } from '../playground/form.ts';
-import { down, execInHost, up } from '../playground/playground.ts';
+import { down, execInHost } from '../playground/playground.ts';
 import { withFolder } from '../test/harness/folder.ts';
+import { measuredProgram, startMeasuredSwarm } from './measured-programs.ts';
 
 /** The name of the playground for benchmarks. */
 export const BENCH_PLAYGROUND = 'bench';
@@ -17,7 +18,7 @@ export function withBenchCluster(
   return withFolder(async (folder) => {
     await down(BENCH_PLAYGROUND);
     try {
-      await up({ name: BENCH_PLAYGROUND, managers, workers });
+      await startMeasuredSwarm(BENCH_PLAYGROUND, managers, workers);
       await work(folder);
     } finally {
       await down(BENCH_PLAYGROUND);
@@ -27,7 +28,7 @@ export function withBenchCluster(
 
 /** Runs a `skep` command on a test host. */
 export async function skepIn(host: string, argv: readonly string[]): Promise<void> {
-  const result = await execInHost(BENCH_PLAYGROUND, host, ['skep', ...argv]);
+  const result = await execInHost(BENCH_PLAYGROUND, host, [measuredProgram('bin/skep'), ...argv]);
   if (result.exitCode !== 0) throw new Error(`skep ${argv.join(' ')}: ${result.stderr}`);
 }
 

@@ -6,9 +6,9 @@ import { promisify } from 'node:util';
 import { credentials } from '@grpc/grpc-js';
 import { cgroupFolders, readCgroupLayout } from '../agent/containers/executor/core/cgroup-plan.ts';
 import { createExecutor } from '../agent/containers/executor/executor-factory.ts';
-import { projectRoot } from '../platform/project.ts';
 import { connect } from '../proto/rpc.ts';
 import { localMethods } from '../proto/services.ts';
+import { measuredProgram } from './measured-programs.ts';
 import {
   dropRunFolder,
   endChild,
@@ -39,7 +39,7 @@ export async function startSkepDaemon(folder: string, isSeparate: boolean): Prom
   makeRunFolder(runRoot);
   const cgroupParent = `/skep-bench-${process.pid}`;
   const logPath = join(folder, 'skepd.log');
-  const program = join(projectRoot(), 'bin', 'skepd');
+  const program = measuredProgram('bin/skepd');
   const options = [
     '--data-root',
     join(folder, 'data'),
@@ -60,7 +60,7 @@ export async function startSkepDaemon(folder: string, isSeparate: boolean): Prom
     await endChild(child);
     const executor = await createExecutor({
       keeperSocketPath: join(runRoot, 'keeper.sock'),
-      keeperBinaryPath: join(projectRoot(), 'build', 'skep-keeper'),
+      keeperBinaryPath: measuredProgram('build/skep-keeper'),
       stateFolder: join(runRoot, 'containers'),
       cgroupParent,
       log: () => undefined,
@@ -78,7 +78,7 @@ export async function startSkepDaemon(folder: string, isSeparate: boolean): Prom
       runRoot,
       address,
       skep: async (...argv) =>
-        (await run(join(projectRoot(), 'bin', 'skep'), [...argv], { env: environment })).stdout,
+        (await run(measuredProgram('bin/skep'), [...argv], { env: environment })).stdout,
       close,
     };
   } catch (thrown) {

@@ -9,7 +9,7 @@ import { DOCKER_HELP, isInstalled } from './peer-programs.ts';
 import { BENCH_PLAYGROUND } from './playground-hosts.ts';
 import { DOCKER_PLAYGROUND, startDockerPeer } from './swarm/docker-peer.ts';
 import type { Peer } from './swarm/peer.ts';
-import { compareServiceChanges } from './swarm/service-changes.ts';
+import { compareServiceChanges, SCALING, UPDATES } from './swarm/service-changes.ts';
 import { startSkepPeer } from './swarm/skep-peer.ts';
 import { compareWithSecret } from './swarm/with-secret.ts';
 
@@ -18,18 +18,15 @@ const ROUNDS = Number(process.env.SKEP_BENCH_ROUNDS ?? 5);
 async function withPeers(
   workers: number,
   archives: readonly [string, string],
-  work: (skep: Peer, docker: Peer) => Promise<void>,
+  work: (peers: readonly Peer[]) => Promise<void>,
 ): Promise<void> {
-  const skep = await startSkepPeer(workers, archives);
+  const peers = [await startSkepPeer(workers, archives)];
   try {
-    const docker = await startDockerPeer(workers, archives);
-    try {
-      await work(skep, docker);
-    } finally {
-      await docker.close();
-    }
+    if (isInstalled('dockerd')) peers.push(await startDockerPeer(workers, archives));
+    else console.error(DOCKER_HELP);
+    await work(peers);
   } finally {
-    await skep.close();
+    for (const peer of peers) await peer.close();
   }
 }
 
@@ -57,17 +54,28 @@ async function withCleanup(folder: string, work: () => Promise<void>): Promise<v
   }
 }
 
-export async function benchSwarm(): Promise<void> {
-  if (!isInstalled('dockerd')) return console.log(DOCKER_HELP);
+async function compare(
+  workers: number,
+  work: (peers: readonly Peer[], folder: string) => Promise<void>,
+): Promise<void> {
   await withFolder(async (folder) => {
     const archives = [join(folder, 'one.tar'), join(folder, 'two.tar')] as const;
     const script = join(projectRoot(), 'cluster-examples', 'hello-web', 'build-rootfs.sh');
     for (const [index, archive] of archives.entries()) {
       await requireCommand(['sh', script, archive, String(index + 1)]);
     }
-    await withCleanup(folder, async () => {
-      await withPeers(2, archives, (skep, docker) => compareServiceChanges(skep, docker, ROUNDS));
-      await withPeers(4, archives, (skep, docker) => compareWithSecret(skep, docker, ROUNDS, folder));
-    });
+    await withCleanup(folder, () => withPeers(workers, archives, (peers) => work(peers, folder)));
   });
+}
+
+export function benchSwarm(): Promise<void> {
+  return compare(2, (peers) => compareServiceChanges(peers, SCALING, ROUNDS));
+}
+
+export function benchUpdate(): Promise<void> {
+  return compare(2, (peers) => compareServiceChanges(peers, UPDATES, ROUNDS));
+}
+
+export function benchSecret(): Promise<void> {
+  return compare(4, (peers, folder) => compareWithSecret(peers, ROUNDS, folder));
 }

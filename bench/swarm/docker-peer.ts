@@ -16,6 +16,7 @@ interface DockerNode {
 }
 interface DockerService {
   readonly ServiceStatus: { readonly RunningTasks: number };
+  readonly UpdateStatus?: { readonly State: string; readonly CompletedAt: string };
 }
 
 /** Starts Docker Engines in swarm mode on test hosts, and imports these root file systems as images. */
@@ -56,6 +57,12 @@ export async function startDockerPeer(workers: number, archives: readonly [strin
         return tasks
           .filter(({ Status }) => Status.State === 'running')
           .map(({ NodeID, Spec }) => ({ host: hostOf.get(NodeID) ?? '', image: Spec.ContainerSpec.Image }));
+      },
+      updatedAtMs: async (service) => {
+        const { UpdateStatus: status } = JSON.parse(
+          await call('GET', `/services/${service}`),
+        ) as DockerService;
+        return status?.State === 'completed' ? Date.parse(status.CompletedAt) : undefined;
       },
       readyHosts: async () =>
         (await list<DockerNode>('/nodes?', {})).filter(({ Status }) => Status.State === 'ready').length,

@@ -1,4 +1,4 @@
-import { summarize, timed } from '../statistics.ts';
+import { summarize } from '../statistics.ts';
 import { type Peer, processorSeconds } from './peer.ts';
 
 /** Durations of several rounds in seconds, and the processor time of all hosts of the peer. */
@@ -9,10 +9,11 @@ export interface Durations {
 
 export const noDurations = (): Durations => ({ clock: [], processors: [] });
 
-/** Measures `work`, and adds the result to `durations`. */
-export async function measure(peer: Peer, durations: Durations, work: () => Promise<void>): Promise<void> {
+/** Measures `work`, which returns the time of its end, and adds the result to `durations`. */
+export async function measure(peer: Peer, durations: Durations, work: () => Promise<number>): Promise<void> {
   const before = await processorSeconds(peer.playground);
-  durations.clock.push((await timed(work)) / 1_000);
+  const startedAtMs = Date.now();
+  durations.clock.push(((await work()) - startedAtMs) / 1_000);
   durations.processors.push((await processorSeconds(peer.playground)) - before);
 }
 

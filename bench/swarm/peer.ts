@@ -6,7 +6,7 @@ import { CGROUP_ROOT, hostPaths } from '../../playground/core/names.ts';
 
 /** More frequent requests would affect the result on two cores. */
 const POLL_MS = 20;
-const TIMEOUT_MS = 600_000;
+export const TIMEOUT_MS = 600_000;
 
 export interface RunningTask {
   readonly host: string;
@@ -26,18 +26,25 @@ export interface Peer {
   running(service: string): Promise<number>;
   /** Lists the running tasks of a service, except those that are being stopped. */
   tasks(service: string): Promise<readonly RunningTask[]>;
+  /** Returns when the last update of a service completed; undefined during an update. */
+  updatedAtMs(service: string): Promise<number | undefined>;
   readyHosts(): Promise<number>;
   close(): Promise<void>;
 }
 
 /** Calls `count` until it returns at least `wanted`. */
-export async function untilCount(what: string, wanted: number, count: () => Promise<number>): Promise<void> {
+export async function untilCount(
+  what: string,
+  wanted: number,
+  count: () => Promise<number>,
+  pollMs = POLL_MS,
+): Promise<void> {
   const deadlineMs = Date.now() + TIMEOUT_MS;
   for (;;) {
     const found = await count();
     if (found >= wanted) return;
     if (Date.now() > deadlineMs) throw new Error(`${what}: ${found} of ${wanted}`);
-    await sleep(POLL_MS);
+    await sleep(pollMs);
   }
 }
 

@@ -1,9 +1,8 @@
-import { join } from 'node:path';
-import { projectRoot } from '../../platform/project.ts';
 import { requireCommand } from '../../playground/command.ts';
 import { hostPaths } from '../../playground/core/names.ts';
 import { connectControl } from '../../playground/form.ts';
-import { down, up } from '../../playground/playground.ts';
+import { down } from '../../playground/playground.ts';
+import { measuredProgram, startMeasuredSwarm } from '../measured-programs.ts';
 import { BENCH_PLAYGROUND as PLAYGROUND } from '../playground-hosts.ts';
 import type { Peer } from './peer.ts';
 
@@ -11,11 +10,11 @@ import type { Peer } from './peer.ts';
 export async function startSkepPeer(workers: number, archives: readonly [string, string]): Promise<Peer> {
   const run = (host: string, ...words: readonly string[]) => {
     const environment = { ...process.env, SKEP_HOST: `unix://${hostPaths(PLAYGROUND, host).socket}` };
-    return requireCommand([join(projectRoot(), 'bin', 'skep'), ...words], { environment });
+    return requireCommand([measuredProgram('bin/skep'), ...words], { environment });
   };
   await down(PLAYGROUND);
   try {
-    const { hosts: states } = await up({ name: PLAYGROUND, managers: 1, workers });
+    const { hosts: states } = await startMeasuredSwarm(PLAYGROUND, 1, workers);
     const hosts = states.filter(({ role }) => role !== 'client').map(({ host }) => host);
     const images = ['bench:1', 'bench:2'] as const;
     for (const host of hosts) {
@@ -46,6 +45,7 @@ export async function startSkepPeer(workers: number, archives: readonly [string,
           .filter(({ status }) => status.state === 'RUNNING')
           .map(({ nodeId, spec }) => ({ host: hostOf.get(nodeId) ?? '', image: spec.container.image }));
       },
+      updatedAtMs: async (reference) => (await call.getService({ reference })).updateStatus?.completedAtMs,
       readyHosts: async () =>
         (await call.listNodes({})).nodes.filter(({ status }) => status.state === 'ready').length,
       close: () => down(PLAYGROUND),

@@ -13,12 +13,13 @@ const SECRET_BYTES = 500_000;
 const PAIRS_PER_ROUND = { skep: 4, docker: 1 } as const;
 const GOAL_MS = 50;
 
-async function startAll(peer: Peer, options: readonly string[]): Promise<void> {
+async function startAll(peer: Peer, options: readonly string[]): Promise<number> {
   await peer.run(
     ...['service', 'create', '--detach', '--no-resolve-image', '--name', SERVICE, ...options],
     ...['--replicas', String(REPLICAS), '--stop-grace-period', '1s', peer.images[0], 'sleep', '100000'],
   );
   await untilCount('running tasks', REPLICAS, () => peer.running(SERVICE));
+  return Date.now();
 }
 
 /** Measures a service without and with the secret, in alternating order. */
@@ -37,12 +38,10 @@ async function measurePair(peer: Peer, without: Durations, withSecret: Durations
 
 /** Prints the additional time to start a service with a large secret. */
 export async function compareWithSecret(
-  skep: Peer,
-  docker: Peer,
+  peers: readonly Peer[],
   rounds: number,
   folder: string,
 ): Promise<void> {
-  const peers = [skep, docker];
   const file = `${folder}/secret`;
   await writeFile(file, randomBytes(SECRET_BYTES));
   for (const peer of peers) await peer.run('secret', 'create', SECRET, file);
@@ -59,7 +58,7 @@ export async function compareWithSecret(
     }
   }
   console.log(
-    `${REPLICAS} tasks start on ${skep.hosts.length} hosts, with and without a secret of 500 KB, seconds`,
+    `${REPLICAS} tasks start on ${peers[0]?.hosts.length} hosts, with and without a secret of 500 KB, seconds`,
   );
   for (const { name } of peers) {
     const { without, withSecret } = durations[name];

@@ -10,6 +10,10 @@ export const FIRST_RELEASE = 'f74e792';
 export const SECOND_RELEASE = 'fee407b8';
 export const THIRD_RELEASE = '7c07d153';
 const BUILD_TIMEOUT_MS = 600_000;
+/** The folders of the native programs differ between releases. */
+const BUILD_SCRIPT = `cd "$1"
+for file in $(git ls-files 'agent/*/Makefile'); do make -s -C "$(dirname "$file")"; done
+sh scripts/build.sh`;
 
 /** A build of Skep in the folder that contains `bin/`. */
 export interface Release {
@@ -30,7 +34,7 @@ function cacheFolder(): string {
   return join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'skep', 'releases');
 }
 
-/** Builds a released commit, unless it is already in the user's cache folder. */
+/** Builds a commit, unless it is already in the user's cache folder. */
 export async function buildRelease(commit: string): Promise<Release> {
   const root = join(cacheFolder(), commit);
   const modules = join(root, 'node_modules');
@@ -41,9 +45,7 @@ export async function buildRelease(commit: string): Promise<Release> {
       await requireCommand(['git', 'clone', '--quiet', '--no-checkout', projectRoot(), aside]);
       await requireCommand(['git', '-C', aside, 'checkout', '--quiet', commit]);
       await symlink(join(projectRoot(), 'node_modules'), join(aside, 'node_modules'));
-      const build =
-        'cd "$1" && make -s -C agent/keeper && make -s -C agent/image/unpack && sh scripts/build.sh';
-      await requireCommand(['sh', '-c', build, 'sh', aside], { timeoutMs: BUILD_TIMEOUT_MS });
+      await requireCommand(['sh', '-ec', BUILD_SCRIPT, 'sh', aside], { timeoutMs: BUILD_TIMEOUT_MS });
       // Another process may have created the same build.
       await rename(aside, root).catch(() => undefined);
     } finally {
