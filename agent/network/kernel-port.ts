@@ -34,9 +34,13 @@ const BATCH_MESSAGES = 1_000;
 /** The number of refused changes that an error message describes. */
 const MAX_NAMED_FAILURES = 3;
 
+/** A kernel can load its module for IPv6 later, but never unloads it. */
+let hadIpv6 = false;
+
 /** Reports whether the kernel supports IPv6, which may be missing or disabled by `ipv6.disable=1`. */
 export async function kernelHasIpv6(): Promise<boolean> {
-  return pathExists('/proc/net/if_inet6');
+  hadIpv6 ||= await pathExists('/proc/net/if_inet6');
+  return hadIpv6;
 }
 
 /** Sends messages in batches. If the kernel refuses a message, rejects with INTERNAL and sends no further batch. */

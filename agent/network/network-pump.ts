@@ -4,6 +4,7 @@ import {
   type BalancerItem,
   type NetworkState,
 } from '../../lib/domain/assignment.ts';
+import type { TaskAttachment } from '../../lib/domain/objects.ts';
 import { describeError } from '../../lib/errors.ts';
 import {
   addValue,
@@ -294,8 +295,9 @@ async function applyDifference(options: PumpContext, known: Applied, inputs: Net
     ? options.narrow(known.networkState, inputs.networkState)
     : { before: known.networkState, after: inputs.networkState };
   const { mtu, ipv6, hasDataPathAddress } = known;
-  const planBefore = planNode(before, known.facts, mtu, ipv6, hasDataPathAddress);
-  const planAfter = planNode(after, inputs.facts, mtu, ipv6, hasDataPathAddress);
+  const tasks = onlyStateChanged ? narrowToTasks(before, after) : { before, after };
+  const planBefore = planNode(tasks.before, known.facts, mtu, ipv6, hasDataPathAddress);
+  const planAfter = planNode(tasks.after, inputs.facts, mtu, ipv6, hasDataPathAddress);
   const changes = reconcile(planAfter, stateOfPlan(planBefore, known.links));
   const plans = {
     before: planMesh(before, known.facts, known.localPorts),
@@ -304,7 +306,7 @@ async function applyDifference(options: PumpContext, known: Applied, inputs: Net
   const mesh = meshChange(plans.before, plans.after, await meshFamilies(options));
   await applyChangesInOrder(options, changes, mesh);
   await options.firewall.follow(inputs.networkState, inputs.facts);
-  const ended = endedAddresses(before, after);
+  const ended = endedAddresses(tasks.before, tasks.after);
   const closed = closedAddresses(known.localPorts, inputs.localPorts);
   options.cleanup.add({
     gone: new Set([...ended.gone, ...closed]),
@@ -389,6 +391,25 @@ export function createNetworkStateNarrower(): (
       sharesKeys(index, networkState, changed),
     );
     return shares ? change : { before: narrowBefore, after: narrowAfter };
+  };
+}
+
+/**
+ * Reduces two network states to the tasks that differ, and those that share an address with them. This is enough for
+ * routes and connections, but not for the mesh, which divides the traffic among all tasks of a service.
+ */
+export function narrowToTasks(before: NetworkState, after: NetworkState): NetworkStatePair {
+  if (!sameItems(before.peers, after.peers) || !sameItems(before.networks, after.networks))
+    return { before, after };
+  const { removed, added } = listDifference(before.backends, after.backends);
+  const changed = new Set([...removed, ...added]);
+  const addresses = new Set([...changed].flatMap((item) => [...keysOf(item)]));
+  const hasAddress = ({ address, address6 = address }: TaskAttachment) =>
+    addresses.has(address) || addresses.has(address6);
+  const matters = (item: BackendItem) => changed.has(item) || item.attachments.some(hasAddress);
+  return {
+    before: { ...before, backends: before.backends.filter(matters) },
+    after: { ...after, backends: after.backends.filter(matters) },
   };
 }
 

@@ -5,6 +5,7 @@ import type { KernelSettings } from '../host-settings.ts';
 import { deleteConnections, readConnections, type SendNetlink } from '../kernel-port.ts';
 import {
   endedConnections,
+  fewestScans,
   mergeTargets,
   NO_STALE_TARGETS,
   orphanConnections,
@@ -50,7 +51,7 @@ export function createConnectionCleanup(options: {
       pending = NO_STALE_TARGETS;
       orphansWanted = false;
       try {
-        await endConnections(options.send, targets, networkState);
+        await endConnections(options, targets, networkState);
         if (withOrphans) {
           await endOrphans(options.send, networkState);
           await warnWhenFull(options);
@@ -65,7 +66,7 @@ export function createConnectionCleanup(options: {
 }
 
 async function endConnections(
-  send: SendNetlink,
+  { send, settings }: { readonly send: SendNetlink; readonly settings: KernelSettings },
   added: StaleTargets,
   networkState: NetworkState,
 ): Promise<void> {
@@ -73,7 +74,9 @@ async function endConnections(
   const targets = stillStale(added, networkState);
   const filters = staleFilters(targets);
   if (filters.length === 0) return;
-  await deleteConnections(send, endedConnections(await readConnections(send, filters), targets));
+  const count = filters.length > 1 ? await settings.read(COUNT_SETTING) : null;
+  const found = await readConnections(send, count === null ? filters : fewestScans(filters, Number(count)));
+  await deleteConnections(send, endedConnections(found, targets));
 }
 
 /**

@@ -7,7 +7,7 @@ import { reconcile, stateOfPlan } from '../../../agent/network/core/reconcile.ts
 import { MESH_FAMILIES } from '../../../agent/network/mesh/core/mesh-family.ts';
 import { planMesh } from '../../../agent/network/mesh/core/mesh-plan.ts';
 import { elementDifference, renderDifference } from '../../../agent/network/mesh/core/mesh-ruleset.ts';
-import { createNetworkStateNarrower } from '../../../agent/network/network-pump.ts';
+import { createNetworkStateNarrower, narrowToTasks } from '../../../agent/network/network-pump.ts';
 import type { BackendItem, NetworkState } from '../../../lib/domain/assignment.ts';
 import { networkStateArbitrary } from './network-state-arbitrary.ts';
 
@@ -76,6 +76,20 @@ describe('reducing two network states to their differences', () => {
         assert.deepEqual(endedAddresses(narrow.before, narrow.after), endedAddresses(before, after));
       }),
     );
+  });
+
+  it('needs only the changed tasks for routes and connections', () => {
+    fc.assert(
+      fc.property(pairArbitrary, ({ before, after }) => {
+        const tasks = narrowToTasks(before, after);
+        assert.deepEqual(routeChanges(tasks.before, tasks.after), routeChanges(before, after));
+        assert.deepEqual(endedAddresses(tasks.before, tasks.after), endedAddresses(before, after));
+      }),
+    );
+    const heir = { ...BACKEND, id: 'task2' };
+    const other = { ...BACKEND, id: 'task3', attachments: [] };
+    const before = { peers: [], networks: [], balancers: [], backends: [BACKEND, heir, other] };
+    assert.deepEqual(narrowToTasks(before, { ...before, backends: [heir, other] }).after.backends, [heir]);
   });
 
   it('works for a sequence of pairs, also if some states between them are missing', () => {

@@ -16,6 +16,8 @@ export const UDP = 17;
 
 /** With more addresses than this, the whole table is read once instead of once per address. */
 const MAX_ADDRESS_FILTERS = 8;
+/** A scan for one filter takes as long as passing this many connections from the kernel to the daemon. */
+const CONNECTIONS_PER_SCAN = 250;
 /** With more UDP addresses and ports than this, all UDP flows are read at once. */
 const MAX_FLOW_FILTERS = 1;
 
@@ -123,16 +125,30 @@ export const UDP_FLOWS: readonly ConnectionFilter[] = MESH_FAMILIES.map((family)
   originalPort: null,
 }));
 
+const ANY_CONNECTION: ConnectionFilter = {
+  family: null,
+  replyAddress: null,
+  protocol: null,
+  originalPort: null,
+};
+
+/** Replaces several filters by one for all connections, if the kernel tracks so few that this is faster. */
+export function fewestScans(
+  filters: readonly ConnectionFilter[],
+  trackedConnections: number,
+): readonly ConnectionFilter[] {
+  return trackedConnections < (filters.length - 1) * CONNECTIONS_PER_SCAN ? [ANY_CONNECTION] : filters;
+}
+
 /** Returns filters for all connections that may have to end. `endedConnections` then selects among them. */
 export function staleFilters({ gone, unready, opened, closed }: StaleTargets): readonly ConnectionFilter[] {
-  const anyConnection = { family: null, replyAddress: null, protocol: null, originalPort: null };
-  if (gone.size > MAX_ADDRESS_FILTERS) return [anyConnection];
-  const filters = [...gone].map((replyAddress): ConnectionFilter => ({ ...anyConnection, replyAddress }));
+  if (gone.size > MAX_ADDRESS_FILTERS) return [ANY_CONNECTION];
+  const filters = [...gone].map((replyAddress): ConnectionFilter => ({ ...ANY_CONNECTION, replyAddress }));
   if (unready.size + opened.size + closed.size > MAX_FLOW_FILTERS) return [...filters, ...UDP_FLOWS];
   const ports = [...opened, ...[...closed].map((portAndAddress) => Number.parseInt(portAndAddress, 10))];
   return [
     ...filters,
-    ...[...unready].map((replyAddress) => ({ ...anyConnection, protocol: UDP, replyAddress })),
+    ...[...unready].map((replyAddress) => ({ ...ANY_CONNECTION, protocol: UDP, replyAddress })),
     ...ports.flatMap((originalPort) => UDP_FLOWS.map((flows) => ({ ...flows, originalPort }))),
   ];
 }

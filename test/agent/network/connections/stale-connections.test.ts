@@ -4,6 +4,7 @@ import type { TrackedConnection } from '../../../../agent/network/connections/co
 import {
   closedPorts,
   endedConnections,
+  fewestScans,
   NO_STALE_TARGETS,
   UDP,
 } from '../../../../agent/network/connections/core/stale-connections.ts';
@@ -72,5 +73,16 @@ describe('UDP connections through a published port', () => {
   it('continue while the port has the same target', () => {
     assert.deepEqual(endedWith({}), []);
     assert.deepEqual(endedWith({}, { publishedPort: 8054 }), []);
+  });
+});
+
+describe('the scans of the tracked connections', () => {
+  const any = { family: null, replyAddress: null, protocol: null, originalPort: null };
+  const filters = ['10.0.0.2', '10.0.0.3', '10.0.0.4'].map((replyAddress) => ({ ...any, replyAddress }));
+
+  it('are one for all connections if the kernel has few, and one for each filter if it has many', () => {
+    assert.deepEqual(fewestScans(filters, 20), [any]);
+    assert.deepEqual(fewestScans(filters, 50_000), filters);
+    assert.deepEqual(fewestScans(filters.slice(0, 1), 0), filters.slice(0, 1));
   });
 });
