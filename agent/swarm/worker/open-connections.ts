@@ -1,23 +1,40 @@
 import { readFile } from 'node:fs/promises';
 import { nullIfMissing } from '../../../platform/files.ts';
+import type { ConnectionsCheck } from './core/drain-step.ts';
 
-async function readTable(pid: number, name: string): Promise<string> {
-  const text = readFile(`/proc/${pid}/net/${name}`, 'utf8');
-  // The kernel may lack IPv6 or SCTP.
-  return name === 'tcp' ? text : ((await nullIfMissing(text)) ?? '');
+/** The kernel may lack IPv6 or SCTP. */
+async function readOptional(pid: number, name: string): Promise<string> {
+  return (await nullIfMissing(readFile(`/proc/${pid}/net/${name}`, 'utf8'))) ?? '';
+}
+
+/**
+ * Reads the numbers of sockets by protocol, and the tables of TCP. The kernel walks through the sockets of all
+ * containers for a table, which takes milliseconds, so an empty one is not read.
+ */
+async function readTcp(pid: number) {
+  const parts = await Promise.all([
+    readFile(`/proc/${pid}/net/sockstat`, 'utf8'),
+    readOptional(pid, 'sockstat6'),
+  ]);
+  const counts = parts.join('');
+  const [tcp, tcp6] = await Promise.all([
+    /^TCP: inuse 0\b/m.test(counts) ? '' : readFile(`/proc/${pid}/net/tcp`, 'utf8'),
+    /^TCP6: inuse 0\b/m.test(counts) ? '' : readOptional(pid, 'tcp6'),
+  ]);
+  return { counts, tcp, tcp6 };
 }
 
 /** If the sockets cannot be read, reports a connected client, so that the task gets its full drain time. */
-export async function readOpenSockets(
-  pid: number,
-): Promise<{ readonly isConnected: boolean; readonly isWaiting: boolean }> {
+export async function readOpenSockets(pid: number): Promise<Omit<ConnectionsCheck, 'atMs'>> {
   try {
-    const [tcp, tcp6, sctp] = await Promise.all([
-      readTable(pid, 'tcp'),
-      readTable(pid, 'tcp6'),
-      readTable(pid, 'sctp/assocs'),
+    const [tables, sctp, sctpEndpoints] = await Promise.all([
+      readTcp(pid),
+      readOptional(pid, 'sctp/assocs'),
+      readOptional(pid, 'sctp/eps'),
     ]);
-    return { isConnected: hasIncoming({ tcp, tcp6, sctp }), isWaiting: hasUnaccepted({ tcp, tcp6 }) };
+    const isConnected = hasIncoming({ ...tables, sctp });
+    const servesNobody = !isConnected && !hasServerSocket({ ...tables, sctpEndpoints });
+    return { isConnected, isWaiting: hasUnaccepted(tables), servesNobody };
   } catch {
     return { isConnected: true, isWaiting: false };
   }
@@ -25,8 +42,12 @@ export async function readOpenSockets(
 
 /** Returns the TCP ports on which a program accepts connections from other hosts; none when this is unknown. */
 export async function readListeningPorts(pid: number): Promise<ReadonlySet<number>> {
-  const tables = await Promise.all([readTable(pid, 'tcp'), readTable(pid, 'tcp6')]).catch(() => []);
-  return listeningPorts(tables);
+  return listeningPorts(
+    await readTcp(pid).then(
+      ({ tcp, tcp6 }) => [tcp, tcp6],
+      () => [],
+    ),
+  );
 }
 
 // States of sockets from linux/net/tcp_states.h, as /proc/net/tcp prints them.
@@ -35,6 +56,8 @@ const LISTEN = '0A';
 const OPEN: ReadonlySet<string> = new Set(['01', '03', '04', '08', '0C']);
 /** SYN_RECV and NEW_SYN_RECV: the handshake is not finished, or the queue is full. */
 const HALF_OPEN: ReadonlySet<string> = new Set(['03', '0C']);
+/** The lowest port that the kernel chooses for an outgoing connection by default (ip(7), ip_local_port_range). */
+const FIRST_OUTGOING_PORT = 32_768;
 const STATE_COLUMN = 3;
 const QUEUES_COLUMN = 4;
 /** 127.0.0.0/8 and ::1 in the kernel's byte order on little-endian machines. */
@@ -85,6 +108,20 @@ export function hasIncoming(tables: {
   readonly sctp: string;
 }): boolean {
   return hasConnectionIn(OPEN, tables) || tables.sctp.trim().split('\n').length > 1;
+}
+
+/**
+ * Reports whether a container has any socket besides outgoing TCP connections. `counts` is the text of
+ * /proc/net/sockstat and sockstat6. An accepted connection counts, because some servers only listen between two clients.
+ */
+function hasServerSocket(
+  tables: Readonly<Record<'counts' | 'tcp' | 'tcp6' | 'sctpEndpoints', string>>,
+): boolean {
+  if (/^(?:UDP|UDPLITE|RAW)6?: inuse [1-9]/m.test(tables.counts)) return true;
+  if (tables.sctpEndpoints.trim().split('\n').length > 1) return true;
+  return [...socketsOf(tables.tcp), ...socketsOf(tables.tcp6)].some(
+    ({ state, localPort }) => state === LISTEN || Number.parseInt(localPort, 16) < FIRST_OUTGOING_PORT,
+  );
 }
 
 /** Reports whether the kernel holds a connection that the program has not accepted yet. */

@@ -29,6 +29,8 @@ export interface ConnectionsCheck {
   readonly isConnected: boolean;
   /** True when the kernel holds a connection that the program has not accepted. */
   readonly isWaiting: boolean;
+  /** True when the container has no socket that a client could reach, as with a worker of a queue. */
+  readonly servesNobody?: boolean;
 }
 
 export interface DrainObservation {
@@ -60,8 +62,8 @@ export function beginStop(isReachable: boolean, nowMs: number): StopProgress {
 
 /**
  * First all nodes stop sending new connections to the task. Then existing connections have the service's drain time,
- * which ends early when no client is connected. A busy program gets extra time for connections that it has not accepted
- * yet, because their clients already consider them open.
+ * which ends early when no client is connected and none can still be about to connect. A busy program gets extra time
+ * for connections that it has not accepted yet, because their clients already consider them open.
  */
 export function nextDrainStep({ spec, stop, withdrawn, nowMs }: DrainObservation): DrainStep {
   if (stop.withdrawnAtMs === null) {
@@ -74,8 +76,12 @@ export function nextDrainStep({ spec, stop, withdrawn, nowMs }: DrainObservation
   const endAtMs = stop.withdrawnAtMs + drainMs;
   if (nowMs >= endAtMs) return nextAcceptStep(stop.lastCheck, endAtMs, nowMs);
   const earliestMs = stop.withdrawnAtMs + Math.min(drainMs, CONNECT_AFTER_QUERY_MS);
-  if (nowMs < earliestMs) return { kind: 'wait', untilMs: earliestMs };
+  const arrivedAtMs = stop.withdrawnAtMs + TRANSIT_MS;
+  if (nowMs < arrivedAtMs) return { kind: 'wait', untilMs: arrivedAtMs };
   if (stop.lastCheck === null) return { kind: 'checkConnections' };
+  if (stop.lastCheck.servesNobody === true) return { kind: 'drained' };
+  if (nowMs < earliestMs) return { kind: 'wait', untilMs: earliestMs };
+  if (stop.lastCheck.atMs < earliestMs) return { kind: 'checkConnections' };
   if (!stop.lastCheck.isConnected) return { kind: 'drained' };
   const nextCheckMs = stop.lastCheck.atMs + CONNECTIONS_POLL_MS;
   return nowMs >= nextCheckMs

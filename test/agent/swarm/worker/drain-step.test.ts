@@ -73,11 +73,23 @@ describe('the drain of a task', () => {
 
   it('ends early without connections, but not while clients can have the address from DNS', () => {
     const lastCheck = { atMs: BEGUN_MS + 1_000, isConnected: false, isWaiting: false };
-    assert.deepEqual(step({ stop: withdrawn }), { kind: 'wait', untilMs: BEGUN_MS + 1_000 });
-    assert.deepEqual(step({ stop: withdrawn, nowMs: BEGUN_MS + 1_000 }), { kind: 'checkConnections' });
+    const early = { ...withdrawn, lastCheck: { ...lastCheck, atMs: BEGUN_MS + TRANSIT_MS } };
+    assert.deepEqual(step({ stop: early, nowMs: BEGUN_MS + 999 }), {
+      kind: 'wait',
+      untilMs: BEGUN_MS + 1_000,
+    });
+    assert.deepEqual(step({ stop: early, nowMs: BEGUN_MS + 1_000 }), { kind: 'checkConnections' });
     assert.deepEqual(step({ stop: { ...withdrawn, lastCheck }, nowMs: BEGUN_MS + 1_000 }), {
       kind: 'drained',
     });
+  });
+
+  it('ends after the packets in transit if no client can connect to the program', () => {
+    const nowMs = BEGUN_MS + TRANSIT_MS;
+    assert.deepEqual(step({ stop: withdrawn }), { kind: 'wait', untilMs: nowMs });
+    assert.deepEqual(step({ stop: withdrawn, nowMs }), { kind: 'checkConnections' });
+    const lastCheck = { atMs: nowMs, isConnected: false, isWaiting: false, servesNobody: true };
+    assert.deepEqual(step({ stop: { ...withdrawn, lastCheck }, nowMs }), { kind: 'drained' });
   });
 
   it('lasts for the complete drain time while clients are connected', () => {
@@ -186,4 +198,30 @@ describe('the incoming connections of a container', () => {
     server.kill('SIGCONT');
     await eventually('the connection to be accepted', async () => !(await isWaiting()));
   });
+});
+
+describe('a container', { skip: process.getuid?.() !== 0 && 'needs root' }, () => {
+  /** Connects a client to a server on this port, which then stops listening. */
+  const connected = (port: number) => `const server = net.createServer(() => { server.close(); done(); });
+    server.listen(${port}, '127.0.0.1', () => net.connect(${port}, '127.0.0.1'))`;
+  for (const [what, program, servesNobody] of [
+    ['without sockets serves nobody', 'done()', true],
+    ['with connections between high ports, as outgoing ones have, serves nobody', connected(40_000), true],
+    ['that listens only between two clients may be serving one', connected(80), false],
+    [
+      'that listens on a high port serves clients',
+      `net.createServer().listen(40000, '0.0.0.0', done)`,
+      false,
+    ],
+    ['with a UDP socket serves clients', `dgram.createSocket('udp4').bind(53, done)`, false],
+  ] as const) {
+    it(what, async (test) => {
+      const script = `const done = () => console.log('done'); process.stdin.resume(); ${program}`;
+      const shell = 'ip link set lo up && exec "$0" -e "$1"';
+      const child = spawn('unshare', ['--net', 'sh', '-c', shell, process.execPath, script]);
+      test.after(() => child.kill('SIGKILL'));
+      await once(child.stdout, 'data');
+      assert.equal((await readOpenSockets(child.pid ?? 0)).servesNobody, servesNobody);
+    });
+  }
 });
