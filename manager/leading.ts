@@ -112,7 +112,7 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
   });
   const logBroker = createLogBroker({ store, clock, newId: nextId, log });
   const tunnels = createTunnelBroker({ store, clock, newId: nextId });
-  const volumes = startVolumeOperations({ store, tunnels, clock, log });
+  const volumes = startVolumeOperations({ store, tunnels, clock, log, newId: nextId });
   const loop = startControlLoop({
     store: ownStore,
     controllers: CONTROLLERS,

@@ -16,6 +16,7 @@ export {
   nodeAuditMethods,
   nodeNetworksMethods,
   raftMethods,
+  swarmCopiesMethods,
   volumeBrokerMethods,
   volumeCopiesMethods,
   volumeMovesMethods,

@@ -159,6 +159,13 @@ export function volumeContent(table: VolumeTable) {
         requireFree(table, name);
         await createMissing(table, { name, labels, taskId: '' }, { make });
       }),
+    /** Like `createWith`, for the volume of a service. Does nothing if the volume exists with this identity. */
+    createOnce: (record: Required<Pick<VolumeRecord, 'name' | 'labels' | 'identity'>>, make: MakeContent) =>
+      serially(record.name, async () => {
+        if (table.records.get(record.name)?.identity === record.identity) return;
+        requireFree(table, record.name);
+        await createMissing(table, { ...record, taskId: '', isOfService: true }, { make });
+      }),
     /** Replaces the content of an unused volume, which keeps its identity. The old content becomes `former`. */
     replaceWith: (name: string, former: Pick<VolumeRecord, 'name' | 'labels'>, make: MakeContent) =>
       serially(name, () => replaceContent(table, name, former, make)),

@@ -97,7 +97,7 @@ export async function createMissing(
   }
   await table.storage.require(record);
   const begun = record.driver === undefined ? {} : { begun: 'create' as const };
-  const identity = record.taskId === '' ? { identity: table.newIdentity() } : {};
+  const identity = record.taskId === '' ? { identity: record.identity ?? table.newIdentity() } : {};
   const fresh: VolumeRecord = { createdAtMs: table.nowMs(), ...record, ...begun, ...identity };
   // Added first, so that the limit includes volumes that are being created.
   table.records.set(fresh.name, fresh);

@@ -21,7 +21,11 @@ import { openSession, type Session } from '../../agent/swarm/session/session.ts'
 import { createStatusReporter } from '../../agent/swarm/session/status-reporter.ts';
 import { serveTunnels } from '../../agent/swarm/tunnel/serve-tunnels.ts';
 import { createWorker, type Worker } from '../../agent/swarm/worker/worker.ts';
-import { createVolumeCopies, type VolumeCopies } from '../../agent/volumes/backup/volume-copies.ts';
+import {
+  copiesMethods,
+  createVolumeCopies,
+  type VolumeCopies,
+} from '../../agent/volumes/backup/volume-copies.ts';
 import { createVolumeClaims, describeVolumes, type VolumeClaims } from '../../agent/volumes/volume-claims.ts';
 import { createVolumeMoves, type VolumeMoves } from '../../agent/volumes/volume-moves.ts';
 import { dashboardAddressOf, portOnAllAddresses } from '../../dashboard/server/tls-server.ts';
@@ -30,7 +34,6 @@ import { type FullDisk, isTerminal, type NodeDescription, type Task } from '../.
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { normalArchitecture } from '../../lib/images/platform.ts';
 import { reportedPorts } from '../../lib/ingress/default-port.ts';
-import { createListeners } from '../../lib/listeners.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
 import { encryptionStageOf, sendsEncrypted } from '../../lib/network/node-encryption.ts';
 import { nodePorts } from '../../lib/network/ports.ts';
@@ -40,7 +43,6 @@ import { NANO_PER_CPU } from '../../lib/text/units.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { VERSION } from '../../lib/version.ts';
 import { createImageResolver } from '../../manager/operations/images/registry-answers.ts';
-import { readHostRoutes } from '../../platform/host-facts/host-routes.ts';
 import { pause, untilAborted } from '../../platform/system-clock.ts';
 import { guard } from '../../proto/gate.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
@@ -55,7 +57,6 @@ import {
   networkBrokerMethods,
   type nodeAuditMethods,
   volumeBrokerMethods,
-  volumeCopiesMethods,
   volumeMovesMethods,
 } from '../../proto/services.ts';
 import { calledNodeMethods, tunnelAgentMethods } from '../../proto/tunnel-services.ts';
@@ -63,7 +64,7 @@ import { type NodeSeams, pausedFolder } from '../engine/engine.ts';
 import { withManager } from '../identity/ask-managers.ts';
 import { channelCredentials } from '../identity/channel-credentials.ts';
 import { describeRoots, type IdentityHolder } from '../identity/node-identity.ts';
-import { followFullDisk } from './full-disk.ts';
+import { followFullDisk, followHostRoutes } from './follow-machine.ts';
 import type { NodeState } from './node-state.ts';
 import { type NodeTransfer, startNodeTransfer } from './node-transfer.ts';
 
@@ -313,6 +314,7 @@ function openVolumeCopies(dependencies: AgentDependencies): Promise<VolumeCopies
   };
   return createVolumeCopies({
     volumes: engine.volumes,
+    images: engine.images,
     containers,
     nodeName: hostname,
     clock,
@@ -465,7 +467,7 @@ async function serveContainers(
 ): Promise<void> {
   const handlers = nodeHandlers();
   if (handlers === null) return new Promise(() => undefined);
-  const table = { ...calledNodeMethods, ...volumeMovesMethods, ...volumeCopiesMethods };
+  const table = { ...calledNodeMethods, ...volumeMovesMethods, ...copiesMethods };
   const service = { table, handlers: guard(table, { ...handlers, ...moves.handlers, ...copies }) };
   await withManager(tunnelAgentMethods, address, channelCredentials(identities), (calls) =>
     serveTunnels(calls, sessionId, service, signal),
@@ -480,20 +482,4 @@ async function untilTasksEnded(worker: Worker, clock: Clock): Promise<void> {
   while (isBusy() && clock.nowMs() < deadlineMs) {
     await pause(clock, LEAVE_POLL_MS);
   }
-}
-
-/** How often the host's routes are read. Routes change rarely, and no operation waits for a change. */
-const ROUTE_CHECK_PERIOD_MS = 60_000;
-
-/** Polls the subnets that this node reaches without Skep. Resolves once they have been read for the first time. */
-async function followHostRoutes(clock: Clock) {
-  const listeners = createListeners<[]>();
-  let current = await readHostRoutes();
-  const stop = runPeriodically(clock, ROUTE_CHECK_PERIOD_MS, async () => {
-    const next = await readHostRoutes();
-    if (next.join() === current.join()) return;
-    current = next;
-    listeners.call();
-  });
-  return { current: (): readonly string[] => current, onChange: listeners.add, close: stop };
 }

@@ -69,7 +69,11 @@ export interface CronSchedule {
   readonly stepsRestrictDays?: boolean;
 }
 
-export function scheduleOfBackup({ volume, schedule, timeZone }: BackupSpec): CronSchedule | undefined {
+export function scheduleOfBackup({
+  volume = 'swarm',
+  schedule,
+  timeZone,
+}: Pick<BackupSpec, 'schedule' | 'timeZone'> & { readonly volume?: string }): CronSchedule | undefined {
   return schedule === '' ? undefined : { cron: schedule, timeZone, name: volume };
 }
 

@@ -22,14 +22,23 @@ export interface CalledNode {
 }
 
 /** Calls a method of a node from the leader, and returns its answers. */
-export async function* callNode<Request, Response>(
-  { tunnels, nodeId, signal }: CalledNode,
+export function callNode<Request, Response>(
+  node: CalledNode,
   method: ServerStreamMethod<Request, Response> | UnaryMethod<Request, Response>,
   request: Request,
 ): AsyncGenerator<Response, void> {
+  return streamToNode(node, method, [request]);
+}
+
+/** Like {@link callNode}, for any number of requests. */
+export async function* streamToNode<Request, Response>(
+  { tunnels, nodeId, signal }: CalledNode,
+  method: Pick<UnaryMethod<Request, Response>, 'path' | 'request' | 'response'>,
+  requests: Iterable<Request>,
+): AsyncGenerator<Response, void> {
   const frames = async function* (): AsyncGenerator<TunnelFrame> {
     yield { ...BLANK_FRAME, target: { nodeId, method: method.path, caller: THE_LEADER } };
-    yield* piecesOf(method.request.encode(request));
+    for (const request of requests) yield* piecesOf(method.request.encode(request));
     yield END_FRAME;
   };
   for await (const answer of messagesOf(tunnels.open(frames(), signal))) yield method.response.decode(answer);

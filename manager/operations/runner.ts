@@ -103,3 +103,23 @@ export function startRunner({ store, clock, log }: RunnerOptions, operation: Ope
     },
   };
 }
+
+/** Calls `work` with a signal that also aborts when the store no longer asks for it: it was canceled or removed. */
+export async function whileWanted(
+  store: Store,
+  isWanted: (view: StoreView) => boolean,
+  signal: AbortSignal,
+  work: (signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const unwanted = new AbortController();
+  const unwatch = store.watch(() => {
+    if (!isWanted(store.view())) unwanted.abort();
+  });
+  try {
+    await work(AbortSignal.any([signal, unwanted.signal]));
+  } catch (thrown) {
+    if (!unwanted.signal.aborted) throw thrown;
+  } finally {
+    unwatch();
+  }
+}

@@ -10,6 +10,7 @@ import {
 import { DAY_MS } from '../../lib/text/units.ts';
 import { THIRD_FORMAT } from '../../proto/log-format.ts';
 import { commonFormat } from '../store/core/manager-formats.ts';
+import { areObjectsArriving } from '../store/core/recovery.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { createPass, type Pass, put, remove, toDecision, wakeAt } from './pass.ts';
 
@@ -25,7 +26,7 @@ const MAX_UNUSED = 100;
 export const decideCertificates: Decide = (view, { nowMs, newId }) => {
   const pass = createPass();
   // Wait until all managers run a version of Skep that can store certificates.
-  if (commonFormat(view) < THIRD_FORMAT) return toDecision(pass);
+  if (commonFormat(view) < THIRD_FORMAT || areObjectsArriving(view)) return toDecision(pass);
   const certificates = [...view.certificates.values()];
   const uploadedNames = certificates.filter(({ source }) => source === 'own').flatMap(({ names }) => names);
   const issuedNames = new Set(

@@ -1,48 +1,89 @@
-import type { Backup, BackupResult, Change } from '../../lib/domain/objects.ts';
+import type { Backup, BackupResult, Change, SwarmBackup } from '../../lib/domain/objects.ts';
 import { nextTimeMs, scheduleOfBackup } from '../../lib/schedules/cron.ts';
 import { MINUTE_MS } from '../../lib/text/units.ts';
+import {
+  changeRecovery,
+  isRestoring,
+  isStorageSuspended,
+  isSwarmBackupRunning,
+  lastGoodOf,
+  recoveryOf,
+} from '../store/core/recovery.ts';
 import { whyLost } from '../store/core/volume-places.ts';
-import type { Decide, StoreView } from '../store/store.ts';
-import { createPass, put, toDecision, wakeAt } from './pass.ts';
+import type { Decide, DecisionContext, StoreView } from '../store/store.ts';
+import { addChanges, createPass, type Pass, put, toDecision, wakeAt } from './pass.ts';
+
+type Scheduled = Backup | SwarmBackup;
 
 /**
- * Begins the backups that are due. A run is stored before it starts, together with the next time, so that a new leader
- * continues it and never repeats or forgets one. If several runs became due while there was no leader, only one is
- * started.
+ * Begins the backups of volumes and of the swarm that are due. A run is stored before it starts, together with the next
+ * time, so that a new leader continues it and never repeats or forgets one. If several runs became due while there was
+ * no leader, only one is started.
  */
-export const decideBackups: Decide = (view, { nowMs, newId }) => {
+export const decideBackups: Decide = (view, context) => {
   const pass = createPass();
   for (const backup of view.backups.values()) {
-    const { nextAtMs, run, spec } = backup;
-    if (nextAtMs === undefined || run !== undefined) continue;
-    if (nowMs < nextAtMs) {
-      const planned = withCorrectedTime(backup, nextAtMs, nowMs);
-      if (planned !== backup) put(pass, planned);
-      wakeAt(pass, planned.nextAtMs ?? nextAtMs);
-    } else if (!isResting(view, spec.volume)) {
-      put(pass, { ...withNextTime(backup, nowMs), run: { id: newId(), startedAtMs: nowMs } });
-    }
+    const next = withDueRun(pass, context, backup, () => isResting(view, backup));
+    if (next !== backup) put(pass, next);
   }
+  const stored = recoveryOf(view).backups;
+  const backups = stored.map((backup) =>
+    withDueRun(pass, context, backup, () => isRestoring(view) || isStorageSuspended(view, backup.spec.to)),
+  );
+  if (backups.some((backup, index) => backup !== stored[index]))
+    addChanges(pass, changeRecovery(view, { backups }));
   return toDecision(pass);
 };
 
-/** Backups and their clean-up wait while a volume is lost, moves to another node, or is held for another copy. */
-function isResting(view: StoreView, name: string): boolean {
-  const volume = view.volumes.get(name);
+function withDueRun<Of extends Scheduled>(
+  pass: Pass,
+  { nowMs, newId }: DecisionContext,
+  backup: Of,
+  mustWait: () => boolean,
+): Of {
+  const { nextAtMs, run } = backup;
+  if (nextAtMs === undefined || run !== undefined) return backup;
+  if (nowMs >= nextAtMs) {
+    return mustWait() ? backup : { ...withNextTime(backup, nowMs), run: { id: newId(), startedAtMs: nowMs } };
+  }
+  const planned = withCorrectedTime(backup, nextAtMs, nowMs);
+  wakeAt(pass, planned.nextAtMs ?? nextAtMs);
+  return planned;
+}
+
+/**
+ * Backups and their clean-up wait while a volume is lost, moves to another node, or is held for another copy. Those
+ * that affect its services also wait for a backup of the swarm, which does the same to them.
+ */
+function isResting(view: StoreView, { spec }: Backup): boolean {
+  if (isStorageSuspended(view, spec.to, spec.volume)) return true;
+  if ((spec.during !== 'run' || spec.before !== '') && isSwarmBackupRunning(view)) return true;
+  const volume = view.volumes.get(spec.volume);
   if (volume === undefined) return false;
   return volume.move !== undefined || volume.hold !== undefined || whyLost(view, volume) !== undefined;
 }
 
-function withNextTime({ nextAtMs: _, ...backup }: Backup, nowMs: number): Backup {
+export function withNextTime<Of extends Scheduled>(backup: Of, nowMs: number): Of {
+  const { nextAtMs: _, ...others } = backup;
   const schedule = scheduleOfBackup(backup.spec);
   const nextAtMs = schedule === undefined ? undefined : nextTimeMs(schedule, nowMs);
-  return nextAtMs === undefined ? backup : { ...backup, nextAtMs };
+  return (nextAtMs === undefined ? others : { ...others, nextAtMs }) as Of;
 }
 
 /** Plans again if the clock was set back. The margin keeps a new leader whose clock is behind from repeating a run. */
-function withCorrectedTime(backup: Backup, storedMs: number, nowMs: number): Backup {
+function withCorrectedTime<Of extends Scheduled>(backup: Of, storedMs: number, nowMs: number): Of {
   const { nextAtMs = storedMs } = withNextTime(backup, nowMs + MINUTE_MS);
   return nextAtMs < storedMs ? withNextTime(backup, nowMs) : backup;
+}
+
+/** Ends the run. If it has failed, the last successful result stays as `lastGood`. */
+export function withResult<Of extends Scheduled>(backup: Of, result: BackupResult): Of {
+  const { run: _run, lastGood: _lastGood, ...others } = backup;
+  const lastGood = result.problem === undefined ? undefined : lastGoodOf(backup);
+  const { last } = backup;
+  const failsAgain = result.problem !== undefined && last?.problem !== undefined;
+  const since = failsAgain ? { failingSinceMs: last.failingSinceMs ?? last.endedAtMs } : {};
+  return { ...others, last: { ...result, ...since }, ...(lastGood && { lastGood }) } as Of;
 }
 
 export function endBackupRun(
@@ -52,12 +93,5 @@ export function endBackupRun(
 ): readonly Change[] {
   return [...backups.values()]
     .filter(({ run }) => run?.id === runId)
-    .map(({ run: _, lastGood: before, last, ...backup }) => {
-      const good = last !== undefined && last.problem === undefined ? last : before;
-      // If this run failed, keep the last successful result as `lastGood`.
-      const lastGood = result.problem === undefined || good === undefined ? {} : { lastGood: good };
-      const failsAgain = result.problem !== undefined && last?.problem !== undefined;
-      const since = failsAgain ? { failingSinceMs: last.failingSinceMs ?? last.endedAtMs } : {};
-      return { kind: 'put', object: { ...backup, last: { ...result, ...since }, ...lastGood } };
-    });
+    .map((backup) => ({ kind: 'put', object: withResult(backup, result) }));
 }

@@ -1,5 +1,6 @@
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import { type Change, isTerminal, type Task, type Volume } from '../../lib/domain/objects.ts';
+import { isSwarmBackupRunning } from '../store/core/recovery.ts';
 import { jobUsingVolume, runOfBackup } from '../store/core/volume-holds.ts';
 import { servicesMounting, withFolder } from '../store/core/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
@@ -41,6 +42,9 @@ function delayOf(
   for (const { id, hold } of volumes) {
     const job = jobUsingVolume(view, id);
     if (job !== undefined) return { text: `the job ${job}`, isJob: true };
+    if (isSwarmBackupRunning(view)) {
+      return { text: 'the backup of the swarm, which skep swarm backup cancel ends', isJob: false };
+    }
     if (hold === undefined && runOfBackup(view, id) === undefined) continue;
     return { text: `the backup of ${id}, which skep volume backup cancel ${id} ends`, isJob: false };
   }

@@ -44,4 +44,5 @@ export const PURE_NODE_IMPORTS: readonly string[] = [
   'manager/backup/core/backup-format.ts node:zlib',
   'manager/etcd/core/records.ts node:zlib',
   'manager/raft/core/log-segment.ts node:zlib',
+  'manager/store/core/recovery.ts node:crypto',
 ];

@@ -1,5 +1,5 @@
+import type { Snapshot } from '../../../lib/backups/snapshots.ts';
 import type { Storage } from '../../../proto/backup-messages.ts';
-import type { Snapshot } from './core/stored-backups.ts';
 
 /** The regular files of a backup. */
 export interface BackupSize {
@@ -23,14 +23,26 @@ export interface Saved extends BackupSize {
   readonly missesFiles: boolean;
 }
 
-/** The backups of one volume in a storage. The signal of `withRepository` cancels all calls but `forget`. */
+/** The next bytes of a file. */
+export interface FilePiece {
+  readonly name: string;
+  readonly data: Uint8Array;
+}
+
+/** A repository in a storage. The signal of `withRepository` cancels all calls but `forget`. */
 export interface Repository {
   /** Reports whether the storage has a repository. Throws if it does not answer, or the key is wrong. */
   exists(): Promise<boolean>;
   create(): Promise<void>;
+  /** Lets another key open the repository too. */
+  addKey(key: string): Promise<void>;
   snapshots(): Promise<readonly Snapshot[]>;
   sizeOf(id: string): Promise<BackupSize>;
   save(saving: Saving): Promise<Saved>;
+  /** Saves a folder `data` with these files, without writing them to the disk of the node. */
+  saveFiles(pieces: AsyncIterable<FilePiece>, tags: readonly string[]): Promise<Saved>;
+  /** Returns the content of a file that `saveFiles` has saved. */
+  readFile(id: string, name: string): Promise<readonly Uint8Array[]>;
   /** Creates the folder `data` in `temporary`. Throws RESOURCE_EXHAUSTED rather than fill the disk. */
   restore(id: string, temporary: string, verify: boolean): Promise<void>;
   forget(ids: readonly string[]): Promise<void>;

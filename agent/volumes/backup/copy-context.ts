@@ -1,5 +1,7 @@
 import type { Clock, Log } from '../../../lib/seams.ts';
+import { pause } from '../../../platform/system-clock.ts';
 import type { CopyOrder, NodeProgress, Storage } from '../../../proto/backup-messages.ts';
+import type { Call } from '../../../proto/method.ts';
 import type { IdentifiedFolder, Reading } from '../volume-content.ts';
 import type { VolumeStore } from '../volume-store.ts';
 import type { BackupPrograms } from './backup-programs.ts';
@@ -61,4 +63,43 @@ export function withUsers<Result>(
   if (during === 'pause') return users.whilePaused(volume, work);
   if (during === 'stop') return users.whileUnused(volume, signal, work);
   return work();
+}
+
+const PROGRESS_PERIOD_MS = 500;
+
+const NO_PROGRESS: NodeProgress = {
+  copiedBytes: 0,
+  totalBytes: 0,
+  done: false,
+  backupId: '',
+  fileCount: 0,
+  former: '',
+};
+
+/** Sends the progress of `work`, and its result at the end. Closing the stream cancels the work. */
+export async function* withProgress(
+  { clock }: CopyContext,
+  { signal }: Call,
+  work: (call: CopyCall) => Promise<CopyResult>,
+): AsyncGenerator<NodeProgress> {
+  let progress = NO_PROGRESS;
+  let result: CopyResult | undefined;
+  const end = new AbortController();
+  const reportProgress = (update: CopyResult): void => {
+    progress = { ...progress, ...update };
+  };
+  const working = work({ reportProgress, signal: AbortSignal.any([signal, end.signal]) }).then((ended) => {
+    result = ended;
+  });
+  working.catch(() => undefined);
+  try {
+    while (result === undefined) {
+      await Promise.race([working, pause(clock, PROGRESS_PERIOD_MS)]);
+      if (result === undefined) yield progress;
+    }
+    yield { ...progress, ...result, done: true };
+  } finally {
+    end.abort();
+    await working.catch(() => undefined);
+  }
 }

@@ -1,3 +1,5 @@
+import type { Snapshot } from '../../../lib/backups/snapshots.ts';
+import type { Labels } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import type {
   CopyOrder,
@@ -22,10 +24,10 @@ import {
   isOfRun,
   listedBackups,
   missingBackupWarning,
-  type Snapshot,
   snapshotsToRemove,
   suddenlyEmptyError,
   tagsOf,
+  unsharedStorageError,
   vanishedStorageError,
 } from './core/stored-backups.ts';
 
@@ -42,6 +44,7 @@ interface OpenBackup extends CopyCall {
   readonly folder: string;
   readonly current: CurrentVolume;
   readonly lineage: string;
+  readonly labels: Labels;
 }
 
 function withOpenBackup(
@@ -56,6 +59,7 @@ function withOpenBackup(
     context.programs.withRepository(storage, call.signal, async (repository) => {
       const exists = await repository.exists();
       if (!exists && expected !== undefined) throw vanishedStorageError(storage, expected);
+      if (!exists && storage.path !== undefined) throw unsharedStorageError(storage, context.nodeName);
       if (!exists) await repository.create();
       const snapshots = exists ? await repository.snapshots() : [];
       const current = currentVolumeOf(storage, folder);
@@ -69,6 +73,7 @@ function withOpenBackup(
         folder: folder.mountpoint,
         current,
         lineage,
+        labels: folder.labels,
       });
     }),
   );
@@ -92,7 +97,10 @@ async function save(
   if (isEmpty) await requireMayBeEmpty(backup);
   return repository.save({
     folder,
-    tags: tagsOf({ runId: order.id, nodeName: context.nodeName, lineage, isPartial, isEmpty }),
+    tags: [
+      ...tagsOf({ runId: order.id, nodeName: context.nodeName, lineage, isPartial, isEmpty }),
+      ...(order.tags ?? []),
+    ],
     readsAll,
     mayMissFiles: isPartial || order.during === 'run',
     onProgress: (copiedBytes, totalBytes) => reportProgress({ copiedBytes, totalBytes }),
@@ -148,7 +156,7 @@ export async function makeBackup(
   call: CopyCall,
 ): Promise<CopyResult> {
   return withOpenBackup(context, order, call, async (backup) => {
-    const { repository, snapshots, lineage } = backup;
+    const { repository, snapshots, lineage, labels } = backup;
     const earlier = backupsAmong(snapshots).find((candidate) => isOfRun(candidate, order.id));
     let made: Saved | undefined = earlier && {
       id: earlier.id,
@@ -173,7 +181,7 @@ export async function makeBackup(
     const warning = [missing, missesFiles ? MISSED_FILES : undefined]
       .filter((text) => text !== undefined)
       .join('; ');
-    return { backupId, totalBytes, fileCount, lineage, ...(warning === '' ? {} : { warning }) };
+    return { backupId, totalBytes, fileCount, lineage, labels, ...(warning === '' ? {} : { warning }) };
   });
 }
 

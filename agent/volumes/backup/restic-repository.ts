@@ -1,19 +1,21 @@
-import { dirname } from 'node:path';
+import { appendFile, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { problemOf, restoresHoles } from '../../../lib/backups/restic-command.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
-import { runProgram } from '../../../platform/run-program.ts';
-import { diskSpaceOf } from '../../images/store/upkeep.ts';
-import type { BackupSize, Repository, Saved, Saving } from './backup-programs.ts';
-import { problemOf, restoresHoles } from './core/restic-command.ts';
-import { readSnapshots, type Snapshot } from './core/stored-backups.ts';
 import {
   failureOf,
+  hasRepository,
+  listSnapshots,
   type Message,
   OPEN_TIMEOUT_MS,
   type ResticAccess,
   runRestic,
   runResticUnchecked,
-} from './restic.ts';
+} from '../../../platform/restic/run-restic.ts';
+import { runProgram } from '../../../platform/run-program.ts';
+import { diskSpaceOf } from '../../images/store/upkeep.ts';
+import type { BackupSize, FilePiece, Repository, Saved, Saving } from './backup-programs.ts';
 
 const EXIT_SOME_FILES_UNREAD = 3;
 const FORGET_TIMEOUT_MS = 10 * 60_000;
@@ -127,27 +129,52 @@ async function restore(
   }
 }
 
-export function resticRepository(access: ResticAccess, volume: string, signal: AbortSignal): Repository {
+/** Calls `work` with a new folder in `parent` that only root can read, and removes it afterwards. */
+async function withPrivateFolder<Result>(
+  parent: string,
+  work: (folder: string) => Promise<Result>,
+): Promise<Result> {
+  await mkdir(parent, { recursive: true, mode: 0o700 });
+  const folder = await mkdtemp(join(parent, 'files-'));
+  return work(folder).finally(() => rm(folder, { recursive: true, force: true }));
+}
+
+async function writePieces(folder: string, pieces: AsyncIterable<FilePiece>) {
+  await mkdir(folder, { mode: 0o700 });
+  for await (const { name, data } of pieces) await appendFile(join(folder, name), data, { mode: 0o600 });
+}
+
+async function readFile(access: ResticAccess, id: string, name: string, signal: AbortSignal) {
+  const pieces: Uint8Array[] = [];
+  const onBytes = (bytes: Uint8Array): void => void pieces.push(bytes);
+  await runRestic(access, ['dump', id, `/data/${name}`, '--no-lock'], { signal, onBytes });
+  return pieces;
+}
+
+/** `memory` is a folder for what must not be on disk. */
+export function resticRepository(
+  access: ResticAccess,
+  { volume, memory }: { readonly volume: string; readonly memory: string },
+  signal: AbortSignal,
+): Repository {
   const opening = { signal, timeoutMs: OPEN_TIMEOUT_MS };
   return {
-    async exists() {
-      const end = await runResticUnchecked(access, ['cat', 'config', '--no-lock'], {
-        ...opening,
-        endsAt: 'missing',
-      });
-      if (end.code === 0) return true;
-      if (!end.isTimedOut && problemOf(end.stderr) === 'missing') return false;
-      throw failureOf(end, access);
-    },
+    exists: () => hasRepository(access, signal),
     create: () => runRestic(access, ['init'], opening),
-    async snapshots() {
-      let found: readonly Snapshot[] = [];
-      const onMessage = (message: unknown): void => {
-        found = readSnapshots(message);
-      };
-      await runRestic(access, ['snapshots', '--json', '--no-lock'], { signal, onMessage });
-      return found;
-    },
+    addKey: (key) =>
+      withPrivateFolder(memory, async (folder) => {
+        await writeFile(join(folder, 'key'), key, { mode: 0o600 });
+        await runRestic(access, ['key', 'add', '--new-password-file', join(folder, 'key')], opening);
+      }),
+    snapshots: () => listSnapshots(access, signal),
+    saveFiles: (pieces, tags) =>
+      withPrivateFolder(memory, async (parent) => {
+        const folder = join(parent, 'data');
+        await writePieces(folder, pieces);
+        const saving = { folder, tags, readsAll: true, mayMissFiles: false, onProgress: () => undefined };
+        return save(access, volume, saving, signal);
+      }),
+    readFile: (id, name) => readFile(access, id, name, signal),
     sizeOf: (id) => sizeOf(access, id, signal),
     save: (saving) => save(access, volume, saving, signal),
     restore: (id, temporary, verify) => restore(access, { id, temporary, verify }, signal),

@@ -1,3 +1,4 @@
+import type { Snapshot } from '../../../lib/backups/snapshots.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
 import { SNAPSHOT_LABEL } from '../../../lib/text/labels.ts';
 import { timeStamp } from '../../../lib/time/stamp.ts';
@@ -18,7 +19,6 @@ import {
   isMarkedEmpty,
   lineageOf,
   restoreCandidates,
-  type Snapshot,
 } from './core/stored-backups.ts';
 import { noBackupError, withSnapshots } from './make-backup.ts';
 
@@ -79,7 +79,7 @@ function requireReplaceable({ volumes, readers }: CopyContext, volume: string): 
 
 async function restoreWith(
   context: CopyContext,
-  { volume, into, verify }: RestoreOrder,
+  { volume, into, verify, identity, labels = {} }: RestoreOrder,
   signal: AbortSignal,
   fill: Fill,
 ): Promise<CopyResult> {
@@ -90,6 +90,10 @@ async function restoreWith(
   };
   if (verify && into === '') {
     await volumes.withTemporary(make);
+    return result;
+  }
+  if (identity !== undefined) {
+    await volumes.createOnce({ name: volume, labels, identity }, make);
     return result;
   }
   const exists = volumes.list().some(({ name }) => name === volume);

@@ -1,10 +1,10 @@
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { type StorageFolders, volumesIn, withStorage } from '../../../platform/restic/open-storage.ts';
 import { runProgram, runUntilExit } from '../../../platform/run-program.ts';
 import { syncVolume } from '../volume-copy.ts';
 import type { BackupPrograms } from './backup-programs.ts';
 import { killLeftoverCommands, watchCommand } from './command-processes.ts';
-import { type StorageFolders, volumesIn, withStorage } from './open-storage.ts';
 import { resticRepository } from './restic-repository.ts';
 
 const FIND_TIMEOUT_MS = 10 * 60_000;
@@ -45,7 +45,9 @@ export async function openSystemPrograms(
   await rm(folders.temporary, { recursive: true, force: true });
   return {
     withRepository: (storage, signal, work) =>
-      withStorage(storage, folders, (access) => work(resticRepository(access, storage.volume, signal))),
+      withStorage(storage, folders, (access) =>
+        work(resticRepository(access, { volume: storage.volume, memory: folders.temporary }, signal)),
+      ),
     volumesIn: (storage, signal) => volumesIn(storage, folders, signal),
     syncVolume,
     hasFiles,

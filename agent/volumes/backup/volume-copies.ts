@@ -1,19 +1,25 @@
 import { SNAPSHOT_LABEL } from '../../../lib/text/labels.ts';
-import { pause } from '../../../platform/system-clock.ts';
-import type { CopyOrder, NodeProgress, VolumeSnapshot } from '../../../proto/backup-messages.ts';
-import type { Call, Handlers } from '../../../proto/method.ts';
-import type { volumeCopiesMethods } from '../../../proto/services.ts';
+import type { CopyOrder, VolumeSnapshot } from '../../../proto/backup-messages.ts';
+import type { Handlers } from '../../../proto/method.ts';
+import { swarmCopiesMethods, volumeCopiesMethods } from '../../../proto/services.ts';
 import type { BackupPrograms } from './backup-programs.ts';
-import { type CopyCall, type CopyContext, type CopyResult, whileReading, withUsers } from './copy-context.ts';
+import {
+  type CopyCall,
+  type CopyContext,
+  type CopyResult,
+  whileReading,
+  withProgress,
+  withUsers,
+} from './copy-context.ts';
 import { findBackups, makeBackup, prepareBackup, removeBackups } from './make-backup.ts';
 import { restoreVolume } from './restore-volume.ts';
+import { type SavedImages, swarmCopies } from './swarm-copies.ts';
 import { openSystemPrograms } from './system-programs.ts';
 import { type ContainerCalls, createVolumeUsers } from './volume-users.ts';
 
-const PROGRESS_PERIOD_MS = 500;
-
 export interface VolumeCopiesOptions extends Pick<CopyContext, 'volumes' | 'nodeName' | 'clock' | 'log'> {
   readonly containers: () => ContainerCalls;
+  readonly images: SavedImages;
   /** A folder on disk, which may be removed at any time. */
   readonly cacheFolder: string;
   /** A folder in memory on most machines, for private keys. */
@@ -24,45 +30,10 @@ export interface VolumeCopiesOptions extends Pick<CopyContext, 'volumes' | 'node
   readonly programs?: BackupPrograms;
 }
 
-/** The node's handlers for snapshots, backups and restores of volumes. */
-export type VolumeCopies = Handlers<typeof volumeCopiesMethods>;
+export const copiesMethods = { ...volumeCopiesMethods, ...swarmCopiesMethods };
 
-const NO_PROGRESS: NodeProgress = {
-  copiedBytes: 0,
-  totalBytes: 0,
-  done: false,
-  backupId: '',
-  fileCount: 0,
-  former: '',
-};
-
-/** Sends the progress of `work`, and its result at the end. Closing the stream cancels the work. */
-async function* withProgress(
-  { clock }: CopyContext,
-  { signal }: Call,
-  work: (call: CopyCall) => Promise<CopyResult>,
-): AsyncGenerator<NodeProgress> {
-  let progress = NO_PROGRESS;
-  let result: CopyResult | undefined;
-  const end = new AbortController();
-  const reportProgress = (update: CopyResult): void => {
-    progress = { ...progress, ...update };
-  };
-  const working = work({ reportProgress, signal: AbortSignal.any([signal, end.signal]) }).then((ended) => {
-    result = ended;
-  });
-  working.catch(() => undefined);
-  try {
-    while (result === undefined) {
-      await Promise.race([working, pause(clock, PROGRESS_PERIOD_MS)]);
-      if (result === undefined) yield progress;
-    }
-    yield { ...progress, ...result, done: true };
-  } finally {
-    end.abort();
-    await working.catch(() => undefined);
-  }
-}
+/** The node's handlers for snapshots, backups and restores, of volumes and of the whole swarm. */
+export type VolumeCopies = Handlers<typeof copiesMethods>;
 
 function snapshotsOf({ volumes, nodeName }: CopyContext, volume: string): readonly VolumeSnapshot[] {
   return volumes
@@ -88,6 +59,7 @@ export async function createVolumeCopies(options: VolumeCopiesOptions): Promise<
     readers: new Set(),
   };
   return {
+    ...swarmCopies(context, options.images),
     prepareBackup: (order, call) => withProgress(context, call, (run) => prepareBackup(context, order, run)),
     makeBackup: (order, call) => withProgress(context, call, (run) => makeBackup(context, order, run)),
     removeBackups: (order, call) => withProgress(context, call, (run) => removeBackups(context, order, run)),

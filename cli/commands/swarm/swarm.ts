@@ -12,6 +12,7 @@ import { createLiveDisplay } from '../../terminal.ts';
 import { INTERRUPTED_EXIT_CODE, type SkepCommand, UsageError } from '../../usage.ts';
 import { readNamedFile } from '../../user-file.ts';
 import { addRefusedOption } from '../options.ts';
+import { addSwarmBackup } from './backup.ts';
 import { addSwitchOptions, checkSwitch, followSwitch, requireStoredEncryption } from './encryption-switch.ts';
 import { addIngressOptions, applyIngressFlags, requireStoredIngress } from './ingress-flags.ts';
 import {
@@ -24,6 +25,7 @@ import {
   readAcmeBinding,
 } from './init.ts';
 import { awaitHandshakes, warnAfterRestore, warnOfPlainTraffic } from './new-member.ts';
+import { addSwarmRestore } from './restore.ts';
 import { addUnlock, fetchUnlockKey, unlockInstructions } from './unlock.ts';
 import { requireNewFile, writeFileAtomically } from './whole-file.ts';
 
@@ -157,6 +159,8 @@ export function addSwarm(program: SkepCommand, context: Context): void {
   addCa(swarm, context);
   addUnlock(swarm, context);
   addSnapshot(swarm, context);
+  addSwarmBackup(swarm, context);
+  addSwarmRestore(swarm, context);
 }
 
 const POLL_MS = 300;

@@ -6,7 +6,12 @@ import { formatRetention, KEEP_ALL, parseRetention } from '../../../lib/backups/
 import type { BackupSpec } from '../../../lib/domain/objects.ts';
 import { ensureError, SkepError } from '../../../lib/errors.ts';
 import { formatAgo, formatByteSize, HOUR_MS } from '../../../lib/text/units.ts';
-import type { BackupReference, BackupState, StoredBackup } from '../../../proto/backup-messages.ts';
+import type {
+  BackupReference,
+  BackupState,
+  StoredBackup,
+  SwarmBackupState,
+} from '../../../proto/backup-messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
 import { agoColumn, type Column, formatList } from '../../format/list.ts';
@@ -15,6 +20,24 @@ import { awaitDone, type OperationState } from '../await-done.ts';
 import { addListOptions, type ListOptions } from '../options.ts';
 import { readKeyInput } from '../swarm/unlock.ts';
 import { addDuringOptions, copiedLine, duringFlag, printRestored, untilDone } from './volume-progress.ts';
+
+type ScheduleSettings = Pick<BackupSpec, 'schedule' | 'timeZone' | 'keep' | 'secret'>;
+
+/** Returns the settings that backups of volumes and of the swarm share. Omitted flags keep their values. */
+export function scheduleSettings(flags: Flags, previous: ScheduleSettings | undefined): ScheduleSettings {
+  const schedule = textFlag(flags, 'schedule');
+  const keep = textFlag(flags, 'keep');
+  const isNewSchedule = schedule !== undefined || previous === undefined;
+  const localZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  let retention = previous?.keep ?? KEEP_ALL;
+  if (keep !== undefined) retention = keep === 'all' ? KEEP_ALL : parseRetention(keep);
+  return {
+    schedule: schedule === 'none' ? '' : (schedule ?? previous?.schedule ?? ''),
+    timeZone: textFlag(flags, 'timeZone') ?? (isNewSchedule ? localZone : previous.timeZone),
+    keep: retention,
+    secret: textFlag(flags, 'secret') ?? previous?.secret ?? '',
+  };
+}
 
 /** Returns the backup settings for the flags. Omitted flags keep the values of the last backup to the same storage. */
 function backupSpecOf(volume: string, flags: Flags, known: readonly BackupState[]): BackupSpec {
@@ -33,26 +56,17 @@ function backupSpecOf(volume: string, flags: Flags, known: readonly BackupState[
     );
   }
   const previous = existing.find(({ spec }) => address === undefined || spec.to === address)?.spec;
-  const schedule = textFlag(flags, 'schedule');
-  const keep = textFlag(flags, 'keep');
-  const isNewSchedule = schedule !== undefined || previous === undefined;
-  const localZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
-  let retention = previous?.keep ?? KEEP_ALL;
-  if (keep !== undefined) retention = keep === 'all' ? KEEP_ALL : parseRetention(keep);
   // The managers keep these two if they are absent.
   const beforeService = textFlag(flags, 'beforeService');
   const timeout = textFlag(flags, 'beforeTimeout');
   return {
     volume,
     to: address ?? previous?.to ?? '',
-    schedule: schedule === 'none' ? '' : (schedule ?? previous?.schedule ?? ''),
-    timeZone: textFlag(flags, 'timeZone') ?? (isNewSchedule ? localZone : previous.timeZone),
-    keep: retention,
+    ...scheduleSettings(flags, previous),
     before: textFlag(flags, 'before') ?? previous?.before ?? '',
     ...(beforeService === undefined ? {} : { beforeService }),
     ...(timeout === undefined ? {} : { beforeTimeoutMs: timeout === '' ? 0 : parseBeforeTimeout(timeout) }),
     during: flags.live === true ? 'run' : (duringFlag(flags) ?? previous?.during ?? 'run'),
-    secret: textFlag(flags, 'secret') ?? previous?.secret ?? '',
   };
 }
 
@@ -102,18 +116,21 @@ async function backUp(context: Context, volume: string, flags: Flags): Promise<v
   if (last.warning !== undefined) terminal.writeError(`Warning: ${last.warning}\n`);
   const size = `${last.fileCount} files, ${formatByteSize(last.totalBytes)}`;
   terminal.writeOut(`${last.backupId.slice(0, 8)}: ${size}, in ${spec.to}\n`);
-  const limits = formatRetention(spec.keep);
-  if (state.nextAtMs === undefined) return;
-  const next = new Date(state.nextAtMs).toISOString();
-  terminal.writeError(
-    `The next backup starts at ${next}.${limits === '' ? ' All backups are kept; --keep limits their number.' : ''}\n`,
-  );
+  printNextTime(context, state);
 }
 
-export function addBackup(parent: SkepCommand, context: Context): void {
-  const backup = parent.command('backup').description('Back up a volume, now and on a schedule');
-  backup
-    .argument('<volume>')
+export function printNextTime(
+  { terminal }: Context,
+  { spec, nextAtMs }: BackupState | SwarmBackupState,
+): void {
+  if (nextAtMs === undefined) return;
+  const limits =
+    formatRetention(spec.keep) === '' ? ' All backups are kept; --keep limits their number.' : '';
+  terminal.writeError(`The next backup starts at ${new Date(nextAtMs).toISOString()}.${limits}\n`);
+}
+
+export function addScheduleOptions(command: SkepCommand): SkepCommand {
+  return command
     .option('--to <storage>', '/folder, sftp:user@host:/folder or s3:https://host/bucket')
     .option(
       '--schedule <cron>',
@@ -123,7 +140,12 @@ export function addBackup(parent: SkepCommand, context: Context): void {
     .option(
       '--keep <numbers>',
       'Number of backups to keep: 7, or 7,daily=14,weekly=8,monthly=12 (default all)',
-    )
+    );
+}
+
+export function addBackup(parent: SkepCommand, context: Context): void {
+  const backup = parent.command('backup').description('Back up a volume, now and on a schedule');
+  addScheduleOptions(backup.argument('<volume>'))
     .option('--before <command>', 'Command to run first in a container that uses the volume: "pg_dump …"')
     .option('--before-service <service>', 'Service that runs the command, if several mount the volume')
     .option(
@@ -157,7 +179,7 @@ function addBackupCancel(parent: SkepCommand, context: Context): void {
   });
 }
 
-function printNewKey({ terminal }: Context, key: string): void {
+export function printNewKey({ terminal }: Context, key: string): void {
   terminal.writeError(
     'This key encrypts all backups of this cluster. Keep a copy elsewhere, for example in a password manager: ' +
       `when the cluster is lost, nobody can read the backups without it.\n\n    ${key}\n\n`,
@@ -277,7 +299,7 @@ function addStoredBackups(parent: SkepCommand, context: Context): void {
   });
 }
 
-async function readCredentials(flags: Flags): Promise<Readonly<Record<string, string>>> {
+export async function readCredentials(flags: Flags): Promise<Readonly<Record<string, string>>> {
   const path = textFlag(flags, 'credentials');
   if (path === undefined) return {};
   const text = await readFile(path, 'utf8').catch((cause: unknown) => {
@@ -286,7 +308,7 @@ async function readCredentials(flags: Flags): Promise<Readonly<Record<string, st
   return parseCredentials(text);
 }
 
-function addCredentialOptions(command: SkepCommand): void {
+export function addCredentialOptions(command: SkepCommand): void {
   command
     .option(
       '--credentials <file>',

@@ -24,6 +24,13 @@ export interface Subject {
 const VERBS: Readonly<Record<string, string>> = {
   RollBackService: 'rollback',
   BackUpVolume: 'backup',
+  BackUpSwarm: 'backup',
+  CancelSwarmBackup: 'cancel-backup',
+  UnscheduleSwarmBackup: 'unschedule-backup',
+  RemoveSwarmBackups: 'remove-backups',
+  DismissBackupHint: 'dismiss-hint',
+  CancelRestore: 'cancel-restore',
+  TakeOver: 'take-over',
   BackupKey: 'key',
   SwarmInit: 'init',
   SwarmJoin: 'join',

@@ -9,9 +9,10 @@ import { Ago } from './ago.tsx';
 import { Sign } from './task-signs.tsx';
 
 const MAX_PROBLEMS = 6;
+const TONES = { critical: 'failed', warning: 'sick', hint: 'waiting' } as const;
 
 function ProblemSign({ of: { problem }, label }: { readonly of: ProblemRow; readonly label: string }) {
-  return <Sign tone={problem.severity === 'critical' ? 'failed' : 'sick'} label={label} />;
+  return <Sign tone={TONES[problem.severity]} label={label} />;
 }
 
 /** Marks a service in a list with the first of its problems. */

@@ -5,6 +5,7 @@ import type { Concern } from './attention.ts';
 import { hrefOf } from './route.ts';
 
 const DEPLOY_KINDS: readonly Problem['kind'][] = ['update-paused', 'update-withdrawn', 'command-failed'];
+const MANAGER_KINDS: readonly Problem['kind'][] = ['quorum-at-risk', 'no-leader'];
 const LOG_KINDS: readonly Problem['kind'][] = ['crash-loop', 'out-of-memory'];
 /** The problems that tell why tasks are missing. */
 const TASK_KINDS: readonly Problem['kind'][] = [...LOG_KINDS, 'no-tasks', 'too-few-tasks'];
@@ -22,7 +23,7 @@ export function hrefOfProblem({ object, kind }: Problem, isAdmin: boolean): stri
     return LOG_KINDS.includes(kind) ? hrefOf('services', name, 'logs') : hrefOf('services', name);
   }
   if (type === 'node') return hrefOf('nodes', name);
-  if (type === 'swarm') return hrefOf('nodes');
+  if (type === 'swarm') return MANAGER_KINDS.includes(kind) ? hrefOf('nodes') : undefined;
   if (type === 'repository') return hrefOf('stacks', name);
   if (type === 'volume' || type === 'certificate') return hrefOf(`${type}s`);
   if (!isAdmin) return undefined;

@@ -1,16 +1,10 @@
 import { requireBeforeTimeout } from '../../../lib/backups/before-command.ts';
 import { parseCredentials } from '../../../lib/backups/credentials.ts';
 import { formatDestination, parseDestination } from '../../../lib/backups/destination.ts';
+import { volumePath } from '../../../lib/backups/snapshots.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { newObject } from '../../../lib/domain/new-object.ts';
-import type {
-  Backup,
-  BackupResult,
-  BackupRun,
-  BackupSpec,
-  Change,
-  Node,
-} from '../../../lib/domain/objects.ts';
+import type { Backup, BackupRun, BackupSpec, Change, Node } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, notFound, tryOr } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { nextTimeMs, requireSchedule, scheduleOfBackup } from '../../../lib/schedules/cron.ts';
@@ -21,6 +15,7 @@ import { requireVolumeName } from '../../../lib/text/names.ts';
 import type { BackUpVolumeRequest, CopyOrder, Storage } from '../../../proto/backup-messages.ts';
 import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
+import { lastGoodOf, recoveryOf, requireOwnStorage, storageForNodes } from '../../store/core/recovery.ts';
 import { requireNodeOfVolume } from '../../store/core/volume-holds.ts';
 import { holdersOf, servicesMounting } from '../../store/core/volume-places.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
@@ -29,7 +24,7 @@ import { findFile, findNode } from './references.ts';
 
 const MAX_COMMAND_LENGTH = 4_096;
 
-function credentialsIn(view: StoreView, secret: string): Storage['environment'] {
+export function credentialsIn(view: StoreView, secret: string): Storage['environment'] {
   return parseCredentials(new TextDecoder().decode(findFile(view.secrets, 'secret', secret).data));
 }
 
@@ -114,6 +109,7 @@ function requireMaker(view: StoreView, spec: BackupSpec): Node {
 
 function requireMayBegin(view: StoreView, spec: BackupSpec, before: Backup | undefined): void {
   const { volume, to } = spec;
+  requireOwnStorage(view, to, volume);
   if (view.volumes.get(volume)?.move?.phase === 'switching') {
     throw failedPrecondition(`volume ${volume} cannot be backed up now: it is switching to another node`, {
       help: 'try again when the move is complete',
@@ -309,6 +305,13 @@ export function setBackupKeyRule(view: StoreView, key: string): Outcome<string> 
     );
   }
   if (key === cluster.backupKey) return { changes: [], result: key };
+  const ofSwarm = recoveryOf(view).backups.find((backup) => (backup.run ?? lastGoodOf(backup)) !== undefined);
+  if (ofSwarm !== undefined) {
+    throw failedPrecondition(
+      `the key for backups cannot be replaced: the backups of the swarm in ${ofSwarm.spec.to} need the current key`,
+      { help: 'write the current key down, then remove the schedule: skep swarm backup rm' },
+    );
+  }
   const dependent = [...view.backups.values()].find(
     ({ last, lastGood, run }) =>
       run !== undefined || lastGood !== undefined || (last !== undefined && last.problem === undefined),
@@ -325,7 +328,7 @@ export function setBackupKeyRule(view: StoreView, key: string): Outcome<string> 
 
 /**
  * Returns the destination, key and credentials for accessing a backup. Credentials in the request override those in a
- * secret, which override those stored with the backup.
+ * secret, which override those stored with the backup. A volume without backups of its own has those of the swarm.
  */
 export function storageOf(
   view: StoreView,
@@ -338,26 +341,25 @@ export function storageOf(
       help: 'set the key that the backups were encrypted with: skep volume backup key --set',
     });
   }
-  const [existing] =
-    destination.to === ''
-      ? [findBackup(view, destination.volume, '')]
-      : backupsOf(view, destination.volume, destination.to);
+  const { volume } = destination;
+  const own = backupsOf(view, volume, destination.to);
+  const [ofSwarm] = [...recoveryOf(view).backups]
+    .filter(() => own.length === 0 && volume !== '' && destination.to === '')
+    .sort((left, right) => (lastGoodOf(right)?.endedAtMs ?? 0) - (lastGoodOf(left)?.endedAtMs ?? 0));
+  const existing = ofSwarm ?? (destination.to === '' ? findBackup(view, volume, '') : own[0]);
   const to = existing?.spec.to ?? formatDestination(parseDestination(destination.to));
   const secret = credentials.secret === '' ? (existing?.spec.secret ?? '') : credentials.secret;
   const fromSecret = secret === '' ? {} : credentialsIn(view, secret);
-  const { identity, lineage } = view.volumes.get(destination.volume) ?? {};
-  return {
-    volume: destination.volume,
+  const { identity, lineage } = view.volumes.get(volume) ?? {};
+  const storage = {
+    volume,
     to,
     key,
     environment: { ...existing?.environment, ...fromSecret, ...credentials.environment },
     ...(identity === undefined ? {} : { identity }),
     ...(lineage === undefined ? {} : { lineage }),
   };
-}
-
-function lastGoodOf({ last, lastGood }: Backup): BackupResult | undefined {
-  return last !== undefined && last.problem === undefined ? last : lastGood;
+  return ofSwarm === undefined ? storage : storageForNodes(storage, volumePath(volume));
 }
 
 function isFolder(to: string): boolean {

@@ -13,6 +13,7 @@ import type { Replica } from '../../store/replica.ts';
 import type { Store, StoreView } from '../../store/store.ts';
 import { type Job, startRunner } from '../runner.ts';
 import {
+  activeChannels,
   channelsOf,
   type Delivery,
   decideAlerts,
@@ -123,7 +124,7 @@ export function startAlertLoop(dependencies: AlertDependencies): () => void {
   }
 
   function pending(view: StoreView, nowMs: number): readonly Job[] {
-    const { channels } = alertingOf(view);
+    const channels = activeChannels(view);
     for (const id of turns.keys())
       if (!channels.some((channel) => id.startsWith(`${channel.id}/`))) turns.delete(id);
     return channels.flatMap((channel) =>

@@ -18,6 +18,7 @@ import { renewalIdOf, validityOf } from '../../ca/sites/issued-certificate.ts';
 import { beginOrder, type OrderOptions, removeRecords, runOrder } from '../../ca/sites/run-order.ts';
 import { SERVER_AUTHENTICATION } from '../../ca/x509.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
+import { isSuspended, recoveryOf } from '../../store/core/recovery.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { startRunner } from '../runner.ts';
 
@@ -88,6 +89,7 @@ function stepOf(
     nowMs: context.clock.nowMs(),
     askAtMs: lastQuestion(context, certificate)?.againAtMs ?? 0,
     hasWebServer: hasWebServer(view),
+    isSuspended: recoveryOf(view).rehearsal?.isWhole === true || isSuspended(view, certificate.id),
   });
 }
 

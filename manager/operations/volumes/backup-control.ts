@@ -17,6 +17,7 @@ import {
 } from '../../api/core/backup-rules.ts';
 import { endBackupRun } from '../../orchestrator/volume-backups.ts';
 import { formatOfNode } from '../../store/core/manager-formats.ts';
+import { requireOwnStorage } from '../../store/core/recovery.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { callNode } from '../call-node.ts';
 import { failedOutcome } from './backups.ts';
@@ -85,6 +86,15 @@ export function backupControl(options: VolumeControlOptions) {
     async *removeStoredBackups({ backup, ids }, { signal }) {
       if (!backup?.volume) throw invalidArgument('the request does not say whose backups to remove');
       const { storage, node } = accessOf(store.view(), backup);
+      requireOwnStorage(store.view(), storage.to, backup.volume);
+      if (storage.path !== undefined || storage.to.includes('/_swarm/')) {
+        throw failedPrecondition(
+          `these backups of volume ${backup.volume} are parts of backups of the swarm`,
+          {
+            help: 'remove those with skep swarm backup rm ID',
+          },
+        );
+      }
       yield* callWithProgress(
         { ...leading(), nodeId: node.id, signal },
         volumeCopiesMethods.removeBackups,

@@ -2,13 +2,13 @@ import type { Backup, BackupResult, BackupRun } from '../../../lib/domain/object
 import { describeError, hasCode, SkepError } from '../../../lib/errors.ts';
 import { hiddenInVolume } from '../../../lib/services/hidden-volumes.ts';
 import { pause } from '../../../platform/system-clock.ts';
-import type { NodeProgress } from '../../../proto/backup-messages.ts';
+import type { CopyOrder, NodeProgress } from '../../../proto/backup-messages.ts';
 import type { ServerStreamMethod } from '../../../proto/method.ts';
 import { volumeCopiesMethods } from '../../../proto/services.ts';
 import { planBackup } from '../../api/core/backup-rules.ts';
 import { endBackupRun } from '../../orchestrator/volume-backups.ts';
 import { callNode, type NodeCallOptions } from '../call-node.ts';
-import { type Job, startRunner } from '../runner.ts';
+import { type Job, startRunner, whileWanted } from '../runner.ts';
 import type { Holds } from './holds.ts';
 
 /** The number of attempts when the connection to the node is lost. */
@@ -43,34 +43,16 @@ export function startBackups(options: NodeCallOptions, { stopServices }: Holds) 
         const started = backup.run;
         const { id } = started;
         const run = (leading: AbortSignal) =>
-          whileWanted(options, backup.id, id, leading, (signal) =>
-            runBackup({ ...options, signal, progress, stopServices }, backup, started),
+          whileWanted(
+            options.store,
+            (view) => view.backups.get(backup.id)?.run?.id === id,
+            leading,
+            (signal) => runBackup({ ...options, signal, progress, stopServices }, backup, started),
           ).finally(() => progress.delete(id));
         return [{ id, fields: { volume: backup.spec.volume }, run }];
       }),
   });
   return { progressOf: (runId: string): BackupProgress | undefined => progress.get(runId), close };
-}
-
-/** Calls `work` with a signal that also aborts when the store no longer has the run: it was canceled or removed. */
-async function whileWanted(
-  { store }: NodeCallOptions,
-  backupId: string,
-  runId: string,
-  signal: AbortSignal,
-  work: (signal: AbortSignal) => Promise<void>,
-): Promise<void> {
-  const unwanted = new AbortController();
-  const unwatch = store.watch(() => {
-    if (store.view().backups.get(backupId)?.run?.id !== runId) unwanted.abort();
-  });
-  try {
-    await work(AbortSignal.any([signal, unwanted.signal]));
-  } catch (thrown) {
-    if (!unwanted.signal.aborted) throw thrown;
-  } finally {
-    unwatch();
-  }
 }
 
 /** Runs a long operation on a node, and returns its last message. */
@@ -97,44 +79,57 @@ async function callWithRetries<Request>(
 
 type BackupOutcome = Omit<BackupResult, 'startedAtMs' | 'endedAtMs'>;
 
+interface SavingContext extends Pick<BackupContext, 'tunnels' | 'signal' | 'clock' | 'stopServices'> {
+  readonly onProgress: (progress: BackupProgress) => void;
+}
+
+function callForBackup<Request>(
+  context: SavingContext,
+  nodeId: string,
+  method: ServerStreamMethod<Request, NodeProgress>,
+  request: Request,
+  doing: string,
+): Promise<NodeProgress> {
+  const { clock, onProgress } = context;
+  const commandSinceMs = clock.nowMs();
+  onProgress({ doing, copiedBytes: 0, totalBytes: 0 });
+  return callWithRetries(context, nodeId, method, request, ({ copiedBytes, totalBytes, isInCommand }) => {
+    const step = isInCommand === true ? { doing: 'running the command', commandSinceMs } : { doing };
+    onProgress({ ...step, copiedBytes, totalBytes });
+  });
+}
+
+/** Lets a node copy a volume to a storage, with its services stopped if the order says so. */
+export async function saveVolume(
+  context: SavingContext,
+  nodeId: string,
+  order: CopyOrder,
+): Promise<NodeProgress> {
+  const { stopServices, signal, onProgress } = context;
+  const { id, volume, during, before } = order;
+  if (before !== '' || during !== 'run') {
+    await callForBackup(context, nodeId, volumeCopiesMethods.prepareBackup, order, 'copying');
+  }
+  const reason = `volume ${volume} is being backed up`;
+  const onJob = (job: string) =>
+    onProgress({ doing: `waiting for job ${job}`, copiedBytes: 0, totalBytes: 0 });
+  const resume = during === 'stop' ? await stopServices({ volume, id, reason, onJob, signal }) : undefined;
+  return callForBackup(context, nodeId, volumeCopiesMethods.makeBackup, order, 'copying').finally(resume);
+}
+
 async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun): Promise<BackupOutcome> {
-  const { store, clock, stopServices, signal, progress } = context;
-  const { volume, during, before, keep, timeZone } = backup.spec;
+  const { store, signal, progress } = context;
+  const { volume, keep, timeZone } = backup.spec;
   const plan = planBackup(store.view(), backup, run);
   const { nodeId, order } = plan;
-  const reportProgress =
-    (doing: string) =>
-    ({
-      copiedBytes,
-      totalBytes,
-      isInCommand,
-    }: Pick<NodeProgress, 'copiedBytes' | 'totalBytes' | 'isInCommand'>): void => {
-      const commandSinceMs = progress.get(run.id)?.commandSinceMs ?? clock.nowMs();
-      const step = isInCommand === true ? { doing: 'running the command', commandSinceMs } : { doing };
-      progress.set(run.id, { ...step, copiedBytes, totalBytes });
-    };
-  const call = <Request>(
-    method: ServerStreamMethod<Request, NodeProgress>,
-    request: Request,
-    doing: string,
-  ): Promise<NodeProgress> => {
-    reportProgress(doing)({ copiedBytes: 0, totalBytes: 0 });
-    return callWithRetries(context, nodeId, method, request, reportProgress(doing));
-  };
-  const { prepareBackup, makeBackup: make, removeBackups } = volumeCopiesMethods;
+  const saving = { ...context, onProgress: (latest: BackupProgress) => void progress.set(run.id, latest) };
   const removal = { storage: order.storage, ids: [], timeZone, ...(plan.removesExpired ? { keep } : {}) };
+  const remove = (doing: string) =>
+    callForBackup(saving, nodeId, volumeCopiesMethods.removeBackups, removal, doing);
   try {
-    if (before !== '' || during !== 'run') await call(prepareBackup, order, 'copying');
-    const reason = `volume ${volume} is being backed up`;
-    const onJob = (job: string) =>
-      reportProgress(`waiting for job ${job}`)({ copiedBytes: 0, totalBytes: 0 });
-    const resume =
-      during === 'stop'
-        ? await stopServices({ volume, id: run.id, reason, onJob, signal })
-        : async () => undefined;
-    const outcome = await call(make, order, 'copying').finally(resume);
+    const outcome = await saveVolume(saving, nodeId, order);
     const { backupId, totalBytes, fileCount, warning, lineage } = outcome;
-    const problem = await call(removeBackups, removal, 'removing old backups').then(
+    const problem = await remove('removing old backups').then(
       () => undefined,
       (thrown: unknown) => `old backups were not removed: ${describeError(thrown)}`,
     );
@@ -154,7 +149,7 @@ async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun
     if (signal.aborted) throw thrown;
     // Free the space that the incomplete backup occupies.
     if (hasCode(thrown, 'RESOURCE_EXHAUSTED')) {
-      await call(removeBackups, removal, 'cleaning up').catch(() => undefined);
+      await remove('cleaning up').catch(() => undefined);
     }
     return failedOutcome(thrown, nodeId);
   }

@@ -1,3 +1,4 @@
+import { recoveryControl } from '../recovery/recovery-control.ts';
 import { backupControl } from './backup-control.ts';
 import { restoreControl } from './restore-control.ts';
 import { volumeControl } from './volume-control.ts';
@@ -5,7 +6,12 @@ import type { VolumeControlOptions } from './volume-operations.ts';
 
 export type VolumeCalls = ReturnType<typeof volumeCalls>;
 
-/** Returns the handlers of all calls of users about volumes, their backups and their snapshots. */
+/** Returns the handlers of all calls of users about volumes, snapshots and backups, also those of the swarm. */
 export function volumeCalls(options: VolumeControlOptions) {
-  return { ...volumeControl(options), ...backupControl(options), ...restoreControl(options) };
+  return {
+    ...volumeControl(options),
+    ...backupControl(options),
+    ...restoreControl(options),
+    ...recoveryControl(options),
+  };
 }

@@ -27,6 +27,7 @@ import {
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { hasVersions, isNamedBy, isVersionNeeded, newestFiles } from '../../store/core/file-users.ts';
 import { differsBeyondConstraints } from '../../store/core/outdated.ts';
+import { areObjectsArriving } from '../../store/core/recovery.ts';
 import { replaceSpec, revisionChanges } from '../../store/core/service-revisions.ts';
 import type { Decide, StoreView } from '../../store/store.ts';
 import {
@@ -47,7 +48,7 @@ type Files = ReadonlyMap<string, Secret | Config>;
 export const decideFiles: Decide = (view, { nowMs }, focus) => {
   const pass = createPass();
   for (const files of [view.secrets, view.configs] as readonly Files[]) {
-    if (!hasVersions(files)) continue;
+    if (!hasVersions(files) || areObjectsArriving(view)) continue;
     const newest = newestFiles(files);
     for (const file of newest.values()) {
       if (file.spreading === true && !isFull(pass)) applyVersion(pass, view, nowMs, file);

@@ -10,7 +10,10 @@ import { phaseOf } from './phase.ts';
  * Returns the version for a task that fills an empty slot. A version that has failed, or has yet to pass its command or
  * its trial, only gets tasks from an update. Undefined = no task may start.
  */
-export function versionToStart(view: StoreView, service: Service): TaskVersion | undefined {
+export function versionToStart(
+  view: Pick<StoreView, 'tasksOfService'>,
+  service: Service,
+): TaskVersion | undefined {
   const current = { spec: service.spec.task, specVersion: service.specVersion };
   switch (phaseOf(service).kind) {
     case 'steady':
@@ -37,7 +40,10 @@ function previousVersion(service: Service): TaskVersion {
 }
 
 /** A service that was stopped stays without tasks until its command has succeeded, unless a request may wake it. */
-function versionWhileHeldBack(view: StoreView, service: Service): TaskVersion | undefined {
+function versionWhileHeldBack(
+  view: Pick<StoreView, 'tasksOfService'>,
+  service: Service,
+): TaskVersion | undefined {
   const { spec } = service;
   const hasRun = ({ specVersion, runningSinceMs, withdrawnBecause }: Task) =>
     specVersion !== service.specVersion && runningSinceMs !== undefined && withdrawnBecause === undefined;

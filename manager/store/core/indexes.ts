@@ -71,11 +71,11 @@ export function* objectsOf(tables: ObjectTables): Generator<StoreObject, void> {
 
 /** Returns the first log format (proto/log-format.ts) that can contain these objects. */
 export function formatOfObjects(tables: ObjectTables): number {
-  const { dashboardAccess, dockerAccess, access, alerting } = tables.cluster ?? {};
+  const { dashboardAccess, dockerAccess, access, alerting, recovery } = tables.cluster ?? {};
   const kinds = Object.keys(TABLE_OF) as readonly Kind[];
   const formats = kinds.map((kind) => (tableOf(tables, kind).size === 0 ? 0 : formatOfKind(kind)));
   const hasLimits = [...tables.repositories.values()].some(({ spec }) => spec.role !== undefined);
-  if ((access ?? alerting) !== undefined || hasLimits) formats.push(FOURTH_FORMAT);
+  if ((access ?? alerting ?? recovery) !== undefined || hasLimits) formats.push(FOURTH_FORMAT);
   return Math.max((dashboardAccess ?? dockerAccess) === undefined ? 0 : SECOND_FORMAT, ...formats);
 }
 

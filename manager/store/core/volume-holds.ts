@@ -12,6 +12,7 @@ import { SkepError } from '../../../lib/errors.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import type { StoreView } from '../store.ts';
+import { isSwarmBackupRunning } from './recovery.ts';
 import { holdersOf, servicesMounting, waysOut, whyLost } from './volume-places.ts';
 
 /*
@@ -86,7 +87,9 @@ export function beginHold(
     });
   }
   // A move waits for a backup that has begun.
-  const isAwaited = volume.move?.phase === 'copying' && runOfBackup(view, name, id) !== undefined;
+  const isAwaited =
+    volume.move?.phase === 'copying' &&
+    (runOfBackup(view, name, id) !== undefined || isSwarmBackupRunning(view));
   if (volume.move !== undefined && !isAwaited) {
     throw new SkepError('FAILED_PRECONDITION', `volume ${name} is being moved to another node`, {
       help: 'try again when the move is complete',

@@ -10,6 +10,7 @@ import { makeFolder } from '../../harness/folder.ts';
 import { freePort } from '../../harness/free-port.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { LOCAL_CALL } from '../../samples/call.ts';
+import { NO_IMAGES } from '../../samples/no-images.ts';
 import { reasonToSkip } from '../images/store/workspace.ts';
 import { s3Storage, sshStorage, type TestStorage } from './storages.ts';
 import { openVolumes, user, wanted } from './volume-place.ts';
@@ -40,6 +41,7 @@ async function nodeWithData(test: TestContext) {
     join(folder, 'one'),
   ]);
   const copies = await createVolumeCopies({
+    images: NO_IMAGES,
     ...{ volumes: store, nodeName: 'h1', clock: systemClock, log: () => undefined },
     containers: () => ({ inspect: () => Promise.reject(new Error('no such container')) }) as never,
     cacheFolder: join(place.folder, 'cache'),

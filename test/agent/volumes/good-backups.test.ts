@@ -4,14 +4,15 @@ import { once } from 'node:events';
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
-import { restoresHoles } from '../../../agent/volumes/backup/core/restic-command.ts';
 import { createVolumeCopies } from '../../../agent/volumes/backup/volume-copies.ts';
+import { restoresHoles } from '../../../lib/backups/restic-command.ts';
 import { KEEP_ALL } from '../../../lib/backups/retention.ts';
 import { systemClock } from '../../../platform/system-clock.ts';
 import type { CopyOrder, NodeProgress, RestoreOrder, Storage } from '../../../proto/backup-messages.ts';
 import { eventually } from '../../harness/eventually.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { LOCAL_CALL } from '../../samples/call.ts';
+import { NO_IMAGES } from '../../samples/no-images.ts';
 import { reasonToSkip } from '../images/store/workspace.ts';
 import { NOW_MS, openVolumes, user, wanted } from './volume-place.ts';
 
@@ -28,6 +29,7 @@ async function openNode(test: TestContext) {
   await store.create({ name: 'data', driver: 'local', labels: {} });
   writeFileSync(place.data('data', 'rows'), 'one');
   const copies = await createVolumeCopies({
+    images: NO_IMAGES,
     ...{ volumes: store, nodeName: 'h1', clock: systemClock, log: () => undefined },
     containers: () => ({ inspect: async () => ({ taskId: '', state: 'exited' }) }) as never,
     cacheFolder: join(place.folder, 'cache'),

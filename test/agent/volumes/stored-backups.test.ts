@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { parseProcess, processesOfCommand } from '../../../agent/volumes/backup/core/command-tree.ts';
-import { problemOf, resticError, restoresHoles } from '../../../agent/volumes/backup/core/restic-command.ts';
 import {
   backupToCompare,
   choiceWarning,
@@ -9,11 +8,12 @@ import {
   listedBackups,
   originOf,
   restoreCandidates,
-  type Snapshot,
   snapshotsToRemove,
   tagsOf,
 } from '../../../agent/volumes/backup/core/stored-backups.ts';
+import { problemOf, resticError, restoresHoles } from '../../../lib/backups/restic-command.ts';
 import { KEEP_ALL } from '../../../lib/backups/retention.ts';
+import type { Snapshot } from '../../../lib/backups/snapshots.ts';
 
 /** Without a lineage, returns a backup of release 7c07d153. */
 function backup(createdAtMs: number, lineage?: string, isEmpty = false): Snapshot {

@@ -13,6 +13,7 @@ import { notFound } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { DEFAULT_TRANSFER_PORT } from '../../../lib/network/ports.ts';
 import { pause } from '../../../platform/system-clock.ts';
+import { NO_IMAGES } from '../../samples/no-images.ts';
 import { type CallingAgent, connectionTo, NO_INGRESS, NO_KERNEL } from '../cluster/connection.ts';
 import { describeNode } from '../cluster/objects.ts';
 import { createDisk } from '../world/disk.ts';
@@ -194,6 +195,7 @@ async function boot(world: VolumeWorld, machine: NodeMachine, process: SimProces
     log,
   });
   const copies = await createVolumeCopies({
+    images: NO_IMAGES,
     volumes,
     containers: () => containerCalls(machine, executor),
     programs: backupPrograms(world, machine),

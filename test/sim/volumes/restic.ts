@@ -9,6 +9,10 @@ import type { SavedRows, VolumeWorld } from './world.ts';
 const MAX_CALL_MS = 100;
 const MAX_COPY_MS = 2_000;
 
+function onlyForSwarms(): never {
+  throw new SkepError('UNIMPLEMENTED', 'the simulation makes no backups of the swarm');
+}
+
 function openRepository(
   world: VolumeWorld,
   machine: NodeMachine,
@@ -31,6 +35,7 @@ function openRepository(
   return {
     exists: () => work().then(() => repositories.has(volume)),
     create: async () => void repositories.set(volume, snapshots()),
+    ...{ addKey: onlyForSwarms, saveFiles: onlyForSwarms, readFile: onlyForSwarms },
     snapshots: () => work().then(() => [...snapshots()]),
     sizeOf: async (id) => sizeOf(find(id)),
     save: async ({ folder, tags }) => {

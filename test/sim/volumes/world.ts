@@ -1,4 +1,4 @@
-import type { Snapshot } from '../../../agent/volumes/backup/core/stored-backups.ts';
+import type { Snapshot } from '../../../lib/backups/snapshots.ts';
 import type { Volume } from '../../../lib/domain/objects.ts';
 import type { Listeners } from '../../../lib/listeners.ts';
 import type { StoreView } from '../../../manager/store/store.ts';

@@ -1,22 +1,15 @@
 import { backupsToRemove, beganIn } from '../../../../lib/backups/retention.ts';
+import { BACKUP_TAG, type Snapshot, tagValue } from '../../../../lib/backups/snapshots.ts';
 import type { BackupRetention } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError } from '../../../../lib/errors.ts';
 import { counted } from '../../../../lib/text/units.ts';
 import type { ExpectedBackup, Storage, StoredBackup } from '../../../../proto/backup-messages.ts';
 import type { VolumeRecord } from '../../core/volume-record.ts';
 
-/** The tag of Skep's backups. Other snapshots in the same storage are ignored. */
-const BACKUP_TAG = 'skep';
 /** The tag of incomplete copies, which were made while containers wrote. */
 const PARTIAL_TAG = 'skep-partial';
 /** The tag of backups without files. Release 7c07d153 did not set it. */
 const EMPTY_TAG = 'empty';
-
-export interface Snapshot {
-  readonly id: string;
-  readonly createdAtMs: number;
-  readonly tags: readonly string[];
-}
 
 export interface SnapshotFacts {
   readonly runId: string;
@@ -36,16 +29,6 @@ export function tagsOf({ runId, nodeName, lineage, isPartial, isEmpty }: Snapsho
   return isEmpty ? [...tags, EMPTY_TAG] : tags;
 }
 
-/** Reads the answer of `restic snapshots --json`. */
-export function readSnapshots(answer: unknown): readonly Snapshot[] {
-  if (!Array.isArray(answer)) return [];
-  return answer.flatMap(({ id, time, tags }: Partial<Record<'id' | 'time' | 'tags', unknown>>) => {
-    if (typeof id !== 'string' || typeof time !== 'string') return [];
-    const texts = Array.isArray(tags) ? tags.filter((tag) => typeof tag === 'string') : [];
-    return [{ id, createdAtMs: Date.parse(time), tags: texts }];
-  });
-}
-
 /** Returns the backups among the snapshots, newest first. */
 export function backupsAmong(snapshots: readonly Snapshot[]): readonly Snapshot[] {
   return snapshots
@@ -55,10 +38,6 @@ export function backupsAmong(snapshots: readonly Snapshot[]): readonly Snapshot[
 
 export function isOfRun({ tags }: Snapshot, runId: string): boolean {
   return tags.includes(`run=${runId}`);
-}
-
-function tagValue({ tags }: Snapshot, name: string): string | undefined {
-  return tags.find((tag) => tag.startsWith(`${name}=`))?.slice(name.length + 1);
 }
 
 /** Returns undefined for a backup of release 7c07d153. */
@@ -161,6 +140,13 @@ export function vanishedStorageError({ volume, to }: Storage, { id, otherNode }:
     : `the backups of volume ${volume} have vanished from ${to}, where backup ${shortId(id)} was made`;
   return failedPrecondition(problem, {
     help: `mount the disk or share that has them; to start anew there: skep volume backup ${volume} --to ${to} --new-storage`,
+  });
+}
+
+/** For a repository of a backup of the swarm, which a manager has just prepared. */
+export function unsharedStorageError({ to }: Storage, nodeName: string): SkepError {
+  return failedPrecondition(`${to} on ${nodeName} is not the storage that the managers have there`, {
+    help: 'mount the same share there on every node, or use an SSH server or S3',
   });
 }
 

@@ -35,6 +35,8 @@ export interface StepContext {
   readonly askAtMs: number;
   /** Whether any node can answer the requests with which an authority checks a domain. */
   readonly hasWebServer: boolean;
+  /** True in a rehearsal, when the domain still leads to the old swarm. */
+  readonly isSuspended?: boolean;
 }
 
 /**
@@ -44,11 +46,12 @@ export interface StepContext {
 export function nextStep(
   certificate: SiteCertificate,
   { rootAuthority, spec: { acme } }: Pick<Cluster, 'rootAuthority' | 'spec'>,
-  { nowMs, askAtMs, hasWebServer }: StepContext,
+  { nowMs, askAtMs, hasWebServer, isSuspended }: StepContext,
 ): CertificateStep {
   const { source, order, unusedSinceMs } = certificate;
   if (source === 'own') return WAIT_FOR_CHANGE;
-  const needsAuthority = source === 'acme' && acme !== undefined && unusedSinceMs === undefined;
+  const needsAuthority =
+    source === 'acme' && acme !== undefined && unusedSinceMs === undefined && !isSuspended;
   if (order !== undefined && !(needsAuthority && serversOf(acme).includes(order.server)))
     return { kind: 'abandon' };
   if (unusedSinceMs !== undefined) return WAIT_FOR_CHANGE;

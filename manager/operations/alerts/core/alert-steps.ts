@@ -1,5 +1,6 @@
 // Decides when a problem becomes an alert, when that ends, and what each channel still has to be told.
 
+import { isSuspended } from '../../../store/core/recovery.ts';
 import { isSilent } from '../../../../lib/cluster/nodes.ts';
 import type { Alert, AlertChannel, Change, Problem, Silence } from '../../../../lib/domain/objects.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
@@ -39,9 +40,14 @@ export interface AlertStep {
   readonly nextAtMs: number;
 }
 
+/** Leaves out those of a rehearsal: their messages and heartbeats would pass for those of the old swarm. */
+export function activeChannels(view: Pick<StoreView, 'cluster'>): readonly AlertChannel[] {
+  return (view.cluster?.alerting?.channels ?? []).filter(({ id }) => !isSuspended(view, id));
+}
+
 /** Returns the channels that get messages. */
-export function channelsOf({ cluster }: Pick<StoreView, 'cluster'>): readonly AlertChannel[] {
-  return (cluster?.alerting?.channels ?? []).filter(({ kind }) => kind !== 'heartbeat');
+export function channelsOf(view: Pick<StoreView, 'cluster'>): readonly AlertChannel[] {
+  return activeChannels(view).filter(({ kind }) => kind !== 'heartbeat');
 }
 
 /** Returns the end of the last silence that covers the problem; undefined if none does. */
@@ -182,7 +188,7 @@ export function decideAlerts(
     if (atMs > nowMs) nextAtMs = Math.min(nextAtMs, atMs);
     return atMs <= nowMs;
   };
-  for (const problem of problems) {
+  for (const problem of problems.filter(({ severity }) => severity !== 'hint')) {
     const { key } = problem;
     const alert = open.get(key);
     open.delete(key);

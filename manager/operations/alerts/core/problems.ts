@@ -1,9 +1,9 @@
 // The list of what is wrong with a swarm. `skep alert ls`, the metrics and the messages all show it.
 
+import { backupConditions } from './backup-problems.ts';
 import { accessOf, contextsOf } from '../../../../lib/access/accounts.ts';
 import { downSinceMs, isSilent, nodeName, quorumOf } from '../../../../lib/cluster/nodes.ts';
 import type {
-  Backup,
   Node,
   Problem,
   Repository,
@@ -14,7 +14,7 @@ import { listRoutes, unreachableServices, waitingReason } from '../../../../lib/
 import { groupBy, shortList } from '../../../../lib/lists.ts';
 import { isCommandJob } from '../../../../lib/services/deploy-commands.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
-import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
+import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { nameOfCertificate } from '../../../api/core/certificate-rules.ts';
 import { waysOut, whyLost } from '../../../store/core/volume-places.ts';
 import type { StoreView } from '../../../store/store.ts';
@@ -23,7 +23,6 @@ import { aboutService, type Condition, serviceConditions } from './service-probl
 /** Tasks move after seconds, but a reboot should wake nobody. */
 const NODE_MS = MINUTE_MS;
 const ROUTE_MS = MINUTE_MS;
-const OVERDUE_BACKUP_MS = HOUR_MS;
 /** How long a repository, a certificate authority or a receiver may fail before it counts. */
 const OUTSIDE_MS = 5 * MINUTE_MS;
 const CERTIFICATE_WARNING_MS = 14 * DAY_MS;
@@ -104,45 +103,6 @@ function volumeCondition(view: StoreView, volume: Volume): Condition | undefined
     ...{ stack: stackOf(volume) ?? '', kind: 'volume-lost', severity: 'critical' },
     ...{ summary: `the data of volume ${volume.id} is lost`, cause, help: waysOut(view, volume) },
     sinceMs: Math.max(volume.updatedAtMs, view.nodes.get(volume.nodeId)?.updatedAtMs ?? 0),
-  };
-}
-
-function backupCondition(
-  view: StoreView,
-  { spec, last, nextAtMs, run, stack = '' }: Backup,
-): Condition | undefined {
-  const volume = view.volumes.get(spec.volume);
-  const node = view.nodes.get(volume?.nodeId ?? '');
-  const isLost = volume !== undefined && whyLost(view, volume) !== undefined;
-  const common = {
-    ...about('backup', spec.volume),
-    stack,
-    severity: 'warning',
-    help: `skep volume backup ls ${spec.volume}`,
-    ...(node !== undefined && isSilent(node) ? { causedBy: `node/${node.id}` } : {}),
-    ...(isLost ? { causedBy: `volume/${spec.volume}` } : {}),
-  } as const;
-  if (last?.problem !== undefined) {
-    const place = view.nodes.get(last.nodeId);
-    return {
-      ...common,
-      ...{ kind: 'backup-failed', summary: `the last backup of volume ${spec.volume} has failed` },
-      ...{
-        cause: `${place === undefined ? 'at that time' : `on ${nodeName(place)}`}: ${last.problem}`,
-        help: `skep volume backup ${spec.volume}`,
-        sinceMs: last.failingSinceMs ?? last.endedAtMs,
-      },
-      // The next attempt may be about to succeed.
-      ...(run === undefined ? {} : { dueAtMs: run.startedAtMs + OUTSIDE_MS }),
-    };
-  }
-  if (nextAtMs === undefined) return undefined;
-  return {
-    ...common,
-    kind: 'backup-overdue',
-    summary: `the backup of volume ${spec.volume} is overdue`,
-    cause: run === undefined ? 'the volume is not available' : 'the previous backup has not ended',
-    ...{ sinceMs: nextAtMs, dueAtMs: nextAtMs + OVERDUE_BACKUP_MS },
   };
 }
 
@@ -282,7 +242,7 @@ function conditionsOf(view: StoreView, nowMs: number): readonly Condition[] {
     quorumCondition(view),
     ...[...view.volumes.values()].map((volume) => volumeCondition(view, volume)),
     ...services.flatMap((service) => serviceConditions(view, service, nowMs)),
-    ...[...view.backups.values()].map((backup) => backupCondition(view, backup)),
+    ...backupConditions(view),
     ...[...view.repositories.values()].map(repositoryCondition),
     ...routeConditions(view),
     ...[...view.certificates.values()].flatMap(certificateConditions),
@@ -304,7 +264,7 @@ function plainLine(text: string): string {
 
 function bySeverity(left: Problem, right: Problem): number {
   const rank = ({ severity, causedBy }: Problem) =>
-    (causedBy === undefined ? 0 : 2) + Number(severity === 'warning');
+    severity === 'hint' ? 4 : (causedBy === undefined ? 0 : 2) + Number(severity === 'warning');
   return rank(left) - rank(right) || (left.object < right.object ? -1 : Number(left.object > right.object));
 }
 

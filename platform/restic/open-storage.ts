@@ -1,15 +1,28 @@
 import { randomBytes } from 'node:crypto';
 import { mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { SSH_KEY } from '../../../lib/backups/credentials.ts';
-import { parseDestination } from '../../../lib/backups/destination.ts';
-import { SkepError } from '../../../lib/errors.ts';
-import { runUntilExit } from '../../../platform/run-program.ts';
-import type { Storage } from '../../../proto/backup-messages.ts';
-import { type ResticFiles, reasonOf, resticCommand, sftpArguments } from './core/restic-command.ts';
-import { OPEN_TIMEOUT_MS, type ResticAccess } from './restic.ts';
+import { SSH_KEY } from '../../lib/backups/credentials.ts';
+import { parseDestination } from '../../lib/backups/destination.ts';
+import {
+  type ResticFiles,
+  reasonOf,
+  resticCommand,
+  sftpArguments,
+} from '../../lib/backups/restic-command.ts';
+import { SkepError } from '../../lib/errors.ts';
+import { runUntilExit } from '../run-program.ts';
+import { OPEN_TIMEOUT_MS, type ResticAccess } from './run-restic.ts';
 
 const MAX_LISTING_CHARACTERS = 4_000_000;
+
+/** See the message of this name in proto/backups.proto. */
+interface Storage {
+  readonly volume: string;
+  readonly path?: string;
+  readonly to: string;
+  readonly key: string;
+  readonly environment: Readonly<Record<string, string>>;
+}
 
 export interface StorageFolders {
   /** On disk: restic's cache, and the host keys of SSH servers. */
@@ -25,7 +38,7 @@ async function requireFolder(to: string): Promise<void> {
   const found = await stat(destination.path).catch(() => undefined);
   if (found?.isDirectory() === true) return;
   throw new SkepError('FAILED_PRECONDITION', `there is no folder ${to} on this node`, {
-    help: 'create it on the node that has the volume, or mount the disk or share that belongs there',
+    help: 'create it, or mount the disk or share that belongs there',
   });
 }
 
@@ -54,16 +67,16 @@ async function withFiles<Result>(
   }
 }
 
-/** Calls `work` with the access to the backups of a volume. */
+/** Calls `work` with the access to a repository. */
 export function withStorage<Result>(
   storage: Storage,
   folders: StorageFolders,
   work: (access: ResticAccess) => Promise<Result>,
 ): Promise<Result> {
-  const { volume, to, key } = storage;
+  const { volume, path = volume, to, key } = storage;
   const { [SSH_KEY]: _, ...others } = storage.environment;
   return withFiles(storage, folders, (files) =>
-    work({ ...resticCommand(to, volume, files), to, secrets: { ...others, RESTIC_PASSWORD: key } }),
+    work({ ...resticCommand(to, path, files), to, secrets: { ...others, RESTIC_PASSWORD: key } }),
   );
 }
 

@@ -1,7 +1,13 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
-import { failedPrecondition, SkepError, systemCodeOf, toCancellation, tryOr } from '../../../lib/errors.ts';
-import { problemOf, type ResticCommand, type ResticProblem, resticError } from './core/restic-command.ts';
+import {
+  problemOf,
+  type ResticCommand,
+  type ResticProblem,
+  resticError,
+} from '../../lib/backups/restic-command.ts';
+import { readSnapshots, type Snapshot } from '../../lib/backups/snapshots.ts';
+import { failedPrecondition, SkepError, systemCodeOf, toCancellation, tryOr } from '../../lib/errors.ts';
 
 /** The timeout for opening a repository, because restic itself would retry for much longer. */
 export const OPEN_TIMEOUT_MS = 40_000;
@@ -12,7 +18,7 @@ const PROGRESS_PERIOD_MS = 3 * 60_000;
 const INTERRUPT_TIMEOUT_MS = 10_000;
 const MAX_STDERR_CHARACTERS = 16_384;
 
-/** How restic reaches the backups of one volume in a storage. */
+/** How restic reaches one repository in a storage. */
 export interface ResticAccess extends ResticCommand {
   /** The address for messages. */
   readonly to: string;
@@ -30,6 +36,8 @@ export interface ResticRun {
   readonly endsAt?: ResticProblem;
   /** Called for each JSON document that restic prints. */
   readonly onMessage?: (message: Message) => void;
+  /** Called with the output as it is, in place of `onMessage`. */
+  readonly onBytes?: (bytes: Uint8Array) => void;
 }
 
 export interface ResticEnd {
@@ -82,7 +90,7 @@ function readMessages(child: ChildProcess, onMessage: NonNullable<ResticRun['onM
 async function runOnce(
   { args, environment, secrets }: ResticAccess,
   subcommand: readonly string[],
-  { signal, cwd, timeoutMs, endsAt, onMessage }: ResticRun,
+  { signal, cwd, timeoutMs, endsAt, onMessage, onBytes }: ResticRun,
 ): Promise<ResticEnd> {
   if (signal.aborted) throw toCancellation(signal);
   const { PATH, HOME = '/root', TMPDIR } = process.env;
@@ -102,7 +110,8 @@ async function runOnce(
     stderr = (stderr + text).slice(-MAX_STDERR_CHARACTERS);
     if (endsAt !== undefined && !child.killed && problemOf(stderr) === endsAt) stop();
   });
-  if (onMessage === undefined) child.stdout.resume();
+  if (onBytes !== undefined) child.stdout.on('data', onBytes);
+  else if (onMessage === undefined) child.stdout.resume();
   else readMessages(child, onMessage);
   const timer = timeoutMs === undefined ? undefined : setTimeout(giveUp, timeoutMs);
   const unwatch = watchProgress(child, giveUp);
@@ -123,7 +132,7 @@ async function runOnce(
 function missingProgram(cause: unknown): SkepError {
   const isMissing = systemCodeOf(cause) === 'ENOENT';
   return failedPrecondition(`cannot start restic${isMissing ? ': it is not installed' : ''}`, {
-    help: 'install it on the node that has the volume: apt install restic',
+    help: 'install it on every machine that makes or reads backups: apt install restic',
     cause,
   });
 }
@@ -154,6 +163,24 @@ export async function runRestic(
 export function failureOf({ stderr, isTimedOut }: ResticEnd, { to }: ResticAccess): SkepError {
   if (!isTimedOut) return resticError(stderr, to);
   return new SkepError('DEADLINE_EXCEEDED', `the backup storage ${to} does not respond`, {
-    help: 'check that the node that has the volume can reach this address',
+    help: 'check that the node can reach this address',
   });
+}
+
+/** Reports whether the storage has the repository. Throws if it does not answer, or the key is wrong. */
+export async function hasRepository(access: ResticAccess, signal: AbortSignal): Promise<boolean> {
+  const run = { signal, timeoutMs: OPEN_TIMEOUT_MS, endsAt: 'missing' } as const;
+  const end = await runResticUnchecked(access, ['cat', 'config', '--no-lock'], run);
+  if (end.code === 0) return true;
+  if (!end.isTimedOut && problemOf(end.stderr) === 'missing') return false;
+  throw failureOf(end, access);
+}
+
+export async function listSnapshots(access: ResticAccess, signal: AbortSignal): Promise<readonly Snapshot[]> {
+  let found: readonly Snapshot[] = [];
+  const onMessage = (message: unknown): void => {
+    found = readSnapshots(message);
+  };
+  await runRestic(access, ['snapshots', '--json', '--no-lock'], { signal, onMessage });
+  return found;
 }

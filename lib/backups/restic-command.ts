@@ -1,9 +1,5 @@
-import {
-  type Destination,
-  destinationOfVolume,
-  parseDestination,
-} from '../../../../lib/backups/destination.ts';
-import { SkepError, tryOr } from '../../../../lib/errors.ts';
+import { SkepError, tryOr } from '../errors.ts';
+import { type Destination, destinationOfVolume, parseDestination } from './destination.ts';
 
 /** Files that the node provides for restic and ssh. */
 export interface ResticFiles {
@@ -53,9 +49,9 @@ export function restoresHoles(version: string): boolean {
   return Number(major) > 0 || Number(minor) >= 15;
 }
 
-/** Returns the arguments and variables with which restic finds the backups of a volume, except for the password. */
-export function resticCommand(to: string, volume: string, files: ResticFiles): ResticCommand {
-  const destination = destinationOfVolume(parseDestination(to), volume);
+/** Returns the arguments and variables with which restic finds a repository below `to`, except for the password. */
+export function resticCommand(to: string, repository: string, files: ResticFiles): ResticCommand {
+  const destination = destinationOfVolume(parseDestination(to), repository);
   const args = ['--cache-dir', files.cacheFolder, '--cleanup-cache'];
   if (destination.kind === 'folder') return { args, environment: { RESTIC_REPOSITORY: destination.path } };
   if (destination.kind === 's3') return { args, environment: { RESTIC_REPOSITORY: `s3:${destination.url}` } };

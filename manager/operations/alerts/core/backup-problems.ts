@@ -1,0 +1,120 @@
+// The problems of backups and restores, of volumes and of the whole swarm.
+
+import { isSilent, nodeName } from '../../../../lib/cluster/nodes.ts';
+import type { Backup, SwarmBackup } from '../../../../lib/domain/objects.ts';
+import { shortList } from '../../../../lib/lists.ts';
+import { volumeMounts } from '../../../../lib/services/volume-mounts.ts';
+import { HOUR_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
+import { isRestoring, isStorageSuspended, recoveryOf } from '../../../store/core/recovery.ts';
+import { whyLost } from '../../../store/core/volume-places.ts';
+import type { StoreView } from '../../../store/store.ts';
+import type { Condition } from './service-problems.ts';
+
+const OVERDUE_BACKUP_MS = HOUR_MS;
+/** The next attempt after a failure may be about to succeed. */
+const NEXT_ATTEMPT_MS = 5 * MINUTE_MS;
+
+function backupCondition(
+  view: StoreView,
+  { spec, last, nextAtMs, run, stack = '' }: Backup,
+): Condition | undefined {
+  const volume = view.volumes.get(spec.volume);
+  const node = view.nodes.get(volume?.nodeId ?? '');
+  const isLost = volume !== undefined && whyLost(view, volume) !== undefined;
+  const common = {
+    key: `backup/${spec.volume}`,
+    object: `backup/${spec.volume}`,
+    stack,
+    severity: 'warning',
+    help: `skep volume backup ls ${spec.volume}`,
+    ...(node !== undefined && isSilent(node) ? { causedBy: `node/${node.id}` } : {}),
+    ...(isLost ? { causedBy: `volume/${spec.volume}` } : {}),
+  } as const;
+  if (last?.problem !== undefined) {
+    const place = view.nodes.get(last.nodeId);
+    return {
+      ...common,
+      ...{ kind: 'backup-failed', summary: `the last backup of volume ${spec.volume} has failed` },
+      ...{
+        cause: `${place === undefined ? 'at that time' : `on ${nodeName(place)}`}: ${last.problem}`,
+        help: `skep volume backup ${spec.volume}`,
+        sinceMs: last.failingSinceMs ?? last.endedAtMs,
+      },
+      ...(run === undefined ? {} : { dueAtMs: run.startedAtMs + NEXT_ATTEMPT_MS }),
+    };
+  }
+  if (nextAtMs === undefined) return undefined;
+  return {
+    ...common,
+    kind: 'backup-overdue',
+    summary: `the backup of volume ${spec.volume} is overdue`,
+    cause: run === undefined ? 'the volume is not available' : 'the previous backup has not ended',
+    ...{ sinceMs: nextAtMs, dueAtMs: nextAtMs + OVERDUE_BACKUP_MS },
+  };
+}
+
+function swarmCondition(view: StoreView, { spec: { to }, last, nextAtMs, run }: SwarmBackup): Condition | undefined {
+  if (isStorageSuspended(view, to)) return undefined;
+  // Only admins see causes, and may know the storage.
+  const number = recoveryOf(view).backups.findIndex(({ spec }) => spec.to === to) + 1;
+  const common = { key: `swarm-backup/${number}`, object: 'swarm', stack: '', severity: 'warning' } as const;
+  if (last?.problem !== undefined) {
+    return {
+      ...{ ...common, kind: 'backup-failed', summary: 'the last backup of the swarm has failed' },
+      ...{ cause: last.problem, help: `skep swarm backup --to ${to}`, sinceMs: last.failingSinceMs ?? last.endedAtMs },
+      ...(run === undefined ? {} : { dueAtMs: run.startedAtMs + NEXT_ATTEMPT_MS }),
+    };
+  }
+  if (nextAtMs === undefined) return undefined;
+  return {
+    ...{ ...common, kind: 'backup-overdue', summary: 'the backup of the swarm is overdue' },
+    cause: run === undefined ? 'a restore has not ended' : 'the previous backup has not ended',
+    ...{ help: 'skep swarm backup status', sinceMs: nextAtMs, dueAtMs: nextAtMs + OVERDUE_BACKUP_MS },
+  };
+}
+
+function restoreCondition(view: StoreView): Condition | undefined {
+  const { restore, rehearsal } = recoveryOf(view);
+  const common = { key: 'restore', object: 'swarm', stack: '' };
+  if (restore?.phase === 'failed') {
+    return {
+      ...{ ...common, kind: 'restore-failed', severity: 'critical', summary: 'the restore of a backup has failed' },
+      ...{ cause: restore.problem ?? '', sinceMs: restore.endedAtMs ?? restore.startedAtMs },
+      help: 'repeat skep swarm restore, or give it up with skep swarm restore --cancel',
+    };
+  }
+  if (rehearsal === undefined || isRestoring(view)) return undefined;
+  return {
+    ...{ ...common, kind: 'rehearsal', severity: 'warning', sinceMs: rehearsal.sinceMs },
+    summary: `${rehearsal.isWhole ? 'this swarm' : 'a stack'} is a rehearsal of a restore`,
+    cause: 'its schedules, git stacks, alert channels, orders of certificates and backups are suspended',
+    help: 'if it replaces the old one: skep swarm take-over',
+  };
+}
+
+function hintCondition(view: StoreView): Condition | undefined {
+  const { backups, isHintDismissed } = recoveryOf(view);
+  if (isHintDismissed || backups.length > 0 || view.volumes.size === 0) return undefined;
+  const saved = new Set([...view.backups.values()].map(({ spec }) => spec.volume));
+  const mounted = new Set([...view.services.values()].flatMap(({ spec }) => volumeMounts(spec.task).map(({ source }) => source)));
+  const volumes = [...view.volumes.values()].filter(({ id, nodeId }) => nodeId !== '' && mounted.has(id) && !saved.has(id));
+  if (volumes.length === 0) return undefined;
+  const names = shortList(volumes.map(({ id }) => id).sort());
+  return {
+    ...{ key: 'no-backup', object: 'swarm', stack: '', kind: 'no-backup', severity: 'hint', cause: '' },
+    summary: volumes.length === 1 ? `volume ${names} has no backup` : `volumes ${names} have no backup`,
+    help: 'skep swarm backup --to STORAGE --schedule "0 3 * * *", or skep swarm backup dismiss',
+    sinceMs: volumes.reduce((first, { createdAtMs }) => Math.min(first, createdAtMs), Number.POSITIVE_INFINITY),
+  };
+}
+
+export function backupConditions(view: StoreView): readonly (Condition | undefined)[] {
+  return [
+    ...[...view.backups.values()]
+      .filter(({ spec }) => !isStorageSuspended(view, spec.to, spec.volume))
+      .map((backup) => backupCondition(view, backup)),
+    ...recoveryOf(view).backups.map((backup) => swarmCondition(view, backup)),
+    restoreCondition(view),
+    hintCondition(view),
+  ];
+}

@@ -1,0 +1,110 @@
+// The list of the parts of one backup of a swarm, and which snapshots the storage no longer needs.
+
+import { backupsToRemove } from '../../../../lib/backups/retention.ts';
+import {
+  BACKUP_TAG,
+  type Snapshot,
+  type SwarmSnapshot,
+  tagValue,
+} from '../../../../lib/backups/snapshots.ts';
+import type { Labels, SwarmBackupSpec } from '../../../../lib/domain/objects.ts';
+import { failedPrecondition, SkepError, tryOr } from '../../../../lib/errors.ts';
+import type { Omission } from '../../../../proto/backup-messages.ts';
+import type { ImagePart, VolumePart } from './coverage.ts';
+
+export const STATE_FILE = 'state.backup';
+export const CONTENTS_FILE = 'contents.json';
+const CONTENTS_FORMAT = 1;
+
+export interface SavedVolume extends VolumePart {
+  readonly snapshotId: string;
+  readonly labels: Labels;
+  readonly totalBytes: number;
+}
+
+export interface SavedImage extends ImagePart {
+  readonly snapshotId: string;
+}
+
+export interface MissingPart extends Omission {
+  /** The name, if it is a volume. */
+  readonly volume?: string;
+}
+
+export interface Contents {
+  readonly volumes: readonly SavedVolume[];
+  readonly images: readonly SavedImage[];
+  /** The parts that could not be copied. */
+  readonly missing: readonly MissingPart[];
+}
+
+export function encodeContents(contents: Contents): Uint8Array {
+  return new TextEncoder().encode(`${JSON.stringify({ format: CONTENTS_FORMAT, ...contents }, null, 2)}\n`);
+}
+
+/** Only checks the outline, because restic has authenticated the bytes. */
+export function decodeContents(bytes: Uint8Array): Contents {
+  const parsed: unknown = tryOr(() => JSON.parse(new TextDecoder().decode(bytes)), null);
+  const { format = 0, volumes, images, missing } = (parsed ?? {}) as Partial<Contents & { format: number }>;
+  if (format > CONTENTS_FORMAT) {
+    throw failedPrecondition('the backup was written by a newer version of Skep', {
+      help: 'restore it with the version that wrote it, or a later one',
+    });
+  }
+  if (Array.isArray(volumes) && Array.isArray(images) && Array.isArray(missing))
+    return { volumes, images, missing };
+  throw new SkepError('DATA_LOSS', `the backup is damaged: its ${CONTENTS_FILE} is invalid`, {
+    help: 'use an earlier backup',
+  });
+}
+
+/**
+ * Returns the backups that end after a complete one: incomplete ones, and those that no rule keeps. `backups` are all
+ * in the storage, and only those of the clusters `ownIds` are touched.
+ */
+export function expiredBackups(
+  backups: readonly SwarmSnapshot[],
+  ownIds: readonly string[],
+  { keep, timeZone }: Pick<SwarmBackupSpec, 'keep' | 'timeZone'>,
+  newestId: string,
+): readonly SwarmSnapshot[] {
+  const own = backups.filter(({ clusterId }) => ownIds.includes(clusterId));
+  const outdated = new Set(
+    backupsToRemove(
+      own.filter(({ isComplete }) => isComplete),
+      keep,
+      timeZone,
+    ),
+  );
+  // After a clock was set back, the backup that was just made does not have the latest time.
+  return own.filter(({ id, isComplete }) => id !== newestId && (!isComplete || outdated.has(id)));
+}
+
+export interface Removal {
+  readonly removed: readonly SwarmSnapshot[];
+  readonly kept: readonly SwarmSnapshot[];
+  /**
+   * The clusters whose leftovers are removed too: images, and the parts of interrupted backups. Empty unless the caller
+   * is the only backup that runs, because one that has just begun looks the same.
+   */
+  readonly ownIds: readonly string[];
+}
+
+/** Returns the snapshots of volumes and images that no kept backup needs. */
+export function unneededParts(
+  snapshots: readonly Snapshot[],
+  { removed, kept, ownIds }: Removal,
+): readonly string[] {
+  const removedRunIds = new Set(removed.map(({ runId }) => runId));
+  const isOwn = (snapshot: Snapshot): boolean =>
+    ownIds.includes(tagValue(snapshot, 'cluster') ?? '') ||
+    removedRunIds.has(tagValue(snapshot, 'run') ?? '');
+  const runIds = new Set(kept.map(({ runId }) => runId));
+  const imageKeys = new Set(kept.flatMap((backup) => backup.imageKeys));
+  const isNeeded = (snapshot: Snapshot): boolean => {
+    const image = tagValue(snapshot, 'image');
+    if (image !== undefined) return imageKeys.has(image);
+    return snapshot.tags.includes(BACKUP_TAG) && runIds.has(tagValue(snapshot, 'run') ?? '');
+  };
+  return snapshots.filter((snapshot) => isOwn(snapshot) && !isNeeded(snapshot)).map(({ id }) => id);
+}

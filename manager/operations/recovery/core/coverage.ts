@@ -1,0 +1,280 @@
+// What a backup of the swarm contains, and what it lacks.
+
+import { volumePath } from '../../../../lib/backups/snapshots.ts';
+import { nodeName } from '../../../../lib/cluster/nodes.ts';
+import { imageVolumeTargets } from '../../../../lib/containers/anonymous-volumes.ts';
+import type { ContainerSpec } from '../../../../lib/domain/container-spec.ts';
+import type {
+  BackupSpec,
+  Node,
+  NodeImage,
+  Service,
+  SwarmBackupSpec,
+  Volume,
+} from '../../../../lib/domain/objects.ts';
+import { isDigest } from '../../../../lib/images/image-reference.ts';
+import { groupBy } from '../../../../lib/lists.ts';
+import { ownEntry } from '../../../../lib/same-data.ts';
+import { isCommandJob } from '../../../../lib/services/deploy-commands.ts';
+import { imageTest } from '../../../../lib/services/hidden-volumes.ts';
+import { isPerNode } from '../../../../lib/services/service-mode.ts';
+import { containersOf, mountsOf } from '../../../../lib/services/sidecars.ts';
+import {
+  folderVolumeNames,
+  hasVolumeTemplates,
+  mayMount,
+  volumeMounts,
+} from '../../../../lib/services/volume-mounts.ts';
+import { SNAPSHOT_LABEL } from '../../../../lib/text/labels.ts';
+import type { Omission, SwarmCoverage } from '../../../../proto/backup-messages.ts';
+import type { ObjectTables } from '../../../store/core/indexes.ts';
+import { isOnStorage } from '../../../store/core/volume-places.ts';
+
+/** A volume that services mount. */
+export interface MountedVolume {
+  readonly name: string;
+  readonly services: readonly Service[];
+  /** True if the mounts say on which other storage it is. */
+  readonly hasOptions: boolean;
+  readonly record: Volume | undefined;
+  readonly holders: readonly Node[];
+}
+
+/** One folder of a volume. */
+export interface VolumePart {
+  readonly name: string;
+  readonly nodeId: string;
+  readonly nodeName: string;
+  /** False if the managers have not bound the volume to this node, and other nodes may have their own. */
+  readonly isBound: boolean;
+  readonly path: string;
+  readonly during: BackupSpec['during'];
+}
+
+export interface ImagePart {
+  readonly id: string;
+  /** The names that services use, if the image still has them. */
+  readonly names: readonly string[];
+  readonly nodeIds: readonly string[];
+  readonly totalBytes: number;
+}
+
+export function servicesOfUsers({ services }: Pick<ObjectTables, 'services'>): readonly Service[] {
+  return [...services.values()].filter((service) => !isCommandJob(service));
+}
+
+function holdersByName({ nodes }: ObjectTables): ReadonlyMap<string, readonly Node[]> {
+  const held = [...nodes.values()].flatMap((node) =>
+    (node.description?.volumes ?? []).map((name) => ({ name, node })),
+  );
+  return new Map(
+    [...groupBy(held, ({ name }) => name)].map(([name, all]) => [name, all.map(({ node }) => node)]),
+  );
+}
+
+/** Copies that moves, snapshots and restores leave match the template of their volume too. */
+function isCopy(name: string): boolean {
+  return /_(moved|former|snapshot)_\d/.test(name);
+}
+
+export function mountedVolumes(tables: ObjectTables, services: readonly Service[]): readonly MountedVolume[] {
+  const holders = holdersByName(tables);
+  const uses = services.flatMap((service) => {
+    const { spec } = service;
+    const named = new Set(volumeMounts(spec.task).map(({ source }) => source));
+    const folders = folderVolumeNames(spec.task);
+    const matching = hasVolumeTemplates(spec.task)
+      ? [...holders.keys()].filter((name) => !named.has(name) && !isCopy(name) && mayMount(spec, name))
+      : [];
+    return [
+      ...[...named].map((name) => ({ name, service, hasOptions: !folders.includes(name) })),
+      ...matching.map((name) => ({ name, service, hasOptions: false })),
+    ];
+  });
+  return [...groupBy(uses, ({ name }) => name)]
+    .sort(([left], [right]) => (left < right ? -1 : 1))
+    .map(([name, all]) => ({
+      name,
+      services: all.map(({ service }) => service),
+      hasOptions: all.every(({ hasOptions }) => hasOptions),
+      record: tables.volumes.get(name),
+      holders: holders.get(name) ?? [],
+    }));
+}
+
+/** Returns the node to which the managers have bound the volume; empty if there is none. */
+export function boundNodeOf({ record }: Pick<MountedVolume, 'record'>): string {
+  return record?.spec.scope === 'one-node' ? record.nodeId : '';
+}
+
+export function isElsewhere({ name, hasOptions, holders }: MountedVolume): boolean {
+  return holders.length === 0 ? hasOptions : holders.every((node) => isOnStorage(node, name));
+}
+
+/** Returns the settings of the volume's own backups that do most for a consistent copy. */
+export function ownSettingsOf(
+  { backups }: Pick<ObjectTables, 'backups'>,
+  name: string,
+): BackupSpec | undefined {
+  const all = [...backups.values()].map(({ spec }) => spec).filter(({ volume }) => volume === name);
+  return all.find(({ during }) => during !== 'run') ?? all.find(({ before }) => before !== '') ?? all[0];
+}
+
+function partsOf(tables: ObjectTables, spec: SwarmBackupSpec, volume: MountedVolume): readonly VolumePart[] {
+  const { name, services, holders, record } = volume;
+  const chosen = (['run', 'pause', 'stop'] as const).find((how) => how === ownEntry(spec.volumes, name));
+  const during = chosen ?? ownSettingsOf(tables, name)?.during ?? 'pause';
+  const boundId = boundNodeOf(volume);
+  const hasOthers = boundId === '' || services.some((service) => isPerNode(service.spec.mode));
+  const others = holders
+    .filter((node) => hasOthers && node.id !== boundId && !isOnStorage(node, name))
+    .map(
+      (node): VolumePart => ({
+        ...{
+          name,
+          nodeId: node.id,
+          nodeName: nodeName(node),
+          isBound: false,
+          path: volumePath(name, node.id),
+        },
+        // Only the services of a bound volume can be held.
+        during: during === 'stop' ? 'pause' : during,
+      }),
+    );
+  if (boundId === '') return others;
+  const node = tables.nodes.get(boundId);
+  const place = { nodeId: boundId, nodeName: node ? nodeName(node) : (record?.removedNodeName ?? boundId) };
+  return [{ name, ...place, isBound: true, path: volumePath(name), during }, ...others];
+}
+
+function isExcluded(spec: SwarmBackupSpec, name: string): boolean {
+  return ownEntry(spec.volumes, name) === 'exclude';
+}
+
+export function volumeParts(tables: ObjectTables, spec: SwarmBackupSpec): readonly VolumePart[] {
+  return mountedVolumes(tables, servicesOfUsers(tables))
+    .filter((volume) => !isExcluded(spec, volume.name) && !isElsewhere(volume))
+    .flatMap((volume) => partsOf(tables, spec, volume));
+}
+
+interface HeldImage {
+  readonly nodeId: string;
+  readonly image: NodeImage;
+}
+
+/** Returns a function that finds the image of a container on all nodes. */
+function createImageLookup({ nodes }: ObjectTables): (container: ContainerSpec) => readonly HeldImage[] {
+  const held = [...nodes.values()].flatMap(({ id, description }) =>
+    (description?.images ?? []).map((image) => ({ nodeId: id, image })),
+  );
+  const byId = groupBy(held, ({ image }) => image.imageId);
+  const byName = new Map<string, readonly HeldImage[]>();
+  return (container) => {
+    const pinned = pinnedIdOf(container);
+    if (pinned !== undefined) return byId.get(pinned) ?? [];
+    const isImage = imageTest(container);
+    const found = byName.get(container.image) ?? held.filter(({ image }) => isImage(image));
+    byName.set(container.image, found);
+    return found;
+  };
+}
+
+/** An image that is pinned by its ID is never pulled. */
+function pinnedIdOf({ image, imageId }: ContainerSpec): string | undefined {
+  return imageId ?? (isDigest(image) ? image : undefined);
+}
+
+/** Returns the images that the services, or their rollbacks, cannot get from a registry. */
+export function imageParts(tables: ObjectTables, services: readonly Service[]): readonly ImagePart[] {
+  const find = createImageLookup(tables);
+  const uses = services
+    .flatMap(({ spec, previousSpec }) => [spec, ...(previousSpec === undefined ? [] : [previousSpec])])
+    .flatMap(({ task }) => containersOf(task))
+    .flatMap((container) => {
+      const hasName = (image: NodeImage): boolean => image.localReferences.includes(container.image);
+      const isPinned = pinnedIdOf(container) !== undefined;
+      return find(container)
+        .filter(({ image }) => isPinned || hasName(image))
+        .map(({ nodeId, image }) => ({ image, nodeId, names: hasName(image) ? [container.image] : [] }));
+    });
+  return [...groupBy(uses, ({ image }) => image.imageId)].map(([id, all]) => ({
+    id,
+    names: [...new Set(all.flatMap(({ names }) => names))],
+    nodeIds: [...new Set(all.map(({ nodeId }) => nodeId))],
+    totalBytes: all[0]?.image.sizeBytes ?? 0,
+  }));
+}
+
+export function nameOfImage({ id, names }: Pick<ImagePart, 'id' | 'names'>): string {
+  return names[0] ?? id.slice(0, 'sha256:'.length + 12);
+}
+
+/** Sockets and the files of the machine hold no data of a service. */
+const MACHINE_PATH = /^\/((var\/)?run|dev|proc|sys)(\/|$)|^\/etc\/(localtime|timezone)$|^\/$/;
+
+/** Returns what the services keep outside of named volumes, and their images that no node has. */
+export function serviceOmissions(tables: ObjectTables, services: readonly Service[]): readonly Omission[] {
+  const find = createImageLookup(tables);
+  return services.flatMap(({ spec: { name, task } }) => [
+    ...mountsOf(task).flatMap((mount) =>
+      mount.kind === 'bind' && !MACHINE_PATH.test(mount.source)
+        ? [{ what: `${mount.source} of service ${name}`, reason: 'it is a bind mount' }]
+        : [],
+    ),
+    ...containersOf(task).flatMap((container) => {
+      const [held] = find(container);
+      const anonymous = [
+        ...container.mounts.flatMap((mount) =>
+          mount.kind === 'volume' && mount.source === '' ? [mount.target] : [],
+        ),
+        ...imageVolumeTargets(container.mounts, { volumes: held?.image.volumes ?? [] }),
+      ].map((path) => ({
+        what: `${path} in service ${name}`,
+        reason: 'it is an anonymous volume, which ends with its task',
+      }));
+      if (held !== undefined || pinnedIdOf(container) === undefined) return anonymous;
+      return [
+        ...anonymous,
+        { what: `image ${container.image} of service ${name}`, reason: 'no node has it' },
+      ];
+    }),
+  ]);
+}
+
+export function unusedVolumes(tables: ObjectTables, mounted: readonly MountedVolume[]): readonly Omission[] {
+  const used = new Set(mounted.map(({ name }) => name));
+  return [...holdersByName(tables).keys()]
+    .filter(
+      (name) => !used.has(name) && !isCopy(name) && !tables.volumes.get(name)?.spec.labels[SNAPSHOT_LABEL],
+    )
+    .sort()
+    .map((name) => ({ what: `volume ${name}`, reason: 'no service mounts it' }));
+}
+
+function keyWarnings(tables: ObjectTables, spec: SwarmBackupSpec): readonly string[] {
+  return [...tables.backups.values()].flatMap(({ spec: { volume, to } }) => {
+    const node = tables.nodes.get(tables.volumes.get(volume)?.nodeId ?? '');
+    if (to !== spec.to || node?.spec.role !== 'worker') return [];
+    return `worker ${nodeName(node)} gets the key for the backups of volume ${volume} to the same storage, and could read all secrets with it; give that volume another storage`;
+  });
+}
+
+export function coverageOf(tables: ObjectTables, spec: SwarmBackupSpec): SwarmCoverage {
+  const services = servicesOfUsers(tables);
+  const mounted = mountedVolumes(tables, services);
+  const volumes = volumeParts(tables, spec).map(({ name, nodeName, during, isBound }) => ({
+    ...{ name, nodeName, during },
+    hasCommand: isBound && Boolean(ownSettingsOf(tables, name)?.before),
+  }));
+  const leftOut = mounted.flatMap((volume) => {
+    const what = `volume ${volume.name}`;
+    if (isExcluded(spec, volume.name)) return [{ what, reason: 'it is excluded' }];
+    return isElsewhere(volume) ? [{ what, reason: 'it is on other storage' }] : [];
+  });
+  return {
+    volumes,
+    images: imageParts(tables, services).map(nameOfImage),
+    omissions: [...leftOut, ...serviceOmissions(tables, services), ...unusedVolumes(tables, mounted)],
+    warnings: keyWarnings(tables, spec),
+  };
+}

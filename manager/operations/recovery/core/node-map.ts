@@ -1,0 +1,130 @@
+// Which new node takes the place of which old one, and what that changes in constraints.
+
+import { nodeName } from '../../../../lib/cluster/nodes.ts';
+import type { Labels, Node, Service } from '../../../../lib/domain/objects.ts';
+import { failedPrecondition, notFound } from '../../../../lib/errors.ts';
+import { shortList } from '../../../../lib/lists.ts';
+import { nodeMatches, parseConstraints } from '../../../../lib/placement/placement.ts';
+import { ownEntry } from '../../../../lib/same-data.ts';
+import { isSameName } from '../../../../lib/text/same-name.ts';
+import { FOURTH_FORMAT } from '../../../../proto/log-format.ts';
+import { findNode } from '../../../api/core/references.ts';
+import { formatOfNode } from '../../../store/core/manager-formats.ts';
+import type { StoreView } from '../../../store/store.ts';
+
+/** The new node of each old one. */
+export type NodeMap = ReadonlyMap<Node, Node>;
+
+export interface OldNode {
+  readonly node: Node;
+  readonly dataBytes: number;
+  /** The services that have to run where its volumes go. */
+  readonly services: readonly Service[];
+}
+
+function isUsable(node: Node): boolean {
+  return node.status.state === 'ready' && formatOfNode(node) >= FOURTH_FORMAT;
+}
+
+function chosenNodes(view: StoreView, olds: readonly OldNode[], chosen: Labels): Map<Node, Node> {
+  const map = new Map<Node, Node>();
+  for (const [oldName, newName] of Object.entries(chosen)) {
+    const named = olds.filter(({ node }) => node.id === oldName || isSameName(nodeName(node), oldName));
+    if (named.length === 0) {
+      throw notFound(`the backup has no node ${oldName}`, {
+        help: `--node takes OLD=NEW, and the old nodes are ${shortList(olds.map(({ node }) => nodeName(node)))}`,
+      });
+    }
+    const target = findNode(view, newName);
+    if (!isUsable(target)) {
+      const reason =
+        target.status.state === 'ready' ? 'runs an earlier version of Skep' : `is ${target.status.state}`;
+      throw failedPrecondition(`node ${nodeName(target)} cannot take the place of ${oldName}: it ${reason}`, {
+        help: 'choose another one with --node',
+      });
+    }
+    for (const { node } of named) map.set(node, target);
+  }
+  return map;
+}
+
+/** Returns the new node with the labels of the old one. Its own labels win. */
+export function withLabelsOf(old: Node, node: Node): Node {
+  return { ...node, spec: { ...node.spec, labels: { ...old.spec.labels, ...node.spec.labels } } };
+}
+
+/** Returns numbers that compare how well a node can take the place of an old one, the most important first. */
+function fitOf({ node: old, services }: OldNode, node: Node, takenBy: readonly Node[]): readonly number[] {
+  const labelled = takenBy.reduce((sum, other) => withLabelsOf(other, sum), node);
+  const pair: NodeMap = new Map([[old, node]]);
+  const suits = ({ spec }: Service): boolean => {
+    const texts = spec.task.placement.constraints.map((text) => renamedConstraint(text, pair));
+    return nodeMatches(parseConstraints(texts), withLabelsOf(old, labelled));
+  };
+  const labels = Object.entries(old.spec.labels);
+  return [
+    Number(node.spec.availability === 'active'),
+    Number(node.description?.architecture === old.description?.architecture),
+    services.filter(suits).length,
+    labels.filter(([key, value]) => ownEntry(node.spec.labels, key) === value).length,
+    -labels.filter(([key, value]) => (ownEntry(labelled.spec.labels, key) ?? value) !== value).length,
+    -takenBy.length,
+    Number(node.spec.role === old.spec.role),
+  ];
+}
+
+function compareFits(left: readonly number[], right: readonly number[]): number {
+  const at = left.findIndex((value, index) => value !== right[index]);
+  return (right[at] ?? 0) - (left[at] ?? 0);
+}
+
+/** Gives each old node a new one: the one that the user has chosen, the same, one with its name, or the best fit. */
+export function mapNodes(view: StoreView, olds: readonly OldNode[], chosen: Labels): NodeMap {
+  const byName = (left: Node, right: Node): number => nodeName(left).localeCompare(nodeName(right), 'en');
+  const usable = [...view.nodes.values()].filter(isUsable).sort(byName);
+  const map = chosenNodes(view, olds, chosen);
+  for (const { node: old } of olds) {
+    const same =
+      usable.find(({ id }) => id === old.id) ??
+      usable.find((node) => isSameName(nodeName(node), nodeName(old)));
+    if (same?.spec.availability === 'active' && !map.has(old)) map.set(old, same);
+  }
+  const largestFirst = [...olds].sort(
+    (left, right) => right.dataBytes - left.dataBytes || byName(left.node, right.node),
+  );
+  for (const old of largestFirst.filter(({ node }) => !map.has(node))) {
+    const [best] = usable
+      .map((node) => ({ node, fit: fitOf(old, node, oldNodesOf(map, node)) }))
+      .sort((left, right) => compareFits(left.fit, right.fit));
+    if (best === undefined)
+      throw failedPrecondition('no node is ready for the restore', {
+        help: 'skep node ls shows their state',
+      });
+    map.set(old.node, best.node);
+  }
+  return new Map([...map].sort(([left], [right]) => byName(left, right)));
+}
+
+export function oldNodesOf(map: NodeMap, { id }: Node): readonly Node[] {
+  return [...map].flatMap(([old, node]) => (node.id === id ? [old] : []));
+}
+
+/** A rule that names nodes, with the names at its end. */
+const NAMING_RULE = /\b(node\.(hostname|id)\s*(==|!=|not\s+in\s*\(|in\s*\())([^|)]*)/gi;
+
+/**
+ * Returns the constraint with new nodes in place of old ones. An excluded node stays if its new node replaces several,
+ * because that would also exclude the others.
+ */
+export function renamedConstraint(text: string, map: NodeMap): string {
+  return text.replace(NAMING_RULE, (_rule, start: string, key: string, operator: string, names: string) => {
+    const nameOf = (node: Node): string => (key.toLowerCase() === 'id' ? node.id : nodeName(node));
+    const excludes = /^(!=|not)/i.test(operator);
+    const renamed = names.replace(/[^\s,]+/g, (name) => {
+      const [, node] = [...map].find(([old]) => isSameName(nameOf(old), name)) ?? [];
+      if (node === undefined || isSameName(nameOf(node), name)) return name;
+      return excludes && oldNodesOf(map, node).length > 1 ? name : nameOf(node);
+    });
+    return start + renamed;
+  });
+}

@@ -1,0 +1,87 @@
+// A restored swarm leaves alone what the old one may still do, until the user says that it replaces it.
+
+import type { Change, Recovery, Rehearsal, StoreObject } from '../../../../lib/domain/objects.ts';
+import { withSuspension } from '../../../../lib/schedules/runs.ts';
+import { counted } from '../../../../lib/text/units.ts';
+import { withNextTime } from '../../../orchestrator/volume-backups.ts';
+import type { ObjectTables } from '../../../store/core/indexes.ts';
+import {
+  changeRecovery,
+  isStorageSuspended,
+  recoveryOf,
+  withRecovery,
+} from '../../../store/core/recovery.ts';
+import { requireCluster, type StoreView } from '../../../store/store.ts';
+
+/** So many services always fit in one transaction. */
+const MAX_RESUMED_AT_ONCE = 4;
+
+/** Adds to the rehearsal of the swarm, or begins one. */
+export function withRehearsal(recovery: Recovery, added: Rehearsal): Recovery {
+  const { rehearsal = added } = recovery;
+  const both = (list: 'storages' | 'volumes' | 'ids') => [...new Set([...rehearsal[list], ...added[list]])];
+  const isWhole = rehearsal.isWhole || added.isWhole;
+  const merged = {
+    ...rehearsal,
+    isWhole,
+    storages: both('storages'),
+    volumes: both('volumes'),
+    ids: both('ids'),
+  };
+  return !isWhole && merged.storages.length + merged.ids.length === 0
+    ? recovery
+    : { ...recovery, rehearsal: merged };
+}
+
+/** Returns what a rehearsal has suspended among these objects: `2 schedules`. */
+export function describeSuspended(
+  tables: ObjectTables,
+  { ids, storages, isWhole }: Rehearsal,
+): readonly string[] {
+  const channels = new Set(tables.cluster?.alerting?.channels.map(({ id }) => id));
+  const count = (table: Pick<ReadonlySet<string>, 'has'>, noun: string): readonly string[] => {
+    const { length } = ids.filter((id) => table.has(id));
+    return length === 0 ? [] : [counted(length, noun)];
+  };
+  const hasOrders = isWhole
+    ? tables.cluster?.spec.acme !== undefined
+    : ids.some((id) => tables.certificates.has(id));
+  return [
+    ...count(tables.services, 'schedule'),
+    ...count(tables.repositories, 'git stack'),
+    ...count(channels, 'alert channel'),
+    ...(hasOrders ? ['orders of certificates'] : []),
+    ...storages.map((to) => `backups to ${to}`),
+  ];
+}
+
+function resumed(view: StoreView, id: string, nowMs: number): readonly StoreObject[] {
+  const service = view.services.get(id);
+  if (service?.runs?.suspended === true) return [withSuspension(service, false, nowMs)];
+  const repository = view.repositories.get(id);
+  return repository?.spec.suspended === true
+    ? [{ ...repository, spec: { ...repository.spec, suspended: false } }]
+    : [];
+}
+
+/** Returns the next changes that end the rehearsal; none once it has ended. Backups begin at their next time. */
+export function takeOverStep(view: StoreView, nowMs: number): readonly Change[] {
+  const { rehearsal, ...recovery } = recoveryOf(view);
+  if (rehearsal === undefined) return [];
+  const put = (object: StoreObject): Change => ({ kind: 'put', object });
+  const waiting = rehearsal.ids.flatMap((id) => resumed(view, id, nowMs)).slice(0, MAX_RESUMED_AT_ONCE);
+  if (waiting.length > 0) {
+    const ids = rehearsal.ids.filter((id) => waiting.every((object) => object.id !== id));
+    return [...waiting.map(put), ...changeRecovery(view, { rehearsal: { ...rehearsal, ids } })];
+  }
+  const ofVolumes = [...view.backups.values()].filter(({ spec }) =>
+    isStorageSuspended(view, spec.to, spec.volume),
+  );
+  const backups = recovery.backups.map((backup) =>
+    isStorageSuspended(view, backup.spec.to) ? withNextTime(backup, nowMs) : backup,
+  );
+  return [
+    ...ofVolumes.map((backup) => put(withNextTime(backup, nowMs))),
+    put(withRecovery(requireCluster(view), { ...recovery, backups })),
+  ];
+}

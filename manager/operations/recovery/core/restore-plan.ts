@@ -1,0 +1,360 @@
+// Decides everything about the restore of a swarm. Each leader plans again, and leaves out what is already there.
+
+import { nodeName } from '../../../../lib/cluster/nodes.ts';
+import type {
+  Backup,
+  Cluster,
+  Node,
+  Rehearsal,
+  Repository,
+  Service,
+  SiteCertificate,
+  StoreObject,
+} from '../../../../lib/domain/objects.ts';
+import { failedPrecondition } from '../../../../lib/errors.ts';
+import { claimedAddresses } from '../../../../lib/ingress/ingress.ts';
+import { hostsOf, isNameFor } from '../../../../lib/ingress/site-certificates.ts';
+import { shortList } from '../../../../lib/lists.ts';
+import { isLoopback } from '../../../../lib/network/port-access.ts';
+import { nodeMatches, parseConstraints } from '../../../../lib/placement/placement.ts';
+import { isSameData } from '../../../../lib/same-data.ts';
+import { stackOf } from '../../../../lib/text/labels.ts';
+import type { Omission, RestorePlan } from '../../../../proto/backup-messages.ts';
+import { transactionCodec } from '../../../../proto/messages.ts';
+import { setBackupKeyRule } from '../../../api/core/backup-rules.ts';
+import { requireFreeDomains } from '../../../api/core/domain-claims.ts';
+import { requireOpenWebPorts } from '../../../api/core/ingress-rules.ts';
+import {
+  constraintWarnings,
+  requireFreePorts,
+  requireFreeServiceName,
+} from '../../../api/core/service-checks.ts';
+import { findObject } from '../../../store/core/indexes.ts';
+import { MAX_CHANGES_PER_ENTRY, MAX_ENTRY_BYTES } from '../../../store/core/pending-entry.ts';
+import { recoveryOf, withRecovery } from '../../../store/core/recovery.ts';
+import { whyLost } from '../../../store/core/volume-places.ts';
+import { type DecisionContext, requireCluster, type StoreView } from '../../../store/store.ts';
+import { nameOfImage, serviceOmissions, servicesOfUsers, unusedVolumes } from './coverage.ts';
+import { oldNodesOf, withLabelsOf } from './node-map.ts';
+import { describeSuspended, withRehearsal } from './rehearsal.ts';
+import { lostRecord, newNodeOf, planData, type RestoredData, type Restoring } from './restored-data.ts';
+import { planServices } from './restored-services.ts';
+import { requireProtection, restoredSettings } from './restored-settings.ts';
+
+export interface Plan extends Pick<RestoredData, 'volumes' | 'images'> {
+  /** The IDs of the new nodes by those of the old ones. */
+  readonly nodeIds: Readonly<Record<string, string>>;
+  /** The swarm with its new settings and the rehearsal, and the nodes that get labels. */
+  readonly settings: readonly [Cluster, ...Node[]];
+  /** Everything else, in the order in which it is stored. Each group needs one transaction. */
+  readonly groups: readonly (readonly StoreObject[])[];
+  readonly shown: Omit<RestorePlan, 'backup' | 'restoreId'>;
+}
+
+function requireRoom({ view, saved, restore }: Restoring): void {
+  const { stack } = restore.choices;
+  // A restore that continues finds its own services.
+  const others = servicesOfUsers(view).filter(({ id }) => !(restore.hasSettings && saved.services.has(id)));
+  const names = others
+    .filter((service) => stack === '' || stackOf(service) === stack)
+    .map(({ spec }) => spec.name);
+  if (stack === '' && names.length > 0) {
+    throw failedPrecondition(
+      `a backup is only restored into a swarm without services, and this one has ${shortList(names.sort())}`,
+      {
+        help: 'use a new swarm, or restore one stack with --stack NAME',
+      },
+    );
+  }
+  const isLeaving = [...view.stacks.values()].some(
+    ({ name, removing }) => removing && (stack === '' || name === stack),
+  );
+  if (names.length === 0 && !isLeaving) return;
+  throw failedPrecondition(
+    isLeaving ? 'a stack is still being removed' : `the swarm already has the stack ${stack}`,
+    {
+      help: isLeaving
+        ? 'try again when skep stack ls no longer lists it'
+        : `remove it first: skep stack rm ${stack}`,
+    },
+  );
+}
+
+/** Throws if a service of the swarm has the name, a port or a domain of a restored one. `restoredIds` may share them. */
+export function requireNoRival(view: StoreView, { spec }: Service, restoredIds: ReadonlySet<string>): void {
+  requireFreeServiceName(view, spec.name);
+  const others = (services: readonly Service[]) => services.filter(({ id }) => !restoredIds.has(id));
+  const { servicesBy } = view;
+  const withOthers: StoreView = {
+    ...view,
+    servicesBy: {
+      ...servicesBy,
+      onPort: (port) => others(servicesBy.onPort(port)),
+      onDomain: (address) => others(servicesBy.onDomain(address)),
+      withDomains: () => others(servicesBy.withDomains()),
+    },
+  };
+  const hint = () => 'remove that service, or take the port or domain away from it';
+  requireFreePorts(withOthers, spec, undefined, hint);
+  requireFreeDomains(withOthers, spec, undefined, hint);
+  requireOpenWebPorts(withOthers, spec);
+}
+
+/** Returns the data with nodes that have the labels of their old ones. A single stack changes no node. */
+function withLabels({ restore }: Restoring, data: RestoredData): RestoredData {
+  if (restore.choices.stack !== '') return data;
+  const labelled = (node: Node): Node =>
+    oldNodesOf(data.nodes, node).reduce((sum, old) => withLabelsOf(old, sum), node);
+  return { ...data, nodes: new Map([...data.nodes].map(([old, node]) => [old, labelled(node)])) };
+}
+
+function backupsToRestore({ view, saved, restore }: Restoring, { mounted }: RestoredData) {
+  const isWhole = restore.choices.stack === '';
+  const all = [...saved.backups.values()]
+    .filter(({ spec }) => isWhole || mounted.some(({ name }) => name === spec.volume))
+    .filter(({ id, spec }) =>
+      [...view.backups.values()].every(
+        (own) => own.id === id || own.spec.volume !== spec.volume || own.spec.to !== spec.to,
+      ),
+    )
+    .map(({ run: _, ...backup }): Backup => backup);
+  if (isWhole || (view.cluster?.backupKey ?? saved.cluster?.backupKey) === saved.cluster?.backupKey)
+    return { backups: all, omissions: [] };
+  const reason = 'this swarm has another key for backups';
+  return {
+    backups: [],
+    omissions: all.map(
+      ({ spec }): Omission => ({ what: `the backups of volume ${spec.volume} to ${spec.to}`, reason }),
+    ),
+  };
+}
+
+function certificatesToRestore(
+  { view, saved, restore }: Restoring,
+  { services }: RestoredData,
+): readonly SiteCertificate[] {
+  const hosts = services.flatMap(({ spec }) => hostsOf(spec));
+  const keyOf = ({ names, source }: SiteCertificate): string => `${source === 'own'} ${names.join()}`;
+  const present = new Map([...view.certificates.values()].map((one) => [keyOf(one), one.id]));
+  return [...saved.certificates.values()]
+    .filter(
+      ({ names }) =>
+        restore.choices.stack === '' || names.some((name) => hosts.some((host) => isNameFor(name, host))),
+    )
+    .filter((certificate) => (present.get(keyOf(certificate)) ?? certificate.id) === certificate.id)
+    .map(({ order: _, ...certificate }) => certificate);
+}
+
+function placementWarnings(
+  view: StoreView,
+  data: RestoredData,
+  services: readonly Service[],
+): readonly string[] {
+  const nodes = new Map([...view.nodes, ...[...data.nodes.values()].map((node) => [node.id, node] as const)]);
+  const addresses = new Set(
+    [...nodes.values()].flatMap(({ description }) => description?.dataPathAddress ?? []),
+  );
+  const otherKinds = [...data.nodes].filter(
+    ([old, node]) => old.description && old.description.architecture !== node.description?.architecture,
+  );
+  const ofServices = services.flatMap(({ id, spec }) => {
+    const constraints = parseConstraints(spec.task.placement.constraints);
+    const names = data.mounted
+      .filter((volume) => volume.services.some((one) => one.id === id))
+      .map(({ name }) => name);
+    const misplaced = data.volumes.filter(({ part, nodeId }) => {
+      const node = nodes.get(nodeId);
+      return (
+        part.isBound && names.includes(part.name) && node !== undefined && !nodeMatches(constraints, node)
+      );
+    });
+    const gone = spec.endpoint.ports
+      .flatMap(({ access }) => access?.addresses ?? [])
+      .filter((one) => !isLoopback(one) && !addresses.has(one));
+    return [
+      ...constraintWarnings({ ...view, nodes }, spec),
+      ...misplaced.map(
+        ({ part }) =>
+          `its constraints exclude the new node of volume ${part.name}; choose another with --node ${part.nodeName}=NODE`,
+      ),
+      ...(gone.length > 0
+        ? [`its ports are only open on ${shortList(gone)}, which the new nodes may not have`]
+        : []),
+    ].map((text) => `service ${spec.name}: ${text}`);
+  });
+  if (otherKinds.length === 0 || data.images.length === 0) return ofServices;
+  return [
+    ...ofServices,
+    `the images of the backup may not run on ${shortList(otherKinds.map(([, node]) => nodeName(node)))}, whose processors differ from the old ones`,
+  ];
+}
+
+/** Returns the cluster with the settings of the backup and the rehearsal. A single stack only brings the key. */
+function planSettings({ view, saved, restore }: Restoring, added: Omit<Rehearsal, 'isWhole'>) {
+  const [current, old] = [requireCluster(view), requireCluster(saved)];
+  const isWhole = restore.choices.stack === '';
+  if (!restore.choices.allowsUnprotected) requireProtection(current, old);
+  if (isWhole && old.backupKey !== undefined) setBackupKeyRule(view, old.backupKey);
+  const key = added.volumes.length > 0 && old.backupKey !== undefined ? { backupKey: old.backupKey } : {};
+  const { cluster, channelIds, omissions } =
+    isWhole && !restore.hasSettings
+      ? restoredSettings(current, old, restore)
+      : { cluster: { ...key, ...current }, channelIds: [], omissions: [] };
+  const rehearsal = { ...added, isWhole, ids: [...added.ids, ...channelIds] };
+  return {
+    cluster: withRecovery(cluster, withRehearsal(recoveryOf({ cluster }), rehearsal)),
+    rehearsal,
+    omissions,
+  };
+}
+
+/** Returns the objects that services do not name in their specifications. */
+function planOthers(restoring: Restoring, data: RestoredData) {
+  const { view, saved, restore } = restoring;
+  const { stack } = restore.choices;
+  const isWanted = (name: string): boolean => stack === '' || name === stack;
+  const { backups, omissions } = backupsToRestore(restoring, data);
+  const repositories = [...saved.repositories.values()].filter(
+    ({ id, spec }) =>
+      isWanted(spec.name) &&
+      [...view.repositories.values()].every((own) => own.id === id || own.spec.name !== spec.name),
+  );
+  const stacks = [...saved.stacks.values()]
+    .filter(
+      ({ name, removing }) =>
+        isWanted(name) && !removing && [...view.stacks.values()].every((own) => own.name !== name),
+    )
+    .map((one) => ({ ...one, leavingServices: [], leavingNetworks: [] }));
+  // Nothing mounts these, but their own backups can bring them back.
+  const unmounted = [...new Set(backups.map(({ spec }) => spec.volume))]
+    .filter((name) => data.mounted.every((volume) => volume.name !== name) && !view.volumes.has(name))
+    .flatMap((name) => saved.volumes.get(name) ?? [])
+    .map((record) => lostRecord(saved, record));
+  return {
+    backups,
+    repositories,
+    stacks,
+    unmounted,
+    omissions,
+    certificates: certificatesToRestore(restoring, data),
+  };
+}
+
+function suspended(repository: Repository): Repository {
+  return { ...repository, spec: { ...repository.spec, suspended: true } };
+}
+
+/** Throws if the restore would change what the swarm has, or bring back less than the user expects. */
+export function planRestore(restoring: Restoring, context: DecisionContext): Plan {
+  const { view, saved, contents, restore } = restoring;
+  const isWhole = restore.choices.stack === '';
+  requireRoom(restoring);
+  const data = withLabels(restoring, planData(restoring));
+  const { backups, repositories, stacks, unmounted, certificates, omissions } = planOthers(restoring, data);
+  const secretNames = [...backups, ...repositories].map(({ spec }) => spec.secret);
+  const planned = planServices(restoring, data, secretNames, context);
+  const services = planned.services.map(({ service }) => service);
+  const ids = new Set(services.map(({ id }) => id));
+  for (const service of services) if (!view.services.has(service.id)) requireNoRival(view, service, ids);
+  const storages = [...backups, ...(isWhole ? recoveryOf(saved).backups : [])].map(({ spec }) => spec.to);
+  const settings = planSettings(restoring, {
+    sinceMs: context.nowMs,
+    storages: [...new Set(isWhole ? [restore.from, ...storages] : storages)],
+    volumes: backups.map(({ spec }) => spec.volume),
+    ids: [
+      ...planned.suspendedIds,
+      ...repositories.filter(({ spec }) => !spec.suspended).map(({ id }) => id),
+      ...certificates
+        .filter(({ id, source }) => source === 'acme' && !view.certificates.has(id))
+        .map(({ id }) => id),
+    ],
+  });
+  const relabelled = [...new Map([...data.nodes.values()].map((node) => [node.id, node])).values()].filter(
+    ({ id, spec }) => !isSameData(spec, view.nodes.get(id)?.spec),
+  );
+  const first = [
+    ...planned.needed,
+    ...data.records,
+    ...unmounted,
+    ...stacks,
+    ...certificates,
+    ...backups,
+    ...repositories.map(suspended),
+  ];
+  const lacks = ({ volume }: (typeof contents.missing)[number]) =>
+    isWhole || volume === undefined || data.mounted.some(({ name }) => name === volume);
+  return {
+    ...{ volumes: data.volumes, images: data.images, settings: [settings.cluster, ...relabelled] },
+    nodeIds: Object.fromEntries([...data.nodes].map(([old, node]) => [old.id, node.id])),
+    groups: [
+      ...first.map((object) => [object]),
+      ...planned.services.map(({ service, tasks }) => [service, ...tasks]),
+      ...planned.revisions.map((object) => [object]),
+    ],
+    shown: {
+      ...shownData(data),
+      omissions: [
+        ...contents.missing
+          .filter(lacks)
+          .map(({ what, reason }) => ({ what, reason: `it was not copied: ${reason}` })),
+        ...[
+          ...data.omissions,
+          ...serviceOmissions(saved, data.services),
+          ...omissions,
+          ...settings.omissions,
+        ],
+        ...(isWhole ? unusedVolumes(saved, data.mounted) : []),
+      ],
+      warnings: [...data.warnings, ...planned.warnings, ...placementWarnings(view, data, services)],
+      suspended: restore.choices.takesOver ? [] : describeSuspended(saved, settings.rehearsal),
+    },
+  };
+}
+
+function shownData({ nodes, volumes, images, services }: RestoredData) {
+  const placeOf = (oldName: string, node: Node | undefined) => ({
+    oldName,
+    newName: node ? nodeName(node) : '',
+  });
+  return {
+    nodes: [...nodes].map(([old, node]) => placeOf(nodeName(old), node)),
+    volumes: volumes.map(({ part: { name, nodeId, nodeName: oldName, totalBytes } }) => ({
+      ...{ name, totalBytes },
+      node: placeOf(oldName, newNodeOf(nodes, nodeId)),
+    })),
+    images: images.map(({ part }) => nameOfImage(part)),
+    services: services.map(({ spec }) => spec.name).sort(),
+  };
+}
+
+/** Reports whether the swarm still lacks a restored object. The record of a lost volume gives way to one with data. */
+export function isMissing(view: StoreView, object: StoreObject): boolean {
+  const stored = findObject(view, object.kind, object.id);
+  if (stored?.kind !== 'volume') return stored === undefined;
+  return stored.nodeId === '' || whyLost(view, stored) !== undefined;
+}
+
+/** Divides the groups among transactions. Services that share an address keep their order of age, which decides. */
+export function* batchesOf(groups: Plan['groups']): Generator<Plan['groups'], void> {
+  let batch: (readonly StoreObject[])[] = [];
+  let size = { bytes: 0, changes: 0, addresses: new Set<string>() };
+  for (const group of groups) {
+    const changes = group.map((object) => ({ kind: 'put' as const, object }));
+    const bytes = transactionCodec.encode({ changes, proposedAtMs: 0 }).byteLength;
+    const addresses = group.flatMap((object) =>
+      object.kind === 'service' ? claimedAddresses(object.spec) : [],
+    );
+    const isFull =
+      size.bytes + bytes > MAX_ENTRY_BYTES / 2 || size.changes + group.length > MAX_CHANGES_PER_ENTRY / 2;
+    if (batch.length > 0 && (isFull || addresses.some((address) => size.addresses.has(address)))) {
+      yield batch;
+      batch = [];
+      size = { bytes: 0, changes: 0, addresses: new Set() };
+    }
+    batch.push(group);
+    size.bytes += bytes;
+    size.changes += group.length;
+    for (const address of addresses) size.addresses.add(address);
+  }
+  if (batch.length > 0) yield batch;
+}

@@ -1,0 +1,259 @@
+// Where the volumes and images of a backup go, and what becomes of the volumes whose data it lacks.
+
+import { nodeName } from '../../../../lib/cluster/nodes.ts';
+import {
+  isWanted,
+  type Node,
+  type Service,
+  type SwarmRestore,
+  type Volume,
+} from '../../../../lib/domain/objects.ts';
+import { failedPrecondition, notFound } from '../../../../lib/errors.ts';
+import { groupBy, shortList } from '../../../../lib/lists.ts';
+import { stackOf } from '../../../../lib/text/labels.ts';
+import type { Omission } from '../../../../proto/backup-messages.ts';
+import type { ObjectTables } from '../../../store/core/indexes.ts';
+import { holdersOf, identityOn, newVolume, whyLost } from '../../../store/core/volume-places.ts';
+import type { StoreView } from '../../../store/store.ts';
+import type { Contents, SavedImage, SavedVolume } from './contents.ts';
+import {
+  boundNodeOf,
+  imageParts,
+  isElsewhere,
+  type MountedVolume,
+  mountedVolumes,
+  ownSettingsOf,
+  servicesOfUsers,
+} from './coverage.ts';
+import { mapNodes, type NodeMap } from './node-map.ts';
+
+/** A backup, and the swarm that it is restored into. */
+export interface Restoring {
+  readonly view: StoreView;
+  readonly saved: ObjectTables;
+  readonly contents: Contents;
+  readonly restore: SwarmRestore;
+}
+
+export interface PlacedVolume {
+  readonly part: SavedVolume;
+  readonly nodeId: string;
+  /** Shows in the description of the node that this restore has brought the folder. */
+  readonly identity: string;
+}
+
+export interface PlacedImage {
+  readonly part: SavedImage;
+  readonly nodeId: string;
+  /** Those that no other image has in the swarm. */
+  readonly names: readonly string[];
+}
+
+export interface RestoredData {
+  readonly services: readonly Service[];
+  readonly mounted: readonly MountedVolume[];
+  readonly nodes: NodeMap;
+  readonly volumes: readonly PlacedVolume[];
+  readonly records: readonly Volume[];
+  readonly images: readonly PlacedImage[];
+  readonly omissions: readonly Omission[];
+  readonly warnings: readonly string[];
+}
+
+type VolumePlan = Partial<Pick<RestoredData, 'volumes' | 'records' | 'omissions' | 'warnings'>>;
+
+function servicesToRestore({ saved, restore: { choices } }: Restoring): readonly Service[] {
+  const all = servicesOfUsers(saved);
+  if (choices.stack === '') return all;
+  const services = all.filter((service) => stackOf(service) === choices.stack);
+  if (services.length > 0) return services;
+  const stacks = [...new Set(all.flatMap((service) => stackOf(service) ?? []))].sort();
+  throw notFound(`the backup has no stack ${choices.stack}`, {
+    help: stacks.length === 0 ? 'it has no stacks; omit --stack' : `its stacks are ${shortList(stacks)}`,
+  });
+}
+
+export function newNodeOf(nodes: NodeMap, oldId: string): Node | undefined {
+  return [...nodes].find(([{ id }]) => id === oldId)?.[1];
+}
+
+/** Returns where the swarm has a volume with this name that is not from this restore; undefined if nowhere. */
+function existingPlace({ view, restore }: Restoring, name: string): string | undefined {
+  const isOther = (identity: string | undefined): boolean => identity?.startsWith(restore.id) !== true;
+  const record = view.volumes.get(name);
+  const owner =
+    record && isOther(record.identity) && whyLost(view, record) === undefined
+      ? view.nodes.get(record.nodeId)
+      : undefined;
+  const node = owner ?? holdersOf(view, name).find((holder) => isOther(identityOn(holder, name)));
+  return node && nodeName(node);
+}
+
+/** Returns a record whose first task finds or creates the folder. */
+function unboundRecords({ record }: MountedVolume): readonly Volume[] {
+  return record === undefined ? [] : [newVolume(0, record.spec)];
+}
+
+/** Returns the record of a volume whose tasks wait until the user gives it data. */
+export function lostRecord({ nodes }: ObjectTables, { move: _move, hold: _hold, ...record }: Volume): Volume {
+  const node = nodes.get(record.nodeId);
+  return node === undefined ? record : { ...record, removedNodeName: nodeName(node) };
+}
+
+function planWithoutData({ saved, contents }: Restoring, volume: MountedVolume): VolumePlan {
+  const { name, record, holders, hasOptions } = volume;
+  const what = `volume ${name}`;
+  if (hasOptions)
+    return { omissions: [{ what, reason: 'it is on other storage, which its tasks mount as before' }] };
+  const hasFailed = contents.missing.some((omission) => omission.volume === name);
+  const why = isElsewhere(volume)
+    ? 'it was on other storage'
+    : `it was ${hasFailed ? 'not copied' : 'excluded'}`;
+  if (record !== undefined && boundNodeOf(volume) !== '') {
+    const reason = `${why}, so its services wait for it; --empty ${name} starts them without its data`;
+    return { records: [lostRecord(saved, record)], omissions: [{ what, reason }] };
+  }
+  if (holders.length === 0) return { records: unboundRecords(volume) };
+  if (!isElsewhere(volume) && !hasFailed) {
+    return {
+      records: unboundRecords(volume),
+      omissions: [{ what, reason: `${why}, and starts empty on each node` }],
+    };
+  }
+  throw failedPrecondition(
+    `the backup lacks volume ${name}, because ${why}, and its services would start with an empty one`,
+    {
+      help: `first create it on the new nodes with skep volume create, or accept an empty one with --empty ${name}`,
+    },
+  );
+}
+
+/** Returns the folders of a volume, first those that are most likely its data. */
+function partsByUse(
+  { saved, contents }: Restoring,
+  { name, services }: MountedVolume,
+): readonly SavedVolume[] {
+  const parts = contents.volumes.filter((part) => part.name === name);
+  if (parts.length < 2) return parts;
+  const ids = new Set(services.map(({ id }) => id));
+  const used = new Set(
+    [...saved.tasks.values()]
+      .filter((task) => ids.has(task.serviceId) && isWanted(task))
+      .map(({ nodeId }) => nodeId),
+  );
+  const rankOf = ({ isBound, nodeId }: SavedVolume): number => 2 * Number(isBound) + Number(used.has(nodeId));
+  return parts.sort((left, right) => rankOf(right) - rankOf(left) || right.totalBytes - left.totalBytes);
+}
+
+function planWithData(
+  restoring: Restoring,
+  nodes: NodeMap,
+  volume: MountedVolume,
+  parts: readonly SavedVolume[],
+): VolumePlan {
+  const { name, record } = volume;
+  const volumes: PlacedVolume[] = [];
+  const omissions: Omission[] = [];
+  for (const part of parts) {
+    const node = newNodeOf(nodes, part.nodeId);
+    if (node === undefined)
+      throw failedPrecondition(`the backup has volume ${name} of a node that it does not know`);
+    const first = volumes.find(({ nodeId }) => nodeId === node.id);
+    const identity = [restoring.restore.id, node.id.slice(0, 8), part.snapshotId.slice(0, 8)].join('-');
+    if (first === undefined) volumes.push({ part, nodeId: node.id, identity });
+    else {
+      const reason = `${nodeName(node)} gets the one of ${first.part.nodeName}; it stays in ${restoring.restore.from}/${part.path}`;
+      omissions.push({ what: `volume ${name} of ${part.nodeName}`, reason });
+    }
+  }
+  const warnings = parts.some(({ during }) => during === 'run')
+    ? [
+        `volume ${name} was copied while its services ran, so a database in it may be damaged${ownSettingsOf(restoring.saved, name)?.before ? '; it also has what its command wrote' : ''}`,
+      ]
+    : [];
+  const bound = volumes.find(({ part }) => part.isBound);
+  if (record === undefined || bound === undefined)
+    return { volumes, records: unboundRecords(volume), omissions, warnings };
+  const place = { identity: bound.identity, ...(record.lineage && { lineage: record.lineage }) };
+  return {
+    volumes,
+    records: [{ ...newVolume(0, record.spec, bound.nodeId), ...place }],
+    omissions,
+    warnings,
+  };
+}
+
+function planVolume(restoring: Restoring, nodes: NodeMap, volume: MountedVolume): VolumePlan {
+  const { name } = volume;
+  const { emptyVolumes, keepsVolumes } = restoring.restore.choices;
+  const parts = partsByUse(restoring, volume);
+  const hasData = boundNodeOf(volume) === '' ? parts.length > 0 : parts.some(({ isBound }) => isBound);
+  const place = existingPlace(restoring, name);
+  if (place !== undefined) {
+    if (hasData && !keepsVolumes) {
+      throw failedPrecondition(
+        `the swarm already has a volume ${name}, on ${place}, which a restore does not replace`,
+        {
+          help: `to get the data of the backup, first run skep volume rm ${name}; to keep the present data, add --keep-volumes`,
+        },
+      );
+    }
+    const stored = restoring.view.volumes.get(name);
+    const isKnown = stored !== undefined && whyLost(restoring.view, stored) === undefined;
+    return {
+      records: isKnown ? [] : unboundRecords(volume),
+      warnings: [`volume ${name} stays as it is on ${place}`],
+    };
+  }
+  if (emptyVolumes.includes(name)) {
+    return {
+      records: unboundRecords(volume),
+      omissions: [{ what: `volume ${name}`, reason: 'it starts empty' }],
+    };
+  }
+  return hasData ? planWithData(restoring, nodes, volume, parts) : planWithoutData(restoring, volume);
+}
+
+function placeImages({ view, saved, contents }: Restoring, nodes: NodeMap, services: readonly Service[]) {
+  const wanted = new Set(imageParts(saved, services).map(({ id }) => id));
+  const present = [...view.nodes.values()].flatMap(({ description }) => description?.images ?? []);
+  return contents.images.flatMap((part): readonly PlacedImage[] => {
+    const node = newNodeOf(nodes, part.nodeIds[0] ?? '');
+    if (node === undefined || !wanted.has(part.id)) return [];
+    const isFree = (name: string) =>
+      present.every(({ imageId, references }) => imageId === part.id || !references.includes(name));
+    return [{ part, nodeId: node.id, names: part.names.filter(isFree) }];
+  });
+}
+
+/** Throws if a volume would be replaced, or a service would start without its data, unless the user has chosen that. */
+export function planData(restoring: Restoring): RestoredData {
+  const { view, saved, contents, restore } = restoring;
+  const services = servicesToRestore(restoring);
+  const mounted = mountedVolumes(saved, services);
+  const byName = new Map(mounted.map((volume) => [volume.name, volume]));
+  const unknown = restore.choices.emptyVolumes.find((name) => !byName.has(name));
+  if (unknown !== undefined) {
+    throw notFound(`no restored service mounts a volume ${unknown}`, {
+      help: '--dry-run without --empty lists the volumes',
+    });
+  }
+  const partsOn = groupBy(
+    contents.volumes.filter(({ name }) => byName.has(name)),
+    ({ nodeId }) => nodeId,
+  );
+  const olds = [...saved.nodes.values()].map((node) => {
+    const parts = partsOn.get(node.id) ?? [];
+    const dataBytes = parts.reduce((sum, { totalBytes }) => sum + totalBytes, 0);
+    return { node, dataBytes, services: parts.flatMap(({ name }) => byName.get(name)?.services ?? []) };
+  });
+  const nodes = mapNodes(view, olds, restore.choices.nodes);
+  const plans = mounted.map((volume) => planVolume(restoring, nodes, volume));
+  return {
+    ...{ services, mounted, nodes, images: placeImages(restoring, nodes, services) },
+    volumes: plans.flatMap(({ volumes = [] }) => volumes),
+    records: plans.flatMap(({ records = [] }) => records),
+    omissions: plans.flatMap(({ omissions = [] }) => omissions),
+    warnings: plans.flatMap(({ warnings = [] }) => warnings),
+  };
+}

@@ -1,0 +1,319 @@
+// The services of a backup as the new swarm gets them, with the networks, secrets and configs that they use.
+
+import type { ContainerSpec } from '../../../../lib/domain/container-spec.ts';
+import {
+  type Config,
+  type FileKind,
+  isTerminal,
+  isWanted,
+  type Network,
+  type Secret,
+  type Service,
+  type ServiceSpec,
+  type StoreObject,
+  type Task,
+} from '../../../../lib/domain/objects.ts';
+import { failedPrecondition } from '../../../../lib/errors.ts';
+import { groupBy } from '../../../../lib/lists.ts';
+import { nodeMatches, parseConstraints } from '../../../../lib/placement/placement.ts';
+import { openRuns, withChangedRuns, withSuspension } from '../../../../lib/schedules/runs.ts';
+import { jobOf, scheduleOf } from '../../../../lib/schedules/schedule.ts';
+import { fileIdOf, filesOfSpec, versionOf } from '../../../../lib/services/file-versions.ts';
+import { canFallBack, takeBack } from '../../../../lib/services/previous-version.ts';
+import { hasAllTraffic, isReleasing } from '../../../../lib/services/release.ts';
+import { containersOf, mapContainers } from '../../../../lib/services/sidecars.ts';
+import { stackOf } from '../../../../lib/text/labels.ts';
+import { isSameName } from '../../../../lib/text/same-name.ts';
+import { packSpec, unpackSpec } from '../../../../proto/packed-spec.ts';
+import { createNetworkRule } from '../../../api/core/network-rules.ts';
+import { phaseOf } from '../../../orchestrator/rollout/phase.ts';
+import { versionToStart } from '../../../orchestrator/rollout/version-to-start.ts';
+import { createTask } from '../../../orchestrator/slots.ts';
+import { newestFiles, newestNamed } from '../../../store/core/file-users.ts';
+import type { DecisionContext } from '../../../store/store.ts';
+import { type NodeMap, renamedConstraint } from './node-map.ts';
+import { newNodeOf, type RestoredData, type Restoring } from './restored-data.ts';
+
+/** A job keeps its ended tasks, so that it does not run again. With more, they would not fit in one transaction. */
+const MAX_JOB_TASKS = 200;
+
+type StoredFile = Secret | Config;
+
+/** The objects of the swarm that stand for those of the backup, because they have the same names. */
+interface Replacements {
+  readonly networks: ReadonlyMap<string, string>;
+  /** By the ID that the versions share. */
+  readonly files: ReadonlyMap<string, StoredFile>;
+  readonly nodes: NodeMap;
+}
+
+export interface RestoredServices {
+  /** Networks, secrets and configs. */
+  readonly needed: readonly StoreObject[];
+  /** Each service with the tasks that have to be stored with it. */
+  readonly services: readonly { readonly service: Service; readonly tasks: readonly Task[] }[];
+  readonly revisions: readonly StoreObject[];
+  /** The services whose schedules the restore has suspended. */
+  readonly suspendedIds: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+function specsOf({ spec, previousSpec }: Service): readonly ServiceSpec[] {
+  return previousSpec === undefined ? [spec] : [spec, previousSpec];
+}
+
+function planNetworks(
+  { view, saved, restore }: Restoring,
+  services: readonly Service[],
+  context: DecisionContext,
+) {
+  const { stack } = restore.choices;
+  const used = new Set(
+    services.flatMap(specsOf).flatMap(({ task }) => task.networks.map(({ target }) => target)),
+  );
+  const replaced = new Map<string, string>();
+  const added: Network[] = [];
+  for (const network of saved.networks.values()) {
+    const { id, spec } = network;
+    if (view.networks.has(id) || spec.ingress) continue;
+    if (stack !== '' && stackOf(network) !== stack && !used.has(id)) continue;
+    const existing = [...view.networks.values()].find((other) => isSameName(other.spec.name, spec.name));
+    if (existing === undefined) {
+      // The pools of this swarm give it a subnet, unless the user chose one.
+      added.push({ ...createNetworkRule(view, context, spec).result, id });
+      continue;
+    }
+    const isWeaker =
+      (spec.internal && !existing.spec.internal) || (spec.encrypted && !existing.spec.encrypted);
+    if (isWeaker || existing.spec.driver !== spec.driver) {
+      throw failedPrecondition(
+        `the swarm has a network ${spec.name} with another driver or less protection than that of the backup`,
+        {
+          help: `remove it first: skep network rm ${spec.name}`,
+        },
+      );
+    }
+    replaced.set(id, existing.id);
+  }
+  return { replaced, added };
+}
+
+function isSameContent(left: StoredFile, right: StoredFile): boolean {
+  return (
+    left.data.length === right.data.length && left.data.every((byte, index) => byte === right.data[index])
+  );
+}
+
+/** `names` are the secrets that backups and repositories use. */
+function planFiles(
+  { view, saved, restore }: Restoring,
+  services: readonly Service[],
+  kind: FileKind,
+  names: readonly string[],
+) {
+  const { stack } = restore.choices;
+  const [ofBackup, ofSwarm] =
+    kind === 'secret' ? [saved.secrets, view.secrets] : [saved.configs, view.configs];
+  const references = services
+    .flatMap(specsOf)
+    .flatMap(({ task }) => containersOf(task).flatMap((one) => filesOfSpec(one, kind)));
+  const used = new Set(references.map(({ id = '' }) => fileIdOf(id)));
+  const versions = groupBy<StoredFile, string>(ofBackup.values(), ({ id }) => fileIdOf(id));
+  const replaced = new Map<string, StoredFile>();
+  const added: StoredFile[] = [];
+  const warnings: string[] = [];
+  for (const [fileId, file] of newestFiles(ofBackup)) {
+    const { name } = file.spec;
+    const isOwn = stack === '' || stackOf(file) === stack;
+    if (!isOwn && !used.has(fileId) && !names.includes(name)) continue;
+    const existing = newestNamed(ofSwarm, name);
+    if (existing === undefined || ofBackup.has(existing.id)) {
+      added.push(...(versions.get(fileId) ?? []));
+      continue;
+    }
+    replaced.set(fileId, existing);
+    if (isSameContent(existing, file)) continue;
+    if (isOwn) {
+      throw failedPrecondition(`the swarm has a ${kind} ${name} with other content than that of the backup`, {
+        help: `remove it first: skep ${kind} rm ${name}`,
+      });
+    }
+    warnings.push(
+      `the stack gets the ${kind} ${name} of this swarm, whose content differs from that of the backup`,
+    );
+  }
+  return { replaced, added, warnings };
+}
+
+function withFiles(container: ContainerSpec, files: Replacements['files']): ContainerSpec {
+  const itemsOf = (kind: FileKind) =>
+    filesOfSpec(container, kind).map((reference) => {
+      const file = files.get(fileIdOf(reference.id ?? ''));
+      if (file === undefined) return reference;
+      const { version: _, ...others } = reference;
+      return { ...others, id: file.id, ...(versionOf(file) > 1 && { version: versionOf(file) }) };
+    });
+  return {
+    ...container,
+    ...(container.secrets && { secrets: { items: itemsOf('secret') } }),
+    ...(container.configs && { configs: { items: itemsOf('config') } }),
+  };
+}
+
+function replacedIn(spec: ServiceSpec, { networks, files, nodes }: Replacements): ServiceSpec {
+  const task = mapContainers(spec.task, (container) => withFiles(container, files));
+  const constraints = task.placement.constraints.map((text) => renamedConstraint(text, nodes));
+  return {
+    ...spec,
+    task: {
+      ...task,
+      networks: task.networks.map((one) => ({ ...one, target: networks.get(one.target) ?? one.target })),
+      placement: { ...task.placement, constraints },
+    },
+  };
+}
+
+/** Reports whether the service needs tasks of its previous version, or their measurements, to go on with its update. */
+function isUndecided(service: Service): boolean {
+  const { kind } = phaseOf(service);
+  if (kind === 'releasing') return !hasAllTraffic(service);
+  return (
+    (kind === 'ending-release' || kind === 'preparing' || kind === 'command-failed') && canFallBack(service)
+  );
+}
+
+/** Returns the service without what belongs to the tasks, the nodes and the addresses of the old swarm. */
+function withoutOldTasks({ view }: Restoring, saved: Service, nowMs: number): Service {
+  const cause = 'its update had not ended when the backup was made';
+  const settled = isUndecided(saved) ? takeBack(saved, cause, nowMs) : saved;
+  const { endpoint, release, unmeasured: _unmeasured, rebalancing: _rebalancing, ...service } = settled;
+  // The ports that the old swarm chose stay if they are free.
+  const isFree = endpoint?.ports.every((port) => view.servicesBy.onPort(port).length === 0) === true;
+  const stopped = openRuns(service).map((run) => ({ ...run, state: 'stopped' as const, endedAtMs: nowMs }));
+  return {
+    ...withChangedRuns(service, stopped, scheduleOf(service.spec)?.history ?? 0),
+    ...(endpoint && isFree && { endpoint: { ...endpoint, vips: [] } }),
+    ...(release && !isReleasing(settled) && { release }),
+  };
+}
+
+function endedJobTasks({ spec, specVersion }: Service, tasks: readonly Task[]): readonly Task[] {
+  if (spec.mode.kind !== 'replicated-job' || scheduleOf(spec) !== undefined) return [];
+  return tasks
+    .filter(
+      (task) =>
+        task.specVersion === specVersion && isTerminal(task.status.state) && task.desiredState !== 'REMOVE',
+    )
+    .map((task) => ({ ...task, spec: spec.task, attachments: [], ports: [] }));
+}
+
+/** Returns first tasks on the nodes that get their folders, because the scheduler only follows volumes that are bound. */
+function tasksAtTheirData(
+  data: RestoredData,
+  service: Service,
+  old: readonly Task[],
+  context: DecisionContext,
+): readonly Task[] {
+  const { mode, task } = service.spec;
+  if (mode.kind !== 'replicated' || jobOf(service.spec) !== undefined) return [];
+  const names = new Set(
+    data.mounted
+      .filter(({ services }) => services.some(({ id }) => id === service.id))
+      .map(({ name }) => name),
+  );
+  const parts = data.volumes.map(({ part }) => part).filter(({ name }) => names.has(name));
+  if (parts.length === 0 || parts.some(({ isBound }) => isBound)) return [];
+  const constraints = parseConstraints(task.placement.constraints);
+  const slots = groupBy(
+    old.filter((one) => isWanted(one) && parts.some(({ nodeId }) => nodeId === one.nodeId)),
+    ({ slot }) => slot,
+  );
+  return [...slots].slice(0, Math.min(mode.replicas, MAX_JOB_TASKS)).flatMap(([slot, [first]]) => {
+    const node = newNodeOf(data.nodes, first?.nodeId ?? '');
+    if (node?.spec.availability !== 'active' || !nodeMatches(constraints, node)) return [];
+    const taskVersion = versionToStart({ tasksOfService: () => [] }, service);
+    const request = { service, slot, nodeId: node.id, desiredState: 'RUNNING', message: 'restored' } as const;
+    return taskVersion === undefined ? [] : createTask({ ...request, taskVersion }, context);
+  });
+}
+
+function changeWarnings(saved: Service, service: Service, ended: readonly Task[]): readonly string[] {
+  const { name, mode, task } = service.spec;
+  const before = saved.spec.task.placement.constraints;
+  const renamed = isUndecided(saved)
+    ? []
+    : task.placement.constraints.filter((text) => !before.includes(text));
+  const isOneTime = jobOf(service.spec) !== undefined && scheduleOf(service.spec) === undefined;
+  const isDone =
+    mode.kind === 'replicated-job' && new Set(ended.map(({ slot }) => slot)).size >= mode.replicas;
+  return [
+    ...(isUndecided(saved)
+      ? [`service ${name} gets its previous version, because its update had not ended`]
+      : []),
+    ...renamed.map(
+      (text) =>
+        `service ${name} gets the constraint ${text}; change its stack file too, or the next deploy undoes this`,
+    ),
+    ...(ended.length > MAX_JOB_TASKS ? [`job ${name} gets 0 replicas, so that it does not run again`] : []),
+    ...(isOneTime && !isDone && ended.length <= MAX_JOB_TASKS ? [`job ${name} runs again`] : []),
+  ];
+}
+
+/** Throws if the swarm has a network, a secret or a config that cannot stand for the one of the backup. */
+export function planServices(
+  restoring: Restoring,
+  data: RestoredData,
+  secretNames: readonly string[],
+  context: DecisionContext,
+): RestoredServices {
+  const { saved } = restoring;
+  const networks = planNetworks(restoring, data.services, context);
+  const files = [
+    planFiles(restoring, data.services, 'secret', secretNames),
+    planFiles(restoring, data.services, 'config', []),
+  ];
+  const replacements = {
+    networks: networks.replaced,
+    files: new Map(files.flatMap(({ replaced }) => [...replaced])),
+    nodes: data.nodes,
+  };
+  const oldTasks = groupBy(saved.tasks.values(), ({ serviceId }) => serviceId);
+  const suspendedIds: string[] = [];
+  const warnings = files.flatMap((plan) => plan.warnings);
+  const services = data.services.map((old) => {
+    const { spec, previousSpec, ...others } = withoutOldTasks(restoring, old, context.nowMs);
+    const replaced: Service = {
+      ...others,
+      spec: replacedIn(spec, replacements),
+      ...(previousSpec && { previousSpec: replacedIn(previousSpec, replacements) }),
+    };
+    const service = withSuspension(replaced, true, context.nowMs);
+    if (service !== replaced && old.runs?.suspended !== true) suspendedIds.push(old.id);
+    const tasks = oldTasks.get(old.id) ?? [];
+    const ended = endedJobTasks(service, tasks);
+    warnings.push(...changeWarnings(old, service, ended));
+    if (ended.length <= MAX_JOB_TASKS)
+      return { service, tasks: [...ended, ...tasksAtTheirData(data, service, tasks, context)] };
+    return {
+      service: {
+        ...service,
+        spec: { ...service.spec, mode: { kind: 'replicated-job', replicas: 0 } as const },
+      },
+      tasks: [],
+    };
+  });
+  const ids = new Set(data.services.map(({ id }) => id));
+  const revisions = [...saved.revisions.values()]
+    .filter(({ serviceId }) => ids.has(serviceId))
+    .map((revision) => ({
+      ...revision,
+      packedSpec: packSpec(replacedIn(unpackSpec(revision.packedSpec), replacements)),
+    }));
+  return {
+    needed: [...networks.added, ...files.flatMap(({ added }) => added)],
+    services,
+    revisions,
+    suspendedIds,
+    warnings,
+  };
+}

@@ -1,0 +1,143 @@
+// The settings and accounts that a swarm gets from a backup. It keeps what belongs to its nodes: its root, join tokens,
+// address pools, encryption and autolock.
+
+import {
+  accessOf,
+  contextsOf,
+  usersOf,
+  withAccess,
+  withoutAccount,
+} from '../../../../lib/access/accounts.ts';
+import type { Cluster, Grantee, SwarmBackup, SwarmRestore } from '../../../../lib/domain/objects.ts';
+import { failedPrecondition } from '../../../../lib/errors.ts';
+import { isSameName } from '../../../../lib/text/same-name.ts';
+import type { Omission } from '../../../../proto/backup-messages.ts';
+import { recoveryOf, withRecovery } from '../../../store/core/recovery.ts';
+
+export interface RestoredSettings {
+  readonly cluster: Cluster;
+  readonly channelIds: readonly string[];
+  readonly omissions: readonly Omission[];
+}
+
+/** Throws if the data would be protected less than before. */
+export function requireProtection({ spec }: Cluster, saved: Cluster): void {
+  const missing = [
+    ...(saved.spec.encrypt === true && spec.encrypt !== true ? ['--encrypt'] : []),
+    ...(saved.spec.autolockManagers && !spec.autolockManagers ? ['--autolock'] : []),
+  ].join(' ');
+  if (missing === '') return;
+  throw failedPrecondition(`the old swarm had ${missing}, and this one has not`, {
+    help: `first run skep swarm update ${missing}, or go on without with --allow-unprotected`,
+  });
+}
+
+function accountsOf(cluster: Cluster): readonly Grantee[] {
+  const { tokens, grants } = accessOf(cluster);
+  return [
+    ...usersOf(cluster).map(({ name }) => ({ kind: 'user' as const, name })),
+    ...tokens.map(({ name }) => ({ kind: 'token' as const, name })),
+    ...contextsOf(cluster).map(({ name }) => ({ kind: 'context' as const, name })),
+    ...grants.map(({ grantee }) => grantee).filter(({ kind }) => kind === 'group'),
+  ];
+}
+
+/** Returns why an account of the backup would be somebody else in this swarm, or could not log in. */
+function whyLeftOut(cluster: Cluster, { kind, name }: Grantee): string | undefined {
+  if (kind === 'group') return accessOf(cluster).signOn && 'this swarm has its own sign-on';
+  if (kind === 'context' && contextsOf(cluster).length > 0)
+    return 'this swarm has its own contexts, with another root';
+  const isTaken = accountsOf(cluster).some((other) => other.kind === kind && isSameName(other.name, name));
+  return isTaken ? 'this swarm has one with this name' : undefined;
+}
+
+/** Adds the accounts of the backup. Those that the swarm has keep working, so that the user is not locked out. */
+function withAccounts(cluster: Cluster, saved: Cluster): Omit<RestoredSettings, 'channelIds'> {
+  const omissions = new Map<string, Omission>();
+  let old = saved;
+  for (const account of accountsOf(saved)) {
+    const reason = whyLeftOut(cluster, account);
+    if (reason === undefined) continue;
+    const what = `${account.kind} ${account.name}`;
+    omissions.set(what, { what, reason });
+    old = withoutAccount(old, account);
+  }
+  const [own, added] = [accessOf(cluster), accessOf(old)];
+  const isInUse = usersOf(cluster).length + own.tokens.length > 0 || own.signOn !== undefined;
+  const authority = ((isInUse && cluster.dashboardAccess) || old.dashboardAccess || cluster.dashboardAccess)
+    ?.authority;
+  const users = [...(cluster.dashboardAccess?.users ?? []), ...(old.dashboardAccess?.users ?? [])];
+  const dockerAccess =
+    contextsOf(cluster).length > 0 ? cluster.dockerAccess : (old.dockerAccess ?? cluster.dockerAccess);
+  const signOn = own.signOn ?? added.signOn;
+  const merged = withAccess(
+    {
+      ...cluster,
+      ...(authority && { dashboardAccess: { authority, users } }),
+      ...(dockerAccess && { dockerAccess }),
+    },
+    {
+      users: [...own.users, ...added.users],
+      tokens: [...own.tokens, ...added.tokens],
+      contexts: [...own.contexts, ...added.contexts],
+      grants: [...own.grants, ...added.grants],
+      shares: [...own.shares, ...added.shares],
+      ...(signOn && { signOn }),
+    },
+  );
+  return { cluster: merged, omissions: [...omissions.values()] };
+}
+
+function restoredBackup(
+  { run: _, ...backup }: SwarmBackup,
+  { from, environment }: SwarmRestore,
+): SwarmBackup {
+  // The credentials that have just worked may be newer.
+  const isReplaced =
+    backup.spec.to === from && backup.spec.secret === '' && Object.keys(environment).length > 0;
+  return isReplaced ? { ...backup, environment } : backup;
+}
+
+export function restoredSettings(current: Cluster, saved: Cluster, restore: SwarmRestore): RestoredSettings {
+  const { cluster, omissions } = withAccounts(current, saved);
+  const {
+    defaultAddressPools: _pools,
+    defaultAddressPoolMaskLength: _length,
+    defaultAddressPool6: _pool6,
+    ...rest
+  } = saved.spec;
+  const { dataPathPort: _port, autolockManagers: _autolock, encrypt: _encrypt, ...settings } = rest;
+  const { acmeAccounts, dashboardProxyKey, backupKey } = saved;
+  const own = cluster.alerting ?? { channels: [], silences: [] };
+  const isTaken = (name: string): boolean => own.channels.some((channel) => isSameName(channel.name, name));
+  const oldChannels = saved.alerting?.channels ?? [];
+  const channels = oldChannels
+    .filter(({ name }) => !isTaken(name))
+    .map(({ failure: _, ...channel }) => channel);
+  const [recovery, old] = [recoveryOf({ cluster }), recoveryOf({ cluster: saved })];
+  const backups = old.backups
+    .filter(({ spec }) => recovery.backups.every((other) => other.spec.to !== spec.to))
+    .map((backup) => restoredBackup(backup, restore));
+  const restored: Cluster = {
+    ...cluster,
+    spec: { ...cluster.spec, ...settings },
+    ...(acmeAccounts && { acmeAccounts }),
+    ...(dashboardProxyKey && { dashboardProxyKey }),
+    ...(backupKey && { backupKey }),
+    ...(channels.length > 0 && { alerting: { ...own, channels: [...own.channels, ...channels] } }),
+  };
+  return {
+    cluster: withRecovery(restored, {
+      ...recovery,
+      backups: [...recovery.backups, ...backups],
+      formerClusterIds: [...new Set([...recovery.formerClusterIds, ...old.formerClusterIds, saved.id])],
+    }),
+    channelIds: channels.map(({ id }) => id),
+    omissions: [
+      ...omissions,
+      ...oldChannels
+        .filter(({ name }) => isTaken(name))
+        .map(({ name }) => ({ what: `channel ${name}`, reason: 'this swarm has one with this name' })),
+    ],
+  };
+}

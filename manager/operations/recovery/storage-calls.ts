@@ -1,0 +1,200 @@
+// How the leader reads and writes the repositories of a backup of the swarm, through nodes.
+
+import {
+  findSwarmBackup,
+  noSwarmBackupError,
+  type Snapshot,
+  type SwarmSnapshot,
+  swarmBackupsAmong,
+  wrongKeyError,
+} from '../../../lib/backups/snapshots.ts';
+import { hasCode, SkepError, toCancellation, tryOr } from '../../../lib/errors.ts';
+import { groupBy } from '../../../lib/lists.ts';
+import { pause } from '../../../platform/system-clock.ts';
+import { until } from '../../../platform/until.ts';
+import type { NodeProgress, RecoveryProgress, Storage } from '../../../proto/backup-messages.ts';
+import { swarmCopiesMethods } from '../../../proto/services.ts';
+import { decodeBackup, objectsOfBackup } from '../../backup/backup-decoder.ts';
+import { emptyTables, type ObjectTables, tableToChange } from '../../store/core/indexes.ts';
+import { type CalledNode, callNode, type NodeCallOptions } from '../call-node.ts';
+import { CONTENTS_FILE, type Contents, decodeContents, STATE_FILE } from './core/contents.ts';
+import { managerFor } from './core/swarm-backup-rules.ts';
+
+const MAX_NODES_AT_ONCE = 4;
+const MAX_ATTEMPTS = 4;
+const RETRY_MS = 2_000;
+/** Long enough for a reboot. */
+const NODE_WAIT_MS = 3 * 60_000;
+
+export interface StorageContext extends NodeCallOptions {
+  readonly signal: AbortSignal;
+  readonly report: (progress: RecoveryProgress) => void;
+}
+
+export function step(doing: string): RecoveryProgress {
+  return { doing, copiedBytes: 0, totalBytes: 0 };
+}
+
+/** Waits a limited time for a node that a new leader has not heard from, or that has only just gone. */
+export async function untilNodeIsBack(
+  { store, clock, signal }: StorageContext,
+  nodeId: string,
+): Promise<void> {
+  const { status } = store.view().nodes.get(nodeId) ?? {};
+  const awayMs = status?.state === 'down' ? clock.nowMs() - (status.downSinceMs ?? 0) : 0;
+  const isSettled = (): boolean => (store.view().nodes.get(nodeId)?.status.state ?? 'ready') === 'ready';
+  if (awayMs < NODE_WAIT_MS) {
+    await until(clock, isSettled, {
+      watch: store.watch,
+      timeoutMs: NODE_WAIT_MS - Math.max(0, awayMs),
+      signal,
+    });
+  }
+  if (signal.aborted) throw toCancellation(signal);
+}
+
+/** A new leader continues the work before it has heard from any node. */
+export async function untilManagerIsReady({ store, clock, signal }: StorageContext): Promise<void> {
+  const isReady = (): boolean => tryOr(() => managerFor(store.view(), '') !== undefined, false);
+  await until(clock, isReady, { watch: store.watch, timeoutMs: NODE_WAIT_MS, signal });
+}
+
+/** Repeats `work` when the connection to its node is lost. */
+export async function withRetries<Result>(
+  { clock, signal }: StorageContext,
+  work: () => Promise<Result>,
+): Promise<Result> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await work();
+    } catch (thrown) {
+      if (!hasCode(thrown, 'UNAVAILABLE') || signal.aborted || attempt >= MAX_ATTEMPTS) throw thrown;
+      await pause(clock, RETRY_MS * attempt, signal);
+    }
+  }
+}
+
+/** Calls `work` with a manager, because workers must get neither the state nor its key. */
+export function onManager<Result>(
+  context: StorageContext,
+  { to }: Storage,
+  work: (node: CalledNode) => Promise<Result>,
+): Promise<Result> {
+  return withRetries(context, () => work({ ...context, nodeId: managerFor(context.store.view(), to).id }));
+}
+
+/** Returns the last message of a long call to a node. */
+export async function resultOf(
+  messages: AsyncIterable<NodeProgress>,
+  onProgress?: (progress: NodeProgress) => void,
+): Promise<NodeProgress> {
+  for await (const message of messages) {
+    if (message.done) return message;
+    onProgress?.(message);
+  }
+  throw new SkepError('UNAVAILABLE', 'the node ended the copy before it was complete');
+}
+
+/** Returns undefined if the storage has no such repository. */
+export function listRepository(
+  context: StorageContext,
+  storage: Storage,
+): Promise<readonly Snapshot[] | undefined> {
+  return onManager(context, storage, async (node) => {
+    let all: Snapshot[] | undefined;
+    for await (const { snapshots } of callNode(node, swarmCopiesMethods.listRepository, storage)) {
+      all ??= [];
+      all.push(...snapshots);
+    }
+    return all;
+  });
+}
+
+export async function listSwarmBackups(
+  context: StorageContext,
+  storage: Storage,
+): Promise<readonly SwarmSnapshot[]> {
+  const snapshots = await listRepository(context, storage).catch((cause: unknown) => {
+    throw hasCode(cause, 'PERMISSION_DENIED') ? wrongKeyError(storage.to) : cause;
+  });
+  if (snapshots === undefined) throw noSwarmBackupError(storage.to);
+  return swarmBackupsAmong(snapshots);
+}
+
+export async function forgetSnapshots(context: StorageContext, storage: Storage, ids: readonly string[]) {
+  if (ids.length === 0) return;
+  await onManager(context, storage, (node) =>
+    resultOf(callNode(node, swarmCopiesMethods.forgetSnapshots, { storage, ids, timeZone: 'UTC' })),
+  );
+}
+
+async function* bytesOf(node: CalledNode, storage: Storage, snapshotId: string, name: string) {
+  for await (const { data } of callNode(node, swarmCopiesMethods.readSavedFile, {
+    storage,
+    snapshotId,
+    name,
+  })) {
+    yield data;
+  }
+}
+
+export function readContents(context: StorageContext, storage: Storage, id: string): Promise<Contents> {
+  return onManager(context, storage, async (node) => {
+    const pieces: Uint8Array[] = [];
+    for await (const data of bytesOf(node, storage, id, CONTENTS_FILE)) pieces.push(data);
+    return decodeContents(Buffer.concat(pieces));
+  });
+}
+
+function readState(context: StorageContext, storage: Storage, id: string): Promise<ObjectTables> {
+  return onManager(context, storage, async (node) => {
+    const objects = await objectsOfBackup(await decodeBackup(bytesOf(node, storage, id, STATE_FILE)));
+    const tables = emptyTables();
+    for (const object of objects) {
+      if (object.kind !== 'cluster') tableToChange(tables, object.kind).set(object.id, object);
+    }
+    return { ...tables, cluster: objects.find((object) => object.kind === 'cluster') };
+  });
+}
+
+/** Returns the state and the list of the parts of a backup. */
+export async function readBackup(context: StorageContext, storage: Storage, id: string) {
+  const [saved, contents] = await Promise.all([
+    readState(context, storage, id),
+    readContents(context, storage, id),
+  ]);
+  return { saved, contents };
+}
+
+/** Like {@link readBackup}, for the beginning of an ID, or the newest complete backup if `reference` is empty. */
+export async function chooseBackup(context: StorageContext, storage: Storage, reference: string) {
+  const all = await listSwarmBackups(context, storage);
+  const backup = findSwarmBackup(all, reference);
+  return { all, backup, ...(await readBackup(context, storage, backup.id)) };
+}
+
+/** Runs `work` for each item: those of one node in order, and a few nodes at a time. Stops at the first error. */
+export async function forEachByNode<Item extends { readonly nodeId: string }>(
+  context: StorageContext,
+  items: readonly Item[],
+  work: (item: Item, context: StorageContext) => Promise<void>,
+): Promise<void> {
+  const failed = new AbortController();
+  const inner = { ...context, signal: AbortSignal.any([context.signal, failed.signal]) };
+  const queues = [...groupBy(items, ({ nodeId }) => nodeId).values()];
+  const errors: unknown[] = [];
+  const drain = async (): Promise<void> => {
+    for (let queue = queues.shift(); queue !== undefined; queue = queues.shift()) {
+      for (const item of queue) {
+        if (inner.signal.aborted) throw toCancellation(inner.signal);
+        await work(item, inner);
+      }
+    }
+  };
+  const fail = (thrown: unknown): void => {
+    errors.push(thrown);
+    failed.abort();
+  };
+  await Promise.all(Array.from({ length: MAX_NODES_AT_ONCE }, () => drain().catch(fail)));
+  if (errors.length > 0) throw errors[0];
+}

@@ -1,0 +1,392 @@
+// Makes the backups of the whole swarm. The state is taken first, so that it is never newer than the data, and stored
+// last, so that it only names parts that exist. A new leader therefore starts again; restic skips what it already has.
+
+import {
+  IMAGES_PATH,
+  imageKeyOf,
+  type Snapshot,
+  swarmBackupsAmong,
+  swarmTagsOf,
+  tagValue,
+} from '../../../lib/backups/snapshots.ts';
+import type { BackupResult, BackupRun, SwarmBackup } from '../../../lib/domain/objects.ts';
+import { describeError, failedPrecondition } from '../../../lib/errors.ts';
+import { HOUR_MS } from '../../../lib/text/units.ts';
+import { until } from '../../../platform/until.ts';
+import type { CopyOrder, Omission, RecoveryProgress, Storage } from '../../../proto/backup-messages.ts';
+import { swarmCopiesMethods } from '../../../proto/services.ts';
+import { backupOf } from '../../backup/backup-decoder.ts';
+import { recoveryOf, storageForNodes } from '../../store/core/recovery.ts';
+import { requireNodeOfVolume, runOfBackup } from '../../store/core/volume-holds.ts';
+import { requireCluster, type StoreView } from '../../store/store.ts';
+import { callNode, type NodeCallOptions, streamToNode } from '../call-node.ts';
+import { type Job, startRunner, whileWanted } from '../runner.ts';
+import { failedOutcome, saveVolume } from '../volumes/backups.ts';
+import type { Holds } from '../volumes/holds.ts';
+import {
+  CONTENTS_FILE,
+  type Contents,
+  encodeContents,
+  expiredBackups,
+  type MissingPart,
+  type Removal,
+  type SavedImage,
+  type SavedVolume,
+  STATE_FILE,
+  unneededParts,
+} from './core/contents.ts';
+import {
+  type ImagePart,
+  imageParts,
+  nameOfImage,
+  ownSettingsOf,
+  servicesOfUsers,
+  type VolumePart,
+  volumeParts,
+} from './core/coverage.ts';
+import {
+  endSwarmRun,
+  managerFor,
+  ownClusterIds,
+  requireAbleNode,
+  requireFittingStorage,
+  storageOfSource,
+} from './core/swarm-backup-rules.ts';
+import {
+  forEachByNode,
+  forgetSnapshots,
+  listRepository,
+  onManager,
+  readContents,
+  resultOf,
+  type StorageContext,
+  step,
+  untilManagerIsReady,
+  untilNodeIsBack,
+  withRetries,
+} from './storage-calls.ts';
+
+const RETRY_MS = 1_000;
+/** How long a volume may be busy with its own backup, a restore or the end of a move. */
+const MAX_BUSY_MS = 6 * HOUR_MS;
+const MAX_PROBLEMS_SHOWN = 3;
+
+export interface SwarmBackupOptions extends NodeCallOptions, Pick<Holds, 'stopServices'> {
+  readonly newId: () => string;
+}
+
+/** One leader's attempt at a run. */
+interface Attempt extends StorageContext, SwarmBackupOptions {
+  readonly id: string;
+  readonly run: BackupRun;
+  readonly storage: Storage;
+  readonly clusterId: string;
+  readonly missing: MissingPart[];
+  readonly warnings: string[];
+}
+
+/** Creates a repository if it is missing, and returns the access to it for any node. */
+async function prepare(attempt: Attempt, path: string, volume: string): Promise<Storage> {
+  const forNodes = storageForNodes({ ...attempt.storage, volume }, path);
+  const order = { storage: { ...attempt.storage, path }, nodeKey: forNodes.key };
+  await onManager(attempt, forNodes, (node) =>
+    resultOf(callNode(node, swarmCopiesMethods.prepareRepository, order)),
+  );
+  return forNodes;
+}
+
+/** Runs the copy of one part. A part that fails makes the backup incomplete, but the others are still saved. */
+async function orMissing(
+  attempt: Attempt,
+  part: Omit<MissingPart, 'reason'>,
+  copy: () => Promise<void>,
+): Promise<void> {
+  await copy().catch((thrown: unknown) => {
+    if (attempt.signal.aborted) throw thrown;
+    attempt.missing.push({ ...part, reason: describeError(thrown) });
+  });
+}
+
+function isBusy(view: StoreView, name: string): boolean {
+  const volume = view.volumes.get(name);
+  return (
+    volume?.hold !== undefined || volume?.move?.phase === 'switching' || runOfBackup(view, name) !== undefined
+  );
+}
+
+function orderFor({ store, id, run, clusterId }: Attempt, part: VolumePart, access: Storage): CopyOrder {
+  const { name, during, isBound } = part;
+  const view = store.view();
+  const { identity, lineage } = (isBound && view.volumes.get(name)) || {};
+  const { before = '', beforeService, beforeTimeoutMs } = (isBound && ownSettingsOf(view, name)) || {};
+  return {
+    ...{ id, volume: name, during, before, into: '', tags: [`cluster=${clusterId}`] },
+    storage: { ...access, ...(identity && { identity }), ...(lineage && { lineage }) },
+    ...(identity && { identity }),
+    ...(beforeService && { beforeService }),
+    ...(beforeTimeoutMs && { beforeTimeoutMs }),
+    // Any task may create or empty the folder that a node has for itself.
+    allowsEmpty: run.allowsEmpty === true || !isBound,
+  };
+}
+
+async function copyVolume(attempt: Attempt, part: VolumePart): Promise<SavedVolume> {
+  const { store, clock, signal, report } = attempt;
+  const { name, isBound } = part;
+  report(step(`preparing volume ${name}`));
+  const access = await prepare(attempt, part.path, name);
+  if (isBusy(store.view(), name)) report(step(`waiting for another copy of volume ${name}`));
+  const limits = { watch: store.watch, timeoutMs: MAX_BUSY_MS, signal };
+  if (!(await until(clock, () => !isBusy(store.view(), name), limits))) {
+    throw failedPrecondition(`another copy of it has not ended within ${MAX_BUSY_MS / HOUR_MS} hours`);
+  }
+  return withRetries(attempt, async () => {
+    // A bound volume may have moved since the state was taken.
+    await untilNodeIsBack(attempt, (isBound && store.view().volumes.get(name)?.nodeId) || part.nodeId);
+    const nodeId = isBound ? requireNodeOfVolume(store.view(), name).id : part.nodeId;
+    requireAbleNode(store.view(), nodeId, part.nodeName);
+    const onProgress = ({ doing, copiedBytes, totalBytes }: RecoveryProgress) =>
+      report({ doing: `volume ${name}: ${doing}`, copiedBytes, totalBytes });
+    // Several volumes may be held at a time, and each hold ends by its ID.
+    const stopServices: Holds['stopServices'] = (stopping) =>
+      attempt.stopServices({ ...stopping, id: `${stopping.id}-${name}` });
+    const saved = await saveVolume(
+      { ...attempt, onProgress, stopServices },
+      nodeId,
+      orderFor(attempt, part, access),
+    );
+    if (saved.warning !== undefined) attempt.warnings.push(`volume ${name}: ${saved.warning}`);
+    return { ...part, snapshotId: saved.backupId, labels: saved.labels ?? {}, totalBytes: saved.totalBytes };
+  });
+}
+
+async function copyVolumes(attempt: Attempt, parts: readonly VolumePart[]): Promise<readonly SavedVolume[]> {
+  const saved = new Map<VolumePart, SavedVolume>();
+  await forEachByNode(attempt, parts, (part) =>
+    orMissing(attempt, { what: `volume ${part.name} on ${part.nodeName}`, volume: part.name }, async () => {
+      saved.set(part, await copyVolume(attempt, part));
+    }),
+  );
+  return parts.flatMap((part) => saved.get(part) ?? []);
+}
+
+async function copyImage(attempt: Attempt, storage: Storage, part: ImagePart): Promise<string> {
+  const { store, report, clusterId } = attempt;
+  const tags = [`cluster=${clusterId}`, `image=${imageKeyOf(part.id)}`];
+  const order = { storage, imageId: part.id, tags, snapshotId: '', names: [], verify: false };
+  const doing = `image ${nameOfImage(part)}: copying`;
+  report(step(doing));
+  return withRetries(attempt, async () => {
+    const isReady = (id: string) => store.view().nodes.get(id)?.status.state === 'ready';
+    const nodeId = part.nodeIds.find(isReady) ?? part.nodeIds[0] ?? '';
+    await untilNodeIsBack(attempt, nodeId);
+    requireAbleNode(store.view(), nodeId, nodeId);
+    const messages = callNode({ ...attempt, nodeId }, swarmCopiesMethods.backUpImage, order);
+    return (
+      await resultOf(messages, ({ copiedBytes, totalBytes }) => report({ doing, copiedBytes, totalBytes }))
+    ).backupId;
+  });
+}
+
+/** An image never changes, so all backups share its snapshot. */
+async function copyImages(attempt: Attempt, parts: readonly ImagePart[]): Promise<readonly SavedImage[]> {
+  if (parts.length === 0) return [];
+  attempt.report(step('looking for new images'));
+  const storage = await prepare(attempt, IMAGES_PATH, 'images');
+  const stored = (await listRepository(attempt, storage)) ?? [];
+  const saved: SavedImage[] = [];
+  for (const part of parts) {
+    const known = stored.find((snapshot) => tagValue(snapshot, 'image') === imageKeyOf(part.id));
+    await orMissing(attempt, { what: `image ${nameOfImage(part)}` }, async () => {
+      saved.push({ ...part, snapshotId: known?.id ?? (await copyImage(attempt, storage, part)) });
+    });
+  }
+  return saved;
+}
+
+/** Returns the snapshots of each repository by its path. Throws unless a manager finds every part there. */
+async function findParts(attempt: Attempt, { volumes, images }: Contents) {
+  attempt.report(step('checking the storage'));
+  const parts = [...volumes, ...images.map((image) => ({ ...image, path: IMAGES_PATH }))];
+  const found = new Map<string, readonly Snapshot[]>();
+  for (const { path, snapshotId } of parts) {
+    const snapshots = found.get(path) ?? (await listRepository(attempt, { ...attempt.storage, path })) ?? [];
+    found.set(path, snapshots);
+    if (snapshots.some(({ id }) => id.startsWith(snapshotId))) continue;
+    throw failedPrecondition(
+      `the managers do not find the copy that a node wrote to ${attempt.storage.to}/${path}`,
+      {
+        help: 'mount the same share there on every node, or use an SSH server or S3',
+      },
+    );
+  }
+  return found;
+}
+
+/**
+ * Removes backups, and then the parts that the others do not need. `known` has the snapshots of the repositories that
+ * are checked in any case.
+ */
+export async function removeBackups(
+  context: StorageContext,
+  storage: Storage,
+  removal: Removal,
+  known: ReadonlyMap<string, readonly Snapshot[]> = new Map(),
+): Promise<void> {
+  const { removed } = removal;
+  const paths = new Set(known.keys());
+  for (const { id, imageCount } of removed) {
+    if (imageCount > 0) paths.add(IMAGES_PATH);
+    for (const { path } of (await readContents(context, storage, id)).volumes) paths.add(path);
+  }
+  await forgetSnapshots(
+    context,
+    storage,
+    removed.map(({ id }) => id),
+  );
+  for (const path of paths) {
+    const snapshots = known.get(path) ?? (await listRepository(context, { ...storage, path })) ?? [];
+    await forgetSnapshots(context, { ...storage, path }, unneededParts(snapshots, removal));
+  }
+}
+
+async function removeExpired(
+  attempt: Attempt,
+  { spec }: SwarmBackup,
+  newestId: string,
+  known: ReadonlyMap<string, readonly Snapshot[]>,
+): Promise<void> {
+  const { store, storage } = attempt;
+  attempt.report(step('removing old backups'));
+  const all = swarmBackupsAmong((await listRepository(attempt, storage)) ?? []);
+  const newest = all.find(({ id }) => id.startsWith(newestId));
+  if (newest === undefined) throw failedPrecondition('the storage does not list the new one');
+  const ownIds = ownClusterIds(store.view());
+  const removed = expiredBackups(all, ownIds, spec, newest.id);
+  await removeBackups(
+    attempt,
+    storage,
+    { removed, kept: all.filter((one) => !removed.includes(one)), ownIds },
+    known,
+  );
+}
+
+async function openStorage(attempt: Attempt, backup: SwarmBackup): Promise<void> {
+  const { store, storage, run } = attempt;
+  attempt.report(step('opening the storage'));
+  const stored = await listRepository(attempt, storage);
+  requireFittingStorage(store.view(), backup, run, stored && swarmBackupsAmong(stored));
+  if (stored !== undefined) return;
+  await onManager(attempt, storage, (node) =>
+    resultOf(callNode(node, swarmCopiesMethods.prepareRepository, { storage, nodeKey: '' })),
+  );
+}
+
+async function saveState(
+  attempt: Attempt,
+  state: readonly Uint8Array[],
+  contents: Contents,
+  tags: readonly string[],
+) {
+  const { storage } = attempt;
+  attempt.report(step('saving the state'));
+  const pieces = [
+    { storage, tags, name: '', data: new Uint8Array() },
+    ...state.map((data) => ({ tags: [], name: STATE_FILE, data })),
+    { tags: [], name: CONTENTS_FILE, data: encodeContents(contents) },
+  ];
+  return onManager(attempt, storage, (node) =>
+    resultOf(streamToNode(node, swarmCopiesMethods.saveFiles, pieces)),
+  );
+}
+
+function incompleteProblem(missing: readonly Omission[]): string {
+  const shown = missing.slice(0, MAX_PROBLEMS_SHOWN).map(({ what, reason }) => `${what}: ${reason}`);
+  const more = missing.length - shown.length;
+  return `it lacks ${[...shown, ...(more > 0 ? [`${more} more`] : [])].join('; it lacks ')}`;
+}
+
+async function makeBackup(
+  attempt: Attempt,
+  backup: SwarmBackup,
+): Promise<Omit<BackupResult, 'startedAtMs' | 'endedAtMs'>> {
+  const { store, clock, storage, missing, warnings, clusterId } = attempt;
+  await openStorage(attempt, backup);
+  const view = store.view();
+  const state = [...backupOf(view, clock.nowMs())];
+  const services = servicesOfUsers(view);
+  const planned = { volumes: volumeParts(view, backup.spec), images: imageParts(view, services) };
+  const volumes = await copyVolumes(attempt, planned.volumes);
+  const images = await copyImages(attempt, planned.images);
+  const contents = { volumes, images, missing };
+  const known = await findParts(attempt, contents);
+  const totalBytes = [...volumes, ...images].reduce((sum, part) => sum + part.totalBytes, 0);
+  const tags = swarmTagsOf({
+    ...{
+      clusterId,
+      runId: attempt.id,
+      serviceCount: services.length,
+      volumeCount: volumes.length,
+      totalBytes,
+    },
+    ...{ imageKeys: images.map(({ id }) => imageKeyOf(id)), isComplete: missing.length === 0 },
+  });
+  const { backupId } = await saveState(attempt, state, contents, tags);
+  const outcome = { nodeId: managerFor(store.view(), storage.to).id, backupId, totalBytes, fileCount: 0 };
+  if (missing.length > 0) return { ...outcome, problem: incompleteProblem(missing) };
+  await removeExpired(attempt, backup, backupId, known).catch((thrown: unknown) => {
+    if (attempt.signal.aborted) throw thrown;
+    warnings.push(`old backups were not removed: ${describeError(thrown)}`);
+  });
+  return {
+    ...outcome,
+    ...(warnings.length > 0 && { warning: warnings.slice(0, MAX_PROBLEMS_SHOWN).join('; ') }),
+  };
+}
+
+async function runBackup(context: StorageContext & SwarmBackupOptions, backup: SwarmBackup, run: BackupRun) {
+  const { store, clock, log, signal, newId } = context;
+  const { to } = backup.spec;
+  const attempt = async () => {
+    await untilManagerIsReady(context);
+    const storage = storageOfSource(store.view(), { from: to, key: '', secret: '', environment: {} });
+    const clusterId = requireCluster(store.view()).id;
+    return makeBackup(
+      { ...context, id: newId(), run, storage, clusterId, missing: [], warnings: [] },
+      backup,
+    );
+  };
+  const outcome = await attempt().catch((thrown: unknown) => {
+    if (signal.aborted) throw thrown;
+    return failedOutcome(thrown, '');
+  });
+  const result = { ...outcome, startedAtMs: run.startedAtMs, endedAtMs: clock.nowMs() };
+  await store.update((view) => endSwarmRun(view, run.id, result));
+  if (outcome.problem === undefined) log('info', 'The swarm was backed up.', { to });
+  else log('warn', 'The swarm was not backed up.', { to, problem: outcome.problem });
+}
+
+/** Runs the backups that the store lists as started. `progress` gets their steps, by the ID of the run. */
+export function startSwarmBackups(options: SwarmBackupOptions, progress: Map<string, RecoveryProgress>) {
+  const jobOf = (backup: SwarmBackup, run: BackupRun): Job => {
+    const isWanted = (view: StoreView) => recoveryOf(view).backups.some((other) => other.run?.id === run.id);
+    const report = (latest: RecoveryProgress): void => void progress.set(run.id, latest);
+    return {
+      id: run.id,
+      fields: { to: backup.spec.to },
+      run: (leading) =>
+        whileWanted(options.store, isWanted, leading, (signal) =>
+          runBackup({ ...options, signal, report }, backup, run),
+        ).finally(() => progress.delete(run.id)),
+    };
+  };
+  return startRunner(options, {
+    failure: 'This manager stopped working on a backup of the swarm.',
+    kinds: ['cluster'],
+    // A run that was cancelled ends before the next one begins.
+    limit: 1,
+    retryMs: RETRY_MS,
+    pending: (view) =>
+      recoveryOf(view).backups.flatMap((backup) => (backup.run ? [jobOf(backup, backup.run)] : [])),
+  });
+}
