@@ -32,7 +32,14 @@ const OF_ADMINS: Kinds = ['access-expires', 'channel-failed', 'no-backup'];
 const CAUSE_FOR_ADMINS: Kinds = ['backup-failed', 'restore-failed'];
 const OF_NODES: Kinds = ['node-lost', 'quorum-at-risk', 'disk-full'];
 /** Problems whose next command needs more than the right to see them. */
-const NEXT_FOR_ADMINS: Kinds = ['volume-lost', 'backup-failed', 'backup-overdue', 'certificate-expires', 'restore-failed', 'rehearsal'];
+const NEXT_FOR_ADMINS: Kinds = [
+  'volume-lost',
+  'backup-failed',
+  'backup-overdue',
+  'certificate-expires',
+  'restore-failed',
+  'rehearsal',
+];
 const NEXT_ON_NODE: Kinds = ['node-lost', 'disk-full'];
 const NEXT_FOR_DEPLOYERS: Kinds = ['out-of-memory', 'awaits-promotion', 'commit-failed'];
 

@@ -1,10 +1,10 @@
 // Decides when a problem becomes an alert, when that ends, and what each channel still has to be told.
 
-import { isSuspended } from '../../../store/core/recovery.ts';
 import { isSilent } from '../../../../lib/cluster/nodes.ts';
 import type { Alert, AlertChannel, Change, Problem, Silence } from '../../../../lib/domain/objects.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
 import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
+import { isSuspended } from '../../../store/core/recovery.ts';
 import type { StoreView } from '../../../store/store.ts';
 import { findProblems, MAX_ALERTS } from './problems.ts';
 

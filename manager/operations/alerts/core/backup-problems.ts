@@ -53,7 +53,10 @@ function backupCondition(
   };
 }
 
-function swarmCondition(view: StoreView, { spec: { to }, last, nextAtMs, run }: SwarmBackup): Condition | undefined {
+function swarmCondition(
+  view: StoreView,
+  { spec: { to }, last, nextAtMs, run }: SwarmBackup,
+): Condition | undefined {
   if (isStorageSuspended(view, to)) return undefined;
   // Only admins see causes, and may know the storage.
   const number = recoveryOf(view).backups.findIndex(({ spec }) => spec.to === to) + 1;
@@ -61,7 +64,11 @@ function swarmCondition(view: StoreView, { spec: { to }, last, nextAtMs, run }: 
   if (last?.problem !== undefined) {
     return {
       ...{ ...common, kind: 'backup-failed', summary: 'the last backup of the swarm has failed' },
-      ...{ cause: last.problem, help: `skep swarm backup --to ${to}`, sinceMs: last.failingSinceMs ?? last.endedAtMs },
+      ...{
+        cause: last.problem,
+        help: `skep swarm backup --to ${to}`,
+        sinceMs: last.failingSinceMs ?? last.endedAtMs,
+      },
       ...(run === undefined ? {} : { dueAtMs: run.startedAtMs + NEXT_ATTEMPT_MS }),
     };
   }
@@ -78,7 +85,12 @@ function restoreCondition(view: StoreView): Condition | undefined {
   const common = { key: 'restore', object: 'swarm', stack: '' };
   if (restore?.phase === 'failed') {
     return {
-      ...{ ...common, kind: 'restore-failed', severity: 'critical', summary: 'the restore of a backup has failed' },
+      ...{
+        ...common,
+        kind: 'restore-failed',
+        severity: 'critical',
+        summary: 'the restore of a backup has failed',
+      },
       ...{ cause: restore.problem ?? '', sinceMs: restore.endedAtMs ?? restore.startedAtMs },
       help: 'repeat skep swarm restore, or give it up with skep swarm restore --cancel',
     };
@@ -96,15 +108,22 @@ function hintCondition(view: StoreView): Condition | undefined {
   const { backups, isHintDismissed } = recoveryOf(view);
   if (isHintDismissed || backups.length > 0 || view.volumes.size === 0) return undefined;
   const saved = new Set([...view.backups.values()].map(({ spec }) => spec.volume));
-  const mounted = new Set([...view.services.values()].flatMap(({ spec }) => volumeMounts(spec.task).map(({ source }) => source)));
-  const volumes = [...view.volumes.values()].filter(({ id, nodeId }) => nodeId !== '' && mounted.has(id) && !saved.has(id));
+  const mounted = new Set(
+    [...view.services.values()].flatMap(({ spec }) => volumeMounts(spec.task).map(({ source }) => source)),
+  );
+  const volumes = [...view.volumes.values()].filter(
+    ({ id, nodeId }) => nodeId !== '' && mounted.has(id) && !saved.has(id),
+  );
   if (volumes.length === 0) return undefined;
   const names = shortList(volumes.map(({ id }) => id).sort());
   return {
     ...{ key: 'no-backup', object: 'swarm', stack: '', kind: 'no-backup', severity: 'hint', cause: '' },
     summary: volumes.length === 1 ? `volume ${names} has no backup` : `volumes ${names} have no backup`,
     help: 'skep swarm backup --to STORAGE --schedule "0 3 * * *", or skep swarm backup dismiss',
-    sinceMs: volumes.reduce((first, { createdAtMs }) => Math.min(first, createdAtMs), Number.POSITIVE_INFINITY),
+    sinceMs: volumes.reduce(
+      (first, { createdAtMs }) => Math.min(first, createdAtMs),
+      Number.POSITIVE_INFINITY,
+    ),
   };
 }
 

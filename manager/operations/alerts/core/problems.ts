@@ -1,15 +1,8 @@
 // The list of what is wrong with a swarm. `skep alert ls`, the metrics and the messages all show it.
 
-import { backupConditions } from './backup-problems.ts';
 import { accessOf, contextsOf } from '../../../../lib/access/accounts.ts';
 import { downSinceMs, isSilent, nodeName, quorumOf } from '../../../../lib/cluster/nodes.ts';
-import type {
-  Node,
-  Problem,
-  Repository,
-  SiteCertificate,
-  Volume,
-} from '../../../../lib/domain/objects.ts';
+import type { Node, Problem, Repository, SiteCertificate, Volume } from '../../../../lib/domain/objects.ts';
 import { listRoutes, unreachableServices, waitingReason } from '../../../../lib/ingress/route-list.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
 import { isCommandJob } from '../../../../lib/services/deploy-commands.ts';
@@ -18,6 +11,7 @@ import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { nameOfCertificate } from '../../../api/core/certificate-rules.ts';
 import { waysOut, whyLost } from '../../../store/core/volume-places.ts';
 import type { StoreView } from '../../../store/store.ts';
+import { backupConditions } from './backup-problems.ts';
 import { aboutService, type Condition, serviceConditions } from './service-problems.ts';
 
 /** Tasks move after seconds, but a reboot should wake nobody. */
