@@ -18,6 +18,7 @@ import { findUnpackedDocker } from './peer-programs.ts';
 import { benchPull } from './pull.ts';
 import { benchRaft } from './raft.ts';
 import { benchRebuild } from './rebuild.ts';
+import { benchServer } from './server.ts';
 import { benchSpread } from './spread.ts';
 import { benchStack } from './stack.ts';
 import { benchStart } from './start.ts';
@@ -32,6 +33,7 @@ interface Benchmark {
 const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   start: { run: benchStart, subject: 'modules' },
   memory: { run: benchMemory, subject: 'programs' },
+  server: { run: benchServer, subject: 'programs' },
   raft: { run: benchRaft, subject: 'modules' },
   failover: { run: benchFailover, subject: 'modules' },
   pull: { run: benchPull, subject: 'programs' },
