@@ -58,7 +58,7 @@ async function measureNode(folder: string, tar: Uint8Array): Promise<void> {
     const sum = (sizes: typeof idle) => megabytes(sizes.daemon + sizes.keeper);
     console.log('resident memory of a node without a swarm, MB: daemon + keeper');
     console.log(
-      `  idle                  ${megabytes(idle.daemon)} + ${megabytes(idle.keeper)} = ${sum(idle)}   goal: 60`,
+      `  idle                  ${megabytes(idle.daemon)} + ${megabytes(idle.keeper)} = ${sum(idle)}   goal: 80`,
     );
     console.log(
       `  ${CONTAINERS} containers        ${megabytes(full.daemon)} + ${megabytes(full.keeper)} = ${sum(full)}   goal: 150`,

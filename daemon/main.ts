@@ -1,6 +1,6 @@
 import { describeError } from '../lib/errors.ts';
 import type { Log, LogLevel } from '../lib/seams.ts';
-import { releaseIdleMemory } from '../platform/idle-memory.ts';
+import { releaseIdleMemory, releaseOldMemory } from '../platform/idle-memory.ts';
 import { parseDaemonOptions } from './options/options.ts';
 import { type Daemon, startDaemon } from './skepd.ts';
 
@@ -9,8 +9,6 @@ const STOP_TIMEOUT_MS = 10_000;
 /** Tells the supervisor not to restart the daemon; also in docs/skepd.service. */
 const STOPPED_EXIT_CODE = 80;
 const RESPONSE_GRACE_MS = 200;
-const GC_DELAY_MS = 10_000;
-const MAX_HEAP_BYTES_FOR_GC = 64_000_000;
 const LEVEL_ORDER: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, error: 3 };
 
 /** Writes each message as a line to standard error: time, level, sentence, then `key=value` fields. */
@@ -52,14 +50,6 @@ function stopOnSignal(daemon: Daemon): void {
   });
 }
 
-/**
- * Frees the garbage from startup, which an idle daemon would keep for hours. Does nothing if the heap is large, because
- * the collection would take too long.
- */
-function collectGarbage(): void {
-  if (process.memoryUsage().heapUsed < MAX_HEAP_BYTES_FOR_GC) globalThis.gc?.();
-}
-
 const options = parseDaemonOptions(process.argv);
 const log = createDaemonLog(options.logLevel);
 
@@ -78,8 +68,8 @@ if (process.getuid?.() !== 0) {
 startDaemon(options, log).then(
   (daemon) => {
     stopOnSignal(daemon);
-    setTimeout(collectGarbage, GC_DELAY_MS).unref();
     releaseIdleMemory();
+    releaseOldMemory(log);
   },
   (thrown: unknown) => {
     process.stderr.write(`skepd: ${describeError(thrown)}\n`);

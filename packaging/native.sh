@@ -33,3 +33,4 @@ else
 fi
 make -s -C agent/images/store/unpack CC="$compiler" OUTPUT="$output" ISAL= CFLAGS="$options" \
   LIBRARIES="-static -Wl,-z,relro -lisal -lzstd -llzma -lbz2 -lcrypto"
+make -s -C platform/trim-heap CC="$compiler" OUTPUT="$output"

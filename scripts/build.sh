@@ -20,7 +20,7 @@ node bin/skep service ls --help >/dev/null
 # the root, because some modules search for it relative to their own path. Modules that few nodes need are not bundled.
 bundle main=dist/daemon/main.js thread=dist/manager/raft/member/thread.js usage-thread=dist/agent/containers/standalone/usage-thread.js \
   grep-thread=dist/agent/containers/logs/grep-thread.js --outdir=dist/skepd --out-extension:.js=.cjs \
-  --keep-names --minify-syntax --minify-whitespace --line-limit=160 --external:undici --external:etcd3 --external:nodemailer --external:openid-client --external:yaml --supported:dynamic-import=false \
+  --minify-syntax --minify-whitespace --line-limit=160 --external:undici --external:etcd3 --external:nodemailer --external:openid-client --external:yaml --supported:dynamic-import=false \
   --define:import.meta.url=programUrl --define:import.meta.dirname=programFolder \
   --banner:js="'use strict'; const programFolder = __dirname, programUrl = require('node:url').pathToFileURL(__filename).href;"
 # V8 keeps a file in memory, with two bytes for each character if one of them is not ASCII.

@@ -12,7 +12,7 @@ export const THIRD_RELEASE = '7c07d153';
 const BUILD_TIMEOUT_MS = 600_000;
 /** The folders of the native programs differ between releases. */
 const BUILD_SCRIPT = `cd "$1"
-for file in $(git ls-files 'agent/*/Makefile'); do make -s -C "$(dirname "$file")"; done
+for file in $(git ls-files 'agent/*/Makefile' 'platform/*/Makefile'); do make -s -C "$(dirname "$file")"; done
 sh scripts/build.sh`;
 
 /** A build of Skep in the folder that contains `bin/`. */
