@@ -10,7 +10,8 @@ const S3_VARIABLES = /^(AWS_[A-Z0-9_]+|HTTPS?_PROXY|NO_PROXY|SSL_CERT_FILE)$/;
  * messages never contain a value.
  */
 export function parseCredentials(text: string): Readonly<Record<string, string>> {
-  if (/^\s*-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(text)) return { [SSH_KEY]: `${text.trim()}\n` };
+  if (/^\s*-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(text))
+    return { [SSH_KEY]: `${text.trim().replaceAll('\r\n', '\n')}\n` };
   const variables: Record<string, string> = {};
   for (const [index, line] of text.split('\n').entries()) {
     const content = line.trim().replace(/^export\s+/, '');

@@ -231,8 +231,10 @@ describe('deploys in the dashboard', { skip }, () => {
     await skep('exec db.1 sh -c', 'echo first >/data/file');
     await skep('volume backup data --schedule @yearly --to', storage);
     await skep('exec db.1 sh -c', 'echo second >/data/file');
+    await skep('swarm backup --exclude data --to', storage);
     await open('backups');
     await page.getByRole('row', { name: /data succeeded.*1 file/ }).waitFor();
+    await page.getByRole('row', { name: /the whole swarm succeeded/ }).waitFor();
     await fits('backups');
     await page.getByRole('link', { name: 'data' }).click();
     await page.getByRole('button', { name: /^Restore / }).click();

@@ -28,6 +28,7 @@ function choicesOf(flags: Flags): RestoreSwarmRequest['choices'] {
     emptyVolumes: listFlag(flags, 'empty'),
     keepsVolumes: flags.keepVolumes === true,
     allowsUnprotected: flags.allowUnprotected === true,
+    allowsShares: flags.allowShares === true,
     takesOver: flags.takeOver === true,
   };
 }
@@ -132,6 +133,7 @@ export function addSwarmRestore(parent: SkepCommand, context: Context): void {
   command
     .option('--keep-volumes', 'Keep the volumes that the swarm already has, instead of refusing')
     .option('--allow-unprotected', 'Accept that this swarm lacks the encryption or autolock of the old one')
+    .option('--allow-shares', 'Let a rehearsal write to the shares that the old swarm mounts')
     .option('--take-over', 'Replace the old swarm at once, without a rehearsal')
     .option('--dry-run', 'Only show the plan')
     .option('-f, --force', 'Do not prompt for confirmation')

@@ -1,4 +1,4 @@
-import { readFile } from 'node:fs/promises';
+import { createReadStream } from 'node:fs';
 import { DEFAULT_BEFORE_TIMEOUT_MS, parseBeforeTimeout } from '../../../lib/backups/before-command.ts';
 import { parseCredentials } from '../../../lib/backups/credentials.ts';
 import { formatDestination, parseDestination } from '../../../lib/backups/destination.ts';
@@ -16,6 +16,7 @@ import type { Context } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
 import { agoColumn, type Column, formatList } from '../../format/list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
+import { readUserText } from '../../user-file.ts';
 import { awaitDone, type OperationState } from '../await-done.ts';
 import { addListOptions, type ListOptions } from '../options.ts';
 import { readKeyInput } from '../swarm/unlock.ts';
@@ -302,7 +303,7 @@ function addStoredBackups(parent: SkepCommand, context: Context): void {
 export async function readCredentials(flags: Flags): Promise<Readonly<Record<string, string>>> {
   const path = textFlag(flags, 'credentials');
   if (path === undefined) return {};
-  const text = await readFile(path, 'utf8').catch((cause: unknown) => {
+  const text = await readUserText(createReadStream(path), 'the credentials').catch((cause: unknown) => {
     throw new UsageError(`cannot read the credentials: ${ensureError(cause).message}`);
   });
   return parseCredentials(text);

@@ -41,6 +41,7 @@ import type {
   PlanRequest,
   PlanResponse,
   PromoteServiceRequest,
+  RecoveryState,
   RemoveRequest,
   RestoreBackupRequest,
   RevisionRequest,
@@ -95,6 +96,7 @@ export interface Calls {
   listStacks: [ListStacksRequest, ListStacksResponse];
   syncRepository: [ObjectRequest, Repository];
   suspendRepository: [SuspendRepositoryRequest, Repository];
+  getRecovery: [Nothing, RecoveryState];
   listBackups: [Nothing, ListBackupsResponse];
   listCertificates: [Nothing, ListCertificatesResponse];
   planChange: [PlanRequest, PlanResponse];

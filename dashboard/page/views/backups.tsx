@@ -37,7 +37,12 @@ function readAll<Method extends 'listStoredBackups' | 'restoreBackup'>(
   });
 }
 
-function LastResult({ of: { run, doing, last } }: { readonly of: BackupState }) {
+/** What the backups of a volume and of the swarm have in common. */
+type AnyBackup = Pick<BackupState, 'run' | 'doing' | 'last' | 'lastGood' | 'nextAtMs'> & {
+  readonly spec: Pick<BackupSpec, 'schedule' | 'timeZone'>;
+};
+
+function LastResult({ of: { run, doing, last } }: { readonly of: AnyBackup }) {
   const note = last?.problem ?? last?.warning;
   const tone = last?.problem !== undefined ? 'failed' : note === undefined ? 'running' : 'sick';
   return (
@@ -60,24 +65,25 @@ function LastResult({ of: { run, doing, last } }: { readonly of: BackupState }) 
 }
 
 /** The managers keep `lastGood` only beside a failure. */
-function lastGoodOf({ last, lastGood }: BackupState) {
+function lastGoodOf({ last, lastGood }: AnyBackup) {
   return last?.problem === undefined ? last : lastGood;
 }
 
-function LastGood({ of: state }: { readonly of: BackupState }) {
+function LastGood({ of: state }: { readonly of: AnyBackup }) {
   const lastGood = lastGoodOf(state);
   if (lastGood === undefined) return <span class="bad">none</span>;
   return (
     <>
       <Ago ms={lastGood.endedAtMs} />
       <small class="reason">
-        {formatByteSize(lastGood.totalBytes)}, {counted(lastGood.fileCount, 'file')}
+        {formatByteSize(lastGood.totalBytes)}
+        {'volume' in state.spec && `, ${counted(lastGood.fileCount, 'file')}`}
       </small>
     </>
   );
 }
 
-function Schedule({ of: { spec, nextAtMs } }: { readonly of: BackupState }) {
+function Schedule({ of: { spec, nextAtMs } }: { readonly of: AnyBackup }) {
   return (
     <>
       {spec.schedule === '' ? 'none' : `${spec.schedule} ${spec.timeZone}`}
@@ -254,47 +260,60 @@ function Destination({ of: state }: { readonly of: BackupState }) {
 
 /** Lists the volumes that are backed up, or with `volume` the backups of one. */
 export function BackupsView({ volume }: { readonly volume: string }) {
-  const { answer, refusal } = useFreshAnswer((connection) => connection.call('listBackups', {}), 'backups');
+  const { answer, refusal } = useFreshAnswer(async (connection) => {
+    const { backups } = await connection.call('listBackups', {});
+    // A leader of an earlier release has no backups of the swarm.
+    const recovery = await connection.call('getRecovery', {}).catch((thrown: unknown) => {
+      if (refusalOf(thrown).code !== 'UNIMPLEMENTED') throw thrown;
+    });
+    return { backups, ofSwarm: recovery?.backups ?? [] };
+  }, 'backups');
   const backups = answer?.backups.filter(({ spec }) => volume === '' || spec.volume === volume) ?? [];
+  const ofSwarm = answer?.ofSwarm.filter(({ spec }) => spec.volumes[volume] !== 'exclude') ?? [];
+  const rows = [
+    ...ofSwarm.map((state) => ({
+      ...state,
+      id: state.spec.to,
+      name: '',
+      doing: state.progress?.doing ?? '',
+    })),
+    ...(volume === ''
+      ? backups.map((state) => ({ ...state, name: state.spec.volume, isSuspended: false }))
+      : []),
+  ];
+  const subject = volume === '' ? ['swarm', 'backup'] : ['volume', 'backup', volume];
   return (
     <>
       <header class="head">
         <h1>{volume === '' ? 'Backups' : `Backups of ${volume}`}</h1>
       </header>
       {refusal !== undefined && <Refused refusal={refusal} />}
-      {answer !== undefined && backups.length === 0 && (
-        <Empty
-          command={commandLine(
-            'skep',
-            'volume',
-            'backup',
-            volume || 'data',
-            '--to',
-            '/mnt/backups',
-            '--schedule',
-            '@daily',
-          )}
-        >
-          {volume === '' ? 'No volume is backed up.' : 'This volume is not backed up.'}
+      {answer !== undefined && backups.length + ofSwarm.length === 0 && (
+        <Empty command={commandLine('skep', ...subject, '--to', '/mnt/backups', '--schedule', '@daily')}>
+          {volume === '' ? 'Nothing is backed up.' : 'This volume is not backed up.'}
         </Empty>
       )}
       {volume !== '' && backups.map((state) => <Destination key={state.id} of={state} />)}
-      {volume === '' && backups.length > 0 && (
+      {rows.length > 0 && (
         <Table
           label="Backups"
           columns={[
-            ['Volume', ({ spec }) => spec.volume],
+            ['Of', ({ name }) => name],
             ['Last result', ({ last }) => last?.endedAtMs],
             ['Last good backup', (state) => lastGoodOf(state)?.endedAtMs],
             ['Schedule', ({ nextAtMs }) => nextAtMs],
             ['Storage', ({ spec }) => spec.to],
           ]}
-          rows={backups}
+          rows={rows}
         >
           {(state) => (
             <tr key={state.id}>
               <th scope="row">
-                <a href={hrefOf('backups', state.spec.volume)}>{state.spec.volume}</a>
+                {state.name === '' ? (
+                  'the whole swarm'
+                ) : (
+                  <a href={hrefOf('backups', state.name)}>{state.name}</a>
+                )}
               </th>
               <td class="long">
                 <LastResult of={state} />
@@ -302,9 +321,7 @@ export function BackupsView({ volume }: { readonly volume: string }) {
               <td>
                 <LastGood of={state} />
               </td>
-              <td>
-                <Schedule of={state} />
-              </td>
+              <td>{state.isSuspended ? 'suspended in a rehearsal' : <Schedule of={state} />}</td>
               <td class="long">{state.spec.to}</td>
             </tr>
           )}

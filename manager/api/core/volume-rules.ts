@@ -49,7 +49,10 @@ export function tasksUsing(view: StoreView, name: string, nodeId?: string): read
 }
 
 /** Returns what a user can do while the node of a volume is down. */
-export function downNodeAdvice(view: Pick<StoreView, 'nodes' | 'backups'>, volume: Volume): string {
+export function downNodeAdvice(
+  view: Pick<StoreView, 'nodes' | 'backups' | 'cluster'>,
+  volume: Volume,
+): string {
   const twin = twinNodeOf(view, volume);
   return twin === undefined
     ? `if the node is gone for good, ${waysOut(view, volume)}`

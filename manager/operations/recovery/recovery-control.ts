@@ -38,6 +38,7 @@ import { callNode } from '../call-node.ts';
 import { failedOutcome } from '../volumes/backups.ts';
 import type { VolumeControlOptions } from '../volumes/volume-operations.ts';
 import { coverageOf, nameOfImage, servicesOfUsers } from './core/coverage.ts';
+import { requireUsableNodes } from './core/node-map.ts';
 import { describeSuspended } from './core/rehearsal.ts';
 import { planRestore } from './core/restore-plan.ts';
 import {
@@ -222,6 +223,7 @@ async function restoreSwarm(
   );
   return commit(store, (view) => {
     requireNoRestore(view);
+    requireUsableNodes(view, choices.nodes);
     const failed = unfinished(view);
     const earlier = failed?.backupId === backup.id ? failed : undefined;
     const nodes = Object.entries(earlier?.choices.nodes ?? {}).filter(

@@ -153,14 +153,10 @@ async function runSteps(context: RestoreContext, restore: SwarmRestore): Promise
   const backup = await readBackup(context, storage, backupId);
   const planFor = (view: StoreView): Plan =>
     planRestore({ view, restore, ...backup }, { nowMs: clock.nowMs(), newId });
-  const untilNodesAreBack = () =>
-    Promise.all([...new Set(Object.values(choices.nodes))].map((nodeId) => untilNodeIsBack(context, nodeId)));
-  await untilNodesAreBack();
   let plan = planFor(store.view());
   const missing = [...plan.images, ...plan.volumes].filter((placed) => !hasArrived(store.view(), placed));
   await forEachByNode(context, missing, (placed, inner) => bring(inner, storage, placed));
   report(step('restoring the services'));
-  await untilNodesAreBack();
   await store.update((view) => {
     changeRestore(view, id, {});
     // The swarm may have changed during the copies.

@@ -20,7 +20,7 @@ import { holdersOf, servicesMounting, waysOut, whyLost } from './volume-places.t
  * volume object, and the services start again when the hold ends.
  */
 
-export function requireNotLost(view: Pick<StoreView, 'nodes' | 'backups'>, volume: Volume): void {
+export function requireNotLost(view: Pick<StoreView, 'nodes' | 'backups' | 'cluster'>, volume: Volume): void {
   const reason = whyLost(view, volume);
   if (reason === undefined) return;
   throw new SkepError('FAILED_PRECONDITION', `volume ${volume.id} is lost, because ${reason}`, {
@@ -33,7 +33,7 @@ export function requireNotLost(view: Pick<StoreView, 'nodes' | 'backups'>, volum
  * lost, several nodes have a volume of this name, or the node cannot be reached.
  */
 export function requireNodeOfVolume(
-  view: Pick<StoreView, 'nodes' | 'volumes' | 'backups'>,
+  view: Pick<StoreView, 'nodes' | 'volumes' | 'backups' | 'cluster'>,
   name: string,
 ): Node {
   const volume = view.volumes.get(name);

@@ -8,12 +8,13 @@ import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import type { StoreView } from '../store.ts';
+import { recoveryOf } from './recovery.ts';
 
 type Volumes = Pick<StoreView, 'volumes'>;
 
 type Nodes = Pick<StoreView, 'nodes'>;
 
-type Backups = Pick<StoreView, 'backups'>;
+type Backups = Pick<StoreView, 'backups' | 'cluster'>;
 
 const NONE: readonly Volume[] = [];
 
@@ -116,7 +117,9 @@ export function whyLost({ nodes }: Nodes, volume: Volume): string | undefined {
 /** Returns the commands that give a lost volume data again. */
 export function waysOut(view: Nodes & Backups, { id, nodeId }: Volume): string {
   const hasFolder = holdersOf(view, id).some((node) => node.id !== nodeId || node.status.state === 'ready');
-  const hasBackup = [...view.backups.values()].some(({ spec }) => spec.volume === id);
+  const hasBackup =
+    [...view.backups.values()].some(({ spec }) => spec.volume === id) ||
+    recoveryOf(view).backups.some(({ spec }) => ownEntry(spec.volumes, id) !== 'exclude');
   const copies = [...view.nodes.values()].flatMap(({ status, description }) =>
     status.state === 'ready'
       ? (description?.volumes ?? []).filter((name) => name.startsWith(`${id}_moved_`))

@@ -156,6 +156,7 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
       listTokens: {},
       removeToken: of('ci'),
       readAudit: {},
+      getRecovery: {},
       listBackups: {},
       listStoredBackups: { volume: 'files' },
       restoreBackup: { backup: { volume: 'files' } },

@@ -117,7 +117,7 @@ describe('a deployer of one stack on the dashboard', { skip: skipReason }, () =>
       ...each('createClusterVolume', { spec: { name: 'shop_x', scope: 'one-node' }, node: nodeId }),
       ...each('moveVolume', { name: 'blog_data', toNode: nodeId }),
       ...each('listUsers listTokens listGrants readAudit', {}),
-      ...each('listBackups listStoredBackups', {}),
+      ...each('getRecovery listBackups listStoredBackups', {}),
       ...each('restoreBackup', { backup: { volume: 'shop_data' } }),
       ...each('syncRepository suspendRepository', of('blog')),
       ...each('addGrant removeGrant', grant),

@@ -36,16 +36,22 @@ function chosenNodes(view: StoreView, olds: readonly OldNode[], chosen: Labels):
       });
     }
     const target = findNode(view, newName);
-    if (!isUsable(target)) {
-      const reason =
-        target.status.state === 'ready' ? 'runs an earlier version of Skep' : `is ${target.status.state}`;
-      throw failedPrecondition(`node ${nodeName(target)} cannot take the place of ${oldName}: it ${reason}`, {
-        help: 'choose another one with --node',
-      });
-    }
     for (const { node } of named) map.set(node, target);
   }
   return map;
+}
+
+/** Only for the start of a restore. Later, a node may be away as long as it gets no data. */
+export function requireUsableNodes(view: StoreView, chosen: Labels): void {
+  for (const [oldName, newName] of Object.entries(chosen)) {
+    const node = findNode(view, newName);
+    if (isUsable(node)) continue;
+    const { state } = node.status;
+    const reason = state === 'ready' ? 'runs an earlier version of Skep' : `is ${state}`;
+    throw failedPrecondition(`node ${nodeName(node)} cannot take the place of ${oldName}: it ${reason}`, {
+      help: 'choose another one with --node',
+    });
+  }
 }
 
 /** Returns the new node with the labels of the old one. Its own labels win. */

@@ -10,6 +10,8 @@ import {
 } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound } from '../../../../lib/errors.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
+import { ownEntry } from '../../../../lib/same-data.ts';
+import { mountsOf } from '../../../../lib/services/sidecars.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import type { Omission } from '../../../../proto/backup-messages.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
@@ -183,6 +185,24 @@ function planWithData(
   };
 }
 
+/** A task on a node that lacks the options of a share would get an empty folder. */
+function requireOnAllNodes({ view, restore }: Restoring, volume: MountedVolume): void {
+  const { name, hasOptions, holders } = volume;
+  if (hasOptions || holders.length === 0 || !isElsewhere(volume) || boundNodeOf(volume) !== '') return;
+  if (restore.choices.emptyVolumes.includes(name)) return;
+  const prepared = holdersOf(view, name);
+  const others = [...view.nodes.values()].filter(
+    (node) => node.spec.availability === 'active' && !prepared.includes(node),
+  );
+  if (others.length === 0) return;
+  throw failedPrecondition(
+    `node ${shortList(others.map(nodeName))} lacks volume ${name}, which was on other storage`,
+    {
+      help: `create it there too, or accept an empty one there with --empty ${name}`,
+    },
+  );
+}
+
 function planVolume(restoring: Restoring, nodes: NodeMap, volume: MountedVolume): VolumePlan {
   const { name } = volume;
   const { emptyVolumes, keepsVolumes } = restoring.restore.choices;
@@ -198,6 +218,7 @@ function planVolume(restoring: Restoring, nodes: NodeMap, volume: MountedVolume)
         },
       );
     }
+    requireOnAllNodes(restoring, volume);
     const stored = restoring.view.volumes.get(name);
     const isKnown = stored !== undefined && whyLost(restoring.view, stored) === undefined;
     return {
@@ -212,6 +233,29 @@ function planVolume(restoring: Restoring, nodes: NodeMap, volume: MountedVolume)
     };
   }
   return hasData ? planWithData(restoring, nodes, volume, parts) : planWithoutData(restoring, volume);
+}
+
+/** The types of `local` volumes that only one machine can reach. */
+const MACHINE_TYPE = /^(none|tmpfs|ext[234]|xfs|btrfs)?$/;
+
+/** Throws if a rehearsal would write to the data of the old swarm. */
+function requireNoSharedWrites({ view, saved, restore }: Restoring, services: readonly Service[]): void {
+  const { takesOver, allowsShares } = restore.choices;
+  if (takesOver || allowsShares || view.cluster?.id === saved.cluster?.id) return;
+  const names = services
+    .flatMap(({ spec }) => mountsOf(spec.task))
+    .flatMap((mount) => {
+      if (mount.kind !== 'volume' || mount.readOnly || mount.driver === undefined) return [];
+      const { name = 'local', options } = mount.driver;
+      return name === 'local' && MACHINE_TYPE.test(ownEntry(options, 'type') ?? '') ? [] : mount.source;
+    });
+  if (names.length === 0) return;
+  throw failedPrecondition(
+    `services would write to volume ${shortList([...new Set(names)])} on other storage, which the old swarm may still use`,
+    {
+      help: 'if the old swarm is gone, add --take-over; to write there in a rehearsal too, add --allow-shares',
+    },
+  );
 }
 
 function placeImages({ view, saved, contents }: Restoring, nodes: NodeMap, services: readonly Service[]) {
@@ -238,6 +282,7 @@ export function planData(restoring: Restoring): RestoredData {
       help: '--dry-run without --empty lists the volumes',
     });
   }
+  requireNoSharedWrites(restoring, services);
   const partsOn = groupBy(
     contents.volumes.filter(({ name }) => byName.has(name)),
     ({ nodeId }) => nodeId,

@@ -1,0 +1,172 @@
+import assert from 'node:assert/strict';
+import { KEEP_ALL } from '../../../../lib/backups/retention.ts';
+import type { Mount } from '../../../../lib/domain/container-spec.ts';
+import type {
+  Backup,
+  Node,
+  RestoreChoices,
+  Service,
+  ServiceSpec,
+  StoreObject,
+  SwarmBackupSpec,
+  Volume,
+} from '../../../../lib/domain/objects.ts';
+import {
+  imageParts,
+  servicesOfUsers,
+  volumeParts,
+} from '../../../../manager/operations/recovery/core/coverage.ts';
+import { type Plan, planRestore } from '../../../../manager/operations/recovery/core/restore-plan.ts';
+import { newVolume } from '../../../../manager/store/core/volume-places.ts';
+import { LOG_FORMAT } from '../../../../proto/log-format.ts';
+import {
+  cluster,
+  counter,
+  NOW_MS,
+  network,
+  node,
+  service,
+  taskSpec,
+  viewOf,
+} from '../../api/cluster-samples.ts';
+
+export const SPEC: SwarmBackupSpec = {
+  to: '/backups',
+  schedule: '',
+  timeZone: 'UTC',
+  keep: KEEP_ALL,
+  secret: '',
+  volumes: {},
+};
+
+type NodeChanges = NonNullable<Parameters<typeof node>[1]>;
+
+/** Returns a ready node of this version, with these volumes and no images. */
+export function host(name: string, volumes: readonly string[] = [], changes: NodeChanges = {}): Node {
+  const volumeDetails = {
+    identities: Object.fromEntries(volumes.map((one) => [one, `${one}-on-${name}`])),
+    onStorage: [],
+  };
+  return node(name, {
+    ...changes,
+    description: { logFormat: LOG_FORMAT, images: [], volumes, volumeDetails, ...changes.description },
+  });
+}
+
+export function bound(name: string, nodeId: string): Volume {
+  return {
+    ...newVolume(NOW_MS, { name, labels: {}, scope: 'one-node' }, nodeId),
+    identity: `${name}-on-${nodeId}`,
+    lineage: 'first',
+  };
+}
+
+interface Extras extends Partial<ServiceSpec> {
+  readonly constraints?: readonly string[];
+  readonly container?: Partial<ServiceSpec['task']['container']>;
+  readonly networks?: readonly string[];
+}
+
+/** Returns a service with one replica. A text among `mounts` is the name of a volume. */
+export function app(name: string, mounts: readonly (string | Mount)[] = [], extras: Extras = {}): Service {
+  const { constraints = [], container, networks = [], ...spec } = extras;
+  const blank = taskSpec();
+  const task = taskSpec({
+    container: {
+      ...blank.container,
+      mounts: mounts.map((source) =>
+        typeof source === 'string'
+          ? { kind: 'volume', source, target: `/${source}`, readOnly: false, noCopy: false }
+          : source,
+      ),
+      ...container,
+    },
+    placement: { ...blank.placement, constraints },
+    networks: networks.map((target) => ({ target, aliases: [] })),
+  });
+  return service(name, { mode: { kind: 'replicated', replicas: 1 }, task, ...spec });
+}
+
+export function ownBackup(volume: string, changes: Partial<Backup['spec']> = {}): Backup {
+  const { volumes: _, ...common } = SPEC;
+  const spec = { ...common, volume, to: '/own', before: '', during: 'run' as const, ...changes };
+  return {
+    kind: 'backup',
+    id: `backup-of-${volume}`,
+    version: 1,
+    createdAtMs: 0,
+    updatedAtMs: 0,
+    spec,
+    environment: {},
+  };
+}
+
+export const OLD: readonly StoreObject[] = [
+  cluster({ id: 'old', backupKey: 'the-old-key' }),
+  network('old-host', { name: 'host', driver: 'host' }),
+];
+export const NEW: readonly StoreObject[] = [
+  cluster({ id: 'new', joinTokens: { worker: 'new-worker', manager: 'new-manager' } }),
+  network('new-host', { name: 'host', driver: 'host' }),
+];
+
+interface Case extends Partial<RestoreChoices> {
+  readonly volumes?: SwarmBackupSpec['volumes'];
+  /** The volumes that could not be copied. */
+  readonly failed?: readonly string[];
+  readonly hasSettings?: boolean;
+}
+
+/** Plans the restore of a backup of the objects `old` into a swarm with the objects `present`. */
+export function plan(old: readonly StoreObject[], present: readonly StoreObject[], given: Case = {}): Plan {
+  const { volumes = {}, failed = [], hasSettings = false, ...chosen } = given;
+  const saved = viewOf(...old);
+  const contents = {
+    volumes: volumeParts(saved, { ...SPEC, volumes })
+      .filter(({ name }) => !failed.includes(name))
+      .map((part) => ({ ...part, snapshotId: part.nodeId, labels: {}, totalBytes: 1_000 })),
+    images: imageParts(saved, servicesOfUsers(saved)).map((part) => ({ ...part, snapshotId: 'image' })),
+    missing: failed.map((volume) => ({ volume, what: `volume ${volume}`, reason: 'its node is down' })),
+  };
+  const choices = {
+    stack: '',
+    nodes: {},
+    emptyVolumes: [],
+    keepsVolumes: false,
+    allowsUnprotected: false,
+    takesOver: false,
+    allowsShares: false,
+    ...chosen,
+  };
+  const restore = {
+    id: 'restore',
+    startedAtMs: NOW_MS,
+    from: '/backups',
+    backupId: 'b',
+    choices,
+    phase: 'data',
+    key: '',
+    environment: {},
+    hasSettings,
+  } as const;
+  return planRestore(
+    { view: viewOf(...present), saved, contents, restore },
+    { nowMs: NOW_MS, newId: counter('new') },
+  );
+}
+
+export function restored<Kind extends StoreObject['kind']>({ groups }: Plan, kind: Kind) {
+  return groups
+    .flat()
+    .filter((object): object is Extract<StoreObject, { kind: Kind }> => object.kind === kind);
+}
+
+export function restoredService(planned: Plan, name: string): Service {
+  return restored(planned, 'service').find(({ id }) => id === name) ?? assert.fail(`no service ${name}`);
+}
+
+/** Returns the swarm after the plan has been carried out. */
+export function after(present: readonly StoreObject[], { settings, groups }: Plan): readonly StoreObject[] {
+  const all = [...present, ...settings, ...groups.flat()];
+  return [...new Map(all.map((object) => [`${object.kind} ${object.id}`, object])).values()];
+}

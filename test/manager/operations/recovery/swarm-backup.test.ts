@@ -1,0 +1,278 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { parseCredentials } from '../../../../lib/backups/credentials.ts';
+import {
+  findSwarmBackup,
+  type SwarmFacts,
+  swarmBackupsAmong,
+  swarmTagsOf,
+} from '../../../../lib/backups/snapshots.ts';
+import type { StoreObject, SwarmBackup } from '../../../../lib/domain/objects.ts';
+import { DAY_MS, HOUR_MS } from '../../../../lib/text/units.ts';
+import { setBackupKeyRule, storageOf } from '../../../../manager/api/core/backup-rules.ts';
+import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
+import {
+  decodeContents,
+  encodeContents,
+  expiredBackups,
+  unneededParts,
+} from '../../../../manager/operations/recovery/core/contents.ts';
+import { coverageOf } from '../../../../manager/operations/recovery/core/coverage.ts';
+import {
+  backUpSwarmRule,
+  requireFittingStorage,
+} from '../../../../manager/operations/recovery/core/swarm-backup-rules.ts';
+import { decideBackups } from '../../../../manager/orchestrator/volume-backups.ts';
+import { formatOfObjects } from '../../../../manager/store/core/indexes.ts';
+import { recoveryOf } from '../../../../manager/store/core/recovery.ts';
+import { waysOut } from '../../../../manager/store/core/volume-places.ts';
+import {
+  cluster,
+  counter,
+  NOW_MS,
+  node,
+  nodeImage,
+  settle,
+  viewOf,
+  WEB_1,
+  WEB_2,
+} from '../../api/cluster-samples.ts';
+import { app, bound, host, ownBackup, SPEC } from './old-swarm.ts';
+
+const GOOD = {
+  startedAtMs: NOW_MS,
+  endedAtMs: NOW_MS,
+  nodeId: 'h1',
+  backupId: 'b',
+  totalBytes: 1,
+  fileCount: 0,
+};
+
+function backedUp(backup: Partial<SwarmBackup> = {}, formerClusterIds: readonly string[] = []) {
+  const backups = [{ spec: SPEC, environment: { AWS_ACCESS_KEY_ID: 'id' }, ...backup }];
+  return cluster({
+    backupKey: 'the-key-of-all',
+    recovery: { backups, formerClusterIds, isHintDismissed: false },
+  });
+}
+
+/** Returns backups as the storage lists them, one day apart and the last one newest. */
+function stored(...all: readonly Partial<SwarmFacts>[]) {
+  const common = {
+    clusterId: 'cluster',
+    serviceCount: 1,
+    volumeCount: 1,
+    imageKeys: [],
+    totalBytes: 1,
+    isComplete: true,
+  };
+  return swarmBackupsAmong(
+    all.map((facts, index) => ({
+      id: `b${index}`,
+      createdAtMs: index * DAY_MS,
+      tags: swarmTagsOf({ ...common, runId: `r${index}`, ...facts }),
+    })),
+  );
+}
+
+describe('a backup of the swarm', () => {
+  it('has every folder of a mounted volume, paused unless its settings say otherwise', () => {
+    const view = viewOf(
+      ...[
+        host('h1', ['db', 'dump', 'cache', 'slot-1', 'slot-1_moved_2026']),
+        host('h2', ['cache', 'slot-2', 'db']),
+      ],
+      ...[bound('db', 'h1'), bound('dump', 'h1'), ownBackup('dump', { before: 'pg_dump' })],
+      ...[
+        app('a', ['db', 'dump']),
+        app('b', ['cache', 'slot-{{.Task.Slot}}'], { mode: { kind: 'replicated', replicas: 2 } }),
+      ],
+    );
+    const { volumes, omissions } = coverageOf(view, { ...SPEC, volumes: { cache: 'stop' } });
+    assert.deepEqual(
+      volumes.map(({ name, nodeName, during, hasCommand }) => `${name} ${nodeName} ${during} ${hasCommand}`),
+      [
+        'cache h1 pause false',
+        'cache h2 pause false',
+        'db h1 pause false',
+        'dump h1 run true',
+        'slot-1 h1 pause false',
+        'slot-2 h2 pause false',
+      ],
+    );
+    assert.deepEqual(omissions, []);
+  });
+
+  it('names what it lacks', () => {
+    const volumeDetails = { identities: {}, onStorage: ['share'] };
+    const images = [{ ...nodeImage(WEB_1, 'web:1'), volumes: ['/var/lib/db'] }];
+    const bind = (source: string) =>
+      ({ kind: 'bind', source, target: source, readOnly: false, propagation: 'rprivate' }) as const;
+    const view = viewOf(
+      host('h1', ['cache', 'share', 'old'], { description: { volumeDetails, images } }),
+      app('a', ['cache', 'share', bind('/srv/files'), bind('/var/run/docker.sock')]),
+      app('b', [], { container: { image: 'gone:1', imageId: WEB_2 } }),
+    );
+    assert.deepEqual(
+      coverageOf(view, { ...SPEC, volumes: { cache: 'exclude' } }).omissions.map(({ what }) => what),
+      [
+        'volume cache',
+        'volume share',
+        '/srv/files of service a',
+        '/var/lib/db in service a',
+        'image gone:1 of service b',
+        'volume old',
+      ],
+    );
+  });
+
+  it('has the images that no registry has, also for a rollback', () => {
+    const pulled = { ...nodeImage(`sha256:${'3'.repeat(64)}`, 'nginx:1'), localReferences: [] };
+    const built = app('a', [], { container: { image: 'web:1', imageId: WEB_2 } });
+    const previousSpec = app('a', [], { container: { image: 'web:1', imageId: WEB_1 } }).spec;
+    const view = viewOf(
+      host('h1', [], { description: { images: [nodeImage(WEB_1), nodeImage(WEB_2, 'web:1'), pulled] } }),
+      ...[{ ...built, previousSpec }, app('b', [], { container: { image: 'nginx:1' } })],
+    );
+    assert.deepEqual(coverageOf(view, SPEC).images, ['web:1', 'sha256:111111111111']);
+  });
+
+  it('refuses settings for a volume that nothing mounts, and managers of an earlier release', () => {
+    const begin = (volumes: Record<string, string>, ...objects: readonly StoreObject[]) =>
+      backUpSwarmRule(
+        viewOf(cluster(), app('a', ['db']), ...objects),
+        { nowMs: NOW_MS, newId: counter('id') },
+        { spec: { ...SPEC, volumes }, environment: {}, allowsEmpty: false, allowsNewStorage: false },
+      );
+    assert.ok(begin({ db: 'stop' }).result.newKey);
+    assert.throws(() => begin({ bd: 'exclude' }), /no service mounts a volume bd/);
+    assert.throws(() => begin({}, node('m', { spec: { role: 'manager' } })), /earlier version/);
+    assert.equal(formatOfObjects(viewOf(backedUp())), 8);
+  });
+
+  it('does not hide or push out good backups', () => {
+    const check = (
+      list: ReturnType<typeof stored> | undefined,
+      consent = {},
+      ...objects: readonly StoreObject[]
+    ) => {
+      const view = viewOf(backedUp({ last: GOOD }, ['former']), ...objects);
+      requireFittingStorage(
+        view,
+        recoveryOf(view).backups[0] ?? assert.fail(),
+        { id: '', startedAtMs: 0, ...consent },
+        list,
+      );
+    };
+    assert.throws(() => check(undefined), /have vanished/);
+    check(undefined, { allowsNewStorage: true });
+    assert.throws(() => check(stored({}, { clusterId: 'other' }), {}, app('a')), /of another swarm/);
+    check(stored({ clusterId: 'other' }, { clusterId: 'former' }), {}, app('a'));
+    assert.throws(() => check(stored({})), /has no services/);
+    check(stored({}), { allowsEmpty: true });
+    assert.throws(
+      () => setBackupKeyRule(viewOf(backedUp({ last: GOOD })), 'another-key'),
+      /need the current key/,
+    );
+  });
+
+  it('expires only among the complete ones of this swarm, and never the new one', () => {
+    const all = stored({ clusterId: 'other' }, {}, {}, { isComplete: false }, {});
+    const expired = (newestId: string) =>
+      expiredBackups(all, ['cluster'], { keep: { ...SPEC.keep, last: 2 }, timeZone: 'UTC' }, newestId).map(
+        ({ id }) => id,
+      );
+    assert.deepEqual(expired('b4'), ['b3', 'b1']);
+    assert.deepEqual(expired('b1'), ['b3']);
+  });
+
+  it('keeps the parts that any remaining backup needs, and those of other swarms', () => {
+    const [kept, removed] = stored({ imageKeys: ['x', 'y'] }, { imageKeys: ['y'], clusterId: 'other' });
+    const part = (id: string, ...tags: readonly string[]) => ({ id, createdAtMs: 0, tags });
+    const parts = [
+      ...['r0', 'r1', 'interrupted'].map((run) => part(run, 'skep', `run=${run}`, 'cluster=cluster')),
+      ...['x', 'y'].map((key) => part(key, `image=${key}`, 'cluster=cluster')),
+      part('first-pass', 'skep-partial', 'run=r1', 'cluster=cluster'),
+      part('foreign', 'skep', 'run=running', 'cluster=other'),
+    ];
+    const removal = { kept: [kept ?? assert.fail()], removed: [removed ?? assert.fail()] };
+    assert.deepEqual(unneededParts(parts, { ...removal, ownIds: ['cluster'] }), [
+      'r0',
+      'interrupted',
+      'x',
+      'first-pass',
+    ]);
+    assert.deepEqual(unneededParts(parts, { ...removal, ownIds: [] }), ['r0']);
+  });
+
+  it('is only restored without an ID if it is complete', () => {
+    assert.equal(findSwarmBackup(stored({}, { isComplete: false }), '').id, 'b0');
+    assert.equal(findSwarmBackup(stored({}, { isComplete: false }), 'b1').isComplete, false);
+    assert.throws(() => findSwarmBackup(stored({ isComplete: false }), ''), /no complete backup/);
+    assert.throws(() => findSwarmBackup(stored({}, {}), 'b'), /several/);
+  });
+
+  it('has a list of parts that a damaged or newer one does not pass for', () => {
+    const contents = { volumes: [], images: [], missing: [{ what: 'volume a', reason: 'down' }] };
+    assert.deepEqual(decodeContents(encodeContents(contents)), contents);
+    assert.throws(() => decodeContents(Buffer.from('{"format":1}')), /damaged/);
+    assert.throws(() => decodeContents(Buffer.from('{"format":2}')), /newer version/);
+  });
+
+  it('begins at its time, and lets a backup that stops a service wait', () => {
+    const due = backedUp({ spec: { ...SPEC, schedule: '0 3 * * *' }, nextAtMs: NOW_MS });
+    const { view } = settle(decideBackups, [due]);
+    const [backup] = recoveryOf(view).backups;
+    assert.ok(backup?.run !== undefined && (backup.nextAtMs ?? 0) > NOW_MS);
+    const own = [ownBackup('a', { during: 'stop' }), ownBackup('b')].map((one) => ({
+      ...one,
+      nextAtMs: NOW_MS,
+    }));
+    const later = settle(decideBackups, [view.cluster ?? assert.fail(), ...own]).view;
+    assert.deepEqual(
+      [...later.backups.values()].map(({ run }) => run !== undefined),
+      [false, true],
+    );
+  });
+
+  it('serves a volume without backups of its own, with a key that opens nothing else', () => {
+    const view = viewOf(backedUp({ last: GOOD }), ownBackup('own'));
+    const access = (volume: string) => storageOf(view, { volume, to: '' }, { secret: '', environment: {} });
+    const [first, second, own] = [access('a'), access('b'), access('own')];
+    assert.deepEqual(
+      [first.to, first.path, first.environment],
+      ['/backups', '_swarm/volumes/a', { AWS_ACCESS_KEY_ID: 'id' }],
+    );
+    assert.equal(new Set([first.key, second.key, 'the-key-of-all']).size, 3);
+    assert.deepEqual([own.to, own.path], ['/own', undefined]);
+    assert.match(waysOut(view, bound('a', 'gone')), /^restore it with skep volume backup restore a/);
+  });
+
+  it('takes a key for SSH with the line ends of Windows', () => {
+    const { SSH_PRIVATE_KEY } = parseCredentials('-----BEGIN PRIVATE KEY-----\r\nabc\r\n');
+    assert.equal(SSH_PRIVATE_KEY, '-----BEGIN PRIVATE KEY-----\nabc\n');
+  });
+});
+
+describe('the list of problems', () => {
+  const idle = app('a', ['db'], { mode: { kind: 'replicated', replicas: 0 } });
+  const kinds = (...objects: readonly StoreObject[]) =>
+    findProblems(viewOf(host('h1', ['db']), bound('db', 'h1'), idle, ...objects), NOW_MS).problems.map(
+      ({ kind, severity }) => `${severity} ${kind}`,
+    );
+
+  it('has a hint about volumes without any backup, until it is dismissed', () => {
+    assert.deepEqual(kinds(cluster()), ['hint no-backup']);
+    assert.deepEqual(kinds(cluster(), ownBackup('db')), []);
+    assert.deepEqual(kinds(backedUp()), []);
+    assert.deepEqual(
+      kinds(cluster({ recovery: { backups: [], formerClusterIds: [], isHintDismissed: true } })),
+      [],
+    );
+  });
+
+  it('has a backup of the swarm that has failed or is overdue', () => {
+    assert.deepEqual(kinds(backedUp({ last: { ...GOOD, problem: 'no' } })), ['warning backup-failed']);
+    assert.deepEqual(kinds(backedUp({ nextAtMs: NOW_MS - 2 * HOUR_MS })), ['warning backup-overdue']);
+  });
+});
