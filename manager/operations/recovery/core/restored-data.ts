@@ -1,5 +1,6 @@
 // Where the volumes and images of a backup go, and what becomes of the volumes whose data it lacks.
 
+import { newNode } from '../../../../lib/cluster/new-node.ts';
 import { nodeName } from '../../../../lib/cluster/nodes.ts';
 import {
   isWanted,
@@ -287,7 +288,11 @@ export function planData(restoring: Restoring): RestoredData {
     contents.volumes.filter(({ name }) => byName.has(name)),
     ({ nodeId }) => nodeId,
   );
-  const olds = [...saved.nodes.values()].map((node) => {
+  // A volume was lost with its node when the state was taken, and had data again when its turn came.
+  const removed = [...partsOn.keys()]
+    .filter((id) => !saved.nodes.has(id))
+    .map((id) => newNode(id, { role: 'worker', availability: 'active' }, 0, ''));
+  const olds = [...saved.nodes.values(), ...removed].map((node) => {
     const parts = partsOn.get(node.id) ?? [];
     const dataBytes = parts.reduce((sum, { totalBytes }) => sum + totalBytes, 0);
     return { node, dataBytes, services: parts.flatMap(({ name }) => byName.get(name)?.services ?? []) };
