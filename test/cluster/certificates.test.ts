@@ -1,15 +1,13 @@
 import assert from 'node:assert/strict';
-import type { ChildProcess } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
-import { writeFile } from 'node:fs/promises';
 import { request } from 'node:https';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { rootCertificates, type TLSSocket } from 'node:tls';
-import { CLIENT_HOST } from '../../playground/core/names.ts';
-import { execInHost, killHost, spawnInHost } from '../../playground/playground.ts';
+import type { TLSSocket } from 'node:tls';
+import { execInHost, killHost } from '../../playground/playground.ts';
 import type { CertificateSummary } from '../../proto/messages.ts';
-import { skipWithoutPebble, writePebbleFiles } from '../harness/pebble.ts';
+import { skipWithoutPebble } from '../harness/pebble.ts';
+import { startAuthority } from './authority.ts';
 import {
   ask,
   awaitUp,
@@ -22,49 +20,12 @@ import {
   type TestCluster,
 } from './test-cluster.ts';
 
-const PORT = 14_000;
 const HELLO_PORT = 8080;
-const ROOTS = '/etc/ssl/certs/ca-certificates.crt';
 
 let cluster: TestCluster;
-const children: ChildProcess[] = [];
-/** The output of the certificate authority. */
-let authorityLog = '';
 
 const addressOf = (host: string): string =>
   cluster.state.hosts.find((one) => one.host === host)?.address ?? '';
-
-/** Starts Pebble, the test server of Let's Encrypt, on the client's host. All names resolve to the node `host`. */
-async function startAuthority(host: string): Promise<string> {
-  const { configuration, rootPem } = await writePebbleFiles(
-    join(cluster.folder, 'pebble'),
-    [addressOf(CLIENT_HOST)],
-    {
-      ...{ listenAddress: `0.0.0.0:${PORT}`, managementListenAddress: '', httpPort: 80, tlsPort: 443 },
-    },
-  );
-  const roots = join(cluster.folder, 'roots.pem');
-  await writeFile(roots, [...rootCertificates, rootPem].join('\n'));
-  for (const manager of cluster.hosts) await run(manager, 'mount', '--bind', roots, ROOTS);
-  const servers = ['-http01', '', '-https01', '', '-tlsalpn01', '', '-defaultIPv6', ''];
-  const dns = ['pebble-challtestsrv', '-dns01', ':8053', '-defaultIPv4', addressOf(host), ...servers];
-  const pebble = [
-    'env',
-    'PEBBLE_VA_NOSLEEP=1',
-    'pebble',
-    '-config',
-    configuration,
-    '-dnsserver',
-    '127.0.0.1:8053',
-  ];
-  for (const command of [dns, pebble]) {
-    const child = await spawnInHost(cluster.name, CLIENT_HOST, command);
-    for (const output of [child.stdout, child.stderr])
-      output?.on('data', (text) => (authorityLog += String(text)));
-    children.push(child);
-  }
-  return `https://${addressOf(CLIENT_HOST)}:${PORT}/dir`;
-}
 
 async function run(host: string, ...command: string[]): Promise<void> {
   const { exitCode, stderr } = await execInHost(cluster.name, host, command);
@@ -102,16 +63,12 @@ function visit(domain: string, host: string): Promise<string> {
 }
 
 const fingerprintOf = (pem: string): string => new X509Certificate(pem).fingerprint256;
-const countIn = (pattern: RegExp): number => authorityLog.match(pattern)?.length ?? 0;
 
 describe('certificates of web sites', { skip: skip || skipWithoutPebble }, () => {
   before(async () => {
     cluster = await bringUp('sites', { managers: 3, workers: 0 });
   });
-  after(async () => {
-    for (const child of children) child.kill('SIGKILL');
-    await cluster?.close();
-  });
+  after(() => cluster?.close());
 
   it('are signed by the cluster, and can be replaced without failed requests', async () => {
     await createSite('local', 'shop.localhost', 'h1');
@@ -164,30 +121,26 @@ describe('certificates of web sites', { skip: skip || skipWithoutPebble }, () =>
     const { nodes } = await ask(cluster, (call) => call.listNodes({}));
     const leader = nodes.find(({ manager }) => manager?.leader === true)?.description?.hostname ?? '';
     const [left = '', other = ''] = cluster.hosts.filter((host) => host !== leader);
-    const server = await startAuthority(left);
-    await eventually('the authority answers', async () => {
-      const { stdout, stderr } = await execInHost(cluster.name, left, ['curl', '-s', '-S', server]);
-      return stdout.includes('newOrder') ? '' : stderr;
-    });
+    const authority = await startAuthority(cluster, left);
     await requireSkep(
       cluster,
       left,
       'swarm',
       'update',
       '--acme-server',
-      server,
+      authority.server,
       '--acme-email',
       'admin@example.com',
     );
     await createSite('shop', 'shop.example.com', left);
-    while (countIn(/Added order/g) === 0) await pause(10);
+    while (authority.orderCount() === 0) await pause(10);
     await killHost(cluster.name, leader);
     await eventually('the next leader gets the certificate', async () => {
       const found = await certificateOf('shop.example.com', left);
       return found?.signedByCluster === false ? '' : JSON.stringify(found);
     });
-    assert.equal(countIn(/Added order/g), 1, authorityLog);
-    assert.equal(countIn(/Issued certificate serial/g), 1, authorityLog);
+    assert.equal(authority.orderCount(), 1, authority.log());
+    assert.equal(authority.certificateCount(), 1, authority.log());
     const { chainPem = '' } = await ask(
       cluster,
       (call) => call.getCertificate({ reference: 'shop.example.com' }),

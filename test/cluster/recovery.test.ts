@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { projectRoot } from '../../platform/project.ts';
-import { CLIENT_HOST, hostAddress, hostPaths } from '../../playground/core/names.ts';
-import { spawnInHost, startHost, stopHost } from '../../playground/playground.ts';
+import { CLIENT_HOST, hostAddress } from '../../playground/core/names.ts';
+import { spawnInHost, startHost } from '../../playground/playground.ts';
 import { s3Storage, type TestStorage } from '../agent/volumes/storages.ts';
 import { runLine } from '../docker-clients/docker-cli.ts';
 import { COUNTING, countOn, placeOf } from './counting-service.ts';
@@ -12,8 +12,10 @@ import {
   awaitUp,
   bringUp,
   createWeb,
+  destroyHost,
   eventually,
   requireSkep,
+  skep,
   skip,
   type TestCluster,
   tasksOf,
@@ -30,6 +32,8 @@ function commandsOf(heading: string): readonly string[] {
 describe('the page about recovery', { skip }, () => {
   let cluster: TestCluster;
   let storage: TestStorage;
+  /** The last number in the volume before its backup. */
+  let savedCount = 0;
   const manage = (...words: string[]) => requireSkep(cluster, 'h1', ...words);
 
   async function run(host: string, line: string): Promise<string> {
@@ -43,11 +47,6 @@ describe('the page about recovery', { skip }, () => {
     const outputs: string[] = [];
     for (const command of commandsOf(heading)) outputs.push(await run(host, command));
     return outputs.join('\n');
-  }
-
-  async function destroy(host: string): Promise<void> {
-    await stopHost(cluster.name, host);
-    rmSync(hostPaths(cluster.name, host).data, { recursive: true });
   }
 
   const nodes = async () =>
@@ -75,6 +74,9 @@ describe('the page about recovery', { skip }, () => {
     await createWeb(cluster, 2);
     await manage('volume', 'create', 'data', '--node', 'h4');
     await manage('service', 'create', '--quiet', '--name', 'db', ...COUNTING);
+    savedCount = await countOn(cluster, 'h4');
+    assert.notEqual(savedCount, 0);
+    await follow('Be prepared');
   });
   after(async () => {
     await cluster?.close();
@@ -91,24 +93,31 @@ describe('the page about recovery', { skip }, () => {
   });
 
   it('brings back the volume of a lost node', async () => {
-    const count = await countOn(cluster, 'h4');
-    await run('h1', 'skep volume backup data --to $STORAGE --credentials keys.env --pause');
-    await destroy('h4');
+    await destroyHost(cluster, 'h4');
     await awaitNodes(/h4 Down/);
     assert.match(await follow('A node'), / data +h4 /);
     assert.equal(await placeOf(cluster, 'db'), 'h1');
-    assert.ok(count > 0 && (await countOn(cluster, 'h1')) >= count);
+    assert.ok((await countOn(cluster, 'h1')) >= savedCount);
     assert.equal((await nodes()).length, 3);
   });
 
   it('brings back a swarm that has lost two of three managers', async () => {
     const [writer] = await awaitUp(cluster, 'db', 1);
-    await Promise.all(['h2', 'h3'].map(destroy));
+    await Promise.all(['h2', 'h3'].map((host) => destroyHost(cluster, host)));
     const joinCommand = (await follow('The quorum')).match(/skep swarm join --token .*/g)?.at(-1) ?? '';
     await startHost(cluster.name, 'h4');
     await run('h4', joinCommand);
     await awaitNodes(/^h1 Ready Leader, h4 Ready Reachable$/);
     await awaitUp(cluster, 'web', 2);
     assert.equal((await awaitUp(cluster, 'db', 1))[0]?.id, writer?.id);
+  });
+
+  it('brings back a swarm that has lost all its servers', async () => {
+    await Promise.all(['h1', 'h4'].map((host) => destroyHost(cluster, host)));
+    await startHost(cluster.name, 'h1');
+    await manage('swarm', 'init', '--advertise-addr', hostAddress(cluster.state.subnet, 'h1'));
+    assert.match(await follow('Everything'), / db +replicated +1\/1 .* web +replicated +2\/2 /s);
+    assert.ok((await countOn(cluster, 'h1')) >= savedCount);
+    assert.doesNotMatch((await skep(cluster, 'h1', 'alert', 'ls')).stdout, /rehearsal/);
   });
 });

@@ -10,7 +10,14 @@ import { type CommandResult, requireCommand } from '../../playground/command.ts'
 import { CLIENT_HOST, DATA_ROOT, hostPaths } from '../../playground/core/names.ts';
 import type { Routers } from '../../playground/core/nat.ts';
 import { connectControl } from '../../playground/form.ts';
-import { down, execInHost, type PlaygroundState, type UpOptions, up } from '../../playground/playground.ts';
+import {
+  down,
+  execInHost,
+  type PlaygroundState,
+  stopHost,
+  type UpOptions,
+  up,
+} from '../../playground/playground.ts';
 import { closeInAnyCase } from '../harness/ended-early.ts';
 import { PATIENCE } from '../harness/patience.ts';
 
@@ -105,6 +112,12 @@ export async function bringUpBare(
     await close();
     throw thrown;
   }
+}
+
+/** Powers a host off, and deletes its disk. `startHost` then boots it as a new machine. */
+export async function destroyHost({ name }: TestCluster, host: string): Promise<void> {
+  await stopHost(name, host);
+  await rm(hostPaths(name, host).data, { recursive: true });
 }
 
 /** Imports hello-web as `hello-web:VERSION` on every node. */

@@ -1,11 +1,13 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { projectRoot } from '../../../platform/project.ts';
 import { closeInAnyCase } from '../../harness/ended-early.ts';
 import { eventually } from '../../harness/eventually.ts';
 import { freePort } from '../../harness/free-port.ts';
+
+const MINIO_PACKAGE = 'minio-server=2025.01.20.14.49.07';
 
 /** A server for backups. */
 export interface TestStorage {
@@ -75,15 +77,21 @@ export async function sshStorage(folder: string, host = THIS_MACHINE): Promise<T
   return { to: `sftp://root@${host.address}:${port}${join(folder, 'kept')}`, environment, close };
 }
 
-/** Starts an S3 server with a self-signed certificate. */
-export async function s3Storage(folder: string, host = THIS_MACHINE): Promise<TestStorage> {
-  const port = await freePort();
-  const [key, cert] = [join(folder, 's3.key'), join(folder, 's3.crt')];
+/** Writes a self-signed certificate with the names that MinIO expects. */
+function writeCertificate(folder: string, host: ServerHost): { readonly key: string; readonly cert: string } {
+  const [key, cert] = [join(folder, 'private.key'), join(folder, 'public.crt')];
   const curve = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes', '-days', '2'];
   const names = ['-subj', `/CN=${host.address}`, '-addext', `subjectAltName=IP:${host.address}`];
   execFileSync('openssl', ['req', '-x509', ...curve, ...names, '-keyout', key, '-out', cert], {
     stdio: 'ignore',
   });
+  return { key, cert };
+}
+
+/** Starts an S3 server with a self-signed certificate. Its files are in `s3/bucket` below the folder. */
+export async function s3Storage(folder: string, host = THIS_MACHINE): Promise<TestStorage> {
+  const port = await freePort();
+  const { key, cert } = writeCertificate(folder, host);
   mkdirSync(join(folder, 's3'));
   const program = join(projectRoot(), 'node_modules/s3rver/bin/s3rver.js');
   const place = ['--directory', join(folder, 's3'), '--address', host.address, '--port', String(port)];
@@ -97,6 +105,30 @@ export async function s3Storage(folder: string, host = THIS_MACHINE): Promise<Te
   return {
     to: `s3:https://${host.address}:${port}/bucket`,
     environment: { ...keys, SSL_CERT_FILE: cert },
+    close,
+  };
+}
+
+/** Like `s3Storage`, with MinIO from conda-forge, which is fast enough for gigabytes. */
+export async function minioStorage(folder: string, host: ServerHost): Promise<TestStorage> {
+  const prefix = join(projectRoot(), 'build', 'minio');
+  const program = join(prefix, 'bin', 'minio');
+  const channel = ['--no-deps', '--override-channels', '--channel', 'conda-forge'];
+  if (!existsSync(program))
+    execFileSync('micromamba', ['create', '--quiet', '--yes', ...channel, '--prefix', prefix, MINIO_PACKAGE]);
+  const address = `${host.address}:${await freePort()}`;
+  const { cert } = writeCertificate(folder, host);
+  const [user, password] = ['backups', 'password-of-backups'];
+  const settings = [`MINIO_ROOT_USER=${user}`, `MINIO_ROOT_PASSWORD=${password}`];
+  const server = [program, 'server', '--address', address, '--certs-dir', folder, join(folder, 's3')];
+  const close = await serve(
+    host,
+    ['env', ...settings, 'MINIO_UPDATE=off', 'MINIO_BROWSER=off', ...server],
+    /API: https/,
+  );
+  return {
+    to: `s3:https://${address}/bucket`,
+    environment: { AWS_ACCESS_KEY_ID: user, AWS_SECRET_ACCESS_KEY: password, SSL_CERT_FILE: cert },
     close,
   };
 }

@@ -36,8 +36,11 @@ export interface Database {
   readonly acknowledged: readonly Row[];
   /** Waits until the service has acknowledged some more rows to the client outside the cluster. */
   awaitWrites(): Promise<void>;
-  /** Returns the rows that the service has. */
-  rows(): Promise<ReadonlySet<Row>>;
+  /** Returns the rows that the service has. `host` replaces the bystander. */
+  rows(host?: string): Promise<ReadonlySet<Row>>;
+  /** Returns the lines of the result. */
+  execute(statement: string, host?: string): Promise<ReadonlySet<string>>;
+  stopWriters(): Promise<void>;
   /** Starts a server on another volume, and returns its rows. */
   rowsOfCopy(host: string, volume: string): Promise<ReadonlySet<Row>>;
   remove(): Promise<void>;
@@ -95,7 +98,7 @@ async function startWriter(
  */
 export async function createDatabase(
   cluster: TestCluster,
-  { source, bystander }: Roles,
+  { source, bystander }: Pick<Roles, 'source' | 'bystander'>,
   number: number,
   flags: readonly string[],
 ): Promise<Database> {
@@ -121,6 +124,8 @@ export async function createDatabase(
   });
   const onSource = connectionTo(cluster, source, port);
   await startWriter(cluster, source, [flagFile, onSource], (row) => acknowledged.push(row));
+  const execute = (statement: string, host = bystander) =>
+    query(cluster, connectionTo(cluster, host, port), statement);
   return {
     name,
     acknowledged,
@@ -128,7 +133,9 @@ export async function createDatabase(
       const wanted = outsideCount + MIN_NEW_ROWS;
       await eventually(`${name} accepts rows`, async () => (outsideCount >= wanted ? '' : 'it does not'));
     },
-    rows: () => query(cluster, connection, 'select id from written'),
+    rows: (host) => execute('select id from written', host),
+    execute,
+    stopWriters: () => rm(flagFile),
     async rowsOfCopy(host, volume) {
       const [container, copyPort] = [`${name}-copy`, port + COPY_PORT_OFFSET];
       const options = [
