@@ -1,5 +1,5 @@
 // Simulates one seed with a complete report, or many seeds: `npm run sim -- [--seed S] [--seeds N] [--steps N |
-// --minutes N] [--nodes N] [--volumes | --releases | --encryption] [--threads N] [--trace]`.
+// --minutes N] [--nodes N] [--volumes | --recovery | --releases | --encryption] [--threads N] [--trace]`.
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { describeFailure, describeSeeds, runSeeds } from './seeds.ts';
@@ -18,6 +18,7 @@ const { values } = parseArgs({
     volumes: { type: 'boolean', default: false },
     encryption: { type: 'boolean', default: false },
     releases: { type: 'boolean', default: false },
+    recovery: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
   },
 });
@@ -32,12 +33,14 @@ const numberOf = (name: keyof typeof values, fallback: number): number => {
 
 /** The options for the size of the simulation. */
 const SCOPE = ['steps', 'minutes', 'nodes'] as const;
+const SCENARIOS = ['volumes', 'recovery', 'releases', 'encryption'] as const;
 
 function scopeOf(): SimulationScope {
   const given = SCOPE.flatMap((name) => (values[name] === undefined ? [] : [[name, numberOf(name, 1)]]));
   return {
     steps: DEFAULT_STEPS,
     volumes: values.volumes,
+    recovery: values.recovery,
     releases: values.releases,
     encryption: values.encryption,
     ...Object.fromEntries(given),
@@ -47,7 +50,8 @@ function scopeOf(): SimulationScope {
 /** Returns the command that repeats a seed. */
 function commandFor(seed: number): string {
   const scope = SCOPE.flatMap((name) => (values[name] === undefined ? [] : [` --${name} ${values[name]}`]));
-  return `npm run sim --${values.volumes ? ' --volumes' : ''}${values.releases ? ' --releases' : ''}${values.encryption ? ' --encryption' : ''} --seed ${seed}${scope.join('')}`;
+  const scenario = SCENARIOS.flatMap((name) => (values[name] ? [` --${name}`] : []));
+  return `npm run sim --${scenario.join('')} --seed ${seed}${scope.join('')}`;
 }
 
 async function replay(seed: number): Promise<void> {

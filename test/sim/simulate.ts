@@ -28,6 +28,7 @@ import { firstObjects } from './cluster/objects.ts';
 import { type Operator, startOperator } from './cluster/operator.ts';
 import { startUser, type User } from './cluster/user.ts';
 import { FAULTS, type Faults, LONG_GAP_MS, makeGap, startFaults, type Targets } from './faults.ts';
+import { simulateRecovery } from './recovery/simulate-recovery.ts';
 import { simulateReleases } from './releases/simulate-releases.ts';
 import { simulateVolumes } from './volumes/simulate-volumes.ts';
 
@@ -43,6 +44,8 @@ export interface SimulationScope {
   readonly volumes?: boolean;
   /** Whether this is the scenario with releases, which has a fixed size. */
   readonly releases?: boolean;
+  /** Whether this is the scenario in which a swarm is backed up, lost and restored. */
+  readonly recovery?: boolean;
   /** Whether a user also switches the encryption between nodes on and off. */
   readonly encryption?: boolean;
 }
@@ -82,6 +85,7 @@ interface World extends Cluster {
  */
 export function simulate(options: SimulationOptions): Promise<SimulationReport> {
   if (options.volumes === true) return simulateVolumes(options);
+  if (options.recovery === true) return simulateRecovery(options);
   if (options.releases === true) return simulateReleases(options);
   const { seed, nodes = LEAST_NODES, minutes } = options;
   const scale = { size: Math.ceil(nodes / LEAST_NODES), ...(minutes === undefined ? SHORT : LONG) };

@@ -17,7 +17,7 @@ export const MEMORY_BYTES = 2 ** 33;
 export const DISKS: readonly string[] = ['ssd', 'ssd', 'hdd'];
 
 /** The images that every node has. */
-const IMAGES: readonly NodeImage[] = [0, 1, 2, 3].map((place) => ({
+export const IMAGES: readonly NodeImage[] = [0, 1, 2, 3].map((place) => ({
   imageId: `sha256:${String(place).repeat(64)}`,
   references: [`image:${place}`],
   digests: [],

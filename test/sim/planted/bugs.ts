@@ -1,6 +1,7 @@
 import { ENCRYPTION_BUGS } from './encryption-bugs.ts';
 import { GAP_BUGS } from './gap-bugs.ts';
 import type { PlantedBug } from './planted-bug.ts';
+import { RECOVERY_BUGS } from './recovery-bugs.ts';
 import { RELEASE_BUGS } from './release-bugs.ts';
 import { VOLUME_BUGS } from './volume-bugs.ts';
 
@@ -143,5 +144,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...GAP_BUGS,
   ...VOLUME_BUGS,
   ...RELEASE_BUGS,
+  ...RECOVERY_BUGS,
   ...ENCRYPTION_BUGS,
 ];

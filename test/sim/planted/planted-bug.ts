@@ -16,6 +16,8 @@ export interface PlantedBug {
   readonly volumeRule?: number;
   /** The same for the rules of releases, and their scenario. */
   readonly releaseRule?: number;
+  /** The same for the rules of recovery. */
+  readonly recoveryRule?: number;
   /** Whether the bug is looked for while a user switches encryption. */
   readonly switchesEncryption?: boolean;
   /** The first seed to try, which is known to find the bug. 1 by default. */

@@ -19,11 +19,11 @@ describe('the simulation finds a cluster that', () => {
     }
   });
 
-  for (const { name, volumeRule, releaseRule, switchesEncryption } of PLANTED_BUGS) {
+  for (const { name, volumeRule, releaseRule, recoveryRule, switchesEncryption } of PLANTED_BUGS) {
     it(name, (t) => {
       const search = searches.get(name);
       assert.ok(search !== undefined && search.seed > 0, search?.message);
-      const rule = volumeRule ?? releaseRule;
+      const rule = volumeRule ?? releaseRule ?? recoveryRule;
       if (rule !== undefined) assert.match(search.message, new RegExp(`rule ${rule}: `));
       if (GAP_BUGS.some((bug) => bug.name === name)) assert.match(search.message, /gaps: /);
       if (switchesEncryption === true) assert.match(search.message, /encryption: /);

@@ -37,7 +37,7 @@ const { DEFAULT_STEPS, simulate } = await import('../simulate.ts');
 Error.stackTraceLimit = 0;
 
 async function search(
-  { name, hasLyingDisks, volumeRule, releaseRule, switchesEncryption }: PlantedBug,
+  { name, hasLyingDisks, volumeRule, releaseRule, recoveryRule, switchesEncryption }: PlantedBug,
   seeds: readonly number[],
 ): Promise<Search> {
   globalThis.plantedBug = name;
@@ -48,6 +48,7 @@ async function search(
         steps: DEFAULT_STEPS,
         hasLyingDisks: hasLyingDisks === true,
         volumes: volumeRule !== undefined,
+        recovery: recoveryRule !== undefined,
         releases: releaseRule !== undefined,
         encryption: switchesEncryption === true,
       });
@@ -67,8 +68,12 @@ for (const bug of bugs) {
     Array.from({ length: MAX_SEEDS }, (_, place) => firstSeed + place),
   );
   console.log(JSON.stringify(result));
-  // The bugs of releases and encryption are found within the seeds that other tests simulate.
-  if (result.seed > 0 && bug.releaseRule === undefined && bug.switchesEncryption !== true)
+  // The bugs of releases, recovery and encryption are found within the seeds that other tests simulate.
+  if (
+    result.seed > 0 &&
+    (bug.releaseRule ?? bug.recoveryRule) === undefined &&
+    bug.switchesEncryption !== true
+  )
     (bug.volumeRule === undefined ? found : foundWithVolumes).push(result.seed);
 }
 // The other tests already simulate the first seeds without a bug.

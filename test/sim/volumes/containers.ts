@@ -70,6 +70,7 @@ export function connectToKeeper(world: VolumeWorld, machine: NodeMachine, proces
     const container: Container = { state, mounts, isToldToStop: false };
     world.inputs.log('info', 'A container starts.', { id, volumes: [...mounts.keys()].join() });
     world.oracle.noteStart(machine, container);
+    world.containerStarts.call(machine, container);
     keeper.containers.set(id, container);
     keepWriting(container, MAX_START_MS + 1);
     await pause(clock, chance.below(MAX_START_MS));

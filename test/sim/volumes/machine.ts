@@ -4,6 +4,7 @@ import type { Worker } from '../../../agent/swarm/worker/worker.ts';
 import type { VolumeClaims } from '../../../agent/volumes/volume-claims.ts';
 import type { VolumeMoves } from '../../../agent/volumes/volume-moves.ts';
 import type { VolumeStore } from '../../../agent/volumes/volume-store.ts';
+import type { NodeImage } from '../../../lib/domain/objects.ts';
 import type { Listeners } from '../../../lib/listeners.ts';
 import type { Endpoint } from '../world/rpc.ts';
 import type { SimProcess } from '../world/schedule.ts';
@@ -14,6 +15,7 @@ export interface NodeMachine extends Endpoint {
   /** Changes when the machine joins again. */
   nodeId: string;
   readonly volumes: VolumeDisk;
+  images: readonly NodeImage[];
   keeper: Keeper;
   daemon: Daemon | undefined;
   /** A lost machine never starts again. One that has left may join under a new ID. */

@@ -1,16 +1,11 @@
 import { serveTunnels } from '../../../agent/swarm/tunnel/serve-tunnels.ts';
-import type { VolumeCopies } from '../../../agent/volumes/backup/volume-copies.ts';
+import { copiesMethods, type VolumeCopies } from '../../../agent/volumes/backup/volume-copies.ts';
 import { removeNamedVolume } from '../../../agent/volumes/volume-claims.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { volumeBrokerHandlers } from '../../../manager/operations/volumes/volume-broker.ts';
 import { guard } from '../../../proto/gate.ts';
 import type { Call, CallSettings, Handlers, RpcClient } from '../../../proto/method.ts';
-import {
-  holdingsMethods,
-  type volumeBrokerMethods,
-  volumeCopiesMethods,
-  volumeMovesMethods,
-} from '../../../proto/services.ts';
+import { holdingsMethods, type volumeBrokerMethods, volumeMovesMethods } from '../../../proto/services.ts';
 import type { tunnelAgentMethods } from '../../../proto/tunnel-services.ts';
 import { ADMINISTRATOR, callBy } from '../../samples/call.ts';
 import type { CallingAgent } from '../cluster/connection.ts';
@@ -19,7 +14,7 @@ import type { DaemonParts } from './machine.ts';
 import type { VolumeWorld } from './world.ts';
 
 const { createNodeVolume, removeNodeVolume } = holdingsMethods;
-const NODE_METHODS = { ...volumeMovesMethods, ...volumeCopiesMethods, createNodeVolume, removeNodeVolume };
+const NODE_METHODS = { ...volumeMovesMethods, ...copiesMethods, createNodeVolume, removeNodeVolume };
 
 interface OpenSession {
   readonly caller: CallingAgent;

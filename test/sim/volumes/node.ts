@@ -15,7 +15,7 @@ import { DEFAULT_TRANSFER_PORT } from '../../../lib/network/ports.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import { NO_IMAGES } from '../../samples/no-images.ts';
 import { type CallingAgent, connectionTo, NO_INGRESS, NO_KERNEL } from '../cluster/connection.ts';
-import { describeNode } from '../cluster/objects.ts';
+import { describeNode, IMAGES } from '../cluster/objects.ts';
 import { createDisk } from '../world/disk.ts';
 import { createProcess, type SimProcess } from '../world/schedule.ts';
 import { connectToKeeper } from './containers.ts';
@@ -29,25 +29,31 @@ import {
   runningContainers,
 } from './machine.ts';
 import { serveLeader } from './node-calls.ts';
-import { backupPrograms } from './restic.ts';
+import { backupPrograms, imageCopies } from './restic.ts';
 import type { VolumeWorld } from './world.ts';
 
 const MAX_PULL_MS = 400;
 const LEAVE_POLL_MS = 200;
 
-export function addMachine(world: VolumeWorld): NodeMachine {
-  const name = `n${world.nodes.length + 1}`;
+/** Creates a machine that neither the user nor the faults of volumes know. */
+export function createMachine(world: VolumeWorld, name: string): NodeMachine {
   const machine: NodeMachine = {
     name,
     nodeId: name,
     volumes: { folders: new Map(), temporaries: new Map() },
+    images: IMAGES,
     keeper: createKeeper(newId(world.inputs.random)),
     daemon: undefined,
     membership: 'member',
     process: () => machine.daemon?.process,
   };
-  world.nodes.push(machine);
   world.nodeDisks.set(name, createDisk());
+  return machine;
+}
+
+export function addMachine(world: VolumeWorld, name = `n${world.nodes.length + 1}`): NodeMachine {
+  const machine = createMachine(world, name);
+  world.nodes.push(machine);
   return machine;
 }
 
@@ -211,6 +217,7 @@ async function boot(world: VolumeWorld, machine: NodeMachine, process: SimProces
     describeNode: () => ({
       ...describeNode(name),
       ...describeVolumes(volumes.list()),
+      images: machine.images,
       transferPort: DEFAULT_TRANSFER_PORT,
     }),
     reporter,
@@ -223,7 +230,11 @@ async function boot(world: VolumeWorld, machine: NodeMachine, process: SimProces
     onSession: () => undefined,
     onRejected: () => undefined,
     whileOpen: (address, sessionId, signal) =>
-      serveLeader(world, { caller, address, sessionId, signal }, { volumes, claims, moves, copies }),
+      serveLeader(
+        world,
+        { caller, address, sessionId, signal },
+        { volumes, claims, moves, copies: { ...copies, ...imageCopies(world, machine) } },
+      ),
   });
   volumes.onChange(session.describe);
   return { volumes, claims, moves, worker, session };

@@ -6,7 +6,7 @@ import { listBackups, move } from './commands.ts';
 import { type NodeMachine, runningContainers } from './machine.ts';
 import { activateNodes, goneNodeIds, join, members, NODE_COUNT, removeNode } from './node-commands.ts';
 import { remove, replace, restore, type User } from './orders.ts';
-import { MOUNTS } from './services.ts';
+import { MOUNTS, TRACKED } from './services.ts';
 import type { VolumeWorld } from './world.ts';
 
 function unfinishedNodes(world: VolumeWorld, view: StoreView): string | undefined {
@@ -27,7 +27,7 @@ function unfinishedNodes(world: VolumeWorld, view: StoreView): string | undefine
 }
 
 /** Returns the reasons of the tasks of a service that have no container, or a text without a reason if one is missing. */
-function waitsOf(world: VolumeWorld, view: StoreView, { id, spec }: Service): readonly string[] {
+export function waitsOf(world: VolumeWorld, view: StoreView, { id, spec }: Service): readonly string[] {
   const tasks = view.tasksOfService(id).filter(isWanted).map(withWaitingReason(view));
   const replicas = 'replicas' in spec.mode ? spec.mode.replicas : 0;
   const containers = members(world).flatMap(({ keeper }) => runningContainers(keeper));
@@ -122,5 +122,6 @@ export async function takeWaysOut(user: User): Promise<void> {
 }
 
 export async function listAllBackups(user: User): Promise<void> {
-  for (const volume of user.world.repositories.keys()) await listBackups(user, volume);
+  for (const volume of user.world.repositories.keys())
+    if (TRACKED.includes(volume)) await listBackups(user, volume);
 }

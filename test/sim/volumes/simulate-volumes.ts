@@ -14,22 +14,23 @@ import {
 } from '../cluster/cluster.ts';
 import { stopManager } from '../cluster/manager.ts';
 import { describeNode, firstObjects } from '../cluster/objects.ts';
-import { startFaults } from '../faults.ts';
+import { type Fault, type Faults, startFaults } from '../faults.ts';
 import { createBackupOracle } from './backup-oracle.ts';
 import { createCounts } from './counts.ts';
 import { faultsOf } from './faults.ts';
-import type { NodeMachine } from './machine.ts';
+import type { Container, NodeMachine } from './machine.ts';
 import { addMachine, killDaemon, startDaemon } from './node.ts';
 import { NODE_COUNT } from './node-commands.ts';
 import { createOracle } from './oracle.ts';
 import { findUnfinished, listAllBackups, repairNodes, takeWaysOut } from './recovery.ts';
 import { type RunningUser, startUser } from './user.ts';
 import { watchStore } from './watch-store.ts';
-import type { VolumeWorld } from './world.ts';
+import type { SavedRows, VolumeWorld } from './world.ts';
 
 /** A fault every six seconds. Heartbeats and audits are rare, because they would be most of the work. */
 const SCALE = { size: 1, userPause: 10, faultPause: 10, beat: 3 } as const;
-const MANAGERS = 'managers';
+/** The node that stands for the managers. */
+export const MANAGERS = 'managers';
 const NODE_BEAT = 2;
 /** Short enough for many faults to end with a node that is down. */
 const REPLACE_AFTER_MS = 7_000;
@@ -45,6 +46,14 @@ export interface VolumeScenario extends Pick<ClusterOptions, 'seed' | 'trace'> {
 
 /** Simulates a small cluster whose volumes have content. Throws a SimulationFailure if one of their rules is broken. */
 export function simulateVolumes(options: VolumeScenario): Promise<SimulationReport> {
+  const world = createVolumeWorld(options);
+  return inVirtualTime(world, options.seed, () => run(world, options));
+}
+
+export function createVolumeWorld(
+  options: VolumeScenario,
+  repositories = new Map<string, SavedRows[]>(),
+): VolumeWorld {
   const cluster = createCluster({ ...options, scale: SCALE, managerCounts: [1, 3] });
   const { inputs } = cluster;
   const nodes: NodeMachine[] = [];
@@ -56,17 +65,18 @@ export function simulateVolumes(options: VolumeScenario): Promise<SimulationRepo
     oracle,
     backupOracle: createBackupOracle(inputs, oracle, counts),
     devices: new Map(),
-    repositories: new Map(),
+    repositories,
     view: undefined,
     volumeChanges: createListeners<[Volume]>(),
+    containerStarts: createListeners<[NodeMachine, Container]>(),
     lastRow: 0,
   });
   inputs.watchers.push(watchStore(world));
-  return inVirtualTime(world, options.seed, () => run(world, options));
+  return world;
 }
 
 /** One node without an agent stands for the managers, which tells the format of the log. */
-function firstObjectsOf({ inputs }: VolumeWorld, names: readonly string[]): readonly StoreObject[] {
+export function firstObjectsOf({ inputs }: VolumeWorld, names: readonly string[]): readonly StoreObject[] {
   const objects = firstObjects([MANAGERS, ...names], { newId: () => newId(inputs.random), beat: NODE_BEAT });
   return objects.map((object) => {
     if (object.kind === 'cluster')
@@ -77,14 +87,14 @@ function firstObjectsOf({ inputs }: VolumeWorld, names: readonly string[]): read
   });
 }
 
-async function runFor(world: VolumeWorld, durationMs: number): Promise<void> {
+export async function runFor(world: VolumeWorld, durationMs: number): Promise<void> {
   const untilMs = world.schedule.nowMs() + durationMs;
   while (world.schedule.nowMs() < untilMs) await step(world);
 }
 
 /** Lets the user repeat a repair until nothing is left to do. */
-async function repairUntil(
-  user: RunningUser,
+export async function repairUntil(
+  user: Pick<RunningUser, 'world' | 'process'>,
   repair: () => Promise<void>,
   findLeft: () => string | undefined,
 ): Promise<void> {
@@ -104,17 +114,9 @@ async function repairUntil(
   isOver = true;
 }
 
-async function run(
-  world: VolumeWorld,
-  { seed, minutes = DEFAULT_MINUTES }: VolumeScenario,
-): Promise<SimulationReport> {
-  const { inputs, machines, nodes, schedule } = world;
-  const names = Array.from({ length: NODE_COUNT }, () => addMachine(world).name);
-  await bootstrap(world, () => firstObjectsOf(world, names));
-  for (const machine of nodes) startDaemon(world, machine);
-  const user = startUser(world);
-  await runFor(world, CALM_MS);
-  const faults = startFaults(faultsOf(world), {
+export function startNodeFaults(world: VolumeWorld, faults: readonly Fault<NodeMachine>[]): Faults {
+  const { inputs, machines, nodes } = world;
+  return startFaults(faults, {
     inputs,
     managers: () => machines,
     agents: nodes,
@@ -124,8 +126,12 @@ async function run(
     startAgent: (machine) => startDaemon(world, machine),
     replayOld: world.threads.replayOld,
   });
-  await runFor(world, minutes * 60_000);
-  inputs.log('info', 'The faults end.');
+}
+
+/** Ends the faults and the commands, and lets the user repair the cluster until all tasks run. */
+export async function healAndRepair(user: RunningUser, faults: Faults): Promise<void> {
+  const { world } = user;
+  world.inputs.log('info', 'The faults end.');
   faults.heal();
   world.isHealed = true;
   user.rest();
@@ -140,6 +146,21 @@ async function run(
     () => takeWaysOut(user),
     () => findUnfinished(world, false),
   );
+}
+
+async function run(
+  world: VolumeWorld,
+  { seed, minutes = DEFAULT_MINUTES }: VolumeScenario,
+): Promise<SimulationReport> {
+  const { inputs, nodes, schedule } = world;
+  const names = Array.from({ length: NODE_COUNT }, () => addMachine(world).name);
+  await bootstrap(world, () => firstObjectsOf(world, names));
+  for (const machine of nodes) startDaemon(world, machine);
+  const user = startUser(world);
+  await runFor(world, CALM_MS);
+  const faults = startNodeFaults(world, faultsOf(world));
+  await runFor(world, minutes * 60_000);
+  await healAndRepair(user, faults);
   await repairUntil(
     user,
     () => listAllBackups(user),

@@ -37,7 +37,8 @@ export function watchStore(
     if (run !== undefined && run.id !== before?.run?.id) backupOracle.noteBegun(spec.volume);
     if (run !== undefined && before?.nextAtMs !== undefined && (nextAtMs ?? 0) > before.nextAtMs)
       counts['scheduled backups']++;
-    if (last === undefined || last.endedAtMs === before?.last?.endedAtMs) return;
+    // A restore of the swarm brings backups that already have a result.
+    if (last === undefined || before === undefined || last.endedAtMs === before.last?.endedAtMs) return;
     counts[last.problem === undefined ? 'good backups' : 'failed backups']++;
     if (last.problem !== undefined) return;
     backupOracle.noteGood(spec.volume, last.backupId);

@@ -6,12 +6,22 @@ import type { Cluster } from '../cluster/cluster.ts';
 import type { BackupOracle } from './backup-oracle.ts';
 import type { Counts } from './counts.ts';
 import type { Content } from './folders.ts';
-import type { NodeMachine } from './machine.ts';
+import type { Container, NodeMachine } from './machine.ts';
 import type { Oracle } from './oracle.ts';
 
 /** A snapshot in the storage of backups. */
 export interface SavedRows extends Snapshot {
   readonly rows: ReadonlySet<number>;
+  /** The files of a snapshot that is not of a volume, by their names. */
+  readonly files?: ReadonlyMap<string, readonly Uint8Array[]>;
+}
+
+/** Is told what restic does with the repository `name`. */
+export interface RepositoryWatcher {
+  noteRead(name: string, id: string, content: Content): void;
+  noteRestored(name: string, id: string, content: Content): void;
+  noteForgotten(name: string, ids: readonly string[], left: readonly SavedRows[]): void;
+  noteSavedFiles?(snapshot: SavedRows): void;
 }
 
 /** A cluster whose nodes have volumes. */
@@ -20,14 +30,18 @@ export interface VolumeWorld extends Cluster {
   readonly nodes: NodeMachine[];
   /** Other storage, by the option `device`. */
   readonly devices: Map<string, Content>;
-  /** The storage of backups, which every node reaches: the snapshots of each volume. */
+  /** The storage of backups, which every node reaches: the snapshots of each volume, or of each path. */
   readonly repositories: Map<string, SavedRows[]>;
   readonly oracle: Oracle;
   readonly backupOracle: BackupOracle;
+  /** For the repositories of backups of the swarm; absent = the scenario makes none. */
+  swarmOracle?: RepositoryWatcher;
   readonly counts: Counts;
   /** The newest state that any manager has applied. */
   view: StoreView | undefined;
   /** Called for each volume that the managers store. */
   readonly volumeChanges: Listeners<[Volume]>;
+  /** Called before a container starts. */
+  readonly containerStarts: Listeners<[NodeMachine, Container]>;
   lastRow: number;
 }

@@ -1,0 +1,51 @@
+import type { PlantedBug } from './planted-bug.ts';
+
+const RECOVERY = 'manager/operations/recovery';
+
+export const RECOVERY_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'reports a backup of the swarm as good although a volume was not copied',
+    firstSeed: 7,
+    recoveryRule: 1,
+    replacements: [
+      {
+        module: `${RECOVERY}/swarm-backups`,
+        from: 'attempt.missing.push(',
+        to: 'isPlanted || attempt.missing.push(',
+      },
+    ],
+  },
+  {
+    name: 'removes the image of a kept backup of the swarm',
+    recoveryRule: 2,
+    replacements: [
+      {
+        module: `${RECOVERY}/core/contents`,
+        from: 'return imageKeys.has(image);',
+        to: 'return !isPlanted && imageKeys.has(image);',
+      },
+    ],
+  },
+  {
+    name: 'restores the services of a swarm before their images',
+    recoveryRule: 3,
+    replacements: [
+      {
+        module: `${RECOVERY}/swarm-restore`,
+        from: '[...plan.images, ...plan.volumes]',
+        to: '[...(isPlanted ? [] : plan.images), ...plan.volumes]',
+      },
+    ],
+  },
+  {
+    name: 'backs up to the storage of the old swarm during a rehearsal',
+    recoveryRule: 4,
+    replacements: [
+      {
+        module: 'manager/store/core/recovery',
+        from: 'return rehearsal.isWhole ||',
+        to: 'return (!isPlanted && rehearsal.isWhole) ||',
+      },
+    ],
+  },
+];
