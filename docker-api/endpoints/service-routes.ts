@@ -3,7 +3,7 @@ import { hasCode } from '../../lib/errors.ts';
 import { isDigest } from '../../lib/images/image-reference.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
 import { mainContainerOf } from '../../lib/services/sidecars.ts';
-import type { FoundImage, LogLine, LogsRequest } from '../../proto/messages.ts';
+import type { FoundImage, LogLine, LogsRequest, ServiceStatus } from '../../proto/messages.ts';
 import type { Call } from '../../proto/method.ts';
 import { logLine, outputFrame, outputType } from '../containers/log-frames.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
@@ -30,6 +30,17 @@ function listedService(service: Service, networks: NetworksById): object {
   return isComplete ? cachedServiceJson(service, networks) : serviceInClientForm(service, networks);
 }
 
+/** The last status of each listed service, and the JSON of both. */
+const lastStatuses = new WeakMap<object, { readonly status: ServiceStatus; readonly json: object }>();
+
+function withStatus(shown: object, status: ServiceStatus): object {
+  const last = lastStatuses.get(shown);
+  if (last?.status === status) return last.json;
+  const json = withField(shown, 'ServiceStatus', serviceStatusJson(status));
+  lastStatuses.set(shown, { status, json });
+  return json;
+}
+
 async function list({ query, call }: DockerRequest, node: NodeCalls): Promise<Answer> {
   const isWanted = serviceFilter(filtersOf(query.text('filters'), SERVICE_FILTERS));
   const [{ services, statuses }, networks] = await Promise.all([
@@ -40,7 +51,7 @@ async function list({ query, call }: DockerRequest, node: NodeCalls): Promise<An
   const value = services.filter(isWanted).map((service) => {
     const status = statusOf.get(service.id);
     const shown = listedService(service, networks);
-    return status === undefined ? shown : withField(shown, 'ServiceStatus', serviceStatusJson(status));
+    return status === undefined ? shown : withStatus(shown, status);
   });
   return { kind: 'json', value };
 }

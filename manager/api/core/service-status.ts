@@ -1,10 +1,17 @@
 import { isSilent } from '../../../lib/cluster/nodes.ts';
-import { compareTaskStates, isTerminal, type Service } from '../../../lib/domain/objects.ts';
+import {
+  compareTaskStates,
+  isTerminal,
+  type Node,
+  type Service,
+  type Task,
+} from '../../../lib/domain/objects.ts';
 import { runVersion } from '../../../lib/schedules/runs.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { isLeftBehind } from '../../../lib/services/service-mode.ts';
 import type { ListServicesResponse, ServiceStatus } from '../../../proto/messages.ts';
+import type { Journal } from '../../store/core/journal.ts';
 import { createOutdatedCheck } from '../../store/core/outdated.ts';
 import { createPlacementCheck } from '../../store/core/placement-check.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -42,13 +49,40 @@ export function serviceStatus(
   return { serviceId: service.id, running, desired, ...(outdated === 0 ? {} : { outdated }) };
 }
 
+/** A status with the objects that it was counted from, none of which is ever modified. */
+interface CountedStatus {
+  readonly tasks: readonly Task[];
+  readonly nodes: readonly Node[];
+  readonly status: ServiceStatus;
+}
+
+/** Tools poll the list of services, and few of them change between two requests. */
+const countedStatuses = new WeakMap<Service, CountedStatus>();
+const nodeLists = new WeakMap<Journal, readonly Node[]>();
+
+/** Returns the same array until a node changes. */
+function nodesOf({ nodes, journal }: StoreView): readonly Node[] {
+  const [last, now] = [nodeLists.get(journal), [...nodes.values()]];
+  if (last?.length === now.length && now.every((node, place) => node === last[place])) return last;
+  nodeLists.set(journal, now);
+  return now;
+}
+
 export function listServices(view: StoreView): ListServicesResponse {
   const placement = createPlacementCheck();
+  const nodes = nodesOf(view);
+  const statusOf = (service: Service): ServiceStatus => {
+    const [last, tasks] = [countedStatuses.get(service), view.tasksOfService(service.id)];
+    if (last?.tasks === tasks && last.nodes === nodes) return last.status;
+    const status = serviceStatus(view, service, placement);
+    countedStatuses.set(service, { tasks, nodes, status });
+    return status;
+  };
   const services = [...view.services.values()]
     .filter((service) => !isCommandJob(service))
     .sort((left, right) => (left.spec.name < right.spec.name ? -1 : 1));
   return {
     services: services.map(withoutLogin),
-    statuses: services.map((service) => serviceStatus(view, service, placement)),
+    statuses: services.map(statusOf),
   };
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { ClusterSpec, NetworkSpec, NodeSpec } from '../../../lib/domain/objects.ts';
+import type { ClusterSpec, NetworkSpec, NodeSpec, StoreObject } from '../../../lib/domain/objects.ts';
 import type { ErrorCode } from '../../../lib/errors.ts';
 import { FOURTH_FORMAT, LOG_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { assertRefused, CLUSTER, openApi } from './api-store.ts';
@@ -81,6 +81,26 @@ describe('listServices', () => {
       { serviceId: 'agent', running: 1, desired: 1 },
       { serviceId: 'web', running: 1, desired: 3 },
     ]);
+  });
+
+  it('counts again only after a change of the service, its tasks or a node', async () => {
+    const { api, store } = await openApi(
+      node('n1'),
+      service('web'),
+      task('t1', 'web', 'RUNNING', { nodeId: 'n1' }),
+    );
+    const statusAfter = async (object: StoreObject) => {
+      await store.update(() => [{ kind: 'put', object }]);
+      return (await api.listServices()).statuses.find(({ serviceId }) => serviceId === 'web');
+    };
+    const first = await statusAfter(service('other'));
+    assert.equal(await statusAfter(task('o1', 'other', 'RUNNING', { nodeId: 'n1' })), first);
+    assert.equal((await statusAfter(task('t2', 'web', 'RUNNING', { nodeId: 'n1', slot: 2 })))?.running, 2);
+    assert.equal(
+      (await statusAfter(service('web', { mode: { kind: 'replicated', replicas: 7 } })))?.desired,
+      7,
+    );
+    assert.equal((await statusAfter(node('n1', down)))?.running, 0);
   });
 });
 
