@@ -15,8 +15,8 @@ import { summarize } from './statistics.ts';
 const CONTAINERS = 500;
 const STARTS_AT_ONCE = 20;
 const SCRAPES = 40;
-/** Long enough to complete all starts. */
-const SETTLE_MS = 5_000;
+/** Long enough to release temporary memory. */
+const SETTLE_MS = 15_000;
 const SLEEP = ['/bin/sleep', '1000000'];
 const URL = 'http://127.0.0.1:9323/metrics';
 const NS_PER_MS = 1e6;
@@ -94,7 +94,14 @@ export async function benchMetrics(): Promise<void> {
       console.log(`  longest event loop turn of the daemon  ${summarize(turnsMs)}   goal: 10`);
       const grownBytes = (await residentBytes(node.daemonPid)) - residentBefore;
       console.log(`  duration of the first scrape           ${first.ms.toFixed(1)}`);
-      console.log(`  additional memory of the daemon: ${(grownBytes / 1e6).toFixed(1)} MB`);
+      await sleep(SETTLE_MS);
+      const keptBytes = (await residentBytes(node.daemonPid)) - residentBefore;
+      const [before, grown, kept] = [residentBefore, grownBytes, keptBytes].map((bytes) =>
+        (bytes / 1e6).toFixed(1),
+      );
+      console.log(
+        `  memory of the daemon, MB: ${before} before, ${grown} more at the end, ${kept} more after a pause`,
+      );
     } finally {
       await node.close();
     }
