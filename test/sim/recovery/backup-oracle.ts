@@ -58,7 +58,7 @@ function findMissingPart(storage: Storage): string | undefined {
   return undefined;
 }
 
-function mountedIn({ services }: StoreView): readonly string[] {
+export function mountedIn({ services }: StoreView): readonly string[] {
   return [...services.values()].flatMap(({ spec }) => MOUNTS[spec.name] ?? []);
 }
 
@@ -105,7 +105,7 @@ export function createSwarmOracle(world: VolumeWorld, counts: Counts): SwarmOrac
     run ??= {
       id: backup.run.id,
       expectations: new Map(COVERED.map((volume) => [volume, oracle.expectationOf(volume)])),
-      needed: new Set(COVERED),
+      needed: new Set(COVERED.filter((volume) => backup.spec.volumes[volume] !== 'exclude')),
       leaderCount: inputs.consensusCheck.leaderCount(),
     };
     for (const volume of run.needed)

@@ -21,7 +21,7 @@ import { createProcess, WORLD } from '../world/schedule.ts';
 import { contentsOf, createSwarmOracle, findSnapshot } from './backup-oracle.ts';
 import type { Counts } from './counts.ts';
 import type { Remains } from './old-swarm.ts';
-import { backUpSwarm, formSwarm, sourceWith } from './swarm.ts';
+import { backUpWhatIsLeft, formSwarm, sourceWith } from './swarm.ts';
 
 const CALM_MS = 4_000;
 const MAX_FAULTS_MS = 30_000;
@@ -196,7 +196,7 @@ export async function runNewSwarm(
   const takeOver = async (): Promise<void> => {
     if (oracle.isRunning() || oracle.good.length > 0) return;
     await user.shell.onLeader('swarm take-over', ({ volumes }) => volumes.takeOver());
-    await backUpSwarm(user, {}, true);
+    await backUpWhatIsLeft(user);
   };
   await repairUntil(user, takeOver, () =>
     oracle.good.length > 0

@@ -11,7 +11,7 @@ import { type RunningUser, startUser } from '../volumes/user.ts';
 import type { VolumeWorld } from '../volumes/world.ts';
 import { createSwarmOracle, type SwarmOracle } from './backup-oracle.ts';
 import type { Counts } from './counts.ts';
-import { backUpSwarm, formSwarm, sourceWith } from './swarm.ts';
+import { backUpSwarm, backUpWhatIsLeft, formSwarm, sourceWith } from './swarm.ts';
 
 const CALM_MS = 8_000;
 const MAX_PAUSE_MS = 6_000;
@@ -81,7 +81,7 @@ export async function runOldSwarm(world: VolumeWorld, counts: Counts, minutes: n
     await repairUntil(
       user,
       async () =>
-        void (oracle.isRunning() || oracle.good.length > earlierCount || (await backUpSwarm(user, {}, true))),
+        void (oracle.isRunning() || oracle.good.length > earlierCount || (await backUpWhatIsLeft(user))),
       () =>
         oracle.good.length > earlierCount
           ? undefined

@@ -1,5 +1,7 @@
+import assert from 'node:assert/strict';
 import type { StoreObject, SwarmBackupSpec } from '../../../lib/domain/objects.ts';
 import { newId } from '../../../lib/identifiers.ts';
+import { whyLost } from '../../../manager/store/core/volume-places.ts';
 import { bootstrap } from '../cluster/cluster.ts';
 import type { Fault } from '../faults.ts';
 import type { NodeMachine } from '../volumes/machine.ts';
@@ -8,6 +10,7 @@ import type { User } from '../volumes/orders.ts';
 import { KEPT_BACKUPS } from '../volumes/services.ts';
 import { firstObjectsOf, MANAGERS } from '../volumes/simulate-volumes.ts';
 import type { VolumeWorld } from '../volumes/world.ts';
+import { mountedIn } from './backup-oracle.ts';
 
 /* What the old and the new swarm have in common. */
 
@@ -57,6 +60,16 @@ export function backUpSwarm(
   return shell.onLeader(`swarm backup ${JSON.stringify(volumes)} --allow-empty=${allowsEmpty}`, (control) =>
     control.volumes.backUpSwarm({ spec, environment: {}, allowsEmpty, allowsNewStorage: false }),
   );
+}
+
+/** Makes a backup that has to succeed. A volume stays lost if its service has no replicas that would wait for it. */
+export function backUpWhatIsLeft(user: User): Promise<boolean> {
+  const view = user.world.view ?? assert.fail();
+  const lost = mountedIn(view).filter((name) => {
+    const volume = view.volumes.get(name);
+    return volume !== undefined && whyLost(view, volume) !== undefined;
+  });
+  return backUpSwarm(user, Object.fromEntries(lost.map((name) => [name, 'exclude'])), true);
 }
 
 export function sourceWith(key = '') {
