@@ -1,7 +1,7 @@
 // Which new node takes the place of which old one, and what that changes in constraints.
 
 import { nodeName } from '../../../../lib/cluster/nodes.ts';
-import type { Labels, Node, Service } from '../../../../lib/domain/objects.ts';
+import type { Labels, Node } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound } from '../../../../lib/errors.ts';
 import { shortList } from '../../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../../lib/placement/placement.ts';
@@ -18,8 +18,8 @@ export type NodeMap = ReadonlyMap<Node, Node>;
 export interface OldNode {
   readonly node: Node;
   readonly dataBytes: number;
-  /** The services that have to run where its volumes go. */
-  readonly services: readonly Service[];
+  /** Those of the services that have to run where its volumes go. */
+  readonly constraints: readonly string[];
 }
 
 function isUsable(node: Node): boolean {
@@ -60,18 +60,16 @@ export function withLabelsOf(old: Node, node: Node): Node {
 }
 
 /** Returns numbers that compare how well a node can take the place of an old one, the most important first. */
-function fitOf({ node: old, services }: OldNode, node: Node, takenBy: readonly Node[]): readonly number[] {
+function fitOf({ node: old, constraints }: OldNode, node: Node, takenBy: readonly Node[]): readonly number[] {
   const labelled = takenBy.reduce((sum, other) => withLabelsOf(other, sum), node);
   const pair: NodeMap = new Map([[old, node]]);
-  const suits = ({ spec }: Service): boolean => {
-    const texts = spec.task.placement.constraints.map((text) => renamedConstraint(text, pair));
-    return nodeMatches(parseConstraints(texts), withLabelsOf(old, labelled));
-  };
+  const suits = (text: string): boolean =>
+    nodeMatches(parseConstraints([renamedConstraint(text, pair)]), withLabelsOf(old, labelled));
   const labels = Object.entries(old.spec.labels);
   return [
     Number(node.spec.availability === 'active'),
     Number(node.description?.architecture === old.description?.architecture),
-    services.filter(suits).length,
+    constraints.filter(suits).length,
     labels.filter(([key, value]) => ownEntry(node.spec.labels, key) === value).length,
     -labels.filter(([key, value]) => (ownEntry(labelled.spec.labels, key) ?? value) !== value).length,
     -takenBy.length,

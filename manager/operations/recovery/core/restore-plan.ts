@@ -159,14 +159,9 @@ function placementWarnings(
   );
   const ofServices = services.flatMap(({ id, spec }) => {
     const constraints = parseConstraints(spec.task.placement.constraints);
-    const names = data.mounted
-      .filter((volume) => volume.services.some((one) => one.id === id))
-      .map(({ name }) => name);
-    const misplaced = data.volumes.filter(({ part, nodeId }) => {
+    const misplaced = (data.volumesOf.get(id) ?? []).filter(({ part, nodeId }) => {
       const node = nodes.get(nodeId);
-      return (
-        part.isBound && names.includes(part.name) && node !== undefined && !nodeMatches(constraints, node)
-      );
+      return part.isBound && node !== undefined && !nodeMatches(constraints, node);
     });
     const gone = spec.endpoint.ports
       .flatMap(({ access }) => access?.addresses ?? [])

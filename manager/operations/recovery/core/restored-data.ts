@@ -10,7 +10,7 @@ import {
   type Volume,
 } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound } from '../../../../lib/errors.ts';
-import { groupBy, shortList } from '../../../../lib/lists.ts';
+import { addValue, groupBy, type Multimap, shortList } from '../../../../lib/lists.ts';
 import { ownEntry } from '../../../../lib/same-data.ts';
 import { mountsOf } from '../../../../lib/services/sidecars.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
@@ -57,6 +57,8 @@ export interface RestoredData {
   readonly mounted: readonly MountedVolume[];
   readonly nodes: NodeMap;
   readonly volumes: readonly PlacedVolume[];
+  /** The same by the IDs of the services that mount them. */
+  readonly volumesOf: ReadonlyMap<string, readonly PlacedVolume[]>;
   readonly records: readonly Volume[];
   readonly images: readonly PlacedImage[];
   readonly omissions: readonly Omission[];
@@ -132,11 +134,11 @@ function planWithoutData({ saved, contents }: Restoring, volume: MountedVolume):
 }
 
 /** Returns the folders of a volume, first those that are most likely its data. */
-function partsByUse(
-  { saved, contents }: Restoring,
-  { name, services }: MountedVolume,
+function byUse(
+  { saved }: Restoring,
+  { services }: MountedVolume,
+  parts: readonly SavedVolume[],
 ): readonly SavedVolume[] {
-  const parts = contents.volumes.filter((part) => part.name === name);
   if (parts.length < 2) return parts;
   const ids = new Set(services.map(({ id }) => id));
   const used = new Set(
@@ -145,7 +147,7 @@ function partsByUse(
       .map(({ nodeId }) => nodeId),
   );
   const rankOf = ({ isBound, nodeId }: SavedVolume): number => 2 * Number(isBound) + Number(used.has(nodeId));
-  return parts.sort((left, right) => rankOf(right) - rankOf(left) || right.totalBytes - left.totalBytes);
+  return parts.toSorted((left, right) => rankOf(right) - rankOf(left) || right.totalBytes - left.totalBytes);
 }
 
 function planWithData(
@@ -204,10 +206,15 @@ function requireOnAllNodes({ view, restore }: Restoring, volume: MountedVolume):
   );
 }
 
-function planVolume(restoring: Restoring, nodes: NodeMap, volume: MountedVolume): VolumePlan {
+function planVolume(
+  restoring: Restoring,
+  nodes: NodeMap,
+  volume: MountedVolume,
+  saved: readonly SavedVolume[],
+): VolumePlan {
   const { name } = volume;
   const { emptyVolumes, keepsVolumes } = restoring.restore.choices;
-  const parts = partsByUse(restoring, volume);
+  const parts = byUse(restoring, volume, saved);
   const hasData = boundNodeOf(volume) === '' ? parts.length > 0 : parts.some(({ isBound }) => isBound);
   const place = existingPlace(restoring, name);
   if (place !== undefined) {
@@ -295,13 +302,23 @@ export function planData(restoring: Restoring): RestoredData {
   const olds = [...saved.nodes.values(), ...removed].map((node) => {
     const parts = partsOn.get(node.id) ?? [];
     const dataBytes = parts.reduce((sum, { totalBytes }) => sum + totalBytes, 0);
-    return { node, dataBytes, services: parts.flatMap(({ name }) => byName.get(name)?.services ?? []) };
+    const lists = parts
+      .flatMap(({ name }) => byName.get(name)?.services ?? [])
+      .map(({ spec }) => spec.task.placement.constraints);
+    return { node, dataBytes, constraints: [...new Set(lists.flat())] };
   });
   const nodes = mapNodes(view, olds, restore.choices.nodes);
-  const plans = mounted.map((volume) => planVolume(restoring, nodes, volume));
+  const partsOf = groupBy(contents.volumes, ({ name }) => name);
+  const plans = mounted.map((volume) => planVolume(restoring, nodes, volume, partsOf.get(volume.name) ?? []));
+  const volumes = plans.flatMap((plan) => plan.volumes ?? []);
+  const volumesOf: Multimap<string, PlacedVolume> = new Map();
+  for (const placed of volumes) {
+    for (const { id } of byName.get(placed.part.name)?.services ?? []) addValue(volumesOf, id, placed);
+  }
   return {
     ...{ services, mounted, nodes, images: placeImages(restoring, nodes, services) },
-    volumes: plans.flatMap(({ volumes = [] }) => volumes),
+    volumes,
+    volumesOf,
     records: plans.flatMap(({ records = [] }) => records),
     omissions: plans.flatMap(({ omissions = [] }) => omissions),
     warnings: plans.flatMap(({ warnings = [] }) => warnings),

@@ -216,12 +216,7 @@ function tasksAtTheirData(
 ): readonly Task[] {
   const { mode, task } = service.spec;
   if (mode.kind !== 'replicated' || jobOf(service.spec) !== undefined) return [];
-  const names = new Set(
-    data.mounted
-      .filter(({ services }) => services.some(({ id }) => id === service.id))
-      .map(({ name }) => name),
-  );
-  const parts = data.volumes.map(({ part }) => part).filter(({ name }) => names.has(name));
+  const parts = (data.volumesOf.get(service.id) ?? []).map(({ part }) => part);
   if (parts.length === 0 || parts.some(({ isBound }) => isBound)) return [];
   const constraints = parseConstraints(task.placement.constraints);
   const slots = groupBy(
