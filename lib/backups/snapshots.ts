@@ -1,6 +1,6 @@
 // The snapshots of restic, and how those of a whole swarm are arranged and tagged (docs/operate/swarm-backups.md).
 
-import { failedPrecondition, notFound, SkepError } from '../errors.ts';
+import { failedPrecondition, invalidArgument, notFound, SkepError } from '../errors.ts';
 
 /** The tag of Skep's backups of volumes. Other snapshots in the same storage are ignored. */
 export const BACKUP_TAG = 'skep';
@@ -36,6 +36,24 @@ export const IMAGES_PATH = '_swarm/images';
 /** Returns the repository of a volume; with `nodeId`, of one that each node has for itself. */
 export function volumePath(name: string, nodeId?: string): string {
   return nodeId === undefined ? `_swarm/volumes/${name}` : `_swarm/nodes/${nodeId}/${name}`;
+}
+
+/** Splits `STORAGE/_swarm/volumes` and `STORAGE/_swarm/nodes/ID`. Returns undefined for other addresses. */
+export function splitVolumesAddress(
+  to: string,
+): { readonly to: string; readonly nodeId?: string } | undefined {
+  const [, base, nodeId] = /^(.*)\/_swarm\/(?:volumes|nodes\/([^/]+))$/.exec(to) ?? [];
+  return base === undefined
+    ? undefined
+    : { to: /(^|:)$/.test(base) ? `${base}/` : base, ...(nodeId && { nodeId }) };
+}
+
+/** Throws if other backups would be written among the parts of those of a swarm. */
+export function requireOutsideSwarmBackups(to: string): void {
+  if (!/\/_swarm(\/(volumes|nodes|images|state)(\/.*)?)?$/.test(to)) return;
+  throw invalidArgument(`${to} is inside the backups of a swarm`, {
+    help: 'use the folder above _swarm, or another one',
+  });
 }
 
 const SWARM_TAG = 'skep-swarm';

@@ -185,7 +185,12 @@ export async function makeBackup(
   });
 }
 
-export function noBackupError({ volume, to }: Storage): SkepError {
+export function noBackupError({ volume, to, path }: Storage): SkepError {
+  if (path !== undefined) {
+    return new SkepError('NOT_FOUND', `the backups of the swarm in ${to} have nothing in ${path}`, {
+      help: `a volume that a node had for itself needs --from ${to}/_swarm/nodes/NODE-ID`,
+    });
+  }
   return new SkepError('NOT_FOUND', `${to} has no backup of volume ${volume}`, {
     help: `skep volume backup ls --from ${to} lists its volumes; --node chooses the node that reads a folder`,
   });

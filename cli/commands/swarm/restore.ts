@@ -74,7 +74,7 @@ async function awaitRestore(context: Context, id: string): Promise<SwarmRestoreS
     if (state?.id !== id) throw new SkepError('CANCELLED', 'the restore was cancelled');
     if (state.phase === 'failed') {
       throw failedPrecondition(`the restore has failed: ${state.problem}`, {
-        help: 'repair this and repeat the command, which keeps what is already restored',
+        help: 'repair this and repeat the command, which keeps what is already restored; for a damaged backup, name an earlier one, or add --empty VOLUME',
       });
     }
     if (state.phase !== 'done') return { line: progressLine(state.progress), isDone: false };

@@ -329,6 +329,7 @@ function statusOf(state: BackupState, nowMs: number): string {
     copiedBytes = 0,
     totalBytes = 0,
   } = state;
+  if (state.isSuspended === true) return 'suspended until skep swarm take-over';
   const good = last !== undefined && last.problem === undefined ? last : lastGood;
   const goodOne = good && `the last good one ${formatAgo(good.endedAtMs, nowMs)}`;
   if (run !== undefined) {

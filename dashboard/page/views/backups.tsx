@@ -277,9 +277,7 @@ export function BackupsView({ volume }: { readonly volume: string }) {
       name: '',
       doing: state.progress?.doing ?? '',
     })),
-    ...(volume === ''
-      ? backups.map((state) => ({ ...state, name: state.spec.volume, isSuspended: false }))
-      : []),
+    ...(volume === '' ? backups.map((state) => ({ ...state, name: state.spec.volume })) : []),
   ];
   const subject = volume === '' ? ['swarm', 'backup'] : ['volume', 'backup', volume];
   return (

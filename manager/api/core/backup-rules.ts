@@ -1,10 +1,21 @@
 import { requireBeforeTimeout } from '../../../lib/backups/before-command.ts';
 import { parseCredentials } from '../../../lib/backups/credentials.ts';
 import { formatDestination, parseDestination } from '../../../lib/backups/destination.ts';
-import { volumePath } from '../../../lib/backups/snapshots.ts';
+import {
+  requireOutsideSwarmBackups,
+  splitVolumesAddress,
+  volumePath,
+} from '../../../lib/backups/snapshots.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { newObject } from '../../../lib/domain/new-object.ts';
-import type { Backup, BackupRun, BackupSpec, Change, Node } from '../../../lib/domain/objects.ts';
+import type {
+  Backup,
+  BackupRun,
+  BackupSpec,
+  Change,
+  Node,
+  SwarmBackup,
+} from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, notFound, tryOr } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { nextTimeMs, requireSchedule, scheduleOfBackup } from '../../../lib/schedules/cron.ts';
@@ -15,7 +26,13 @@ import { requireVolumeName } from '../../../lib/text/names.ts';
 import type { BackUpVolumeRequest, CopyOrder, Storage } from '../../../proto/backup-messages.ts';
 import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
-import { lastGoodOf, recoveryOf, requireOwnStorage, storageForNodes } from '../../store/core/recovery.ts';
+import {
+  isRehearsed,
+  lastGoodOf,
+  recoveryOf,
+  requireOwnStorage,
+  storageForNodes,
+} from '../../store/core/recovery.ts';
 import { requireNodeOfVolume } from '../../store/core/volume-holds.ts';
 import { holdersOf, servicesMounting } from '../../store/core/volume-places.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
@@ -125,6 +142,7 @@ function requireMayBegin(view: StoreView, spec: BackupSpec, before: Backup | und
 function checkedSpec(view: StoreView, requested: BackupSpec, nowMs: number): BackupSpec {
   requireVolumeName('volume', requested.volume);
   const to = formatDestination(parseDestination(requested.to));
+  requireOutsideSwarmBackups(to);
   const spec = withCommandSettings({ ...requested, to }, backupsOf(view, requested.volume, to)[0]?.spec);
   const { before, secret } = spec;
   const schedule = scheduleOfBackup(spec);
@@ -326,6 +344,24 @@ export function setBackupKeyRule(view: StoreView, key: string): Outcome<string> 
   return { changes: [{ kind: 'put', object: { ...cluster, backupKey: key } }], result: key };
 }
 
+/** Returns where a backup of the swarm has the volume, if the user names that place or the volume has no other. */
+function swarmPartOf(
+  view: StoreView,
+  { volume, to }: { readonly volume: string; readonly to: string },
+): ReturnType<typeof splitVolumesAddress> {
+  if (volume === '') return undefined;
+  if (to !== '') return splitVolumesAddress(formatDestination(parseDestination(to)));
+  const goodAtMs = (backup: SwarmBackup): number => lastGoodOf(backup)?.endedAtMs ?? 0;
+  const [newest] = recoveryOf(view).backups.toSorted((left, right) => goodAtMs(right) - goodAtMs(left));
+  if (newest === undefined || backupsOf(view, volume, '').length > 0) return undefined;
+  const [first, ...others] = view.volumes.get(volume)?.nodeId ? [] : holdersOf(view, volume);
+  if (first === undefined || others.length === 0)
+    return { to: newest.spec.to, ...(first && { nodeId: first.id }) };
+  throw failedPrecondition(`each node has its own volume ${volume}, with its own backups`, {
+    help: `for that of ${nodeName(first)}: --node ${nodeName(first)} --from ${newest.spec.to}/_swarm/nodes/${first.id}`,
+  });
+}
+
 /**
  * Returns the destination, key and credentials for accessing a backup. Credentials in the request override those in a
  * secret, which override those stored with the backup. A volume without backups of its own has those of the swarm.
@@ -342,12 +378,14 @@ export function storageOf(
     });
   }
   const { volume } = destination;
-  const own = backupsOf(view, volume, destination.to);
-  const [ofSwarm] = [...recoveryOf(view).backups]
-    .filter(() => own.length === 0 && volume !== '' && destination.to === '')
-    .sort((left, right) => (lastGoodOf(right)?.endedAtMs ?? 0) - (lastGoodOf(left)?.endedAtMs ?? 0));
-  const existing = ofSwarm ?? (destination.to === '' ? findBackup(view, volume, '') : own[0]);
-  const to = existing?.spec.to ?? formatDestination(parseDestination(destination.to));
+  const part = swarmPartOf(view, destination);
+  const [existing] =
+    part !== undefined
+      ? recoveryOf(view).backups.filter(({ spec }) => spec.to === part.to)
+      : destination.to === ''
+        ? [findBackup(view, volume, '')]
+        : backupsOf(view, volume, destination.to);
+  const to = part?.to ?? existing?.spec.to ?? formatDestination(parseDestination(destination.to));
   const secret = credentials.secret === '' ? (existing?.spec.secret ?? '') : credentials.secret;
   const fromSecret = secret === '' ? {} : credentialsIn(view, secret);
   const { identity, lineage } = view.volumes.get(volume) ?? {};
@@ -359,7 +397,7 @@ export function storageOf(
     ...(identity === undefined ? {} : { identity }),
     ...(lineage === undefined ? {} : { lineage }),
   };
-  return ofSwarm === undefined ? storage : storageForNodes(storage, volumePath(volume));
+  return part === undefined ? storage : storageForNodes(storage, volumePath(volume, part.nodeId));
 }
 
 function isFolder(to: string): boolean {
@@ -394,13 +432,15 @@ export function planBackup(view: StoreView, backup: Backup, run: BackupRun): Bac
       : { expected: { id: good.backupId, ...(good.nodeId === node.id ? {} : { otherNode }) } }),
     ...(run.allowsEmpty === true ? { allowsEmpty: true } : {}),
   };
-  const removesExpired =
-    formatOfNode(node) >= FOURTH_FORMAT || (storage.lineage ?? good?.lineage) === undefined;
+  const isCapable = formatOfNode(node) >= FOURTH_FORMAT || (storage.lineage ?? good?.lineage) === undefined;
+  // Another address may lead to a storage of the old swarm too.
+  const removesExpired = isCapable && !isRehearsed(view, volume);
+  const keptUntil = isCapable ? 'skep swarm take-over' : `node ${nodeName(node)} is upgraded`;
   // Settings that were stored before a second service mounted the volume keep working.
   const unclear = unclearCommand(view, spec);
   const warnings = [
     ...(unclear === undefined ? [] : [`${unclear} (${CHOOSE_SERVICE})`]),
-    ...(removesExpired ? [] : [`old backups are kept until node ${nodeName(node)} is upgraded`]),
+    ...(removesExpired ? [] : [`old backups are kept until ${keptUntil}`]),
   ];
   return { nodeId: node.id, order, removesExpired, warnings };
 }

@@ -2,7 +2,7 @@
 
 import { findSwarmBackup, type SwarmSnapshot } from '../../../lib/backups/snapshots.ts';
 import type { Service, SwarmBackup, SwarmRestore } from '../../../lib/domain/objects.ts';
-import { describeError, failedPrecondition, SkepError, tryOr } from '../../../lib/errors.ts';
+import { failedPrecondition, SkepError, tryOr } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
@@ -25,6 +25,7 @@ import { constraintWarnings } from '../../api/core/service-checks.ts';
 import { serviceStatus } from '../../api/core/service-status.ts';
 import {
   changeRecovery,
+  isRehearsed,
   isRestoring,
   isStorageSuspended,
   isSwarmBackupRunning,
@@ -52,7 +53,7 @@ import {
 } from './core/swarm-backup-rules.ts';
 import { chooseBackup, listSwarmBackups, resultOf, type StorageContext, step } from './storage-calls.ts';
 import { removeBackups } from './swarm-backups.ts';
-import { imageOrder, takeOver, volumeOrder } from './swarm-restore.ts';
+import { imageOrder, partProblem, takeOver, volumeOrder } from './swarm-restore.ts';
 
 function storageContext(options: VolumeControlOptions, signal: AbortSignal): StorageContext {
   requireRecovery(options.store.view());
@@ -145,7 +146,7 @@ async function* verify(
     await resultOf(call()).catch((thrown: unknown) => {
       throw context.signal.aborted
         ? thrown
-        : failure(`did not pass, because of ${what}: ${describeError(thrown)}`);
+        : failure(`did not pass, because of ${what}: ${partProblem(thrown)}`);
     });
   }
   if (!backup.isComplete)
@@ -169,6 +170,11 @@ async function removeStored(
   const removed = [
     ...new Set(references.filter(Boolean).map((reference) => findSwarmBackup(all, reference))),
   ];
+  if (isRehearsed(view) && removed.some(({ clusterId }) => clusterId !== view.cluster?.id)) {
+    throw failedPrecondition('a rehearsal removes no backup of another swarm', {
+      help: 'if that swarm is gone for good, run skep swarm take-over',
+    });
+  }
   const kept = all.filter((backup) => !removed.includes(backup));
   await removeBackups(context, storage, { removed, kept, ownIds: [] });
 }
@@ -349,8 +355,8 @@ export function recoveryControl(options: VolumeControlOptions) {
       const view = store.view();
       const { rehearsal, restore } = recoveryOf(view);
       requireNoRestore(view);
-      if (restore?.phase === 'failed' && restore.hasSettings) {
-        throw failedPrecondition('the restore has failed, so the next backup would lack services', {
+      if (restore?.phase === 'failed') {
+        throw failedPrecondition('this swarm cannot take over: its restore has failed', {
           help: 'repeat skep swarm restore, or give it up with skep swarm restore --cancel',
         });
       }

@@ -8,8 +8,10 @@ import {
   swarmBackupsAmong,
   wrongKeyError,
 } from '../../../lib/backups/snapshots.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { hasCode, SkepError, toCancellation, tryOr } from '../../../lib/errors.ts';
 import { groupBy } from '../../../lib/lists.ts';
+import { MINUTE_MS } from '../../../lib/text/units.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import { until } from '../../../platform/until.ts';
 import type { NodeProgress, RecoveryProgress, Storage } from '../../../proto/backup-messages.ts';
@@ -24,7 +26,7 @@ const MAX_NODES_AT_ONCE = 4;
 const MAX_ATTEMPTS = 4;
 const RETRY_MS = 2_000;
 /** Long enough for a reboot. */
-const NODE_WAIT_MS = 3 * 60_000;
+const NODE_WAIT_MS = 3 * MINUTE_MS;
 
 export interface StorageContext extends NodeCallOptions {
   readonly signal: AbortSignal;
@@ -37,19 +39,17 @@ export function step(doing: string): RecoveryProgress {
 
 /** Waits a limited time for a node that a new leader has not heard from, or that has only just gone. */
 export async function untilNodeIsBack(
-  { store, clock, signal }: StorageContext,
+  { store, clock, signal, report }: StorageContext,
   nodeId: string,
 ): Promise<void> {
-  const { status } = store.view().nodes.get(nodeId) ?? {};
-  const awayMs = status?.state === 'down' ? clock.nowMs() - (status.downSinceMs ?? 0) : 0;
+  const node = store.view().nodes.get(nodeId);
+  if (node === undefined || node.status.state === 'ready') return;
+  const { state, downSinceMs = 0 } = node.status;
+  const timeoutMs = NODE_WAIT_MS - (state === 'down' ? Math.max(0, clock.nowMs() - downSinceMs) : 0);
+  if (timeoutMs <= 0) return;
+  report(step(`waiting for node ${nodeName(node)}, for at most ${NODE_WAIT_MS / MINUTE_MS} minutes`));
   const isSettled = (): boolean => (store.view().nodes.get(nodeId)?.status.state ?? 'ready') === 'ready';
-  if (awayMs < NODE_WAIT_MS) {
-    await until(clock, isSettled, {
-      watch: store.watch,
-      timeoutMs: NODE_WAIT_MS - Math.max(0, awayMs),
-      signal,
-    });
-  }
+  await until(clock, isSettled, { watch: store.watch, timeoutMs, signal });
   if (signal.aborted) throw toCancellation(signal);
 }
 
@@ -180,14 +180,26 @@ export async function forEachByNode<Item extends { readonly nodeId: string }>(
   work: (item: Item, context: StorageContext) => Promise<void>,
 ): Promise<void> {
   const failed = new AbortController();
-  const inner = { ...context, signal: AbortSignal.any([context.signal, failed.signal]) };
+  const signal = AbortSignal.any([context.signal, failed.signal]);
+  // The step of the oldest item is shown, because the others would hide one that waits.
+  const steps = new Map<Item, RecoveryProgress>();
+  const showOldest = (): void => {
+    const [oldest] = steps.values();
+    if (oldest !== undefined) context.report(oldest);
+  };
   const queues = [...groupBy(items, ({ nodeId }) => nodeId).values()];
   const errors: unknown[] = [];
   const drain = async (): Promise<void> => {
     for (let queue = queues.shift(); queue !== undefined; queue = queues.shift()) {
       for (const item of queue) {
-        if (inner.signal.aborted) throw toCancellation(inner.signal);
-        await work(item, inner);
+        if (signal.aborted) throw toCancellation(signal);
+        const report = (progress: RecoveryProgress): void => {
+          steps.set(item, progress);
+          showOldest();
+        };
+        await work(item, { ...context, signal, report });
+        steps.delete(item);
+        showOldest();
       }
     }
   };

@@ -162,9 +162,9 @@ async function copyVolume(attempt: Attempt, part: VolumePart): Promise<SavedVolu
 
 async function copyVolumes(attempt: Attempt, parts: readonly VolumePart[]): Promise<readonly SavedVolume[]> {
   const saved = new Map<VolumePart, SavedVolume>();
-  await forEachByNode(attempt, parts, (part) =>
+  await forEachByNode(attempt, parts, (part, { report }) =>
     orMissing(attempt, { what: `volume ${part.name} on ${part.nodeName}`, volume: part.name }, async () => {
-      saved.set(part, await copyVolume(attempt, part));
+      saved.set(part, await copyVolume({ ...attempt, report }, part));
     }),
   );
   return parts.flatMap((part) => saved.get(part) ?? []);
@@ -175,12 +175,12 @@ async function copyImage(attempt: Attempt, storage: Storage, part: ImagePart): P
   const tags = [`cluster=${clusterId}`, `image=${imageKeyOf(part.id)}`];
   const order = { storage, imageId: part.id, tags, snapshotId: '', names: [], verify: false };
   const doing = `image ${nameOfImage(part)}: copying`;
-  report(step(doing));
   return withRetries(attempt, async () => {
     const isReady = (id: string) => store.view().nodes.get(id)?.status.state === 'ready';
     const nodeId = part.nodeIds.find(isReady) ?? part.nodeIds[0] ?? '';
     await untilNodeIsBack(attempt, nodeId);
     requireAbleNode(store.view(), nodeId, nodeId);
+    report(step(doing));
     const messages = callNode({ ...attempt, nodeId }, swarmCopiesMethods.backUpImage, order);
     return (
       await resultOf(messages, ({ copiedBytes, totalBytes }) => report({ doing, copiedBytes, totalBytes }))

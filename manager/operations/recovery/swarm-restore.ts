@@ -61,6 +61,11 @@ export function imageOrder(storage: Storage, { id, snapshotId }: SavedImage) {
   };
 }
 
+/** A node that misses a snapshot gives advice that only suits the backups of a single volume. */
+export function partProblem(thrown: unknown): string {
+  return hasCode(thrown, 'NOT_FOUND') ? 'its copy is no longer in the storage' : describeError(thrown);
+}
+
 function hasArrived({ nodes }: StoreView, placed: PlacedVolume | PlacedImage): boolean {
   const node = nodes.get(placed.nodeId);
   if (node === undefined) return false;
@@ -78,10 +83,10 @@ async function bring(
   const { nodeId } = placed;
   const what = 'identity' in placed ? `volume ${placed.part.name}` : `image ${nameOfImage(placed.part)}`;
   const node = { ...context, nodeId };
-  report(step(`restoring ${what} (${formatByteSize(placed.part.totalBytes)})`));
   const copy = async (): Promise<void> => {
     await untilNodeIsBack(context, nodeId);
     requireAbleNode(store.view(), nodeId, nodeId);
+    report(step(`restoring ${what} (${formatByteSize(placed.part.totalBytes)})`));
     await resultOf(
       'identity' in placed
         ? callNode(node, volumeCopiesMethods.restoreVolume, {
@@ -99,7 +104,7 @@ async function bring(
       throw new SkepError('UNAVAILABLE', 'its node does not report it');
   };
   await withRetries(context, copy).catch((cause: unknown) => {
-    throw failedPrecondition(`${what} was not restored: ${describeError(cause)}`);
+    throw failedPrecondition(`${what} was not restored: ${partProblem(cause)}`);
   });
 }
 

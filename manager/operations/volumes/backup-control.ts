@@ -17,7 +17,7 @@ import {
 } from '../../api/core/backup-rules.ts';
 import { endBackupRun } from '../../orchestrator/volume-backups.ts';
 import { formatOfNode } from '../../store/core/manager-formats.ts';
-import { requireOwnStorage } from '../../store/core/recovery.ts';
+import { isStorageSuspended, requireOwnStorage } from '../../store/core/recovery.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { callNode } from '../call-node.ts';
 import { failedOutcome } from './backups.ts';
@@ -59,7 +59,11 @@ export function backupControl(options: VolumeControlOptions) {
       const { progressOf } = leading().volumes.backups;
       const backups = [...store.view().backups.values()];
       return {
-        backups: backups.map((stored) => ({ ...stateOf(stored), ...progressOf(stored.run?.id ?? '') })),
+        backups: backups.map((stored) => ({
+          ...stateOf(stored),
+          ...progressOf(stored.run?.id ?? ''),
+          ...(isStorageSuspended(store.view(), stored.spec.to, stored.spec.volume) && { isSuspended: true }),
+        })),
       };
     },
     removeBackup: async ({ volume, to }) =>
@@ -87,7 +91,7 @@ export function backupControl(options: VolumeControlOptions) {
       if (!backup?.volume) throw invalidArgument('the request does not say whose backups to remove');
       const { storage, node } = accessOf(store.view(), backup);
       requireOwnStorage(store.view(), storage.to, backup.volume);
-      if (storage.path !== undefined || storage.to.includes('/_swarm/')) {
+      if (storage.path !== undefined) {
         throw failedPrecondition(
           `these backups of volume ${backup.volume} are parts of backups of the swarm`,
           {

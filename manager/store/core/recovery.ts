@@ -61,11 +61,15 @@ export function isSuspended(view: WithCluster, id: string): boolean {
   return recoveryOf(view).rehearsal?.ids.includes(id) === true;
 }
 
+/** Reports whether the old swarm may still back up this volume; without `volume`, itself. */
+export function isRehearsed(view: WithCluster, volume?: string): boolean {
+  const { rehearsal } = recoveryOf(view);
+  return rehearsal !== undefined && (rehearsal.isWhole || rehearsal.volumes.includes(volume ?? ''));
+}
+
 /** Reports whether the storage may still belong to the old swarm. Without `volume`, for backups of the whole swarm. */
 export function isStorageSuspended(view: WithCluster, to: string, volume?: string): boolean {
-  const { rehearsal } = recoveryOf(view);
-  if (rehearsal === undefined || !rehearsal.storages.includes(to)) return false;
-  return rehearsal.isWhole || (volume !== undefined && rehearsal.volumes.includes(volume));
+  return isRehearsed(view, volume) && recoveryOf(view).rehearsal?.storages.includes(to) === true;
 }
 
 export function requireOwnStorage(view: WithCluster, to: string, volume?: string): void {

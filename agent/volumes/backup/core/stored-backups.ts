@@ -224,10 +224,12 @@ export interface Removal {
 
 /** Returns the snapshots to remove: named and incomplete ones, and the expired backups of the current volume. */
 export function snapshotsToRemove(
-  snapshots: readonly Snapshot[],
+  all: readonly Snapshot[],
   { ids, keep, timeZone }: Removal,
   current: CurrentVolume,
 ): readonly string[] {
+  // Only the clean-up of a backup of the swarm knows which of its parts are needed.
+  const snapshots = all.filter((snapshot) => tagValue(snapshot, 'cluster') === undefined);
   const named = ids.map((wanted) => findBackup(backupsAmong(snapshots), wanted));
   const others = ownBackups(snapshots, current).filter((backup) => !named.includes(backup));
   const outdated = keep === undefined ? [] : backupsToRemove(others, keep, timeZone);

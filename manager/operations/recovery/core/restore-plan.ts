@@ -235,6 +235,11 @@ function planOthers(restoring: Restoring, data: RestoredData) {
   };
 }
 
+function keyWarnings({ cluster }: StoreView, next: Cluster): readonly string[] {
+  const isReplaced = cluster?.backupKey !== undefined && cluster.backupKey !== next.backupKey;
+  return isReplaced ? ["the old swarm's key for backups replaces the one that this swarm has"] : [];
+}
+
 function suspended(repository: Repository): Repository {
   return { ...repository, spec: { ...repository.spec, suspended: true } };
 }
@@ -300,7 +305,12 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
         ],
         ...(isWhole ? unusedVolumes(saved, data.mounted) : []),
       ],
-      warnings: [...data.warnings, ...planned.warnings, ...placementWarnings(view, data, services)],
+      warnings: [
+        ...keyWarnings(view, settings.cluster),
+        ...data.warnings,
+        ...planned.warnings,
+        ...placementWarnings(view, data, services),
+      ],
       suspended: restore.choices.takesOver ? [] : describeSuspended(saved, settings.rehearsal),
     },
   };

@@ -82,16 +82,13 @@ export function newNodeOf(nodes: NodeMap, oldId: string): Node | undefined {
   return [...nodes].find(([{ id }]) => id === oldId)?.[1];
 }
 
-/** Returns where the swarm has a volume with this name that is not from this restore; undefined if nowhere. */
-function existingPlace({ view, restore }: Restoring, name: string): string | undefined {
+/** Returns the nodes that have a volume with this name that is not from this restore. */
+function existingPlaces({ view, restore }: Restoring, name: string): readonly Node[] {
   const isOther = (identity: string | undefined): boolean => identity?.startsWith(restore.id) !== true;
   const record = view.volumes.get(name);
-  const owner =
-    record && isOther(record.identity) && whyLost(view, record) === undefined
-      ? view.nodes.get(record.nodeId)
-      : undefined;
-  const node = owner ?? holdersOf(view, name).find((holder) => isOther(identityOn(holder, name)));
-  return node && nodeName(node);
+  const isBound = record !== undefined && isOther(record.identity) && whyLost(view, record) === undefined;
+  const owner = isBound ? view.nodes.get(record.nodeId) : undefined;
+  return owner ? [owner] : holdersOf(view, name).filter((holder) => isOther(identityOn(holder, name)));
 }
 
 /** Returns a record whose first task finds or creates the folder. */
@@ -102,7 +99,7 @@ function unboundRecords({ record }: MountedVolume): readonly Volume[] {
 /** Returns the record of a volume whose tasks wait until the user gives it data. */
 export function lostRecord({ nodes }: ObjectTables, { move: _move, hold: _hold, ...record }: Volume): Volume {
   const node = nodes.get(record.nodeId);
-  return node === undefined ? record : { ...record, removedNodeName: nodeName(node) };
+  return node === undefined ? record : { ...record, removedNodeName: `${nodeName(node)} of the old swarm` };
 }
 
 function planWithoutData({ saved, contents }: Restoring, volume: MountedVolume): VolumePlan {
@@ -216,8 +213,9 @@ function planVolume(
   const { emptyVolumes, keepsVolumes } = restoring.restore.choices;
   const parts = byUse(restoring, volume, saved);
   const hasData = boundNodeOf(volume) === '' ? parts.length > 0 : parts.some(({ isBound }) => isBound);
-  const place = existingPlace(restoring, name);
-  if (place !== undefined) {
+  const places = existingPlaces(restoring, name);
+  if (places.length > 0) {
+    const place = shortList(places.map(nodeName).sort());
     if (hasData && !keepsVolumes) {
       throw failedPrecondition(
         `the swarm already has a volume ${name}, on ${place}, which a restore does not replace`,
@@ -229,9 +227,17 @@ function planVolume(
     requireOnAllNodes(restoring, volume);
     const stored = restoring.view.volumes.get(name);
     const isKnown = stored !== undefined && whyLost(restoring.view, stored) === undefined;
+    // The nodes that lack their own folder still get it.
+    const isPerNode =
+      boundNodeOf(volume) === '' && !(isKnown && stored.nodeId !== '') && !emptyVolumes.includes(name);
+    const lacking = parts.filter(
+      ({ nodeId }) => isPerNode && !places.some(({ id }) => id === newNodeOf(nodes, nodeId)?.id),
+    );
+    const { warnings = [], ...others } = planWithData(restoring, nodes, volume, lacking);
     return {
+      ...others,
       records: isKnown ? [] : unboundRecords(volume),
-      warnings: [`volume ${name} stays as it is on ${place}`],
+      warnings: [...warnings, `volume ${name} stays as it is on ${place}`],
     };
   }
   if (emptyVolumes.includes(name)) {
@@ -267,14 +273,15 @@ function requireNoSharedWrites({ view, saved, restore }: Restoring, services: re
 }
 
 function placeImages({ view, saved, contents }: Restoring, nodes: NodeMap, services: readonly Service[]) {
-  const wanted = new Set(imageParts(saved, services).map(({ id }) => id));
+  const wanted = new Map(imageParts(saved, services).map(({ id, names }) => [id, names]));
   const present = [...view.nodes.values()].flatMap(({ description }) => description?.images ?? []);
   return contents.images.flatMap((part): readonly PlacedImage[] => {
     const node = newNodeOf(nodes, part.nodeIds[0] ?? '');
-    if (node === undefined || !wanted.has(part.id)) return [];
+    const names = wanted.get(part.id);
+    if (node === undefined || names === undefined) return [];
     const isFree = (name: string) =>
       present.every(({ imageId, references }) => imageId === part.id || !references.includes(name));
-    return [{ part, nodeId: node.id, names: part.names.filter(isFree) }];
+    return [{ part: { ...part, names }, nodeId: node.id, names: names.filter(isFree) }];
   });
 }
 
@@ -311,16 +318,24 @@ export function planData(restoring: Restoring): RestoredData {
   const partsOf = groupBy(contents.volumes, ({ name }) => name);
   const plans = mounted.map((volume) => planVolume(restoring, nodes, volume, partsOf.get(volume.name) ?? []));
   const volumes = plans.flatMap((plan) => plan.volumes ?? []);
+  const images = placeImages(restoring, nodes, services);
+  const takenNames = images.flatMap(({ part, names }) => part.names.filter((name) => !names.includes(name)));
   const volumesOf: Multimap<string, PlacedVolume> = new Map();
   for (const placed of volumes) {
     for (const { id } of byName.get(placed.part.name)?.services ?? []) addValue(volumesOf, id, placed);
   }
   return {
-    ...{ services, mounted, nodes, images: placeImages(restoring, nodes, services) },
+    ...{ services, mounted, nodes, images },
     volumes,
     volumesOf,
     records: plans.flatMap(({ records = [] }) => records),
     omissions: plans.flatMap(({ omissions = [] }) => omissions),
-    warnings: plans.flatMap(({ warnings = [] }) => warnings),
+    warnings: [
+      ...plans.flatMap(({ warnings = [] }) => warnings),
+      ...takenNames.map(
+        (name) =>
+          `this swarm has another image ${name}; the restored services get theirs, but their next deploy or update --force may take the other one`,
+      ),
+    ],
   };
 }

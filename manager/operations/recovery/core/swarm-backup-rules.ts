@@ -1,5 +1,9 @@
 import { formatDestination, parseDestination } from '../../../../lib/backups/destination.ts';
-import { STATE_PATH, type SwarmSnapshot } from '../../../../lib/backups/snapshots.ts';
+import {
+  requireOutsideSwarmBackups,
+  STATE_PATH,
+  type SwarmSnapshot,
+} from '../../../../lib/backups/snapshots.ts';
 import { nodeName } from '../../../../lib/cluster/nodes.ts';
 import type {
   BackupResult,
@@ -21,6 +25,7 @@ import { withResult } from '../../../orchestrator/volume-backups.ts';
 import { formatOfNode, requireFormat } from '../../../store/core/manager-formats.ts';
 import {
   changeRecovery,
+  isRehearsed,
   isRestoring,
   lastGoodOf,
   recoveryOf,
@@ -106,6 +111,7 @@ export function requireAbleNode(view: StoreView, nodeId: string, name: string): 
 
 function checkedSpec(view: StoreView, requested: SwarmBackupSpec, nowMs: number): SwarmBackupSpec {
   const spec = { ...requested, to: formatDestination(parseDestination(requested.to)) };
+  requireOutsideSwarmBackups(spec.to);
   const schedule = scheduleOfBackup(spec);
   if (schedule !== undefined) requireSchedule(schedule, nowMs);
   if (spec.secret !== '') credentialsIn(view, spec.secret);
@@ -173,8 +179,9 @@ export function endSwarmRun(view: StoreView, runId: string, result: BackupResult
     : [];
 }
 
+/** In a rehearsal, the backups of the old swarm are not this one's, by whichever address it reaches them. */
 export function ownClusterIds(view: StoreView): readonly string[] {
-  return [requireCluster(view).id, ...recoveryOf(view).formerClusterIds];
+  return [requireCluster(view).id, ...(isRehearsed(view) ? [] : recoveryOf(view).formerClusterIds)];
 }
 
 /**

@@ -11,6 +11,7 @@ import type {
 } from '../../../../lib/domain/objects.ts';
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
 import { DAY_MS } from '../../../../lib/text/units.ts';
+import { planBackup } from '../../../../manager/api/core/backup-rules.ts';
 import { newStatus } from '../../../../manager/api/core/repository-rules.ts';
 import { nextStep } from '../../../../manager/ca/sites/core/certificate-step.ts';
 import { activeChannels } from '../../../../manager/operations/alerts/core/alert-steps.ts';
@@ -18,6 +19,7 @@ import { findProblems } from '../../../../manager/operations/alerts/core/problem
 import { renamedConstraint } from '../../../../manager/operations/recovery/core/node-map.ts';
 import { takeOverStep } from '../../../../manager/operations/recovery/core/rehearsal.ts';
 import { batchesOf, type Plan } from '../../../../manager/operations/recovery/core/restore-plan.ts';
+import { ownClusterIds } from '../../../../manager/operations/recovery/core/swarm-backup-rules.ts';
 import { decideJobs } from '../../../../manager/orchestrator/jobs.ts';
 import { decideBackups } from '../../../../manager/orchestrator/volume-backups.ts';
 import { MAX_ENTRY_BYTES } from '../../../../manager/store/core/pending-entry.ts';
@@ -148,7 +150,7 @@ describe('the volumes of a restore', () => {
       const planned = plan(old, ONE_NEW, lack);
       assert.equal(
         whyLost(viewOf(...ONE_NEW), restored(planned, 'volume')[0] ?? assert.fail()),
-        'its node a was removed',
+        'its node a of the old swarm was removed',
       );
       assert.match(notes(planned), /its services wait for it; --empty db/);
       assert.equal(restored(plan(old, ONE_NEW, { ...lack, emptyVolumes: ['db'] }), 'volume')[0]?.nodeId, '');
@@ -173,6 +175,21 @@ describe('the volumes of a restore', () => {
     assert.throws(() => plan(old, present, { stack: 'shop' }), /already has a volume db, on y/);
     const kept = plan(old, present, { stack: 'shop', keepsVolumes: true });
     assert.deepEqual([kept.volumes, restored(kept, 'volume')], [[], []]);
+  });
+
+  it('still go to the nodes that lack their own, when others keep theirs', () => {
+    const global = [
+      ...OLD,
+      host('a', ['logs']),
+      host('b', ['logs']),
+      app('agent', ['logs'], { mode: { kind: 'global' } }),
+    ];
+    const planned = plan(global, [...NEW, host('a', ['logs']), host('b')], { keepsVolumes: true });
+    assert.deepEqual(
+      planned.volumes.map(({ part, nodeId }) => [part.nodeId, nodeId]),
+      [['b', 'b']],
+    );
+    assert.equal(notes(planned), 'volume logs stays as it is on a');
   });
 
   it('are recognized when it continues', () => {
@@ -356,6 +373,7 @@ describe('the restore of one stack', () => {
       ['now', 'there', []],
     );
     assert.match(notes(planned), /gets the secret token of this swarm/);
+    assert.match(notes(planned), /this swarm has another image web:1/);
   });
 
   it('refuses whatever it would take from the swarm, or get weaker', () => {
@@ -414,6 +432,13 @@ describe('the settings of a restore', () => {
       ['admin viewer', 'ci admin'],
     );
     assert.match(notes(planned), /user admin: this swarm has one with this name/);
+  });
+
+  it('replace an unused key for backups, and say so', () => {
+    assert.match(
+      notes(plan(oldWith({}), [cluster({ backupKey: 'the-new-key' }), host('x')])),
+      /key for backups replaces/,
+    );
   });
 
   it('are refused if the swarm is protected less than the old one', () => {
@@ -485,6 +510,20 @@ describe('a rehearsal', () => {
     assert.deepEqual(
       findProblems(view, NOW_MS).problems.map(({ kind }) => kind),
       ['rehearsal'],
+    );
+  });
+
+  it('removes no backup of the old swarm through another address of its storage', () => {
+    const view = viewOf(
+      ...objects.filter(({ kind }) => kind !== 'node'),
+      host('x', ['db']),
+      bound('db', 'x'),
+    );
+    assert.deepEqual(ownClusterIds(view), ['new']);
+    const { removesExpired, warnings } = planBackup(view, ownBackup('db', { to: '/link' }), due.run);
+    assert.deepEqual(
+      [removesExpired, warnings],
+      [false, ['old backups are kept until skep swarm take-over']],
     );
   });
 

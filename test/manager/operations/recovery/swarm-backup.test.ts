@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { snapshotsToRemove } from '../../../../agent/volumes/backup/core/stored-backups.ts';
 import { parseCredentials } from '../../../../lib/backups/credentials.ts';
 import {
   findSwarmBackup,
@@ -9,7 +10,7 @@ import {
 } from '../../../../lib/backups/snapshots.ts';
 import type { StoreObject, SwarmBackup } from '../../../../lib/domain/objects.ts';
 import { DAY_MS, HOUR_MS } from '../../../../lib/text/units.ts';
-import { setBackupKeyRule, storageOf } from '../../../../manager/api/core/backup-rules.ts';
+import { backUpVolumeRule, setBackupKeyRule, storageOf } from '../../../../manager/api/core/backup-rules.ts';
 import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
 import {
   decodeContents,
@@ -246,6 +247,45 @@ describe('a backup of the swarm', () => {
     assert.equal(new Set([first.key, second.key, 'the-key-of-all']).size, 3);
     assert.deepEqual([own.to, own.path], ['/own', undefined]);
     assert.match(waysOut(view, bound('a', 'gone')), /^restore it with skep volume backup restore a/);
+  });
+
+  it('serves the volume that a node has for itself', () => {
+    const view = viewOf(backedUp(), host('h1', ['one', 'each']), host('h2', ['each']));
+    const access = (volume: string, to = '') =>
+      storageOf(view, { volume, to }, { secret: '', environment: {} });
+    assert.equal(access('one').path, '_swarm/nodes/h1/one');
+    assert.throws(() => access('each'), /each node has its own volume each/);
+    const { to, path, key, environment } = access('each', '/backups/_swarm/nodes/h2/');
+    assert.deepEqual(
+      [to, path, environment],
+      ['/backups', '_swarm/nodes/h2/each', { AWS_ACCESS_KEY_ID: 'id' }],
+    );
+    assert.notEqual(key, 'the-key-of-all');
+  });
+
+  it('has parts that the backups of a volume neither join nor remove', () => {
+    const request = {
+      spec: ownBackup('db', { to: '/backups/_swarm/volumes/' }).spec,
+      environment: {},
+      now: false,
+    };
+    assert.throws(
+      () => backUpVolumeRule(viewOf(cluster()), { nowMs: NOW_MS, newId: counter('id') }, request),
+      /inside the backups of a swarm/,
+    );
+    const parts = [1, 2].map((createdAtMs) => ({
+      id: `p${createdAtMs}`,
+      createdAtMs,
+      tags: ['skep', 'lineage=first', 'cluster=old'],
+    }));
+    assert.deepEqual(
+      snapshotsToRemove(
+        parts,
+        { ids: [], keep: { ...SPEC.keep, last: 1 }, timeZone: 'UTC' },
+        { lineage: 'first' },
+      ),
+      [],
+    );
   });
 
   it('takes a key for SSH with the line ends of Windows', () => {
