@@ -77,12 +77,13 @@ const PROBLEMS: readonly (readonly [RegExp, ResticProblem])[] = [
   [/wrong password or no key found/, 'key'],
   [/no space left on device|disk quota exceeded|XMinioStorageFull/i, 'full'],
   [/repository is already locked/, 'locked'],
+  [/no matching ID found/, 'snapshot'],
   [/config file.*(no such file or directory|does not exist)/s, 'missing'],
   // Version 0.18 retries this for many minutes, although `init` would create the bucket.
   [/Stat\(<config\/>\) returned error.*bucket does not exist/, 'missing'],
 ];
 
-export type ResticProblem = 'missing' | 'key' | 'full' | 'locked' | 'version' | 'other';
+export type ResticProblem = 'missing' | 'snapshot' | 'key' | 'full' | 'locked' | 'version' | 'other';
 
 export function problemOf(stderr: string): ResticProblem {
   return PROBLEMS.find(([pattern]) => pattern.test(stderr))?.[1] ?? 'other';
@@ -117,6 +118,8 @@ export function resticError(stderr: string, to: string): SkepError {
       return new SkepError('NOT_FOUND', `${to} has no backup of this volume`, {
         help: 'skep volume backup ls shows where backups are; a local folder must be on the node that has the volume',
       });
+    case 'snapshot':
+      return new SkepError('NOT_FOUND', `${to} no longer has this backup`, { help: 'use another one' });
     case 'key':
       return new SkepError(
         'PERMISSION_DENIED',

@@ -70,7 +70,10 @@ async function awaitRestore(context: Context, id: string): Promise<SwarmRestoreS
   let state: SwarmRestoreState | undefined;
   let fewest = { count: Number.POSITIVE_INFINITY, sinceMs: 0 };
   const check = async (): Promise<OperationState> => {
-    state = (await context.control().getRecovery({})).restore;
+    const { restore: latest } = await context.control().getRecovery({});
+    // Another restore may begin while the tasks of this one start.
+    if (latest?.id !== id && state?.phase === 'done') return { line: 'restored', isDone: true };
+    state = latest;
     if (state?.id !== id) throw new SkepError('CANCELLED', 'the restore was cancelled');
     if (state.phase === 'failed') {
       throw failedPrecondition(`the restore has failed: ${state.problem}`, {

@@ -86,9 +86,9 @@ function servicesWithoutTasks(view: StoreView, stack: string): readonly Service[
     });
 }
 
-function isBlocked(view: StoreView, { spec }: Service): boolean {
+function isBlocked(view: StoreView, { spec, deployment }: Service): boolean {
   const isLost = oneNodeVolumes(view, spec.task).some((volume) => whyLost(view, volume) !== undefined);
-  return isLost || constraintWarnings(view, spec).length > 0;
+  return isLost || deployment?.phase === 'failed' || constraintWarnings(view, spec).length > 0;
 }
 
 function restoreState({ store, leading }: VolumeControlOptions, restore: SwarmRestore): SwarmRestoreState {

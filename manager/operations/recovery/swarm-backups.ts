@@ -11,6 +11,7 @@ import {
 } from '../../../lib/backups/snapshots.ts';
 import type { BackupResult, BackupRun, SwarmBackup } from '../../../lib/domain/objects.ts';
 import { describeError, failedPrecondition } from '../../../lib/errors.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { HOUR_MS } from '../../../lib/text/units.ts';
 import { until } from '../../../platform/until.ts';
 import type { CopyOrder, Omission, RecoveryProgress, Storage } from '../../../proto/backup-messages.ts';
@@ -34,6 +35,7 @@ import {
   type SavedVolume,
   STATE_FILE,
   unneededParts,
+  vanishedPaths,
 } from './core/contents.ts';
 import {
   type ImagePart,
@@ -205,22 +207,23 @@ async function copyImages(attempt: Attempt, parts: readonly ImagePart[]): Promis
 }
 
 /** Returns the snapshots of each repository by its path. Throws unless a manager finds every part there. */
-async function findParts(attempt: Attempt, { volumes, images }: Contents) {
+async function findParts(attempt: Attempt, contents: Contents) {
   attempt.report(step('checking the storage'));
-  const parts = [...volumes, ...images.map((image) => ({ ...image, path: IMAGES_PATH }))];
+  const paths = [
+    ...contents.volumes.map(({ path }) => path),
+    ...(contents.images.length > 0 ? [IMAGES_PATH] : []),
+  ];
   const found = new Map<string, readonly Snapshot[]>();
-  for (const { path, snapshotId } of parts) {
-    const snapshots = found.get(path) ?? (await listRepository(attempt, { ...attempt.storage, path })) ?? [];
-    found.set(path, snapshots);
-    if (snapshots.some(({ id }) => id.startsWith(snapshotId))) continue;
-    throw failedPrecondition(
-      `the managers do not find the copy that a node wrote to ${attempt.storage.to}/${path}`,
-      {
-        help: 'mount the same share there on every node, or use an SSH server or S3',
-      },
-    );
-  }
-  return found;
+  for (const path of paths)
+    found.set(path, (await listRepository(attempt, { ...attempt.storage, path })) ?? []);
+  const [path] = vanishedPaths(contents, found);
+  if (path === undefined) return found;
+  throw failedPrecondition(
+    `the managers do not find the copy that a node wrote to ${attempt.storage.to}/${path}`,
+    {
+      help: 'mount the same share there on every node, or use an SSH server or S3',
+    },
+  );
 }
 
 /**
@@ -262,6 +265,12 @@ async function removeExpired(
   const newest = all.find(({ id }) => id.startsWith(newestId));
   if (newest === undefined) throw failedPrecondition('the storage does not list the new one');
   const ownIds = ownClusterIds(store.view());
+  const previous = all.find((one) => one !== newest && one.isComplete);
+  const vanished = previous ? vanishedPaths(await readContents(attempt, storage, previous.id), known) : [];
+  if (vanished.length > 0)
+    attempt.warnings.unshift(
+      `earlier backups no longer restore: their parts have vanished from ${shortList(vanished)}`,
+    );
   const removed = expiredBackups(all, ownIds, spec, newest.id);
   await removeBackups(
     attempt,

@@ -3,6 +3,7 @@
 import { backupsToRemove } from '../../../../lib/backups/retention.ts';
 import {
   BACKUP_TAG,
+  IMAGES_PATH,
   type Snapshot,
   type SwarmSnapshot,
   tagValue,
@@ -56,6 +57,18 @@ export function decodeContents(bytes: Uint8Array): Contents {
   throw new SkepError('DATA_LOSS', `the backup is damaged: its ${CONTENTS_FILE} is invalid`, {
     help: 'use an earlier backup',
   });
+}
+
+/** Returns the repositories among `known` that no longer have their part of a backup. */
+export function vanishedPaths(
+  { volumes, images }: Contents,
+  known: ReadonlyMap<string, readonly Snapshot[]>,
+): readonly string[] {
+  const parts = [...volumes, ...images.map((image) => ({ ...image, path: IMAGES_PATH }))];
+  const vanished = parts.filter(({ path, snapshotId }) =>
+    known.get(path)?.every(({ id }) => !id.startsWith(snapshotId)),
+  );
+  return [...new Set(vanished.map(({ path }) => path))];
 }
 
 /**

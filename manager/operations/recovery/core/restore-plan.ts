@@ -31,7 +31,7 @@ import {
 } from '../../../api/core/service-checks.ts';
 import { findObject } from '../../../store/core/indexes.ts';
 import { MAX_CHANGES_PER_ENTRY, MAX_ENTRY_BYTES } from '../../../store/core/pending-entry.ts';
-import { recoveryOf, withRecovery } from '../../../store/core/recovery.ts';
+import { isSuspended, recoveryOf, withRecovery } from '../../../store/core/recovery.ts';
 import { whyLost } from '../../../store/core/volume-places.ts';
 import { type DecisionContext, requireCluster, type StoreView } from '../../../store/store.ts';
 import { nameOfImage, serviceOmissions, servicesOfUsers, unusedVolumes } from './coverage.ts';
@@ -263,7 +263,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
     volumes: backups.map(({ spec }) => spec.volume),
     ids: [
       ...planned.suspendedIds,
-      ...repositories.filter(({ spec }) => !spec.suspended).map(({ id }) => id),
+      ...repositories.filter(({ id, spec }) => !spec.suspended || isSuspended(saved, id)).map(({ id }) => id),
       ...certificates
         .filter(({ id, source }) => source === 'acme' && !view.certificates.has(id))
         .map(({ id }) => id),

@@ -112,7 +112,10 @@ function planWithoutData({ saved, contents }: Restoring, volume: MountedVolume):
     ? 'it was on other storage'
     : `it was ${hasFailed ? 'not copied' : 'excluded'}`;
   if (record !== undefined && boundNodeOf(volume) !== '') {
-    const reason = `${why}, so its services wait for it; --empty ${name} starts them without its data`;
+    const way = isElsewhere(volume)
+      ? `run skep volume create ${name} with its options, best before the restore; afterwards also skep volume adopt ${name} --node NODE`
+      : `--empty ${name} starts them without its data`;
+    const reason = `${why}, so its services wait for it; ${way}`;
     return { records: [lostRecord(saved, record)], omissions: [{ what, reason }] };
   }
   if (holders.length === 0) return { records: unboundRecords(volume) };
@@ -240,7 +243,14 @@ function planVolume(
       warnings: [...warnings, `volume ${name} stays as it is on ${place}`],
     };
   }
-  if (emptyVolumes.includes(name)) {
+  const failed =
+    boundNodeOf(volume) === '' && hasData && restoring.contents.missing.find((part) => part.volume === name);
+  if (failed && !emptyVolumes.includes(name)) {
+    throw failedPrecondition(`the backup lacks ${failed.what}, whose tasks would start with an empty one`, {
+      help: `use a complete backup, or accept that with --empty ${name}; the other nodes still get theirs`,
+    });
+  }
+  if (!failed && emptyVolumes.includes(name)) {
     return {
       records: unboundRecords(volume),
       omissions: [{ what: `volume ${name}`, reason: 'it starts empty' }],

@@ -13,11 +13,12 @@ import {
   type StoreObject,
   type Task,
 } from '../../../../lib/domain/objects.ts';
-import { failedPrecondition } from '../../../../lib/errors.ts';
+import { ensureError, failedPrecondition } from '../../../../lib/errors.ts';
 import { groupBy } from '../../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../../lib/placement/placement.ts';
 import { openRuns, withChangedRuns, withSuspension } from '../../../../lib/schedules/runs.ts';
 import { jobOf, scheduleOf } from '../../../../lib/schedules/schedule.ts';
+import { isHeldBack } from '../../../../lib/services/deploy-commands.ts';
 import { fileIdOf, filesOfSpec, versionOf } from '../../../../lib/services/file-versions.ts';
 import { canFallBack, takeBack } from '../../../../lib/services/previous-version.ts';
 import { hasAllTraffic, isReleasing } from '../../../../lib/services/release.ts';
@@ -30,7 +31,8 @@ import { phaseOf } from '../../../orchestrator/rollout/phase.ts';
 import { versionToStart } from '../../../orchestrator/rollout/version-to-start.ts';
 import { createTask } from '../../../orchestrator/slots.ts';
 import { newestFiles, newestNamed } from '../../../store/core/file-users.ts';
-import type { DecisionContext } from '../../../store/store.ts';
+import { isSuspended } from '../../../store/core/recovery.ts';
+import type { DecisionContext, StoreView } from '../../../store/store.ts';
 import { type NodeMap, renamedConstraint } from './node-map.ts';
 import { newNodeOf, type RestoredData, type Restoring } from './restored-data.ts';
 
@@ -62,6 +64,17 @@ function specsOf({ spec, previousSpec }: Service): readonly ServiceSpec[] {
   return previousSpec === undefined ? [spec] : [spec, previousSpec];
 }
 
+function newNetwork(view: StoreView, context: DecisionContext, spec: Network['spec']): Network {
+  try {
+    return createNetworkRule(view, context, spec).result;
+  } catch (cause) {
+    throw failedPrecondition(ensureError(cause).message, {
+      help: `remove what is in its way, or first create a network ${spec.name} for its services`,
+      cause,
+    });
+  }
+}
+
 function planNetworks(
   { view, saved, restore }: Restoring,
   services: readonly Service[],
@@ -80,7 +93,7 @@ function planNetworks(
     const existing = [...view.networks.values()].find((other) => isSameName(other.spec.name, spec.name));
     if (existing === undefined) {
       // The pools of this swarm give it a subnet, unless the user chose one.
-      added.push({ ...createNetworkRule(view, context, spec).result, id });
+      added.push({ ...newNetwork(view, context, spec), id });
       continue;
     }
     const isWeaker =
@@ -245,6 +258,12 @@ function changeWarnings(saved: Service, service: Service, ended: readonly Task[]
     ...(isUndecided(saved)
       ? [`service ${name} gets its previous version, because its update had not ended`]
       : []),
+    ...(isHeldBack(service) &&
+    (service.deployment?.phase === 'failed' || service.deployment?.jobVersion !== undefined)
+      ? [
+          `service ${name} does not start, because its command before the deploy had not succeeded; deploy it again`,
+        ]
+      : []),
     ...renamed.map(
       (text) =>
         `service ${name} gets the constraint ${text}; change its stack file too, or the next deploy undoes this`,
@@ -283,7 +302,8 @@ export function planServices(
       ...(previousSpec && { previousSpec: replacedIn(previousSpec, replacements) }),
     };
     const service = withSuspension(replaced, true, context.nowMs);
-    if (service !== replaced && old.runs?.suspended !== true) suspendedIds.push(old.id);
+    if (service !== replaced && (old.runs?.suspended !== true || isSuspended(saved, old.id)))
+      suspendedIds.push(old.id);
     const tasks = oldTasks.get(old.id) ?? [];
     const ended = endedJobTasks(service, tasks);
     warnings.push(...changeWarnings(old, service, ended));

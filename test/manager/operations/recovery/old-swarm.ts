@@ -112,7 +112,7 @@ export const NEW: readonly StoreObject[] = [
 
 interface Case extends Partial<RestoreChoices> {
   readonly volumes?: SwarmBackupSpec['volumes'];
-  /** The volumes that could not be copied. */
+  /** The folders that could not be copied: `db on a`. */
   readonly failed?: readonly string[];
   readonly hasSettings?: boolean;
 }
@@ -123,10 +123,14 @@ export function plan(old: readonly StoreObject[], present: readonly StoreObject[
   const saved = viewOf(...old);
   const contents = {
     volumes: volumeParts(saved, { ...SPEC, volumes })
-      .filter(({ name }) => !failed.includes(name))
+      .filter(({ name, nodeName }) => !failed.includes(`${name} on ${nodeName}`))
       .map((part) => ({ ...part, snapshotId: part.nodeId, labels: {}, totalBytes: 1_000 })),
     images: imageParts(saved, servicesOfUsers(saved)).map((part) => ({ ...part, snapshotId: 'image' })),
-    missing: failed.map((volume) => ({ volume, what: `volume ${volume}`, reason: 'its node is down' })),
+    missing: failed.map((part) => ({
+      volume: part.split(' ')[0] ?? '',
+      what: `volume ${part}`,
+      reason: 'its node is down',
+    })),
   };
   const choices = {
     stack: '',

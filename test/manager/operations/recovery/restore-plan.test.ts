@@ -146,7 +146,7 @@ describe('the volumes of a restore', () => {
   });
 
   it('are lost if the backup lacks them, unless the user accepts empty ones', () => {
-    for (const lack of [{ volumes: { db: 'exclude' } }, { failed: ['db'] }]) {
+    for (const lack of [{ volumes: { db: 'exclude' } }, { failed: ['db on a'] }]) {
       const planned = plan(old, ONE_NEW, lack);
       assert.equal(
         whyLost(viewOf(...ONE_NEW), restored(planned, 'volume')[0] ?? assert.fail()),
@@ -190,6 +190,24 @@ describe('the volumes of a restore', () => {
       [['b', 'b']],
     );
     assert.equal(notes(planned), 'volume logs stays as it is on a');
+  });
+
+  it('do not start empty on one node, if its copy has failed', () => {
+    const global = [
+      ...OLD,
+      host('a', ['logs']),
+      host('b', ['logs']),
+      app('agent', ['logs'], { mode: { kind: 'global' } }),
+    ];
+    const lack = { failed: ['logs on b'] };
+    assert.throws(
+      () => plan(global, ONE_NEW, lack),
+      /lacks volume logs on b, whose tasks would start with an empty one/,
+    );
+    assert.deepEqual(
+      plan(global, ONE_NEW, { ...lack, emptyVolumes: ['logs'] }).volumes.map(({ part }) => part.nodeId),
+      ['a'],
+    );
   });
 
   it('are recognized when it continues', () => {
@@ -291,6 +309,12 @@ describe('the services of a restore', () => {
     );
     assert.equal(restoredService(planned, 'web').spec.task.container.image, 'web:1');
     assert.match(notes(planned), /service web gets its previous version/);
+  });
+
+  it('have a warning if their first migration was interrupted', () => {
+    const first = app('web', [], { deployCommands: { before: { command: ['migrate'] } } });
+    const old = oldWith({}, { ...first, deployment: { phase: 'before', jobId: 'job', jobVersion: 1 } });
+    assert.match(notes(plan(old, ONE_NEW)), /service web does not start, because its command/);
   });
 
   it('fit in the entries of the log, and keep their order of age if they share a domain', () => {
@@ -525,6 +549,10 @@ describe('a rehearsal', () => {
       [removesExpired, warnings],
       [false, ['old backups are kept until skep swarm take-over']],
     );
+  });
+
+  it('stays one in a backup, so that the next take-over resumes the same', () => {
+    assert.deepEqual(plan(objects, ONE_NEW).shown.suspended, planned.shown.suspended);
   });
 
   it('writes to no share of the old swarm, unless the user allows it', () => {

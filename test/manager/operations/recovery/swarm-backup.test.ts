@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { snapshotsToRemove } from '../../../../agent/volumes/backup/core/stored-backups.ts';
 import { parseCredentials } from '../../../../lib/backups/credentials.ts';
+import { resticError } from '../../../../lib/backups/restic-command.ts';
 import {
   findSwarmBackup,
   type SwarmFacts,
@@ -17,6 +18,7 @@ import {
   encodeContents,
   expiredBackups,
   unneededParts,
+  vanishedPaths,
 } from '../../../../manager/operations/recovery/core/contents.ts';
 import { coverageOf } from '../../../../manager/operations/recovery/core/coverage.ts';
 import {
@@ -204,6 +206,20 @@ describe('a backup of the swarm', () => {
       'first-pass',
     ]);
     assert.deepEqual(unneededParts(parts, { ...removal, ownIds: [] }), ['r0']);
+  });
+
+  it('notices the parts that have vanished from the storage', () => {
+    const image = { id: WEB_1, names: [], nodeIds: [], totalBytes: 1, snapshotId: 'abc' };
+    const vanishedWith = (id: string) =>
+      vanishedPaths(
+        { volumes: [], images: [image], missing: [] },
+        new Map([['_swarm/images', [{ id, createdAtMs: 0, tags: [] }]]]),
+      );
+    assert.deepEqual([vanishedWith('abcdef'), vanishedWith('new')], [[], ['_swarm/images']]);
+    assert.equal(
+      resticError('Fatal: invalid id "abc": no matching ID found for prefix "abc"', '/backups').code,
+      'NOT_FOUND',
+    );
   });
 
   it('is only restored without an ID if it is complete', () => {
