@@ -3,6 +3,7 @@ import { KEEP_ALL } from '../../../../lib/backups/retention.ts';
 import type { Mount } from '../../../../lib/domain/container-spec.ts';
 import type {
   Backup,
+  Cluster,
   Node,
   RestoreChoices,
   Service,
@@ -173,4 +174,17 @@ export function restoredService(planned: Plan, name: string): Service {
 export function after(present: readonly StoreObject[], { settings, groups }: Plan): readonly StoreObject[] {
   const all = [...present, ...settings, ...groups.flat()];
   return [...new Map(all.map((object) => [`${object.kind} ${object.id}`, object])).values()];
+}
+
+export const META = { version: 1, createdAtMs: NOW_MS, updatedAtMs: NOW_MS };
+export const ONE_NEW = [...NEW, host('x')];
+
+export const notes = ({ shown }: Plan) =>
+  [...shown.omissions.map(({ what, reason }) => `${what}: ${reason}`), ...shown.warnings].join('\n');
+
+export function oldWith(
+  changes: Partial<Cluster>,
+  ...objects: readonly StoreObject[]
+): readonly StoreObject[] {
+  return [cluster({ id: 'old', backupKey: 'the-old-key', ...changes }), host('a'), ...objects];
 }

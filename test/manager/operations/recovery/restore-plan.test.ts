@@ -1,33 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { grantsOf, usersOf } from '../../../../lib/access/accounts.ts';
-import type {
-  Change,
-  Cluster,
-  Repository,
-  Secret,
-  SiteCertificate,
-  StoreObject,
-} from '../../../../lib/domain/objects.ts';
+import type { Change, Secret, StoreObject } from '../../../../lib/domain/objects.ts';
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
-import { DAY_MS } from '../../../../lib/text/units.ts';
-import { planBackup } from '../../../../manager/api/core/backup-rules.ts';
-import { newStatus } from '../../../../manager/api/core/repository-rules.ts';
-import { nextStep } from '../../../../manager/ca/sites/core/certificate-step.ts';
-import { activeChannels } from '../../../../manager/operations/alerts/core/alert-steps.ts';
-import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
 import { renamedConstraint } from '../../../../manager/operations/recovery/core/node-map.ts';
-import { takeOverStep } from '../../../../manager/operations/recovery/core/rehearsal.ts';
 import { batchesOf, type Plan } from '../../../../manager/operations/recovery/core/restore-plan.ts';
-import { ownClusterIds } from '../../../../manager/operations/recovery/core/swarm-backup-rules.ts';
 import { decideJobs } from '../../../../manager/orchestrator/jobs.ts';
-import { decideBackups } from '../../../../manager/orchestrator/volume-backups.ts';
 import { MAX_ENTRY_BYTES } from '../../../../manager/store/core/pending-entry.ts';
-import { recoveryOf, requireOwnStorage } from '../../../../manager/store/core/recovery.ts';
 import { whyLost } from '../../../../manager/store/core/volume-places.ts';
 import { transactionCodec } from '../../../../proto/messages.ts';
 import {
-  cluster,
   NOW_MS,
   network,
   nodeImage,
@@ -43,30 +24,24 @@ import {
   app,
   bound,
   host,
+  META,
   NEW,
+  notes,
   OLD,
-  ownBackup,
+  ONE_NEW,
+  oldWith,
   plan,
   restored,
   restoredService,
-  SPEC,
 } from './old-swarm.ts';
 
-const META = { version: 1, createdAtMs: NOW_MS, updatedAtMs: NOW_MS };
 const SHOP = { [STACK_LABEL]: 'shop' };
-const ONE_NEW = [...NEW, host('x')];
 
 const places = ({ shown }: Plan) =>
   shown.nodes.map(({ oldName, newName }) => `${oldName}>${newName}`).join(' ');
-const notes = ({ shown }: Plan) =>
-  [...shown.omissions.map(({ what, reason }) => `${what}: ${reason}`), ...shown.warnings].join('\n');
 
 function secret(id: string, name: string, text: string, labels = {}): Secret {
   return { kind: 'secret', id, ...META, spec: { name, labels }, data: Buffer.from(text) };
-}
-
-function oldWith(changes: Partial<Cluster>, ...objects: readonly StoreObject[]): readonly StoreObject[] {
-  return [cluster({ id: 'old', backupKey: 'the-old-key', ...changes }), host('a'), ...objects];
 }
 
 describe('the nodes of a restore', () => {
@@ -412,200 +387,5 @@ describe('the restore of one stack', () => {
       /secret shop_password with other content/,
     );
     assert.throws(() => restoreInto(network('there', { name: 'front' })), /less protection/);
-  });
-});
-
-describe('the settings of a restore', () => {
-  const access = (...names: readonly string[]) => ({
-    users: names.map((name) => ({ name, passwordHash: names.join(), createdAtMs: 1 })),
-    grants: names.map(
-      (name) =>
-        ({
-          grantee: { kind: 'user', name },
-          right: { role: names.length > 1 ? 'admin' : 'viewer' },
-          createdAtMs: 1,
-        }) as const,
-    ),
-    ...{ tokens: [], contexts: [], shares: [] },
-  });
-
-  it('are those of the backup, except what belongs to the nodes', () => {
-    const spec = {
-      ...cluster().spec,
-      taskHistoryLimit: 9,
-      dataPathPort: 9_999,
-      defaultAddressPools: ['172.20.0.0/14'],
-    };
-    const [next] = plan(oldWith({ spec }), ONE_NEW).settings;
-    assert.deepEqual(next.spec, { ...cluster().spec, taskHistoryLimit: 9 });
-    assert.deepEqual([next.id, next.joinTokens.worker, next.backupKey], ['new', 'new-worker', 'the-old-key']);
-  });
-
-  it('give no user of the new swarm the rights of an old one with the same name', () => {
-    const planned = plan(oldWith({ access: access('admin', 'ci') }), [
-      cluster({ id: 'new', access: access('admin') }),
-      host('x'),
-    ]);
-    const [next] = planned.settings;
-    assert.deepEqual(
-      usersOf(next).map(({ name, passwordHash }) => `${name} ${passwordHash}`),
-      ['admin admin', 'ci admin,ci'],
-    );
-    assert.deepEqual(
-      grantsOf(next).map(({ grantee, right }) => `${grantee.name} ${right.role}`),
-      ['admin viewer', 'ci admin'],
-    );
-    assert.match(notes(planned), /user admin: this swarm has one with this name/);
-  });
-
-  it('replace an unused key for backups, and say so', () => {
-    assert.match(
-      notes(plan(oldWith({}), [cluster({ backupKey: 'the-new-key' }), host('x')])),
-      /key for backups replaces/,
-    );
-  });
-
-  it('are refused if the swarm is protected less than the old one', () => {
-    const old = oldWith({ spec: { ...cluster().spec, encrypt: true, autolockManagers: true } });
-    assert.throws(() => plan(old, ONE_NEW), /the old swarm had --encrypt --autolock/);
-    assert.equal(plan(old, ONE_NEW, { allowsUnprotected: true }).settings[0].spec.autolockManagers, false);
-  });
-});
-
-describe('a rehearsal', () => {
-  const nightly = (name: string) =>
-    app(name, [], { mode: { kind: 'replicated-job', replicas: 1 }, schedule: { cron: '@daily' } });
-  const repositorySpec = {
-    name: 'shop',
-    url: '',
-    branch: '',
-    path: '',
-    intervalMs: 1,
-    secret: '',
-    selfHeal: false,
-    prune: false,
-    suspended: false,
-  };
-  const repository: Repository = {
-    kind: 'repository',
-    id: 'git',
-    ...META,
-    spec: repositorySpec,
-    status: newStatus(NOW_MS),
-    syncRequests: 0,
-  };
-  const channel = {
-    id: 'beat',
-    name: 'beat',
-    kind: 'heartbeat',
-    address: '',
-    recipients: [],
-    sender: '',
-    createdAtMs: 0,
-  } as const;
-  const due = { nextAtMs: NOW_MS - DAY_MS, run: { id: 'run', startedAtMs: 0 } };
-  const backups = [{ spec: { ...SPEC, schedule: '@daily' }, environment: {}, ...due }];
-  const names = Array.from({ length: 9 }, (_, index) => `job${index}`);
-  const old = oldWith(
-    {
-      alerting: { channels: [channel], silences: [] },
-      recovery: { backups, formerClusterIds: [], isHintDismissed: false },
-    },
-    ...[...names.map(nightly), repository, { ...ownBackup('db', { schedule: '@daily' }), ...due }],
-    { ...nightly('off'), runs: { plannedBy: '@daily UTC', suspended: true, items: [] } },
-  );
-  const planned = plan(old, ONE_NEW);
-  const objects = after(ONE_NEW, planned);
-
-  it('does nothing that the old swarm may still do', () => {
-    assert.deepEqual(planned.shown.suspended, [
-      '9 schedules',
-      '1 git stack',
-      '1 alert channel',
-      'backups to /backups',
-      'backups to /own',
-    ]);
-    const { view, passes } = settle(decideBackups, objects);
-    assert.equal(passes, 0);
-    assert.ok([...view.services.values()].every(({ runs }) => runs?.suspended));
-    assert.deepEqual([view.repositories.get('git')?.spec.suspended, activeChannels(view)], [true, []]);
-    assert.throws(() => requireOwnStorage(view, '/own', 'any'), /this is a rehearsal/);
-    requireOwnStorage(view, '/elsewhere');
-    assert.deepEqual(
-      findProblems(view, NOW_MS).problems.map(({ kind }) => kind),
-      ['rehearsal'],
-    );
-  });
-
-  it('removes no backup of the old swarm through another address of its storage', () => {
-    const view = viewOf(
-      ...objects.filter(({ kind }) => kind !== 'node'),
-      host('x', ['db']),
-      bound('db', 'x'),
-    );
-    assert.deepEqual(ownClusterIds(view), ['new']);
-    const { removesExpired, warnings } = planBackup(view, ownBackup('db', { to: '/link' }), due.run);
-    assert.deepEqual(
-      [removesExpired, warnings],
-      [false, ['old backups are kept until skep swarm take-over']],
-    );
-  });
-
-  it('stays one in a backup, so that the next take-over resumes the same', () => {
-    assert.deepEqual(plan(objects, ONE_NEW).shown.suspended, planned.shown.suspended);
-  });
-
-  it('writes to no share of the old swarm, unless the user allows it', () => {
-    const mounting = (type: string, readOnly = false) =>
-      oldWith(
-        {},
-        app('db', [
-          {
-            kind: 'volume',
-            source: 'files',
-            target: '/files',
-            readOnly,
-            noCopy: false,
-            driver: { options: { type } },
-          },
-        ]),
-      );
-    assert.throws(() => plan(mounting('nfs'), ONE_NEW), /would write to volume files on other storage/);
-    for (const choice of [{ allowsShares: true }, { takesOver: true }])
-      assert.match(notes(plan(mounting('nfs'), ONE_NEW, choice)), /mount as before/);
-    for (const harmless of [mounting('nfs', true), mounting('tmpfs')])
-      assert.equal(restored(plan(harmless, ONE_NEW), 'service').length, 1);
-  });
-
-  it('orders no certificate', () => {
-    const spec = { ...cluster().spec, acme: { server: 'https://ca.example.com', email: '' } };
-    const times = { notBeforeMs: NOW_MS, notAfterMs: NOW_MS + 90 * DAY_MS };
-    const signed: SiteCertificate = {
-      kind: 'certificate',
-      id: 'c',
-      ...META,
-      ...times,
-      names: ['a.example.com'],
-      source: 'acme',
-      chainPem: 'certificate',
-      keyPem: '',
-    };
-    const stepOf = (isSuspended: boolean) =>
-      nextStep(signed, cluster({ spec }), { nowMs: NOW_MS, askAtMs: 0, hasWebServer: true, isSuspended })
-        .kind;
-    assert.deepEqual([stepOf(true), stepOf(false)], ['wait', 'order']);
-  });
-
-  it('ends with everything as it was, and with backups at their next time', () => {
-    const { view } = settle((state, { nowMs }) => ({ changes: takeOverStep(state, nowMs) }), objects);
-    const { rehearsal, backups, formerClusterIds } = recoveryOf(view);
-    assert.deepEqual([rehearsal, formerClusterIds, activeChannels(view).length], [undefined, ['old'], 1]);
-    assert.deepEqual(
-      [...view.services.values()].filter(({ runs }) => runs?.suspended).map(({ id }) => id),
-      ['off'],
-    );
-    assert.equal(view.repositories.get('git')?.spec.suspended, false);
-    for (const { nextAtMs = 0, run } of [...backups, ...view.backups.values()])
-      assert.ok(nextAtMs > NOW_MS && run === undefined);
   });
 });
