@@ -1,8 +1,8 @@
 import { nodeName } from '../../lib/cluster/nodes.ts';
-import { type Change, isTerminal, type Task, type Volume } from '../../lib/domain/objects.ts';
+import { type Change, isTerminal, isWanted, type Task, type Volume } from '../../lib/domain/objects.ts';
 import { isSwarmBackupRunning } from '../store/core/recovery.ts';
 import { jobUsingVolume, runOfBackup } from '../store/core/volume-holds.ts';
-import { servicesMounting, withFolder } from '../store/core/volume-places.ts';
+import { oneNodeVolumes, servicesMounting, withFolder } from '../store/core/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
 
 /** A move fails if the tasks have not moved to the new node after this time. */
@@ -91,6 +91,16 @@ export function nextMoveStep(view: StoreView, volumes: readonly Volume[], nowMs:
   }
   const staying = tasks.find(({ nodeId, status }) => nodeId === first.nodeId && !isTerminal(status.state));
   if (staying === undefined) return { kind: 'finish' };
+  // The service got this volume after the move had begun.
+  const anchor = oneNodeVolumes(view, staying.spec).find(
+    (one) => one.move === undefined && one.nodeId === first.nodeId,
+  );
+  if (anchor !== undefined && staying.slot !== 0 && isWanted(staying)) {
+    return {
+      kind: 'fail',
+      problem: `${staying.serviceName} also uses volume ${anchor.id}, which is not part of this move`,
+    };
+  }
   const untilMs = move.phaseAtMs + MAX_SWITCH_MS;
   if (nowMs < untilMs) return { kind: 'wait', untilMs };
   const waiting = tasks.findLast(({ createdAtMs }) => createdAtMs >= move.phaseAtMs);
