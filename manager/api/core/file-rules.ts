@@ -39,6 +39,7 @@ import {
   versionsOf,
 } from '../../store/core/file-users.ts';
 import { requireFormat } from '../../store/core/manager-formats.ts';
+import { recoveryOf } from '../../store/core/recovery.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { findFile, requireVersion } from './references.ts';
@@ -127,6 +128,14 @@ export function removeFileRule(view: StoreView, { kind, reference }: FileRequest
           : 'wait until their update has replaced the tasks that still use it',
       },
     );
+  }
+  const backup = recoveryOf(view).backups.find(
+    ({ spec }) => kind === 'secret' && spec.secret === file.spec.name,
+  );
+  if (backup !== undefined) {
+    throw failedPrecondition(`secret "${file.spec.name}" has the credentials for the backups of the swarm`, {
+      help: 'first give them others with skep swarm backup --secret NAME, or end them with skep swarm backup rm',
+    });
   }
   return { changes: removalOf(view, file), result: showFile(file) };
 }

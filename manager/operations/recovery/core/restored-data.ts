@@ -74,7 +74,7 @@ function servicesToRestore({ saved, restore: { choices } }: Restoring): readonly
   if (services.length > 0) return services;
   const stacks = [...new Set(all.flatMap((service) => stackOf(service) ?? []))].sort();
   throw notFound(`the backup has no stack ${choices.stack}`, {
-    help: stacks.length === 0 ? 'it has no stacks; omit --stack' : `its stacks are ${shortList(stacks)}`,
+    help: `${stacks.length === 0 ? 'it has none' : `it has ${shortList(stacks)}`}; for an earlier backup, name its ID from skep swarm backup ls`,
   });
 }
 

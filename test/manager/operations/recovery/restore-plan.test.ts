@@ -185,6 +185,14 @@ describe('the volumes of a restore', () => {
     );
   });
 
+  it('come back if their node was removed when the state was taken', () => {
+    const lost = [...OLD, host('b'), bound('db', 'removed'), app('db', ['db'])];
+    assert.deepEqual(
+      plan(lost, ONE_NEW).volumes.map(({ nodeId }) => nodeId),
+      ['x'],
+    );
+  });
+
   it('are recognized when it continues', () => {
     const first = plan(old, ONE_NEW);
     const volumeDetails = { identities: { db: first.volumes[0]?.identity ?? '' }, onStorage: [] };

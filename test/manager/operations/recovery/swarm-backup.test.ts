@@ -12,6 +12,7 @@ import {
 import type { StoreObject, SwarmBackup } from '../../../../lib/domain/objects.ts';
 import { DAY_MS, HOUR_MS } from '../../../../lib/text/units.ts';
 import { backUpVolumeRule, setBackupKeyRule, storageOf } from '../../../../manager/api/core/backup-rules.ts';
+import { removeFileRule } from '../../../../manager/api/core/file-rules.ts';
 import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
 import {
   decodeContents,
@@ -302,6 +303,26 @@ describe('a backup of the swarm', () => {
       ),
       [],
     );
+  });
+
+  it('keeps the secret with its credentials', () => {
+    const spec = { name: 'keys', labels: {} };
+    const secret = {
+      kind: 'secret',
+      id: 's',
+      version: 1,
+      createdAtMs: 0,
+      updatedAtMs: 0,
+      spec,
+      data: Buffer.from(''),
+    } as const;
+    const remove = (name: string) =>
+      removeFileRule(viewOf(backedUp({ spec: { ...SPEC, secret: name } }), secret), {
+        kind: 'secret',
+        reference: 'keys',
+      });
+    assert.throws(() => remove('keys'), /has the credentials for the backups of the swarm/);
+    assert.equal(remove('other').changes.length, 1);
   });
 
   it('takes a key for SSH with the line ends of Windows', () => {
