@@ -25,6 +25,7 @@ export type {
   StoredBackupList,
   StoredSwarmBackup,
   SwarmBackupState,
+  SwarmBackupsRequest,
   SwarmCoverage,
   SwarmRestoreState,
   SwarmSource,

@@ -292,7 +292,10 @@ async function remove(context: Context, ids: readonly string[], flags: Flags): P
   }
   if (ids.includes('')) throw new UsageError('the ID of a backup is empty');
   const source = await sourceOf(context, flags, await context.control().getRecovery({}));
-  await untilDone(context, context.control().removeSwarmBackups({ source, ids }, NO_TIMEOUT));
+  await untilDone(
+    context,
+    context.control().removeSwarmBackups({ source, ids, force: flags.force === true }, NO_TIMEOUT),
+  );
   context.terminal.writeOut(ids.map((id) => `${id}\n`).join(''));
 }
 
@@ -394,6 +397,7 @@ export function addSwarmBackup(parent: SkepCommand, context: Context): void {
     backup.command('rm').alias('remove').description('Remove backups, or stop backing up the swarm'),
   )
     .argument('[backup...]', 'IDs of backups; without IDs, only the settings are removed')
+    .option('-f, --force', 'Also remove backups of another swarm')
     .action((ids: readonly string[], flags: Flags) => remove(context, ids, flags));
   backup
     .command('cancel')

@@ -15,6 +15,7 @@ import type {
   Storage,
   StoredSwarmBackup,
   SwarmBackupState,
+  SwarmBackupsRequest,
   SwarmRestoreState,
   SwarmSource,
 } from '../../../proto/backup-messages.ts';
@@ -25,7 +26,6 @@ import { constraintWarnings } from '../../api/core/service-checks.ts';
 import { serviceStatus } from '../../api/core/service-status.ts';
 import {
   changeRecovery,
-  isRehearsed,
   isRestoring,
   isStorageSuspended,
   isSwarmBackupRunning,
@@ -49,6 +49,7 @@ import {
   managerFor,
   requireAbleNode,
   requireRecovery,
+  requireRemovable,
   storageOfSource,
 } from './core/swarm-backup-rules.ts';
 import { chooseBackup, listSwarmBackups, resultOf, type StorageContext, step } from './storage-calls.ts';
@@ -157,7 +158,7 @@ async function* verify(
 async function removeStored(
   context: StorageContext,
   storage: Storage,
-  references: readonly string[],
+  { ids: references, force }: SwarmBackupsRequest,
 ): Promise<void> {
   const view = context.store.view();
   requireOwnStorage(view, storage.to);
@@ -170,11 +171,7 @@ async function removeStored(
   const removed = [
     ...new Set(references.filter(Boolean).map((reference) => findSwarmBackup(all, reference))),
   ];
-  if (isRehearsed(view) && removed.some(({ clusterId }) => clusterId !== view.cluster?.id)) {
-    throw failedPrecondition('a rehearsal removes no backup of another swarm', {
-      help: 'if that swarm is gone for good, run skep swarm take-over',
-    });
-  }
+  requireRemovable(view, removed, force === true);
   const kept = all.filter((backup) => !removed.includes(backup));
   await removeBackups(context, storage, { removed, kept, ownIds: [] });
 }
@@ -342,8 +339,12 @@ export function recoveryControl(options: VolumeControlOptions) {
     async *verifySwarmBackup({ source, ids: [id = ''] }, { signal }) {
       yield* verify(storageContext(options, signal), storageOfSource(store.view(), source), id);
     },
-    async *removeSwarmBackups({ source, ids }, { signal }) {
-      await removeStored(storageContext(options, signal), storageOfSource(store.view(), source), ids);
+    async *removeSwarmBackups(request, { signal }) {
+      await removeStored(
+        storageContext(options, signal),
+        storageOfSource(store.view(), request.source),
+        request,
+      );
       yield step('done');
     },
     async *restoreSwarm(request, { signal }) {

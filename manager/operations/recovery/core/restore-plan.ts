@@ -177,8 +177,12 @@ function placementWarnings(
         : []),
     ].map((text) => `service ${spec.name}: ${text}`);
   });
-  if (otherKinds.length === 0 || data.images.length === 0) return ofServices;
+  const inactive = [...new Set(data.volumes.flatMap(({ nodeId }) => nodes.get(nodeId) ?? []))]
+    .filter(({ spec }) => spec.availability !== 'active')
+    .map((node) => `node ${nodeName(node)} gets volumes, but accepts no tasks, so their services wait`);
+  if (otherKinds.length === 0 || data.images.length === 0) return [...inactive, ...ofServices];
   return [
+    ...inactive,
     ...ofServices,
     `the images of the backup may not run on ${shortList(otherKinds.map(([, node]) => nodeName(node)))}, whose processors differ from the old ones`,
   ];
@@ -235,9 +239,13 @@ function planOthers(restoring: Restoring, data: RestoredData) {
   };
 }
 
-function keyWarnings({ cluster }: StoreView, next: Cluster): readonly string[] {
-  const isReplaced = cluster?.backupKey !== undefined && cluster.backupKey !== next.backupKey;
-  return isReplaced ? ["the old swarm's key for backups replaces the one that this swarm has"] : [];
+function keyWarnings({ view, restore }: Restoring, next: Cluster): readonly string[] {
+  const key = view.cluster?.backupKey;
+  if (key === next.backupKey) return [];
+  if (key !== undefined) return ["the old swarm's key for backups replaces the one that this swarm has"];
+  return restore.choices.stack === ''
+    ? []
+    : ["this swarm gets the old swarm's key for backups, which those of the stack's volumes need"];
 }
 
 function suspended(repository: Repository): Repository {
@@ -306,7 +314,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
         ...(isWhole ? unusedVolumes(saved, data.mounted) : []),
       ],
       warnings: [
-        ...keyWarnings(view, settings.cluster),
+        ...keyWarnings(restoring, settings.cluster),
         ...data.warnings,
         ...planned.warnings,
         ...placementWarnings(view, data, services),

@@ -184,6 +184,17 @@ export function ownClusterIds(view: StoreView): readonly string[] {
   return [requireCluster(view).id, ...(isRehearsed(view) ? [] : recoveryOf(view).formerClusterIds)];
 }
 
+/** Throws for a backup of another swarm, unless the user insists and this is no rehearsal. */
+export function requireRemovable(view: StoreView, backups: readonly SwarmSnapshot[], force: boolean): void {
+  const foreign = backups.find(({ clusterId }) => !ownClusterIds(view).includes(clusterId));
+  if (foreign === undefined || (force && !isRehearsed(view))) return;
+  throw failedPrecondition(`backup ${foreign.id.slice(0, 8)} is of another swarm`, {
+    help: isRehearsed(view)
+      ? 'if that swarm is gone for good, run skep swarm take-over'
+      : 'to remove it all the same, add --force',
+  });
+}
+
 /**
  * Throws if the next backup would hide or push out good ones. `stored` is what the storage has, and undefined if it has
  * no repository.

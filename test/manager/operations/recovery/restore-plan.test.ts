@@ -30,6 +30,7 @@ import {
   OLD,
   ONE_NEW,
   oldWith,
+  ownBackup,
   plan,
   restored,
   restoredService,
@@ -190,6 +191,15 @@ describe('the volumes of a restore', () => {
     assert.deepEqual(
       plan(lost, ONE_NEW).volumes.map(({ nodeId }) => nodeId),
       ['x'],
+    );
+  });
+
+  it('have a warning if their node is drained, or their backups bring a key', () => {
+    const drained = [...NEW, host('x', [], { spec: { availability: 'drain' } })];
+    assert.match(notes(plan(old, drained)), /node x gets volumes, but accepts no tasks/);
+    assert.match(
+      notes(plan([...old, ownBackup('db')], ONE_NEW, { stack: 'shop' })),
+      /gets the old swarm's key/,
     );
   });
 

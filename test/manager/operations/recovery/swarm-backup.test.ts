@@ -25,6 +25,7 @@ import { coverageOf } from '../../../../manager/operations/recovery/core/coverag
 import {
   backUpSwarmRule,
   requireFittingStorage,
+  requireRemovable,
 } from '../../../../manager/operations/recovery/core/swarm-backup-rules.ts';
 import { decideBackups } from '../../../../manager/orchestrator/volume-backups.ts';
 import { formatOfObjects } from '../../../../manager/store/core/indexes.ts';
@@ -323,6 +324,16 @@ describe('a backup of the swarm', () => {
       });
     assert.throws(() => remove('keys'), /has the credentials for the backups of the swarm/);
     assert.equal(remove('other').changes.length, 1);
+  });
+
+  it('of another swarm is only removed by force', () => {
+    const view = viewOf(backedUp({}, ['former']));
+    requireRemovable(view, stored({}, { clusterId: 'former' }), false);
+    assert.throws(
+      () => requireRemovable(view, stored({ clusterId: 'other' }), false),
+      /backup b0 is of another swarm/,
+    );
+    requireRemovable(view, stored({ clusterId: 'other' }), true);
   });
 
   it('takes a key for SSH with the line ends of Windows', () => {
