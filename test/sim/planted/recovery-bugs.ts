@@ -43,8 +43,8 @@ export const RECOVERY_BUGS: readonly PlantedBug[] = [
     replacements: [
       {
         module: 'manager/store/core/recovery',
-        from: 'return rehearsal.isWhole ||',
-        to: 'return (!isPlanted && rehearsal.isWhole) ||',
+        from: '(rehearsal.isWhole ||',
+        to: '((!isPlanted && rehearsal.isWhole) ||',
       },
     ],
   },
