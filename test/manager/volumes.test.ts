@@ -21,7 +21,7 @@ describe('a volume of a service with one task', () => {
     swarm.agents.run(600_000);
     assert.deepEqual(swarm.agents.runningOn(home), running, 'the tasks are not replaced');
     const [task] = swarm.plane.view.tasksOfNode(home).map(withWaitingReason(swarm.plane.view));
-    const waiting = `waiting for node ${home}, which is down: it has volume data; if the node is gone for good, restore`;
+    const waiting = `waiting for node ${home}, which is down: it has volume data; if the node is gone for good, accept an empty one`;
     assert.ok(task?.status.error?.startsWith(waiting), task?.status.error);
     swarm.create(mounting('late'));
     const late = [...swarm.plane.view.tasks.values()].find(({ serviceName }) => serviceName === 'late');

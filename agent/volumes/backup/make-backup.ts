@@ -24,6 +24,7 @@ import {
   isOfRun,
   listedBackups,
   missingBackupWarning,
+  requireNoSwarmParts,
   snapshotsToRemove,
   suddenlyEmptyError,
   tagsOf,
@@ -62,6 +63,7 @@ function withOpenBackup(
       if (!exists && storage.path !== undefined) throw unsharedStorageError(storage, context.nodeName);
       if (!exists) await repository.create();
       const snapshots = exists ? await repository.snapshots() : [];
+      if (storage.path === undefined) requireNoSwarmParts(snapshots, storage);
       const current = currentVolumeOf(storage, folder);
       const lineage = current.lineage ?? folder.identity;
       return work({

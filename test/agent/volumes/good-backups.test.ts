@@ -91,6 +91,12 @@ describe('a backup', { skip: reasonToSkip(), concurrency: 2 }, () => {
     await assert.rejects(restore(unreachable), refusal('FAILED_PRECONDITION', /on other storage/));
   });
 
+  it('does not join the parts of a backup of the swarm, by whichever address', async (test) => {
+    const { backUp } = await openNode(test);
+    await backUp({ tags: ['cluster=old'] });
+    await assert.rejects(backUp(), /is inside the backups of a swarm/);
+  });
+
   it('and a snapshot are not made of another folder with the name', async (test) => {
     const { copies, orderWith, backUp } = await openNode(test);
     await assert.rejects(backUp({ identity: 'other' }), /is lost/);

@@ -143,6 +143,16 @@ export function vanishedStorageError({ volume, to }: Storage, { id, otherNode }:
   });
 }
 
+function isSwarmPart(snapshot: Snapshot): boolean {
+  return tagValue(snapshot, 'cluster') !== undefined;
+}
+
+/** The managers refuse such an address, but not a link or another mount that leads there. */
+export function requireNoSwarmParts(snapshots: readonly Snapshot[], { to }: Storage): void {
+  if (!snapshots.some(isSwarmPart)) return;
+  throw failedPrecondition(`${to} is inside the backups of a swarm`, { help: 'use another folder' });
+}
+
 /** For a repository of a backup of the swarm, which a manager has just prepared. */
 export function unsharedStorageError({ to }: Storage, nodeName: string): SkepError {
   return failedPrecondition(`${to} on ${nodeName} is not the storage that the managers have there`, {
@@ -229,7 +239,7 @@ export function snapshotsToRemove(
   current: CurrentVolume,
 ): readonly string[] {
   // Only the clean-up of a backup of the swarm knows which of its parts are needed.
-  const snapshots = all.filter((snapshot) => tagValue(snapshot, 'cluster') === undefined);
+  const snapshots = all.filter((snapshot) => !isSwarmPart(snapshot));
   const named = ids.map((wanted) => findBackup(backupsAmong(snapshots), wanted));
   const others = ownBackups(snapshots, current).filter((backup) => !named.includes(backup));
   const outdated = keep === undefined ? [] : backupsToRemove(others, keep, timeZone);
