@@ -5,6 +5,9 @@ import { failedPrecondition, invalidArgument, notFound, SkepError } from '../err
 /** The tag of Skep's backups of volumes. Other snapshots in the same storage are ignored. */
 export const BACKUP_TAG = 'skep';
 
+/** The tag of the backups of volumes that a rehearsal has made. */
+export const REHEARSAL_TAG = 'rehearsal';
+
 export interface Snapshot {
   readonly id: string;
   readonly createdAtMs: number;

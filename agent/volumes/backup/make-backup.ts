@@ -24,7 +24,7 @@ import {
   isOfRun,
   listedBackups,
   missingBackupWarning,
-  requireNoSwarmParts,
+  requireOwnRepository,
   snapshotsToRemove,
   suddenlyEmptyError,
   tagsOf,
@@ -63,7 +63,7 @@ function withOpenBackup(
       if (!exists && storage.path !== undefined) throw unsharedStorageError(storage, context.nodeName);
       if (!exists) await repository.create();
       const snapshots = exists ? await repository.snapshots() : [];
-      if (storage.path === undefined) requireNoSwarmParts(snapshots, storage);
+      if (storage.path === undefined) requireOwnRepository(snapshots, storage, order.tags);
       const current = currentVolumeOf(storage, folder);
       const lineage = current.lineage ?? folder.identity;
       return work({

@@ -366,7 +366,7 @@ export function addSwarmBackup(parent: SkepCommand, context: Context): void {
   addListOption(
     backup,
     '--pause <volume>',
-    'Pause the containers of a volume during its copy (default, unless its own backups differ)',
+    'Pause the containers of a volume during its copy (default, unless its own backups have --before or --stop)',
   );
   addListOption(backup, '--stop <volume>', 'Stop the services of a volume during its copy');
   addListOption(backup, '--include <volume>', 'Give a volume the default again');

@@ -2,6 +2,7 @@ import { requireBeforeTimeout } from '../../../lib/backups/before-command.ts';
 import { parseCredentials } from '../../../lib/backups/credentials.ts';
 import { formatDestination, parseDestination } from '../../../lib/backups/destination.ts';
 import {
+  REHEARSAL_TAG,
   requireOutsideSwarmBackups,
   splitVolumesAddress,
   volumePath,
@@ -431,6 +432,7 @@ export function planBackup(view: StoreView, backup: Backup, run: BackupRun): Bac
       ? {}
       : { expected: { id: good.backupId, ...(good.nodeId === node.id ? {} : { otherNode }) } }),
     ...(run.allowsEmpty === true ? { allowsEmpty: true } : {}),
+    ...(isRehearsed(view, volume) ? { tags: [REHEARSAL_TAG] } : {}),
   };
   const isCapable = formatOfNode(node) >= FOURTH_FORMAT || (storage.lineage ?? good?.lineage) === undefined;
   // Another address may lead to a storage of the old swarm too.

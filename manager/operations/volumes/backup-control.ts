@@ -17,7 +17,7 @@ import {
 } from '../../api/core/backup-rules.ts';
 import { endBackupRun } from '../../orchestrator/volume-backups.ts';
 import { formatOfNode } from '../../store/core/manager-formats.ts';
-import { isStorageSuspended, requireOwnStorage } from '../../store/core/recovery.ts';
+import { isRehearsed, isStorageSuspended } from '../../store/core/recovery.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { callNode } from '../call-node.ts';
 import { failedOutcome } from './backups.ts';
@@ -90,7 +90,11 @@ export function backupControl(options: VolumeControlOptions) {
     async *removeStoredBackups({ backup, ids }, { signal }) {
       if (!backup?.volume) throw invalidArgument('the request does not say whose backups to remove');
       const { storage, node } = accessOf(store.view(), backup);
-      requireOwnStorage(store.view(), storage.to, backup.volume);
+      if (isRehearsed(store.view(), backup.volume)) {
+        throw failedPrecondition(`a rehearsal removes no backups of volume ${backup.volume}`, {
+          help: 'if the old swarm is gone for good, run skep swarm take-over',
+        });
+      }
       if (storage.path !== undefined) {
         throw failedPrecondition(
           `these backups of volume ${backup.volume} are parts of backups of the swarm`,

@@ -97,6 +97,12 @@ describe('a backup', { skip: reasonToSkip(), concurrency: 2 }, () => {
     await assert.rejects(backUp(), /is inside the backups of a swarm/);
   });
 
+  it('of a rehearsal only joins those of a rehearsal', async (test) => {
+    const { backUp } = await openNode(test);
+    for (const tags of [['rehearsal'], ['rehearsal'], []]) await backUp({ tags });
+    await assert.rejects(backUp({ tags: ['rehearsal'] }), /may be the old swarm's/);
+  });
+
   it('and a snapshot are not made of another folder with the name', async (test) => {
     const { copies, orderWith, backUp } = await openNode(test);
     await assert.rejects(backUp({ identity: 'other' }), /is lost/);

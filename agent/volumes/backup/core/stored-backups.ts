@@ -1,5 +1,5 @@
 import { backupsToRemove, beganIn } from '../../../../lib/backups/retention.ts';
-import { BACKUP_TAG, type Snapshot, tagValue } from '../../../../lib/backups/snapshots.ts';
+import { BACKUP_TAG, REHEARSAL_TAG, type Snapshot, tagValue } from '../../../../lib/backups/snapshots.ts';
 import type { BackupRetention } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError } from '../../../../lib/errors.ts';
 import { counted } from '../../../../lib/text/units.ts';
@@ -147,10 +147,22 @@ function isSwarmPart(snapshot: Snapshot): boolean {
   return tagValue(snapshot, 'cluster') !== undefined;
 }
 
-/** The managers refuse such an address, but not a link or another mount that leads there. */
-export function requireNoSwarmParts(snapshots: readonly Snapshot[], { to }: Storage): void {
-  if (!snapshots.some(isSwarmPart)) return;
-  throw failedPrecondition(`${to} is inside the backups of a swarm`, { help: 'use another folder' });
+/**
+ * Throws if the backup of a single volume would join the parts of a backup of the swarm, or one of a rehearsal those of
+ * the old swarm. The managers refuse their addresses, but not a link or another mount that leads there.
+ */
+export function requireOwnRepository(
+  snapshots: readonly Snapshot[],
+  { to }: Storage,
+  tags: readonly string[] = [],
+): void {
+  if (snapshots.some(isSwarmPart)) {
+    throw failedPrecondition(`${to} is inside the backups of a swarm`, { help: 'use another folder' });
+  }
+  if (!tags.includes(REHEARSAL_TAG) || snapshots.every((one) => one.tags.includes(REHEARSAL_TAG))) return;
+  throw failedPrecondition(`this is a rehearsal, and ${to} has backups that may be the old swarm's`, {
+    help: 'if the old swarm is gone for good, run skep swarm take-over; or use another storage',
+  });
 }
 
 /** For a repository of a backup of the swarm, which a manager has just prepared. */

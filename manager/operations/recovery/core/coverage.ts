@@ -111,13 +111,13 @@ export function isElsewhere({ name, hasOptions, holders }: MountedVolume): boole
   return holders.length === 0 ? hasOptions : holders.every((node) => isOnStorage(node, name));
 }
 
-/** Returns the settings of the volume's own backups that do most for a consistent copy. */
+/** Returns the settings of the volume's own backups that do most for a consistent copy, if any do something. */
 export function ownSettingsOf(
   { backups }: Pick<ObjectTables, 'backups'>,
   name: string,
 ): BackupSpec | undefined {
   const all = [...backups.values()].map(({ spec }) => spec).filter(({ volume }) => volume === name);
-  return all.find(({ during }) => during !== 'run') ?? all.find(({ before }) => before !== '') ?? all[0];
+  return all.find(({ during }) => during !== 'run') ?? all.find(({ before }) => before !== '');
 }
 
 function partsOf(tables: ObjectTables, spec: SwarmBackupSpec, volume: MountedVolume): readonly VolumePart[] {

@@ -157,7 +157,8 @@ describe('a rehearsal', () => {
       bound('db', 'x'),
     );
     assert.deepEqual(ownClusterIds(view), ['new']);
-    const { removesExpired, warnings } = planBackup(view, ownBackup('db', { to: '/link' }), due.run);
+    const { removesExpired, warnings, order } = planBackup(view, ownBackup('db', { to: '/link' }), due.run);
+    assert.deepEqual(order.tags, ['rehearsal']);
     assert.deepEqual(
       [removesExpired, warnings],
       [false, ['old backups are kept until skep swarm take-over']],

@@ -87,7 +87,7 @@ describe('a backup of the swarm', () => {
         host('h1', ['db', 'dump', 'cache', 'slot-1', 'slot-1_moved_2026']),
         host('h2', ['cache', 'slot-2', 'db']),
       ],
-      ...[bound('db', 'h1'), bound('dump', 'h1'), ownBackup('dump', { before: 'pg_dump' })],
+      ...[bound('db', 'h1'), bound('dump', 'h1'), ownBackup('dump', { before: 'pg_dump' }), ownBackup('db')],
       ...[
         app('a', ['db', 'dump']),
         app('b', ['cache', 'slot-{{.Task.Slot}}'], { mode: { kind: 'replicated', replicas: 2 } }),
