@@ -14,9 +14,11 @@ import { ask, bringUp, eventually, skip, type TestCluster } from './test-cluster
 const RECEIVER = `
 const { text } = require('node:stream/consumers');
 const { SMTPServer } = require(process.argv[1] + '/node_modules/smtp-server');
+// The leader may be killed in the middle of a message.
+process.on('unhandledRejection', () => {});
 const print = (path, body) => console.log(JSON.stringify({ path, body }));
 const onData = async (stream, _, done) => done(print('mail', await text(stream)));
-new SMTPServer({ disabledCommands: ['AUTH', 'STARTTLS'], disableReverseLookup: true, onData }).listen(2525).on('error', () => {});
+new SMTPServer({ disabledCommands: ['AUTH', 'STARTTLS'], disableReverseLookup: true, onData }).on('error', () => {}).listen(2525);
 require('node:http').createServer(async (request, response) => {
   print(request.url, await text(request));
   if (request.url !== '/mute') response.writeHead(Number(request.url.slice(1)) || 200).end();
