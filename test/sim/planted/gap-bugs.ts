@@ -26,7 +26,7 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops a task that can only run on its node',
-    firstSeed: 5,
+    firstSeed: 70,
     replacements: [
       {
         module: 'manager/orchestrator/absent-nodes',
@@ -37,7 +37,7 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'keeps a stand-in after the return of the node',
-    firstSeed: 8,
+    firstSeed: 16,
     replacements: [
       {
         module: 'manager/orchestrator/stand-ins',

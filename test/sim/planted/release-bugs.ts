@@ -34,7 +34,7 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'rolls back to a version that failed',
-    firstSeed: 5,
+    firstSeed: 15,
     releaseRule: 1,
     replacements: [
       {
