@@ -1,4 +1,6 @@
-import { SkepError } from '../../lib/errors.ts';
+import { hasCode, SkepError } from '../../lib/errors.ts';
+import { pause } from '../../platform/system-clock.ts';
+import type { NodeProgress } from '../../proto/backup-messages.ts';
 import type { Caller, TunnelFrame } from '../../proto/messages.ts';
 import type { ServerStreamMethod, UnaryMethod } from '../../proto/method.ts';
 import { BLANK_FRAME, END_FRAME, messagesOf, piecesOf } from '../../proto/tunnel-frames.ts';
@@ -7,6 +9,8 @@ import type { RunnerOptions } from './runner.ts';
 
 /** The caller of what the leader asks of nodes, also for a user, whose permission the gate has checked before. */
 const THE_LEADER: Caller = { kind: 'system', name: 'the leader', nodeId: '' };
+
+const RETRY_PAUSES_MS = [2_000, 4_000, 6_000];
 
 export type Tunnels = Pick<TunnelBroker, 'open'>;
 
@@ -52,4 +56,33 @@ export async function askNode<Request, Response>(
 ): Promise<Response> {
   for await (const answer of callNode(node, method, request)) return answer;
   throw new SkepError('INTERNAL', 'the node did not answer');
+}
+
+/** Returns the last message of a long call to a node. */
+export async function resultOf(
+  messages: AsyncIterable<NodeProgress>,
+  onProgress?: (progress: NodeProgress) => void,
+): Promise<NodeProgress> {
+  for await (const message of messages) {
+    if (message.done) return message;
+    onProgress?.(message);
+  }
+  throw new SkepError('UNAVAILABLE', 'the node ended the copy before it was complete');
+}
+
+/** Repeats `work` after each of the pauses, as long as the connection to its node is lost. */
+export async function withRetries<Result>(
+  { clock, signal }: Pick<RunnerOptions, 'clock'> & Pick<CalledNode, 'signal'>,
+  work: () => Promise<Result>,
+  pausesMs: readonly number[] = RETRY_PAUSES_MS,
+): Promise<Result> {
+  for (const pauseMs of pausesMs) {
+    try {
+      return await work();
+    } catch (thrown) {
+      if (!hasCode(thrown, 'UNAVAILABLE') || signal.aborted) throw thrown;
+      await pause(clock, pauseMs, signal);
+    }
+  }
+  return work();
 }

@@ -120,4 +120,26 @@ describe('the page about recovery', { skip }, () => {
     assert.ok((await countOn(cluster, 'h1')) >= savedCount);
     assert.doesNotMatch((await skep(cluster, 'h1', 'alert', 'ls')).stdout, /rehearsal/);
   });
+
+  it('takes no backup for good in which the own volume of a node has lost its files', async () => {
+    const backUp = (...flags: string[]) => skep(cluster, 'h1', 'swarm', 'backup', ...flags);
+    const create = (command: string) =>
+      manage(
+        ...['service', 'create', '--quiet', '--name', 'slots', '--stop-grace-period', '0s'],
+        ...['--mount', 'source=slot-{{.Task.Slot}},target=/data', 'hello-web:1', 'sh', '-c', command],
+      );
+    await manage('service', 'rm', 'db');
+    await create('echo row > /data/rows; sleep 1000');
+    await manage('swarm', 'backup');
+    await run('h1', 'rm /var/lib/skep/volumes/slot-1/data/rows');
+    assert.match((await backUp()).stderr, /is incomplete: .* slot-1 has no files, but its last backup/);
+    await manage('service', 'rm', 'slots');
+    await eventually(
+      'the volume is removed',
+      async () => (await skep(cluster, 'h1', 'volume', 'rm', 'slot-1')).stderr,
+    );
+    await create('sleep 1000');
+    assert.match((await backUp()).stderr, /is incomplete: .* slot-1: it has no data, but had some on h1/);
+    await manage('swarm', 'backup', '--allow-empty');
+  });
 });

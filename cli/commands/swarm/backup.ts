@@ -2,7 +2,6 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { formatDestination, parseDestination } from '../../../lib/backups/destination.ts';
-import { formatRetention } from '../../../lib/backups/retention.ts';
 import {
   noSwarmBackupError,
   STATE_PATH,
@@ -24,19 +23,21 @@ import type {
 } from '../../../proto/backup-messages.ts';
 import { type Context, NO_TIMEOUT } from '../../context.ts';
 import { type Flags, listFlag, textFlag } from '../../flag-values.ts';
-import { agoColumn, type Column, formatList } from '../../format/list.ts';
+import { type Column, formatList } from '../../format/list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { awaitDone, type OperationState } from '../await-done.ts';
 import { addListOption, addListOptions, type ListOptions } from '../options.ts';
 import {
   addCredentialOptions,
   addScheduleOptions,
+  firstStoredColumns,
   printNewKey,
   printNextTime,
   readCredentials,
+  SCHEDULE_COLUMNS,
   scheduleSettings,
 } from '../volume/backup.ts';
-import { copiedLine } from '../volume/volume-progress.ts';
+import { copiedLine, untilDone } from '../volume/volume-progress.ts';
 import { readKeyInput } from './unlock.ts';
 
 /** The setting that each flag gives a volume; empty for the default. */
@@ -46,6 +47,7 @@ const DURING_TEXTS = {
   pause: 'with a short pause',
   stop: 'with a stop of its services',
 };
+const AFTER_INTERRUPTION = 'repeat the command';
 const NO_SOURCE: SwarmSource = { from: '', key: '', environment: {}, secret: '' };
 
 function volumeSettings(flags: Flags, previous: SwarmBackupSpec['volumes']): SwarmBackupSpec['volumes'] {
@@ -214,13 +216,7 @@ async function listWithoutSwarm({
 
 function storedColumns(nowMs: number): readonly Column<StoredSwarmBackup>[] {
   return [
-    { title: 'BACKUP', field: 'ID', cell: ({ id }) => id.slice(0, 8), value: ({ id }) => id },
-    agoColumn('CREATED', 'CreatedSince', nowMs, ({ createdAtMs }) => createdAtMs),
-    {
-      title: 'CREATED AT',
-      field: 'CreatedAt',
-      cell: ({ createdAtMs }) => new Date(createdAtMs).toISOString(),
-    },
+    ...firstStoredColumns(nowMs),
     {
       title: 'SWARM',
       field: 'Swarm',
@@ -252,19 +248,6 @@ async function list(context: Context, flags: ListOptions & Flags): Promise<void>
   for await (const { backups } of context.control().listSwarmBackups(source, NO_TIMEOUT)) print(backups);
 }
 
-async function untilDone(
-  { terminal }: Context,
-  steps: AsyncIterable<RecoveryProgress>,
-): Promise<RecoveryProgress> {
-  for await (const step of steps) {
-    if (step.doing === 'done') return step;
-    terminal.writeError(`${step.doing}\n`);
-  }
-  throw new SkepError('UNAVAILABLE', 'interrupted: the leader did not report a result', {
-    help: 'repeat the command',
-  });
-}
-
 export function contentText({ serviceCount, volumeCount, imageCount }: StoredSwarmBackup): string {
   return `${counted(serviceCount, 'service')}, ${counted(volumeCount, 'volume')} and ${counted(imageCount, 'image')}`;
 }
@@ -272,7 +255,11 @@ export function contentText({ serviceCount, volumeCount, imageCount }: StoredSwa
 async function verify(context: Context, id: string | undefined, flags: Flags): Promise<void> {
   const source = await sourceOf(context, flags, await context.control().getRecovery({}));
   const request = { source, ids: id === undefined ? [] : [id] };
-  const { backup } = await untilDone(context, context.control().verifySwarmBackup(request, NO_TIMEOUT));
+  const { backup } = await untilDone(
+    context,
+    context.control().verifySwarmBackup(request, NO_TIMEOUT),
+    AFTER_INTERRUPTION,
+  );
   if (backup === undefined) return;
   const ago = formatAgo(backup.createdAtMs, context.terminal.nowMs());
   context.terminal.writeOut(
@@ -295,6 +282,7 @@ async function remove(context: Context, ids: readonly string[], flags: Flags): P
   await untilDone(
     context,
     context.control().removeSwarmBackups({ source, ids, force: flags.force === true }, NO_TIMEOUT),
+    AFTER_INTERRUPTION,
   );
   context.terminal.writeOut(ids.map((id) => `${id}\n`).join(''));
 }
@@ -315,13 +303,7 @@ function statusColumns(nowMs: number): readonly Column<SwarmBackupState>[] {
   const flagOf = (setting: string) =>
     Object.entries(VOLUME_FLAGS).find(([, value]) => value === setting)?.[0];
   return [
-    { title: 'STORAGE', field: 'Storage', cell: ({ spec }) => spec.to },
-    {
-      title: 'SCHEDULE',
-      field: 'Schedule',
-      cell: ({ spec }) => (spec.schedule === '' ? '' : `${spec.schedule} ${spec.timeZone}`),
-    },
-    { title: 'KEEP', field: 'Keep', cell: ({ spec }) => formatRetention(spec.keep) || 'all' },
+    ...SCHEDULE_COLUMNS,
     {
       title: 'VOLUMES',
       field: 'Volumes',

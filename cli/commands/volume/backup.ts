@@ -344,16 +344,20 @@ function statusOf(state: BackupState, nowMs: number): string {
   return `failed ${ago} (${goodOne ?? 'none succeeded'}): ${last.problem}`;
 }
 
+export const SCHEDULE_COLUMNS: readonly Column<BackupState | SwarmBackupState>[] = [
+  { title: 'STORAGE', field: 'Storage', cell: ({ spec }) => spec.to },
+  {
+    title: 'SCHEDULE',
+    field: 'Schedule',
+    cell: ({ spec }) => (spec.schedule === '' ? '' : `${spec.schedule} ${spec.timeZone}`),
+  },
+  { title: 'KEEP', field: 'Keep', cell: ({ spec }) => formatRetention(spec.keep) || 'all' },
+];
+
 function columns(nowMs: number): readonly Column<BackupState>[] {
   return [
     { title: 'VOLUME', field: 'Volume', cell: ({ spec }) => spec.volume },
-    { title: 'STORAGE', field: 'Storage', cell: ({ spec }) => spec.to },
-    {
-      title: 'SCHEDULE',
-      field: 'Schedule',
-      cell: ({ spec }) => (spec.schedule === '' ? '' : `${spec.schedule} ${spec.timeZone}`),
-    },
-    { title: 'KEEP', field: 'Keep', cell: ({ spec }) => formatRetention(spec.keep) || 'all' },
+    ...SCHEDULE_COLUMNS,
     { title: 'LAST BACKUP', field: 'Last', cell: (backup) => statusOf(backup, nowMs) },
   ];
 }
@@ -372,7 +376,9 @@ const VOLUME_COLUMNS: readonly Column<string>[] = [
   { title: 'VOLUME', field: 'Volume', cell: (name) => name },
 ];
 
-function storedColumns(nowMs: number): readonly Column<StoredBackup>[] {
+export function firstStoredColumns(
+  nowMs: number,
+): readonly Column<Pick<StoredBackup, 'id' | 'createdAtMs'>>[] {
   return [
     { title: 'BACKUP', field: 'ID', cell: ({ id }) => id.slice(0, 8), value: ({ id }) => id },
     agoColumn('CREATED', 'CreatedSince', nowMs, ({ createdAtMs }) => createdAtMs),
@@ -381,6 +387,12 @@ function storedColumns(nowMs: number): readonly Column<StoredBackup>[] {
       field: 'CreatedAt',
       cell: ({ createdAtMs }) => new Date(createdAtMs).toISOString(),
     },
+  ];
+}
+
+function storedColumns(nowMs: number): readonly Column<StoredBackup>[] {
+  return [
+    ...firstStoredColumns(nowMs),
     { title: 'NODE', field: 'Node', cell: ({ nodeName }) => nodeName },
     { title: 'NOTE', field: 'Note', cell: noteOf },
   ];

@@ -29,10 +29,9 @@ const AFTER_INTERRUPTION =
   'the volume has either its old or its new content, and stopped services start again; repeat the command';
 
 /** Prints the progress on standard error when it changes, and returns the result. Throws if there is none. */
-export async function untilDone(
-  { terminal }: Context,
-  steps: AsyncIterable<VolumeProgress>,
-): Promise<VolumeProgress> {
+export async function untilDone<
+  Step extends Pick<VolumeProgress, 'doing' | 'copiedBytes' | 'totalBytes' | 'warning'>,
+>({ terminal }: Context, steps: AsyncIterable<Step>, help = AFTER_INTERRUPTION): Promise<Step> {
   let shown = '';
   try {
     for await (const step of steps) {
@@ -45,12 +44,12 @@ export async function untilDone(
   } catch (thrown) {
     if (shown === '' || !(hasCode(thrown, 'UNAVAILABLE') || hasCode(thrown, 'NOT_LEADER'))) throw thrown;
     throw new SkepError(thrown.code, `interrupted: ${thrown.message}`, {
-      help: AFTER_INTERRUPTION,
+      help,
       cause: thrown,
     });
   }
   throw new SkepError('UNAVAILABLE', 'interrupted: the leader did not report a result', {
-    help: AFTER_INTERRUPTION,
+    help,
   });
 }
 

@@ -35,7 +35,7 @@ import {
 } from '../../store/core/recovery.ts';
 import { oneNodeVolumes, whyLost } from '../../store/core/volume-places.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
-import { callNode } from '../call-node.ts';
+import { callNode, resultOf } from '../call-node.ts';
 import { failedOutcome } from '../volumes/backups.ts';
 import type { VolumeControlOptions } from '../volumes/volume-operations.ts';
 import { coverageOf, nameOfImage, servicesOfUsers } from './core/coverage.ts';
@@ -52,7 +52,7 @@ import {
   requireRemovable,
   storageOfSource,
 } from './core/swarm-backup-rules.ts';
-import { chooseBackup, listSwarmBackups, resultOf, type StorageContext, step } from './storage-calls.ts';
+import { chooseBackup, listSwarmBackups, type StorageContext, step } from './storage-calls.ts';
 import { removeBackups } from './swarm-backups.ts';
 import { imageOrder, partProblem, takeOver, volumeOrder } from './swarm-restore.ts';
 

@@ -9,22 +9,19 @@ import {
   wrongKeyError,
 } from '../../../lib/backups/snapshots.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
-import { hasCode, SkepError, toCancellation, tryOr } from '../../../lib/errors.ts';
+import { hasCode, toCancellation, tryOr } from '../../../lib/errors.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import { MINUTE_MS } from '../../../lib/text/units.ts';
-import { pause } from '../../../platform/system-clock.ts';
 import { until } from '../../../platform/until.ts';
-import type { NodeProgress, RecoveryProgress, Storage } from '../../../proto/backup-messages.ts';
+import type { RecoveryProgress, Storage } from '../../../proto/backup-messages.ts';
 import { swarmCopiesMethods } from '../../../proto/services.ts';
 import { decodeBackup, objectsOfBackup } from '../../backup/backup-decoder.ts';
 import { emptyTables, type ObjectTables, tableToChange } from '../../store/core/indexes.ts';
-import { type CalledNode, callNode, type NodeCallOptions } from '../call-node.ts';
+import { type CalledNode, callNode, type NodeCallOptions, resultOf, withRetries } from '../call-node.ts';
 import { CONTENTS_FILE, type Contents, decodeContents, STATE_FILE } from './core/contents.ts';
 import { managerFor } from './core/swarm-backup-rules.ts';
 
 const MAX_NODES_AT_ONCE = 4;
-const MAX_ATTEMPTS = 4;
-const RETRY_MS = 2_000;
 /** Long enough for a reboot. */
 const NODE_WAIT_MS = 3 * MINUTE_MS;
 
@@ -59,21 +56,6 @@ export async function untilManagerIsReady({ store, clock, signal }: StorageConte
   await until(clock, isReady, { watch: store.watch, timeoutMs: NODE_WAIT_MS, signal });
 }
 
-/** Repeats `work` when the connection to its node is lost. */
-export async function withRetries<Result>(
-  { clock, signal }: StorageContext,
-  work: () => Promise<Result>,
-): Promise<Result> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await work();
-    } catch (thrown) {
-      if (!hasCode(thrown, 'UNAVAILABLE') || signal.aborted || attempt >= MAX_ATTEMPTS) throw thrown;
-      await pause(clock, RETRY_MS * attempt, signal);
-    }
-  }
-}
-
 /** Calls `work` with a manager, because workers must get neither the state nor its key. */
 export function onManager<Result>(
   context: StorageContext,
@@ -81,18 +63,6 @@ export function onManager<Result>(
   work: (node: CalledNode) => Promise<Result>,
 ): Promise<Result> {
   return withRetries(context, () => work({ ...context, nodeId: managerFor(context.store.view(), to).id }));
-}
-
-/** Returns the last message of a long call to a node. */
-export async function resultOf(
-  messages: AsyncIterable<NodeProgress>,
-  onProgress?: (progress: NodeProgress) => void,
-): Promise<NodeProgress> {
-  for await (const message of messages) {
-    if (message.done) return message;
-    onProgress?.(message);
-  }
-  throw new SkepError('UNAVAILABLE', 'the node ended the copy before it was complete');
 }
 
 /** Returns undefined if the storage has no such repository. */

@@ -5,6 +5,7 @@ import {
   IMAGES_PATH,
   imageKeyOf,
   type Snapshot,
+  type SwarmSnapshot,
   swarmBackupsAmong,
   swarmTagsOf,
   tagValue,
@@ -20,7 +21,7 @@ import { backupOf } from '../../backup/backup-decoder.ts';
 import { recoveryOf, storageForNodes } from '../../store/core/recovery.ts';
 import { requireNodeOfVolume, runOfBackup } from '../../store/core/volume-holds.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
-import { callNode, type NodeCallOptions, streamToNode } from '../call-node.ts';
+import { callNode, type NodeCallOptions, resultOf, streamToNode, withRetries } from '../call-node.ts';
 import { type Job, startRunner, whileWanted } from '../runner.ts';
 import { failedOutcome, saveVolume } from '../volumes/backups.ts';
 import type { Holds } from '../volumes/holds.ts';
@@ -34,15 +35,20 @@ import {
   type SavedImage,
   type SavedVolume,
   STATE_FILE,
+  storedParts,
   unneededParts,
   vanishedPaths,
+  vanishedVolumes,
 } from './core/contents.ts';
 import {
+  coveredVolumes,
   type ImagePart,
   imageParts,
+  type MountedVolume,
   nameOfImage,
   ownSettingsOf,
   servicesOfUsers,
+  unreportedVolumes,
   type VolumePart,
   volumeParts,
 } from './core/coverage.ts';
@@ -60,12 +66,10 @@ import {
   listRepository,
   onManager,
   readContents,
-  resultOf,
   type StorageContext,
   step,
   untilManagerIsReady,
   untilNodeIsBack,
-  withRetries,
 } from './storage-calls.ts';
 
 const RETRY_MS = 1_000;
@@ -127,8 +131,7 @@ function orderFor({ store, id, run, clusterId }: Attempt, part: VolumePart, acce
     ...(identity && { identity }),
     ...(beforeService && { beforeService }),
     ...(beforeTimeoutMs && { beforeTimeoutMs }),
-    // Any task may create or empty the folder that a node has for itself.
-    allowsEmpty: run.allowsEmpty === true || !isBound,
+    allowsEmpty: run.allowsEmpty === true,
   };
 }
 
@@ -209,10 +212,7 @@ async function copyImages(attempt: Attempt, parts: readonly ImagePart[]): Promis
 /** Returns the snapshots of each repository by its path. Throws unless a manager finds every part there. */
 async function findParts(attempt: Attempt, contents: Contents) {
   attempt.report(step('checking the storage'));
-  const paths = [
-    ...contents.volumes.map(({ path }) => path),
-    ...(contents.images.length > 0 ? [IMAGES_PATH] : []),
-  ];
+  const paths = new Set(storedParts(contents).map(({ path }) => path));
   const found = new Map<string, readonly Snapshot[]>();
   for (const path of paths)
     found.set(path, (await listRepository(attempt, { ...attempt.storage, path })) ?? []);
@@ -238,9 +238,8 @@ export async function removeBackups(
 ): Promise<void> {
   const { removed } = removal;
   const paths = new Set(known.keys());
-  for (const { id, imageCount } of removed) {
-    if (imageCount > 0) paths.add(IMAGES_PATH);
-    for (const { path } of (await readContents(context, storage, id)).volumes) paths.add(path);
+  for (const { id } of removed) {
+    for (const { path } of storedParts(await readContents(context, storage, id))) paths.add(path);
   }
   await forgetSnapshots(
     context,
@@ -280,15 +279,32 @@ async function removeExpired(
   );
 }
 
-async function openStorage(attempt: Attempt, backup: SwarmBackup): Promise<void> {
+/** Creates the repository of the state if it is missing. Returns the backups in it. */
+async function openStorage(attempt: Attempt, backup: SwarmBackup): Promise<readonly SwarmSnapshot[]> {
   const { store, storage, run } = attempt;
   attempt.report(step('opening the storage'));
-  const stored = await listRepository(attempt, storage);
-  requireFittingStorage(store.view(), backup, run, stored && swarmBackupsAmong(stored));
-  if (stored !== undefined) return;
+  const snapshots = await listRepository(attempt, storage);
+  const stored = snapshots && swarmBackupsAmong(snapshots);
+  requireFittingStorage(store.view(), backup, run, stored);
+  if (stored !== undefined) return stored;
   await onManager(attempt, storage, (node) =>
     resultOf(callNode(node, swarmCopiesMethods.prepareRepository, { storage, nodeKey: '' })),
   );
+  return [];
+}
+
+/** Returns the volumes that have lost their data since this swarm's last complete backup among `stored`. */
+async function findVanished(
+  attempt: Attempt,
+  stored: readonly SwarmSnapshot[],
+  covered: readonly MountedVolume[],
+  contents: Contents,
+): Promise<readonly MissingPart[]> {
+  const last = stored.find(({ clusterId, isComplete }) => isComplete && clusterId === attempt.clusterId);
+  const filled = new Set(contents.volumes.flatMap(({ name, totalBytes }) => (totalBytes > 0 ? [name] : [])));
+  const empty = new Set(covered.flatMap(({ name }) => (filled.has(name) ? [] : [name])));
+  if (last === undefined || empty.size === 0 || attempt.run.allowsEmpty === true) return [];
+  return vanishedVolumes(await readContents(attempt, attempt.storage, last.id), contents.missing, empty);
 }
 
 async function saveState(
@@ -320,7 +336,7 @@ async function makeBackup(
   backup: SwarmBackup,
 ): Promise<Omit<BackupResult, 'startedAtMs' | 'endedAtMs'>> {
   const { store, clock, storage, missing, warnings, clusterId } = attempt;
-  await openStorage(attempt, backup);
+  const stored = await openStorage(attempt, backup);
   const view = store.view();
   const state = [...backupOf(view, clock.nowMs())];
   const services = servicesOfUsers(view);
@@ -328,6 +344,8 @@ async function makeBackup(
   const volumes = await copyVolumes(attempt, planned.volumes);
   const images = await copyImages(attempt, planned.images);
   const contents = { volumes, images, missing };
+  missing.push(...(await findVanished(attempt, stored, coveredVolumes(view, backup.spec), contents)));
+  missing.push(...unreportedVolumes(view));
   const known = await findParts(attempt, contents);
   const totalBytes = [...volumes, ...images].reduce((sum, part) => sum + part.totalBytes, 0);
   const tags = swarmTagsOf({

@@ -18,7 +18,7 @@ import {
 } from '../../store/core/recovery.ts';
 import { identityOn } from '../../store/core/volume-places.ts';
 import type { Store, StoreView } from '../../store/store.ts';
-import { callNode, type NodeCallOptions } from '../call-node.ts';
+import { callNode, type NodeCallOptions, resultOf, withRetries } from '../call-node.ts';
 import { startRunner, whileWanted } from '../runner.ts';
 import type { SavedImage, SavedVolume } from './core/contents.ts';
 import { nameOfImage } from './core/coverage.ts';
@@ -29,12 +29,10 @@ import { requireAbleNode } from './core/swarm-backup-rules.ts';
 import {
   forEachByNode,
   readBackup,
-  resultOf,
   type StorageContext,
   step,
   untilManagerIsReady,
   untilNodeIsBack,
-  withRetries,
 } from './storage-calls.ts';
 
 const RETRY_MS = 1_000;

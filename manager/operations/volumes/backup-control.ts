@@ -7,14 +7,8 @@ import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { Handlers } from '../../../proto/method.ts';
 import { type controlMethods, volumeCopiesMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
-import {
-  backUpVolumeRule,
-  findRunningBackup,
-  readerOf,
-  removeBackupRule,
-  setBackupKeyRule,
-  storageOf,
-} from '../../api/core/backup-rules.ts';
+import { readerOf, setBackupKeyRule, storageOf } from '../../api/core/backup-access.ts';
+import { backUpVolumeRule, findRunningBackup, removeBackupRule } from '../../api/core/backup-rules.ts';
 import { endBackupRun } from '../../orchestrator/volume-backups.ts';
 import { formatOfNode } from '../../store/core/manager-formats.ts';
 import { isRehearsed, isStorageSuspended } from '../../store/core/recovery.ts';

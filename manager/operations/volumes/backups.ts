@@ -1,5 +1,5 @@
 import type { Backup, BackupResult, BackupRun } from '../../../lib/domain/objects.ts';
-import { describeError, hasCode, SkepError } from '../../../lib/errors.ts';
+import { describeError, hasCode } from '../../../lib/errors.ts';
 import { hiddenInVolume } from '../../../lib/services/hidden-volumes.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type { CopyOrder, NodeProgress } from '../../../proto/backup-messages.ts';
@@ -7,13 +7,13 @@ import type { ServerStreamMethod } from '../../../proto/method.ts';
 import { volumeCopiesMethods } from '../../../proto/services.ts';
 import { planBackup } from '../../api/core/backup-rules.ts';
 import { endBackupRun } from '../../orchestrator/volume-backups.ts';
-import { callNode, type NodeCallOptions } from '../call-node.ts';
+import { callNode, type NodeCallOptions, resultOf, withRetries } from '../call-node.ts';
 import { type Job, startRunner, whileWanted } from '../runner.ts';
 import type { Holds } from './holds.ts';
 
-/** The number of attempts when the connection to the node is lost. */
-const MAX_ATTEMPTS = 3;
 const RETRY_MS = 1_000;
+/** Short, because the services of the volume may be stopped meanwhile. */
+const CALL_PAUSES_MS = [RETRY_MS, RETRY_MS];
 const NODE_WAIT_MS = 60_000;
 
 export interface BackupProgress {
@@ -55,28 +55,6 @@ export function startBackups(options: NodeCallOptions, { stopServices }: Holds) 
   return { progressOf: (runId: string): BackupProgress | undefined => progress.get(runId), close };
 }
 
-/** Runs a long operation on a node, and returns its last message. */
-async function callWithRetries<Request>(
-  { tunnels, signal, clock }: Pick<BackupContext, 'tunnels' | 'signal' | 'clock'>,
-  nodeId: string,
-  method: ServerStreamMethod<Request, NodeProgress>,
-  request: Request,
-  reportProgress: (progress: NodeProgress) => void,
-): Promise<NodeProgress> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      for await (const message of callNode({ tunnels, nodeId, signal }, method, request)) {
-        if (message.done) return message;
-        reportProgress(message);
-      }
-      throw new SkepError('UNAVAILABLE', 'the node ended the copy before it was complete');
-    } catch (thrown) {
-      if (!hasCode(thrown, 'UNAVAILABLE') || signal.aborted || attempt >= MAX_ATTEMPTS) throw thrown;
-      await pause(clock, RETRY_MS, signal);
-    }
-  }
-}
-
 type BackupOutcome = Omit<BackupResult, 'startedAtMs' | 'endedAtMs'>;
 
 interface SavingContext extends Pick<BackupContext, 'tunnels' | 'signal' | 'clock' | 'stopServices'> {
@@ -93,10 +71,12 @@ function callForBackup<Request>(
   const { clock, onProgress } = context;
   const commandSinceMs = clock.nowMs();
   onProgress({ doing, copiedBytes: 0, totalBytes: 0 });
-  return callWithRetries(context, nodeId, method, request, ({ copiedBytes, totalBytes, isInCommand }) => {
+  const report = ({ copiedBytes, totalBytes, isInCommand }: NodeProgress): void => {
     const step = isInCommand === true ? { doing: 'running the command', commandSinceMs } : { doing };
     onProgress({ ...step, copiedBytes, totalBytes });
-  });
+  };
+  const call = () => resultOf(callNode({ ...context, nodeId }, method, request), report);
+  return withRetries(context, call, CALL_PAUSES_MS);
 }
 
 /** Lets a node copy a volume to a storage, with its services stopped if the order says so. */

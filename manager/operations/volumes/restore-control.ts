@@ -9,7 +9,7 @@ import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { ReplaceVolumeRequest } from '../../../proto/messages.ts';
 import type { Handlers, ServerStreamMethod } from '../../../proto/method.ts';
 import { type controlMethods, volumeCopiesMethods } from '../../../proto/services.ts';
-import { readerOf, storageOf } from '../../api/core/backup-rules.ts';
+import { readerOf, storageOf } from '../../api/core/backup-access.ts';
 import { findNode } from '../../api/core/references.ts';
 import { isOutOfReach, type NewFolder, replaceFolderRule } from '../../api/core/volume-data-rules.ts';
 import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { KEEP_ALL } from '../../../lib/backups/retention.ts';
 import type { Backup, BackupSpec, Node, Service, StoreObject, Volume } from '../../../lib/domain/objects.ts';
+import { readerOf } from '../../../manager/api/core/backup-access.ts';
 import {
   backUpVolumeRule,
   moveWarnings,
   planBackup,
-  readerOf,
   stackBackupsRule,
 } from '../../../manager/api/core/backup-rules.ts';
 import type { BackUpVolumeRequest } from '../../../proto/backup-messages.ts';

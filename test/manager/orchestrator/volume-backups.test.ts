@@ -2,12 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { KEEP_ALL } from '../../../lib/backups/retention.ts';
 import type { Backup, BackupResult, BackupSpec, Task, Volume } from '../../../lib/domain/objects.ts';
-import {
-  backUpVolumeRule,
-  findBackup,
-  setBackupKeyRule,
-  stackBackupsRule,
-} from '../../../manager/api/core/backup-rules.ts';
+import { findBackup, setBackupKeyRule } from '../../../manager/api/core/backup-access.ts';
+import { backUpVolumeRule, stackBackupsRule } from '../../../manager/api/core/backup-rules.ts';
 import { decideBackups, endBackupRun } from '../../../manager/orchestrator/volume-backups.ts';
 import { decideHolds } from '../../../manager/orchestrator/volumes.ts';
 import { beginHold, endHolds, serviceUsingVolume } from '../../../manager/store/core/volume-holds.ts';

@@ -10,6 +10,7 @@ import {
 } from '../../../../lib/backups/snapshots.ts';
 import type { Labels, SwarmBackupSpec } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError, tryOr } from '../../../../lib/errors.ts';
+import { groupBy, shortList } from '../../../../lib/lists.ts';
 import type { Omission } from '../../../../proto/backup-messages.ts';
 import type { ImagePart, VolumePart } from './coverage.ts';
 
@@ -59,13 +60,43 @@ export function decodeContents(bytes: Uint8Array): Contents {
   });
 }
 
+/** Returns the repository and the snapshot of each part. */
+export function storedParts({
+  volumes,
+  images,
+}: Contents): readonly Pick<SavedVolume, 'path' | 'snapshotId'>[] {
+  return [...volumes, ...images.map(({ snapshotId }) => ({ path: IMAGES_PATH, snapshotId }))];
+}
+
+/**
+ * Returns the `empty` volumes that had data in the `previous` backup and were bound to no node, unless they are already
+ * `missing`. A node notices when its folder was emptied, but not when it was replaced or left on another node.
+ */
+export function vanishedVolumes(
+  previous: Contents,
+  missing: readonly MissingPart[],
+  empty: ReadonlySet<string>,
+): readonly MissingPart[] {
+  const explained = new Set([
+    ...previous.volumes.flatMap(({ name, isBound }) => (isBound ? [name] : [])),
+    ...missing.flatMap(({ volume }) => volume ?? []),
+  ]);
+  const vanished = previous.volumes.filter(
+    ({ name, totalBytes }) => totalBytes > 0 && empty.has(name) && !explained.has(name),
+  );
+  return [...groupBy(vanished, ({ name }) => name)].map(([volume, parts]) => ({
+    volume,
+    what: `volume ${volume}`,
+    reason: `it has no data, but had some on ${shortList(parts.map(({ nodeName }) => nodeName))} in the last backup; restore it, or if it is meant to be empty, back up once with --allow-empty`,
+  }));
+}
+
 /** Returns the repositories among `known` that no longer have their part of a backup. */
 export function vanishedPaths(
-  { volumes, images }: Contents,
+  contents: Contents,
   known: ReadonlyMap<string, readonly Snapshot[]>,
 ): readonly string[] {
-  const parts = [...volumes, ...images.map((image) => ({ ...image, path: IMAGES_PATH }))];
-  const vanished = parts.filter(({ path, snapshotId }) =>
+  const vanished = storedParts(contents).filter(({ path, snapshotId }) =>
     known.get(path)?.every(({ id }) => !id.startsWith(snapshotId)),
   );
   return [...new Set(vanished.map(({ path }) => path))];

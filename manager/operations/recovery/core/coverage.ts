@@ -3,6 +3,7 @@
 import { volumePath } from '../../../../lib/backups/snapshots.ts';
 import { nodeName } from '../../../../lib/cluster/nodes.ts';
 import { imageVolumeTargets } from '../../../../lib/containers/anonymous-volumes.ts';
+import { MAX_REPORTED_VOLUMES } from '../../../../lib/defaults.ts';
 import type { ContainerSpec } from '../../../../lib/domain/container-spec.ts';
 import type {
   BackupSpec,
@@ -74,7 +75,7 @@ function holdersByName({ nodes }: ObjectTables): ReadonlyMap<string, readonly No
 
 /** Copies that moves, snapshots and restores leave match the template of their volume too. */
 function isCopy(name: string): boolean {
-  return /_(moved|former|snapshot)_\d/.test(name);
+  return /_(moved|former|snapshot)_\d{8}-\d{6}$/.test(name);
 }
 
 export function mountedVolumes(tables: ObjectTables, services: readonly Service[]): readonly MountedVolume[] {
@@ -151,10 +152,28 @@ function isExcluded(spec: SwarmBackupSpec, name: string): boolean {
   return ownEntry(spec.volumes, name) === 'exclude';
 }
 
+export function coveredVolumes(tables: ObjectTables, spec: SwarmBackupSpec): readonly MountedVolume[] {
+  return mountedVolumes(tables, servicesOfUsers(tables)).filter(
+    (volume) => !isExcluded(spec, volume.name) && !isElsewhere(volume),
+  );
+}
+
 export function volumeParts(tables: ObjectTables, spec: SwarmBackupSpec): readonly VolumePart[] {
-  return mountedVolumes(tables, servicesOfUsers(tables))
-    .filter((volume) => !isExcluded(spec, volume.name) && !isElsewhere(volume))
-    .flatMap((volume) => partsOf(tables, spec, volume));
+  return coveredVolumes(tables, spec).flatMap((volume) => partsOf(tables, spec, volume));
+}
+
+/** Returns the nodes on which services may have more volumes than the node reports. Those of services come first. */
+export function unreportedVolumes({ nodes }: ObjectTables): readonly Omission[] {
+  return [...nodes.values()]
+    .filter(({ description }) => {
+      const identities = description?.volumeDetails?.identities ?? {};
+      const ofServices = description?.volumes?.filter((name) => Object.hasOwn(identities, name)) ?? [];
+      return ofServices.length >= MAX_REPORTED_VOLUMES;
+    })
+    .map((node) => ({
+      what: `any further volumes on ${nodeName(node)}`,
+      reason: `services have used ${MAX_REPORTED_VOLUMES} or more there, and a node reports no more; remove unused ones with skep volume prune --all`,
+    }));
 }
 
 interface HeldImage {
@@ -209,8 +228,8 @@ export function nameOfImage({ id, names }: Pick<ImagePart, 'id' | 'names'>): str
   return names[0] ?? id.slice(0, 'sha256:'.length + 12);
 }
 
-/** Sockets and the files of the machine hold no data of a service. */
-const MACHINE_PATH = /^\/((var\/)?run|dev|proc|sys)(\/|$)|^\/etc\/(localtime|timezone)$|^\/$/;
+/** Sockets, the files of the kernel and the time zone hold no data of a service. */
+const MACHINE_PATH = /\.sock$|^\/(proc|sys)(\/|$)|^\/etc\/(localtime|timezone)$/;
 
 /** Returns what the services keep outside of named volumes, and their images that no node has. */
 export function serviceOmissions(tables: ObjectTables, services: readonly Service[]): readonly Omission[] {
@@ -274,7 +293,12 @@ export function coverageOf(tables: ObjectTables, spec: SwarmBackupSpec): SwarmCo
   return {
     volumes,
     images: imageParts(tables, services).map(nameOfImage),
-    omissions: [...leftOut, ...serviceOmissions(tables, services), ...unusedVolumes(tables, mounted)],
+    omissions: [
+      ...leftOut,
+      ...unreportedVolumes(tables),
+      ...serviceOmissions(tables, services),
+      ...unusedVolumes(tables, mounted),
+    ],
     warnings: keyWarnings(tables, spec),
   };
 }

@@ -1,6 +1,7 @@
 // A restored swarm leaves alone what the old one may still do, until the user says that it replaces it.
 
 import type { Change, Recovery, Rehearsal, StoreObject } from '../../../../lib/domain/objects.ts';
+import { failedPrecondition } from '../../../../lib/errors.ts';
 import { withSuspension } from '../../../../lib/schedules/runs.ts';
 import { counted } from '../../../../lib/text/units.ts';
 import { withNextTime } from '../../../orchestrator/volume-backups.ts';
@@ -53,6 +54,30 @@ export function describeSuspended(
     ...(hasOrders ? ['orders of certificates'] : []),
     ...storages.map((to) => `backups to ${to}`),
   ];
+}
+
+/** Throws if the take-over after the restore of one stack would also resume what another restore has suspended. */
+export function requireNoOtherRehearsal(
+  view: StoreView,
+  stack: string,
+  own: Pick<Rehearsal, 'ids' | 'volumes'>,
+): void {
+  const { rehearsal } = recoveryOf(view);
+  if (rehearsal === undefined) return;
+  const ownIds = new Set(own.ids);
+  const ids = rehearsal.ids.filter((id) => !ownIds.has(id));
+  const storages = [...view.backups.values()].flatMap(({ spec: { to, volume } }) =>
+    isStorageSuspended(view, to, volume) && !own.volumes.includes(volume) ? [to] : [],
+  );
+  const others = rehearsal.isWhole ? rehearsal : { ...rehearsal, ids, storages: [...new Set(storages)] };
+  const suspended = describeSuspended(view, others);
+  if (suspended.length === 0) return;
+  throw failedPrecondition(
+    `stack ${stack} cannot take over alone: that would end the rehearsal of an earlier restore, and resume ${suspended.join(', ')}`,
+    {
+      help: 'restore it without --take-over; when all of it replaces the old swarm, run skep swarm take-over',
+    },
+  );
 }
 
 function resumed(view: StoreView, id: string, nowMs: number): readonly StoreObject[] {

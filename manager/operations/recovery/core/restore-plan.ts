@@ -21,7 +21,7 @@ import { isSameData } from '../../../../lib/same-data.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import type { Omission, RestorePlan } from '../../../../proto/backup-messages.ts';
 import { transactionCodec } from '../../../../proto/messages.ts';
-import { setBackupKeyRule } from '../../../api/core/backup-rules.ts';
+import { setBackupKeyRule } from '../../../api/core/backup-access.ts';
 import { requireFreeDomains } from '../../../api/core/domain-claims.ts';
 import { requireOpenWebPorts } from '../../../api/core/ingress-rules.ts';
 import {
@@ -36,7 +36,7 @@ import { whyLost } from '../../../store/core/volume-places.ts';
 import { type DecisionContext, requireCluster, type StoreView } from '../../../store/store.ts';
 import { nameOfImage, serviceOmissions, servicesOfUsers, unusedVolumes } from './coverage.ts';
 import { oldNodesOf, withLabelsOf } from './node-map.ts';
-import { describeSuspended, withRehearsal } from './rehearsal.ts';
+import { describeSuspended, requireNoOtherRehearsal, withRehearsal } from './rehearsal.ts';
 import { lostRecord, newNodeOf, planData, type RestoredData, type Restoring } from './restored-data.ts';
 import { planServices } from './restored-services.ts';
 import { requireProtection, restoredSettings } from './restored-settings.ts';
@@ -277,6 +277,13 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
         .map(({ id }) => id),
     ],
   });
+  if (!isWhole && restore.choices.takesOver) {
+    const ownIds = [...services, ...repositories, ...certificates].map(({ id }) => id);
+    requireNoOtherRehearsal(view, restore.choices.stack, {
+      ids: ownIds,
+      volumes: settings.rehearsal.volumes,
+    });
+  }
   const relabelled = [...new Map([...data.nodes.values()].map((node) => [node.id, node])).values()].filter(
     ({ id, spec }) => !isSameData(spec, view.nodes.get(id)?.spec),
   );

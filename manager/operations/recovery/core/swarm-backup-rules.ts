@@ -19,7 +19,7 @@ import { nextTimeMs, requireSchedule, scheduleOfBackup } from '../../../../lib/s
 import { counted } from '../../../../lib/text/units.ts';
 import type { BackUpSwarmRequest, Storage, SwarmSource } from '../../../../proto/backup-messages.ts';
 import { FOURTH_FORMAT } from '../../../../proto/log-format.ts';
-import { credentialsIn } from '../../../api/core/backup-rules.ts';
+import { credentialsIn } from '../../../api/core/backup-access.ts';
 import type { Outcome, RuleContext } from '../../../api/rule.ts';
 import { withResult } from '../../../orchestrator/volume-backups.ts';
 import { formatOfNode, requireFormat } from '../../../store/core/manager-formats.ts';

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { grantsOf, usersOf } from '../../../../lib/access/accounts.ts';
 import type { Repository, SiteCertificate } from '../../../../lib/domain/objects.ts';
+import { STACK_LABEL } from '../../../../lib/text/labels.ts';
 import { DAY_MS } from '../../../../lib/text/units.ts';
 import { planBackup } from '../../../../manager/api/core/backup-rules.ts';
 import { newStatus } from '../../../../manager/api/core/repository-rules.ts';
@@ -167,6 +168,24 @@ describe('a rehearsal', () => {
 
   it('stays one in a backup, so that the next take-over resumes the same', () => {
     assert.deepEqual(plan(objects, ONE_NEW).shown.suspended, planned.shown.suspended);
+  });
+
+  it('does not end with the take-over of another stack', () => {
+    const inStack = (stack: string) => {
+      const job = nightly(`${stack}_job`);
+      return { ...job, spec: { ...job.spec, labels: { [STACK_LABEL]: stack } } };
+    };
+    const both = oldWith({}, inStack('shop'), inStack('blog'));
+    const shop = { stack: 'shop', takesOver: true };
+    const withBlog = after(ONE_NEW, plan(both, ONE_NEW, { stack: 'blog' }));
+    assert.throws(
+      () => plan(both, withBlog, shop),
+      /stack shop cannot take over alone: .* resume 1 schedule$/,
+    );
+    assert.throws(() => plan(both, objects, shop), /resume 9 schedules/);
+    // A new leader plans again after the objects of the stack are stored.
+    const withShop = after(ONE_NEW, plan(both, ONE_NEW, shop));
+    assert.deepEqual(plan(both, withShop, { ...shop, hasSettings: true }).shown.suspended, []);
   });
 
   it('writes to no share of the old swarm, unless the user allows it', () => {

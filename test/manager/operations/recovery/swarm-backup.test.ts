@@ -11,7 +11,8 @@ import {
 } from '../../../../lib/backups/snapshots.ts';
 import type { StoreObject, SwarmBackup } from '../../../../lib/domain/objects.ts';
 import { DAY_MS, HOUR_MS } from '../../../../lib/text/units.ts';
-import { backUpVolumeRule, setBackupKeyRule, storageOf } from '../../../../manager/api/core/backup-rules.ts';
+import { setBackupKeyRule, storageOf } from '../../../../manager/api/core/backup-access.ts';
+import { backUpVolumeRule } from '../../../../manager/api/core/backup-rules.ts';
 import { removeFileRule } from '../../../../manager/api/core/file-rules.ts';
 import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
 import {
@@ -20,6 +21,7 @@ import {
   expiredBackups,
   unneededParts,
   vanishedPaths,
+  vanishedVolumes,
 } from '../../../../manager/operations/recovery/core/contents.ts';
 import { coverageOf } from '../../../../manager/operations/recovery/core/coverage.ts';
 import {
@@ -84,7 +86,7 @@ describe('a backup of the swarm', () => {
   it('has every folder of a mounted volume, paused unless its settings say otherwise', () => {
     const view = viewOf(
       ...[
-        host('h1', ['db', 'dump', 'cache', 'slot-1', 'slot-1_moved_2026']),
+        host('h1', ['db', 'dump', 'cache', 'slot-1', 'slot-1_moved_20260102-030405', 'slot-db_snapshot_1']),
         host('h2', ['cache', 'slot-2', 'db']),
       ],
       ...[bound('db', 'h1'), bound('dump', 'h1'), ownBackup('dump', { before: 'pg_dump' }), ownBackup('db')],
@@ -103,6 +105,7 @@ describe('a backup of the swarm', () => {
         'dump h1 run true',
         'slot-1 h1 pause false',
         'slot-2 h2 pause false',
+        'slot-db_snapshot_1 h1 pause false',
       ],
     );
     assert.deepEqual(omissions, []);
@@ -115,7 +118,11 @@ describe('a backup of the swarm', () => {
       ({ kind: 'bind', source, target: source, readOnly: false, propagation: 'rprivate' }) as const;
     const view = viewOf(
       host('h1', ['cache', 'share', 'old'], { description: { volumeDetails, images } }),
-      app('a', ['cache', 'share', bind('/srv/files'), bind('/var/run/docker.sock')]),
+      app('a', [
+        'cache',
+        'share',
+        ...['/srv/files', '/var/run/docker.sock', '/proc', '/', '/run/media/disk', '/dev/sdb'].map(bind),
+      ]),
       app('b', [], { container: { image: 'gone:1', imageId: WEB_2 } }),
     );
     assert.deepEqual(
@@ -124,10 +131,43 @@ describe('a backup of the swarm', () => {
         'volume cache',
         'volume share',
         '/srv/files of service a',
+        '/ of service a',
+        '/run/media/disk of service a',
+        '/dev/sdb of service a',
         '/var/lib/db in service a',
         'image gone:1 of service b',
         'volume old',
       ],
+    );
+  });
+
+  it('names a node that has more volumes of services than it reports', () => {
+    const lacking = (count: number) => {
+      const names = Array.from({ length: count }, (_, index) => `slot-${index}`);
+      const view = viewOf(host('h1', names), app('a', ['slot-{{.Task.Slot}}']));
+      return coverageOf(view, SPEC).omissions.map(({ what }) => what);
+    };
+    assert.deepEqual([lacking(999), lacking(1_000)], [[], ['any further volumes on h1']]);
+  });
+
+  it('lacks a volume of several nodes whose data has vanished', () => {
+    const part = (name: string, totalBytes: number, isBound = false) => ({
+      ...{ name, totalBytes, isBound, nodeId: 'h1', nodeName: 'h1', path: name },
+      ...({ during: 'pause', snapshotId: name, labels: {} } as const),
+    });
+    const volumes = [
+      part('lost', 1),
+      part('unused', 0),
+      part('reset', 1, true),
+      part('down', 1),
+      part('full', 1),
+    ];
+    const missing = [{ volume: 'down', what: '', reason: '' }];
+    const empty = new Set(['lost', 'unused', 'reset', 'down', 'new']);
+    const vanished = vanishedVolumes({ volumes, images: [], missing: [] }, missing, empty);
+    assert.deepEqual(
+      vanished.map(({ volume }) => volume),
+      ['lost'],
     );
   });
 
