@@ -177,7 +177,7 @@ function startNetwork(options: NetworkOptions): RunningNetwork {
     mtu: (state, { dataPathAddress }, stage) => pathMtu(state, dataPathAddress, mtu, stage).link,
     send,
     runNft: options.runNft ?? nftProgram(),
-    cleanup: createConnectionCleanup({ send, log, settings }),
+    cleanup: createConnectionCleanup({ send, clock, log, settings }),
     settings,
     hasIpv6: kernelHasIpv6,
     firewall,

@@ -1,6 +1,6 @@
 import type { NetworkState } from '../../../lib/domain/assignment.ts';
 import { describeError } from '../../../lib/errors.ts';
-import type { Log } from '../../../lib/seams.ts';
+import type { Clock, Log } from '../../../lib/seams.ts';
 import type { KernelSettings } from '../host-settings.ts';
 import { deleteConnections, readConnections, type SendNetlink } from '../kernel-port.ts';
 import {
@@ -20,25 +20,53 @@ const COUNT_SETTING = 'net/netfilter/nf_conntrack_count';
 const MAX_SETTING = 'net/netfilter/nf_conntrack_max';
 /** The share of the table above which a warning is logged. New connections fail when the table is full. */
 const NEARLY_FULL = 0.9;
+/** How long the addresses of drained tasks are collected for one scan. No client waits for it. */
+const COLLECT_MS = 2_000;
 
 /**
- * Deletes the kernel's conntrack entries for tasks that are gone. A scan of the table takes milliseconds, so the
- * cleanup runs after the new rules are in place, and one scan covers all changes since the last run.
+ * Deletes the kernel's conntrack entries for tasks that are gone. A scan of the table takes milliseconds even if it is
+ * empty, so the cleanup runs after the new rules are in place, and one scan covers all changes since the last run.
  */
 export type ConnectionCleanup = ReturnType<typeof createConnectionCleanup>;
 
-export function createConnectionCleanup(options: {
+interface CleanupOptions {
   readonly send: SendNetlink;
   readonly settings: KernelSettings;
+  readonly clock: Clock;
   readonly log: Log;
-}) {
-  const { log } = options;
+}
+
+export function createConnectionCleanup(options: CleanupOptions) {
+  const { clock, log } = options;
   let pending: StaleTargets = NO_STALE_TARGETS;
+  let drained = new Set<string>();
+  let dueAtMs: number | undefined;
   let orphansWanted = false;
+  const takeDrained = (): StaleTargets => {
+    const gone = drained;
+    drained = new Set();
+    dueAtMs = undefined;
+    return { ...NO_STALE_TARGETS, gone };
+  };
+  const warn = (error: unknown): void =>
+    log('warn', 'Cannot end connections to removed tasks; a later scan ends the remaining UDP flows.', {
+      error: describeError(error),
+    });
   return {
     /** Adds targets whose connections the next `run` has to end. */
     add: (targets: StaleTargets) => {
       pending = mergeTargets(pending, targets);
+    },
+    /** Adds addresses whose connections a `run` ends from `dueAtMs` on. */
+    addDrained: (addresses: ReadonlySet<string>) => {
+      for (const address of addresses) drained.add(address);
+      if (drained.size > 0) dueAtMs ??= clock.nowMs() + COLLECT_MS;
+    },
+    dueAtMs: () => dueAtMs,
+    /** Ends the connections to drained addresses now, if the next state gives one of them to another task. */
+    prepareFor: async (next: NetworkState) => {
+      const { gone } = stillStale({ ...NO_STALE_TARGETS, gone: drained }, next);
+      if (gone.size < drained.size) await endConnections(options, takeDrained()).catch(warn);
     },
     /** Makes the next `run` also end connections without a task, and check how full the table is. */
     addOrphans: () => {
@@ -46,32 +74,28 @@ export function createConnectionCleanup(options: {
     },
     /** Ends the connections to the added targets. Failures are not retried; a later orphan scan catches up. */
     run: async (networkState: NetworkState) => {
-      const targets = pending;
       const withOrphans = orphansWanted;
+      const isDue = withOrphans || (dueAtMs !== undefined && clock.nowMs() >= dueAtMs);
+      const targets = mergeTargets(
+        stillStale(pending, networkState),
+        isDue ? takeDrained() : NO_STALE_TARGETS,
+      );
       pending = NO_STALE_TARGETS;
       orphansWanted = false;
       try {
-        await endConnections(options, targets, networkState);
+        await endConnections(options, targets);
         if (withOrphans) {
           await endOrphans(options.send, networkState);
           await warnWhenFull(options);
         }
       } catch (error) {
-        log('warn', 'Cannot end connections to removed tasks; a later scan ends the remaining UDP flows.', {
-          error: describeError(error),
-        });
+        warn(error);
       }
     },
   };
 }
 
-async function endConnections(
-  { send, settings }: { readonly send: SendNetlink; readonly settings: KernelSettings },
-  added: StaleTargets,
-  networkState: NetworkState,
-): Promise<void> {
-  if (added.gone.size + added.unready.size + added.opened.size + added.closed.size === 0) return;
-  const targets = stillStale(added, networkState);
+async function endConnections({ send, settings }: CleanupOptions, targets: StaleTargets): Promise<void> {
   const filters = staleFilters(targets);
   if (filters.length === 0) return;
   const count = filters.length > 1 ? await settings.read(COUNT_SETTING) : null;

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { endedAddresses } from '../../../agent/network/connections/core/stale-connections.ts';
+import { createNetworkStateNarrower, narrowToTasks } from '../../../agent/network/core/narrow-states.ts';
 import { planNode } from '../../../agent/network/core/node-plan.ts';
 import { reconcile, stateOfPlan } from '../../../agent/network/core/reconcile.ts';
 import { MESH_FAMILIES } from '../../../agent/network/mesh/core/mesh-family.ts';
 import { planMesh } from '../../../agent/network/mesh/core/mesh-plan.ts';
 import { elementDifference, renderDifference } from '../../../agent/network/mesh/core/mesh-ruleset.ts';
-import { createNetworkStateNarrower, narrowToTasks } from '../../../agent/network/network-pump.ts';
 import type { BackendItem, NetworkState } from '../../../lib/domain/assignment.ts';
 import { networkStateArbitrary } from './network-state-arbitrary.ts';
 

@@ -1,4 +1,4 @@
-import type { NetworkState } from '../../../../lib/domain/assignment.ts';
+import { allPortsOf, type NetworkState } from '../../../../lib/domain/assignment.ts';
 import {
   blockContains,
   blockContains6,
@@ -155,20 +155,27 @@ export function staleFilters({ gone, unready, opened, closed }: StaleTargets): r
 
 /**
  * Returns the addresses of tasks that disappeared between two network states, or are no longer ready. TCP connections
- * to a task that is no longer ready may finish, but a UDP flow would continue forever.
+ * to a task that is no longer ready may finish, but a UDP flow through a VIP or a port would continue forever. `drained`
+ * are the addresses that disappeared after they had stopped getting traffic; they are not among `gone`.
  */
-export function endedAddresses(before: NetworkState, after: NetworkState): EndedAddresses {
+export function endedAddresses(
+  before: NetworkState,
+  after: NetworkState,
+): EndedAddresses & { readonly drained: ReadonlySet<string> } {
   const current = new Set(after.backends.flatMap(addresses));
   const ready = new Set(after.backends.filter((backend) => backend.ready).flatMap(addresses));
-  const gone = new Set<string>();
-  const unready = new Set<string>();
+  const untranslated = new Set(
+    before.balancers.flatMap((one) => (one.vips.length + allPortsOf(one).length === 0 ? [one.id] : [])),
+  );
+  const [gone, unready, drained] = [new Set<string>(), new Set<string>(), new Set<string>()];
   for (const backend of before.backends) {
     for (const address of addresses(backend)) {
-      if (!current.has(address)) gone.add(address);
-      else if (backend.ready && !ready.has(address)) unready.add(address);
+      if (!current.has(address)) (backend.ready ? gone : drained).add(address);
+      else if (backend.ready && !ready.has(address) && !untranslated.has(backend.serviceId))
+        unready.add(address);
     }
   }
-  return { gone, unready };
+  return { gone, unready, drained };
 }
 
 /**
