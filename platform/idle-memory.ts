@@ -21,10 +21,13 @@ const MAX_HEAP_BYTES = 64_000_000;
  * shrinks during garbage collection, which an idle program never triggers. Has no effect without --expose-gc.
  */
 export function releaseIdleMemory(): void {
-  setInterval(() => {
-    const young = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');
-    if ((young?.space_size ?? 0) > LARGE_BYTES) globalThis.gc?.({ type: 'minor' });
-  }, PERIOD_MS).unref();
+  setInterval(collectYoungGarbage, PERIOD_MS).unref();
+}
+
+/** Takes about a millisecond between two pieces of work, because little of their data is still in use. */
+export function collectYoungGarbage(): void {
+  const young = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');
+  if ((young?.space_size ?? 0) > LARGE_BYTES) globalThis.gc?.({ type: 'minor' });
 }
 
 /**
@@ -65,6 +68,8 @@ export function releaseOldMemory(log: Log): void {
     const usedBytes = oldBytes();
     collectedBytes = Math.min(collectedBytes, usedBytes);
     if (usedBytes > collectedBytes + GROWTH_BYTES && usedBytes < MAX_HEAP_BYTES) {
+      // The first collection only finds the pages that are nearly empty. The second one moves their objects.
+      globalThis.gc?.();
       globalThis.gc?.();
       collectedBytes = oldBytes();
     }

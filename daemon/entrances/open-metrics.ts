@@ -40,6 +40,7 @@ import { ingressFamilies } from '../../metrics/ingress.ts';
 import { managerFamilies } from '../../metrics/manager.ts';
 import { type NodeFacts, nodeFamilies } from '../../metrics/node.ts';
 import { CONTENT_TYPES, formatFor, metricsPieces, type TextFormat } from '../../metrics/text-format.ts';
+import { collectYoungGarbage } from '../../platform/idle-memory.ts';
 import { listenOnAddress } from '../../platform/listen.ts';
 import { singleFlight } from '../../platform/slots.ts';
 import type { ManagerRole } from '../cluster/manager-role.ts';
@@ -298,7 +299,8 @@ function createListener({ access, gather, log }: MetricsServerOptions): RequestL
       'content-type': CONTENT_TYPES[format],
       'content-length': body.byteLength,
     });
-    response.end(method === 'HEAD' ? undefined : body);
+    // A collection in the middle of the next scrape would find its data in use, and enlarge the young generation.
+    response.end(method === 'HEAD' ? undefined : body, collectYoungGarbage);
   };
   return (request, response) => {
     answer(request, response).catch((thrown: unknown) => {

@@ -1,7 +1,9 @@
 // Reads usage in a thread: reading the thousands of small files of a busy node would block the event loop.
+
 import { readFileSync, readlinkSync } from 'node:fs';
 import { parentPort } from 'node:worker_threads';
 import { assert, tryOr } from '../../../lib/errors.ts';
+import { collectYoungGarbage } from '../../../platform/idle-memory.ts';
 import { systemClock } from '../../../platform/system-clock.ts';
 import { taskLinkName } from '../../network/core/names.ts';
 import {
@@ -110,4 +112,5 @@ port.on('message', ({ requestId, containers, withMemory }: UsageRequest) => {
   };
   port.postMessage(response);
   openFiles.closeUnused(nowMs());
+  collectYoungGarbage();
 });
