@@ -1,4 +1,4 @@
-// Requests for the domain of a service, compared with HAProxy with a short configuration, and with Caddy.
+// Requests for the domain of a service, compared with HAProxy with a short configuration, Caddy and Traefik.
 import { type ChildProcess, execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,6 +17,7 @@ const TASK = { address: '127.0.0.2', port: 9_000 };
 /** The ports of HAProxy without Skep. */
 const HAPROXY_PORTS = { http: 8_080, https: 8_443 };
 const CADDY_PORTS = { http: 8_081, https: 8_444 };
+const TRAEFIK_PORTS = { http: 8_082, https: 8_445 };
 
 const DEFAULTS = `defaults
   mode http
@@ -71,6 +72,28 @@ https://:${CADDY_PORTS.https} {
   ${proxy}
 }
 `;
+}
+
+/** Returns the command of Traefik with one site and an access log. */
+async function traefikCommand(folder: string, certificate: string): Promise<readonly string[]> {
+  const router = { rule: `Host(\`${HOST}\`)`, service: 'shop' };
+  const routes = {
+    http: {
+      routers: {
+        http: { ...router, entryPoints: ['http'] },
+        https: { ...router, entryPoints: ['https'], tls: {} },
+      },
+      services: { shop: { loadBalancer: { servers: [{ url: `http://${TASK.address}:${TASK.port}` }] } } },
+    },
+    tls: { stores: { default: { defaultCertificate: { certFile: certificate, keyFile: certificate } } } },
+  };
+  const path = join(folder, 'traefik-routes.yaml');
+  await writeFile(path, JSON.stringify(routes));
+  return [
+    ...['traefik', `--providers.file.filename=${path}`, '--global.checkNewVersion=false'],
+    ...['--accesslog.filepath=/dev/null', '--accesslog.bufferingsize=100'],
+    ...Object.entries(TRAEFIK_PORTS).map(([name, port]) => `--entrypoints.${name}.address=:${port}`),
+  ];
 }
 
 const STATE: IngressState = {
@@ -173,7 +196,7 @@ async function startHaproxy(
   return child;
 }
 
-/** Prints rates and latencies of the ingress, HAProxy and Caddy in alternating rounds. */
+/** Prints rates and latencies of the ingress, HAProxy, Caddy and Traefik in alternating rounds. */
 export async function benchIngress(): Promise<void> {
   if (!isInstalled('wrk') || !isInstalled('haproxy')) return console.log('wrk or haproxy is not installed');
   await withFolder(async (folder) => {
@@ -190,6 +213,10 @@ export async function benchIngress(): Promise<void> {
         await writeFile(path, caddyConfiguration(certificate));
         children.push(host.run('env', `HOME=${folder}`, 'caddy', 'run', '--config', path));
         peers.push({ name: 'caddy', ports: CADDY_PORTS, goals: 'goal for the rate: 2' });
+      }
+      if (isInstalled('traefik')) {
+        children.push(host.run('env', ...(await traefikCommand(folder, certificate))));
+        peers.push({ name: 'traefik', ports: TRAEFIK_PORTS, goals: 'goal for the rate: 2' });
       }
       await new Promise((resolve) => setTimeout(resolve, 2_000));
       await compare(host, 'http', peers);

@@ -22,7 +22,7 @@ import { benchServer } from './server.ts';
 import { benchSpread } from './spread.ts';
 import { benchStack } from './stack.ts';
 import { benchStart } from './start.ts';
-import { benchSecret, benchSwarm, benchUpdate } from './swarm.ts';
+import { benchNomad, benchSecret, benchSwarm, benchUpdate } from './swarm.ts';
 import { benchVolumeCopy } from './volume-copy.ts';
 
 interface Benchmark {
@@ -45,6 +45,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   swarm: { run: benchSwarm, subject: 'programs' },
   update: { run: benchUpdate, subject: 'programs' },
   secret: { run: benchSecret, subject: 'programs' },
+  nomad: { run: benchNomad, subject: 'programs' },
   converge: { run: benchConverge, subject: 'modules' },
   deploy: { run: benchDeploy, subject: 'programs' },
   rebuild: { run: benchRebuild, subject: 'programs' },

@@ -1,4 +1,5 @@
-// Skep compared with Docker in swarm mode, on test hosts of one machine, with the same commands.
+// Skep compared with Docker in swarm mode and with Nomad, on test hosts of one machine, with the same commands.
+
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { projectRoot } from '../platform/project.ts';
@@ -7,6 +8,7 @@ import { down } from '../playground/playground.ts';
 import { withFolder } from '../test/harness/folder.ts';
 import { DOCKER_HELP, isInstalled } from './peer-programs.ts';
 import { BENCH_PLAYGROUND } from './playground-hosts.ts';
+import { compareWithNomad } from './swarm/beside-nomad.ts';
 import { DOCKER_PLAYGROUND, startDockerPeer } from './swarm/docker-peer.ts';
 import type { Peer } from './swarm/peer.ts';
 import { compareServiceChanges, SCALING, UPDATES } from './swarm/service-changes.ts';
@@ -54,9 +56,8 @@ async function withCleanup(folder: string, work: () => Promise<void>): Promise<v
   }
 }
 
-async function compare(
-  workers: number,
-  work: (peers: readonly Peer[], folder: string) => Promise<void>,
+async function withArchives(
+  work: (archives: readonly [string, string], folder: string) => Promise<void>,
 ): Promise<void> {
   await withFolder(async (folder) => {
     const archives = [join(folder, 'one.tar'), join(folder, 'two.tar')] as const;
@@ -64,7 +65,22 @@ async function compare(
     for (const [index, archive] of archives.entries()) {
       await requireCommand(['sh', script, archive, String(index + 1)]);
     }
-    await withCleanup(folder, () => withPeers(workers, archives, (peers) => work(peers, folder)));
+    await withCleanup(folder, () => work(archives, folder));
+  });
+}
+
+function compare(
+  workers: number,
+  work: (peers: readonly Peer[], folder: string) => Promise<void>,
+): Promise<void> {
+  return withArchives((archives, folder) => withPeers(workers, archives, (peers) => work(peers, folder)));
+}
+
+export async function benchNomad(): Promise<void> {
+  if (!isInstalled('nomad')) return console.log('nomad is not installed');
+  await withArchives(async (archives, folder) => {
+    const skep = await startSkepPeer(2, archives);
+    await compareWithNomad(skep, ROUNDS, folder).finally(skep.close);
   });
 }
 

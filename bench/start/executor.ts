@@ -1,5 +1,7 @@
-// The duration of a container: from the request to the running program, and until its removal, compared with runc.
-import { execFileSync, spawnSync } from 'node:child_process';
+// The duration of a container: from the request to the running program, and until its removal, compared with runc
+// and crun.
+
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { cgroupFolders, readCgroupLayout } from '../../agent/containers/executor/core/cgroup-plan.ts';
@@ -12,11 +14,13 @@ import { projectRoot } from '../../platform/project.ts';
 import { systemClock } from '../../platform/system-clock.ts';
 import { containerRequest } from '../../test/samples/container.ts';
 import { networksOfOneNode } from '../own-network.ts';
+import { isInstalled } from '../peer-programs.ts';
 import { makeRootfs } from '../rootfs.ts';
 import { median, summarize, timed } from '../statistics.ts';
 
 const ROUNDS = 60;
 const WARM_UP = 5;
+const RUNTIMES = ['runc', 'crun'];
 const CGROUP_PARENT = `/skep-bench-${process.pid}`;
 
 const NETWORK_STATE = networksOfOneNode([
@@ -73,11 +77,11 @@ export async function runContainer(
   return { runningMs, totalMs };
 }
 
-/** Creates a bundle for runc with the same root file system, default settings and no terminal. */
-function makeBundle(folder: string, layer: string): string {
-  const bundle = join(folder, 'bundle');
+/** Creates a bundle with the same root file system, the default settings of the runtime, and no terminal. */
+function makeBundle(runtime: string, folder: string, layer: string): string {
+  const bundle = join(folder, `${runtime}-bundle`);
   mkdirSync(bundle);
-  execFileSync('runc', ['spec', '--bundle', bundle]);
+  execFileSync(runtime, ['spec'], { cwd: bundle });
   const path = join(bundle, 'config.json');
   const config = JSON.parse(execFileSync('cat', [path], { encoding: 'utf8' }));
   config.process.terminal = false;
@@ -85,10 +89,6 @@ function makeBundle(folder: string, layer: string): string {
   config.root = { path: layer, readonly: true };
   writeFileSync(path, JSON.stringify(config));
   return bundle;
-}
-
-function hasRunc(): boolean {
-  return spawnSync('runc', ['--version'], { stdio: 'ignore' }).status === 0;
 }
 
 /** `folder` must be empty. */
@@ -147,24 +147,25 @@ async function compare(
 ): Promise<void> {
   const alone: ContainerDurations[] = [];
   const linked: ContainerDurations[] = [];
-  const runc: number[] = [];
-  const bundle = hasRunc() ? makeBundle(folder, layer) : null;
+  const peers = RUNTIMES.filter(isInstalled).map((runtime) => ({
+    runtime,
+    bundle: makeBundle(runtime, folder, layer),
+    durationsMs: [] as number[],
+  }));
   for (let round = -WARM_UP; round < ROUNDS; round++) {
     const id = `bench${round + WARM_UP}`;
     const plain = await runContainer(executor, requestFor(`${id}a`, layer, folder, { kind: 'none' }));
     const attachments = [{ networkId: 'net', address: `10.1.1.${round + WARM_UP + 2}`, aliases: [] }];
     const link = network.linkFor({ id: `${id}b`, attachments });
     const withLink = await runContainer(executor, requestFor(`${id}b`, layer, folder, link));
-    const peer =
-      bundle === null
-        ? Number.NaN
-        : await timed(async () =>
-            execFileSync('runc', ['run', '--bundle', bundle, `skep-${process.pid}-${id}`]),
-          );
+    for (const { runtime, bundle, durationsMs } of peers) {
+      const words = ['run', '--bundle', bundle, `skep-${process.pid}-${id}`];
+      const durationMs = await timed(async () => execFileSync(runtime, words));
+      if (round >= 0) durationsMs.push(durationMs);
+    }
     if (round < 0) continue;
     alone.push(plain);
     linked.push(withLink);
-    runc.push(peer);
   }
   const pick = (runs: readonly ContainerDurations[], key: keyof ContainerDurations) =>
     runs.map((life) => life[key]);
@@ -173,12 +174,14 @@ async function compare(
   console.log(`                complete run       ${summarize(pick(alone, 'totalMs'))}`);
   console.log(`  with network: request to running ${summarize(pick(linked, 'runningMs'))}`);
   console.log(`                complete run       ${summarize(pick(linked, 'totalMs'))}`);
-  if (bundle === null) {
-    console.log('  runc is not installed: no comparison (apt-get install runc)');
-    return;
+  if (peers.length < RUNTIMES.length)
+    console.error(`for all comparisons: apt-get install ${RUNTIMES.join(' ')}`);
+  for (const { runtime, durationsMs } of peers) {
+    console.log(`  ${runtime} run:     complete run       ${summarize(durationsMs)}`);
+    const ratio = (runs: readonly ContainerDurations[]) =>
+      (median(pick(runs, 'totalMs')) / median(durationsMs)).toFixed(2);
+    console.log(
+      `  complete run relative to ${runtime} run: ${ratio(alone)} without network, ${ratio(linked)} with`,
+    );
   }
-  console.log(`  runc run:     complete run       ${summarize(runc)}`);
-  const ratio = (runs: readonly ContainerDurations[]) =>
-    (median(pick(runs, 'totalMs')) / median(runc)).toFixed(2);
-  console.log(`  complete run relative to runc run: ${ratio(alone)} without network, ${ratio(linked)} with`);
 }
