@@ -15,6 +15,8 @@ const CONNECT_TIMEOUT_MS = 10_000;
 const SYNC_TIMEOUT_MS = 5 * 60_000;
 /** Preserves owners, modes, times, hard links, extended attributes and ACLs. */
 const TAR_OPTIONS = ['--format=posix', '--xattrs', '--xattrs-include=*', '--acls', '--numeric-owner'];
+/** With the default of 10 KB, the daemon that passes the data on wakes up for each record. */
+const TAR_RECORDS = '--record-size=256K';
 const RSYNC_OPTIONS = [
   ...'--archive --hard-links --acls --xattrs --numeric-ids --one-file-system'.split(' '),
   // Modification times are compared with their nanoseconds.
@@ -79,7 +81,7 @@ export async function sendVolume(folder: string, kind: CopyKind, socket: Duplex)
   socket.once('close', stop).on('error', stop);
   try {
     if (kind === 'everything') {
-      const args = ['--create', '--file=-', ...TAR_OPTIONS, '--sparse', '--one-file-system'];
+      const args = ['--create', '--file=-', TAR_RECORDS, ...TAR_OPTIONS, '--sparse', '--one-file-system'];
       child = spawn('tar', [...args, '--directory', folder, '.'], { stdio: ['ignore', 'pipe', 'pipe'] });
     } else {
       const settings = [
@@ -202,7 +204,8 @@ async function receive(
 
 /** Fills an empty folder. Files that change meanwhile are copied again later, so their warnings do not matter. */
 export async function copyEverything(copy: VolumeCopy): Promise<void> {
-  const args = ['--extract', '--file=-', ...TAR_OPTIONS, '--preserve-permissions', '--same-owner'];
+  const input = ['--file=-', TAR_RECORDS, '--read-full-records'];
+  const args = ['--extract', ...input, ...TAR_OPTIONS, '--preserve-permissions', '--same-owner'];
   const child = spawn('tar', [...args, '--directory', copy.folder], { stdio: ['pipe', 'ignore', 'pipe'] });
   const end = await receive(copy, 'everything', child, child.stdin);
   if (end.code !== 0) throw failure(end, 'tar');
