@@ -1,4 +1,4 @@
-import type { NetworkState } from '../../lib/domain/assignment.ts';
+import type { BackendItem, NetworkState } from '../../lib/domain/assignment.ts';
 import { describeError } from '../../lib/errors.ts';
 import type { EncryptionStage } from '../../lib/network/node-encryption.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
@@ -8,6 +8,7 @@ import {
   closedAddresses,
   closedPorts,
   endedAddresses,
+  heirsOfAddresses,
   NO_STALE_TARGETS,
   openedPorts,
 } from './connections/core/stale-connections.ts';
@@ -301,6 +302,8 @@ async function applyDifference(options: PumpContext, known: Applied, inputs: Net
     : { before: known.networkState, after: inputs.networkState };
   const { mtu, ipv6, hasDataPathAddress } = known;
   const tasks = onlyStateChanged ? narrowToTasks(before, after) : { before, after };
+  const heirs = heirsOfAddresses(tasks.before, tasks.after);
+  if (heirs.length > 0) return applyInTwoSteps(options, known, inputs, new Set(heirs));
   const planBefore = planNode(tasks.before, known.facts, mtu, ipv6, hasDataPathAddress);
   const planAfter = planNode(tasks.after, inputs.facts, mtu, ipv6, hasDataPathAddress);
   const changes = reconcile(planAfter, stateOfPlan(planBefore, known.links));
@@ -320,6 +323,21 @@ async function applyDifference(options: PumpContext, known: Applied, inputs: Net
     opened: openedPorts(plans.before, plans.after),
     closed: closedPorts(plans.before, plans.after),
   });
+}
+
+/** Ends the connections to an address while no task has it. They would otherwise reach the next one, of any service. */
+async function applyInTwoSteps(
+  options: PumpContext,
+  known: Applied,
+  inputs: NetworkInputs,
+  heirs: ReadonlySet<BackendItem>,
+): Promise<void> {
+  const { networkState } = inputs;
+  const backends = networkState.backends.filter((backend) => !heirs.has(backend));
+  const between = { ...inputs, networkState: { ...networkState, backends } };
+  await applyDifference(options, known, between);
+  await options.cleanup.prepareFor(networkState);
+  await applyDifference(options, { ...known, ...between }, inputs);
 }
 
 /** Routes are added before the rules that use them, and removed after them. */

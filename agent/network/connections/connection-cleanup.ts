@@ -63,10 +63,13 @@ export function createConnectionCleanup(options: CleanupOptions) {
       if (drained.size > 0) dueAtMs ??= clock.nowMs() + COLLECT_MS;
     },
     dueAtMs: () => dueAtMs,
-    /** Ends the connections to drained addresses now, if the next state gives one of them to another task. */
+    /** Ends the connections to all removed tasks now, if the next state gives one of their addresses to a task. */
     prepareFor: async (next: NetworkState) => {
-      const { gone } = stillStale({ ...NO_STALE_TARGETS, gone: drained }, next);
-      if (gone.size < drained.size) await endConnections(options, takeDrained()).catch(warn);
+      const removed = { ...NO_STALE_TARGETS, gone: new Set([...drained, ...pending.gone]) };
+      if (stillStale(removed, next).gone.size === removed.gone.size) return;
+      takeDrained();
+      pending = { ...pending, gone: NO_STALE_TARGETS.gone };
+      await endConnections(options, removed).catch(warn);
     },
     /** Makes the next `run` also end connections without a task, and check how full the table is. */
     addOrphans: () => {

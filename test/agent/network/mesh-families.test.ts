@@ -332,6 +332,21 @@ describe('the mesh with IPv4 and IPv6', { skip: skipReason() }, () => {
     }
   });
 
+  it('does not leave a UDP flow with the task of another service that gets the address in the same step', async () => {
+    const answer = async () =>
+      (await inside(overlay.client, ...node(UDP_CLIENT, outside(3), '40350'))).trim();
+    const first = await answer();
+    const handedOver = all().map((backend) =>
+      backend.id === first ? { ...backend, id: 'heir', serviceId: 'other' } : backend,
+    );
+    try {
+      await apply(stateWith(handedOver));
+      assert.notEqual(await answer(), first);
+    } finally {
+      await apply(stateWith(all()));
+    }
+  });
+
   it('removes the tracked connections of a removed task, and keeps those of others', async () => {
     const [one] = overlay.hosts;
     await ask(caller, '10.77.1.12', 80);

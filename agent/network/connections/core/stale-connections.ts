@@ -1,4 +1,4 @@
-import { allPortsOf, type NetworkState } from '../../../../lib/domain/assignment.ts';
+import { allPortsOf, type BackendItem, type NetworkState } from '../../../../lib/domain/assignment.ts';
 import {
   blockContains,
   blockContains6,
@@ -178,6 +178,16 @@ export function endedAddresses(
   return { gone, unready, drained };
 }
 
+/** Returns the new tasks that have an address of a task that disappeared between the two states. */
+export function heirsOfAddresses(before: NetworkState, after: NetworkState): readonly BackendItem[] {
+  const idsOf = ({ backends }: NetworkState) => new Set(backends.map(({ id }) => id));
+  const [earlier, later] = [idsOf(before), idsOf(after)];
+  const freed = new Set(before.backends.filter(({ id }) => !later.has(id)).flatMap(addresses));
+  return after.backends.filter(
+    (backend) => !earlier.has(backend.id) && addresses(backend).some((address) => freed.has(address)),
+  );
+}
+
 /**
  * Returns addresses that no longer have ports. Their connections must end before another container gets the address.
  */
@@ -204,17 +214,40 @@ export function endedConnections(
   });
 }
 
-/** Finds connections to overlay addresses without a task. Needs no earlier network state, so it works at startup. */
+/**
+ * Finds connections to overlay addresses without a task, or with a task of another service than the client asked for.
+ * Needs no earlier network state, so it works at startup.
+ */
 export function orphanConnections(
   found: readonly TrackedConnection[],
   networkState: NetworkState,
 ): readonly TrackedConnection[] {
-  const current = new Set(networkState.backends.flatMap(addresses));
-  const ready = new Set(networkState.backends.filter((backend) => backend.ready).flatMap(addresses));
+  const holders = new Map(
+    networkState.backends.flatMap((backend) =>
+      addresses(backend).map((address) => [address, backend] as const),
+    ),
+  );
+  const services = new Map<string | number, string>(
+    networkState.balancers.flatMap((balancer) => {
+      const ports = allPortsOf(balancer).filter(({ protocol }) => protocol === 'udp');
+      const entrances = [
+        ...balancer.vips.flatMap(bothAddresses),
+        ...ports.map(({ publishedPort }) => publishedPort),
+      ];
+      return entrances.map((entrance) => [entrance, balancer.id] as const);
+    }),
+  );
   const isOverlayAddress = overlayMembership(networkState);
-  return found.filter(({ replyAddress, protocol }) => {
+  return found.filter(({ replyAddress, originalAddress, originalPort, protocol }) => {
     if (!isOverlayAddress(replyAddress)) return false;
-    return !current.has(replyAddress) || (protocol === UDP && !ready.has(replyAddress));
+    const holder = holders.get(replyAddress);
+    if (holder === undefined) return true;
+    if (protocol !== UDP) return false;
+    if (!holder.ready) return true;
+    if (originalAddress === replyAddress || originalAddress === '') return false;
+    if (isOverlayAddress(originalAddress)) return services.get(originalAddress) !== holder.serviceId;
+    // A port that no service publishes on all nodes is one of this node's own containers.
+    return (services.get(originalPort) ?? holder.serviceId) !== holder.serviceId;
   });
 }
 

@@ -6,6 +6,7 @@ import {
   endedConnections,
   fewestScans,
   NO_STALE_TARGETS,
+  orphanConnections,
   UDP,
 } from '../../../../agent/network/connections/core/stale-connections.ts';
 import { planMesh } from '../../../../agent/network/mesh/core/mesh-plan.ts';
@@ -73,6 +74,25 @@ describe('UDP connections through a published port', () => {
   it('continue while the port has the same target', () => {
     assert.deepEqual(endedWith({}), []);
     assert.deepEqual(endedWith({}, { publishedPort: 8054 }), []);
+  });
+});
+
+describe('UDP connections that a starting daemon finds', () => {
+  const { balancers, ...rest } = stateWith({});
+  const vip = (address: string) => [{ networkId: 'ingress', address }];
+  const [own = assert.fail()] = balancers;
+  const other = {
+    ...own,
+    id: 'other',
+    vips: vip('10.1.0.3'),
+    ports: stateWith({ publishedPort: 8054 }).balancers[0]?.ports ?? [],
+  };
+  const state = { ...rest, balancers: [{ ...own, vips: vip('10.1.0.2') }, other] };
+
+  it('end if the task is of another service than the client asked for', () => {
+    const strays = [flow(53, '10.1.0.3'), flow(53, '10.1.0.99'), flow(8054)];
+    const kept = [flow(53, '10.1.0.2'), flow(8053), flow(53, TASK), flow(9000)];
+    assert.deepEqual(orphanConnections([...strays, ...kept], state), strays);
   });
 });
 
