@@ -78,12 +78,21 @@ const PROBLEMS: readonly (readonly [RegExp, ResticProblem])[] = [
   [/no space left on device|disk quota exceeded|XMinioStorageFull/i, 'full'],
   [/repository is already locked/, 'locked'],
   [/no matching ID found/, 'snapshot'],
+  [/repository contains errors/, 'damaged'],
   [/config file.*(no such file or directory|does not exist)/s, 'missing'],
   // Version 0.18 retries this for many minutes, although `init` would create the bucket.
   [/Stat\(<config\/>\) returned error.*bucket does not exist/, 'missing'],
 ];
 
-export type ResticProblem = 'missing' | 'snapshot' | 'key' | 'full' | 'locked' | 'version' | 'other';
+export type ResticProblem =
+  | 'missing'
+  | 'snapshot'
+  | 'key'
+  | 'full'
+  | 'locked'
+  | 'version'
+  | 'damaged'
+  | 'other';
 
 export function problemOf(stderr: string): ResticProblem {
   return PROBLEMS.find(([pattern]) => pattern.test(stderr))?.[1] ?? 'other';
@@ -142,6 +151,14 @@ export function resticError(stderr: string, to: string): SkepError {
         `restic on this node is too old to read the backups in ${to}`,
         {
           help: 'install restic 0.14 or newer on every node; restic version shows which one a node has',
+        },
+      );
+    case 'damaged':
+      return new SkepError(
+        'DATA_LOSS',
+        `the backups in ${to} have lost files, on which a new one could depend`,
+        {
+          help: 'keep them, since some may still restore, and back up to another folder; restic check shows the damage',
         },
       );
     case 'other':

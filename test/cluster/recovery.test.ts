@@ -138,8 +138,11 @@ describe('the page about recovery', { skip }, () => {
       'the volume is removed',
       async () => (await skep(cluster, 'h1', 'volume', 'rm', 'slot-1')).stderr,
     );
-    await create('sleep 1000');
-    assert.match((await backUp()).stderr, /is incomplete: .* slot-1: it has no data, but had some on h1/);
+    await create('echo other > /data/rows; sleep 1000');
+    assert.match(
+      (await backUp()).stderr,
+      /is incomplete: .* slot-1: the data that it had on h1 in the last backup is gone/,
+    );
     await manage('swarm', 'backup', '--allow-empty');
   });
 });

@@ -81,6 +81,11 @@ function withOpenBackup(
   );
 }
 
+/** Restic does not store again what its index lists, so a new backup would share the damage of the old ones. */
+async function requireIntactStorage({ repository, snapshots }: OpenBackup): Promise<void> {
+  if (snapshots.length > 0) await repository.check();
+}
+
 /** Throws unless a backup without files is good: the last one had none either, or the user accepts it. */
 async function requireMayBeEmpty({ order, repository, snapshots, current }: OpenBackup): Promise<void> {
   const last = order.allowsEmpty === true ? undefined : backupToCompare(snapshots, current, order.id);
@@ -119,6 +124,7 @@ export async function prepareBackup(
   const { volume, before, during } = order;
   return withOpenBackup(context, order, call, async (backup) => {
     // Fails before the services are stopped.
+    await requireIntactStorage(backup);
     if (during === 'stop') await users.requireReleasable(volume);
     if (before !== '') {
       call.reportProgress({ isInCommand: true });
@@ -159,6 +165,8 @@ export async function makeBackup(
 ): Promise<CopyResult> {
   return withOpenBackup(context, order, call, async (backup) => {
     const { repository, snapshots, lineage, labels } = backup;
+    const isPrepared = order.before !== '' || order.during !== 'run';
+    if (!isPrepared) await requireIntactStorage(backup);
     const earlier = backupsAmong(snapshots).find((candidate) => isOfRun(candidate, order.id));
     let made: Saved | undefined = earlier && {
       id: earlier.id,

@@ -161,6 +161,8 @@ export function resticRepository(
   return {
     exists: () => hasRepository(access, signal),
     create: () => runRestic(access, ['init'], opening),
+    // With a lock, that of a failed node would stop all backups for half an hour.
+    check: () => runRestic(access, ['check', '--no-lock', '--with-cache'], { signal }),
     addKey: (key) =>
       withPrivateFolder(memory, async (folder) => {
         await writeFile(join(folder, 'key'), key, { mode: 0o600 });

@@ -19,7 +19,7 @@ const SNAPSHOTS_PER_MESSAGE = 100;
 
 async function prepareRepository(
   { programs }: CopyContext,
-  { storage, nodeKey }: PrepareOrder,
+  { storage, nodeKey, checks }: PrepareOrder,
   { signal }: CopyCall,
 ): Promise<CopyResult> {
   const key = nodeKey || storage.key;
@@ -29,10 +29,11 @@ async function prepareRepository(
       if (nodeKey !== '' && hasCode(thrown, 'PERMISSION_DENIED')) return 'without the key';
       throw thrown;
     });
-  if (exists === true) return {};
+  if (exists === true && !checks) return {};
   await programs.withRepository(storage, signal, async (repository) => {
     if (exists === false) await repository.create();
-    if (nodeKey !== '') await repository.addKey(nodeKey);
+    else if (checks) await repository.check();
+    if (exists !== true && nodeKey !== '') await repository.addKey(nodeKey);
   });
   return {};
 }

@@ -41,10 +41,9 @@ import {
   vanishedVolumes,
 } from './core/contents.ts';
 import {
-  coveredVolumes,
+  createNeedCheck,
   type ImagePart,
   imageParts,
-  type MountedVolume,
   nameOfImage,
   ownSettingsOf,
   servicesOfUsers,
@@ -94,7 +93,12 @@ interface Attempt extends StorageContext, SwarmBackupOptions {
 /** Creates a repository if it is missing, and returns the access to it for any node. */
 async function prepare(attempt: Attempt, path: string, volume: string): Promise<Storage> {
   const forNodes = storageForNodes({ ...attempt.storage, volume }, path);
-  const order = { storage: { ...attempt.storage, path }, nodeKey: forNodes.key };
+  // The node of a volume checks its repository, with the cache that it has anyway.
+  const order = {
+    storage: { ...attempt.storage, path },
+    nodeKey: forNodes.key,
+    checks: path === IMAGES_PATH,
+  };
   await onManager(attempt, forNodes, (node) =>
     resultOf(callNode(node, swarmCopiesMethods.prepareRepository, order)),
   );
@@ -161,7 +165,8 @@ async function copyVolume(attempt: Attempt, part: VolumePart): Promise<SavedVolu
       orderFor(attempt, part, access),
     );
     if (saved.warning !== undefined) attempt.warnings.push(`volume ${name}: ${saved.warning}`);
-    return { ...part, snapshotId: saved.backupId, labels: saved.labels ?? {}, totalBytes: saved.totalBytes };
+    const { backupId: snapshotId, labels = {}, totalBytes, lineage } = saved;
+    return { ...part, snapshotId, labels, totalBytes, ...(lineage && { lineage }) };
   });
 }
 
@@ -264,12 +269,6 @@ async function removeExpired(
   const newest = all.find(({ id }) => id.startsWith(newestId));
   if (newest === undefined) throw failedPrecondition('the storage does not list the new one');
   const ownIds = ownClusterIds(store.view());
-  const previous = all.find((one) => one !== newest && one.isComplete);
-  const vanished = previous ? vanishedPaths(await readContents(attempt, storage, previous.id), known) : [];
-  if (vanished.length > 0)
-    attempt.warnings.unshift(
-      `earlier backups no longer restore: their parts have vanished from ${shortList(vanished)}`,
-    );
   const removed = expiredBackups(all, ownIds, spec, newest.id);
   await removeBackups(
     attempt,
@@ -279,32 +278,34 @@ async function removeExpired(
   );
 }
 
-/** Creates the repository of the state if it is missing. Returns the backups in it. */
+/** Creates the repository of the state, or checks it. Returns the backups in it. */
 async function openStorage(attempt: Attempt, backup: SwarmBackup): Promise<readonly SwarmSnapshot[]> {
   const { store, storage, run } = attempt;
   attempt.report(step('opening the storage'));
   const snapshots = await listRepository(attempt, storage);
   const stored = snapshots && swarmBackupsAmong(snapshots);
   requireFittingStorage(store.view(), backup, run, stored);
-  if (stored !== undefined) return stored;
   await onManager(attempt, storage, (node) =>
-    resultOf(callNode(node, swarmCopiesMethods.prepareRepository, { storage, nodeKey: '' })),
+    resultOf(callNode(node, swarmCopiesMethods.prepareRepository, { storage, nodeKey: '', checks: true })),
   );
-  return [];
+  return stored ?? [];
 }
 
-/** Returns the volumes that have lost their data since this swarm's last complete backup among `stored`. */
-async function findVanished(
+/** Adds the folders that have vanished since the last backup to the missing parts. Returns the parts of that backup. */
+async function compareWithLast(
   attempt: Attempt,
   stored: readonly SwarmSnapshot[],
-  covered: readonly MountedVolume[],
   contents: Contents,
-): Promise<readonly MissingPart[]> {
-  const last = stored.find(({ clusterId, isComplete }) => isComplete && clusterId === attempt.clusterId);
-  const filled = new Set(contents.volumes.flatMap(({ name, totalBytes }) => (totalBytes > 0 ? [name] : [])));
-  const empty = new Set(covered.flatMap(({ name }) => (filled.has(name) ? [] : [name])));
-  if (last === undefined || empty.size === 0 || attempt.run.allowsEmpty === true) return [];
-  return vanishedVolumes(await readContents(attempt, attempt.storage, last.id), contents.missing, empty);
+  isNeeded: (name: string) => boolean,
+): Promise<Contents | undefined> {
+  const { store, storage, run, missing, clusterId } = attempt;
+  const ownIds = ownClusterIds(store.view());
+  const last = stored.find((one) => one.isComplete && ownIds.includes(one.clusterId));
+  if (last === undefined) return undefined;
+  const parts = await readContents(attempt, storage, last.id);
+  const isRestored = last.clusterId !== clusterId;
+  if (run.allowsEmpty !== true) missing.push(...vanishedVolumes(parts, contents, { isRestored, isNeeded }));
+  return parts;
 }
 
 async function saveState(
@@ -342,9 +343,12 @@ async function makeBackup(
   const services = servicesOfUsers(view);
   const planned = { volumes: volumeParts(view, backup.spec), images: imageParts(view, services) };
   const volumes = await copyVolumes(attempt, planned.volumes);
-  const images = await copyImages(attempt, planned.images);
+  let images: readonly SavedImage[] = [];
+  await orMissing(attempt, { what: 'the images' }, async () => {
+    images = await copyImages(attempt, planned.images);
+  });
   const contents = { volumes, images, missing };
-  missing.push(...(await findVanished(attempt, stored, coveredVolumes(view, backup.spec), contents)));
+  const last = await compareWithLast(attempt, stored, contents, createNeedCheck(view, backup.spec));
   missing.push(...unreportedVolumes(view));
   const known = await findParts(attempt, contents);
   const totalBytes = [...volumes, ...images].reduce((sum, part) => sum + part.totalBytes, 0);
@@ -361,6 +365,11 @@ async function makeBackup(
   const { backupId } = await saveState(attempt, state, contents, tags);
   const outcome = { nodeId: managerFor(store.view(), storage.to).id, backupId, totalBytes, fileCount: 0 };
   if (missing.length > 0) return { ...outcome, problem: incompleteProblem(missing) };
+  const vanished = last === undefined ? [] : vanishedPaths(last, known);
+  if (vanished.length > 0)
+    warnings.unshift(
+      `earlier backups no longer restore: their parts have vanished from ${shortList(vanished)}`,
+    );
   await removeExpired(attempt, backup, backupId, known).catch((thrown: unknown) => {
     if (attempt.signal.aborted) throw thrown;
     warnings.push(`old backups were not removed: ${describeError(thrown)}`);

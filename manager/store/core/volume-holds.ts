@@ -83,7 +83,7 @@ export function beginHold(
   const volume = view.volumes.get(name);
   if (volume === undefined) {
     throw new SkepError('FAILED_PRECONDITION', `the managers do not know the node of volume ${name}`, {
-      help: 'pause its containers instead, or stop the service first',
+      help: 'stop its services yourself and leave out --stop; a backup or snapshot can use --pause instead',
     });
   }
   // A move waits for a backup that has begun.

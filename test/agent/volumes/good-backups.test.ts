@@ -132,6 +132,18 @@ describe('a backup', { skip: reasonToSkip(), concurrency: 2 }, () => {
     assert.match(warning ?? '', /2 backups without files were skipped/);
   });
 
+  it('is not added to backups that have lost their data', async (test) => {
+    const { storage, copies, orderWith, backUp, list } = await openNode(test);
+    await backUp();
+    const packs = join(storage.to, 'data', 'data');
+    const folder = readdirSync(packs).find((name) => readdirSync(join(packs, name)).length > 0) ?? '';
+    rmSync(join(packs, folder), { recursive: true });
+    const isDamaged = refusal('DATA_LOSS', /have lost files/);
+    await assert.rejects(backUp(), isDamaged);
+    await assert.rejects(last(copies.prepareBackup(orderWith({ during: 'pause' }), LOCAL_CALL)), isDamaged);
+    assert.equal((await list()).length, 1);
+  });
+
   it('fails if its storage has vanished, and does not create another', async (test) => {
     const { storage, backUp } = await openNode(test);
     await assert.rejects(

@@ -88,6 +88,7 @@ function openRepository(
       watcher?.noteForgotten(name, ids, snapshots());
     },
     prune: work,
+    check: async () => undefined,
   };
 }
 

@@ -11,6 +11,7 @@ import {
 import type { Labels, SwarmBackupSpec } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError, tryOr } from '../../../../lib/errors.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
+import { counted } from '../../../../lib/text/units.ts';
 import type { Omission } from '../../../../proto/backup-messages.ts';
 import type { ImagePart, VolumePart } from './coverage.ts';
 
@@ -20,6 +21,8 @@ const CONTENTS_FORMAT = 1;
 
 export interface SavedVolume extends VolumePart {
   readonly snapshotId: string;
+  /** Differs for a folder that was removed and created again. */
+  readonly lineage?: string;
   readonly labels: Labels;
   readonly totalBytes: number;
 }
@@ -68,27 +71,41 @@ export function storedParts({
   return [...volumes, ...images.map(({ snapshotId }) => ({ path: IMAGES_PATH, snapshotId }))];
 }
 
+/** Reports whether `next` is a later copy of the same folder. */
+function continues(next: SavedVolume, last: SavedVolume): boolean {
+  return next.nodeId === last.nodeId && (last.lineage === undefined || next.lineage === last.lineage);
+}
+
 /**
- * Returns the `empty` volumes that had data in the `previous` backup and were bound to no node, unless they are already
- * `missing`. A node notices when its folder was emptied, but not when it was replaced or left on another node.
+ * Returns the volumes of which a node's own folder had data in the `last` backup, and has none or is another folder in
+ * the `next`. A node only notices when its folder was emptied. After a restore, all nodes and folders are new, so only
+ * their number counts.
  */
 export function vanishedVolumes(
-  previous: Contents,
-  missing: readonly MissingPart[],
-  empty: ReadonlySet<string>,
+  last: Contents,
+  next: Contents,
+  { isRestored, isNeeded }: { readonly isRestored: boolean; readonly isNeeded: (name: string) => boolean },
 ): readonly MissingPart[] {
-  const explained = new Set([
-    ...previous.volumes.flatMap(({ name, isBound }) => (isBound ? [name] : [])),
-    ...missing.flatMap(({ volume }) => volume ?? []),
-  ]);
-  const vanished = previous.volumes.filter(
-    ({ name, totalBytes }) => totalBytes > 0 && empty.has(name) && !explained.has(name),
-  );
-  return [...groupBy(vanished, ({ name }) => name)].map(([volume, parts]) => ({
-    volume,
-    what: `volume ${volume}`,
-    reason: `it has no data, but had some on ${shortList(parts.map(({ nodeName }) => nodeName))} in the last backup; restore it, or if it is meant to be empty, back up once with --allow-empty`,
-  }));
+  const withData = (parts: readonly SavedVolume[]) =>
+    groupBy(
+      parts.filter(({ totalBytes }) => totalBytes > 0),
+      ({ name }) => name,
+    );
+  const present = withData(next.volumes);
+  const failed = new Set(next.missing.map(({ volume }) => volume));
+  return [...withData(last.volumes.filter(({ isBound }) => !isBound))].flatMap(([volume, parts]) => {
+    const copies = present.get(volume) ?? [];
+    const lost = parts.filter((part) =>
+      isRestored ? copies.length < parts.length : !copies.some((copy) => continues(copy, part)),
+    );
+    if (lost.length === 0 || failed.has(volume) || !isNeeded(volume)) return [];
+    const nodes = shortList(lost.map(({ nodeName }) => nodeName));
+    const problem = isRestored
+      ? `the old swarm had data in it on ${nodes}, and this one on ${counted(copies.length, 'node')}`
+      : `the data that it had on ${nodes} in the last backup is gone`;
+    const help = 'restore it, or let --keep remove it in time: back up once with --allow-empty';
+    return [{ volume, what: `volume ${volume}`, reason: `${problem}; ${help}` }];
+  });
 }
 
 /** Returns the repositories among `known` that no longer have their part of a backup. */

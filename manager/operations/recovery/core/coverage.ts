@@ -152,14 +152,16 @@ function isExcluded(spec: SwarmBackupSpec, name: string): boolean {
   return ownEntry(spec.volumes, name) === 'exclude';
 }
 
-export function coveredVolumes(tables: ObjectTables, spec: SwarmBackupSpec): readonly MountedVolume[] {
-  return mountedVolumes(tables, servicesOfUsers(tables)).filter(
-    (volume) => !isExcluded(spec, volume.name) && !isElsewhere(volume),
-  );
+export function volumeParts(tables: ObjectTables, spec: SwarmBackupSpec): readonly VolumePart[] {
+  return mountedVolumes(tables, servicesOfUsers(tables))
+    .filter((volume) => !isExcluded(spec, volume.name) && !isElsewhere(volume))
+    .flatMap((volume) => partsOf(tables, spec, volume));
 }
 
-export function volumeParts(tables: ObjectTables, spec: SwarmBackupSpec): readonly VolumePart[] {
-  return coveredVolumes(tables, spec).flatMap((volume) => partsOf(tables, spec, volume));
+/** Returns a function that tells whether a backup should have a volume, also one that no node has. */
+export function createNeedCheck(tables: ObjectTables, spec: SwarmBackupSpec): (name: string) => boolean {
+  const services = servicesOfUsers(tables);
+  return (name) => !isExcluded(spec, name) && services.some((service) => mayMount(service.spec, name));
 }
 
 /** Returns the nodes on which services may have more volumes than the node reports. Those of services come first. */

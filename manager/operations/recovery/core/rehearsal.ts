@@ -66,10 +66,11 @@ export function requireNoOtherRehearsal(
   if (rehearsal === undefined) return;
   const ownIds = new Set(own.ids);
   const ids = rehearsal.ids.filter((id) => !ownIds.has(id));
-  const storages = [...view.backups.values()].flatMap(({ spec: { to, volume } }) =>
-    isStorageSuspended(view, to, volume) && !own.volumes.includes(volume) ? [to] : [],
-  );
-  const others = rehearsal.isWhole ? rehearsal : { ...rehearsal, ids, storages: [...new Set(storages)] };
+  // A stack that was removed since may be deployed again, with the same storage.
+  const storages = rehearsal.volumes.every((volume) => own.volumes.includes(volume))
+    ? []
+    : rehearsal.storages;
+  const others = rehearsal.isWhole ? rehearsal : { ...rehearsal, ids, storages };
   const suspended = describeSuspended(view, others);
   if (suspended.length === 0) return;
   throw failedPrecondition(

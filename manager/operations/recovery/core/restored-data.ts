@@ -146,7 +146,8 @@ function byUse(
       .filter((task) => ids.has(task.serviceId) && isWanted(task))
       .map(({ nodeId }) => nodeId),
   );
-  const rankOf = ({ isBound, nodeId }: SavedVolume): number => 2 * Number(isBound) + Number(used.has(nodeId));
+  const rankOf = ({ isBound, totalBytes, nodeId }: SavedVolume): number =>
+    4 * Number(isBound) + 2 * Number(totalBytes > 0) + Number(used.has(nodeId));
   return parts.toSorted((left, right) => rankOf(right) - rankOf(left) || right.totalBytes - left.totalBytes);
 }
 

@@ -183,6 +183,18 @@ describe('a rehearsal', () => {
       /stack shop cannot take over alone: .* resume 1 schedule$/,
     );
     assert.throws(() => plan(both, objects, shop), /resume 9 schedules/);
+    const rehearsal = {
+      sinceMs: 0,
+      isWhole: false,
+      ids: [],
+      storages: ['/own'],
+      volumes: ['of-a-removed-stack'],
+    };
+    const recovery = { backups: [], formerClusterIds: [], isHintDismissed: false, rehearsal };
+    assert.throws(
+      () => plan(both, [cluster({ id: 'new', recovery }), host('x')], shop),
+      /resume backups to \/own$/,
+    );
     // A new leader plans again after the objects of the stack are stored.
     const withShop = after(ONE_NEW, plan(both, ONE_NEW, shop));
     assert.deepEqual(plan(both, withShop, { ...shop, hasSettings: true }).shown.suspended, []);

@@ -150,24 +150,25 @@ describe('a backup of the swarm', () => {
     assert.deepEqual([lacking(999), lacking(1_000)], [[], ['any further volumes on h1']]);
   });
 
-  it('lacks a volume of several nodes whose data has vanished', () => {
-    const part = (name: string, totalBytes: number, isBound = false) => ({
-      ...{ name, totalBytes, isBound, nodeId: 'h1', nodeName: 'h1', path: name },
-      ...({ during: 'pause', snapshotId: name, labels: {} } as const),
+  it('lacks a volume of several nodes if one of its folders with data is gone', () => {
+    const on = (nodeId: string, changes = {}) => ({
+      ...{ name: 'own', totalBytes: 1, isBound: false, nodeId, nodeName: nodeId, path: '', lineage: 'first' },
+      ...({ during: 'pause', snapshotId: '', labels: {} } as const),
+      ...changes,
     });
-    const volumes = [
-      part('lost', 1),
-      part('unused', 0),
-      part('reset', 1, true),
-      part('down', 1),
-      part('full', 1),
-    ];
-    const missing = [{ volume: 'down', what: '', reason: '' }];
-    const empty = new Set(['lost', 'unused', 'reset', 'down', 'new']);
-    const vanished = vanishedVolumes({ volumes, images: [], missing: [] }, missing, empty);
-    assert.deepEqual(
-      vanished.map(({ volume }) => volume),
-      ['lost'],
+    const last = { volumes: [on('a'), on('b'), on('c', { totalBytes: 0 })], images: [], missing: [] };
+    const problem = (volumes: typeof last.volumes, facts = {}) =>
+      vanishedVolumes(last, { ...last, volumes }, { isRestored: false, isNeeded: () => true, ...facts })
+        .map(({ reason }) => reason.split(';')[0])
+        .join();
+    assert.equal(problem([on('a'), on('b')]), '');
+    for (const other of [on('c'), on('b', { totalBytes: 0 }), on('b', { lineage: 'second' })])
+      assert.equal(problem([on('a'), other]), 'the data that it had on b in the last backup is gone');
+    assert.equal(problem([], { isNeeded: () => false }), '');
+    assert.equal(problem([on('x'), on('y')], { isRestored: true }), '');
+    assert.match(
+      problem([on('x')], { isRestored: true }),
+      /had data in it on a.* b, and this one on 1 node$/,
     );
   });
 
