@@ -29,6 +29,7 @@ import {
   type AssignedNumber,
   addressSpace,
   type SubnetTable,
+  skipAddresses,
   subnetTable,
 } from './subnets.ts';
 
@@ -92,6 +93,7 @@ export function beginPass(view: StoreView, context: DecisionContext, cluster: Cl
       const usable = usableOfNetwork(network);
       if (usable.length === 0) return undefined;
       const created = createSpaces(usable, addressesOf(view, network.id));
+      if (hasAbsentNode(view)) for (const space of created) skipAddresses(space, view.index);
       spaces.set(network.id, created);
       return created;
     },
@@ -206,6 +208,11 @@ function portTable(services: Iterable<Service>): PortTable {
       add(service, ports);
     },
   };
+}
+
+/** The kernel of such a node may still send a service's traffic to the addresses of tasks that no longer exist. */
+function hasAbsentNode({ nodes }: StoreView): boolean {
+  return [...nodes.values()].some(({ status }) => status.state === 'down' || status.state === 'disconnected');
 }
 
 interface NetworkAddresses {

@@ -271,6 +271,18 @@ export function addressSpace(
   return space;
 }
 
+/** A prime near 2^32 divided by the golden ratio, whose multiples spread evenly. */
+const SPREAD = 2_654_435_761;
+
+/**
+ * Continues the search at a place that depends on `seed`. The address after the newest object is often that of one that
+ * was just removed, and the store does not remember those.
+ */
+export function skipAddresses(space: AddressSpace, seed: number): void {
+  const { first, last } = space.usable;
+  space.cursor = first + Math.floor(((Math.imul(seed, SPREAD) >>> 0) / 2 ** 32) * (last - first + 1));
+}
+
 /** Reports whether the address counts towards `free` while it is unused. */
 function countsAsFree({ usable, requested }: AddressSpace, address: number): boolean {
   return isInRange(usable, address) && !requested.has(address);

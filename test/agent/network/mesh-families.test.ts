@@ -334,7 +334,7 @@ describe('the mesh with IPv4 and IPv6', { skip: skipReason() }, () => {
 
   it('does not leave a UDP flow with the task of another service that gets the address in the same step', async () => {
     const answer = async () =>
-      (await inside(overlay.client, ...node(UDP_CLIENT, outside(3), '40350'))).trim();
+      (await inside(caller.namespace, ...node(UDP_CLIENT, VIP.address, '40350'))).trim();
     const first = await answer();
     const handedOver = all().map((backend) =>
       backend.id === first ? { ...backend, id: 'heir', serviceId: 'other' } : backend,

@@ -15,6 +15,7 @@ import {
   settle,
   task,
   taskSpec,
+  viewOf,
 } from '../api/cluster-samples.ts';
 
 const INGRESS = network('ingress', { ingress: true }, '10.0.0.0/16');
@@ -43,6 +44,25 @@ describe('the allocator', () => {
   it('does nothing before the cluster exists', () => {
     const { passes } = settle(decideAllocation, [node('n1', { routerAddress: '' }), network('net')]);
     assert.equal(passes, 0);
+  });
+
+  it('does not give out the address after the newest one while a node may still send to it', () => {
+    const addressWith = (state: 'ready' | 'disconnected') => {
+      const other = node('n1');
+      const objects = [
+        cluster(),
+        INGRESS,
+        network('net', {}, '10.1.0.0/16'),
+        { ...other, status: { ...other.status, state } },
+      ];
+      const waiting = task('t', 's', 'NEW', { spec: attachedTo('net') });
+      const view = { ...viewOf(...objects, service('s'), waiting), index: 7 };
+      const [change] = decideAllocation(view, { nowMs: NOW_MS, newId: counter('id') }).changes.flatMap(
+        (one) => (one.kind === 'put' && one.object.kind === 'task' ? one.object.attachments : []),
+      );
+      return change?.address;
+    };
+    assert.deepEqual([addressWith('ready'), addressWith('disconnected')], ['10.1.0.2', '10.1.83.133']);
   });
 
   it('gives each node a unique router address', () => {

@@ -227,14 +227,12 @@ export function orphanConnections(
       addresses(backend).map((address) => [address, backend] as const),
     ),
   );
-  const services = new Map<string | number, string>(
-    networkState.balancers.flatMap((balancer) => {
-      const ports = allPortsOf(balancer).filter(({ protocol }) => protocol === 'udp');
-      const entrances = [
-        ...balancer.vips.flatMap(bothAddresses),
-        ...ports.map(({ publishedPort }) => publishedPort),
-      ];
-      return entrances.map((entrance) => [entrance, balancer.id] as const);
+  const entrances = new Map(
+    networkState.balancers.map((balancer) => {
+      const ports = allPortsOf(balancer).flatMap(({ protocol, publishedPort }) =>
+        protocol === 'udp' ? [publishedPort] : [],
+      );
+      return [balancer.id, [...balancer.vips.flatMap(bothAddresses), ...ports]] as const;
     }),
   );
   const isOverlayAddress = overlayMembership(networkState);
@@ -245,9 +243,10 @@ export function orphanConnections(
     if (protocol !== UDP) return false;
     if (!holder.ready) return true;
     if (originalAddress === replyAddress || originalAddress === '') return false;
-    if (isOverlayAddress(originalAddress)) return services.get(originalAddress) !== holder.serviceId;
-    // A port that no service publishes on all nodes is one of this node's own containers.
-    return (services.get(originalPort) ?? holder.serviceId) !== holder.serviceId;
+    const own = entrances.get(holder.serviceId) ?? [];
+    if (isOverlayAddress(originalAddress)) return !own.includes(originalAddress);
+    // The network state lacks the ports of containers without a service.
+    return holder.serviceId !== '' && !own.includes(originalPort);
   });
 }
 

@@ -90,8 +90,8 @@ describe('UDP connections that a starting daemon finds', () => {
   const state = { ...rest, balancers: [{ ...own, vips: vip('10.1.0.2') }, other] };
 
   it('end if the task is of another service than the client asked for', () => {
-    const strays = [flow(53, '10.1.0.3'), flow(53, '10.1.0.99'), flow(8054)];
-    const kept = [flow(53, '10.1.0.2'), flow(8053), flow(53, TASK), flow(9000)];
+    const strays = [flow(53, '10.1.0.3'), flow(53, '10.1.0.99'), flow(8054), flow(9000)];
+    const kept = [flow(53, '10.1.0.2'), flow(8053), flow(53, TASK)];
     assert.deepEqual(orphanConnections([...strays, ...kept], state), strays);
   });
 });
