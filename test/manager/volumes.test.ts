@@ -2,7 +2,11 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { withWaitingReason } from '../../manager/api/core/dependency-rules.ts';
-import { createVolumeRule, listClusterVolumes } from '../../manager/api/core/volume-rules.ts';
+import {
+  createVolumeRule,
+  listClusterVolumes,
+  templateWarnings,
+} from '../../manager/api/core/volume-rules.ts';
 import { endMove } from '../../manager/orchestrator/volume-moves.ts';
 import { serviceSpec } from './api/cluster-samples.ts';
 import { createSwarm, host, mounting, NAMES } from './volume-swarm.ts';
@@ -164,6 +168,16 @@ describe('a move of a volume', () => {
     assert.throws(() => swarm.move(home), /already on/);
     assert.throws(() => swarm.move('h9'), /No such node/);
     assert.throws(() => swarm.move('h3', 'other'), /no such volume/);
+  });
+
+  it('has a warning for a service whose tasks stay behind', () => {
+    const swarm = createSwarm();
+    swarm.create(mounting('db', {}, 'data-1'));
+    swarm.create(mounting('slots', {}, 'data-{{.Task.Slot}}'));
+    assert.match(
+      templateWarnings(swarm.plane.view, 'data-1').join('\n'),
+      /^the tasks of service slots do not follow.*$/,
+    );
   });
 
   it('is refused while the volume is held for a copy', () => {

@@ -221,6 +221,17 @@ function requireSuitableNode(view: StoreView, name: string, to: Node): void {
   }
 }
 
+/** Returns a warning for each service whose tasks do not follow the volume when it moves. */
+export function templateWarnings(view: Pick<StoreView, 'services'>, name: string): readonly string[] {
+  const following = servicesMounting(view, name);
+  return createMountLookup(view)(name)
+    .filter((service) => !following.includes(service))
+    .map(
+      ({ spec }) =>
+        `the tasks of service ${spec.name} do not follow volume ${name}, because its name is from a template: on another node, they use that node's own folder`,
+    );
+}
+
 /** Returns a function that finds the services that mount a volume with a name, also through a template. */
 export function createMountLookup({
   services,

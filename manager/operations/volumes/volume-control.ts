@@ -4,7 +4,12 @@ import { type controlMethods, holdingsMethods } from '../../../proto/services.ts
 import { commit } from '../../api/control-api.ts';
 import { moveWarnings } from '../../api/core/backup-rules.ts';
 import { planRemoval, releaseVolumeRule } from '../../api/core/volume-data-rules.ts';
-import { createVolumeRule, listClusterVolumes, moveVolumeRule } from '../../api/core/volume-rules.ts';
+import {
+  createVolumeRule,
+  listClusterVolumes,
+  moveVolumeRule,
+  templateWarnings,
+} from '../../api/core/volume-rules.ts';
 import { moveDelayOf } from '../../orchestrator/volume-moves.ts';
 import { askNode } from '../call-node.ts';
 import { untilIdentified } from './volume-broker.ts';
@@ -23,7 +28,10 @@ export function volumeControl(options: VolumeControlOptions) {
         return {
           ...row,
           ...moves.progressOf(row.name),
-          moveWarnings: moveWarnings(store.view(), row.name),
+          moveWarnings: [
+            ...templateWarnings(store.view(), row.name),
+            ...moveWarnings(store.view(), row.name),
+          ],
           ...(waitsFor === undefined ? {} : { moveWaitsFor: waitsFor }),
         };
       });

@@ -126,7 +126,12 @@ function partsOf(tables: ObjectTables, spec: SwarmBackupSpec, volume: MountedVol
   const chosen = (['run', 'pause', 'stop'] as const).find((how) => how === ownEntry(spec.volumes, name));
   const during = chosen ?? ownSettingsOf(tables, name)?.during ?? 'pause';
   const boundId = boundNodeOf(volume);
-  const hasOthers = boundId === '' || services.some((service) => isPerNode(service.spec.mode));
+  // Neither a global service nor a name with a template keeps its tasks on the bound node.
+  const hasOthers =
+    boundId === '' ||
+    services.some(
+      ({ spec }) => isPerNode(spec.mode) || volumeMounts(spec.task).every(({ source }) => source !== name),
+    );
   const others = holders
     .filter((node) => hasOthers && node.id !== boundId && !isOnStorage(node, name))
     .map(

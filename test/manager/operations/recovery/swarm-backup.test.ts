@@ -111,6 +111,19 @@ describe('a backup of the swarm', () => {
     assert.deepEqual(omissions, []);
   });
 
+  it('has the folders that a template mounts, also if the name is bound to another node', () => {
+    const view = viewOf(
+      host('h1', ['d-1']),
+      host('h2', ['d-1']),
+      bound('d-1', 'h1'),
+      app('a', ['d-{{.Task.Slot}}']),
+    );
+    assert.deepEqual(
+      coverageOf(view, SPEC).volumes.map(({ nodeName }) => nodeName),
+      ['h1', 'h2'],
+    );
+  });
+
   it('names what it lacks', () => {
     const volumeDetails = { identities: {}, onStorage: ['share'] };
     const images = [{ ...nodeImage(WEB_1, 'web:1'), volumes: ['/var/lib/db'] }];
