@@ -159,9 +159,13 @@ export function readerOf(view: StoreView, volume: string, to: string, reference 
   const holder = tryOr(() => requireNodeOfVolume(view, volume), undefined);
   const address = backup?.spec.to ?? to;
   const isOnNode = address === '' || isFolder(address);
+  // A restore puts the volume on its reader.
+  const isActive = ({ spec }: Node): number => Number(spec.availability === 'active');
   const newestFirst = [...view.nodes.values()].sort(
     (left, right) =>
-      formatOfNode(right) - formatOfNode(left) || nodeName(left).localeCompare(nodeName(right), 'en'),
+      formatOfNode(right) - formatOfNode(left) ||
+      isActive(right) - isActive(left) ||
+      nodeName(left).localeCompare(nodeName(right), 'en'),
   );
   // Other nodes may not have the folder to which the last backup went.
   const reader = (isOnNode ? [last, holder] : [holder, last, ...newestFirst]).find(isReady);

@@ -119,7 +119,15 @@ describe('a run of a backup', () => {
 describe('the backups of a volume whose node is lost', () => {
   for (const lost of [[host('n1', { state: 'down' })], []]) {
     it(`are read by another node if it is ${lost.length === 0 ? 'removed' : 'down'}`, () => {
-      const view = viewOf(...lost, host('n2'), DATA, backedUp(SPEC), backedUp({ ...SPEC, to: SERVER }));
+      const drained = { ...host('a'), spec: { ...host('a').spec, availability: 'drain' as const } };
+      const view = viewOf(
+        ...lost,
+        drained,
+        host('n2'),
+        DATA,
+        backedUp(SPEC),
+        backedUp({ ...SPEC, to: SERVER }),
+      );
       assert.equal(readerOf(view, 'data', SERVER).id, 'n2');
       assert.throws(() => readerOf(view, 'data', '/backups'), { help: /--node/ });
       assert.equal(readerOf(view, 'data', '/backups', 'n2').id, 'n2');

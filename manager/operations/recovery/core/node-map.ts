@@ -43,6 +43,15 @@ function chosenNodes(view: StoreView, olds: readonly OldNode[], chosen: Labels):
 
 /** Only for the start of a restore. Later, a node may be away as long as it gets no data. */
 export function requireUsableNodes(view: StoreView, chosen: Labels): void {
+  const unknown = [...view.nodes.values()].filter(({ status }) => status.state === 'unknown');
+  if (unknown.length > 0) {
+    throw failedPrecondition(
+      `the restore would leave out ${shortList(unknown.map(nodeName).sort())}, from which the leader has not heard yet`,
+      {
+        help: 'try again in some seconds, when skep node ls shows each node as Ready or Down',
+      },
+    );
+  }
   for (const [oldName, newName] of Object.entries(chosen)) {
     const node = findNode(view, newName);
     if (isUsable(node)) continue;
@@ -67,7 +76,6 @@ function fitOf({ node: old, constraints }: OldNode, node: Node, takenBy: readonl
     nodeMatches(parseConstraints([renamedConstraint(text, pair)]), withLabelsOf(old, labelled));
   const labels = Object.entries(old.spec.labels);
   return [
-    Number(node.spec.availability === 'active'),
     Number(node.description?.architecture === old.description?.architecture),
     constraints.filter(suits).length,
     labels.filter(([key, value]) => ownEntry(node.spec.labels, key) === value).length,
@@ -85,13 +93,15 @@ function compareFits(left: readonly number[], right: readonly number[]): number 
 /** Gives each old node a new one: the one that the user has chosen, the same, one with its name, or the best fit. */
 export function mapNodes(view: StoreView, olds: readonly OldNode[], chosen: Labels): NodeMap {
   const byName = (left: Node, right: Node): number => nodeName(left).localeCompare(nodeName(right), 'en');
-  const usable = [...view.nodes.values()].filter(isUsable).sort(byName);
+  const usable = [...view.nodes.values()]
+    .filter((node) => isUsable(node) && node.spec.availability === 'active')
+    .sort(byName);
   const map = chosenNodes(view, olds, chosen);
   for (const { node: old } of olds) {
     const same =
       usable.find(({ id }) => id === old.id) ??
       usable.find((node) => isSameName(nodeName(node), nodeName(old)));
-    if (same?.spec.availability === 'active' && !map.has(old)) map.set(old, same);
+    if (same !== undefined && !map.has(old)) map.set(old, same);
   }
   const largestFirst = [...olds].sort(
     (left, right) => right.dataBytes - left.dataBytes || byName(left.node, right.node),
@@ -101,8 +111,8 @@ export function mapNodes(view: StoreView, olds: readonly OldNode[], chosen: Labe
       .map((node) => ({ node, fit: fitOf(old, node, oldNodesOf(map, node)) }))
       .sort((left, right) => compareFits(left.fit, right.fit));
     if (best === undefined)
-      throw failedPrecondition('no node is ready for the restore', {
-        help: 'skep node ls shows their state',
+      throw failedPrecondition('no active node is ready for the restore', {
+        help: 'skep node ls shows their state; --node OLD=NEW also takes one that accepts no tasks',
       });
     map.set(old.node, best.node);
   }

@@ -2,7 +2,10 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Change, Secret, StoreObject } from '../../../../lib/domain/objects.ts';
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
-import { renamedConstraint } from '../../../../manager/operations/recovery/core/node-map.ts';
+import {
+  renamedConstraint,
+  requireUsableNodes,
+} from '../../../../manager/operations/recovery/core/node-map.ts';
 import { batchesOf, type Plan } from '../../../../manager/operations/recovery/core/restore-plan.ts';
 import { decideJobs } from '../../../../manager/orchestrator/jobs.ts';
 import { MAX_ENTRY_BYTES } from '../../../../manager/store/core/pending-entry.ts';
@@ -196,11 +199,19 @@ describe('the volumes of a restore', () => {
 
   it('have a warning if their node is drained, or their backups bring a key', () => {
     const drained = [...NEW, host('x', [], { spec: { availability: 'drain' } })];
-    assert.match(notes(plan(old, drained)), /node x gets volumes, but accepts no tasks/);
+    assert.throws(() => plan(old, drained), /no active node is ready/);
+    const nodes = Object.fromEntries(old.flatMap(({ kind, id }) => (kind === 'node' ? [[id, 'x']] : [])));
+    assert.match(notes(plan(old, drained, { nodes })), /node x gets volumes, but accepts no tasks/);
     assert.match(
       notes(plan([...old, ownBackup('db')], ONE_NEW, { stack: 'shop' })),
       /gets the old swarm's key/,
     );
+  });
+
+  it('are not placed before a new leader has heard from all nodes', () => {
+    const late = host('y');
+    const view = viewOf(...ONE_NEW, { ...late, status: { ...late.status, state: 'unknown' } });
+    assert.throws(() => requireUsableNodes(view, {}), /would leave out y/);
   });
 
   it('are recognized when it continues', () => {
