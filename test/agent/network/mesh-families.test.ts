@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { parseConnections } from '../../../agent/network/connections/core/conntrack-codec.ts';
+import { UDP_FLOWS } from '../../../agent/network/connections/core/stale-connections.ts';
+import { readConnections } from '../../../agent/network/kernel-port.ts';
 import type { BackendItem, BalancerItem, NetworkItem, NetworkState } from '../../../lib/domain/assignment.ts';
 import type { PortConfig } from '../../../lib/domain/objects.ts';
 import { eventually } from '../../harness/eventually.ts';
@@ -342,6 +344,21 @@ describe('the mesh with IPv4 and IPv6', { skip: skipReason() }, () => {
     try {
       await apply(stateWith(handedOver));
       assert.notEqual(await answer(), first);
+    } finally {
+      await apply(stateWith(all()));
+    }
+  });
+
+  it('removes the UDP flows that a removed task began', async () => {
+    const hasFlow = async () => {
+      const flows = await Promise.all(overlay.hosts.map(({ send }) => readConnections(send, UDP_FLOWS)));
+      return flows.flat().some(({ originalAddress }) => originalAddress === VIP.address);
+    };
+    await inside(caller.namespace, ...node(UDP_CLIENT, VIP.address, '40360'));
+    assert.ok(await hasFlow());
+    try {
+      await apply(stateWith(all().filter(({ id }) => id !== caller.id)));
+      await eventually('the flow is removed', async () => !(await hasFlow()));
     } finally {
       await apply(stateWith(all()));
     }

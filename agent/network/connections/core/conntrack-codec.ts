@@ -51,6 +51,8 @@ export interface TrackedConnection {
   /** The address that the client used, before translation. */
   readonly originalAddress: string;
   readonly originalPort: number;
+  /** The address of the client, before translation. */
+  readonly clientAddress: string;
   /** 6 = TCP, 17 = UDP. */
   readonly protocol: number;
   /** The kernel's attributes that identify the entry. */
@@ -134,10 +136,14 @@ export function parseConnections(messages: readonly Uint8Array[]): readonly Trac
     if (replyAddress === null) continue;
     const protocol = findAttribute(tuple.get(TUPLE_PROTOCOL), PROTOCOL_NUMBER);
     const original = attributesOf(parsed.attributes.get(CTA_TUPLE_ORIG));
-    const target = findAttribute(original.get(TUPLE_IP), DESTINATION_TYPES[family]);
+    const addressOf = (type: number): string => {
+      const found = findAttribute(original.get(TUPLE_IP), type);
+      return (found === undefined ? null : formatAddressBytes(found)) ?? '';
+    };
     connections.push({
       replyAddress,
-      originalAddress: (target === undefined ? null : formatAddressBytes(target)) ?? '',
+      originalAddress: addressOf(DESTINATION_TYPES[family]),
+      clientAddress: addressOf(SOURCE_TYPES[family]),
       originalPort: portOf(findAttribute(original.get(TUPLE_PROTOCOL), PROTOCOL_PORT)),
       protocol: protocol?.[0] ?? 0,
       identity: [CTA_TUPLE_ORIG, CTA_ID, CTA_ZONE].flatMap((type) => {

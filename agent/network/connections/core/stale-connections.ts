@@ -144,10 +144,11 @@ export function fewestScans(
 export function staleFilters({ gone, unready, opened, closed }: StaleTargets): readonly ConnectionFilter[] {
   if (gone.size > MAX_ADDRESS_FILTERS) return [ANY_CONNECTION];
   const filters = [...gone].map((replyAddress): ConnectionFilter => ({ ...ANY_CONNECTION, replyAddress }));
-  if (unready.size + opened.size + closed.size > MAX_FLOW_FILTERS) return [...filters, ...UDP_FLOWS];
+  // The flows that a removed task began are among all UDP flows.
+  if (gone.size > 0 || unready.size + opened.size + closed.size > MAX_FLOW_FILTERS)
+    return [...filters, ...UDP_FLOWS];
   const ports = [...opened, ...[...closed].map((portAndAddress) => Number.parseInt(portAndAddress, 10))];
   return [
-    ...filters,
     ...[...unready].map((replyAddress) => ({ ...ANY_CONNECTION, protocol: UDP, replyAddress })),
     ...ports.flatMap((originalPort) => UDP_FLOWS.map((flows) => ({ ...flows, originalPort }))),
   ];
@@ -203,10 +204,11 @@ export function endedConnections(
   found: readonly TrackedConnection[],
   { gone, unready, opened, closed }: StaleTargets,
 ): readonly TrackedConnection[] {
-  return found.filter(({ replyAddress, originalAddress, originalPort, protocol }) => {
+  return found.filter(({ replyAddress, originalAddress, originalPort, clientAddress, protocol }) => {
     if (gone.has(replyAddress)) return true;
     if (protocol !== UDP) return false;
-    if (unready.has(replyAddress)) return true;
+    // A peer that keeps sending would reach the next task with the client's address. With TCP, it gets a reset.
+    if (unready.has(replyAddress) || gone.has(clientAddress)) return true;
     // Equal addresses mean that the kernel did not translate the packets to the address of a task.
     return originalAddress === replyAddress
       ? opened.has(originalPort)
@@ -215,7 +217,7 @@ export function endedConnections(
 }
 
 /**
- * Finds connections to overlay addresses without a task, or with a task of another service than the client asked for.
+ * Finds connections of overlay addresses without a task, and those to a task of another service than the client asked for.
  * Needs no earlier network state, so it works at startup.
  */
 export function orphanConnections(
@@ -236,7 +238,8 @@ export function orphanConnections(
     }),
   );
   const isOverlayAddress = overlayMembership(networkState);
-  return found.filter(({ replyAddress, originalAddress, originalPort, protocol }) => {
+  return found.filter(({ replyAddress, originalAddress, originalPort, clientAddress, protocol }) => {
+    if (clientAddress !== '' && isOverlayAddress(clientAddress) && !holders.has(clientAddress)) return true;
     if (!isOverlayAddress(replyAddress)) return false;
     const holder = holders.get(replyAddress);
     if (holder === undefined) return true;

@@ -66,6 +66,6 @@ describe('the cleanup after drained tasks', () => {
   it('does not wait if another task gets the address', async () => {
     const { cleanup, seen } = start();
     await cleanup.prepareFor(stateOf({ '10.1.0.5': false }));
-    assert.deepEqual([seen.scans, cleanup.dueAtMs()], [['list connections answered by 10.1.0.5'], undefined]);
+    assert.deepEqual([seen.scans, cleanup.dueAtMs()], [['list connections'], undefined]);
   });
 });

@@ -53,7 +53,14 @@ function stateWith(...ports: readonly Partial<PortConfig>[]): NetworkState {
 }
 
 function flow(originalPort: number, originalAddress = '192.0.2.1', protocol = UDP): TrackedConnection {
-  return { replyAddress: TASK, originalAddress, originalPort, protocol, identity: [] };
+  return {
+    replyAddress: TASK,
+    originalAddress,
+    originalPort,
+    clientAddress: '192.0.2.7',
+    protocol,
+    identity: [],
+  };
 }
 
 describe('UDP connections through a published port', () => {
@@ -93,6 +100,17 @@ describe('UDP connections that a starting daemon finds', () => {
     const strays = [flow(53, '10.1.0.3'), flow(53, '10.1.0.99'), flow(8054), flow(9000)];
     const kept = [flow(53, '10.1.0.2'), flow(8053), flow(53, TASK)];
     assert.deepEqual(orphanConnections([...strays, ...kept], state), strays);
+  });
+});
+
+describe('UDP connections that a task began', () => {
+  const outgoing = (clientAddress: string) => ({ ...flow(53), replyAddress: '192.0.2.1', clientAddress });
+  const found = [outgoing(TASK), outgoing('10.1.0.6')];
+
+  it('end with the task, also while the daemon was stopped', () => {
+    assert.deepEqual(endedConnections(found, { ...NO_STALE_TARGETS, gone: new Set([TASK]) }), [found[0]]);
+    assert.deepEqual(endedConnections(found, { ...NO_STALE_TARGETS, unready: new Set([TASK]) }), []);
+    assert.deepEqual(orphanConnections(found, stateWith()), [found[1]]);
   });
 });
 
