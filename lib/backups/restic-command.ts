@@ -98,6 +98,19 @@ export function problemOf(stderr: string): ResticProblem {
   return PROBLEMS.find(([pattern]) => pattern.test(stderr))?.[1] ?? 'other';
 }
 
+/**
+ * Throws if a list of snapshots lacks one that restic could not read. Restic only warns, and the backup before it would
+ * pass for the newest. One that another program has just removed does not count.
+ */
+export function requireAllSnapshots(stderr: string, to: string): void {
+  const lines = stderr.split('\n').filter((line) => !/does not exist|no such file/.test(line));
+  const [id] = lines.flatMap((line) => /(?:load snapshot|Ignoring) "?([0-9a-f]{8})/.exec(line)?.[1] ?? []);
+  if (id === undefined) return;
+  throw new SkepError('DATA_LOSS', `backup ${id} in ${to} cannot be read, and may be the newest`, {
+    help: `to use the others, move the file snapshots/${id}… out of the storage`,
+  });
+}
+
 /** Since version 0.18, restic prints errors as JSON if it was asked for JSON. */
 function plainLine(line: string): string {
   const message: unknown = tryOr(() => JSON.parse(line).message, undefined);
@@ -156,7 +169,7 @@ export function resticError(stderr: string, to: string): SkepError {
     case 'damaged':
       return new SkepError(
         'DATA_LOSS',
-        `the backups in ${to} have lost files, on which a new one could depend`,
+        `the backups in ${to} have missing or damaged files, on which a new one could depend`,
         {
           help: 'keep them, since some may still restore, and back up to another folder; restic check shows the damage',
         },

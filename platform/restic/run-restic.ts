@@ -4,6 +4,7 @@ import {
   problemOf,
   type ResticCommand,
   type ResticProblem,
+  requireAllSnapshots,
   resticError,
 } from '../../lib/backups/restic-command.ts';
 import { readSnapshots, type Snapshot } from '../../lib/backups/snapshots.ts';
@@ -181,6 +182,12 @@ export async function listSnapshots(access: ResticAccess, signal: AbortSignal): 
   const onMessage = (message: unknown): void => {
     found = readSnapshots(message);
   };
-  await runRestic(access, ['snapshots', '--json', '--no-lock'], { signal, onMessage });
+  // The cache would hide damage in the storage, or keep it after the storage was repaired.
+  const end = await runResticUnchecked(access, ['snapshots', '--json', '--no-lock', '--no-cache'], {
+    signal,
+    onMessage,
+  });
+  if (end.code !== 0 || end.isTimedOut) throw failureOf(end, access);
+  requireAllSnapshots(end.stderr, access.to);
   return found;
 }

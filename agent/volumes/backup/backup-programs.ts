@@ -34,7 +34,7 @@ export interface Repository {
   /** Reports whether the storage has a repository. Throws if it does not answer, or the key is wrong. */
   exists(): Promise<boolean>;
   create(): Promise<void>;
-  /** Throws DATA_LOSS if a file of the repository is missing or has another size. Does not read the data. */
+  /** Throws DATA_LOSS if a file of the repository is missing, or its lists are damaged. Does not read the data. */
   check(): Promise<void>;
   /** Lets another key open the repository too. */
   addKey(key: string): Promise<void>;

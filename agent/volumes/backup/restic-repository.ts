@@ -118,7 +118,8 @@ async function restore(
   const args = [
     ...['restore', id, '--target', temporary, '--no-lock'],
     ...(isSparse ? ['--sparse'] : []),
-    ...(verify ? ['--verify'] : []),
+    // The node's cache has copies of the lists, which a new node would not have.
+    ...(verify ? ['--verify', '--no-cache'] : []),
   ];
   try {
     const end = await runResticUnchecked(access, args, { signal: AbortSignal.any([signal, full.signal]) });
@@ -147,7 +148,7 @@ async function writePieces(folder: string, pieces: AsyncIterable<FilePiece>) {
 async function readFile(access: ResticAccess, id: string, name: string, signal: AbortSignal) {
   const pieces: Uint8Array[] = [];
   const onBytes = (bytes: Uint8Array): void => void pieces.push(bytes);
-  await runRestic(access, ['dump', id, `/data/${name}`, '--no-lock'], { signal, onBytes });
+  await runRestic(access, ['dump', id, `/data/${name}`, '--no-lock', '--no-cache'], { signal, onBytes });
   return pieces;
 }
 
@@ -162,7 +163,7 @@ export function resticRepository(
     exists: () => hasRepository(access, signal),
     create: () => runRestic(access, ['init'], opening),
     // With a lock, that of a failed node would stop all backups for half an hour.
-    check: () => runRestic(access, ['check', '--no-lock', '--with-cache'], { signal }),
+    check: () => runRestic(access, ['check', '--no-lock'], { signal }),
     addKey: (key) =>
       withPrivateFolder(memory, async (folder) => {
         await writeFile(join(folder, 'key'), key, { mode: 0o600 });

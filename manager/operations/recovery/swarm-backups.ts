@@ -93,7 +93,7 @@ interface Attempt extends StorageContext, SwarmBackupOptions {
 /** Creates a repository if it is missing, and returns the access to it for any node. */
 async function prepare(attempt: Attempt, path: string, volume: string): Promise<Storage> {
   const forNodes = storageForNodes({ ...attempt.storage, volume }, path);
-  // The node of a volume checks its repository, with the cache that it has anyway.
+  // The node of a volume checks its repository, before each copy.
   const order = {
     storage: { ...attempt.storage, path },
     nodeKey: forNodes.key,

@@ -138,11 +138,26 @@ describe('a backup', { skip: reasonToSkip(), concurrency: 2 }, () => {
     const packs = join(storage.to, 'data', 'data');
     const folder = readdirSync(packs).find((name) => readdirSync(join(packs, name)).length > 0) ?? '';
     rmSync(join(packs, folder), { recursive: true });
-    const isDamaged = refusal('DATA_LOSS', /have lost files/);
+    const isDamaged = refusal('DATA_LOSS', /have missing or damaged files/);
     await assert.rejects(backUp(), isDamaged);
     await assert.rejects(last(copies.prepareBackup(orderWith({ during: 'pause' }), LOCAL_CALL)), isDamaged);
     assert.equal((await list()).length, 1);
   });
+
+  for (const [folder, problem] of [
+    ['snapshots', /cannot be read, and may be the newest/],
+    ['index', /failed|damaged/],
+  ] as const) {
+    it(`is not verified if the folder ${folder} is damaged, although the node has it in its cache`, async (test) => {
+      const { storage, backUp, restore } = await openNode(test);
+      await backUp();
+      await restore({ verify: true });
+      const path = join(storage.to, 'data', folder);
+      for (const name of readdirSync(path)) writeFileSync(join(path, name), 'zzzz', { flag: 'r+' });
+      await assert.rejects(restore({ verify: true }), problem);
+      await assert.rejects(backUp(), problem);
+    });
+  }
 
   it('fails if its storage has vanished, and does not create another', async (test) => {
     const { storage, backUp } = await openNode(test);
