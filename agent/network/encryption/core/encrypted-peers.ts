@@ -97,7 +97,8 @@ function endpointFor(
 ): string {
   const attempt = Math.floor((unreachedForMs.get(peer.nodeId) ?? 0) / ATTEMPT_MS);
   const current = contacts.entry(peer, deviceId)?.endpoint ?? '';
-  if (peer.innerAddress !== null && current !== '' && attempt === 0) return current;
+  const mayWork = attempt === 0 || contacts.isConnected(peer, deviceId);
+  if (peer.innerAddress !== null && current !== '' && mayWork) return current;
   const port = peer.ends[deviceId]?.port ?? 0;
   const working = DEVICE_IDS.find((each) => contacts.isConnected(peer, each));
   const proven = working === undefined ? '' : (contacts.entry(peer, working)?.endpoint ?? '');

@@ -136,21 +136,26 @@ export function setDevice(family: number, name: string, change: DeviceChange): N
   return generic(header, attributes, [], `set ${name}`);
 }
 
-/** Parses the answer to `getDevice`; null when there is no device. A long answer has several messages. */
+/**
+ * Parses the answer to `getDevice`; null when there is no device. A long answer has several messages, and the later ones
+ * have only peers.
+ */
 export function parseDevice(messages: readonly Uint8Array[]): WireguardDevice | null {
   let device: WireguardDevice | null = null;
   const peers = new Map<string, WireguardPeer>();
   for (const message of messages) {
     const attributes = parseMessage(message, HEAD_BYTES)?.attributes;
     const name = attributes?.get(DEVICE.name);
-    if (attributes === undefined || name === undefined) continue;
+    if (attributes === undefined) continue;
     const port = attributes.get(DEVICE.port);
-    device ??= {
-      name: text(name),
-      publicKey: keyText(attributes.get(DEVICE.publicKey)),
-      port: port === undefined ? 0 : readU16(port, 0),
-      peers: [],
-    };
+    if (name !== undefined) {
+      device ??= {
+        name: text(name),
+        publicKey: keyText(attributes.get(DEVICE.publicKey)),
+        port: port === undefined ? 0 : readU16(port, 0),
+        peers: [],
+      };
+    }
     for (const { bytes } of parseAttributes(attributes.get(DEVICE.peers) ?? new Uint8Array(0))) {
       const peer = parsePeer(bytes);
       const known = peers.get(peer.publicKey);

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
@@ -8,7 +9,16 @@ import {
   KEY_PERIOD_MS,
   keyDelayMs,
 } from '../../../../agent/network/encryption/core/encryption-names.ts';
+import {
+  getDevice,
+  getFamily,
+  keyText,
+  parseDevice,
+  parseFamily,
+  setDevice,
+} from '../../../../agent/network/encryption/core/wireguard-codec.ts';
 import { createEncryption, type Encryption } from '../../../../agent/network/encryption/encryption.ts';
+import { sendAll } from '../../../../agent/network/kernel-port.ts';
 import { nftProgram } from '../../../../agent/network/mesh/nft-command.ts';
 import type { NetworkState } from '../../../../lib/domain/assignment.ts';
 import type { Clock } from '../../../../lib/seams.ts';
@@ -235,6 +245,22 @@ describe('an encrypted network on a kernel with WireGuard', { skip }, () => {
     await distribute();
     assert.deepEqual(of(host).keys(), keys);
     assert.equal(await ask(one, '10.77.3.12'), 'two 10.77.3.11');
+  });
+
+  it('reads all peers of a large swarm, and removes those of unknown nodes', async () => {
+    const [host] = overlay.hosts;
+    const family = parseFamily((await sendAll(host.send, [getFamily()]))[0]?.messages ?? []) ?? assert.fail();
+    const countPeers = async () =>
+      parseDevice((await sendAll(host.send, [getDevice(family, 'skep-wg0')]))[0]?.messages ?? [])?.peers
+        .length;
+    const additions = Array.from({ length: 200 }, (_, place) => {
+      const allowed = Array.from({ length: 50 }, (_, task) => `10.78.${place}.${task}/32`);
+      return setDevice(family, 'skep-wg0', { peers: [{ publicKey: keyText(randomBytes(32)), allowed }] });
+    });
+    await sendAll(host.send, additions);
+    assert.equal(await countPeers(), 201);
+    await of(host).compare();
+    assert.equal(await countPeers(), 1);
   });
 
   it('refuses unencrypted packets, and repairs its configuration', async () => {

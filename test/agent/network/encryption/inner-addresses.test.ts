@@ -167,6 +167,12 @@ describe('WireGuard below the overlay', () => {
     }
   });
 
+  it('keeps the endpoint from which a silent node has just returned', () => {
+    const learned = { endpoint: '198.51.100.7:61000', handshakeAtMs: NOW_MS };
+    const state = settle(withPeer(settle(BARE), learned), { silentMs: 2 * ATTEMPT_MS });
+    assert.equal(peerOn(state, 0)?.endpoint, learned.endpoint);
+  });
+
   it('tries the announced and the seen address of a silent node in turn', () => {
     let state = settle(BARE);
     const tried = [0, 1, 2, 3].map((attempt) => {

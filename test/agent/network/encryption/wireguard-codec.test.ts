@@ -103,6 +103,17 @@ describe('netlink messages for WireGuard', () => {
     for (let length = 0; length < part([]).length; length++) parseDevice([part([]).subarray(0, length)]);
   });
 
+  it('have no name in the later parts of a long answer', () => {
+    const part = (publicKey: string) => setDevice(30, 'skep-wg0', { peers: [{ publicKey }] }).bytes;
+    const other = keyText(new Uint8Array(32).fill(0xbb));
+    const later = Buffer.from(hex(part(other)).replace(NAME, ''), 'hex');
+    later.writeUInt32LE(later.length);
+    assert.deepEqual(
+      parseDevice([part(KEY), later])?.peers.map(({ publicKey }) => publicKey),
+      [KEY, other],
+    );
+  });
+
   it('have the same addresses after they are written and parsed', () => {
     fc.assert(
       fc.property(fc.bigInt(0n, 2n ** 128n - 1n), fc.ipV4(), fc.nat(65_535), (six, four, port) => {
