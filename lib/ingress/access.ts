@@ -1,5 +1,11 @@
 import type { AllowStep, IngressUser } from '../domain/objects.ts';
-import { parseAddress, parseAddress6, parseBlock, parseBlock6 } from '../network/ip-address.ts';
+import {
+  blockContains6,
+  parseAddress,
+  parseAddress6,
+  parseBlock,
+  parseBlock6,
+} from '../network/ip-address.ts';
 import { invalid, quote } from '../text/requirements.ts';
 
 /** Text that begins like a hash of a known kind: `$2y$05$…`, or `{SHA}…` of htpasswd. */
@@ -108,7 +114,14 @@ export function parseLogin(text: string): string {
   );
 }
 
+/** HAProxy compares an IPv4 client with IPv6 blocks as `::ffff:a.b.c.d`. */
+function hasAllOfIpv4(text: string): boolean {
+  const block = parseBlock6(text);
+  if (block === undefined) return text === '0.0.0.0/0';
+  return block.prefixLength <= 96 && blockContains6(block, 0xffffn << 32n);
+}
+
 /** Reports whether an allow list keeps anybody out who comes by IPv4, as most clients can. */
 export function limitsClients(allow: AllowStep | undefined): boolean {
-  return allow !== undefined && !allow.blocks.includes('0.0.0.0/0');
+  return allow !== undefined && !allow.blocks.some(hasAllOfIpv4);
 }

@@ -361,7 +361,11 @@ async function listen(state: State): Promise<void> {
 async function reload(state: State, plan: IngressPlan, before: WorkerProcesses): Promise<WorkerProcesses> {
   const { options, workers } = state;
   await writeFiles(state, plan);
-  await workers.reload();
+  await workers.reload(RELOAD_TIMEOUT_MS).catch((thrown: unknown) => {
+    // The reload may still succeed, so the next attempt has to ask what is loaded.
+    state.loaded = undefined;
+    throw thrown;
+  });
   const deadlineMs = options.clock.nowMs() + RELOAD_TIMEOUT_MS;
   while (options.clock.nowMs() < deadlineMs) {
     const processes = await processesOf(state);

@@ -7,7 +7,7 @@ import { SkepError } from '../../../lib/errors.ts';
 const TIMEOUT_MS = 10_000;
 
 /** Sends text to a socket of HAProxy, and returns the whole response. Rejects with UNAVAILABLE if that fails. */
-export function askHaproxy(path: string, text: string): Promise<string> {
+export function askHaproxy(path: string, text: string, timeoutMs = TIMEOUT_MS): Promise<string> {
   return new Promise((resolve, reject) => {
     const pieces: Buffer[] = [];
     const socket = connect(path);
@@ -15,7 +15,7 @@ export function askHaproxy(path: string, text: string): Promise<string> {
       socket.destroy();
       reject(new SkepError('UNAVAILABLE', 'HAProxy does not answer', { cause }));
     };
-    socket.setTimeout(TIMEOUT_MS, () => fail(new Error('timeout')));
+    socket.setTimeout(timeoutMs, () => fail(new Error('timeout')));
     socket.on('error', fail);
     socket.on('data', (piece) => pieces.push(piece));
     socket.on('end', () => {

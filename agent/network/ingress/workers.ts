@@ -38,7 +38,8 @@ export interface Workers {
   forget(): void;
   openRequests(): Promise<ReadonlyMap<string, number>>;
   openRequestsByTask(services: ReadonlySet<string>): Promise<ReadonlyMap<string, number>>;
-  reload(): Promise<void>;
+  /** HAProxy 2.7 and later answer when they have loaded the configuration, and earlier versions at once. */
+  reload(timeoutMs: number): Promise<void>;
 }
 
 export class RefusedCommand extends SkepError {}
@@ -147,7 +148,7 @@ export function connectWorkers(socketPath: string): Workers {
         ({ svname = '' }) => svname,
       );
     },
-    reload: async () => void (await askHaproxy(socketPath, 'reload\n')),
+    reload: async (timeoutMs) => void (await askHaproxy(socketPath, 'reload\n', timeoutMs)),
   };
 }
 

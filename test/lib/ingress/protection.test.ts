@@ -109,10 +109,9 @@ describe('a change of routes', () => {
     const [switched] = warnings({ shop, portal }, { shop, portal, sso: { domain: ['sso.test'] } });
     assert.match(switched ?? '', /^another service now checks the logins of service "shop": .* a\.test$/);
     const allowing = (block: string) => ({ shop: { domain: ['a.test'], domainAllow: [block] } });
-    assert.match(
-      warnings(allowing('10.0.0.0/8'), allowing('0.0.0.0/0')).join(),
-      /everybody can open a\.test/,
-    );
+    for (const block of ['0.0.0.0/0', '::/0'])
+      assert.match(warnings(allowing('10.0.0.0/8'), allowing(block)).join(), /everybody can open a\.test/);
+    assert.doesNotMatch(warnings(allowing('10.0.0.0/8'), allowing('2000::/3')).join(), /everybody/);
   });
 
   it('does not call a path public that keeps its password', () => {
