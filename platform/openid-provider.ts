@@ -29,13 +29,15 @@ function fieldOf(thrown: unknown, name: string): string {
 /** Does not keep the cause, which may contain the tokens of the provider. */
 function explain({ issuer }: SignOnSpec, thrown: unknown): SkepError {
   if (thrown instanceof SkepError) return thrown;
-  const refusal = fieldOf(thrown, 'error');
+  const cause = (thrown as Error).cause;
+  // A provider may name its reason in the header WWW-Authenticate instead of the body.
+  const refusal =
+    fieldOf(thrown, 'error') || (Array.isArray(cause) ? fieldOf(cause[0]?.parameters, 'error') : '');
   if (refusal !== '') {
     // The address of a browser can carry any text in this field.
     const code = /^[a-z_]{1,40}$/.test(refusal) ? refusal : 'an unknown error';
     return new SkepError('UNAUTHENTICATED', `the provider ${issuer} refused the sign-on with ${code}`);
   }
-  const cause = (thrown as Error).cause;
   const reason = fieldOf(cause, 'message') || fieldOf(thrown, 'message');
   const code = fieldOf(thrown, 'code');
   if (code === 'OAUTH_JWT_TIMESTAMP_CHECK_FAILED') {

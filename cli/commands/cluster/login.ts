@@ -27,6 +27,7 @@ import { readPasswordInput } from '../../user-file.ts';
 import { describeExpiry } from '../access/rights.ts';
 
 const MIN_INTERVAL_MS = 1_000;
+const MAX_FAILED_POLLS = 3;
 /** RFC 8628 asks for this. */
 const SLOW_DOWN_MS = 5_000;
 const MAX_WAIT_MS = 30 * 60_000;
@@ -69,9 +70,14 @@ async function signOn(terminal: Terminal, manager: TlsManager): Promise<LoginAns
   terminal.writeError(`${invitation.replaceAll(/\p{C}/gu, '')}\n`);
   const endMs = terminal.nowMs() + Math.min(begun.ttlMs, MAX_WAIT_MS);
   let intervalMs = Math.min(Math.max(begun.intervalMs, MIN_INTERVAL_MS), MAX_WAIT_MS);
+  let failures = 0;
   while (terminal.nowMs() < endMs) {
     await pause(intervalMs);
-    const answer = await askToLogIn(manager, { deviceCode: begun.deviceCode });
+    const answer = await askToLogIn(manager, { deviceCode: begun.deviceCode }).catch((thrown: unknown) => {
+      // The code stays valid during a short outage of the provider or the manager.
+      if (!hasCode(thrown, 'UNAVAILABLE') || ++failures > MAX_FAILED_POLLS) throw thrown;
+      return { kind: 'slow-down' } as const;
+    });
     if (answer.kind === 'token') return answer;
     if (answer.kind === 'slow-down') intervalMs += SLOW_DOWN_MS;
   }

@@ -43,9 +43,16 @@ function requireText(what: string, text: string): string {
 /** Returns the settings with their defaults. Throws INVALID_ARGUMENT. */
 export function checkedSignOn(cluster: Cluster, spec: SignOnSpec): SignOnSpec {
   const { issuer, clientId, clientSecret, caPem } = spec;
-  // With such an address, the library would not compare the issuer.
-  if (requireHttps('issuer', issuer).href.includes('/.well-known/'))
+  const { href } = requireHttps('issuer', issuer);
+  // With such addresses, the library would not compare the issuer.
+  if (href.includes('/.well-known/'))
     throw invalid('sign-on', 'the issuer is the address before /.well-known/');
+  if (/^https:\/\/login\.microsoftonline\.com\/(common|organizations)(\/|$)/i.test(href))
+    throw invalid(
+      'sign-on',
+      'this issuer accepts the people and roles of every organization',
+      'use https://login.microsoftonline.com/TENANT-ID/v2.0',
+    );
   const domain = cluster.spec.ingress?.dashboardDomain;
   if (spec.dashboardUrl === '' && domain === undefined)
     throw invalid('sign-on', 'the dashboard has no domain', 'give its address with --dashboard-url');

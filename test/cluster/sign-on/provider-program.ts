@@ -1,8 +1,9 @@
 // usage: provider-program.js ISSUER RETURN_URL
 // A real provider of OpenID Connect, with provider.pem and provider.key of the current folder. It signs on whoever the
-// header X-Person names, and its clock is off by the seconds in the file `offset`.
+// header X-Person names, and its clock is off by the seconds in the file `offset`. The file `outage` fails one
+// request for a token.
 import { generateKeyPairSync } from 'node:crypto';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import Provider from 'oidc-provider';
 
@@ -42,6 +43,10 @@ const answer = provider.callback();
 const tls = { cert: readFileSync('provider.pem'), key: readFileSync('provider.key') };
 createServer(tls, async (request, response) => {
   offsetMs = Number(readFileSync('offset', 'utf8')) * 1_000;
+  if (request.url === '/token' && existsSync('outage')) {
+    rmSync('outage');
+    return response.writeHead(502).end();
+  }
   if (!request.url?.startsWith('/interaction/')) return answer(request, response);
   const accountId = String(request.headers['x-person']);
   const grant = new provider.Grant({ accountId, clientId: 'skep' });

@@ -197,6 +197,13 @@ function testSignOn(): void {
     ]);
   });
 
+  it('says that the provider refuses a wrong secret', () =>
+    expect(CLIENT_HOST, [
+      [`${set.replace('the-secret', 'no-secret')} --ca-file provider-root.pem`, /callback/],
+      [`browse grace@example.com ${start}`, /^401 .*refused the sign-on with invalid_client/],
+      [`${set} --ca-file provider-root.pem`, /callback/],
+    ]));
+
   it('signs a browser on, which returns to another manager, until an admin ends that', () =>
     expect(CLIENT_HOST, [
       [`browse grace@example.com ${start} $H2 && ${page}`, /^200 .*Continue.*\n200$/],
@@ -221,7 +228,8 @@ function testSignOn(): void {
       [`echo -300 > offset; browse grace@example.com ${start}; echo 0 > offset`, /^401 .*clock/],
     ]));
 
-  it('signs a terminal on, without the rights of the user with the same name', async () => {
+  it('signs a terminal on despite an outage, without the rights of the user with the same name', async () => {
+    await run(CLIENT_HOST, 'touch outage');
     await run(CLIENT_HOST, '(on laptop cluster login $URL --fingerprint $(cat fingerprint)) > login 2>&1 &');
     await expectSoon(CLIENT_HOST, 'cat login', /confirm the code/);
     await expect(CLIENT_HOST, [['browse ada $(grep -o "https://[^ ]*" login)', /^200 .*Success/]]);

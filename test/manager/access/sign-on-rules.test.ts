@@ -58,6 +58,8 @@ describe('the settings of a sign-on', () => {
     { issuer: 'http://id.example' },
     { issuer: 'https://ada:password@id.example' },
     { issuer: 'https://id.example/.well-known/openid-configuration' },
+    { issuer: 'https://login.microsoftonline.com/common/v2.0' },
+    { issuer: 'https://login.microsoftonline.com/Organizations/v2.0' },
     { dashboardUrl: '' },
     { dashboardUrl: 'https://swarm.example/skep' },
     { clientSecret: 'two\nlines' },
