@@ -1,3 +1,4 @@
+import { hostname } from 'node:os';
 import { domainToASCII } from 'node:url';
 import type { AlertChannel } from '../../../lib/domain/objects.ts';
 import { systemCodeOf } from '../../../lib/errors.ts';
@@ -73,6 +74,12 @@ function comparable(mailAddress: string): string {
   return `${name}@${domainToASCII(domain) || domain}`;
 }
 
+/** Without a full host name, Nodemailer greets as [127.0.0.1], which relays such as Google's refuse. */
+function greetingName(sender: string): string {
+  const domain = /@([^@>]+)>?$/.exec(sender)?.[1] ?? '';
+  return hostname().includes('.') ? hostname() : domainToASCII(domain) || hostname();
+}
+
 async function sendMail(
   certificateFolders: readonly string[],
   { address, sender, recipients, isPlainText = false }: AlertChannel,
@@ -87,6 +94,7 @@ async function sendMail(
   const mailer = nodemailer.createTransport({
     host: url.hostname.replace(/^\[(.*)\]$/, '$1'),
     port: Number(url.port) || SMTP_PORTS[url.protocol as keyof typeof SMTP_PORTS],
+    name: greetingName(sender),
     secure: url.protocol === 'smtps:',
     requireTLS: !skipsStartTls,
     ignoreTLS: skipsStartTls,
@@ -128,6 +136,7 @@ function describeFailure(thrown: unknown, { address, recipients }: AlertChannel)
   } = thrown as { responseCode?: number; command?: string; message?: string };
   if (code === 'EAUTH') return `refused the login${withStatus(responseCode)}`;
   if (code === 'ETLS' && responseCode !== undefined) {
+    if (responseCode < 500) return `cannot start TLS at the moment${withStatus(responseCode)}`;
     const choice = new URL(address).username === '' ? ', or add the channel again with --plain-text' : '';
     return `does not offer STARTTLS, so nothing was sent; use smtps:// or another port${choice}`;
   }

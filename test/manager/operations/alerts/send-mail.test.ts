@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
+import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text as readText } from 'node:stream/consumers';
 import { describe, it, type TestContext } from 'node:test';
@@ -127,6 +127,19 @@ describe('a mail', () => {
     assert.equal(await send(`smtp://${LOGIN}127.0.0.1`), undefined);
     const mail = 'mail for ops@example.com without TLS';
     assert.deepEqual(seen, [mail, 'login without TLS', mail]);
+  });
+
+  it('comes from a host with a full name', async (test) => {
+    const names: string[] = [];
+    const { send } = await openMailServer(test, {
+      ...NO_TLS,
+      onMailFrom: (_address, { hostNameAppearsAs }, done) => {
+        names.push(hostNameAppearsAs);
+        done();
+      },
+    });
+    assert.equal(await send('smtp://127.0.0.1'), undefined);
+    assert.deepEqual(names, [hostname().includes('.') ? hostname().toLowerCase() : 'example.com']);
   });
 
   it('is refused if one recipient is, and names those that it has reached', async (test) => {
