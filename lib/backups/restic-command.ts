@@ -79,6 +79,8 @@ const PROBLEMS: readonly (readonly [RegExp, ResticProblem])[] = [
   [/repository is already locked/, 'locked'],
   [/no matching ID found/, 'snapshot'],
   [/repository contains errors/, 'damaged'],
+  // S3 says this about an unknown access key.
+  [/does not exist in our records/, 'other'],
   [/config file.*(no such file or directory|does not exist)/s, 'missing'],
   // Version 0.18 retries this for many minutes, although `init` would create the bucket.
   [/Stat\(<config\/>\) returned error.*bucket does not exist/, 'missing'],
@@ -109,6 +111,21 @@ export function requireAllSnapshots(stderr: string, to: string): void {
   throw new SkepError('DATA_LOSS', `backup ${id} in ${to} cannot be read, and may be the newest`, {
     help: `to use the others, move the file snapshots/${id}… out of the storage`,
   });
+}
+
+/**
+ * Returns the path that an error of `restic backup --json` is about, unless the error says that the file has vanished or
+ * that only its attributes are missing. Version 0.14 prints the number of an error, or nothing about it.
+ */
+export function unreadPathOf({ during, item, error }: Readonly<Record<string, unknown>>): string | undefined {
+  const isHarmless = /"Err":2\b|: no such file or directory"|changed type|incomplete metadata/;
+  if (during !== 'archival' || isHarmless.test(JSON.stringify(error ?? ''))) return undefined;
+  return String(item);
+}
+
+/** Versions 0.17 and 0.18 exit with 0 if the storage refuses to delete a snapshot. */
+export function hasRefusedRemoval(stderr: string): boolean {
+  return /unable to remove .* from the repository/.test(stderr);
 }
 
 /** Since version 0.18, restic prints errors as JSON if it was asked for JSON. */

@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
+import type { Readable } from 'node:stream';
 import {
   problemOf,
   type ResticCommand,
@@ -37,6 +38,8 @@ export interface ResticRun {
   readonly endsAt?: ResticProblem;
   /** Called for each JSON document that restic prints. */
   readonly onMessage?: (message: Message) => void;
+  /** The same for its standard error. */
+  readonly onErrorMessage?: (message: Message) => void;
   /** Called with the output as it is, in place of `onMessage`. */
   readonly onBytes?: (bytes: Uint8Array) => void;
 }
@@ -73,25 +76,25 @@ function interrupt(child: ChildProcess): void {
   child.once('close', () => clearTimeout(timer));
 }
 
-function readMessages(child: ChildProcess, onMessage: NonNullable<ResticRun['onMessage']>): void {
+function readMessages(output: Readable, onMessage: NonNullable<ResticRun['onMessage']>): void {
   let rest = '';
   const read = (line: string): void => {
     // Some lines are text for people, such as `[0:00] 100.00%`.
     const message: unknown = tryOr(() => JSON.parse(line), null);
     if (typeof message === 'object' && message !== null) onMessage(message as Message);
   };
-  child.stdout?.setEncoding('utf8').on('data', (text: string) => {
+  output.setEncoding('utf8').on('data', (text: string) => {
     const lines = (rest + text).split('\n');
     rest = lines.pop() ?? '';
     for (const line of lines) read(line);
   });
-  child.stdout?.on('end', () => read(rest));
+  output.on('end', () => read(rest));
 }
 
 async function runOnce(
   { args, environment, secrets }: ResticAccess,
   subcommand: readonly string[],
-  { signal, cwd, timeoutMs, endsAt, onMessage, onBytes }: ResticRun,
+  { signal, cwd, timeoutMs, endsAt, onMessage, onErrorMessage, onBytes }: ResticRun,
 ): Promise<ResticEnd> {
   if (signal.aborted) throw toCancellation(signal);
   const { PATH, HOME = '/root', TMPDIR } = process.env;
@@ -113,7 +116,8 @@ async function runOnce(
   });
   if (onBytes !== undefined) child.stdout.on('data', onBytes);
   else if (onMessage === undefined) child.stdout.resume();
-  else readMessages(child, onMessage);
+  else readMessages(child.stdout, onMessage);
+  if (onErrorMessage !== undefined) readMessages(child.stderr, onErrorMessage);
   const timer = timeoutMs === undefined ? undefined : setTimeout(giveUp, timeoutMs);
   const unwatch = watchProgress(child, giveUp);
   signal.addEventListener('abort', stop, { once: true });

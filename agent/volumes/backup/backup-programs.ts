@@ -21,6 +21,8 @@ export interface Saving {
 export interface Saved extends BackupSize {
   readonly id: string;
   readonly missesFiles: boolean;
+  /** Folders on other file systems, which are saved without their content. */
+  readonly skippedFolders?: readonly string[];
 }
 
 /** The next bytes of a file. */

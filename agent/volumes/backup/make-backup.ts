@@ -1,6 +1,7 @@
 import type { Snapshot } from '../../../lib/backups/snapshots.ts';
 import type { Labels } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
+import { shortList } from '../../../lib/lists.ts';
 import type {
   CopyOrder,
   RemoveBackupsOrder,
@@ -34,6 +35,12 @@ import {
 
 const MISSED_FILES =
   'some files changed or disappeared while they were copied; --pause or --stop prevents that';
+
+function skippedFoldersWarning(folders: readonly string[]): string | undefined {
+  if (folders.length === 0) return undefined;
+  const names = shortList(folders.map((folder) => JSON.stringify(folder)));
+  return `the backup lacks the files in ${names}, which are on other file systems; give each a volume of its own`;
+}
 
 /** A backup whose volume is readable and whose storage is open. */
 interface OpenBackup extends CopyCall {
@@ -185,10 +192,10 @@ export async function makeBackup(
       if (made !== undefined) await repository.forget([made.id]);
       throw thrown;
     }
-    const { id: backupId, totalBytes, fileCount, missesFiles } = made;
+    const { id: backupId, totalBytes, fileCount, missesFiles, skippedFolders = [] } = made;
     // A run that a new leader repeats may have removed the previous backup itself.
     const missing = earlier === undefined ? missingBackupWarning(snapshots, order.expected) : undefined;
-    const warning = [missing, missesFiles ? MISSED_FILES : undefined]
+    const warning = [missing, missesFiles ? MISSED_FILES : undefined, skippedFoldersWarning(skippedFolders)]
       .filter((text) => text !== undefined)
       .join('; ');
     return { backupId, totalBytes, fileCount, lineage, labels, ...(warning === '' ? {} : { warning }) };

@@ -1,7 +1,13 @@
-import { appendFile, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
-import { problemOf, restoresHoles } from '../../../lib/backups/restic-command.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { appendFile, lstat, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { dirname, join, relative, resolve } from 'node:path';
+import {
+  hasRefusedRemoval,
+  problemOf,
+  restoresHoles,
+  unreadPathOf,
+} from '../../../lib/backups/restic-command.ts';
+import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
 import {
   failureOf,
@@ -23,6 +29,32 @@ const FORGET_TIMEOUT_MS = 10 * 60_000;
 const SPARE_BYTES = 64 * 1024 * 1024;
 const SPACE_CHECK_PERIOD_MS = 100;
 
+/** Reports whether a path has no file, or another one than at `sinceMs`. */
+function hasVanished(path: string, sinceMs: number): Promise<boolean> {
+  return lstat(path).then(
+    ({ birthtimeMs }) => birthtimeMs > sinceMs,
+    (thrown: unknown) => ['ENOENT', 'ENOTDIR'].includes(systemCodeOf(thrown)),
+  );
+}
+
+/** Throws if restic has missed files that are still there. It has the same exit code for those that vanished. */
+async function requireOnlyVanished(paths: readonly string[], folder: string, sinceMs: number): Promise<void> {
+  const unread: string[] = [];
+  for (const path of paths.map((each) => resolve(dirname(folder), each)))
+    if (!(await hasVanished(path, sinceMs))) unread.push(JSON.stringify(relative(folder, path) || '.'));
+  if (unread.length === 0) return;
+  throw new SkepError('DATA_LOSS', `the node cannot read ${shortList(unread)} in the volume`, {
+    help: 'check the disk, and that root may read all files of a share (no_root_squash for NFS)',
+  });
+}
+
+/** Returns the first folders whose content restic leaves out, such as subvolumes of Btrfs. */
+async function otherFileSystemsIn(folder: string, signal: AbortSignal): Promise<readonly string[]> {
+  const script = `find "$1" -xdev -type d -printf '%D %P\\0' | grep -azv "^$(stat -c %d "$1") " | head -zn 10`;
+  const found = await runProgram('sh', ['-c', script, 'sh', folder], { signal });
+  return found.split('\0').flatMap((line) => /^\d+ (.+)$/s.exec(line)?.[1] ?? []);
+}
+
 async function save(
   access: ResticAccess,
   volume: string,
@@ -30,7 +62,7 @@ async function save(
   signal: AbortSignal,
 ): Promise<Saved> {
   const { folder, tags, readsAll, mayMissFiles, onProgress } = saving;
-  let saved: Omit<Saved, 'missesFiles'> | undefined;
+  let saved: Omit<Saved, 'missesFiles' | 'skippedFolders'> | undefined;
   const onMessage = (message: Message): void => {
     const count = (name: string): number => Number(message[name] ?? 0);
     if (message.message_type === 'status') onProgress(count('bytes_done'), count('total_bytes'));
@@ -45,19 +77,37 @@ async function save(
     ...tags.flatMap((tag) => ['--tag', tag]),
     ...(readsAll ? ['--force'] : []),
   ];
-  const end = await runResticUnchecked(access, args, { signal, onMessage, cwd: dirname(folder) });
+  const unread = new Set<string>();
+  const onErrorMessage = (message: Message): void => {
+    const path = unreadPathOf(message);
+    if (path !== undefined) unread.add(path);
+  };
+  const skippedFolders = await otherFileSystemsIn(folder, signal);
+  const sinceMs = Date.now();
+  const end = await runResticUnchecked(access, args, {
+    signal,
+    onMessage,
+    onErrorMessage,
+    cwd: dirname(folder),
+  });
   const missesFiles = end.code === EXIT_SOME_FILES_UNREAD;
   const isUsable = !end.isTimedOut && (end.code === 0 || (missesFiles && mayMissFiles));
-  if (isUsable && saved !== undefined) return { ...saved, missesFiles };
-  // Restic has stored the snapshot, which must not look like a good backup.
-  if (saved !== undefined) await forget(access, [saved.id]);
-  throw failureOf(end, access);
+  try {
+    if (missesFiles) await requireOnlyVanished([...unread], folder, sinceMs);
+    if (!isUsable || saved === undefined) throw failureOf(end, access);
+    return { ...saved, missesFiles, skippedFolders };
+  } catch (thrown) {
+    // Restic has stored the snapshot, which must not look like a good backup.
+    if (saved !== undefined) await forget(access, [saved.id]);
+    throw thrown;
+  }
 }
 
 /** Cannot be canceled, because it also discards the snapshot of a backup that was. */
-function forget(access: ResticAccess, ids: readonly string[]): Promise<void> {
+async function forget(access: ResticAccess, ids: readonly string[]): Promise<void> {
   const { signal } = new AbortController();
-  return runRestic(access, ['forget', ...ids], { signal, timeoutMs: FORGET_TIMEOUT_MS });
+  const end = await runResticUnchecked(access, ['forget', ...ids], { signal, timeoutMs: FORGET_TIMEOUT_MS });
+  if (end.code !== 0 || end.isTimedOut || hasRefusedRemoval(end.stderr)) throw failureOf(end, access);
 }
 
 /** Lists the backup, because `restic stats` counts folders as files. */

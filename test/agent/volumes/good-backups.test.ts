@@ -211,6 +211,43 @@ describe('a backup', { skip: reasonToSkip(), concurrency: 2 }, () => {
     ]);
   });
 
+  it('fails if the node cannot read a file, and warns of folders on other file systems', async (test) => {
+    const { place, backUp, list } = await openNode(test);
+    const inner = place.data('data', 'sub volume');
+    mkdirSync(inner);
+    execFileSync('mount', ['-t', 'tmpfs', 'skep-test', inner]);
+    const { warning } = await backUp().finally(() => execFileSync('umount', [inner]));
+    assert.match(warning ?? '', /lacks the files in "sub volume"/);
+    // Not even root can read drop_caches.
+    execFileSync('mount', ['--bind', '-o', 'ro', '/proc/sys/vm', dirname(inner)]);
+    const failing = backUp().finally(() => execFileSync('umount', [dirname(inner)]));
+    await assert.rejects(failing, refusal('DATA_LOSS', /cannot read .*"(compact_memory|drop_caches)"/));
+    assert.equal((await list()).length, 1);
+  });
+
+  it('succeeds with a warning while files come and go', async (test) => {
+    const { place, backUp } = await openNode(test);
+    const script = 'while :; do seq 2000 | xargs touch; seq 2000 | xargs rm; done';
+    const cwd = dirname(place.data('data', 'rows'));
+    const writer = spawn('sh', ['-c', script], { cwd, detached: true, stdio: 'ignore' });
+    try {
+      await eventually('a vanished file', async () => /disappeared/.test((await backUp()).warning ?? ''));
+    } finally {
+      process.kill(-Number(writer.pid), 'SIGKILL');
+      await once(writer, 'exit');
+    }
+  });
+
+  it('does not count as removed if the storage refuses that', async (test) => {
+    const { storage, backUp, keepOne } = await openNode(test);
+    await backUp();
+    await backUp();
+    const snapshots = join(storage.to, 'data', 'snapshots');
+    execFileSync('mount', ['--bind', '-o', 'ro', snapshots, snapshots]);
+    const removing = keepOne().finally(() => execFileSync('umount', [snapshots]));
+    await assert.rejects(removing, refusal('FAILED_PRECONDITION', /storage .* failed/));
+  });
+
   it('succeeds after a program was killed that had locked the storage', async (test) => {
     const { storage, env, backUp } = await openNode(test);
     await backUp();

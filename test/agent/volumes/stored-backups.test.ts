@@ -108,6 +108,8 @@ describe('the version of restic', () => {
     const stderr =
       'Stat(<config/>) returned error, retrying after 1.2s: Stat: The specified bucket does not exist';
     assert.equal(problemOf(stderr), 'missing');
+    const unknownKey = 'Stat: The AWS Access Key Id you provided does not exist in our records.';
+    assert.equal(problemOf(`Fatal: unable to open config file: ${unknownKey}`), 'other');
   });
 
   it('does not change how its errors are shown', () => {
