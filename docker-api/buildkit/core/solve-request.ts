@@ -72,6 +72,10 @@ function unsupportedOption(name: string, kind: string): SkepError {
 
 export const ONLY_DOCKERFILES = 'build a Dockerfile with docker build, buildx or Compose';
 
+function exportersOf({ exporters, exporter, exporterOptions }: BuildkitJob): BuildkitJob['exporters'] {
+  return exporters.length > 0 || !exporter ? exporters : [{ type: exporter, options: exporterOptions }];
+}
+
 function requireSupported(job: BuildkitJob, { graph, frontend, options }: BuildkitSolve): void {
   if ((graph?.operations.length ?? 0) > 0) throw unsupported('LLB', ONLY_DOCKERFILES);
   if (frontend !== 'dockerfile.v0' && !Object.hasOwn(options, 'build-arg:BUILDKIT_SYNTAX'))
@@ -84,7 +88,7 @@ function requireSupported(job: BuildkitJob, { graph, frontend, options }: Buildk
     if (!KNOWN_OPTIONS.has(name) && !KNOWN_PREFIXES.test(name) && !isTurnedOff)
       throw unsupportedOption(name, 'the option');
   }
-  for (const { type, options: settings } of job.exporters) {
+  for (const { type, options: settings } of exportersOf(job)) {
     if (type !== 'moby') {
       const help = 'build an image, then use docker save, or docker create and docker cp';
       throw unsupported(`--output type=${type}`, help);
@@ -168,7 +172,7 @@ export function parseSolveRequest(job: BuildkitJob, solve: BuildkitSolve, node: 
     .map(([name, source]) => [name, offered(source.slice('local:'.length))] as const);
   const upload = uploadOf(options);
   const header: BuildHeader = {
-    references: parseTags(job.exporters.flatMap((exporter) => listOf(exporter.options.name))),
+    references: parseTags(exportersOf(job).flatMap((exporter) => listOf(exporter.options.name))),
     dockerfile: '',
     dockerfileName: filename,
     buildArgs: withPrefix(options, 'build-arg:'),

@@ -23,6 +23,7 @@ const JOB: BuildkitJob = {
   frontend: '',
   entitlements: [],
   exporters: [{ type: 'moby', options: { name: 'a,docker.io/library/b:2' } }],
+  exporterOptions: {},
   policySessionId: '',
 };
 
@@ -31,6 +32,12 @@ function parse(options: Record<string, string>, job: Partial<BuildkitJob> = {}, 
 }
 
 describe('the request of buildx', () => {
+  it('has its exporter in other fields before version 0.13', () => {
+    const earlier = { exporters: [], exporter: 'moby', exporterOptions: { name: 'a,docker.io/library/b:2' } };
+    assert.deepEqual(parse({}, earlier).header.references, parse({}).header.references);
+    assert.throws(() => parse({}, { ...earlier, exporter: 'local' }), /--output type=local/);
+  });
+
   it('names the images, the contexts and the sessions that offer them', () => {
     const { header, folders } = parse({
       'context:base': 'docker-image://box:1',
