@@ -1,7 +1,6 @@
 // Requests through the mesh, compared with direct requests to the server, and with a proxy in user space.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { OVERLAY_LINK } from '../agent/network/core/names.ts';
 import { CLIENT_HOST } from '../playground/core/names.ts';
 import { execInHost, spawnInHost, status } from '../playground/playground.ts';
 import { requestRate } from './mesh/load.ts';
@@ -9,7 +8,6 @@ import { makeWebImage, WEB_IMAGE, webFlags } from './mesh/web-server.ts';
 import { endChild, isInstalled } from './peer-programs.ts';
 import { BENCH_PLAYGROUND, skepIn, untilRunning, withBenchCluster } from './playground-hosts.ts';
 import { median } from './statistics.ts';
-import { withoutRules } from './without-rules.ts';
 
 const ROUNDS = 5;
 const MESH_PORT = 8080;
@@ -60,47 +58,26 @@ async function run(host: string, argv: readonly string[]): Promise<string> {
  * Gives the client a second address for requests through the other node. With the same address, the task would get packets
  * with different TCP timestamps from two nodes, and drop new connections that reuse a port (RFC 7323, section 5.3).
  */
-async function addClientAddress(): Promise<string> {
+async function addClientAddress(): Promise<void> {
   const [h1, own] = [await addressOf('h1'), await addressOf(CLIENT_HOST)];
   const other = own.replace(/\d+$/, (last) => String(Number(last) + 1));
   await run(CLIENT_HOST, ['ip', 'address', 'add', `${other}/24`, 'dev', 'eth0']);
   await run(CLIENT_HOST, ['ip', 'route', 'add', `${h1}/32`, 'dev', 'eth0', 'src', other]);
-  return other;
 }
 
-/**
- * Adds routes from the client through the other node to the address of the task, and back. They only work without firewall
- * rules. Returns the address of the task.
- */
-async function routeToTask(client: string): Promise<string> {
-  const routes = async (host: string) =>
-    JSON.parse(await run(host, ['ip', '-j', 'route', 'show', 'dev', OVERLAY_LINK])) as readonly {
-      readonly dst: string;
-      readonly gateway?: string;
-    }[];
-  const task = (await routes('h1')).find(({ gateway }) => gateway !== undefined)?.dst ?? '';
-  const router = (await routes('h2')).find(({ gateway }) => gateway === undefined)?.dst ?? '';
-  const back = ['via', router, 'dev', OVERLAY_LINK, 'onlink'];
-  await run('h2', ['ip', 'route', 'add', `${client}/32`, ...back]);
-  await run(CLIENT_HOST, ['ip', 'route', 'add', `${task}/32`, 'via', await addressOf('h1'), 'src', client]);
-  return task;
-}
-
-async function compare(keepsAlive: boolean, task: string): Promise<void> {
+async function compare(keepsAlive: boolean): Promise<void> {
   const [h1, h2] = [await addressOf('h1'), await addressOf('h2')];
-  const [bare, proxied] = ['only routes', 'haproxy on another node'];
+  const proxied = 'haproxy on another node';
   const urls: Readonly<Record<string, string>> = {
     'direct to the host': `http://${h2}:${HOST_PORT}/`,
     "mesh, task's node": `http://${h2}:${MESH_PORT}/`,
     'mesh, another node': `http://${h1}:${MESH_PORT}/`,
-    [bare]: `http://${task}:${MESH_PORT}/`,
     ...(isInstalled('haproxy') ? { [proxied]: `http://${h1}:${PROXY_PORT}/` } : {}),
   };
   const rates = new Map<string, number[]>(Object.keys(urls).map((path) => [path, []]));
   for (let round = 0; round < ROUNDS; round++) {
     for (const [path, url] of Object.entries(urls)) {
-      const measure = () => requestRate(CLIENT_HOST, url, keepsAlive);
-      rates.get(path)?.push(await (path === bare ? withoutRules(['h1', 'h2'], measure) : measure()));
+      rates.get(path)?.push(await requestRate(CLIENT_HOST, url, keepsAlive));
     }
   }
   const direct = median(rates.get('direct to the host') ?? []);
@@ -120,22 +97,22 @@ async function compare(keepsAlive: boolean, task: string): Promise<void> {
 }
 
 /**
- * Prints request rates through the node of the task and through another node, also with only routes instead of the mesh.
+ * Prints request rates through the node of the task and through another node.
  * Goals relative to direct requests: 0.8; with persistent connections through another node 0.45, and 1.5 times haproxy.
  */
 export async function benchMesh(): Promise<void> {
   if (!isInstalled('wrk')) return console.log('wrk is not installed, so the mesh cannot be measured');
   await withBenchCluster(1, 1, async (folder) => {
     await startServices(folder);
-    const task = await routeToTask(await addClientAddress());
+    await addClientAddress();
     const configuration = join(folder, 'haproxy.cfg');
     await writeFile(configuration, proxyConfiguration(await addressOf('h2')));
     const proxy = isInstalled('haproxy')
       ? await spawnInHost(BENCH_PLAYGROUND, 'h1', ['haproxy', '-f', configuration])
       : null;
     try {
-      await compare(true, task);
-      await compare(false, task);
+      await compare(true);
+      await compare(false);
     } finally {
       if (proxy !== null) await endChild(proxy);
     }

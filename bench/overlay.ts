@@ -7,7 +7,6 @@ import { type DockerSwarm, startDockerSwarm } from './overlay/docker-swarm.ts';
 import { endChild, isInstalled } from './peer-programs.ts';
 import { BENCH_PLAYGROUND, skepIn, untilRunning, withBenchCluster } from './playground-hosts.ts';
 import { median, summarize } from './statistics.ts';
-import { withoutRules } from './without-rules.ts';
 
 const ROUNDS = 7;
 const HOST_PORT = 5202;
@@ -48,7 +47,6 @@ async function compare(paths: ReadonlyMap<string, () => Promise<number>>): Promi
   console.log(
     `  task to task / Docker's overlay      ${ratio('task to task', "Docker's overlay")}   goal: 1.0`,
   );
-  console.log(`  without rules / Docker's overlay     ${ratio('without rules', "Docker's overlay")}`);
 }
 
 /** Prints the throughput of the overlay network, and ratios to a direct connection and to Docker's overlay. */
@@ -87,7 +85,6 @@ async function measure(peer: DockerSwarm): Promise<void> {
     await compare(
       new Map([
         ['task to task', toTask],
-        ['without rules', () => withoutRules(['h1', 'h2'], toTask)],
         ['through the VIP', () => throughput('h1', inTask, 'receiver')],
         ['host to host', () => throughput('h2', toHost, address)],
         ["Docker's overlay", () => peer.throughput()],
