@@ -194,7 +194,10 @@ static void place_folder(const struct path *entry_path, int parent, const char *
   if (hides_lower) make_opaque(folder);
   set_attributes(folder, entry);
   close(folder);
-  remember_time(entry_path->text, entry->modified);
+  /* A later entry may replace a symbolic link in the path, so the path is kept without links where it fits. */
+  char real[MAX_PATH_BYTES + 1];
+  int length = snprintf(real, sizeof real, "%s%s%s", real_parent, real_parent[0] == '\0' ? "" : "/", leaf);
+  remember_time(length >= 0 && (size_t)length < sizeof real ? real : entry_path->text, entry->modified);
 }
 
 static void place_symbolic_link(int parent, const char *leaf, const struct entry *entry) {

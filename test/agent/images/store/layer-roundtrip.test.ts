@@ -171,6 +171,17 @@ describe('an unpacked layer gives its original tar', { skip }, () => {
     assert.ok(counts.same > 30, `only ${counts.same} archives were accepted`);
   });
 
+  it('with a folder behind a symbolic link that is replaced later', (test) =>
+    checkTar(
+      test,
+      tarOf([
+        { name: 'd/', type: '5' },
+        { name: 'l', type: '2', link: 'd' },
+        { name: 'l/a/', type: '5', mtime: 1 },
+        { name: 'l', data: 'no link any more' },
+      ]),
+    ));
+
   it('with files that are replaced repeatedly, by a folder, or while they have hard links', (test) =>
     checkTar(
       test,
