@@ -13,6 +13,24 @@ export function normalPath(path: string): string {
     .replaceAll(/\/+/g, '/');
 }
 
+/** Returns a normal path as the most lenient servers read it: without parameters, and with all separators decoded. */
+export function decodedPath(path: string): string {
+  return path
+    .replaceAll(/;[^/]*/g, '')
+    .replaceAll(/%([0-9A-F]{2})/g, (text, digits: string) => {
+      const character = String.fromCharCode(Number.parseInt(digits, 16)).replace('\\', '/');
+      return /[/!$&'()*+,=:@[\]]/.test(character) ? character : text;
+    })
+    .replaceAll(/\/\.(?=\/|$)/g, '/')
+    .replaceAll(/\/+/g, '/');
+}
+
+/** Sets `txn.decoded` if `decodedPath` may change the path. Refuses a `..` that only the task would resolve. */
+export const DECODED_PATH_LINES = [
+  `http-request set-var(txn.decoded) path,lua.decoded_path if { path -m reg ${quoted(';|%(?:2[146-9A-CF]|3[ABD]|40|5[B-D])')} }`,
+  'http-request deny deny_status 400 if { var(txn.decoded) -m str invalid }',
+];
+
 /** Fits the paths that are not normal. Only these need the script, which is slower. */
 const UNUSUAL = [
   String.raw`^(?!/)|//|/\.\.?(?:/|$)`,
@@ -67,6 +85,14 @@ core.register_converters('normal_path', function(path, slashes)
     elseif segment ~= '.' then segments[#segments + 1] = segment end
   end
   return '/' .. table.concat(segments, '/') .. (#segments > 0 and path:sub(-1) == '/' and '/' or '')
+end)
+
+core.register_converters('decoded_path', function(path)
+  if (path:gsub('%%2F', '/'):gsub('%%5C', '/'):gsub('%%3B', ';') .. '/'):find('/%.%.[/;]') then return 'invalid' end
+  path = path:gsub(';[^/]*', ''):gsub('%%5C', '/'):gsub('%%(%x%x)', function(digits)
+    return unescape(digits):match("[/!$&'()*+,=:@%[%]]")
+  end)
+  return (path:gsub('/%.%f[/\0]', '/'):gsub('/+', '/'))
 end)
 
 local function decode(text)

@@ -4,7 +4,7 @@ import { byPrecedence, type ServiceMatch } from '../../../../lib/ingress/priorit
 
 import type { WebMatch } from '../../../../lib/domain/objects.ts';
 import { testOf } from './conditions.ts';
-import { normalPath } from './paths.ts';
+import { DECODED_PATH_LINES, decodedPath, normalPath } from './paths.ts';
 import { hexOf, isSet, textAcl } from './syntax.ts';
 
 const ROUTES_MAP = 'routes.map';
@@ -102,6 +102,7 @@ export function planLookup(claims: readonly Claim[]): RouteLookup {
     for (const path of pathKeys(match)) if (!site.paths.has(path)) site.paths.set(path, { place, value });
   }
   const map = new Map(ruled.map(({ value }, index) => [ruleKey(index), value]));
+  for (const [key, value] of claims.flatMap(guardsOf)) map.set(key, value);
   for (const [key, { paths, wider }] of sites) {
     const all = [paths, ...wider.flatMap((name) => sites.get(name)?.paths ?? [])];
     for (const path of new Set(all.flatMap((some) => [...some.keys()]))) {
@@ -111,6 +112,23 @@ export function planLookup(claims: readonly Claim[]): RouteLookup {
     }
   }
   return { map, rules: hasRules ? ruleLines(ruled) : [] };
+}
+
+/** The keys of paths that a request must not enter only by being decoded. No request has such a key as its route. */
+const GUARD = '/guard/';
+
+/** A path in a condition counts for open services too, because it may exclude what another service protects. */
+function guardsOf({ match, isOpen }: Claim): readonly (readonly [string, string])[] {
+  const conditions = match.conditions.flatMap(({ subject, test, value }): readonly WebMatch[] =>
+    subject === 'path' && test !== 'pattern'
+      ? usableMatch({ ...match, path: value, pathKind: test === 'prefix' ? test : 'exact' })
+      : [],
+  );
+  const site = `${GUARD}${siteKey(match.host, match.scheme)}`;
+  return [...(isOpen === true ? [] : [match]), ...conditions]
+    .flatMap(pathKeys)
+    .filter((path) => path !== '/')
+    .flatMap((path) => [path, decodedPath(path)].map((key) => [`${site}${key}`, decodedPath(path)] as const));
 }
 
 /** The value of a rule is in the map, so that the shares of versions change without a reload. No request has its key. */
@@ -171,12 +189,30 @@ function lookupLine(site: string, condition: string): string {
 const BY_NAME = 'var(txn.host),concat(/,txn.scheme)';
 const BY_WILDCARD = `var(txn.host),${PARENT_DOMAIN},concat(/*,txn.scheme)`;
 
+/** Refuses `/admin%2Fx` where `/admin` has a route that may keep clients out, because many tasks read it as `/admin/x`. */
+function guardLines(site: string): readonly string[] {
+  const isDecoded = isSet('txn.decoded');
+  const guardOf = (path: string) =>
+    `'str(${GUARD}),concat(,txn.site),concat(,${path},#),map_beg(${ROUTES_MAP},-)'`;
+  return [
+    `http-request set-var(txn.site) str(-) if ${isDecoded}`,
+    `http-request set-var(txn.site) '${site}' if ${isDecoded}`,
+    `http-request set-var(txn.asked) ${guardOf('txn.normal')} if ${isDecoded}`,
+    `http-request set-var(txn.meant) ${guardOf('txn.decoded')} if ${isDecoded}`,
+    `http-request deny deny_status 400 if { var(txn.meant) -m beg / } !{ var(txn.meant),strcmp(txn.asked) eq 0 }`,
+  ];
+}
+
+const BY_SCHEME = 'str(/),concat(,txn.scheme)';
+
 /** Sets `txn.route` from the map. */
 export const LOOKUP_LINES = [
+  ...DECODED_PATH_LINES,
+  ...[BY_NAME, BY_WILDCARD, BY_SCHEME].flatMap(guardLines),
   lookupLine(BY_NAME, ''),
   `http-request set-var(txn.missed) bool(true) unless ${isSet('txn.route')}`,
   lookupLine(BY_WILDCARD, ` if ${isSet('txn.missed')}`),
-  lookupLine('str(/),concat(,txn.scheme)', ` unless ${isSet('txn.route')}`),
+  lookupLine(BY_SCHEME, ` unless ${isSet('txn.route')}`),
   // The map may have changed between the lookups, and a narrower key may now protect the request.
   lookupLine(BY_WILDCARD, ` if ${isSet('txn.missed')}`),
   lookupLine(BY_NAME, ` if ${isSet('txn.missed')}`),

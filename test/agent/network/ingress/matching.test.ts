@@ -157,6 +157,30 @@ describe('the route of a request', { skip }, () => {
     assert.notEqual((await ask('/', 'other.example,shop.example')).status, 200);
   });
 
+  it('is not an open one for a path that tasks decode to a protected one', async () => {
+    const steps = [{ allow: { blocks: ['10.9.9.9/32'] } }];
+    const below = (name: string, path: string) => ({
+      matches: [match(name, { path, pathKind: 'below', priority: 2 })],
+    });
+    const closed = [below('shop.example', '/admin'), below('*.example', '/@me'), below('', '/a%2Fb')];
+    await apply(
+      routedState({
+        shop: [{}, below('shop.example', '/api')],
+        admin: closed.map((route) => ({ ...route, steps })),
+      }),
+    );
+    const expected = {
+      400: [
+        ...['/admin%2fs', '/%2Fadmin/s', '/x/..%2fadmin/s', '/admin;x/s', '/x/..;/admin', '/admin%5Cs'],
+        ...['/.%2Fadmin', '/%40me/s', '/a%2fb%2Fc'],
+      ],
+      403: ['/admin/a%2Fb', '/admin/s;x', '/@me/%40', '/a%2Fb', '/a%2Fb/c'],
+      'shop/0': ['/projects/a%2Fb', '/administer%2Fs', '/api%2Fs', '/s;id=1', '/%40you', '/a..%2Fb'],
+    };
+    for (const [outcome, paths] of Object.entries(expected))
+      for (const path of paths) assert.equal(String(outcomeOf(await ask(path))), outcome, path);
+  });
+
   it('follows patterns as RE2 reads them', async () => {
     const patterns = [
       ...[
