@@ -226,6 +226,24 @@ describe('private ports', { skip: skipReason() }, () => {
       t.diagnostic(`${outcomes.filter((other) => other === outcome).length} cells: ${outcome || 'closed'}`);
   });
 
+  it('share their shield against other tasks with protected routes', async () => {
+    const backends = Object.values(tasks).map((task) => backendOf(task, task.id, true));
+    const cellsTo = (from: Source) => cellsFrom(from).filter(({ to }) => to === 'task');
+    for (const steps of [[], [{ allow: { blocks: ['10.9.9.9/32'] } }]]) {
+      const web = { createdAtMs: 0, routes: [{ name: 'site', matches: [], steps }] };
+      const balancers = MODES.map((mode) => {
+        const { privatePorts: _, ...open } = balancerOf(mode, {});
+        return { ...open, web };
+      });
+      for (const { network } of overlay.hosts)
+        network.apply(networkStateOf(overlay, balancers, backends, [INGRESS]));
+      for (const { network } of overlay.hosts) await network.applied();
+      await check(cellsTo('task'), () => (steps.length === 0 ? 'task' : ''));
+      for (const from of ['node', 'other node'] as const) await check(cellsTo(from));
+    }
+    await apply();
+  });
+
   it('can change to overlapping ranges, and are read back from the kernel without a difference', async () => {
     await apply({ range: { addresses: ['10.88.0.0/16', 'fd88::/48'], clients: ['0.0.0.0/1', '::/1'] } });
     await apply();

@@ -13,6 +13,7 @@ import type {
   VirtualAddress,
 } from '../../../../lib/domain/objects.ts';
 import { shortId } from '../../../../lib/identifiers.ts';
+import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
 import { groupBy } from '../../../../lib/lists.ts';
 import { parseAddress } from '../../../../lib/network/ip-address.ts';
 import { rangesIn } from '../../../../lib/network/port-access.ts';
@@ -49,7 +50,7 @@ export const ELEMENT_NAMES = [
   'port_addresses', // These addresses, by published port.
   'screened_ports', // Published ports that only some clients may use.
   'port_clients', // These clients, by published port.
-  'private_tasks', // The addresses in the ingress network of tasks with a private port.
+  'private_tasks', // The addresses in the ingress network of tasks with a private port or a protected route.
   'entry_nodes', // The connection mark for each other node, by its MAC address.
   'vips', // The chain that chooses a task, by VIP.
   'ports', // The chain that chooses a task, by published port.
@@ -306,16 +307,30 @@ function addPort(
   }
 }
 
+/** A route that is not served may lack the very middleware that protects it. */
+function hasProtectedRoute(balancer: BalancerItem): boolean {
+  return routesOfBalancer(balancer).some(
+    ({ refusal, steps }) =>
+      refusal !== undefined ||
+      steps.some(({ allow, password, login }) => (allow ?? password ?? login) !== undefined),
+  );
+}
+
 /**
- * Hides the tasks of services with private ports from the other tasks in the ingress network. A port in host mode is
- * also restricted while its task starts or drains.
+ * Hides the tasks of services with private ports or protected routes from the other tasks in the ingress network. A
+ * port in host mode is also restricted while its task starts or drains.
  */
 function addPrivateTasks(
   view: FamilyView,
   { balancers, backends }: NetworkState,
   ingress: string | null,
 ): void {
-  const portsOf = new Map(balancers.map(({ id, privatePorts }) => [id, privatePorts]));
+  const portsOf = new Map(
+    balancers.map((balancer) => [
+      balancer.id,
+      balancer.privatePorts ?? (hasProtectedRoute(balancer) ? [] : undefined),
+    ]),
+  );
   for (const backend of backends) {
     const ports = portsOf.get(backend.serviceId);
     if (ports === undefined || ingress === null) continue;
