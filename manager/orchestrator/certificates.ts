@@ -18,6 +18,8 @@ import { createPass, type Pass, put, remove, toDecision, wakeAt } from './pass.t
 const KEEP_UNUSED_MS = 14 * DAY_MS;
 /** Above this number, the certificates that have been unused longest are removed earlier. */
 const MAX_UNUSED = 100;
+/** An uploaded certificate gives way to a wildcard this long before it expires. */
+const LAST_DAY_MS = DAY_MS;
 
 /**
  * Creates a certificate for each domain of a service or the dashboard, unless an uploaded certificate or a wildcard
@@ -28,7 +30,9 @@ export const decideCertificates: Decide = (view, { nowMs, newId }) => {
   // Wait until all managers run a version of Skep that can store certificates.
   if (commonFormat(view) < THIRD_FORMAT || areObjectsArriving(view)) return toDecision(pass);
   const certificates = [...view.certificates.values()];
-  const uploadedNames = certificates.filter(({ source }) => source === 'own').flatMap(({ names }) => names);
+  const uploaded = certificates.filter(({ source }) => source === 'own');
+  const uploadedNames = uploaded.flatMap(({ names }) => names);
+  markReplaced(pass, uploaded, nowMs);
   const issuedNames = new Set(
     certificates.filter((each) => isFromAuthority(each, nowMs)).flatMap(({ names }) => names),
   );
@@ -62,6 +66,22 @@ export const decideCertificates: Decide = (view, { nowMs, newId }) => {
   }
   return toDecision(pass);
 };
+
+/** Withdraws the uploaded certificates whose names all have one that lasts longer, because HAProxy shows the first. */
+function markReplaced(pass: Pass, uploaded: readonly SiteCertificate[], nowMs: number): void {
+  for (const certificate of uploaded) {
+    const { names, notAfterMs } = certificate;
+    const later = uploaded.filter((other) => other.notAfterMs > notAfterMs);
+    const laterNames = later.flatMap((other) => (other.notBeforeMs <= nowMs ? other.names : []));
+    const lastDayMs = notAfterMs - LAST_DAY_MS;
+    const hasSuccessor = (name: string) =>
+      laterNames.some((other) => (nowMs < lastDayMs ? other === name : isNameFor(other, name)));
+    if (names.every(hasSuccessor)) markUnused(pass, certificate, nowMs);
+    else markUsed(pass, certificate, 'own');
+    if (nowMs < certificate.notBeforeMs) wakeAt(pass, certificate.notBeforeMs);
+    if (nowMs < lastDayMs && later.length > 0) wakeAt(pass, lastDayMs);
+  }
+}
 
 /** Returns the host names that no uploaded certificate and no wildcard covers, with the source for each certificate. */
 function wantedHosts(
@@ -97,7 +117,7 @@ function wantedHosts(
   return hosts;
 }
 
-function markUsed(pass: Pass, certificate: SiteCertificate, source: ManagedSource): void {
+function markUsed(pass: Pass, certificate: SiteCertificate, source: SiteCertificate['source']): void {
   const { unusedSinceMs, ...used } = certificate;
   if (source === certificate.source) {
     if (unusedSinceMs !== undefined) put(pass, used);

@@ -94,6 +94,19 @@ export function certificateWarnings(view: StoreView, spec: ServiceSpec): readonl
   );
 }
 
+/** Returns warnings about other uploaded certificates that share only some of their names with this one. */
+export function overlapWarnings(view: StoreView, added: SiteCertificate): readonly string[] {
+  return [...view.certificates.values()].flatMap((other) => {
+    const shared = other.names.filter((name) => added.names.includes(name));
+    if (other.source !== 'own' || other.id === added.id || shared.length === 0) return [];
+    const name = nameOfCertificate(other);
+    if (other.notAfterMs < added.notAfterMs && shared.length === other.names.length) return [];
+    return [
+      `the certificate ${name} also names ${shortList(shared)}, so visitors may get that one (skep certificate rm ${name})`,
+    ];
+  });
+}
+
 /** A certificate and key that a user uploaded, after validation. */
 export type UploadedCertificate = Pick<
   SiteCertificate,

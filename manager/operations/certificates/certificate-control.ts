@@ -9,6 +9,7 @@ import { commit } from '../../api/control-api.ts';
 import {
   addCertificateRule,
   nameOfCertificate,
+  overlapWarnings,
   removeCertificateRule,
   renewCertificateRule,
   showCertificate,
@@ -46,7 +47,8 @@ export function certificateControl({ store, clock, random, log }: Seams & { read
         addCertificateRule(view, context(), name, uploaded),
       );
       log('info', 'Stored a user-provided certificate.', { name, created });
-      return { certificate: summarize(certificate), warnings, created };
+      const overlaps = overlapWarnings(store.view(), certificate);
+      return { certificate: summarize(certificate), warnings: [...warnings, ...overlaps], created };
     },
     async removeCertificate({ reference }) {
       const certificate = await commit(store, (view) => removeCertificateRule(view, reference));

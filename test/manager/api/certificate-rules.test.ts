@@ -4,6 +4,7 @@ import type { AcmeSpec, Service, SiteCertificate, StoreObject } from '../../../l
 import {
   addCertificateRule,
   certificateWarnings,
+  overlapWarnings,
   removeCertificateRule,
   renewCertificateRule,
   showCertificate,
@@ -134,4 +135,12 @@ it('a certificate can be renewed by users, but only once an hour', () => {
   for (const [fields, reason] of refusals) {
     assert.throws(() => renew(fields), refusal('FAILED_PRECONDITION', reason));
   }
+});
+
+it('warns of an uploaded certificate that stays in use for a name of a new one', () => {
+  const added = certificate({ id: 'c2', source: 'own', name: 'new', notAfterMs: GIVEN.notAfterMs + 1 });
+  const beside = (...names: readonly string[]) =>
+    overlapWarnings(viewOf([added, certificate({ source: 'own', name: 'old', names })]), added).join();
+  assert.match(beside('shop.example.com', 'blog.example.com'), /old also names shop.example.com, so/);
+  assert.equal(beside('shop.example.com') + beside('blog.example.com'), '');
 });

@@ -72,6 +72,24 @@ describe('certificates for the domains of services', () => {
     );
   });
 
+  it('of the user give way to those that last longer and have all their names', () => {
+    const own = (id: string, days: number, names: readonly string[], fields: Partial<SiteCertificate> = {}) =>
+      certificate(id, { source: 'own', names, notAfterMs: NOW_MS + days * DAY_MS, ...fields });
+    const unusedOf = (...all: readonly SiteCertificate[]) =>
+      [...plane(undefined, all).view.certificates.values()].flatMap(({ id, unusedSinceMs }) =>
+        unusedSinceMs === undefined ? [] : [id],
+      );
+    const [shop, blog] = ['shop.example.com', 'blog.example.com'];
+    const wildcard = own('all', 90, ['*.example.com']);
+    assert.deepEqual(unusedOf(own('old', 10, [shop]), own('new', 90, [shop, blog])), ['c-old']);
+    assert.deepEqual(unusedOf(own('old', 10, [shop, blog]), own('new', 90, [shop])), []);
+    assert.deepEqual(unusedOf(own('old', 10, [shop]), wildcard), []);
+    assert.deepEqual(unusedOf(own('old', 0.5, [shop]), wildcard), ['c-old']);
+    const early = own('new', 900, [shop], { notBeforeMs: NOW_MS + 400 * DAY_MS });
+    assert.deepEqual(unusedOf(own('old', 500, [shop]), early), []);
+    assert.deepEqual(unusedOf(own('old', 10, [shop], { unusedSinceMs: NOW_MS })), []);
+  });
+
   it('are not created for names that a wildcard or a certificate of the user includes', () => {
     const all = [site('all', '*.example.com', 'shop.example.com', 'example.com')];
     const dns = { ...ACME, dnsProvider: 'dns' };
