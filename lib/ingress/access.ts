@@ -115,7 +115,7 @@ export function parseLogin(text: string): string {
 }
 
 /** HAProxy compares an IPv4 client with IPv6 blocks as `::ffff:a.b.c.d`. */
-function hasAllOfIpv4(text: string): boolean {
+export function hasAllOfIpv4(text: string): boolean {
   const block = parseBlock6(text);
   if (block === undefined) return text === '0.0.0.0/0';
   return block.prefixLength <= 96 && blockContains6(block, 0xffffn << 32n);

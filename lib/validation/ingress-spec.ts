@@ -1,4 +1,5 @@
 import type { IngressSpec, Labels } from '../domain/objects.ts';
+import { hasAllOfIpv4 } from '../ingress/access.ts';
 import { parseHost } from '../ingress/domain.ts';
 import { ENTRY_POINT_KINDS, parseProxy } from '../ingress/swarm-settings.ts';
 import { invalid, quote, requireOneOf, requireShortList, requireText } from '../text/requirements.ts';
@@ -23,7 +24,7 @@ function validateProxies(subject: string, proxies: readonly string[]): void {
     const block = parseProxy(proxy);
     if (block !== proxy)
       throw invalid(subject, `the trusted proxy ${quote(proxy)} must be written as ${block}`);
-    if (block.endsWith('/0')) {
+    if (hasAllOfIpv4(block)) {
       throw invalid(
         subject,
         `${block} cannot be a trusted proxy: every client could claim any address, and pass allow lists and rate limits`,

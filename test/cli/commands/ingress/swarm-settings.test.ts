@@ -34,6 +34,8 @@ describe('the ingress settings of the swarm', () => {
       const many = Array.from({ length: 1_001 }, (_, index) => `10.0.${index >> 8}.${index & 255}`).join();
       const cases = [
         ['--trusted-proxy-add', '0.0.0.0/0', /every client could claim any address/],
+        ['--trusted-proxy-add', '::/0', /every client could claim any address/],
+        ['--trusted-proxy-add', '::ffff:0:0/96', /every client could claim any address/],
         ['--trusted-proxy-add', '::1/0', /every client could claim any address/],
         ['--trusted-proxy-add', 'cloudflare', /"cloudflare" is not an IP address/],
         ['--trusted-proxy-add', '', /--trusted-proxy-add is empty/],
