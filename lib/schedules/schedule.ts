@@ -103,12 +103,15 @@ export function jobOf(spec: Scheduled): Job | undefined {
   return isJob(spec.mode) ? spec.mode : scheduleOf(spec)?.job;
 }
 
-/** Returns warnings that explain why the labels of swarm-cronjob have no effect. */
+/** Returns warnings that explain why a schedule or the labels of swarm-cronjob have no effect. */
 export function scheduleWarnings(spec: Scheduled): readonly string[] {
+  const job = scheduleOf(spec)?.job;
+  if (job?.kind === 'replicated-job' && job.replicas === 0)
+    return ['the service has 0 replicas, so all its runs are skipped: a schedule needs at least 1'];
   const labels = spec.schedule === undefined ? cronLabels(spec.labels) : null;
   if (labels === null) return [];
   if (labels.problem !== undefined) return [`the service has no schedule: ${labels.problem}`];
-  if (scheduleOf(spec) !== undefined) return [];
+  if (job !== undefined) return [];
   const need = spec.mode.kind === 'replicated' ? 'replicas: 0' : 'the restart condition none';
   return [`no effect of the labels ${PREFIX}*: a service that runs at certain times needs ${need}`];
 }

@@ -124,6 +124,8 @@ function finishedRun(
   const endedSlots = [...slots.values()].filter(hasEnded);
   if (job.kind === 'replicated-job') {
     if (endedSlots.length < job.replicas) return undefined;
+    if (job.replicas === 0 && slots.size === 0)
+      return { ...run, state: 'skipped', error: 'the service has 0 replicas', endedAtMs: context.nowMs };
   } else {
     const hasUnfinishedNode = [...view.nodes.values()].some((node) => {
       const slot = slots.get(node.id);

@@ -7,6 +7,7 @@ import {
   type ServiceRun,
   type Task,
 } from '../../../lib/domain/objects.ts';
+import { scheduleWarnings } from '../../../lib/schedules/schedule.ts';
 import { decideJobs } from '../../../manager/orchestrator/jobs.ts';
 import { decideReaper } from '../../../manager/orchestrator/reaper.ts';
 import { decideReplicated } from '../../../manager/orchestrator/replicated.ts';
@@ -102,6 +103,16 @@ describe('a service with a schedule', () => {
     ]);
     assert.equal(webOf(store).runs?.nextAtMs, at('01-03T03:00'));
     assert.equal(wanted(store).length, 0);
+  });
+
+  it('does not count a run without replicas as a success', () => {
+    const store = started({ cron: '0 * * * *' }, { mode: { kind: 'replicated-job', replicas: 0 } });
+    assert.match(scheduleWarnings(webOf(store).spec).join(), /0 replicas/);
+    later(store, at('01-01T13:00'));
+    assert.deepEqual(
+      runsOf(store).map(({ state, error }) => [state, error]),
+      [['skipped', 'the service has 0 replicas']],
+    );
   });
 
   it('completes a run with the version with which it started', () => {
