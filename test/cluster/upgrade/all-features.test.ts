@@ -1,0 +1,184 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { after, before, describe, it } from 'node:test';
+import { requireCommand } from '../../../playground/command.ts';
+import { CLIENT_HOST } from '../../../playground/core/names.ts';
+import { execInHost, spawnInHost } from '../../../playground/playground.ts';
+import { USER } from '../../cli/commands/ingress/web-swarm.ts';
+import { COUNTING, countOn, placeOf } from '../counting-service.ts';
+import { serveSsh } from '../ssh-host.ts';
+import {
+  ask,
+  awaitUp,
+  containersOf,
+  eventually,
+  formatContainer,
+  serviceOf,
+  skip,
+  tasksOf,
+} from '../test-cluster.ts';
+import { bringUpRelease, type MixedCluster } from './mixed-cluster.ts';
+import { buildRelease, isInHistory, PRESENT, type Release, THIRD_RELEASE } from './release.ts';
+import { type Rolling, startRolling } from './rolling.ts';
+
+const noHistory = (await isInHistory(THIRD_RELEASE))
+  ? false
+  : 'the release is not in the history of this checkout';
+
+const SHOP = `
+x-common: &common {image: hello-web:1, stop_grace_period: 0s}
+services:
+  web:
+    <<: *common
+    networks: [back]
+    secrets: [password]
+    configs: [settings]
+    depends_on: [agent]
+    healthcheck: {test: wget -q -O /dev/null http://127.0.0.1:8080/, interval: 2s}
+    deploy: {replicas: 2, resources: {limits: {memory: 64M}}}
+    x-before-deploy: echo migrated
+    x-ingress: {domains: [shop.test:8080], auth: ['${USER.replaceAll('$', '$$$$')}']}
+    x-sidecars: {helper: {image: hello-web:1, command: sleep 9999}}
+  agent: {<<: *common, deploy: {mode: global}}
+  scaled: {<<: *common, x-autoscale: {min: 1, max: 3, cpu: 90%}, deploy: {resources: {reservations: {cpus: '0.5'}}}}
+  report: {<<: *common, command: 'true', x-schedule: '* * * * *'}
+networks: {back: {}}
+secrets: {password: {file: ./password}}
+configs: {settings: {file: ./settings}}
+`;
+const BLOG = 'services: {web: {image: hello-web:1, stop_grace_period: 0s}}\n';
+
+/** Asks each node for the site with and without its password, and logs both statuses until the file `$1.stop` exists. */
+const VISIT = `log=$1; shift
+status() { curl -sk -m 20 --noproxy '*' -o /dev/null -w '%{http_code}' --resolve "shop.test:443:$node" "$@" https://shop.test/; }
+until [ -e "$log.stop" ]; do for node; do echo "$(status -u admin:password) $(status)" >>"$log"; sleep 0.1; done; done`;
+
+/** What the client of the release shows, and the upgrade must not change. */
+const LISTS = [
+  'dashboard user ls --format {{.Name}}={{.Role}}',
+  'secret ls -q',
+  'config ls -q',
+  'network ls -q',
+  'certificate ls -q',
+  'volume backup ls data -q',
+  'volume backup key',
+  'stack ls',
+  'swarm join-token -q worker',
+];
+
+async function followRepository(cluster: MixedCluster): Promise<void> {
+  const ssh = await serveSsh(cluster, CLIENT_HOST);
+  const repository = join(cluster.folder, 'blog');
+  await mkdir(repository);
+  await writeFile(join(repository, 'compose.yaml'), BLOG);
+  const commit = `git init -q -b main; git add .; git -c user.name=Test -c user.email=test@example.com commit -qm Start`;
+  await requireCommand(['sh', '-ec', `cd "$0"; ${commit}`, repository]);
+  await cluster.run('h1', 'secret', 'create', 'deploy-key', ssh.key);
+  const flags = ['--name', 'blog', '--secret', 'deploy-key', '--interval', '10s', '--self-heal'];
+  await cluster.run('h1', 'gitops', 'add', `root@${ssh.address}:${repository}`, ...flags);
+}
+
+async function useAllFeatures(cluster: MixedCluster): Promise<void> {
+  const run = (line: string, ...words: string[]) => cluster.run('h1', ...line.split(' '), ...words);
+  for (const [name, text] of Object.entries({ 'shop.yaml': SHOP, password: 'a password', settings: 'a = b' }))
+    await writeFile(join(cluster.folder, name), text);
+  await run('node update --label-add disk=fast h4');
+  await run('stack deploy shop -c', join(cluster.folder, 'shop.yaml'));
+  await run('service create --name db --constraint node.labels.disk==fast', ...COUNTING);
+  await execInHost(cluster.name, 'h4', ['mkdir', '/var/lib/skep/kept']);
+  await run('volume backup data --to /var/lib/skep/kept --keep 3 --pause --schedule @yearly');
+  const canary = '--replicas 2 --publish 8090:8080 --canary 50% --canary-pause 1h --stop-grace-period 0s';
+  await run(`service create --name tried ${canary} hello-web:1`);
+  await run('service update --detach --env-add VERSION=2 tried');
+  await awaitUp(cluster, 'tried', 3);
+  await cluster.run('h2', 'run', '--detach', '--name', 'alone', '--restart', 'always', 'hello-web:1');
+  await followRepository(cluster);
+  const addUser = `echo a-long-password | "$0"/bin/skep dashboard user add --role operator operator`;
+  const { root } = await buildRelease(THIRD_RELEASE);
+  assert.equal((await execInHost(cluster.name, 'h1', ['sh', '-c', addUser, root])).stderr, '');
+}
+
+describe('a swarm of 0.3.0 with all its features in use', { skip: skip || noHistory }, () => {
+  let cluster: MixedCluster;
+  let released: Release;
+  let rolling: Rolling;
+
+  const runReleased = async (line: string) => {
+    const result = await execInHost(cluster.name, 'h1', [
+      join(released.root, 'bin', 'skep'),
+      ...line.split(' '),
+    ]);
+    assert.equal(result.exitCode, 0, `${line}: ${result.stderr}`);
+    return result.stdout;
+  };
+  /** Returns everything that must stay the same. The runs of the schedule come and go. */
+  const readState = async () => {
+    const containers = await containersOf(cluster);
+    const runs = new Set((await tasksOf(cluster, 'shop_report')).map(({ id }) => id));
+    const { services } = await ask(cluster, (control) => control.listServices({}));
+    const { nodes } = await ask(cluster, (control) => control.listNodes({}));
+    return {
+      containers: containers
+        .filter(({ id }) => !runs.has(id))
+        .map(formatContainer)
+        .sort(),
+      services: Object.fromEntries(services.map(({ spec, endpoint }) => [spec.name, { spec, endpoint }])),
+      nodes: Object.fromEntries(nodes.map(({ id, spec }) => [id, spec])),
+      lists: await Promise.all(LISTS.map(runReleased)),
+    };
+  };
+
+  before(async () => {
+    released = await buildRelease(THIRD_RELEASE);
+    cluster = await bringUpRelease('all', { managers: 3, workers: 1 }, released);
+    rolling = await startRolling(cluster);
+    await useAllFeatures(cluster);
+  });
+
+  after(async () => {
+    await rolling?.stop();
+    await cluster?.close();
+  });
+
+  it('is upgraded without a failed request, a restarted container or a lost setting', async () => {
+    const state = await readState();
+    const count = await countOn(cluster, await placeOf(cluster, 'db'));
+    const log = join(cluster.folder, 'visits');
+    const nodes = cluster.state.hosts
+      .filter(({ host }) => host !== CLIENT_HOST)
+      .map(({ address }) => address);
+    const visitor = await spawnInHost(cluster.name, CLIENT_HOST, ['sh', '-c', VISIT, 'sh', log, ...nodes]);
+    const ended = once(visitor, 'exit');
+    for (const host of ['h4', 'h3', 'h2', 'h1']) await rolling.install(host, PRESENT);
+    const upgradedAtMs = Date.now();
+    await eventually('the schedule runs again', async () => {
+      const { items = [] } = (await serviceOf(cluster, 'shop_report')).runs ?? {};
+      return items.some(({ state, plannedAtMs }) => state === 'succeeded' && plannedAtMs > upgradedAtMs)
+        ? ''
+        : JSON.stringify(items);
+    });
+    await writeFile(`${log}.stop`, '');
+    await ended;
+    const visits = (await readFile(log, 'utf8')).trim().split('\n');
+    assert.deepEqual([...new Set(visits)], ['200 401']);
+    assert.deepEqual(await readState(), state);
+    assert.ok((await countOn(cluster, 'h4')) > count);
+  });
+
+  it('still obeys the client of 0.3.0', async () => {
+    await runReleased('service promote --full tried');
+    await runReleased('gitops sync blog');
+    await runReleased('volume backup verify data');
+    await runReleased('volume backup restore data --to copy');
+    await writeFile(join(cluster.folder, 'settings'), 'a = c');
+    await runReleased(`stack deploy shop -c ${join(cluster.folder, 'shop.yaml')}`);
+    const [task] = await awaitUp(cluster, 'shop_web', 2);
+    assert.equal(
+      await runReleased(`exec ${task?.id} cat /run/secrets/password /settings`),
+      'a passworda = c',
+    );
+    await awaitUp(cluster, 'tried', 2);
+  });
+});
