@@ -29,6 +29,7 @@ const FIELD_BITS: Readonly<Record<EditedField, number>> = {
   files: 1 << 27,
   withdrawnBecause: 1 << 29,
   standsInFor: 1 << 30,
+  mustListen: 2 ** 31,
 };
 const FIELDS = Object.entries(FIELD_BITS) as readonly (readonly [EditedField, number])[];
 
@@ -49,7 +50,8 @@ export function editOf(task: Task, base: Task): TaskEdit {
   for (const [name, bit] of FIELDS) {
     const value = task[name];
     if (value === base[name] || isSameData(value, base[name])) continue;
-    fields |= bit;
+    // Unlike `|`, an addition keeps the highest bit positive.
+    fields += bit;
     if (value !== undefined) changed[name] = value;
   }
   return {

@@ -2,11 +2,13 @@ import type { Task } from '../domain/objects.ts';
 
 /** Returns the reason why a task is not running or makes no progress; empty if there is no reason. */
 export function taskReason(task: Task): string {
-  const { error, message, state, waitsFor } = task.status;
+  const { error, message, state, waitsFor, hasClosedPorts } = task.status;
   if (error !== undefined && error !== '') return error;
   if (task.madeRoomFor !== undefined) return `preempted by ${task.madeRoomFor}, which has a higher priority`;
   if (task.withdrawnBecause !== undefined) return task.withdrawnBecause;
-  return state === 'NEW' || state === 'PENDING' || waitsFor !== undefined ? message : '';
+  return state === 'NEW' || state === 'PENDING' || waitsFor !== undefined || hasClosedPorts === true
+    ? message
+    : '';
 }
 
 /** Returns the agent's progress message while it prepares the task's image; otherwise an empty string. */

@@ -1,6 +1,7 @@
 import type { Task } from '../../lib/domain/objects.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { stopBudget } from '../../lib/services/disruption-budget.ts';
+import { isReleasing } from '../../lib/services/release.ts';
 import { createOutdatedCheck } from '../store/core/outdated.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide } from '../store/store.ts';
@@ -11,7 +12,15 @@ import { firstDesiredState } from './promotion.ts';
 import { lanesOf } from './rollout/lanes.ts';
 import { isPaused } from './rollout/update-progress.ts';
 import { versionToStart } from './rollout/version-to-start.ts';
-import { createTask, groupSlots, markForRemoval, type Slot, type SlotKey, slotPhase } from './slots.ts';
+import {
+  createTask,
+  groupSlots,
+  isListening,
+  markForRemoval,
+  type Slot,
+  type SlotKey,
+  slotPhase,
+} from './slots.ts';
 import { slotsToRemove, stopSurplus } from './surplus.ts';
 
 /** Keeps one task in as many slots as the service has replicas, and marks tasks of removed services for removal. */
@@ -22,16 +31,24 @@ export const decideReplicated: Decide = (view, context, focus) => {
     const service = view.services.get(serviceId);
     if (service === undefined) removeTasks(pass, view.tasksOfService(serviceId));
     else if (jobOf(service.spec) === undefined) {
+      const wasListening = isReleasing(service) && view.tasksOfService(serviceId).some(isListening);
       for (const lane of lanesOf(view, service)) {
         const { mode } = lane.service.spec;
-        if (mode.kind === 'replicated') fillSlots({ pass, context, ...lane }, mode.replicas, placement);
+        if (mode.kind !== 'replicated') continue;
+        const mustListen = wasListening && lane.service.specVersion === service.specVersion;
+        fillSlots({ pass, context, ...lane }, mode.replicas, placement, mustListen);
       }
     }
   }
   return toDecision(pass);
 };
 
-function fillSlots(scope: ServicePass, replicas: number, placement: PlacementCheck): void {
+function fillSlots(
+  scope: ServicePass,
+  replicas: number,
+  placement: PlacementCheck,
+  mustListen: boolean,
+): void {
   const { pass, view, context, service } = scope;
   const tasks = view.tasksOfService(service.id);
   const slots = groupSlots(tasks);
@@ -70,8 +87,8 @@ function fillSlots(scope: ServicePass, replicas: number, placement: PlacementChe
   for (const number of numbers) {
     if (isFull(pass)) return;
     const desiredState = firstDesiredState(view, slots.get(number)?.all ?? []);
-    const message = 'created';
-    put(pass, createTask({ service, slot: number, nodeId: '', desiredState, message, taskVersion }, context));
+    const request = { service, slot: number, nodeId: '', desiredState, mustListen, taskVersion };
+    put(pass, createTask({ ...request, message: 'created' }, context));
   }
 }
 

@@ -204,6 +204,7 @@ function replacement(
       desiredState: mustWait ? 'READY' : firstDesiredState(view, slotTasks),
       message,
       inPlace,
+      mustListen: isSameVersion && replaced.mustListen === true && replaced.runningSinceMs === undefined,
       startNotBeforeMs,
       restarts: isSameVersion ? restarts : undefined,
       taskVersion: keepsVersion ? earlierVersion(service, replaced) : undefined,

@@ -98,6 +98,7 @@ interface NewTask {
   readonly startNotBeforeMs?: number | undefined;
   /** True when the task takes over the resources of the other tasks in its slot, and starts after they have stopped. */
   readonly inPlace?: boolean;
+  readonly mustListen?: boolean;
   readonly restarts?: RestartHistory | undefined;
   /** Absent for the current version of the service. */
   readonly taskVersion?: TaskVersion | undefined;
@@ -134,10 +135,16 @@ export function createTask(request: NewTask, context: DecisionContext): Task {
     ports: NONE,
     ...(request.startNotBeforeMs === undefined ? {} : { startNotBeforeMs: request.startNotBeforeMs }),
     ...(request.inPlace === true ? { inPlace: true } : {}),
+    ...(request.mustListen === true ? { mustListen: true } : {}),
     ...(files === undefined ? {} : { files }),
     ...(request.restarts === undefined ? {} : { restarts: request.restarts }),
     ...labelsForTemplates(spec, service.spec.labels),
   };
+}
+
+/** Reports whether the task's node found its program listening on the ports of all its domains. */
+export function isListening(task: Task): boolean {
+  return isRunning(task) && task.status.hasClosedPorts === false;
 }
 
 /** A task that failed within this time after its start indicates a crash loop. */

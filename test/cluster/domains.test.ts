@@ -70,6 +70,29 @@ describe('the domains of services', { skip }, () => {
     await skep('service', 'rm', 'shop');
   });
 
+  it('stay with the old version if the new one does not listen', async () => {
+    const policy = [
+      '--update-order',
+      'start-first',
+      '--update-failure-action',
+      'rollback',
+      '--update-deadline',
+      '2s',
+    ];
+    const flags = ['--domain', 'mute.test:8080', '--domain-http', '--stop-grace-period', '0s', ...policy];
+    await skep('service', 'create', '--name', 'mute', ...flags, 'hello-web:1');
+    const tasks = await tasksOf('mute');
+    // The health check passes at once, so only the port can hold the task back.
+    const change = ['--args', 'sleep 999', '--health-cmd', 'true', '--health-interval', '200ms'];
+    await assert.rejects(skep('service', 'update', '--quiet', ...change, 'mute'), /did not start in time/);
+    await eventually('only the old task is left', async () => {
+      const left = (await tasksOf('mute')).join();
+      return left === tasks.join() ? '' : left;
+    });
+    await awaitStatus(200, 'mute.test', 'h2');
+    await skep('service', 'rm', 'mute');
+  });
+
   it('can move from published port 80 to Traefik labels without failed requests', async () => {
     await skep('service', 'create', '--name', 'proxy', '--publish', '80:8080', 'hello-web:1');
     const labels = [

@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { compareTaskStates, isTerminal, type Task, type TaskStatus } from '../../../lib/domain/objects.ts';
 import { describeError, tryOr } from '../../../lib/errors.ts';
+import { isSameData } from '../../../lib/same-data.ts';
 import type { ContainerState } from '../../containers/executor/executor.ts';
 import { isLocalContainerId } from '../../containers/standalone/core/container-record.ts';
 import type { Health } from '../../containers/supervisor/core/health.ts';
@@ -131,8 +132,13 @@ function assign(context: WorkerContext, { tasks, withdrawn, webPorts }: Assigned
     const existing = context.records.get(task.id);
     if (existing !== undefined) updateTask(context, existing, task);
     const record = existing ?? addTask(context, task);
-    record.webPorts = webPorts.get(task.id) ?? [];
-    if (record.withdrawn === withdrawn.has(task.id)) continue;
+    const ports = webPorts.get(task.id) ?? [];
+    const hasSamePorts = isSameData(ports, record.webPorts);
+    if (hasSamePorts && record.withdrawn === withdrawn.has(task.id)) continue;
+    if (!hasSamePorts) {
+      record.webPorts = ports;
+      record.portsCheck = null;
+    }
     record.withdrawn = withdrawn.has(task.id);
     drive(context, record);
   }

@@ -34,7 +34,7 @@ import {
   wakeAt,
 } from '../pass.ts';
 import { firstDesiredState } from '../promotion.ts';
-import { createTask, groupSlots, isRunning, type Slot, slotKeyOf, slotPhase } from '../slots.ts';
+import { createTask, groupSlots, isListening, isRunning, type Slot, slotKeyOf, slotPhase } from '../slots.ts';
 import { countLateStarts, replaceOldTasks } from './handover.ts';
 import { type ByPhase, phaseOf } from './phase.ts';
 import { beginRelease } from './releases.ts';
@@ -204,7 +204,8 @@ function replaceSlot({ pass, view, context, service }: ServicePass, { key, all, 
     desiredState = 'READY';
     inPlace = true;
   }
-  put(pass, createTask({ service, ...place, desiredState, inPlace, message }, context));
+  const mustListen = service.updateStatus?.state === 'updating' && wanted.some(isListening);
+  put(pass, createTask({ service, ...place, desiredState, inPlace, mustListen, message }, context));
 }
 
 /** Applies the failure action after too many failures. Returns true when the update was stopped. */

@@ -66,7 +66,7 @@ const FOURTH_FIELDS: FieldPaths = {
     ['dashboardProxyKey'],
     ['encryptionStage'],
   ],
-  task: [['standsInFor'], ['status', 'hasClosedPorts'], ['restarts', 'failingSinceMs']],
+  task: [['standsInFor'], ['mustListen'], ['status', 'hasClosedPorts'], ['restarts', 'failingSinceMs']],
   certificate: [
     ['problem', 'unfinished'],
     ['problem', 'pauses'],

@@ -1,6 +1,6 @@
 /**
  * The longest wait for a task without a health check to listen on its web ports. After that time the task gets requests
- * anyway, because it may never listen.
+ * anyway, because it may never listen, unless it replaces a version that did.
  */
 export const MAX_LISTEN_WAIT_MS = 30_000;
 /** Shorter waits are not reported to the managers. */
@@ -9,6 +9,9 @@ const FIRST_PAUSE_MS = 5;
 const LONGEST_PAUSE_MS = 500;
 /** The pause between checks is this fraction of the time waited so far, which limits the added delay. */
 const PAUSE_SHARE = 0.1;
+
+/** A running program that lacks a port is checked again after this time. */
+export const RECHECK_MS = 5_000;
 
 /** The result of a check: the ports on which no program listens. */
 export interface PortsCheck {
@@ -22,6 +25,8 @@ export interface ListenObservation {
   /** The last check; null before the first. */
   readonly portsCheck: PortsCheck | null;
   readonly startedAtMs: number;
+  /** How long after its start the task waits for the ports. */
+  readonly maxWaitMs: number;
   readonly nowMs: number;
 }
 
@@ -29,18 +34,22 @@ export type ListenStep =
   | { readonly kind: 'checkPorts' }
   /** `problem` is set when the wait is long enough to be reported. */
   | { readonly kind: 'wait'; readonly untilMs: number; readonly problem?: string }
-  /** `problem` is set when the program still does not listen. */
-  | { readonly kind: 'ready'; readonly problem?: string };
+  | { readonly kind: 'ready' };
 
-/** Returns the next step of a task whose program has started and has no health check. */
-export function nextListenStep({ webPorts, portsCheck, startedAtMs, nowMs }: ListenObservation): ListenStep {
+export function describeClosedPorts(closedPorts: readonly number[]): string {
+  return `the program does not listen on port ${closedPorts.join(' and ')}, where its web requests are sent`;
+}
+
+/** Returns the next step of a task whose program has started, and has passed its health check if it has one. */
+export function nextListenStep(observation: ListenObservation): ListenStep {
+  const { webPorts, portsCheck, startedAtMs, maxWaitMs, nowMs } = observation;
   if (webPorts.length === 0) return { kind: 'ready' };
   if (portsCheck === null) return { kind: 'checkPorts' };
   const { atMs, closedPorts } = portsCheck;
   if (closedPorts.length === 0) return { kind: 'ready' };
-  const problem = `the program does not listen on port ${closedPorts.join(' and ')}, where its web requests are sent`;
+  const problem = describeClosedPorts(closedPorts);
   const waitedMs = nowMs - startedAtMs;
-  if (waitedMs >= MAX_LISTEN_WAIT_MS) return { kind: 'ready', problem };
+  if (waitedMs >= maxWaitMs) return { kind: 'ready' };
   const pauseMs = Math.min(LONGEST_PAUSE_MS, Math.max(FIRST_PAUSE_MS, (atMs - startedAtMs) * PAUSE_SHARE));
   const untilMs = Math.ceil(atMs + pauseMs);
   if (nowMs >= untilMs) return { kind: 'checkPorts' };

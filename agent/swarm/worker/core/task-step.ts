@@ -12,7 +12,13 @@ import type { HealthStatus } from '../../../containers/supervisor/core/health.ts
 import { nextStopStep, type StopStep } from '../../../containers/supervisor/core/stop-step.ts';
 import type { VolumeWait } from '../../../volumes/core/wanted-volume.ts';
 import { type DrainStep, nextDrainStep, type StopProgress } from './drain-step.ts';
-import { nextListenStep, type PortsCheck } from './listen-step.ts';
+import {
+  describeClosedPorts,
+  MAX_LISTEN_WAIT_MS,
+  nextListenStep,
+  type PortsCheck,
+  RECHECK_MS,
+} from './listen-step.ts';
 
 /** The progress of a task's sidecars, which the task waits for. */
 export interface SidecarsProgress {
@@ -188,9 +194,9 @@ function stepStarting(observation: TaskObservation): TaskStep {
   if (container.exit !== null) return stepExited(observation, container);
   switch (health) {
     case 'none':
-      return stepListening(observation, container);
+      return stepListening(observation, container, MAX_LISTEN_WAIT_MS);
     case 'healthy':
-      return report(observation, 'RUNNING', 'started');
+      return stepListening(observation, container, 0);
     case 'starting':
       return WAIT;
     case 'unhealthy':
@@ -198,14 +204,29 @@ function stepStarting(observation: TaskObservation): TaskStep {
   }
 }
 
-/** A program without a health check gets web requests only once it listens. */
-function stepListening(observation: TaskObservation, { startedAtMs }: ContainerState): TaskStep {
-  const step = nextListenStep({ ...observation, startedAtMs });
+/** Returns the message of a running task, and what the last check of its ports found. */
+function portsStatus({
+  webPorts,
+  portsCheck,
+}: TaskObservation): Pick<TaskStatus, 'message' | 'hasClosedPorts'> {
+  if (webPorts.length === 0 || portsCheck === null) return { message: 'started' };
+  const { closedPorts } = portsCheck;
+  if (closedPorts.length === 0) return { message: 'started', hasClosedPorts: false };
+  return { message: `started, but ${describeClosedPorts(closedPorts)}`, hasClosedPorts: true };
+}
+
+/** A program gets web requests once it listens, or after `usualWaitMs`. If it must listen, its update sets the limit. */
+function stepListening(
+  observation: TaskObservation,
+  { startedAtMs }: ContainerState,
+  usualWaitMs: number,
+): TaskStep {
+  const maxWaitMs = observation.task.mustListen === true ? Number.POSITIVE_INFINITY : usualWaitMs;
+  const step = nextListenStep({ ...observation, startedAtMs, maxWaitMs });
   if (step.kind === 'checkPorts') return step;
   if (step.kind === 'ready') {
-    if (step.problem === undefined) return report(observation, 'RUNNING', 'started');
-    const { status } = report(observation, 'RUNNING', `started, but ${step.problem}`);
-    return { kind: 'report', status: { ...status, hasClosedPorts: true } };
+    const { status } = report(observation, 'RUNNING', 'started');
+    return { kind: 'report', status: { ...status, ...portsStatus(observation) } };
   }
   if (step.problem === undefined || observation.status.message === step.problem) {
     return { kind: 'wait', untilMs: step.untilMs };
@@ -220,12 +241,32 @@ function stepHealth(observation: TaskObservation): TaskStep {
   if (status.health === taskHealth) return WAIT;
   const { status: newStatus } = report(observation, status.state, status.message);
   // Keep the timestamp, which records the last change of the state.
-  return { kind: 'report', status: { ...newStatus, timestampMs: status.timestampMs } };
+  const { timestampMs, hasClosedPorts } = status;
+  const ports = hasClosedPorts === undefined ? {} : { hasClosedPorts };
+  return { kind: 'report', status: { ...newStatus, timestampMs, ...ports } };
+}
+
+/** Keeps the status of a running task true when it gets other domains, or begins to listen late. */
+function stepPorts(observation: TaskObservation): TaskStep {
+  const { status, webPorts, portsCheck, nowMs } = observation;
+  if (webPorts.length === 0 && status.hasClosedPorts !== true) return WAIT;
+  if (webPorts.length > 0 && portsCheck === null) return { kind: 'checkPorts' };
+  const found = portsStatus(observation);
+  const { hasClosedPorts, ...others } = status;
+  if (
+    found.hasClosedPorts !== hasClosedPorts ||
+    (hasClosedPorts === true && found.message !== status.message)
+  )
+    return { kind: 'report', status: { ...others, ...found } };
+  if (hasClosedPorts !== true || portsCheck === null) return WAIT;
+  const untilMs = portsCheck.atMs + RECHECK_MS;
+  return nowMs < untilMs ? { kind: 'wait', untilMs } : { kind: 'checkPorts' };
 }
 
 function stepRunning(observation: TaskObservation, { startedAtMs }: ContainerState): TaskStep {
   const step = stepHealth(observation);
-  if (step.kind !== 'wait' || !observation.hasNewFiles) return step;
+  if (step.kind !== 'wait') return step;
+  if (!observation.hasNewFiles) return stepPorts(observation);
   const untilMs = startedAtMs + MIN_RUN_BEFORE_SIGNAL_MS;
   return observation.nowMs < untilMs ? { kind: 'wait', untilMs } : { kind: 'replaceFiles' };
 }

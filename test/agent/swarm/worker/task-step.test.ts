@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ContainerState } from '../../../../agent/containers/executor/executor.ts';
 import { beginStop, type StopProgress } from '../../../../agent/swarm/worker/core/drain-step.ts';
-import { MAX_LISTEN_WAIT_MS } from '../../../../agent/swarm/worker/core/listen-step.ts';
+import { MAX_LISTEN_WAIT_MS, RECHECK_MS } from '../../../../agent/swarm/worker/core/listen-step.ts';
 import { progressOfSidecars } from '../../../../agent/swarm/worker/core/task-record.ts';
 import {
   MIN_RUN_BEFORE_SIGNAL_MS,
@@ -84,6 +84,45 @@ describe('a starting task', () => {
     const problem = 'the program does not listen on port 3000, where its web requests are sent';
     assert.equal(waitedMs(2_000, 3_000), `STARTING ${problem}`);
     assert.equal(waitedMs(MAX_LISTEN_WAIT_MS, 3_000), `RUNNING started, but ${problem}`);
+  });
+
+  it('does not run without its ports if it replaces a version that listened, even if it is healthy', () => {
+    const nowMs = RUNNING.startedAtMs + 10 * MAX_LISTEN_WAIT_MS;
+    const starting = {
+      status: statusOf('STARTING'),
+      startTried: true,
+      container: RUNNING,
+      webPorts: [80],
+      nowMs,
+    };
+    const task = sampleTask({ mustListen: true });
+    for (const health of ['none', 'healthy'] as const) {
+      const closed = { ...starting, health, portsCheck: { atMs: nowMs, closedPorts: [80] } };
+      assert.equal(reported(closed), 'RUNNING');
+      assert.equal(reported({ ...closed, task }), 'STARTING');
+      assert.equal(reported({ ...closed, task, portsCheck: { atMs: nowMs, closedPorts: [] } }), 'RUNNING');
+    }
+  });
+
+  it('reports when a running program gets a domain that it does not serve, and when it begins to listen', () => {
+    let status = statusOf('RUNNING');
+    const stepWith = (webPorts: number[], closedPorts?: number[], nowMs = 0) => {
+      const portsCheck = closedPorts === undefined ? null : { atMs: 0, closedPorts };
+      const step = nextStep(observation({ status, container: RUNNING, webPorts, portsCheck, nowMs }));
+      if (step.kind !== 'report') return step.kind;
+      status = step.status;
+      return status.hasClosedPorts;
+    };
+    assert.equal(stepWith([80]), 'checkPorts');
+    assert.equal(stepWith([80], [80]), true);
+    assert.match(status.message, /does not listen on port 80/);
+    assert.equal(stepWith([80], [80]), 'wait');
+    assert.equal(stepWith([80], [80], RECHECK_MS), 'checkPorts');
+    assert.equal(stepWith([80], []), false);
+    assert.equal(stepWith([80], [], RECHECK_MS), 'wait');
+    assert.equal(stepWith([81], [81]), true);
+    assert.equal(stepWith([]), undefined);
+    assert.equal(status.message, 'started');
   });
 
   it('waits in the state READY until it should run', () => {
