@@ -4,6 +4,7 @@ import { isSilent, nodeName } from '../../../../lib/cluster/nodes.ts';
 import type { Backup, SwarmBackup } from '../../../../lib/domain/objects.ts';
 import { shortList } from '../../../../lib/lists.ts';
 import { volumeMounts } from '../../../../lib/services/volume-mounts.ts';
+import { stackOf } from '../../../../lib/text/labels.ts';
 import { HOUR_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { isRestoring, isStorageSuspended, recoveryOf } from '../../../store/core/recovery.ts';
 import { whyLost } from '../../../store/core/volume-places.ts';
@@ -16,7 +17,7 @@ const NEXT_ATTEMPT_MS = 5 * MINUTE_MS;
 
 function backupCondition(
   view: StoreView,
-  { spec, last, nextAtMs, run, stack = '' }: Backup,
+  { spec, last, nextAtMs, run, stack }: Backup,
 ): Condition | undefined {
   const volume = view.volumes.get(spec.volume);
   const node = view.nodes.get(volume?.nodeId ?? '');
@@ -24,7 +25,7 @@ function backupCondition(
   const common = {
     key: `backup/${spec.volume}`,
     object: `backup/${spec.volume}`,
-    stack,
+    stack: stack ?? (volume && stackOf(volume)) ?? '',
     severity: 'warning',
     help: `skep volume backup ls ${spec.volume}`,
     ...(node !== undefined && isSilent(node) ? { causedBy: `node/${node.id}` } : {}),

@@ -307,6 +307,15 @@ describe('the list of problems', () => {
     assert.match(helpWith('other'), /^accept an empty one with skep volume reset .*knows of no backup\)$/);
   });
 
+  it('counts a backup that no file defines to the stack of its volume', () => {
+    const volume = sample<Volume>('volume', { nodeId: '' });
+    const backup = sample<Backup>('backup', { nextAtMs: 1 });
+    const { stack: _, ...byHand } = { ...backup, spec: { ...backup.spec, volume: volume.id } };
+    const objects = [{ ...volume, spec: { ...volume.spec, labels: { [STACK_LABEL]: 'blog' } } }, byHand];
+    const { problems } = findProblems(viewOfState(stateFromObjects(objects, 1)), NOW_MS);
+    assert.equal(problems.find(({ kind }) => kind === 'backup-overdue')?.stack, 'blog');
+  });
+
   it('gives users only next commands that they may run', async () => {
     const { store, control, must, admin } = await openTwoStacks();
     const web = store.view().servicesBy.named('shop_web')[0] ?? assert.fail();
