@@ -9,6 +9,7 @@ import {
   type Volume,
 } from '../../../lib/domain/objects.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
+import { isSameData } from '../../../lib/same-data.ts';
 import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
 import { folderVolumeNames, hasOneTask, volumeMounts } from '../../../lib/services/volume-mounts.ts';
@@ -190,6 +191,26 @@ function renamingWarnings(view: StoreView, service: Service, created: readonly V
   });
 }
 
+/** A volume that exists keeps its storage, as in Docker, whatever a mount says later. */
+function driverWarnings(
+  view: StoreView,
+  spec: ServiceSpec,
+  before: ServiceSpec | undefined,
+): readonly string[] {
+  const earlier = before === undefined ? [] : volumeMounts(before.task);
+  const folders = folderVolumeNames(spec.task);
+  const ignored = volumeMounts(spec.task).filter(({ source, driver }) => {
+    if (folders.includes(source)) return false;
+    const mounts = earlier.filter((mount) => mount.source === source);
+    if (mounts.length > 0) return !mounts.some((mount) => isSameData(mount.driver, driver));
+    return holdersOf(view, source).some((node) => !isOnStorage(node, source));
+  });
+  return [...new Set(ignored.map(({ source }) => source))].map(
+    (name) =>
+      `where volume ${name} exists, it keeps its storage and ignores the new driver and options; to use them, give the volume another name, and copy its data`,
+  );
+}
+
 /** Returns what the user should know about the volumes of a service. `view` includes the records in `created`. */
 export function volumeWarnings(
   view: StoreView,
@@ -198,8 +219,11 @@ export function volumeWarnings(
   created: readonly Volume[],
 ): readonly string[] {
   const { spec } = service;
-  if (isPerNode(spec.mode)) return [...globalWarnings(view, spec), ...storageWarnings(view, spec)];
+  const ofDrivers = driverWarnings(view, spec, before?.spec);
+  if (isPerNode(spec.mode))
+    return [...ofDrivers, ...globalWarnings(view, spec), ...storageWarnings(view, spec)];
   return [
+    ...ofDrivers,
     ...placementWarnings(view, spec),
     ...sharingWarnings(view, spec, before?.spec),
     ...(hasOneTask(spec) ? [] : storageWarnings(view, spec)),

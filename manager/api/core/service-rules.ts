@@ -288,7 +288,8 @@ function changeService(
   const chosen = chosenReplicas(service, resolved.spec, request);
   const { spec } = chosen;
   const warnings = [...resolved.warnings, ...chosen.warnings];
-  if (writtenForm !== undefined) warnings.push(...lostFileWarnings(service.spec, spec));
+  if (writtenForm !== undefined)
+    warnings.push(...lostFileWarnings(service.spec, spec), ...lostConfinementWarnings(service.spec, spec));
   if (isSameData(spec, service.spec)) {
     const next = withClearedStatus(view, service, writtenForm !== undefined);
     if (next === service && isSameForm) {
@@ -373,4 +374,25 @@ function chosenReplicas(
 
 function scalingByUser(service: Service, { mode }: ServiceSpec, changedAtMs: number): Scaling {
   return { changedAtMs, from: replicasOf(service.spec.mode), to: replicasOf(mode), cause: 'user' };
+}
+
+/** `docker stack deploy` ignores `security_opt`, so it removes these settings although its file has them. */
+function lostConfinementWarnings(before: ServiceSpec, spec: ServiceSpec): readonly string[] {
+  const confinementOf = ({ task }: ServiceSpec): readonly string[] => {
+    const {
+      noNewPrivileges,
+      seccompProfile = 'unconfined',
+      apparmorProfile = 'unconfined',
+    } = mainContainerOf(task);
+    return [
+      ...(noNewPrivileges === true ? ['no-new-privileges'] : []),
+      ...(seccompProfile === 'unconfined' ? [] : ['its seccomp profile']),
+      ...(apparmorProfile === 'unconfined' ? [] : ['its AppArmor profile']),
+    ];
+  };
+  const lost = confinementOf(before).filter((setting) => !confinementOf(spec).includes(setting));
+  if (lost.length === 0) return [];
+  return [
+    `service "${spec.name}" loses ${lost.join(' and ')}: to keep security_opt, deploy with skep stack deploy`,
+  ];
 }
