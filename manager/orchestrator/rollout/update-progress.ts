@@ -145,7 +145,11 @@ function stateOfSlot(slot: Slot, isOutdated: OutdatedCheck, facts: SlotFacts): S
   const hasOutdated = current.some(isOutdated);
   const hasUpToDate = current.some((task) => !isOutdated(task));
   if (hasUpToDate && (facts.isStarting || (facts.isChanged && !facts.isSettled))) return 'changing';
-  if (hasOutdated && hasUpToDate) return facts.isChanged ? 'retrying' : 'changing';
+  if (hasOutdated && hasUpToDate) {
+    // With start-first, the delay begins while the old task still runs.
+    const isInDelay = !facts.isDelayOver && current.some((task) => !isOutdated(task) && isRunning(task));
+    return facts.isChanged && !isInDelay ? 'retrying' : 'changing';
+  }
   if (!hasOutdated) return facts.isChanged && !facts.isDelayOver ? 'changing' : 'up-to-date';
   const { lastAttempt } = facts;
   const isSpent = facts.isChanged && lastAttempt !== undefined && !mayRestart(lastAttempt);

@@ -136,6 +136,17 @@ describe('a rolling update', () => {
     assert.equal(newest(store, 2).spec.container.image, 'web:2');
   });
 
+  it('with start-first waits for the delay after each task', () => {
+    const store = updated({ order: 'start-first', delayMs: 8_000 });
+    for (const slot of [1, 2]) {
+      report(store, newest(store, slot), 'RUNNING');
+      advance(store, 7_999);
+      assert.equal(newest(store, slot + 1).id, `old${slot + 1}`);
+      advance(store, 1);
+      assert.equal(newest(store, slot + 1).spec.container.image, 'web:2');
+    }
+  });
+
   it('starts with slots whose task does not run', () => {
     const store = modelStore([]);
     const before = service({ mode: { kind: 'replicated', replicas: 2 } });
