@@ -244,6 +244,22 @@ describe('private ports', { skip: skipReason() }, () => {
     await apply();
   });
 
+  it('leave their tasks shielded when they are removed', async () => {
+    const backends = Object.values(tasks).map((task) => backendOf(task, task.id, true));
+    const balancers = MODES.map((mode) => {
+      const { privatePorts: _, ...open } = balancerOf(mode, {});
+      return { ...open, ports: [] };
+    });
+    for (const { network } of overlay.hosts)
+      network.apply(networkStateOf(overlay, balancers, backends, [INGRESS]));
+    for (const { network } of overlay.hosts) await network.applied();
+    await check(
+      cellsFrom('task').filter(({ to }) => to === 'task'),
+      () => '',
+    );
+    await apply();
+  });
+
   it('can change to overlapping ranges, and are read back from the kernel without a difference', async () => {
     await apply({ range: { addresses: ['10.88.0.0/16', 'fd88::/48'], clients: ['0.0.0.0/1', '::/1'] } });
     await apply();

@@ -316,6 +316,12 @@ function hasProtectedRoute(balancer: BalancerItem): boolean {
   );
 }
 
+/** Running tasks keep their address in the ingress network after their service has lost its last port or domain. */
+function hasLeft(balancer: BalancerItem, ingress: string | null): boolean {
+  const isMember = balancer.vips.some(({ networkId }) => networkId === ingress);
+  return !isMember && balancer.ports.length === 0 && routesOfBalancer(balancer).length === 0;
+}
+
 /**
  * Hides the tasks of services with private ports or protected routes from the other tasks in the ingress network. A
  * port in host mode is also restricted while its task starts or drains.
@@ -328,7 +334,7 @@ function addPrivateTasks(
   const portsOf = new Map(
     balancers.map((balancer) => [
       balancer.id,
-      balancer.privatePorts ?? (hasProtectedRoute(balancer) ? [] : undefined),
+      balancer.privatePorts ?? (hasProtectedRoute(balancer) || hasLeft(balancer, ingress) ? [] : undefined),
     ]),
   );
   for (const backend of backends) {
