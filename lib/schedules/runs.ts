@@ -1,4 +1,5 @@
 import type { Service, ServiceRun, ServiceRuns, Task } from '../domain/objects.ts';
+import type { Job } from '../services/service-mode.ts';
 import { type CronSchedule, latestTimeMs, nextTimeMs } from './cron.ts';
 import { type ServiceSchedule, scheduleOf } from './schedule.ts';
 
@@ -22,10 +23,18 @@ export function runVersion({ runs, specVersion }: Pick<Service, 'runs' | 'specVe
   return runs?.items.findLast((run) => run.specVersion !== undefined)?.specVersion ?? specVersion;
 }
 
+function sizeOf(job: Job): Pick<ServiceRun, 'replicas'> {
+  return job.kind === 'replicated-job' ? { replicas: job.replicas } : {};
+}
+
 /**
  * For a job that got its schedule while its tasks were running: records these tasks as a run, so that they can finish.
  */
-export function withAdoptedRun(service: Service, { createdAtMs: startedAtMs, specVersion }: Task): Service {
+export function withAdoptedRun(
+  service: Service,
+  { createdAtMs: startedAtMs, specVersion }: Task,
+  job: Job,
+): Service {
   if (service.runs !== undefined) return service;
   const run: ServiceRun = {
     plannedAtMs: startedAtMs,
@@ -33,6 +42,7 @@ export function withAdoptedRun(service: Service, { createdAtMs: startedAtMs, spe
     state: 'running',
     specVersion,
     manual: true,
+    ...sizeOf(job),
   };
   return { ...service, runs: { ...NO_RUNS, items: [run] } };
 }
@@ -93,7 +103,7 @@ type NewRun = Pick<ServiceRun, 'plannedAtMs' | 'manual' | 'missed'>;
  */
 export function beginRun(
   service: Service,
-  { overlap, history }: ServiceSchedule,
+  { overlap, history, job }: ServiceSchedule,
   run: NewRun,
   nowMs: number,
 ): Service {
@@ -110,7 +120,7 @@ export function beginRun(
   );
   return withRun(
     { ...withStoppedRuns, specVersion },
-    { ...run, state: 'running', startedAtMs: nowMs, specVersion },
+    { ...run, state: 'running', startedAtMs: nowMs, specVersion, ...sizeOf(job) },
     history,
   );
 }

@@ -1,6 +1,6 @@
-import { isWanted, type Task } from '../../lib/domain/objects.ts';
-import { activeJobVersions } from '../../lib/schedules/runs.ts';
-import { jobOf } from '../../lib/schedules/schedule.ts';
+import { isWanted, type Service, type Task } from '../../lib/domain/objects.ts';
+import { activeJobVersions, openRuns } from '../../lib/schedules/runs.ts';
+import { jobOf, scheduleOf } from '../../lib/schedules/schedule.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
@@ -63,7 +63,7 @@ export const decideJobs: Decide = (view, context, focus) => {
       };
       stopUnneededReplacements(run);
       const countBefore = pass.budget.changes.length;
-      if (job.kind === 'replicated-job') fillSlots(run, job.replicas, job.maxConcurrent);
+      if (job.kind === 'replicated-job') fillSlots(run, replicasOfRun(run, job.replicas), job.maxConcurrent);
       else fillNodes(run, placement);
       for (const change of pass.budget.changes.slice(countBefore)) {
         if (change.kind === 'put' && change.object.kind === 'task') started.add(slotKeyOf(change.object));
@@ -72,6 +72,29 @@ export const decideJobs: Decide = (view, context, focus) => {
   }
   return toDecision(pass);
 };
+
+/** Returns how many slots a run has to complete. Scaling a job with a schedule only affects its later runs. */
+export function replicasOfRun(
+  { service, version, slots }: Pick<Run, 'service' | 'version' | 'slots'>,
+  current: number,
+): number {
+  const run = openRuns(service).find(({ specVersion }) => specVersion === version);
+  if (run === undefined || scheduleOf(service.spec) === undefined) return current;
+  // Without the stored number, at least the tasks that have begun continue.
+  const isBegun = (slot: Slot): boolean => hasCompleted(slot) || slotPhase(slot) !== 'vacant';
+  return run.replicas ?? Math.max(current, [...slots.values()].filter(isBegun).length);
+}
+
+/** Returns the service as a run sees it: after an update, with the specification of the run's first task. */
+export function serviceOfRun({
+  service,
+  version,
+  slots,
+}: Pick<Run, 'service' | 'version' | 'slots'>): Service {
+  const [first] = slots.values();
+  const task = version === service.specVersion ? undefined : first?.all[0]?.spec;
+  return task === undefined ? service : { ...service, spec: { ...service.spec, task } };
+}
 
 /** Stops the replacement of a task that turned out to have completed. */
 function stopUnneededReplacements({ pass, slots }: Run): void {
@@ -128,7 +151,8 @@ function stoppingSlots(
 }
 
 function fillNodes(run: Run, placement: PlacementCheck): void {
-  const { pass, view, service, slots } = run;
+  const { pass, view, slots } = run;
+  const service = serviceOfRun(run);
   for (const slot of slots.values()) {
     if (awaitsReturn(run, slot) || mayKeepGlobalTask(service, view.nodes.get(String(slot.key)), placement))
       continue;

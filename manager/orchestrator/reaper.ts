@@ -8,7 +8,7 @@ import {
   type Service,
   type Task,
 } from '../../lib/domain/objects.ts';
-import { activeJobVersions } from '../../lib/schedules/runs.ts';
+import { activeJobVersions, openRuns } from '../../lib/schedules/runs.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import type { Decide, StoreView } from '../store/store.ts';
@@ -75,7 +75,10 @@ function canRemove(view: StoreView, task: Task): boolean {
 function tasksOverLimit(view: StoreView, service: Service, slot: Slot, limit: number): readonly Task[] {
   const stopped = slot.tasks.filter(hasStopped);
   if (stopped.length === 0) return stopped;
-  if (isPerNode(service.spec.mode) && !view.nodes.has(String(slot.key))) return stopped;
+  if (isPerNode(service.spec.mode) && !view.nodes.has(String(slot.key))) {
+    // The result of a run also depends on its tasks on removed nodes.
+    return stopped.filter((task) => !openRuns(service).some((run) => run.specVersion === task.specVersion));
+  }
   if (stopped.length <= limit) return [];
   const firstCrashes = limit >= MIN_LIMIT_FOR_FIRST_CRASHES ? startOfCrashLoop(slot) : [];
   const excess = stopped.filter((task) => !firstCrashes.includes(task)).slice(0, stopped.length - limit);

@@ -1,3 +1,4 @@
+import { downSinceMs, nodeName } from '../../lib/cluster/nodes.ts';
 import {
   hasReached,
   isTerminal,
@@ -9,20 +10,32 @@ import {
 import { openRuns, withAdoptedRun, withChangedRuns, withDueRun } from '../../lib/schedules/runs.ts';
 import { type ServiceSchedule, scheduleOf } from '../../lib/schedules/schedule.ts';
 import { isJob, type Job } from '../../lib/services/service-mode.ts';
+import { MINUTE_MS } from '../../lib/text/units.ts';
 import { THIRD_FORMAT } from '../../proto/log-format.ts';
 import { commonFormat } from '../store/core/manager-formats.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide, StoreView } from '../store/store.ts';
-import { mayReportLate } from './absent-nodes.ts';
+import { isGivenUp, mayReportLate } from './absent-nodes.ts';
 import { withDependents } from './dependents.ts';
-import { needsGlobalTask } from './global.ts';
-import { createPass, existingServices, put, type ServicePass, toDecision, wakeAt } from './pass.ts';
-import { groupSlots, hasCompleted, type Slot, slotPhase } from './slots.ts';
+import { mayKeepGlobalTask, needsGlobalTask } from './global.ts';
+import { replicasOfRun, serviceOfRun } from './jobs.ts';
+import {
+  createPass,
+  existingServices,
+  put,
+  type ServicePass,
+  toDecision,
+  waitsUntil,
+  wakeAt,
+} from './pass.ts';
+import { createdAtMsOf, groupSlots, hasCompleted, type Slot, type SlotKey, slotPhase } from './slots.ts';
 
 /** The interval for checking whether all managers run a version of Skep that can store runs. */
 const FORMAT_CHECK_MS = 60_000;
 /** Errors are shortened, because all runs are stored with their service. */
 const MAX_ERROR_LENGTH = 300;
+/** How long a replicated run that has lost a task waits for a node to repeat it. Enough for a reboot. */
+const NODE_WAIT_MS = 10 * MINUTE_MS;
 
 /**
  * Begins the runs of services with a schedule, and records how they ended. Each run is stored before it has tasks,
@@ -53,7 +66,7 @@ export const decideSchedules: Decide = (view, context, focus) => {
         [],
     );
     const running = isJob(service.spec.mode) ? activeTask(view, service) : undefined;
-    const adopted = running === undefined ? service : withAdoptedRun(service, running);
+    const adopted = running === undefined ? service : withAdoptedRun(service, running, schedule.job);
     const next = withDueRun(withChangedRuns(adopted, ended, schedule.history), schedule, nowMs);
     if (next !== service) put(pass, next);
     if (next.runs?.nextAtMs !== undefined) wakeAt(pass, next.runs.nextAtMs);
@@ -111,39 +124,120 @@ function limitedRun(
   return startedAtMs > nowMs ? { ...run, startedAtMs: nowMs } : undefined;
 }
 
-/** Returns the run with its result; undefined until all of its tasks have ended. */
+/** A run in progress with its tasks. */
+interface RunPass extends ServicePass {
+  readonly version: number;
+  readonly tasks: readonly Task[];
+  readonly slots: ReadonlyMap<SlotKey, Slot>;
+  readonly placement: PlacementCheck;
+}
+
+type RunResult = Pick<ServiceRun, 'state' | 'cause' | 'error' | 'exitCode' | 'endedAtMs'>;
+
+const hasEnded = (slot: Slot): boolean => hasCompleted(slot) || slotPhase(slot) === 'spent';
+
+/** Returns the run with its result; undefined while one of its tasks can still complete. */
 function finishedRun(
-  { view, context, service }: ServicePass,
+  servicePass: ServicePass,
   run: ServiceRun,
   job: Job,
   placement: PlacementCheck,
 ): ServiceRun | undefined {
-  const tasks = view.tasksOfService(service.id).filter(({ specVersion }) => specVersion === run.specVersion);
-  const slots = groupSlots(tasks);
-  const hasEnded = (slot: Slot): boolean => hasCompleted(slot) || slotPhase(slot) === 'spent';
-  const endedSlots = [...slots.values()].filter(hasEnded);
-  if (job.kind === 'replicated-job') {
-    if (endedSlots.length < job.replicas) return undefined;
-    if (job.replicas === 0 && slots.size === 0)
-      return { ...run, state: 'skipped', error: 'the service has 0 replicas', endedAtMs: context.nowMs };
-  } else {
-    const hasUnfinishedNode = [...view.nodes.values()].some((node) => {
-      const slot = slots.get(node.id);
-      return (slot === undefined || !hasEnded(slot)) && needsGlobalTask(service, node, placement);
-    });
-    if (hasUnfinishedNode || endedSlots.length < slots.size) return undefined;
-    if (slots.size === 0) return { ...run, state: 'skipped', cause: 'no-node', endedAtMs: context.nowMs };
-  }
-  const endedAtMs = Math.max(run.startedAtMs ?? 0, ...tasks.map((task) => task.statusAppliedAtMs));
-  const failed = endedSlots.find((slot) => !hasCompleted(slot))?.tasks.at(-1);
-  if (failed === undefined) return { ...run, state: 'succeeded', endedAtMs };
+  const { view, context, service } = servicePass;
+  const version = run.specVersion ?? 0;
+  const tasks = view.tasksOfService(service.id).filter(({ specVersion }) => specVersion === version);
+  const scope = { ...servicePass, version, tasks, slots: groupSlots(tasks), placement };
+  const result = job.kind === 'replicated-job' ? replicatedResult(scope, job.replicas) : globalResult(scope);
+  if (result === undefined) return undefined;
+  return { ...run, ...result, endedAtMs: Math.max(run.startedAtMs ?? 0, result.endedAtMs ?? context.nowMs) };
+}
+
+/** Returns the result of a run whose slots have all ended. */
+function resultOfTasks({ tasks, slots }: RunPass): RunResult {
+  const endedAtMs = Math.max(...tasks.map((task) => task.statusAppliedAtMs));
+  const failed = [...slots.values()].find((slot) => hasEnded(slot) && !hasCompleted(slot))?.tasks.at(-1);
+  if (failed === undefined) return { state: 'succeeded', endedAtMs };
   const { error, container } = failed.status;
   const shortError = error?.slice(0, MAX_ERROR_LENGTH);
   return {
-    ...run,
     state: 'failed',
     endedAtMs,
     ...(container?.exitCode === undefined ? {} : { exitCode: container.exitCode }),
     ...(shortError === undefined ? {} : { error: shortError }),
   };
+}
+
+/** Returns the result of a run that ends although some of its tasks have not. */
+function incompleteResult(scope: RunPass, reasons: readonly string[]): RunResult {
+  const { error, exitCode } = resultOfTasks(scope);
+  const text = [error ?? [], reasons].flat().join('; ').slice(0, MAX_ERROR_LENGTH);
+  return { state: 'failed', error: text, ...(exitCode === undefined ? {} : { exitCode }) };
+}
+
+function replicatedResult(scope: RunPass, currentReplicas: number): RunResult | undefined {
+  const slots = [...scope.slots.values()];
+  const replicas = replicasOfRun(scope, currentReplicas);
+  if (replicas === 0) return { state: 'skipped', error: 'the service has 0 replicas' };
+  return slots.filter(hasEnded).length >= replicas ? resultOfTasks(scope) : strandedResult(scope);
+}
+
+/**
+ * Ends a replicated run whose remaining tasks have no node, or one that is down: at once if only later runs can find a
+ * node, and after a wait if it has lost a task. A run that has not started waits until its deadline or timeout.
+ */
+function strandedResult(scope: RunPass): RunResult | undefined {
+  const { view, service, tasks, slots, placement } = scope;
+  const remaining = [...slots.values()].flatMap((slot) => (hasEnded(slot) ? [] : slot.all.filter(isWanted)));
+  const nodes = remaining.flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? []);
+  if (remaining.length === 0 || nodes.some(({ status }) => status.state !== 'down')) return undefined;
+  const hasOwnWait = (service.spec.onPartition?.action ?? 'replace') !== 'replace';
+  if (hasOwnWait && !nodes.every((node) => isGivenUp(scope, node))) return undefined;
+  const hasStarted = tasks.some(({ nodeId }) => nodeId !== '');
+  const hasNode = (version: Service): boolean =>
+    [...view.nodes.values()].some((node) => mayKeepGlobalTask(version, node, placement));
+  if (!hasNode(serviceOfRun(scope)) && hasNode(service)) {
+    if (!hasStarted) return { state: 'skipped', cause: 'no-node' };
+    return incompleteResult(scope, ['no available node satisfies the constraints with which it began']);
+  }
+  const hasLostTask = remaining.some((task) => slots.get(task.slot)?.all.some(({ nodeId }) => nodeId !== ''));
+  if (!hasLostTask) return undefined;
+  const changesMs = tasks.map((task) =>
+    isTerminal(task.status.state) ? task.statusAppliedAtMs : createdAtMsOf(task),
+  );
+  if (waitsUntil(scope, Math.max(...changesMs, ...nodes.map(downSinceMs)) + NODE_WAIT_MS)) return undefined;
+  return incompleteResult(scope, [
+    `a task lost its node, and found no other within ${NODE_WAIT_MS / MINUTE_MS} minutes`,
+  ]);
+}
+
+function globalResult(scope: RunPass): RunResult | undefined {
+  const { view, slots, placement } = scope;
+  const service = serviceOfRun(scope);
+  for (const node of view.nodes.values()) {
+    if (!slots.has(node.id) && needsGlobalTask(service, node, placement)) return undefined;
+  }
+  if (slots.size === 0) return { state: 'skipped', cause: 'no-node' };
+  const reasons: string[] = [];
+  for (const slot of slots.values()) {
+    if (hasEnded(slot)) continue;
+    const reason = lossOfNode({ ...scope, service }, slot);
+    if (reason === undefined) return undefined;
+    reasons.push(reason);
+  }
+  return reasons.length === 0 ? resultOfTasks(scope) : incompleteResult(scope, reasons);
+}
+
+/** Returns why a global run no longer waits for the task on a node; undefined if it does. */
+function lossOfNode(scope: RunPass, { key, wanted }: Slot): string | undefined {
+  const node = scope.view.nodes.get(String(key));
+  if (node === undefined) return `node ${key} was removed before its task ended`;
+  const because = (what: string): string => `node ${nodeName(node)} ${what} before its task ended`;
+  const { availability } = node.spec;
+  if (availability === 'drain') return because('was drained');
+  if (node.status.state === 'down') return isGivenUp(scope, node) ? because('went down') : undefined;
+  const violated = scope.placement(scope.service.spec.task.placement.constraints, node);
+  if (violated !== undefined) return because(`stopped satisfying the constraint ${violated}`);
+  // A paused node keeps its tasks, but gets no new ones.
+  const hasTask = wanted.some(({ status }) => hasReached(status.state, 'ASSIGNED'));
+  return availability === 'pause' && !hasTask ? because('was paused') : undefined;
 }

@@ -97,6 +97,7 @@ const FOURTH_FIELDS: FieldPaths = {
     ['deployment', 'beforeResult'],
     ['deployment', 'result', 'taskId'],
     ['runs', 'items', 'failingSinceMs'],
+    ['runs', 'items', 'replicas'],
     ['release', 'endedSteps'],
     ['release', 'numbers', 'old'],
   ],

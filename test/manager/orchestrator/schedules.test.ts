@@ -98,7 +98,7 @@ describe('a service with a schedule', () => {
     assert.deepEqual(runsOf(store), [
       {
         ...{ plannedAtMs: at('01-02T03:00'), startedAtMs: at('01-02T03:00'), state: 'succeeded' },
-        ...{ endedAtMs: at('01-02T03:00') + 5_000, specVersion: 3 },
+        ...{ endedAtMs: at('01-02T03:00') + 5_000, specVersion: 3, replicas: 1 },
       },
     ]);
     assert.equal(webOf(store).runs?.nextAtMs, at('01-03T03:00'));
