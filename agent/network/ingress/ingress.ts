@@ -278,7 +278,7 @@ async function applyState(state: State, latest: IngressState): Promise<void> {
   options.onProblems(problems);
 }
 
-/** Applies a plan. Running workers are updated before any reload, so that ended tasks get no requests during it. */
+/** Applies a plan. The worker is updated before any reload, so that ended tasks get no requests during it. */
 async function applyPlan(state: State, plan: IngressPlan): Promise<void> {
   const { workers, options } = state;
   const found = await processesOf(state);
@@ -296,7 +296,7 @@ async function applyPlan(state: State, plan: IngressPlan): Promise<void> {
     if (isSame) state.loaded = plan;
   }
   let mustReload = false;
-  await updateAll(state, plan, found).catch((thrown: unknown) => {
+  await updateWorker(state, plan, found).catch((thrown: unknown) => {
     if (!(thrown instanceof RefusedCommand)) throw thrown;
     // A reload may load what does not fit into a command, such as a large certificate, or else shows the culprit.
     mustReload = true;
@@ -305,7 +305,7 @@ async function applyPlan(state: State, plan: IngressPlan): Promise<void> {
   await pause(options.clock, RELOAD_DEBOUNCE_MS);
   const newest = state.latest === undefined ? plan : planIngress(state.latest, state.refusals);
   const current = await reload(state, newest, found);
-  await updateAll(state, newest, current);
+  await updateWorker(state, newest, current);
 }
 
 /** Returns HAProxy's processes; undefined if it is not running. Retries while the master is busy with a reload. */
@@ -319,13 +319,8 @@ async function processesOf(state: State): Promise<WorkerProcesses | undefined> {
   }
 }
 
-async function updateAll(state: State, plan: IngressPlan, { current, old }: WorkerProcesses): Promise<void> {
-  const hasSections = hasAllSections(state.loaded, plan);
-  if (current !== undefined) await state.workers.update(current, plan, { isCurrent: true, hasSections });
-  // Old workers still get requests from connections that were idle at the reload.
-  for (const pid of old) {
-    await state.workers.update(pid, plan, { isCurrent: false, hasSections: false }).catch(() => undefined);
-  }
+async function updateWorker(state: State, plan: IngressPlan, { current }: WorkerProcesses): Promise<void> {
+  if (current !== undefined) await state.workers.update(current, plan, hasAllSections(state.loaded, plan));
 }
 
 async function writeFiles({ options }: State, plan: IngressPlan): Promise<void> {
@@ -430,8 +425,6 @@ async function compare({ workers, options }: State): Promise<void> {
   const found = await workers.processes();
   if (found === undefined) return;
   workers.forget();
-  for (const pid of [found.current ?? 0, ...found.old]) {
-    if (pid > 0) await workers.clean(pid).catch(() => undefined);
-  }
+  if (found.current !== undefined) await workers.clean(found.current).catch(() => undefined);
   await Promise.all([startLogWriter(options.place), clearErrors(options.place)]);
 }

@@ -7,13 +7,7 @@ import {
   type MapContent,
   type MapFile,
 } from './core/ingress-plan.ts';
-import {
-  changedBackends,
-  removalCommands,
-  requestTexts,
-  type WorkerRole,
-  workerCommands,
-} from './core/worker-commands.ts';
+import { changedBackends, removalCommands, requestTexts, workerCommands } from './core/worker-commands.ts';
 import {
   parseCertificateList,
   parseMap,
@@ -30,8 +24,8 @@ export interface Workers {
   processes(): Promise<WorkerProcesses | undefined>;
   /** Returns the digest of the configuration that a worker has loaded. */
   mark(pid: number): Promise<string>;
-  /** Updates a worker to match the plan. Rejects with a RefusedCommand if it refuses a command. */
-  update(pid: number, plan: IngressPlan, role: WorkerRole): Promise<void>;
+  /** Updates the current worker to match the plan. Rejects with a RefusedCommand if it refuses a command. */
+  update(pid: number, plan: IngressPlan, hasSections: boolean): Promise<void>;
   /** Deletes the disabled servers. */
   clean(pid: number): Promise<void>;
   /** Forgets the state of the workers, so that the next update reads it again. */
@@ -87,14 +81,14 @@ export function connectWorkers(socketPath: string): Workers {
     return { ...state, servers };
   }
 
-  async function update(pid: number, plan: IngressPlan, role: WorkerRole): Promise<void> {
+  async function update(pid: number, plan: IngressPlan, hasSections: boolean): Promise<void> {
     const state = cachedStates.get(pid) ?? (await read(pid));
     cachedStates.delete(pid);
-    const commands = workerCommands(plan, state, role);
+    const commands = workerCommands(plan, state, hasSections);
     const answers = await ask(pid, ...commands);
     const after = commands.length === 0 ? state : await readAfter(pid, state, commands);
     // HAProxy has refused a command if it is still needed afterwards.
-    const [refused] = workerCommands(plan, after, role);
+    const [refused] = workerCommands(plan, after, hasSections);
     if (refused !== undefined) {
       throw new RefusedCommand('INTERNAL', `HAProxy refused "${refused.split('\n')[0]}": ${answers.trim()}`);
     }

@@ -287,6 +287,34 @@ const CERTIFIED_LINES = [
   `http-request set-var(txn.certified) var(txn.host),${PARENT_DOMAIN},${lookup('wildcard-secure')} if ${IS_PLAIN} !${isSet('txn.certified')}`,
 ];
 
+/** The name of the only server of the backends that lead to the current worker. */
+export const CURRENT_WORKER = ':current';
+
+/**
+ * HAProxy refuses to change the tasks of a worker from before a reload, and its routes are outdated. So it passes the
+ * requests of its idle connections to the current worker. Clients with HTTP/2 are told to connect again.
+ */
+function handOverLines(scheme: 'http' | 'https', { hasOwnUser }: WebServerFacts): readonly string[] {
+  return [
+    `${socketLine(`${scheme}.sock`, hasOwnUser)} accept-proxy`,
+    'http-request set-var(txn.outdated) bool(true) if { stopping } !HTTP_2.0',
+    `http-request allow if ${isSet('txn.outdated')}`,
+  ];
+}
+
+/** The current worker logs the request, and applies the timeout of its route. */
+function handOverBackend(scheme: 'http' | 'https'): string {
+  return section(`backend :current-${scheme}`, [
+    'http-request set-log-level silent',
+    'timeout server 24d',
+    `server ${CURRENT_WORKER} unix@/${scheme}.sock send-proxy-v2`,
+  ]);
+}
+
+function socketLine(file: string, hasOwnUser: boolean): string {
+  return `bind unix@${EMPTY_FOLDER}/${file} mode 600${hasOwnUser ? ' user haproxy' : ''}`;
+}
+
 function frontend(scheme: 'http' | 'https', facts: WebServerFacts, plan: PlannedFrontends): string {
   const tls = ` ssl crt ${NODE_CERTIFICATE_FILE} crt-list ${CERTIFICATE_LIST_FILE} alpn h2,http/1.1`;
   const trusted = [...facts.trustedProxies, ...plan.trustedProxies];
@@ -294,6 +322,7 @@ function frontend(scheme: 'http' | 'https', facts: WebServerFacts, plan: Planned
     ...(scheme === 'http' ? bindLines(facts, 80, '') : bindLines(facts, 443, tls)),
     ...LOG_LINES,
     ...proxyProtocolLines(facts, trusted),
+    ...handOverLines(scheme, facts),
     `http-request set-var(txn.scheme) str(${scheme})`,
     ...proxyLines(trusted),
     ...(scheme === 'http' ? [CHALLENGE_LINE] : []),
@@ -303,19 +332,20 @@ function frontend(scheme: 'http' | 'https', facts: WebServerFacts, plan: Planned
     ...LOOKUP_LINES,
     ...plan.rules,
     ...(plan.hasSplits ? splitLines() : []),
+    `use_backend :current-${scheme} if ${isSet('txn.outdated')}`,
     ...BACKEND_LINES,
   ]);
 }
 
 function loginFrontend({ hasOwnUser }: WebServerFacts): string {
-  const bind = `bind unix@${EMPTY_FOLDER}/${LOGIN_SOCKET} mode 600${hasOwnUser ? ' user haproxy' : ''}`;
-  return section('frontend :login', [bind, ...LOGIN_FRONTEND_LINES]);
+  return section('frontend :login', [socketLine(LOGIN_SOCKET, hasOwnUser), ...LOGIN_FRONTEND_LINES]);
 }
 
 /** Returns the sections that all services share. */
 export function sharedSections(facts: WebServerFacts, plan: PlannedFrontends): string {
   return [
     ...[globalSection(facts), DEFAULTS, frontend('http', facts, plan), frontend('https', facts, plan)],
+    ...[handOverBackend('http'), handOverBackend('https')],
     section('backend :unknown-host', [NOT_FOUND_LINE]),
     ...(plan.hasLogins ? [loginFrontend(facts)] : []),
     ...(plan.hasSplits ? [VERSIONS] : []),

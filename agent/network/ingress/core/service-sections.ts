@@ -33,7 +33,7 @@ export interface ServiceSections {
 
 /**
  * Returns the name of a backend without its steps. Backends with the same result have the same servers, so those of an
- * earlier configuration keep their tasks until its last connection ends. 0.3.0 had a path in place of the steps.
+ * earlier configuration keep their tasks until the reload. 0.3.0 had a path in place of the steps.
  */
 export function poolOf(backend: string): string {
   return backend.replace(/:(?:steps-|_2f)[^:]*/, '');

@@ -1,4 +1,4 @@
-import { CERTIFICATE_LIST_FILE, mapFileName, serverOptions } from './configuration.ts';
+import { CERTIFICATE_LIST_FILE, CURRENT_WORKER, mapFileName, serverOptions } from './configuration.ts';
 import {
   type IngressPlan,
   MAP_FILES,
@@ -13,20 +13,16 @@ import type { ActualServer, WorkerState } from './worker-state.ts';
 
 const ENABLE_COOKIES = 'enable dynamic-cookie backend';
 
-/** Decides whether an HAProxy worker gets route updates: it must be current, and have all sections of the plan. */
-export interface WorkerRole {
-  /** True when the worker accepts connections. */
-  readonly isCurrent: boolean;
-  /** True when its configuration has all sections of the plan, and the same rules. */
-  readonly hasSections: boolean;
-}
-
-export function workerCommands(plan: IngressPlan, worker: WorkerState, role: WorkerRole): readonly string[] {
+/** A worker only gets routes if it `hasSections`: its configuration has all sections of the plan, and the same rules. */
+export function workerCommands(
+  plan: IngressPlan,
+  worker: WorkerState,
+  hasSections: boolean,
+): readonly string[] {
   const servers = [...worker.servers].flatMap(([backend, actual]) =>
     serverCommands(backend, plan.servers.get(poolOf(backend)) ?? stillReady(plan, actual), actual),
   );
-  if (!role.isCurrent) return servers;
-  const maps = MAP_FILES.filter((file) => role.hasSections || file !== 'routes').flatMap((file) =>
+  const maps = MAP_FILES.filter((file) => hasSections || file !== 'routes').flatMap((file) =>
     mapCommands(file, plan.maps[file], worker.maps[file]),
   );
   // Certificates come before the redirects that need them.
@@ -44,7 +40,9 @@ function serverCommands(
   actual: ReadonlyMap<string, ActualServer>,
 ): readonly string[] {
   const closed = [...actual].flatMap(([name, { isOpen }]) =>
-    isOpen && !planned.has(name) ? [`set server ${backend}/${name} state maint`] : [],
+    isOpen && !planned.has(name) && name !== CURRENT_WORKER
+      ? [`set server ${backend}/${name} state maint`]
+      : [],
   );
   const opened = [...planned].flatMap(([name, server]) =>
     openCommands(backend, name, server, actual.get(name)),

@@ -1,9 +1,15 @@
 // Runs in a network namespace: the ingress of a node, and its tasks, which are web servers on loopback addresses.
 // Usage: ingress-host FOLDER [proxy-protocol]. Each input line is a JSON request and gets one line as response. The
 // program exits at the end of its input.
-import { createServer, type IncomingMessage, request as requestHttp, type ServerResponse } from 'node:http';
+import {
+  Agent,
+  createServer,
+  type IncomingMessage,
+  request as requestHttp,
+  type ServerResponse,
+} from 'node:http';
 import { createServer as createH2cServer } from 'node:http2';
-import { createServer as createHttpsServer, request as requestHttps } from 'node:https';
+import { createServer as createHttpsServer, Agent as HttpsAgent, request as requestHttps } from 'node:https';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -165,11 +171,14 @@ function callGrpc(host: string, certificatePem: string, messages: readonly strin
   });
 }
 
+const AGENTS = { http: new Agent({ keepAlive: true }), https: new HttpsAgent({ keepAlive: true }) };
+
 function ask(request: WebRequest): Promise<WebAnswer> {
   const { scheme, host, path = '/', method = 'GET', headers = {}, from = '127.0.0.1' } = request;
   return new Promise((resolve, reject) => {
     const options = {
-      ...{ host: '127.0.0.1', port: scheme === 'http' ? 80 : 443, path, agent: false, localAddress: from },
+      ...{ host: '127.0.0.1', port: scheme === 'http' ? 80 : 443, path, localAddress: from },
+      agent: request.keepsConnection === true && AGENTS[scheme],
       ...{ headers: { host, ...headers }, method, servername: host, rejectUnauthorized: false },
     };
     const call = (scheme === 'http' ? requestHttp : requestHttps)(options, (response) => {
@@ -179,7 +188,13 @@ function ask(request: WebRequest): Promise<WebAnswer> {
         body += text;
       });
       response.on('end', () =>
-        resolve({ status: response.statusCode ?? 0, headers: response.headers, body, certificate: names }),
+        resolve({
+          status: response.statusCode ?? 0,
+          headers: response.headers,
+          body,
+          certificate: names,
+          isReused: call.reusedSocket,
+        }),
       );
     });
     call.on('error', reject);

@@ -14,6 +14,7 @@ export interface WebRequest {
   readonly headers?: Readonly<Record<string, string>>;
   /** The address of the client. */
   readonly from?: string;
+  readonly keepsConnection?: boolean;
 }
 
 export interface WebAnswer {
@@ -22,6 +23,8 @@ export interface WebAnswer {
   readonly body: string;
   /** The common name in the certificate of the server. */
   readonly certificate: string;
+  /** True if the connection has carried an earlier request. */
+  readonly isReused: boolean;
 }
 
 export type TaskProtocol = 'http' | 'https' | 'h2c' | 'grpc';

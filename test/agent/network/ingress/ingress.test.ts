@@ -241,6 +241,24 @@ describe('the ingress of a node', { skip }, () => {
     assert.equal(workers(), before);
   });
 
+  for (const scheme of ['http', 'https'] as const) {
+    it(`gives a connection from before a reload the current tasks and rules (${scheme})`, async () => {
+      const kept = (from: string) => http('shop.example', { scheme, from, keepsConnection: true });
+      await apply(stateOf({ shop: { tasks: ['127.0.0.2'] } }));
+      for (const from of ['127.0.0.5', '127.0.0.6']) await kept(from);
+      const allowed = ['127.0.0.5/32'];
+      await apply(stateOf({ shop: { tasks: ['127.0.0.2'], allowed }, [scheme]: {} }));
+      await apply(stateOf({ shop: { tasks: ['127.0.0.3'], allowed }, [scheme]: {} }));
+      const [member, stranger] = [await kept('127.0.0.5'), await kept('127.0.0.6')];
+      assert.deepEqual([member.isReused, stranger.isReused, stranger.status], [true, true, 403]);
+      const { address, headers } = requestIn(member.body);
+      assert.deepEqual(
+        [address, headers['x-forwarded-for'], headers['x-forwarded-proto'], member.headers.connection],
+        ['127.0.0.3', '127.0.0.5', scheme, 'close'],
+      );
+    });
+  }
+
   it('starts a new worker after another version of HAProxy was installed', async () => {
     const processes = () =>
       execFileSync('pgrep', ['-f', join(folder, 'web/master.sock')], { encoding: 'utf8' }).split('\n');

@@ -9,7 +9,7 @@ import { makeFolder } from '../../../harness/folder.ts';
 import { type IngressHost, startIngressHost, type WebRequest } from './ingress-namespace.ts';
 import { condition, match, outcomeOf, PORT, receivedIn, routedState, skip } from './sites.ts';
 
-type Request = Required<Omit<WebRequest, 'body'>>;
+type Request = Required<Omit<WebRequest, 'body' | 'keepsConnection'>>;
 
 function holds({ subject, name, test, value, isNegated }: WebCondition, request: Request): boolean {
   const { pathname, searchParams } = new URL(request.path, 'http://any');

@@ -21,7 +21,7 @@ import {
 import { stateOf } from '../sites.ts';
 
 const NOTHING = planIngress({ networkId: '', balancers: [], backends: [], certificates: [], challenges: [] });
-const CURRENT = { isCurrent: true, hasSections: true };
+const HAS_SECTIONS = true;
 
 /** Changes the state of a worker like HAProxy. */
 function execute(state: WorkerState, commands: readonly string[]): WorkerState {
@@ -79,7 +79,7 @@ describe('the commands for an HAProxy worker', () => {
           maps: { ...emptyMaps(), routes: new Map(Object.entries(presentRoutes)) },
           certificates: new Set(),
         };
-        const commands = workerCommands(plan, before, CURRENT);
+        const commands = workerCommands(plan, before, HAS_SECTIONS);
         const openOf = ({ servers }: WorkerState) =>
           [...(servers.get('web') ?? [])].filter(([, { isOpen }]) => isOpen).map(([name]) => name);
         const isServed = openOf(before).length > 0 && Object.keys(wanted).length > 0;
@@ -88,7 +88,7 @@ describe('the commands for an HAProxy worker', () => {
         }
         const after = execute(before, commands);
         assert.deepEqual(openOf(after).sort(), Object.keys(wanted).sort());
-        assert.deepEqual(workerCommands(plan, after, CURRENT), []);
+        assert.deepEqual(workerCommands(plan, after, HAS_SECTIONS), []);
       }),
     );
   });
@@ -116,7 +116,7 @@ describe('the commands for an HAProxy worker', () => {
         const commands = workerCommands(
           { ...NOTHING, maps: { ...NOTHING.maps, routes: wanted } },
           before,
-          CURRENT,
+          HAS_SECTIONS,
         );
         for (let count = 0; count <= commands.length; count++) {
           const route = routeIn(execute(before, commands.slice(0, count)).maps.routes);
@@ -138,10 +138,9 @@ describe('the commands for an HAProxy worker', () => {
       maps: emptyMaps(),
       certificates: new Set<string>(),
     };
-    const commands = workerCommands(planIngress(stateOf({ shop: {} })), old, {
-      isCurrent: false,
-      hasSections: false,
-    });
+    const commands = workerCommands(planIngress(stateOf({ shop: {} })), old, false).filter((command) =>
+      command.includes(' server '),
+    );
     assert.deepEqual([...(changedBackends(commands) ?? [])], backends.slice(0, -1));
   });
 
@@ -154,21 +153,7 @@ describe('the commands for an HAProxy worker', () => {
     const { backends } = stateOf({ old: {}, new: {} });
     const plan = planIngress({ ...stateOf({ new: {} }), backends });
     const worker = { servers, maps: emptyMaps(), certificates: new Set<string>() };
-    assert.deepEqual(workerCommands(plan, worker, { isCurrent: true, hasSections: false }), [
-      `set server ${backend}/old.1.ended state maint`,
-    ]);
-  });
-
-  it('change only the tasks of a worker from before a reload', () => {
-    const plan = { ...NOTHING, maps: { ...NOTHING.maps, routes: new Map([['x/', 'web']]) } };
-    const server = { address: '10.0.0.1', port: 80, weight: 100, isOpen: true };
-    const old = {
-      servers: new Map([['web', new Map([['a', server]])]]),
-      maps: emptyMaps(),
-      certificates: new Set<string>(),
-    };
-    const role = { isCurrent: false, hasSections: false };
-    assert.deepEqual(workerCommands(plan, old, role), ['set server web/a state maint']);
+    assert.deepEqual(workerCommands(plan, worker, false), [`set server ${backend}/old.1.ended state maint`]);
   });
 });
 
