@@ -53,11 +53,16 @@ const peer = (name: string): Peer => {
 const hostAddress = (host: string): string =>
   cluster.state.hosts.find((candidate) => candidate.host === host)?.address ?? '';
 
-async function start(name: string, network: string, host: string): Promise<void> {
+async function start(
+  name: string,
+  network: string,
+  host: string,
+  ...flags: readonly string[]
+): Promise<void> {
   await requireSkep(
     ...([cluster, 'h1', 'service', 'create', '-d', '--name', name, '--network', network] as const),
     ...['--constraint', `node.hostname==${host}`, '--cap-add', 'NET_RAW', '--mount', trafficMount(program)],
-    ...['hello-web:1', TRAFFIC, 'serve', String(SERVER_PORT)],
+    ...[...flags, 'hello-web:1', TRAFFIC, 'serve', String(SERVER_PORT)],
   );
   const [task] = await awaitUp(cluster, name, 1);
   const service = await serviceOf(cluster, name);
@@ -181,6 +186,17 @@ describe('the isolation of tasks', { skip }, () => {
     await checkOpen('attacker', [outside], []);
     const nodes = cluster.hosts.map((host) => tcp(hostAddress(host), 7946));
     await checkOpen('inner', [tcp(peer('inner-far').address)], [outside, ...nodes]);
+  });
+
+  it('closes the way out of a task on an internal network with its last port', async () => {
+    await start('opened', 'inside', 'h1', '--publish', `8300:${SERVER_PORT}`);
+    const ways = [tcp(hostAddress(CLIENT_HOST), OUTSIDE_PORT), tcp(hostAddress('h1'), 7946)];
+    await checkOpen('opened', ways, []);
+    await requireSkep(cluster, 'h1', 'service', 'update', '--publish-rm', String(SERVER_PORT), 'opened');
+    await eventually('the way out is closed', async () =>
+      [...(await attempts('opened', ways)).values()].includes('open') ? 'it is open' : '',
+    );
+    await checkOpen('opened', [tcp(peer('inner-far').address)], ways);
   });
 
   it('blocks external connections even if a task adds a default route', async () => {

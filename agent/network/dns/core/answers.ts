@@ -1,4 +1,5 @@
 import type { BackendItem, BalancerItem } from '../../../../lib/domain/assignment.ts';
+import { isCutOff } from '../../../../lib/ingress/cut-off.ts';
 import { formatAddress, formatAddress6, parseAddress } from '../../../../lib/network/ip-address.ts';
 import { TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_PTR } from './message.ts';
 import { aliasKey, type IndexedNetwork, type NetworkStateIndex, networkOfAddress } from './name-index.ts';
@@ -117,8 +118,11 @@ function networksOf(index: NetworkStateIndex, client: string): readonly IndexedN
  * out with them. A task whose attachments are not in the network state yet is judged by its address.
  */
 function isIsolated(index: NetworkStateIndex, client: string, attached: readonly IndexedNetwork[]): boolean {
-  if (attached.length > 0) return attached.every(({ item }) => item.internal);
-  return networkOfAddress(index, client)?.item.internal ?? false;
+  if (attached.length === 0) return networkOfAddress(index, client)?.item.internal ?? false;
+  const networks = attached.map(({ item }) => item);
+  const task = index.owners.get(client)?.find((owner) => owner.kind === 'backend');
+  const balancer = task && index.servicesById.get(task.serviceId);
+  return networks.every(({ internal }) => internal) || isCutOff(balancer, networks);
 }
 
 /**

@@ -14,6 +14,7 @@ import type {
 } from '../../../../lib/domain/objects.ts';
 import { shortId } from '../../../../lib/identifiers.ts';
 import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
+import { hasLeftIngress, isCutOff } from '../../../../lib/ingress/cut-off.ts';
 import { groupBy } from '../../../../lib/lists.ts';
 import { parseAddress } from '../../../../lib/network/ip-address.ts';
 import { rangesIn } from '../../../../lib/network/port-access.ts';
@@ -50,6 +51,7 @@ export const ELEMENT_NAMES = [
   'port_addresses', // These addresses, by published port.
   'screened_ports', // Published ports that only some clients may use.
   'port_clients', // These clients, by published port.
+  'cut_off_tasks', // The addresses in the ingress network that tasks on internal networks no longer need.
   'private_tasks', // The addresses in the ingress network of tasks with a private port or a protected route.
   'entry_nodes', // The connection mark for each other node, by its MAC address.
   'vips', // The chain that chooses a task, by VIP.
@@ -316,33 +318,32 @@ function hasProtectedRoute(balancer: BalancerItem): boolean {
   );
 }
 
-/** Running tasks keep their address in the ingress network after their service has lost its last port or domain. */
-function hasLeft(balancer: BalancerItem, ingress: string | null): boolean {
-  const isMember = balancer.vips.some(({ networkId }) => networkId === ingress);
-  return !isMember && balancer.ports.length === 0 && routesOfBalancer(balancer).length === 0;
-}
-
 /**
  * Hides the tasks of services with private ports or protected routes from the other tasks in the ingress network. A
  * port in host mode is also restricted while its task starts or drains.
  */
 function addPrivateTasks(
   view: FamilyView,
-  { balancers, backends }: NetworkState,
+  { balancers, backends, networks }: NetworkState,
   ingress: string | null,
 ): void {
   const portsOf = new Map(
     balancers.map((balancer) => [
       balancer.id,
-      balancer.privatePorts ?? (hasProtectedRoute(balancer) || hasLeft(balancer, ingress) ? [] : undefined),
+      balancer.privatePorts ??
+        (hasProtectedRoute(balancer) || hasLeftIngress(balancer, ingress ?? '') ? [] : undefined),
     ]),
   );
   for (const backend of backends) {
     const ports = portsOf.get(backend.serviceId);
     if (ports === undefined || ingress === null) continue;
-    for (const { address } of sharesOn(view.family, [backend], ingress))
-      view.elements.private_tasks.set(address, '');
-    if (backend.nodeId !== view.nodeId) continue;
+    const shares = sharesOn(view.family, [backend], ingress);
+    for (const { address } of shares) view.elements.private_tasks.set(address, '');
+    if (backend.nodeId !== view.nodeId || shares.length + ports.length === 0) continue;
+    const attached = networks.filter(({ id }) => backend.attachments.some((each) => each.networkId === id));
+    const balancer = balancers.find(({ id }) => id === backend.serviceId);
+    if (isCutOff(balancer, attached))
+      for (const { address } of shares) view.elements.cut_off_tasks.set(address, '');
     for (const port of ports)
       if (!view.access.has(keyOfPort(port))) view.access.set(keyOfPort(port), port.access);
   }

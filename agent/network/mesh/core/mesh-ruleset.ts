@@ -56,6 +56,7 @@ function declarations(family: MeshFamily): Readonly<Record<ElementName, Declarat
     port_addresses: { keyword: 'set', type: `type inet_proto . inet_service . ${address}; flags interval;` },
     screened_ports: { keyword: 'set', type: 'type inet_proto . inet_service;' },
     port_clients: { keyword: 'set', type: `type inet_proto . inet_service . ${address}; flags interval;` },
+    cut_off_tasks: { keyword: 'set', type: `type ${address};` },
     private_tasks: { keyword: 'set', type: `type ${address};` },
     entry_nodes: { keyword: 'map', type: 'type ether_addr : mark;' },
     vips: { keyword: 'map', type: `type ${address} : verdict;` },
@@ -371,6 +372,7 @@ function filterChains(family: MeshFamily, { icmp }: FamilySyntax): Chains {
     `iifname ${OVERLAY} oifname ${TASK_LINKS} accept`,
     `iifname ${OVERLAY} drop`,
     `${family} daddr @private_tasks ${prohibit}`,
+    `${family} saddr @cut_off_tasks ${prohibit}`,
     `${family} saddr . ${family} daddr @same_network accept`,
     ...SKEP_LINKS.map((link) => `oifname ${link} ${prohibit}`),
     `${family} daddr @subnets ${prohibit}`,
@@ -416,6 +418,7 @@ function inputChains({ family, router }: FamilyPlan): Chains {
     // Tasks cannot reach the node at its overlay address, and tasks on internal networks cannot reach it at all.
     ...(router === null ? [] : [`iifname ${TASK_LINKS} ${family} daddr ${router} goto refuse`]),
     `iifname ${TASK_LINKS} ${family} saddr @internal_subnets goto refuse`,
+    `iifname ${TASK_LINKS} ${family} saddr @cut_off_tasks goto refuse`,
     `iifname ${OVERLAY} meta l4proto != ${icmp} drop`,
     otherAddressRule(family),
     'meta l4proto . th dport @idle_ports fib daddr type local goto refuse',

@@ -56,6 +56,7 @@ const LAYOUTS: Readonly<Record<Exclude<ElementName, 'counters'>, Layout | null>>
   port_addresses: null,
   screened_ports: { key: ['protocol', 'port'], value: [] },
   port_clients: null,
+  cut_off_tasks: { key: ['address'], value: [] },
   private_tasks: { key: ['address'], value: [] },
   data_paths: { key: ['address'], value: [] },
   hairpin: { key: ['address', 'address'], value: [] },

@@ -175,6 +175,17 @@ describe('DNS answers', () => {
     assert.equal(lookUp(index, 'example.org', { client: '10.2.0.11' }), 'no-such-name');
   });
 
+  it('are not forwarded for a task on internal networks whose service has left the ingress', () => {
+    const networks = NETWORK_STATE.networks.map((one) => ({ ...one, internal: !one.ingress }));
+    const answerWith = (vips: BalancerItem['vips']) => {
+      const balancers = NETWORK_STATE.balancers.map((one) => ({ ...one, vips }));
+      const index = createNetworkStateIndexer()({ ...NETWORK_STATE, networks, balancers });
+      return lookUp(index, 'example.org', { client: '10.5.0.21' });
+    };
+    assert.equal(answerWith([{ networkId: 'i', address: '10.5.0.3' }]), 'forward');
+    assert.equal(answerWith([]), 'no-such-name');
+  });
+
   it('never contain addresses on the network of published ports', () => {
     assert.deepEqual(ask('web', { client: '10.5.0.21' }), ['10.1.0.2']);
     assert.equal(ask('2.0.5.10.in-addr.arpa', { type: 'PTR' }), 'no-such-name');
