@@ -55,6 +55,16 @@ export function isFromAuthority({ server, notAfterMs }: SiteCertificate, nowMs: 
   return server !== undefined && nowMs < notAfterMs;
 }
 
+/** Authorities call their servers for trials `staging`. Browsers do not trust their certificates. */
+function isStaging(server: string): boolean {
+  return /^[^/]*\/\/[^/]*staging/i.test(server);
+}
+
+/** Reports whether an order at this server would replace a real certificate with one for trials. */
+export function wouldLoseTrust(certificate: SiteCertificate, server: string, nowMs: number): boolean {
+  return isStaging(server) && isFromAuthority(certificate, nowMs) && !isStaging(certificate.server ?? '');
+}
+
 /** Special-use domains, for which no public authority issues certificates (RFC 6761, RFC 6762, RFC 8375). */
 const LOCAL_ENDINGS = ['localhost', 'internal', 'local', 'test', 'home.arpa'];
 

@@ -1,7 +1,13 @@
 import { newObject } from '../../../lib/domain/new-object.ts';
-import type { ServiceSpec, SiteCertificate } from '../../../lib/domain/objects.ts';
+import type { ClusterSpec, ServiceSpec, SiteCertificate } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
-import { adviceFor, hostsOf, isNameFor } from '../../../lib/ingress/site-certificates.ts';
+import {
+  adviceFor,
+  hostsOf,
+  isFromAuthority,
+  isNameFor,
+  wouldLoseTrust,
+} from '../../../lib/ingress/site-certificates.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { isHostname } from '../../../lib/text/names.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
@@ -158,6 +164,23 @@ export function removeCertificateRule(view: StoreView, reference: string): Outco
   return { changes: [{ kind: 'remove', objectKind: 'certificate', id }], result: certificate };
 }
 
+/** Returns a warning about the certificates that a new authority leaves without renewal, or replaces. */
+export function authorityWarnings(view: StoreView, { acme }: ClusterSpec, nowMs: number): readonly string[] {
+  if (acme === undefined || acme.server === view.cluster?.spec.acme?.server) return [];
+  const foreign = [...view.certificates.values()].filter(
+    (each) =>
+      each.unusedSinceMs === undefined &&
+      isFromAuthority(each, nowMs) &&
+      each.server !== acme.server &&
+      each.server !== acme.secondServer,
+  );
+  const kept = foreign.filter((each) => wouldLoseTrust(each, acme.server, nowMs));
+  const names = shortList((kept.length > 0 ? kept : foreign).map(nameOfCertificate));
+  if (kept.length > 0)
+    return [`the certificates of ${names} stay, but are not renewed while the authority is a staging server`];
+  return foreign.length === 0 ? [] : [`the new authority replaces the valid certificates of ${names} now`];
+}
+
 /** Orders a new certificate now instead of at the planned time. */
 export function renewCertificateRule(
   view: StoreView,
@@ -178,6 +201,12 @@ export function renewCertificateRule(
   if (source === 'local') {
     const advice = adviceFor(names[0] ?? '', view.cluster?.spec.acme);
     throw refuse('is signed by the cluster, which renews it automatically', advice);
+  }
+  if (wouldLoseTrust(certificate, view.cluster?.spec.acme?.server ?? '', nowMs)) {
+    throw refuse(
+      'would be replaced by one of a staging server, which browsers do not trust',
+      'choose a real authority first: skep swarm update --acme-server letsencrypt',
+    );
   }
   if (order !== undefined) return { changes: [], result: certificate };
   if (server === view.cluster?.spec.acme?.server && nowMs < issuedAtMs + MIN_BETWEEN_ORDERS_MS) {

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { DEFAULT_CLUSTER_SPEC } from '../../../lib/defaults.ts';
 import type { AcmeSpec, Service, SiteCertificate, StoreObject } from '../../../lib/domain/objects.ts';
 import {
   addCertificateRule,
+  authorityWarnings,
   certificateWarnings,
   overlapWarnings,
   removeCertificateRule,
@@ -34,12 +36,12 @@ function certificate(fields: Partial<SiteCertificate> = {}): SiteCertificate {
 
 function viewOf(
   objects: readonly StoreObject[],
-  { logFormat = LOG_FORMAT, webServer = 'HAProxy 2.6' as string | null } = {},
+  { logFormat = LOG_FORMAT, webServer = 'HAProxy 2.6' as string | null, acme = ACME } = {},
 ): StoreView {
   const server = webServer === null ? {} : { webServer };
   const spec = { role: 'manager', availability: 'active', labels: {} } as const;
   const manager = nodeObject('m', { spec, description: { ...descriptionOf('m'), logFormat, ...server } });
-  const cluster = clusterObject(undefined, undefined, { acme: ACME });
+  const cluster = clusterObject(undefined, undefined, { acme });
   return viewOfState(stateFromObjects([cluster, manager, ...objects], 1));
 }
 
@@ -143,4 +145,18 @@ it('warns of an uploaded certificate that stays in use for a name of a new one',
     overlapWarnings(viewOf([added, certificate({ source: 'own', name: 'old', names })]), added).join();
   assert.match(beside('shop.example.com', 'blog.example.com'), /old also names shop.example.com, so/);
   assert.equal(beside('shop.example.com') + beside('blog.example.com'), '');
+});
+
+it('says what another authority means for valid certificates', () => {
+  const objects = [SHOP, certificate({ server: ACME.server })];
+  const staging = { ...ACME, server: 'https://acme-staging.example/dir' };
+  const warningOf = (acme: AcmeSpec) =>
+    authorityWarnings(viewOf(objects), { ...DEFAULT_CLUSTER_SPEC, acme }, NOW_MS).join();
+  assert.equal(warningOf({ ...ACME, email: 'admin@example.com' }), '');
+  assert.match(warningOf(staging), /shop.example.com stay, but are not renewed/);
+  assert.match(warningOf({ ...ACME, server: 'https://other.example/dir' }), /replaces .* shop.example.com/);
+  assert.throws(
+    () => renewCertificateRule(viewOf(objects, { acme: staging }), CONTEXT, 'shop.example.com'),
+    refusal('FAILED_PRECONDITION', /staging server/),
+  );
 });

@@ -1,5 +1,5 @@
 import type { AcmeSpec, Cluster, SiteCertificate } from '../../../../lib/domain/objects.ts';
-import { isFromAuthority, renewalMs } from '../../../../lib/ingress/site-certificates.ts';
+import { isFromAuthority, renewalMs, wouldLoseTrust } from '../../../../lib/ingress/site-certificates.ts';
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { isConfigured, serverFor, serversOf } from './next-attempt.ts';
 
@@ -61,7 +61,8 @@ export function nextStep(
     : clusterRenewalMs(certificate, rootAuthority.certificatePem);
   // Sign even while an order is in progress, so that the site always has a valid certificate.
   if (nowMs >= signAtMs) return { kind: 'sign' };
-  if (!needsAuthority) return { kind: 'wait', untilMs: signAtMs };
+  if (!needsAuthority || wouldLoseTrust(certificate, acme.server, nowMs))
+    return { kind: 'wait', untilMs: signAtMs };
   if (order !== undefined) return { kind: 'continue' };
   const canValidate = hasWebServer || acme.dnsProvider !== undefined;
   const orderAtMs = canValidate ? nextOrderMs(certificate, acme) : Number.POSITIVE_INFINITY;

@@ -4,7 +4,7 @@ import type {
   CertificateProblem,
   SiteCertificate,
 } from '../../../../lib/domain/objects.ts';
-import { AUTHORITIES, isFromAuthority } from '../../../../lib/ingress/site-certificates.ts';
+import { AUTHORITIES, isFromAuthority, wouldLoseTrust } from '../../../../lib/ingress/site-certificates.ts';
 import { HOUR_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { pauseAfterMs, type RetryPauses } from '../../../../lib/time/timing.ts';
 
@@ -53,7 +53,7 @@ export function serverFor(certificate: SiteCertificate, acme: AcmeSpec, nowMs: n
   const { problem } = certificate;
   if (problem === undefined || problem.attempts === 0) return acme.server;
   const { attempts, rehearsed = false } = problem;
-  const servers = configuredServers(acme);
+  const servers = configuredServers(acme).filter((server) => !wouldLoseTrust(certificate, server, nowMs));
   const turn = attempts < FAILURES_BEFORE_SWITCH ? 0 : attempts % servers.length;
   const open = servers.filter((server) => pausedUntilMs(problem, server) <= nowMs);
   const chosen = open[turn] ?? open[0] ?? acme.server;

@@ -67,6 +67,16 @@ describe('the next step for a certificate', () => {
     assert.deepEqual(stepOf({ ...local, chainPem: 'ours, of the former one\n' }), { kind: 'sign' });
   });
 
+  it('is no order at a staging server while that of a real authority is valid', () => {
+    const staging = { ...ACME, server: STAGING };
+    assert.deepEqual(stepOf(issuedBy(LIVE), NOW, staging), { kind: 'wait', untilMs: ISSUED.notAfterMs });
+    assert.deepEqual(stepOf(SIGNED_BY_CLUSTER, NOW, staging), { kind: 'order', server: STAGING });
+    assert.deepEqual(stepOf(issuedBy(STAGING, staging)), { kind: 'order', server: LIVE });
+    const failing = { ...issuedBy(LIVE), problem: { message: '', atMs: NOW, attempts: 3 } };
+    const step = stepOf(failing, NOW + 80 * DAY_MS, { ...ACME, secondServer: STAGING });
+    assert.deepEqual(step, { kind: 'order', server: LIVE });
+  });
+
   it('is to wait for certificates of users and unused ones', () => {
     const idle = { kind: 'wait', untilMs: Number.POSITIVE_INFINITY };
     assert.deepEqual(stepOf({ ...EMPTY, source: 'own' }), idle);
