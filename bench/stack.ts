@@ -26,6 +26,7 @@ async function benchDecisions(services: number): Promise<void> {
   const { store } = cluster;
   const unused = () => '';
   const api = createControlApi({
+    lateNodes: async () => [],
     ...{ store, nowMs: Date.now, newId: nextId, newJoinToken: unused, newUnlockKey: unused },
     log: () => undefined,
   });

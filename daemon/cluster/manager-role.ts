@@ -238,6 +238,7 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
     newId: () => newId(random),
     newJoinToken: (rootCertificatePem) => createJoinToken(rootCertificatePem, random),
     newUnlockKey: () => newUnlockKey(random),
+    lateNodes: async () => leading.current()?.dispatcher.lateNodes() ?? [...store.view().nodes.values()],
     log,
   });
   const localRoots = () => identities.current().rootCertificatePem;

@@ -65,7 +65,8 @@ export function dashboardServer(nodes: Iterable<Node>): HostPort | undefined {
 /** Returns a warning if nodes cannot get changes of routes. Their HAProxy outlives the daemon, and keeps serving. */
 export function absentNodeWarnings(nodes: Iterable<Node>): readonly string[] {
   const absent = [...nodes].filter(
-    ({ status, description }) => description?.webServer !== undefined && status.state !== 'ready',
+    ({ status, description }) =>
+      description?.webServer !== undefined && ['down', 'disconnected'].includes(status.state),
   );
   if (absent.length === 0) return [];
   return [

@@ -2,6 +2,7 @@ import type { RegistryLogin } from '../../lib/domain/image.ts';
 import {
   type Change,
   compareTaskStates,
+  type Node,
   type Service,
   type ServiceSpec,
   type Task,
@@ -21,6 +22,7 @@ import type { Handlers } from '../../proto/method.ts';
 import type { controlMethods } from '../../proto/services.ts';
 import { requireFormat } from '../store/core/manager-formats.ts';
 import { requireCluster, type Store, type StoreView } from '../store/store.ts';
+import { authorityWarnings } from './core/certificate-rules.ts';
 import { showCluster, updateClusterRule } from './core/cluster-rules.ts';
 import { withWaitingReason } from './core/dependency-rules.ts';
 import {
@@ -38,7 +40,7 @@ import { findNetwork, findNode, findService, findTask } from './core/references.
 import { loginsOf, refreshLoginsRule, replacedLoginWarnings, withoutLogin } from './core/registry-logins.ts';
 import { abortServiceRule, promoteServiceRule } from './core/release-rules.ts';
 import { getRevision, listRevisions, rollBackServiceRule } from './core/revision-rules.ts';
-import { siteWarnings } from './core/route-warnings.ts';
+import { changesAccess, lateNodeWarnings, siteWarnings } from './core/route-warnings.ts';
 import { runServiceRule, suspendServiceRule } from './core/run-rules.ts';
 import { progressOfServices } from './core/service-progress.ts';
 import {
@@ -64,6 +66,8 @@ export interface ControlApiDependencies {
   /** Returns a new `SWMKEY-1-…`. */
   readonly newUnlockKey: () => string;
   readonly log: Log;
+  /** See `Dispatcher.lateNodes`. */
+  readonly lateNodes: () => Promise<readonly Node[]>;
   /** Runs the callback after the current turn of the event loop; default: `setImmediate`. */
   readonly defer?: (callback: () => void) => void;
   /** Set for a limited caller, whose login stays with its own services. Throws unless it may make the changes. */
@@ -79,6 +83,23 @@ export async function commit<T>(store: Store, rule: Rule<T>): Promise<T> {
   });
   if (outcome === undefined) throw new SkepError('INTERNAL', 'the store did not execute the request');
   return outcome.result;
+}
+
+/** Makes a change. If it affects who can open a site or a port, waits for the nodes, and warns about late ones. */
+async function commitEverywhere<T extends { readonly warnings: readonly string[] }>(
+  { store, lateNodes }: ControlApiDependencies,
+  change: (store: Store) => Promise<T>,
+): Promise<T> {
+  let mustWait = false;
+  const update: Store['update'] = (decide) =>
+    store.update((view) => {
+      const changes = decide(view);
+      mustWait ||= changesAccess(view, changes);
+      return changes;
+    });
+  const result = await change({ ...store, update });
+  if (!mustWait) return result;
+  return { ...result, warnings: [...result.warnings, ...lateNodeWarnings(await lateNodes())] };
 }
 
 /** Passes the logins of these services on to others with the same images. `before` is absent if none was sent. */
@@ -175,7 +196,7 @@ function apiCalls(dependencies: ControlApiDependencies) {
   const asStored = (service: Service) => withoutLogin(store.view().services.get(service.id) ?? service);
   const changeService = async (message: string, rule: Rule<ServiceResponse>, login?: RegistryLogin) => {
     const logins = login && checkPlan === undefined ? loginsOf(store.view()) : undefined;
-    const { service, warnings } = await commit(store, rule);
+    const { service, warnings } = await commitEverywhere(dependencies, (watched) => commit(watched, rule));
     const { id: serviceId, spec, specVersion } = service;
     log('info', message, { serviceId, name: spec.name, specVersion });
     const stored = asStored(service);
@@ -241,10 +262,15 @@ function apiCalls(dependencies: ControlApiDependencies) {
     },
     getCluster: async () => showCluster(requireCluster(store.view())),
     updateCluster: async (request) => {
-      const { cluster, warnings } = await commit(store, (view) => {
+      const rule = (view: StoreView) => {
         const { changes, result } = updateClusterRule(view, { newJoinToken, newUnlockKey, newId }, request);
-        return { changes, result: { cluster: result, warnings: ingressSpecWarnings(view, result.spec) } };
-      });
+        const warnings = [
+          ...ingressSpecWarnings(view, result.spec),
+          ...authorityWarnings(view, result.spec, nowMs()),
+        ];
+        return { changes, result: { cluster: result, warnings } };
+      };
+      const { cluster, warnings } = await commitEverywhere(dependencies, (watched) => commit(watched, rule));
       const { rotateWorkerToken, rotateManagerToken, rotateUnlockKey } = request;
       log('info', 'Updated the cluster.', { rotateWorkerToken, rotateManagerToken, rotateUnlockKey });
       return {
@@ -278,7 +304,7 @@ function apiCalls(dependencies: ControlApiDependencies) {
       const rule = (view: StoreView) => deployStackSteps(view, context(author, request), request, answers);
       const withLogins = request.services.filter(({ registryLogin }) => registryLogin !== undefined);
       const logins = withLogins.length === 0 || checkPlan !== undefined ? undefined : loginsOf(store.view());
-      const response = await commitInSteps(store, rule, defer);
+      const response = await commitEverywhere(dependencies, (watched) => commitInSteps(watched, rule, defer));
       const changedParts = response.parts.filter(
         ({ outcome }) => outcome !== 'unchanged' && outcome !== 'left',
       );

@@ -1,6 +1,6 @@
 import { HEARTBEATS_BEFORE_SILENT } from '../../lib/defaults.ts';
 import type { AssignmentMessage } from '../../lib/domain/assignment.ts';
-import type { Change } from '../../lib/domain/objects.ts';
+import type { Change, Node } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { hostOfPeer } from '../../lib/network/ip-address.ts';
 import { isSameData } from '../../lib/same-data.ts';
@@ -61,6 +61,9 @@ import { createReportQueue } from './report-queue.ts';
 
 /** The interval between messages about a service's connections. */
 const CONNECTIONS_PERIOD_MS = 1_000;
+/** A call must still end in time if it has waited for a leader before. */
+const APPLY_TIMEOUT_MS = 4_000;
+const APPLY_POLL_MS = 10;
 
 /** The leader's side of all agent streams, created when a manager becomes leader. */
 export interface Dispatcher {
@@ -85,6 +88,8 @@ export interface Dispatcher {
   updateTaskStatus(request: UpdateTaskStatusRequest, caller: Pick<CallingNode, 'nodeId'>): Promise<Empty>;
   /** Reports whether all nodes can answer the ACME challenge with this token. */
   isAnswered(token: string): boolean;
+  /** Waits a few seconds at most until all nodes have applied the current network state, and returns those that have not. */
+  lateNodes(): Promise<readonly Node[]>;
   /** Throws NOT_FOUND unless this is the node's current session. */
   requireSession(nodeId: string, sessionId: string): void;
 }
@@ -212,8 +217,22 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       return {};
     },
     isAnswered: drains.isAnswered,
+    lateNodes: () => waitForNodes(options, drains, rounds.request),
     requireSession: (nodeId, sessionId) => void requireOpenSession(sessions, nodeId, sessionId),
   };
+}
+
+async function waitForNodes(
+  { store, clock }: DispatcherOptions,
+  drains: DrainTracker,
+  wakeStreams: () => void,
+): Promise<readonly Node[]> {
+  drains.update(store.view());
+  const late = drains.requestConfirmation();
+  wakeStreams();
+  const untilMs = clock.nowMs() + APPLY_TIMEOUT_MS;
+  while (late(store.view()).length > 0 && clock.nowMs() < untilMs) await pause(clock, APPLY_POLL_MS);
+  return late(store.view());
 }
 
 /** Starts a task of each service that was scaled to zero. Nodes repeat the request, so a failure does not matter. */

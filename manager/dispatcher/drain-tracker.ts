@@ -1,5 +1,5 @@
 import { isSilent } from '../../lib/cluster/nodes.ts';
-import { hasReached, type Task } from '../../lib/domain/objects.ts';
+import { hasReached, type Node, type Task } from '../../lib/domain/objects.ts';
 import { type Bookmark, bookmark, changedSince } from '../store/core/journal.ts';
 import type { StoreView } from '../store/store.ts';
 import type { NetworkStates } from './core/network-state.ts';
@@ -17,6 +17,8 @@ export interface DrainTracker {
   isWithdrawn(taskId: string): boolean;
   /** Reports whether every active node has a network state with the answer to this challenge. */
   isAnswered(token: string): boolean;
+  /** Asks the nodes to confirm the current network state. The result lists the active nodes that have not done so yet. */
+  requestConfirmation(): (view: StoreView) => readonly Node[];
   /** Returns the version of the network state that nodes should confirm; 0 for none. */
   awaited(): number;
   /** Records that a node's kernel has applied this version of the network state. */
@@ -33,6 +35,7 @@ export function createDrainTracker(networkStates: NetworkStates, onChange: () =>
   let confirmedVersion = Number.POSITIVE_INFINITY;
   let mark: Bookmark | undefined;
   let changeCount = 0;
+  let requestedVersion = 0;
 
   const isConfirmed = (version: number | undefined): boolean =>
     version !== undefined && version <= confirmedVersion;
@@ -60,8 +63,17 @@ export function createDrainTracker(networkStates: NetworkStates, onChange: () =>
     },
     isWithdrawn: (taskId) => isConfirmed(stoppingTasks.get(taskId)),
     isAnswered: (token) => isConfirmed(challenges.get(token)),
+    requestConfirmation() {
+      const version = networkStates.version();
+      requestedVersion = version;
+      return (view) => activeNodes(view).filter(({ id }) => (confirmed.get(id) ?? 0) < version);
+    },
     awaited: () =>
-      Math.max(versionAwaited(stoppingTasks, confirmedVersion), versionAwaited(challenges, confirmedVersion)),
+      Math.max(
+        requestedVersion,
+        versionAwaited(stoppingTasks, confirmedVersion),
+        versionAwaited(challenges, confirmedVersion),
+      ),
     confirm(nodeId, version) {
       confirmed.set(nodeId, Math.max(version, confirmed.get(nodeId) ?? 0));
       if (lastView === undefined || stoppingTasks.size + challenges.size === 0) return;
@@ -111,17 +123,14 @@ function nextChallenges(previous: AwaitedVersions, view: StoreView, version: num
   return new Map(challenges.map(({ token }) => [token, previous.get(token) ?? version]));
 }
 
-/**
- * Returns the version that all nodes have applied. Silent nodes do not count. All other nodes count even without
- * a session, because they keep using their last network state.
- */
+/** Silent nodes do not count. All other nodes count even without a session, because they keep using their last state. */
+function activeNodes(view: StoreView): readonly Node[] {
+  return [...view.nodes.values()].filter((node) => !isSilent(node) && node.description !== undefined);
+}
+
+/** Returns the version that all active nodes have applied. */
 function versionOfAllNodes(view: StoreView, confirmed: Confirmations): number {
-  let lowest = Number.POSITIVE_INFINITY;
-  for (const { id, status, description } of view.nodes.values()) {
-    if (isSilent({ status }) || description === undefined) continue;
-    lowest = Math.min(lowest, confirmed.get(id) ?? 0);
-  }
-  return lowest;
+  return Math.min(...activeNodes(view).map(({ id }) => confirmed.get(id) ?? 0));
 }
 
 /** Returns the newest version that a stopping task or a challenge waits for; 0 for none. */

@@ -1,11 +1,14 @@
 // What a change of services means for web sites, also for those of other services.
 
-import type { Change, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
+import type { Change, Node, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
 import { mapRoutes, movingRoutes, withoutDomain, withoutMove } from '../../../lib/ingress/domain-moves.ts';
 import { isWebService } from '../../../lib/ingress/ingress.ts';
 import { lostProtections, routeWarnings, tableChangeWarnings } from '../../../lib/ingress/protection.ts';
 import { absentNodeWarnings } from '../../../lib/ingress/swarm-settings.ts';
+import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
 import { routesOf, webServicesAfter } from '../../store/core/web-routes.ts';
@@ -82,5 +85,28 @@ export function siteWarnings(
       ...routeWarnings(after.get(service.id)).map((warning) => about(service, warning)),
       ...rollbackWarnings(view, changes, service),
     ]),
+  ];
+}
+
+function accessSettingsOf({ ingress, labels, endpoint }: ServiceSpec): unknown {
+  return [ingress, traefikLabelsOf(labels), endpoint.ports.filter(({ access }) => access !== undefined)];
+}
+
+/** Reports whether the changes may affect who can open an existing site or port. */
+export function changesAccess(view: StoreView, changes: readonly Change[]): boolean {
+  return changes.some((change) => {
+    if (change.kind !== 'put') return false;
+    const { object } = change;
+    if (object.kind === 'cluster') return !isSameData(object.spec.ingress, view.cluster?.spec.ingress);
+    if (object.kind !== 'service') return false;
+    const before = view.services.get(object.id)?.spec;
+    return before !== undefined && !isSameData(accessSettingsOf(before), accessSettingsOf(object.spec));
+  });
+}
+
+export function lateNodeWarnings(nodes: readonly Node[]): readonly string[] {
+  if (nodes.length === 0) return [];
+  return [
+    `the change has not reached ${shortList(nodes.map(nodeName))} yet: until it does, the earlier rules for domains and ports apply there`,
   ];
 }

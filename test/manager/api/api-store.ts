@@ -43,6 +43,9 @@ export const UPGRADED_CLUSTER: readonly StoreObject[] = CLUSTER.map((object) =>
     : object,
 );
 
+/** The status message of a node that does not confirm changes. */
+export const LATE = 'late';
+
 /** Returns the control API with a store that commits each entry at once. */
 export async function openApi(
   ...objects: readonly StoreObject[]
@@ -63,6 +66,7 @@ export async function openApi(
   });
   await store.update(() => objects.map((object) => ({ kind: 'put', object })));
   const api = createControlApi({
+    lateNodes: async () => [...store.view().nodes.values()].filter(({ status }) => status.message === LATE),
     store,
     nowMs: () => NOW_MS,
     newId: counter('id'),

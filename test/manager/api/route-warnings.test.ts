@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { labelFlags, USER, type WebSwarm, withWebSwarm } from '../../cli/commands/ingress/web-swarm.ts';
 import { PORT, router } from '../../lib/ingress/labelled-services.ts';
+import { LATE } from './api-store.ts';
 
 const HOST = 'Host(`a.test`)';
 const SITE = labelFlags('enable=true', PORT, ...router('web', HOST));
@@ -84,6 +85,23 @@ describe('a site that becomes public', () => {
       assert.doesNotMatch(await update(swarm, '--domain-timeout', '5m'), /cannot reach/);
       assert.match(await update(swarm, '--domain-auth-add', USER), /cannot reach w1: HAProxy may still run/);
       assert.match(await swarm.skep('ingress', 'ls'), /cannot reach w1/);
+    }));
+
+  it('may stay public on a node that has not confirmed the change', () =>
+    withWebSwarm({}, async (swarm) => {
+      await swarm.store.update(({ nodes }) =>
+        [...nodes.values()]
+          .filter(({ id }) => id === 'w1')
+          .map((node) => ({ kind: 'put', object: { ...node, status: { ...node.status, message: LATE } } })),
+      );
+      await swarm.create('web', '--domain', 'a.test');
+      assert.equal(await update(swarm, '--env-add', 'A=1'), '');
+      assert.match(await update(swarm, '--domain-auth-add', USER), /has not reached w1 yet/);
+      assert.match(await swarm.skep('service', 'maintenance', 'on', 'web'), /has not reached w1 yet/);
+      assert.match(
+        await swarm.skep('swarm', 'update', '--trusted-proxy-add', '10.9.9.9'),
+        /has not reached w1 yet/,
+      );
     }));
 
   it('is refused as a further domain of routers with different protections', () =>

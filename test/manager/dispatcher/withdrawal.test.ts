@@ -164,3 +164,22 @@ describe('the response to an ACME challenge', () => {
     dispatcher.stop();
   });
 });
+
+it('a change waits until the nodes confirm it, and names those that do not in time', async () => {
+  const { time, store, dispatcher, own, second, third } = await startThreeNodes();
+  const lateAfter = async (address: string, ...confirming: readonly (typeof own)[]) => {
+    await put(store, { ...servingTask(), attachments: [{ networkId: 'net', address, aliases: [] }] });
+    let late: readonly string[] | undefined;
+    void dispatcher.lateNodes().then((nodes) => {
+      late = nodes.map(({ id }) => id);
+    });
+    await time.advance(100);
+    assert.equal(late, undefined);
+    for (const node of confirming) await node.confirm();
+    for (let turn = 0; turn < 500 && late === undefined; turn++) await time.advance(10);
+    return late;
+  };
+  assert.deepEqual(await lateAfter('10.0.0.10', own, second, third), []);
+  assert.deepEqual(await lateAfter('10.0.0.11', own, third), ['n2']);
+  dispatcher.stop();
+});

@@ -104,6 +104,7 @@ async function boot(
       newId: () => newId(inputs.random),
       newJoinToken: () => 'SWMTKN-1-simulated',
       newUnlockKey: () => 'SWMKEY-1-simulated',
+      lateNodes: async () => watcher?.current()?.dispatcher.lateNodes() ?? [],
       log: inputs.log,
     }),
     get leading() {
