@@ -116,10 +116,15 @@ export function isSameButForContents(left: ServiceSpec, right: ServiceSpec): boo
   return isSameData(withReferences(left, ofAnyContent), withReferences(right, ofAnyContent));
 }
 
+/** Returns the task without the versions of the secrets and configs that it follows, for comparisons. */
+export function withAnyContents(task: TaskSpec): TaskSpec {
+  return withTaskReferences(task, ofAnyContent);
+}
+
 /** Like {@link isSameButForContents}, for the specifications of tasks. */
 export function isSameTaskButForContents(left: TaskSpec, right: TaskSpec): boolean {
   if (left === right) return true;
-  return isSameData(withTaskReferences(left, ofAnyContent), withTaskReferences(right, ofAnyContent));
+  return isSameData(withAnyContents(left), withAnyContents(right));
 }
 
 type Content = Pick<FileReference, 'id' | 'version'>;
@@ -159,12 +164,33 @@ export function withSecretsOf(
   );
 }
 
+/** Returns `earlier` with the contents that `current` has, except those of the secrets and configs with these IDs. */
+export function withContentsExcept(
+  current: TaskSpec,
+  earlier: TaskSpec,
+  fileIds: readonly string[],
+): TaskSpec {
+  return withNewerContents(earlier, (fileId, kind) =>
+    fileIds.includes(fileId) ? undefined : followedFile(current, fileId, kind),
+  );
+}
+
 /** Returns `other` with the contents that have changed from `before` to `after`. */
 export function withChangedContents(other: TaskSpec, before: TaskSpec, after: TaskSpec): TaskSpec {
   return withNewerContents(other, (fileId, kind) => {
     const file = followedFile(after, fileId, kind);
     return file?.id === followedFile(before, fileId, kind)?.id ? undefined : file;
   });
+}
+
+/** Returns the IDs of the secrets and configs that both tasks follow, with different contents. */
+export function changedContents(before: TaskSpec, after: TaskSpec): readonly string[] {
+  return (['secret', 'config'] as const).flatMap((kind) =>
+    filesOfSpec(mainContainerOf(after), kind).flatMap(({ id = '', fixed }) => {
+      const earlier = fixed === true ? undefined : followedFile(before, fileIdOf(id), kind);
+      return earlier === undefined || earlier.id === id ? [] : fileIdOf(id);
+    }),
+  );
 }
 
 /** Describes each secret that has older content in `restored`: `version 1 of the secret pw`. */

@@ -196,11 +196,14 @@ function apiCalls(dependencies: ControlApiDependencies) {
   const asStored = (service: Service) => withoutLogin(store.view().services.get(service.id) ?? service);
   const changeService = async (message: string, rule: Rule<ServiceResponse>, login?: RegistryLogin) => {
     const logins = login && checkPlan === undefined ? loginsOf(store.view()) : undefined;
-    const { service, warnings } = await commitEverywhere(dependencies, (watched) => commit(watched, rule));
+    const { service, warnings, ...others } = await commitEverywhere(dependencies, (watched) =>
+      commit(watched, rule),
+    );
     const { id: serviceId, spec, specVersion } = service;
     log('info', message, { serviceId, name: spec.name, specVersion });
     const stored = asStored(service);
-    return { service: stored, warnings: [...warnings, ...(await shareLogins(store, [serviceId], logins))] };
+    const shared = await shareLogins(store, [serviceId], logins);
+    return { ...others, service: stored, warnings: [...warnings, ...shared] };
   };
 
   const calls = {

@@ -168,6 +168,55 @@ describe('git push to a node', { skip }, () => {
     }
   });
 
+  it('takes back the secrets and configs of a refused commit', async () => {
+    const stack = join(cluster.folder, 'files');
+    await requireCommand(['git', 'init', '--quiet', '--initial-branch=main', stack]);
+    await client([ssh.client, `root@${ssh.address}`, 'skep git init files']);
+    const pushVersion = async (version: number, content: string) => {
+      const keys = 'image: hello-web:1, stop_grace_period: 0s, configs: [c], secrets: [s]';
+      const changing = `${keys}, environment: {V: ${version}}`;
+      const text = `services:
+  web: {${keys}}
+  job: {${changing}, x-schedule: "@yearly"}
+  api: {${changing}, x-before-deploy: test ${version} != 3}
+configs: {c: {file: ./content}}
+secrets: {s: {file: ./content}}`;
+      await commit({ 'compose.yaml': text, content }, stack);
+      return push([`root@${ssh.address}:files`, 'main'], stack);
+    };
+    for (const version of [1, 2]) {
+      const { exitCode, stderr } = await pushVersion(version, 'good');
+      assert.equal(exitCode, 0, stderr);
+    }
+    const outside = ['--name', 'outside', '--replicas', '0', '--secret', 'files_s', 'hello-web:1'];
+    await requireSkep(cluster, 'h1', 'service', 'create', '--detach', ...outside);
+    const names = ['files_web', 'files_job', 'files_api', 'outside'];
+    const specs = () => Promise.all(names.map(async (name) => (await serviceOf(cluster, name)).spec));
+    const earlier = await specs();
+    const { exitCode, stderr } = await pushVersion(3, 'broken');
+    assert.equal(exitCode, 1);
+    assert.deepEqual(await specs(), earlier, stderr);
+    await eventually('web has the earlier content', async () => {
+      const { stdout } = await skep(cluster, 'h1', 'exec', 'files_web.1', 'cat', '/c', '/run/secrets/s');
+      return stdout === 'goodgood' ? '' : stdout || 'no task';
+    });
+  });
+
+  it('is refused if another change replaces its version, and leaves that change', async () => {
+    const stack = join(cluster.folder, 'pair');
+    const keys = 'image: hello-web:1, stop_grace_period: 0s, environment: {V: 3}';
+    const text = `services: {api: {${keys}, x-before-deploy: sh -c 'test $$V != 3 || sleep 600'}}`;
+    await commit({ 'compose.yaml': text }, stack);
+    const pushed = push([`root@${ssh.address}:pair`, 'main'], stack);
+    const variables = async () => (await serviceOf(cluster, 'pair_api')).spec.task.container.env.join();
+    await eventually('the push has arrived', async () => ((await variables()) === 'V=3' ? '' : 'not yet'));
+    await requireSkep(cluster, 'h1', 'service', 'update', '--detach', '--env-add', 'V=4', 'pair_api');
+    const { exitCode, stderr } = await pushed;
+    assert.equal(exitCode, 1);
+    assert.match(stderr, /service pair_api: another change replaced this version/);
+    assert.equal(await variables(), 'V=4');
+  });
+
   it('deploys a stack file, but refuses mounts of the repository', async () => {
     const stack = join(cluster.folder, 'stack');
     await requireCommand(['git', 'init', '--quiet', '--initial-branch=main', stack]);

@@ -9,6 +9,7 @@ import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { hasPort } from '../../../lib/settings/route-text.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { pathExists } from '../../../platform/files.ts';
+import type { ServiceResponse } from '../../../proto/messages.ts';
 import type { Context, ControlClient } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
@@ -200,11 +201,12 @@ async function rollOut(
   { serviceFlags: flags = {}, isDetached = false, isQuiet = false }: DeployFolderOptions,
   check: (serviceId: string) => Promise<void>,
 ): Promise<void> {
+  let stored: ServiceResponse;
   if (before === undefined) {
     const serviceFlags = await withImagePorts(context, name, flags);
     // This update policy keeps the service available during later deploys, even if they fail.
     const updatePolicy = { updateOrder: 'start-first', updateFailureAction: 'rollback' };
-    await createService(context, name, [], {
+    stored = await createService(context, name, [], {
       ...serviceFlags,
       name,
       ...updatePolicy,
@@ -216,10 +218,16 @@ async function rollOut(
     const hasDomains = listFlag(flags, 'domain').length > 0;
     const domainAdd = hasDomains ? (await withImagePorts(context, name, flags)).domain : domain;
     const added = { domainAdd, envAdd: env, publishAdd: publish };
-    await updateService(context, name, { ...others, image: name, ...added, detach: true, quiet: isQuiet });
+    stored = await updateService(context, name, {
+      ...others,
+      image: name,
+      ...added,
+      detach: true,
+      quiet: isQuiet,
+    });
   }
-  const service = await findService(context, name);
-  if (service === undefined || isDetached) return;
+  if (isDetached) return;
+  const { service, revision } = stored;
   const earlierStatus = before?.updateStatus;
   await awaitConvergence(context, {
     serviceId: service.id,
@@ -228,6 +236,7 @@ async function rollOut(
     quiet: isQuiet,
     check: () => check(service.id),
     ...(earlierStatus === undefined ? {} : { earlierStatus }),
+    ...(revision === undefined ? {} : { revision }),
   });
 }
 

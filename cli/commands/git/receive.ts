@@ -1,10 +1,7 @@
 import { mkdir, readdir, realpath, rm } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
-import type { Service } from '../../../lib/domain/objects.ts';
-import { describeError, SkepError } from '../../../lib/errors.ts';
-import { withStateOf } from '../../../lib/services/autoscale.ts';
-import { isSameButForContents } from '../../../lib/services/file-versions.ts';
+import { SkepError } from '../../../lib/errors.ts';
 import { runGit, tryGit } from '../../../platform/git.ts';
 import type { Context } from '../../context.ts';
 import type { Flags } from '../../flag-values.ts';
@@ -12,7 +9,7 @@ import { type SkepCommand, UsageError } from '../../usage.ts';
 import { deployFolder, findService, SERVICE_FLAGS, stackFileIn, writeDockerfile } from '../deploy/deploy.ts';
 import { withRepeatedWarnings } from '../deploy/repeated-warnings.ts';
 import { isAbsent, type PushedRef, parsePushedRefs, planPush } from './core/pushed-refs.ts';
-import { withCommit } from './with-commit.ts';
+import { orRollBack } from './refused-push.ts';
 
 const CHECKOUT = 'skep-checkout';
 const INDEX = 'skep-index';
@@ -70,55 +67,6 @@ async function deployCheckout(
   // The settings only apply to a new service, so that later manual changes are kept.
   const isNew = (await findService(context, name)) === undefined;
   return deployFolder(context, checkout, { name, serviceFlags: isNew ? settings : {} });
-}
-
-/** Runs the deploy of a push. If it fails, git keeps the previous commit, so its changes of services are taken back. */
-async function orRollBack(
-  context: Context,
-  commit: string,
-  deploy: (context: Context) => Promise<void>,
-): Promise<void> {
-  const control = context.control();
-  const before = new Map((await control.listServices({})).services.map(({ id, spec }) => [id, spec]));
-  const changed = new Set<string>();
-  try {
-    await deploy(withCommit(context, { commit, onChanged: (id) => changed.add(id) }));
-  } catch (thrown) {
-    for (const service of await changedServices(context, changed)) {
-      const earlier = before.get(service.id);
-      if (earlier !== undefined && isSameButForContents(withStateOf(service.spec, earlier), service.spec))
-        continue;
-      const note = earlier === undefined ? 'is new, and stays' : await rollBack(context, service);
-      context.terminal.writeError(`Service ${service.spec.name} ${note}\n`);
-    }
-    throw thrown;
-  }
-}
-
-/** Returns none if the managers do not answer, and says so: the error of the deploy must stay the one that is thrown. */
-async function changedServices(context: Context, ids: ReadonlySet<string>): Promise<readonly Service[]> {
-  if (ids.size === 0) return [];
-  try {
-    return (await context.control().listServices({})).services.filter(({ id }) => ids.has(id));
-  } catch (thrown) {
-    context.terminal.writeError(
-      `Nothing was rolled back, because the services cannot be listed: ${describeError(thrown)}\n` +
-        `These may keep the version of this push; use skep service rollback: ${[...ids].join(' ')}\n`,
-    );
-    return [];
-  }
-}
-
-/** Returns what became of the service. */
-async function rollBack(context: Context, { id, updateStatus }: Service): Promise<string> {
-  const note = 'returns to its previous version';
-  if (updateStatus?.state.startsWith('rollback') === true) return note;
-  try {
-    await context.control().updateService({ reference: id, version: 0, rollback: true });
-    return note;
-  } catch (thrown) {
-    return `keeps the version of this push: ${describeError(thrown)}`;
-  }
 }
 
 /** Deploys a push. Runs in the pre-receive hook, so git accepts the new commits only if this command succeeds. */

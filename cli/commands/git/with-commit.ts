@@ -1,30 +1,42 @@
-import type { RepositoryDeploy, ServiceResponse } from '../../../proto/messages.ts';
+import type { RepositoryDeploy, ServiceResponse, StackPart } from '../../../proto/messages.ts';
 import type { Context, ControlClient } from '../../context.ts';
 
 interface CommitOptions {
   readonly commit: string;
   readonly repository?: RepositoryDeploy;
-  /** Gets the ID of each service that a deploy has created or updated. */
-  readonly onChanged?: (serviceId: string) => void;
+  /** Runs after the builds, before the managers get the deploy. */
+  readonly beforeChange?: () => Promise<void>;
+  /** Gets each part that a deploy has created or updated. */
+  readonly onChanged?: (part: StackPart) => void;
 }
 
 /** Returns a context whose deploys tell the managers which commit they are. */
-export function withCommit(context: Context, { commit, repository, onChanged }: CommitOptions): Context {
+export function withCommit(
+  context: Context,
+  { commit, repository, beforeChange, onChanged }: CommitOptions,
+): Context {
   const source = repository === undefined ? { commit } : { commit, repository };
-  const noted = (response: ServiceResponse): ServiceResponse => {
-    onChanged?.(response.service.id);
+  const noted = async (outcome: StackPart['outcome'], send: () => Promise<ServiceResponse>) => {
+    await beforeChange?.();
+    const response = await send();
+    const { service, revision } = response;
+    const part = { kind: 'service', id: service.id, name: service.spec.name, outcome } as const;
+    onChanged?.(revision === undefined ? part : { ...part, revision });
     return response;
   };
   const control = (): ControlClient => {
     const client = context.control();
     return {
       ...client,
-      createService: (request, options) => client.createService({ ...request, commit }, options).then(noted),
-      updateService: (request, options) => client.updateService({ ...request, commit }, options).then(noted),
+      createService: (request, options) =>
+        noted('created', () => client.createService({ ...request, commit }, options)),
+      updateService: (request, options) =>
+        noted('updated', () => client.updateService({ ...request, commit }, options)),
       async deployStack(request, options) {
+        await beforeChange?.();
         const response = await client.deployStack({ ...request, ...source }, options);
-        for (const { kind, id, outcome } of response.parts) {
-          if (kind === 'service' && (outcome === 'created' || outcome === 'updated')) onChanged?.(id);
+        for (const part of response.parts) {
+          if (part.outcome === 'created' || part.outcome === 'updated') onChanged?.(part);
         }
         return response;
       },

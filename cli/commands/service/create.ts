@@ -1,5 +1,5 @@
 import { scheduleSentence } from '../../../lib/schedules/run-text.ts';
-import type { CreateServiceRequest } from '../../../proto/messages.ts';
+import type { CreateServiceRequest, ServiceResponse } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags } from '../../flag-values.ts';
 import type { SkepCommand } from '../../usage.ts';
@@ -30,27 +30,30 @@ export async function createService(
   image: string,
   args: readonly string[],
   flags: Flags,
-): Promise<void> {
+): Promise<ServiceResponse> {
   const request = await prepareCreate(context, image, args, flags);
   const answer = context.control().createService(request, SERVICE_CALL);
-  const { service, warnings } = await withRegistryNotice(context, request, answer);
+  const stored = await withRegistryNotice(context, request, answer);
+  const { service, warnings, revision } = stored;
   for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
   context.terminal.writeOut(`${service.id}\n`);
   const isQuiet = booleanFlag(flags, 'quiet') === true;
-  if (booleanFlag(flags, 'detach') === true) return;
+  if (booleanFlag(flags, 'detach') === true) return stored;
   const schedule = scheduleSentence(service, context.terminal.nowMs());
   if (schedule !== undefined) {
     if (!isQuiet) context.terminal.writeOut(`${schedule}\n`);
-    return;
+    return stored;
   }
   await awaitConvergence(context, {
     serviceId: service.id,
     serviceName: service.spec.name,
     operation: 'create',
     quiet: isQuiet,
+    ...(revision === undefined ? {} : { revision }),
   });
   await warnAboutHiddenVolumes(context, [service], warnings);
   await reportDefaultPorts(context, [service.spec], warnings);
+  return stored;
 }
 
 const EXAMPLES = `
@@ -69,5 +72,7 @@ export function addCreate(parent: SkepCommand, context: Context): void {
   addCreateOptions(command);
   command.addHelpText('after', EXAMPLES);
   command.endFlagsAtOperand();
-  command.action((image: string, args: string[], flags: Flags) => createService(context, image, args, flags));
+  command.action(async (image: string, args: string[], flags: Flags) => {
+    await createService(context, image, args, flags);
+  });
 }

@@ -10,7 +10,7 @@ import { withMaintenance } from '../../../lib/settings/domains.ts';
 import { formatChoice } from '../../../lib/specification/autoscale-text.ts';
 import type { NetworkIds } from '../../../lib/specification/inputs.ts';
 import { counted } from '../../../lib/text/units.ts';
-import type { ProgressQuestion, UpdateServiceRequest } from '../../../proto/messages.ts';
+import type { ProgressQuestion, ServiceResponse, UpdateServiceRequest } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { formatRevisionDifference } from '../../format/plan.ts';
@@ -41,7 +41,7 @@ async function awaitUpdate(
   before: Service,
   operation: ProgressQuestion['operation'],
   { detach, quiet }: WaitOptions,
-  after = before,
+  { service: after, revision }: Omit<ServiceResponse, 'warnings'> = { service: before },
 ): Promise<boolean> {
   if (detach) return true;
   const schedule = scheduleSentence(after, context.terminal.nowMs());
@@ -51,7 +51,8 @@ async function awaitUpdate(
   }
   const { id: serviceId, spec, updateStatus: earlierStatus } = before;
   const question = { serviceId, operation, ...(earlierStatus === undefined ? {} : { earlierStatus }) };
-  return awaitConvergence(context, { ...question, serviceName: spec.name, quiet });
+  const asked = revision === undefined ? {} : { revision };
+  return awaitConvergence(context, { ...question, ...asked, serviceName: spec.name, quiet });
 }
 
 async function networkIds(context: Context, flags: Flags): Promise<NetworkIds> {
@@ -84,12 +85,12 @@ async function rollBack(context: Context, reference: string, flags: Flags): Prom
   const number = revisionFlag(flags);
   const { before, request } = await prepareRollback(context, reference);
   const { id, version } = before;
-  const { service, warnings } = await (number === undefined
+  const { warnings, ...stored } = await (number === undefined
     ? context.control().updateService(request)
     : context.control().rollBackService({ reference: id, version, number }));
   for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
   context.terminal.writeOut(`${reference}\n`);
-  await awaitUpdate(context, before, 'rollback', waitOptions(flags), service);
+  await awaitUpdate(context, before, 'rollback', waitOptions(flags), stored);
 }
 
 /** The flags that can be combined with `--rollback`, because they do not change the service. */
@@ -119,21 +120,25 @@ export async function prepareUpdate(
   return { before, request };
 }
 
-export async function updateService(context: Context, reference: string, flags: Flags): Promise<void> {
+export async function updateService(
+  context: Context,
+  reference: string,
+  flags: Flags,
+): Promise<ServiceResponse> {
   const { before, request } = await prepareUpdate(context, reference, flags);
   const answer = context.control().updateService(request, SERVICE_CALL);
   // The managers query the registry only when the image changes.
   const isImageChanged =
     (request.spec && mainContainerOf(request.spec.task).image) !== mainContainerOf(before.spec.task).image;
-  const { service, warnings } = await (isImageChanged
-    ? withRegistryNotice(context, request, answer)
-    : answer);
+  const stored = await (isImageChanged ? withRegistryNotice(context, request, answer) : answer);
+  const { service, warnings } = stored;
   for (const warning of [...warnings, ...forcedUpdateWarnings(before.spec, request.spec ?? before.spec)])
     context.terminal.writeError(`Warning: ${warning}\n`);
   context.terminal.writeOut(`${reference}\n`);
-  await awaitUpdate(context, before, request.rollback ? 'rollback' : 'update', waitOptions(flags), service);
+  await awaitUpdate(context, before, request.rollback ? 'rollback' : 'update', waitOptions(flags), stored);
   if (isImageChanged) await warnAboutHiddenVolumes(context, [service], warnings);
   if (isImageChanged) await reportDefaultPorts(context, [service.spec], warnings);
+  return stored;
 }
 
 interface Scale {
@@ -208,7 +213,9 @@ export function addUpdates(parent: SkepCommand, context: Context): void {
   const updateCommand = parent.command('update').description('Change a service');
   updateCommand.argument('<service>');
   addUpdateOptions(updateCommand);
-  updateCommand.action((reference: string, flags: Flags) => updateService(context, reference, flags));
+  updateCommand.action(async (reference: string, flags: Flags) => {
+    await updateService(context, reference, flags);
+  });
 
   const scaleCommand = parent.command('scale').description('Scale one or multiple replicated services');
   scaleCommand.argument('<service=replicas...>');

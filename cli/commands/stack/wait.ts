@@ -57,12 +57,13 @@ export async function awaitStack(
   const control = context.control();
   const existing = new Map((await control.listServices({})).services.map((service) => [service.id, service]));
   let progress: StackProgress = {
-    pending: services.map(({ id, name, outcome }) => {
+    pending: services.map(({ id, name, outcome, revision }) => {
       const state = { stableSinceMs: undefined };
-      if (outcome === 'created') return { serviceId: id, name, state, operation: 'create' };
+      const asked = { serviceId: id, ...(revision === undefined ? {} : { revision, isWholeSpec: true }) };
+      if (outcome === 'created') return { ...asked, name, state, operation: 'create' };
       // `earlierStatus` marks the last update of an unchanged service as old, so that it cannot fail this deploy.
       const earlierStatus = outcome === 'unchanged' ? existing.get(id)?.updateStatus : undefined;
-      const question = { serviceId: id, operation: 'update' } as const;
+      const question = { ...asked, operation: 'update' } as const;
       return { ...question, name, state, ...(earlierStatus === undefined ? {} : { earlierStatus }) };
     }),
     total: services.length,

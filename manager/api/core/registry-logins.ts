@@ -43,12 +43,12 @@ export function withLogin(
 ): Outcome<ServiceResponse> {
   if (login === undefined) return outcome;
   requireLogin(login);
-  const { service: before, warnings } = outcome.result;
+  const { service: before } = outcome.result;
   const isSame = outcome.changes.length === 0 && isSameData(before.registryLogin, login);
   const service = { ...before, registryLogin: login };
   const others = outcome.changes.filter((change) => change.kind !== 'put' || change.object.id !== service.id);
   const changes: readonly Change[] = isSame ? [] : [{ kind: 'put', object: service }, ...others];
-  return { changes, result: { service, warnings } };
+  return { changes, result: { ...outcome.result, service } };
 }
 
 /** Returns the images of a service without their tags and digests. */

@@ -67,7 +67,7 @@ export function getRevision(view: StoreView, reference: string, number: number):
 export function rollBackServiceRule(
   view: StoreView,
   context: RuleContext,
-  { reference, version, number }: RollBackServiceRequest,
+  { reference, version, number, undoneFiles }: RollBackServiceRequest,
 ): Outcome<ServiceResponse> {
   const service = findService(view, reference);
   const { name } = service.spec;
@@ -80,5 +80,5 @@ export function rollBackServiceRule(
   }
   // Revisions of earlier releases may have no result; rollbacks to them always were immediate.
   const outcome = outcomeOfVersion(view, service, spec.task) ?? 'ran';
-  return rollBackTo(view, context, service, { spec, outcome, isPrevious: false });
+  return rollBackTo(view, context, service, { spec, outcome, isPrevious: false, undoneFiles });
 }

@@ -6,7 +6,12 @@ import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { withStateOf } from '../../../lib/services/autoscale.ts';
 import { isHeldBack, withoutCommands } from '../../../lib/services/deploy-commands.ts';
-import { isSameTaskButForContents, versionOf, withSecretsOf } from '../../../lib/services/file-versions.ts';
+import {
+  isSameTaskButForContents,
+  versionOf,
+  withContentsExcept,
+  withSecretsOf,
+} from '../../../lib/services/file-versions.ts';
 import { rollbackPortWarnings, withProtectionOf } from '../../../lib/services/port-restrictions.ts';
 import {
   canFallBack,
@@ -19,7 +24,7 @@ import { isJob } from '../../../lib/services/service-mode.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
 import { validateTemplates } from '../../../lib/validation/templates.ts';
-import type { ServiceResponse } from '../../../proto/messages.ts';
+import type { ServiceResponse, UndoneFiles } from '../../../proto/messages.ts';
 import { newestFiles } from '../../store/core/file-users.ts';
 import {
   isUnproven,
@@ -55,7 +60,12 @@ function rollbackStatus({ nowMs }: RuleContext): UpdateStatus {
 }
 
 /** Returns to the previous specification, or aborts a release. Throws if there is none, or if it failed. */
-export function rollBack(view: StoreView, context: RuleContext, service: Service): Outcome<ServiceResponse> {
+export function rollBack(
+  view: StoreView,
+  context: RuleContext,
+  service: Service,
+  undoneFiles?: UndoneFiles,
+): Outcome<ServiceResponse> {
   const { previousSpec, spec } = service;
   if (canAbort(service)) return abortRelease(view, context, service);
   if (previousSpec === undefined) {
@@ -72,7 +82,7 @@ export function rollBack(view: StoreView, context: RuleContext, service: Service
       },
     );
   }
-  return rollBackTo(view, context, service, { spec: previousSpec, outcome, isPrevious: true });
+  return rollBackTo(view, context, service, { spec: previousSpec, outcome, isPrevious: true, undoneFiles });
 }
 
 interface RollbackTarget {
@@ -80,6 +90,7 @@ interface RollbackTarget {
   readonly outcome: RevisionOutcome;
   /** True for `previousSpec`, false for a revision. */
   readonly isPrevious: boolean;
+  readonly undoneFiles: UndoneFiles | undefined;
 }
 
 /** Gives an earlier version the secrets with which the service works, unless the user takes back a rotation. */
@@ -96,7 +107,12 @@ function withWorkingSecrets(view: StoreView, service: Service, earlier: TaskSpec
 }
 
 /** Returns an earlier specification with today's secrets. Throws if it is no longer valid. */
-function restoredSpec(view: StoreView, service: Service, earlier: ServiceSpec): ServiceSpec {
+function restoredSpec(
+  view: StoreView,
+  service: Service,
+  earlier: ServiceSpec,
+  undoneFiles: UndoneFiles | undefined,
+): ServiceSpec {
   const spec = withStateOf(service.spec, earlier);
   validateServiceSpec(spec);
   validateTemplates(spec, undefined);
@@ -105,7 +121,10 @@ function restoredSpec(view: StoreView, service: Service, earlier: ServiceSpec): 
   requirePossibleReservation(view, spec);
   requirePossibleDomains(view, spec, service);
   requireSupportedSettings(view, spec, service.spec);
-  const task = withWorkingSecrets(view, service, spec.task);
+  const task =
+    undoneFiles === undefined
+      ? withWorkingSecrets(view, service, spec.task)
+      : withContentsExcept(service.spec.task, spec.task, undoneFiles.ids);
   // Referenced objects may have been removed and created again.
   const container = resolveFiles(view, `service "${spec.name}"`, mainContainerOf(task));
   return { ...spec, task: { ...task, container } };
@@ -135,12 +154,17 @@ export function rollBackTo(
   view: StoreView,
   context: RuleContext,
   current: Service,
-  { spec: earlier, outcome, isPrevious }: RollbackTarget,
+  { spec: earlier, outcome, isPrevious, undoneFiles }: RollbackTarget,
 ): Outcome<ServiceResponse> {
   // Who takes back an update that has not succeeded does not ask for the ports that it removed.
   const keepsClosed =
     isPrevious && (['updating', 'paused'].includes(current.updateStatus?.state ?? '') || isHeldBack(current));
-  const spec = restoredSpec(view, current, withProtectionOf(current.spec, earlier, { keepsClosed }));
+  const spec = restoredSpec(
+    view,
+    current,
+    withProtectionOf(current.spec, earlier, { keepsClosed }),
+    undoneFiles,
+  );
   const reason = pauseReasonOf(current) ?? 'update rolled back by a user';
   const service = isUnproven(current) ? withFailedOrigin(current, reason) : current;
   const warnings = [

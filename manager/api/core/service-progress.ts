@@ -4,6 +4,7 @@ import {
   isWanted,
   type Node,
   type Service,
+  type ServiceSpec,
   type Task,
   type UpdateStatus,
 } from '../../../lib/domain/objects.ts';
@@ -13,6 +14,7 @@ import { GIVEN_UP, movingRoutes } from '../../../lib/ingress/domain-moves.ts';
 import { groupBy, shortList } from '../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { scheduleOf } from '../../../lib/schedules/schedule.ts';
+import { keepsChanges } from '../../../lib/services/kept-changes.ts';
 import { canFallBack } from '../../../lib/services/previous-version.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
 import { mayRestart } from '../../../lib/services/restart-rule.ts';
@@ -22,17 +24,20 @@ import type { ProgressQuestion, ServiceProgress, SlotProgress } from '../../../p
 import { phaseOf } from '../../orchestrator/rollout/phase.ts';
 import { createOutdatedCheck, type OutdatedCheck } from '../../store/core/outdated.ts';
 import { createPlacementCheck } from '../../store/core/placement-check.ts';
+import { revisionsOf, triedSpecs } from '../../store/core/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
 import { withWaitingReason } from './dependency-rules.ts';
 
 /** The state of a service, from which the progress of an operation (such as an update) is determined. */
 export interface Observation {
-  readonly question: Pick<ProgressQuestion, 'operation' | 'earlierStatus'>;
+  readonly question: Pick<ProgressQuestion, 'operation' | 'earlierStatus' | 'revision'>;
   readonly service: Service;
   /** Every task of the service, including old ones. */
   readonly tasks: readonly Task[];
   readonly nodes: readonly Node[];
   readonly isOutdated: OutdatedCheck;
+  /** True when another change has replaced the version that the operation asked for. */
+  readonly isReplaced?: boolean;
 }
 
 /** The progress of a slot, with its failed task if that task will not be restarted. */
@@ -52,8 +57,29 @@ export function progressOfServices(
     if (service === undefined) return [];
     const tasks = [...view.tasksOfService(service.id)].map(withWaitingReason(view));
     const isOutdated = createOutdatedCheck(view, service, placement);
-    return [assessProgress({ question, service, tasks, nodes, isOutdated })];
+    const isReplaced = wasReplaced(view, service, question);
+    return [assessProgress({ question, service, tasks, nodes, isOutdated, isReplaced })];
   });
+}
+
+/** Reports whether the service has lost what the operation changed in its tasks, before a version with that ran. */
+function wasReplaced(view: StoreView, service: Service, question: ProgressQuestion): boolean {
+  const { revision, operation, isWholeSpec } = question;
+  if (revision === undefined) return false;
+  const revisions = revisionsOf(view, service);
+  const index = revisions.findIndex(({ number }) => number === revision);
+  // Without the revision before it, nothing tells what a revision has changed.
+  const isKnown = index > 0 || (index === 0 && revision === 1);
+  if (!isKnown || index === revisions.length - 1) return false;
+  const tried = triedSpecs(view, service);
+  const earlier = tried.slice(0, index);
+  const before = isWholeSpec === true ? earlier.findLast(({ outcome }) => outcome === 'ran') : earlier.at(-1);
+  const asked = tried[index]?.spec.task ?? service.spec.task;
+  const isKeptIn = ({ task }: ServiceSpec) => keepsChanges(before?.spec.task, asked, task);
+  if (isKeptIn(service.spec)) return false;
+  // The target of a rollback counts as having run from the start.
+  if (operation === 'rollback') return true;
+  return !tried.slice(index).some(({ spec, outcome }) => outcome === 'ran' && isKeptIn(spec));
 }
 
 /** Reports whether the task ended and will not be restarted. */
@@ -171,6 +197,22 @@ function failureOf(
   return isRequested ? undefined : failed('update rolled back');
 }
 
+function replacementOf(
+  { question, service, isReplaced }: Observation,
+  status: UpdateStatus | undefined,
+): Verdict | undefined {
+  // A rollback of the operation is reported when it has ended, with its reason.
+  const isTakenBack =
+    status?.state.startsWith('rollback') === true &&
+    (question.operation !== 'rollback' || status.reason !== undefined);
+  if (isReplaced !== true || isTakenBack) return undefined;
+  return {
+    outcome: 'failed',
+    message: `another change replaced this version (revision ${question.revision}) before it was rolled out`,
+    help: `skep service history ${service.spec.name} shows who changed the service`,
+  };
+}
+
 /** Returns why no node gets a task of a global service; empty when one will. */
 function noNodeReason({ service, nodes }: Observation): string {
   const { constraints } = service.spec.task.placement;
@@ -244,7 +286,7 @@ function verdictOf(
   slots: readonly SlotWithFailure[],
   isComplete: boolean,
 ): Verdict {
-  const failure = failureOf(observation, status);
+  const failure = replacementOf(observation, status) ?? failureOf(observation, status);
   if (failure !== undefined) return failure;
   const moving = movingRoutes(observation.service.spec);
   const stuck = moving.find(({ move }) => move?.untilMs === GIVEN_UP);

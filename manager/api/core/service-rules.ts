@@ -63,7 +63,7 @@ import {
 } from './service-checks.ts';
 import { completeServiceSpec, withOrderOf } from './service-completion.ts';
 import { lostFileWarnings, requirePossibleSidecars } from './sidecar-checks.ts';
-import { storeService } from './store-service.ts';
+import { revisionAfter, storeService } from './store-service.ts';
 import { requireSupportedSettings } from './supported-settings.ts';
 
 /** Generated service names take their randomness from this many base-36 digits of a new ID. */
@@ -278,7 +278,7 @@ function changeService(
     if (request.spec !== undefined) {
       throw invalidArgument(`service "${name}": a rollback does not accept a specification`);
     }
-    return rollBack(view, context, service);
+    return rollBack(view, context, service, request.undoneFiles);
   }
   if (request.spec === undefined) {
     throw invalidArgument(`service "${name}": the new specification is missing`);
@@ -294,7 +294,8 @@ function changeService(
     const next = withClearedStatus(view, service, writtenForm !== undefined);
     if (next === service && isSameForm) {
       const ofSites = context.isInStack ? [] : siteWarnings(view, [], [service]);
-      return { changes: [], result: { service, warnings: [...ofSites, ...warnings] } };
+      const revision = revisionAfter(view, service, []);
+      return { changes: [], result: { service, revision, warnings: [...ofSites, ...warnings] } };
     }
     return storeService(view, context, service, { service: next, warnings });
   }

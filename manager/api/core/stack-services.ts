@@ -305,7 +305,12 @@ export function* deployServices(
     draft.add(stored.changes);
     if (!stored.isSkipped) storeVolumeLabels(draft, next.id, service);
     const part = { kind: 'service', id: next.id, name: spec.name } as const;
-    parts.set(spec.name, { ...part, outcome: stored.isSkipped ? 'unchanged' : outcome });
+    const { revision } = result;
+    const asked = revision === undefined ? {} : { revision };
+    parts.set(
+      spec.name,
+      stored.isSkipped ? { ...part, outcome: 'unchanged' } : { ...part, outcome, ...asked },
+    );
     warnings.push(...result.warnings.map((warning) => `${spec.name}: ${warning}`));
     yield;
   }

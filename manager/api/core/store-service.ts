@@ -3,7 +3,7 @@ import type { Change, Service, ServiceSpec } from '../../../lib/domain/objects.t
 import { shortList } from '../../../lib/lists.ts';
 import { accessWarnings, narrowsPorts } from '../../../lib/services/port-restrictions.ts';
 import type { ServiceResponse } from '../../../proto/messages.ts';
-import { revisionChanges } from '../../store/core/service-revisions.ts';
+import { revisionChanges, revisionsOf } from '../../store/core/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { volumesOfNewMounts, volumeWarnings, withSeparateVolumes } from './mount-rules.ts';
@@ -20,6 +20,14 @@ function portWarnings({ nodes }: StoreView, before: ServiceSpec, after: ServiceS
     ...warnings,
     `service "${after.name}": the ports may stay open as before on ${shortList(absent.map(nodeName))}, which the managers do not reach now`,
   ];
+}
+
+/** Returns the number of the revision that the service has after the changes. */
+export function revisionAfter(view: StoreView, service: Service, changes: readonly Change[]): number {
+  const added = changes.flatMap((change) =>
+    change.kind === 'put' && change.object.kind === 'revision' ? change.object : [],
+  );
+  return (added.at(-1) ?? revisionsOf(view, service).at(-1))?.number ?? 1;
 }
 
 /** Stores the service, and a revision if the specification changed. */
@@ -46,6 +54,7 @@ export function storeService(
     changes: [put, ...revisions, ...volumes.map((object): Change => ({ kind: 'put', object }))],
     result: {
       service,
+      revision: revisionAfter(view, service, revisions),
       warnings: [
         ...(before === undefined ? [] : portWarnings(view, before.spec, service.spec)),
         ...(context.isInStack ? [] : siteWarnings(view, [put], [service])),
