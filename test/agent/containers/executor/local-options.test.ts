@@ -34,7 +34,7 @@ describe('the options of standalone containers', { skip: skipReason }, () => {
     );
     assert.equal(readlinkSync(`/proc/${pid}/ns/cgroup`), readlinkSync('/proc/self/ns/cgroup'));
     const { output } = await node.executor.exec('groups', ['cat', '/proc/self/cgroup'], inside);
-    assert.match(output, new RegExp(`:memory:.*${node.cgroupParent}/groups\n`));
+    assert.match(output, new RegExp(`(:memory:|^0::).*${node.cgroupParent}/groups\n`));
   });
 
   it('set another parent group, whose remains are removed after the keeper is lost', async () => {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
+import { release } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type {
@@ -14,6 +15,8 @@ import { sh, skipReason, startTestNode } from './test-node.ts';
 const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 10_000 };
 const TARGET = '/run/secrets/key';
 const ROUNDS = 20;
+/** Before Linux 6.5, each new mount covers the previous one until the container ends. */
+const MOUNTS = release().localeCompare('6.5', 'en', { numeric: true }) < 0 ? ROUNDS + 1 : 1;
 /** The text is longer than the buffer of a read. */
 const textOf = (round: number): string => `${String.fromCharCode(97 + (round % 26)).repeat(100_000)}\n`;
 const idMap: IdMap = {
@@ -47,7 +50,7 @@ describe('replacing a file in a running container', { skip: skipReason }, () => 
       assert.equal(await ask('whole', `head -c 3 ${TARGET}`), textOf(round).slice(0, 3));
     }
     assert.equal(node.output('whole'), '');
-    assert.equal(await ask('whole', `grep -c ' ${TARGET} ' /proc/self/mountinfo`), '1\n');
+    assert.equal(await ask('whole', `grep -c ' ${TARGET} ' /proc/self/mountinfo`), `${MOUNTS}\n`);
     assert.match(await ask('whole', `echo x > ${TARGET}`), /Read-only file system/);
     await node.end('whole');
   });
