@@ -22,6 +22,7 @@ import {
 } from '../../../lib/services/previous-version.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
+import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
 import { validateTemplates } from '../../../lib/validation/templates.ts';
 import type { ServiceResponse, UndoneFiles } from '../../../proto/messages.ts';
@@ -32,6 +33,7 @@ import {
   type RevisionOutcome,
   replaceSpec,
 } from '../../store/core/service-revisions.ts';
+import { holdersOf } from '../../store/core/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { resolveFiles } from './file-rules.ts';
@@ -138,6 +140,22 @@ function endedDomainWarnings(current: ServiceSpec, restored: ServiceSpec): reado
     : [`service "${current.name}" no longer serves ${shortList(ended)}: its earlier version did not`];
 }
 
+/** A prune may have removed a volume that only the earlier version mounts. */
+function removedVolumeWarnings(
+  view: StoreView,
+  current: ServiceSpec,
+  restored: ServiceSpec,
+): readonly string[] {
+  const mounted = new Set(volumeMounts(current.task).map(({ source }) => source));
+  const removed = volumeMounts(restored.task)
+    .map(({ source }) => source)
+    .filter((name) => name !== '' && !name.includes('{{') && !mounted.has(name))
+    .filter((name) => !view.volumes.has(name) && holdersOf(view, name).length === 0);
+  return removed.map(
+    (name) => `service "${current.name}": no node has its earlier volume ${name}, so it gets a new one`,
+  );
+}
+
 function stoppedCommandWarnings({ spec: { name }, deployment }: Service): readonly string[] {
   if (deployment?.jobVersion === undefined) return [];
   const command = `the command ${deployment.phase} the deploy`;
@@ -173,6 +191,7 @@ export function rollBackTo(
     ...rollbackPortWarnings(service.spec, earlier, spec),
     ...stoppedCommandWarnings(service),
     ...endedDomainWarnings(service.spec, spec),
+    ...removedVolumeWarnings(view, service.spec, spec),
   ];
   // A revision counts as a new version. If it fails, a rollback returns to the last version that ran.
   const next = isPrevious && outcome === 'ran' ? swapSpecs(view, service, spec) : replaceSpec(service, spec);

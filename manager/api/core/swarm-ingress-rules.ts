@@ -82,9 +82,11 @@ function overlap(left: string, right: string): boolean {
   return one !== undefined && other !== undefined && subnetsOverlap(one, other);
 }
 
-/** The largest private blocks are 10.0.0.0/8 and fc00::/7. */
+/** The largest private blocks are 10.0.0.0/8 and fc00::/7. HAProxy reads ::ffff:0:0/96 as IPv4. */
 function isWide(block: string): boolean {
-  return Number(block.split('/')[1]) < (block.includes(':') ? 7 : 8);
+  const length = Number(block.split('/')[1]);
+  if (block.startsWith('::ffff:')) return length < 96 + 8;
+  return length < (block.includes(':') ? 7 : 8);
 }
 
 function proxyWarnings(view: StoreView, before: IngressSpec, after: IngressSpec): readonly string[] {

@@ -199,3 +199,22 @@ describe('a service of an earlier version of Skep', () => {
     assert.deepEqual((await summaryOf(api)).length, 2);
   });
 });
+
+it('a rollback warns if no node has the volume of the earlier version', async () => {
+  const mounting = (source: string): ServiceSpec => {
+    const spec = taskSpec();
+    const mounts = [{ kind: 'volume', source, target: '/data', readOnly: false }] as const;
+    return serviceSpec({
+      mode: { kind: 'global' },
+      task: { ...spec, container: { ...spec.container, mounts } },
+    });
+  };
+  const warningsWith = async (volumes: readonly string[]) => {
+    const { api } = await openUpgraded(node('w9', { description: { volumes } }));
+    await api.createService(mounting('old'));
+    await change(api, mounting('new'));
+    return (await api.rollBackService({ reference: 'web', number: 1, version: 0 }, 'm1')).warnings.join();
+  };
+  assert.match(await warningsWith(['new']), /no node has its earlier volume old/);
+  assert.doesNotMatch(await warningsWith(['old', 'new']), /earlier volume/);
+});

@@ -241,7 +241,9 @@ function aliasAddresses(scope: Scope, name: string): NamedAddresses | null {
   for (const network of scope.networks) {
     const networkScope = { ...scope, networks: [network] };
     const services = servicesWithAlias(network, scope.index, name);
-    const containers = scope.index.singleContainers.get(aliasKey(network.item.id, name)) ?? [];
+    const named = scope.index.singleContainers.get(aliasKey(network.item.id, name)) ?? [];
+    // The alias of a service wins against the host name of a task.
+    const containers = services.length === 0 ? named : named.filter(({ serviceId }) => serviceId === '');
     if (services.length === 0 && containers.length === 0) continue;
     const found = services.map((id): NamedAddresses => {
       const service = scope.index.servicesById.get(id);

@@ -190,7 +190,7 @@ function accessConditions({ cluster }: StoreView): readonly Condition[] {
     ...contextsOf(cluster).map((context) => ({ kind: 'context', ...context })),
   ].flatMap(({ kind, name, createdAtMs, expiresAtMs }) => {
     if (expiresAtMs === undefined || expiresAtMs - createdAtMs <= ACCESS_WARNING_MS) return [];
-    const help = `skep ${kind} rm ${name}, then skep ${kind} ${kind === 'token' ? 'create' : 'export'} ${name}`;
+    const help = `skep grant ls shows its role; skep ${kind} rm ${name}, then skep ${kind} ${kind === 'token' ? 'create' : 'export'} ${name} --role ROLE`;
     const common = { ...about(kind, name), kind: 'access-expires', cause: '', help } as const;
     return expiryConditions(common, `${kind} ${name}`, {
       warnAtMs: expiresAtMs - ACCESS_WARNING_MS,

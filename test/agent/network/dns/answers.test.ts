@@ -160,6 +160,14 @@ describe('DNS answers', () => {
     assert.equal(ask('replica', { client: STRANGER }), 'forward');
   });
 
+  it('contain only the service if its alias is also the hostname of another task', () => {
+    const backends = NETWORK_STATE.backends.map((one) =>
+      one.hostname === 'replica' ? { ...one, hostname: 'till' } : one,
+    );
+    const index = createNetworkStateIndexer()({ ...NETWORK_STATE, backends });
+    assert.deepEqual(lookUp(index, 'till'), ask('till'));
+  });
+
   it('are never forwarded for a client with only internal networks', () => {
     assert.equal(ask('example.org', { client: '10.4.0.11' }), 'no-such-name');
     assert.equal(ask('8.8.8.8.in-addr.arpa', { client: '10.4.0.12', type: 'PTR' }), 'no-such-name');

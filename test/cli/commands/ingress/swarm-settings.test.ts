@@ -53,7 +53,8 @@ describe('the ingress settings of the swarm', () => {
   it('warn when more clients pass an allow list', () =>
     withWebSwarm({}, async ({ skep, create }) => {
       await create('shop', '--domain', 'shop.test', '--domain-allow', '10.0.0.0/8');
-      assert.match(await skep(...UPDATE, '--trusted-proxy-add', '0.0.0.0/1'), /can now claim any address/);
+      for (const block of ['0.0.0.0/1', '::ffff:0:0/97'])
+        assert.match(await skep(...UPDATE, '--trusted-proxy-add', block), /can now claim any address/);
       assert.equal(await skep(...UPDATE, '--trusted-proxy-add', '10.0.0.9,192.0.2.9'), '');
       assert.equal(await skep(...UPDATE, '--trusted-proxy-rm', '192.0.2.9'), '');
       assert.match(
