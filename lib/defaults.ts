@@ -25,6 +25,12 @@ export const DEFAULT_UPDATE_POLICY: UpdatePolicy = {
   order: 'stop-first',
 };
 
+/**
+ * The longest wait for a task without a health check to listen on its web ports. After that time the task gets requests
+ * anyway, because it may never listen, unless it replaces a version that did.
+ */
+export const MAX_LISTEN_WAIT_MS = 30_000;
+
 /** The time that a new task of an update has to start, counted from its creation. */
 export const DEFAULT_UPDATE_DEADLINE_MS = 10 * 60_000;
 

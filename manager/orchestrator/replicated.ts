@@ -1,7 +1,6 @@
 import type { Task } from '../../lib/domain/objects.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { stopBudget } from '../../lib/services/disruption-budget.ts';
-import { isReleasing } from '../../lib/services/release.ts';
 import { createOutdatedCheck } from '../store/core/outdated.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide } from '../store/store.ts';
@@ -15,11 +14,12 @@ import { versionToStart } from './rollout/version-to-start.ts';
 import {
   createTask,
   groupSlots,
-  isListening,
   markForRemoval,
+  mustListen,
   type Slot,
   type SlotKey,
   slotPhase,
+  withListening,
 } from './slots.ts';
 import { slotsToRemove, stopSurplus } from './surplus.ts';
 
@@ -31,12 +31,15 @@ export const decideReplicated: Decide = (view, context, focus) => {
     const service = view.services.get(serviceId);
     if (service === undefined) removeTasks(pass, view.tasksOfService(serviceId));
     else if (jobOf(service.spec) === undefined) {
-      const wasListening = isReleasing(service) && view.tasksOfService(serviceId).some(isListening);
+      if (service.spec.mode.kind === 'replicated' && service.spec.mode.replicas === 0) {
+        const recorded = withListening(service, view.tasksOfService(serviceId));
+        if (recorded !== service) put(pass, recorded);
+      }
       for (const lane of lanesOf(view, service)) {
         const { mode } = lane.service.spec;
         if (mode.kind !== 'replicated') continue;
-        const mustListen = wasListening && lane.service.specVersion === service.specVersion;
-        fillSlots({ pass, context, ...lane }, mode.replicas, placement, mustListen);
+        const isNewVersion = lane.service.specVersion === service.specVersion;
+        fillSlots({ pass, context, ...lane }, mode.replicas, placement, isNewVersion && mustListen(service));
       }
     }
   }
@@ -47,7 +50,7 @@ function fillSlots(
   scope: ServicePass,
   replicas: number,
   placement: PlacementCheck,
-  mustListen: boolean,
+  awaitsPorts: boolean,
 ): void {
   const { pass, view, context, service } = scope;
   const tasks = view.tasksOfService(service.id);
@@ -87,7 +90,7 @@ function fillSlots(
   for (const number of numbers) {
     if (isFull(pass)) return;
     const desiredState = firstDesiredState(view, slots.get(number)?.all ?? []);
-    const request = { service, slot: number, nodeId: '', desiredState, mustListen, taskVersion };
+    const request = { service, slot: number, nodeId: '', desiredState, mustListen: awaitsPorts, taskVersion };
     put(pass, createTask({ ...request, message: 'created' }, context));
   }
 }

@@ -7,6 +7,7 @@ import {
   type Service,
   type Task,
 } from '../../lib/domain/objects.ts';
+import { isReleasing } from '../../lib/services/release.ts';
 import {
   endedByItself,
   failingSinceMs,
@@ -142,9 +143,21 @@ export function createTask(request: NewTask, context: DecisionContext): Task {
   };
 }
 
-/** Reports whether the task's node found its program listening on the ports of all its domains. */
-export function isListening(task: Task): boolean {
-  return isRunning(task) && task.status.hasClosedPorts === false;
+/**
+ * Records whether the running tasks listen on the ports of the domains, because they may be gone when a new version
+ * starts. Without running tasks, the last record stays. Returns the same object if nothing changes.
+ */
+export function withListening(service: Service, tasks: readonly Task[]): Service {
+  const running = tasks.filter(isRunning);
+  const isListening = running.some(({ status }) => status.hasClosedPorts === false);
+  const { hasListened = false, ...others } = service;
+  if (running.length === 0 || isListening === hasListened) return service;
+  return isListening ? { ...others, hasListened: true } : others;
+}
+
+/** Reports whether new tasks of the current version only count as running once they listen. */
+export function mustListen(service: Service): boolean {
+  return service.hasListened === true && (service.updateStatus?.state === 'updating' || isReleasing(service));
 }
 
 /** A task that failed within this time after its start indicates a crash loop. */

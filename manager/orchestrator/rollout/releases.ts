@@ -56,7 +56,7 @@ import {
 } from '../pass.ts';
 import { endedWithin, isRunning, slotKeyOf } from '../slots.ts';
 import { phaseOf } from './phase.ts';
-import { describeFailure, monitorMs } from './update-progress.ts';
+import { describeFailure, listenWaitMs, monitorMs } from './update-progress.ts';
 
 /**
  * Advances releases (canary and blue-green updates). A release shifts traffic step by step from the old version to a
@@ -200,7 +200,8 @@ function findFailure(scope: ReleasePass, tasks: readonly Task[]): Failure | unde
     return { failure: { cause: 'task', taskId: first.id }, text: describeFailure(first) };
   }
   const late = newTasks.find((task) => isWanted(task) && !isServing(task));
-  if (release.state !== 'starting' || late === undefined || !isOverdue(scope)) return undefined;
+  if (release.state !== 'starting' || late === undefined || !isOverdue(scope, newTasks.filter(isWanted)))
+    return undefined;
   const text = `${taskPlace(late)} did not start in time: ${late.status.error ?? late.status.message}`;
   return { failure: { cause: 'task', taskId: late.id }, text };
 }
@@ -219,9 +220,11 @@ function isServing(task: Task): boolean {
 }
 
 /** Reports whether the tasks of this step should run by now. */
-function isOverdue({ pass, context, service, release }: ReleasePass): boolean {
+function isOverdue({ pass, context, service, release }: ReleasePass, tasks: readonly Task[]): boolean {
   const { deadlineMs = DEFAULT_UPDATE_DEADLINE_MS } = service.spec.update;
-  return deadlineMs !== 0 && !waitsUntil({ pass, context }, release.sinceMs + deadlineMs);
+  return (
+    deadlineMs !== 0 && !waitsUntil({ pass, context }, release.sinceMs + deadlineMs + listenWaitMs(tasks))
+  );
 }
 
 /** Returns to the old version, whose tasks still run. */

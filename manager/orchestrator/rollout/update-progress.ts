@@ -1,4 +1,4 @@
-import { DEFAULT_UPDATE_DEADLINE_MS } from '../../../lib/defaults.ts';
+import { DEFAULT_UPDATE_DEADLINE_MS, MAX_LISTEN_WAIT_MS } from '../../../lib/defaults.ts';
 import {
   hasReached,
   isTerminal,
@@ -120,7 +120,13 @@ function deadlineOf(service: Service, policy: UpdatePolicy, slot: Slot, awaited:
   if (deadlineMs === 0) return undefined;
   const stopMs = slot.tasks.map(({ spec }) => spec.drainMs + stopGraceMsOf(spec));
   const sinceMs = Math.max(createdAtMsOf(awaited), service.updateStatus?.startedAtMs ?? 0);
-  return sinceMs + deadlineMs + Math.max(0, ...stopMs);
+  return sinceMs + deadlineMs + Math.max(0, ...stopMs) + listenWaitMs(slot.wanted);
+}
+
+/** Returns the time that a deadline allows for tasks that wait for a port, and then run without it. */
+export function listenWaitMs(tasks: readonly Task[]): number {
+  const isWaiting = tasks.some(({ status, mustListen }) => status.waitsFor === 'port' && mustListen !== true);
+  return isWaiting ? MAX_LISTEN_WAIT_MS : 0;
 }
 
 /** Reports whether the program completed and must not restart, so that an early end is not a failure. */

@@ -34,7 +34,16 @@ import {
   wakeAt,
 } from '../pass.ts';
 import { firstDesiredState } from '../promotion.ts';
-import { createTask, groupSlots, isListening, isRunning, type Slot, slotKeyOf, slotPhase } from '../slots.ts';
+import {
+  createTask,
+  groupSlots,
+  isRunning,
+  mustListen,
+  type Slot,
+  slotKeyOf,
+  slotPhase,
+  withListening,
+} from '../slots.ts';
 import { countLateStarts, replaceOldTasks } from './handover.ts';
 import { type ByPhase, phaseOf } from './phase.ts';
 import { beginRelease } from './releases.ts';
@@ -117,7 +126,8 @@ function startIfDue(
     startedAtMs: context.nowMs,
     message: 'update in progress',
   };
-  put(pass, beginRelease(view, context, service, isOutdated) ?? { ...service, updateStatus });
+  const recorded = withListening(service, tasks);
+  put(pass, beginRelease(view, context, recorded, isOutdated) ?? { ...recorded, updateStatus });
 }
 
 function isSlotOutdated(slot: Slot, isOutdated: OutdatedCheck): boolean {
@@ -204,8 +214,8 @@ function replaceSlot({ pass, view, context, service }: ServicePass, { key, all, 
     desiredState = 'READY';
     inPlace = true;
   }
-  const mustListen = service.updateStatus?.state === 'updating' && wanted.some(isListening);
-  put(pass, createTask({ service, ...place, desiredState, inPlace, mustListen, message }, context));
+  const request = { service, ...place, desiredState, inPlace, message };
+  put(pass, createTask({ ...request, mustListen: mustListen(service) }, context));
 }
 
 /** Applies the failure action after too many failures. Returns true when the update was stopped. */

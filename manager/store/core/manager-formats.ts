@@ -87,6 +87,7 @@ const FOURTH_FIELDS: FieldPaths = {
   ],
   service: [
     ['hasSeparateVolumes'],
+    ['hasListened'],
     ['spec', 'schedule', 'timeoutMs'],
     ['previousOutcome'],
     ['origin'],

@@ -1,8 +1,3 @@
-/**
- * The longest wait for a task without a health check to listen on its web ports. After that time the task gets requests
- * anyway, because it may never listen, unless it replaces a version that did.
- */
-export const MAX_LISTEN_WAIT_MS = 30_000;
 /** Shorter waits are not reported to the managers. */
 const REPORT_AFTER_MS = 1_000;
 const FIRST_PAUSE_MS = 5;

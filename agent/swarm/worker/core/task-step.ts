@@ -1,3 +1,4 @@
+import { MAX_LISTEN_WAIT_MS } from '../../../../lib/defaults.ts';
 import {
   hasReached,
   isTerminal,
@@ -12,13 +13,7 @@ import type { HealthStatus } from '../../../containers/supervisor/core/health.ts
 import { nextStopStep, type StopStep } from '../../../containers/supervisor/core/stop-step.ts';
 import type { VolumeWait } from '../../../volumes/core/wanted-volume.ts';
 import { type DrainStep, nextDrainStep, type StopProgress } from './drain-step.ts';
-import {
-  describeClosedPorts,
-  MAX_LISTEN_WAIT_MS,
-  nextListenStep,
-  type PortsCheck,
-  RECHECK_MS,
-} from './listen-step.ts';
+import { describeClosedPorts, nextListenStep, type PortsCheck, RECHECK_MS } from './listen-step.ts';
 
 /** The progress of a task's sidecars, which the task waits for. */
 export interface SidecarsProgress {

@@ -2,13 +2,14 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ContainerState } from '../../../../agent/containers/executor/executor.ts';
 import { beginStop, type StopProgress } from '../../../../agent/swarm/worker/core/drain-step.ts';
-import { MAX_LISTEN_WAIT_MS, RECHECK_MS } from '../../../../agent/swarm/worker/core/listen-step.ts';
+import { RECHECK_MS } from '../../../../agent/swarm/worker/core/listen-step.ts';
 import { progressOfSidecars } from '../../../../agent/swarm/worker/core/task-record.ts';
 import {
   MIN_RUN_BEFORE_SIGNAL_MS,
   nextStep,
   type TaskObservation,
 } from '../../../../agent/swarm/worker/core/task-step.ts';
+import { MAX_LISTEN_WAIT_MS } from '../../../../lib/defaults.ts';
 import { sampleTask, statusOf } from './sample-task.ts';
 
 const NOW_MS = 100_000;

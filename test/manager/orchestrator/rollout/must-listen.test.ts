@@ -1,8 +1,17 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { replaceSpec } from '../../../../manager/store/core/service-revisions.ts';
-import { modelStore, settle, tasksOf } from '../model-store.ts';
+import {
+  type ModelStore,
+  modelStore,
+  removeObject,
+  setObject,
+  settle,
+  tasksOf,
+  webOf,
+} from '../model-store.ts';
 import { node, type ServiceOptions, service, task } from '../objects.ts';
+import { withImage } from './shop.ts';
 
 /** Updates a service with one task, and returns whether each new task must listen. */
 function newTasksMustListen(
@@ -34,6 +43,66 @@ describe('a new version must listen on the ports of its domains', () => {
       assert.deepEqual(newTasksMustListen(options, false), [true]);
       assert.deepEqual(newTasksMustListen(options, true), [false]);
       assert.deepEqual(newTasksMustListen(options, undefined), [false]);
+    });
+  }
+});
+
+/** Returns a store whose service has one running task that listens. */
+function listeningStore(options: ServiceOptions): ModelStore {
+  const web = service({ mode: { kind: 'replicated', replicas: 1 }, ...options });
+  const old = task('old', web, { slot: 1, nodeId: 'n1' });
+  return modelStore([web, node('n1'), { ...old, status: { ...old.status, hasClosedPorts: false } }], 100_000);
+}
+
+function change(store: ModelStore, image: string, replicas: number): void {
+  const { spec } = webOf(store);
+  const next = { ...withImage(spec, image), autoscale: { minReplicas: 0, maxReplicas: 2 } };
+  setObject(store, replaceSpec(webOf(store), { ...next, mode: { kind: 'replicated', replicas } }));
+  settle(store);
+}
+
+const mustListenOf = (store: ModelStore, image: string) =>
+  tasksOf(store).flatMap(({ spec, mustListen }) =>
+    spec.container.image === image ? mustListen === true : [],
+  );
+
+describe('a new version must also listen when no task runs', () => {
+  for (const [way, options] of Object.entries(WAYS)) {
+    it(`after the service was scaled to zero: ${way}`, () => {
+      const store = listeningStore(options);
+      change(store, webOf(store).spec.task.container.image, 0);
+      removeObject(store, 'task', 'old');
+      change(store, 'web:2', 0);
+      change(store, 'web:2', 1);
+      assert.deepEqual(mustListenOf(store, 'web:2'), [true]);
+    });
+  }
+
+  it('after another update has stopped the old task', () => {
+    const store = listeningStore({ update: { order: 'stop-first' } });
+    change(store, 'web:2', 1);
+    removeObject(store, 'task', 'old');
+    change(store, 'web:3', 1);
+    assert.deepEqual(mustListenOf(store, 'web:3'), [true]);
+  });
+});
+
+describe('the deadline of an update', () => {
+  for (const [way, options] of Object.entries(WAYS)) {
+    it(`outlasts the wait for a port on which the old version did not listen either: ${way}`, () => {
+      const stateAtDeadline = (hasClosedPorts: boolean) => {
+        const store = listeningStore({ ...options, update: { ...options.update, deadlineMs: 10_000 } });
+        for (const old of tasksOf(store))
+          setObject(store, { ...old, status: { ...old.status, hasClosedPorts } });
+        change(store, 'web:2', 1);
+        const next = tasksOf(store).find(({ id }) => id !== 'old') ?? assert.fail();
+        const status = { ...next.status, state: 'STARTING', waitsFor: 'port' } as const;
+        setObject(store, { ...next, nodeId: 'n1', status });
+        store.nowMs += 35_000;
+        settle(store);
+        return webOf(store).release?.failure === undefined ? webOf(store).updateStatus?.state : 'paused';
+      };
+      assert.deepEqual([stateAtDeadline(true), stateAtDeadline(false)], ['updating', 'paused']);
     });
   }
 });
