@@ -98,15 +98,16 @@ export function requirePossibleDomains(view: StoreView, spec: ServiceSpec, befor
   requireOpenWebPorts(view, spec, before);
 }
 
-/** Domains apply to both versions of a release at once. */
+/** Domains apply to both versions of an update at once. */
 function portWarnings(spec: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
-  if (spec.release === undefined || before === undefined || isSameData(before.task, spec.task)) return [];
+  if (before === undefined || isSameData(before.task, spec.task)) return [];
+  const end = spec.release === undefined ? 'runs, or a failed update is rolled back' : 'is promoted';
   const ports = new Map(ingressOf(before)?.routes.map((route) => [claimOf(route), route.port]));
   return (ingressOf(spec)?.routes ?? []).flatMap((route) => {
     const old = ports.get(claimOf(route)) ?? route.port;
     return old === route.port
       ? []
-      : `${claimOf(route)} uses port ${route.port} at once: if the running version only listens on ${old}, its requests get the status 503 until the new one is promoted`;
+      : `${claimOf(route)} uses port ${route.port} at once: if the running version only listens on ${old}, its requests get the status 503 until the new one ${end}`;
   });
 }
 

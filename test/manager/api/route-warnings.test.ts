@@ -28,6 +28,13 @@ describe('a site that stops answering', () => {
       const warnings = await update(swarm, '--domain-add', 'a.test:9000', '--env-add', 'PORT=9000');
       assert.match(warnings, /a\.test uses port 9000 at once: .* only listens on 8080/);
     }));
+
+  it('is named by a rolling update that changes its port', () =>
+    withWebSwarm({}, async (swarm) => {
+      await swarm.create('web', '--domain', 'a.test:8080');
+      const warnings = await update(swarm, '--domain-add', 'a.test:9000', '--env-add', 'PORT=9000');
+      assert.match(warnings, /a\.test uses port 9000 at once: .* until the new one runs/);
+    }));
 });
 
 describe('a site that becomes public', () => {
