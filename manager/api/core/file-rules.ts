@@ -137,6 +137,18 @@ export function removeFileRule(view: StoreView, { kind, reference }: FileRequest
       help: 'first give them others with skep swarm backup --secret NAME, or end them with skep swarm backup rm',
     });
   }
+  const repository = [...view.repositories.values()].find(
+    ({ spec }) => kind === 'secret' && spec.secret === file.spec.name,
+  );
+  if (repository !== undefined) {
+    const { name } = repository.spec;
+    throw failedPrecondition(
+      `secret "${file.spec.name}" has the credentials for the repository of the stack ${name}`,
+      {
+        help: `first give it others with skep gitops add --secret NAME, or remove it with skep gitops rm ${name}`,
+      },
+    );
+  }
   return { changes: removalOf(view, file), result: showFile(file) };
 }
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { FileKind, FileReference } from '../../../lib/domain/objects.ts';
+import type { FileKind, FileReference, Repository } from '../../../lib/domain/objects.ts';
 import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../../lib/services/file-versions.ts';
-import { deployFileRule } from '../../../manager/api/core/file-rules.ts';
+import { deployFileRule, removeFileRule } from '../../../manager/api/core/file-rules.ts';
 import { fileOfTask } from '../../../manager/dispatcher/core/task-file.ts';
 import { decideFiles } from '../../../manager/orchestrator/rollout/file-versions.ts';
 import type { CreateFileRequest } from '../../../proto/messages.ts';
@@ -212,6 +212,15 @@ describe('a service with secrets and configs', () => {
     await api.removeService({ reference: 'web' });
     await api.removeFile({ kind: 'secret', reference: 'pass' });
     assert.equal(store.view().secrets.size, 0);
+  });
+
+  it('prevents the removal of the key of a repository', async () => {
+    const { api, store } = await openApi(...PRESENT_CLUSTER);
+    await api.createFile(request('secret'));
+    const object = { kind: 'repository', id: 'r1', spec: { name: 'shop', secret: 'pass' } } as Repository;
+    const view = { ...store.view(), repositories: new Map([[object.id, object]]) };
+    const remove = { kind: 'secret', reference: 'pass' } as const;
+    assert.throws(() => removeFileRule(view, remove), /credentials for the repository of the stack shop/);
   });
 
   it('prevents the removal of previous secrets during an update, and cannot roll back to removed ones', async () => {
