@@ -105,8 +105,9 @@ export async function reportFailedCommands(context: Context, services: readonly 
     if (problem === undefined || jobId === undefined) continue;
     terminal.writeError(`${spec.name}: ${problem}\n`);
     await printLastLines(context, async () => {
-      const [task] = await tasksOf(context, jobId);
-      return task === undefined ? [] : lastLines(context, task.id);
+      // The newest task of the job may be one that replaced the command's task, and never started.
+      const taskId = result?.taskId ?? (await tasksOf(context, jobId))[0]?.id;
+      return taskId === undefined ? [] : lastLines(context, taskId);
     });
   }
 }

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { withOutputOfFailure } from '../../../../cli/commands/service/deploy-output.ts';
+import { reportFailedCommands, withOutputOfFailure } from '../../../../cli/commands/service/deploy-output.ts';
 import type { Context } from '../../../../cli/context.ts';
 import type { Task } from '../../../../lib/domain/objects.ts';
+import type { LogsRequest } from '../../../../proto/messages.ts';
 import { service, task } from '../../../manager/api/cluster-samples.ts';
 
 describe('a failed deploy', () => {
@@ -31,4 +32,28 @@ describe('a failed deploy', () => {
       assert.match(output.join(''), expected);
     });
   }
+});
+
+it('a failed command shows the output of its own task, not that of a later one', async () => {
+  const output: string[] = [];
+  const control = {
+    listTasks: async () => ({ tasks: [task('later', 'job', 'SHUTDOWN'), task('first', 'job', 'COMPLETE')] }),
+    async *logs({ selector }: LogsRequest) {
+      yield {
+        lines: selector.taskIds.includes('first') ? [{ data: Buffer.from('half done') }] : [],
+        warning: '',
+      };
+    },
+  };
+  const terminal = { writeError: (text: string) => output.push(text) };
+  const result = {
+    command: 'before',
+    endedAtMs: 0,
+    problem: 'its node h1 is down',
+    taskId: 'first',
+  } as const;
+  await reportFailedCommands({ terminal, control: () => control } as unknown as Context, [
+    { ...service('web'), deployment: { phase: 'failed', jobId: 'job', result } },
+  ]);
+  assert.match(output.join(''), /\| half done\n$/);
 });
