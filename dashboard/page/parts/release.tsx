@@ -125,14 +125,20 @@ export function CurrentRelease({
 /** The buttons that promote or abort a canary or blue-green update. */
 function ReleaseActions({ service }: { readonly service: Service }): ComponentChildren {
   const [chosen, choose] = useState<'promote' | 'abort'>();
+  // The version that the user saw when the dialog opened.
+  const [specVersion, setSpecVersion] = useState(service.specVersion);
   const state = service.release?.state;
   if (state !== 'starting' && state !== 'watching' && state !== 'keeping') return null;
   const { name } = service.spec;
   const close = () => choose(undefined);
+  const askToPromote = () => {
+    setSpecVersion(service.specVersion);
+    choose('promote');
+  };
   return (
     <div class="bar">
       {state !== 'starting' && (
-        <button type="button" onClick={() => choose('promote')}>
+        <button type="button" onClick={askToPromote}>
           Promote …
         </button>
       )}
@@ -144,7 +150,9 @@ function ReleaseActions({ service }: { readonly service: Service }): ComponentCh
           title={`Promote the new version of ${name}`}
           verb="Promote"
           command={commandLine('skep', 'service', 'promote', name)}
-          act={(connection) => connection.call('promoteService', { reference: service.id, full: false })}
+          act={(connection) =>
+            connection.call('promoteService', { reference: service.id, full: false, specVersion })
+          }
           onClose={close}
         >
           <p>

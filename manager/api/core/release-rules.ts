@@ -12,6 +12,7 @@ import { exclusiveVolume } from '../../store/core/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { findService } from './references.ts';
+import { siteWarnings } from './route-warnings.ts';
 
 /** Throws INVALID_ARGUMENT if a canary or blue-green update is impossible, because only one task may use a volume. */
 export function requirePossibleRelease(view: Pick<StoreView, 'volumes'>, spec: ServiceSpec): void {
@@ -57,9 +58,17 @@ function requireRelease(service: Service): Release {
 export function promoteServiceRule(
   view: StoreView,
   { nowMs }: RuleContext,
-  { reference, full }: PromoteServiceRequest,
+  { reference, full, specVersion }: PromoteServiceRequest,
 ): Outcome<Service> {
   const service = findService(view, reference);
+  if (specVersion !== undefined && specVersion !== service.specVersion) {
+    throw failedPrecondition(
+      `service "${service.spec.name}" is not promoted: it got another version meanwhile`,
+      {
+        help: 'look at that version, and promote again',
+      },
+    );
+  }
   const release = requireRelease(service);
   if (release.state === 'starting') {
     throw failedPrecondition(
@@ -99,6 +108,7 @@ export function abortRelease(
     result: {
       service: next,
       warnings: [
+        ...siteWarnings(view, [{ kind: 'put', object: next }]),
         ...contentWarnings(service.spec, next.spec),
         ...rollbackPortWarnings(service.spec, service.previousSpec ?? next.spec, next.spec),
       ],
