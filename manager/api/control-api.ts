@@ -196,14 +196,12 @@ function apiCalls(dependencies: ControlApiDependencies) {
   const asStored = (service: Service) => withoutLogin(store.view().services.get(service.id) ?? service);
   const changeService = async (message: string, rule: Rule<ServiceResponse>, login?: RegistryLogin) => {
     const logins = login && checkPlan === undefined ? loginsOf(store.view()) : undefined;
-    const { service, warnings, ...others } = await commitEverywhere(dependencies, (watched) =>
-      commit(watched, rule),
-    );
-    const { id: serviceId, spec, specVersion } = service;
+    const response = await commitEverywhere(dependencies, (watched) => commit(watched, rule));
+    const { id: serviceId, spec, specVersion } = response.service;
     log('info', message, { serviceId, name: spec.name, specVersion });
-    const stored = asStored(service);
+    const service = asStored(response.service);
     const shared = await shareLogins(store, [serviceId], logins);
-    return { ...others, service: stored, warnings: [...warnings, ...shared] };
+    return { ...response, service, warnings: [...response.warnings, ...shared] };
   };
 
   const calls = {
