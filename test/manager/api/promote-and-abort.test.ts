@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { abortServiceRule, promoteServiceRule } from '../../../manager/api/core/release-rules.ts';
+import { CANARY, FROM_ZERO, type Shop, shopWith, withImage } from '../orchestrator/rollout/shop.ts';
+
+const abort = (shop: Shop) => shop.ask((view, context) => abortServiceRule(view, context, 'shop'));
+
+describe('a canary', () => {
+  it('is not promoted in place of the one that the user saw', () => {
+    const shop = shopWith(CANARY);
+    const promoteSeen = (specVersion: number) =>
+      shop.ask((view, context) =>
+        promoteServiceRule(view, context, { reference: 'shop', full: true, specVersion }),
+      );
+    const { specVersion: seen } = shop.update('app:2').service;
+    const { specVersion: next } = shop.update('app:3').service;
+    assert.throws(() => promoteSeen(seen), /got another version meanwhile/);
+    promoteSeen(next);
+    assert.deepEqual(shop.running(), ['app:3 pw1']);
+  });
+
+  it('names the protection that its abort removes', () => {
+    const { ingress } = FROM_ZERO;
+    const shop = shopWith({ ...CANARY, ingress });
+    shop.change((spec) => ({
+      ...withImage(spec, 'app:2'),
+      ingress: { ...ingress, allowed: ['10.0.0.0/8'] },
+    }));
+    assert.match(abort(shop).warnings.join(), /shop\.test/);
+  });
+});
