@@ -67,7 +67,8 @@ export async function writeFileAtomically(
     await publish(temporary, path, options.overwrite);
     await syncFolder(dirname(path));
   } catch (thrown) {
-    await rm(temporary, { force: true });
+    // This fails too if the folder is the cause.
+    await rm(temporary, { force: true }).catch(() => undefined);
     if (thrown instanceof SkepError) throw thrown;
     const isFull = ['ENOSPC', 'EDQUOT', 'EFBIG'].includes((thrown as NodeJS.ErrnoException).code ?? '');
     throw new SkepError(isFull ? 'RESOURCE_EXHAUSTED' : 'FAILED_PRECONDITION', `cannot write ${path}`, {

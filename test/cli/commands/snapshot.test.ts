@@ -115,7 +115,7 @@ describe('skep swarm snapshot save', () => {
   it('explains that a file cannot be written', async () => {
     await withDaemon({ control: { saveBackup: parts } }, async (daemon) => {
       await mkdir(join(daemon.folder, 'd'));
-      for (const file of ['no/b', 'd/']) {
+      for (const file of ['no/b', 'd/', 'skep.sock/b']) {
         const { exitCode, stderr, files } = await saveInto(daemon, file, '--force');
         assert.deepEqual([exitCode, files], [1, ['d']]);
         assert.match(stderr, /^Error: cannot write [^\n]*\(nothing was saved\)\n$/);
