@@ -1,7 +1,9 @@
 import { describeError } from '../lib/errors.ts';
+import { daemonConfigFindings } from '../lib/host-check/daemon-config.ts';
 import type { Log, LogLevel } from '../lib/seams.ts';
+import { textOrNull } from '../platform/host-facts/text-or-null.ts';
 import { releaseIdleMemory, releaseOldMemory } from '../platform/idle-memory.ts';
-import { parseDaemonOptions } from './options/options.ts';
+import { type DaemonOptions, parseDaemonOptions } from './options/options.ts';
 import { type Daemon, startDaemon } from './skepd.ts';
 
 /** The daemon exits after this time even if its shutdown has not finished. Containers are not affected. */
@@ -23,7 +25,7 @@ function createDaemonLog(minimum: LogLevel): Log {
 }
 
 /** Shuts the daemon down cleanly on the first signal, or when the node is stopped. Further signals are ignored. */
-function stopOnSignal(daemon: Daemon): void {
+function stopOnSignal(daemon: Daemon, log: Log): void {
   let stopping = false;
   const stop = (message: string, fields: Readonly<Record<string, string>>, exitCode: number) => {
     if (stopping) return;
@@ -50,29 +52,35 @@ function stopOnSignal(daemon: Daemon): void {
   });
 }
 
-const options = parseDaemonOptions(process.argv);
-const log = createDaemonLog(options.logLevel);
-
-process.on('unhandledRejection', (thrown) => {
-  // The state on disk is always consistent, so a restart by the supervisor is the safest way to continue.
-  log('error', 'An unhandled error ends the daemon.', { error: describeError(thrown) });
-  if (thrown instanceof Error) process.stderr.write(`${thrown.stack}\n`);
-  process.exit(70);
-});
-
-if (process.getuid?.() !== 0) {
-  process.stderr.write('skepd: must be started as root to run containers and set up networks\n');
-  process.exit(1);
+/** Returns the options. Exits with 2 when they are invalid, or when systemd has not passed them as they are written. */
+async function readOptions(): Promise<DaemonOptions> {
+  // Only skepd.service sets this, so a daemon that is started by hand does not depend on the file.
+  const path = process.env.SKEPD_CONFIG;
+  const findings = path === undefined ? [] : daemonConfigFindings(path, (await textOrNull(path)) ?? '');
+  for (const { text, remedy } of findings) process.stderr.write(`skepd: ${text} (${remedy})\n`);
+  if (findings.some(({ state }) => state === 'fails')) process.exit(2);
+  return parseDaemonOptions(process.argv, path);
 }
 
-startDaemon(options, log).then(
-  (daemon) => {
-    stopOnSignal(daemon);
-    releaseIdleMemory();
-    releaseOldMemory(log);
-  },
-  (thrown: unknown) => {
-    process.stderr.write(`skepd: ${describeError(thrown)}\n`);
+async function main(): Promise<void> {
+  const options = await readOptions();
+  const log = createDaemonLog(options.logLevel);
+  process.on('unhandledRejection', (thrown) => {
+    // The state on disk is always consistent, so a restart by the supervisor is the safest way to continue.
+    log('error', 'An unhandled error ends the daemon.', { error: describeError(thrown) });
+    if (thrown instanceof Error) process.stderr.write(`${thrown.stack}\n`);
+    process.exit(70);
+  });
+  if (process.getuid?.() !== 0) {
+    process.stderr.write('skepd: must be started as root to run containers and set up networks\n');
     process.exit(1);
-  },
-);
+  }
+  stopOnSignal(await startDaemon(options, log), log);
+  releaseIdleMemory();
+  releaseOldMemory(log);
+}
+
+main().catch((thrown: unknown) => {
+  process.stderr.write(`skepd: ${describeError(thrown)}\n`);
+  process.exit(1);
+});

@@ -165,20 +165,24 @@ export function daemonCommand(): Command {
     .option('--log-level <level>', LEVELS.join(', '), parseLevel, 'info');
 }
 
-/** Parses the command line of skepd; prints usage and exits with 2 when it is invalid. */
-export function parseDaemonOptions(argv: readonly string[]): DaemonOptions {
+/** Parses the command line of skepd. When it is invalid, exits with 2 and names the file that it came from. */
+export function parseDaemonOptions(argv: readonly string[], configPath?: string): DaemonOptions {
+  const origin = configPath === undefined ? '' : ` (the options are in ${configPath})`;
   const command = daemonCommand()
+    .allowExcessArguments()
     .configureOutput({
       outputError: (text, write) =>
         write(
           `skepd: ${text
             .replace(/^error: /, '')
             .replaceAll(/\s*\n\s*/g, ' ')
-            .trim()}\n`,
+            .trim()}${origin}\n`,
         ),
     })
     .exitOverride((error) => process.exit(error.exitCode === 0 ? 0 : 2))
     .parse([...argv]);
+  const [word] = command.args;
+  if (word !== undefined) command.error(`"${word}" is neither an option nor the value of one`);
   const options = command.opts();
   const logDriver: LogDriver = { name: options.logDriver, options: options.logOpt };
   try {

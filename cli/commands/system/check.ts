@@ -1,5 +1,6 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { checkHost, NO_SWARM, type SwarmFacts } from '../../../lib/host-check/check-host.ts';
+import { DAEMON_CONFIG_PATH, daemonConfigFindings } from '../../../lib/host-check/daemon-config.ts';
 import { encryptionFinding, exposureFindings } from '../../../lib/host-check/exposure-check.ts';
 import {
   errorFinding,
@@ -11,6 +12,7 @@ import {
 import { renewalMs } from '../../../lib/ingress/site-certificates.ts';
 import { readMachineAddresses } from '../../../platform/host-facts/host-routes.ts';
 import { readHostFacts } from '../../../platform/host-facts/read-host-facts.ts';
+import { textOrNull } from '../../../platform/host-facts/text-or-null.ts';
 import { UnreachableDaemon } from '../../../proto/local/local-call.ts';
 import type { NodeInfo } from '../../../proto/messages.ts';
 import { type Context, requireLocalDaemon } from '../../context.ts';
@@ -103,7 +105,7 @@ function daemonFinding(info: NodeInfo | null): Finding {
     return warningFinding(
       subject,
       'the daemon does not answer, so only the machine was checked',
-      'systemctl enable --now skepd',
+      'systemctl enable --now skepd; if it does not start, journalctl -u skepd shows why',
     );
   }
   const { swarmState, role, error, version } = info;
@@ -139,6 +141,7 @@ async function check(context: Context, { format, dataRoot }: CheckFlags): Promis
     machine.defaultLink;
   const findings = [
     daemonFinding(info),
+    ...daemonConfigFindings(DAEMON_CONFIG_PATH, (await textOrNull(DAEMON_CONFIG_PATH)) ?? ''),
     ...checkHost(host, link === '' ? swarm : { ...swarm, link }),
     ...(own === undefined ? [] : [encryptionFinding(own, peers, info?.encryption?.hasWireguard !== false)]),
     ...exposureFindings(await readExposure(context, info, swarm, machine)),

@@ -1,0 +1,77 @@
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, it } from 'node:test';
+import { DAEMON_CONFIG_PATH, daemonConfigFindings } from '../../../lib/host-check/daemon-config.ts';
+import { projectRoot } from '../../../platform/project.ts';
+
+const LINE = 'SKEPD_OPTIONS="--data-root /srv/skep"';
+const findings = (content: string) =>
+  daemonConfigFindings('skepd.conf', content)
+    .map(({ state, text }) => `${state} ${text}`)
+    .join('\n');
+const shipped = (path: string) => readFile(join(projectRoot(), path), 'utf8');
+
+/** Runs skepd as its unit does. All callers pass invalid options, so that no daemon starts. */
+async function refusal(content: string, ...words: string[]): Promise<string> {
+  const folder = await mkdtemp(join(tmpdir(), 'skep-config-'));
+  try {
+    const path = join(folder, 'skepd.conf');
+    await writeFile(path, content);
+    const env = { ...process.env, SKEPD_CONFIG: path };
+    const { status, stderr } = spawnSync(join(projectRoot(), 'bin/skepd'), words, { env, encoding: 'utf8' });
+    assert.equal(status, 2, stderr);
+    return stderr.replaceAll(`${folder}/`, '');
+  } finally {
+    await rm(folder, { recursive: true });
+  }
+}
+
+describe('skepd.conf', () => {
+  it('may contain everything that systemd reads as it is written', async () => {
+    const example = await shipped('packaging/skepd.conf');
+    for (const content of [
+      `${example}${LINE}`,
+      `\uFEFF${example}${LINE}\n`.replaceAll('\n', '\r\n'),
+      `\uFEFF\n  ; don't\n  # caf\uFFFD\n  ${LINE}  \n`,
+      'SKEPD_OPTIONS = "--label \\"a=b #c\\"\n  --label d=e"\nHTTPS_PROXY=http://me:a#b@proxy\nNO_PROXY=\n',
+      "SKEPD_OPTIONS=--label a=b \\\n  --label c=d\nNODE_OPTIONS='--no-warnings'",
+    ])
+      assert.equal(findings(content), '', content);
+  });
+
+  for (const [content, expected] of [
+    [`\uFEFF${LINE}`, /^fails line 1 .*byte-order mark$/],
+    [`# options\n\n export ${LINE}`, /^fails line 3 .*"export"$/],
+    [`${LINE} # note`, /^fails line 1 .*comment/],
+    [`${LINE} #note`, /^fails line 1 .*comment/],
+    ['SKEPD_OPTIONS=--data-root=/srv/skep # note', /^fails line 1 .*comment/],
+    ['--data-root=/srv/skep', /^fails line 1 .*NAME=VALUE$/],
+    [LINE.replace('OPTIONS', 'OPTS'), /^fails line 1 .*nothing reads SKEPD_OPTS$/],
+    [`NO_PROXY="a\n${LINE}`, /^fails line 1 .*quote/],
+    [`NO_PROXY='a\n${LINE}`, /^fails line 1 .*quote/],
+    [Buffer.from(`\uFEFF${LINE}`, 'utf16le').toString(), /^fails .*not UTF-8$/],
+    [Buffer.from(`PLACE=café\n${LINE}`, 'latin1').toString(), /^fails .*not UTF-8$/],
+    ['export HTTPS_PROXY=http://proxy', /^worse line 1 .*"export"$/],
+    [`${LINE}\n${LINE}`, /^worse line 1 .*line 2 sets SKEPD_OPTIONS again$/],
+  ] as const) {
+    it(`is reported: ${JSON.stringify(content)}`, () => assert.match(findings(content), expected));
+  }
+
+  it('stops the daemon of the unit when options would be lost', async () => {
+    assert.ok(
+      (await shipped('docs/skepd.service')).includes(`\nEnvironment=SKEPD_CONFIG=${DAEMON_CONFIG_PATH}\n`),
+    );
+    assert.equal(
+      await refusal(`export ${LINE}\n`, '--lable'),
+      'skepd: line 1 of skepd.conf: systemd ignores it, because it begins with "export" (remove that word)\n',
+    );
+  });
+
+  it('is named when an option is wrong', async () => {
+    assert.match(await refusal('', '--lable'), /'--lable'.*\(the options are in skepd\.conf\)\n$/);
+    assert.match(await refusal('', 'ssd', '--proxy-protocol'), /"ssd" is neither an option .*skepd\.conf/);
+  });
+});
