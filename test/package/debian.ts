@@ -78,6 +78,7 @@ export function describeForDebian(npmPackage: () => string): void {
         'settings: SKEPD_OPTIONS="--label disk=ssd"',
         'removed: /etc/skep/skepd.conf /var/lib/skep/volumes',
         'purged: /var/lib/skep/volumes',
+        'skep: volumes, images and the state of the swarm stay in /srv/skep, the --data-root of skepd.conf',
         'skep: volumes, images and the state of the swarm stay in /var/lib/skep; to remove them: rm -r --one-file-system /var/lib/skep',
         'from the archive: /usr/bin/skep /usr/bin/docker /usr/lib/skep /etc/skep/skepd.conf /var/lib/skep/volumes',
         `Skep version ${version}`,

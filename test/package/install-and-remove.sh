@@ -33,10 +33,13 @@ rm "$root/etc/systemd/system/multi-user.target.wants/skepd.service"
 apply --install "$package"
 list_files 'upgraded when disabled'
 echo "settings: $(cat "$root/etc/skep/skepd.conf")"
+echo 'SKEPD_OPTIONS="--data-root /srv/skep --label disk=ssd"' >"$root/etc/skep/skepd.conf"
+mkdir -p "$root/srv/skep"
 apply --remove skep
 list_files removed
 apply --purge skep
 list_files purged
+[ ! -e "$root/etc/skep" ]
 grep 'stay in' ./--purge.log
 
 mkdir "$root/tmp/archive"
