@@ -61,7 +61,15 @@ async function printRuns(context: Context, reference: string, options: ListOptio
 function runLine(service: Service, plannedAtMs: number, nowMs: number): OperationState {
   const { name } = service.spec;
   const run = service.runs?.items.find((item) => item.plannedAtMs === plannedAtMs);
-  if (run === undefined) return { line: `The run of ${name} is no longer known`, isDone: true };
+  if (run === undefined) {
+    const why =
+      scheduleOf(service.spec) === undefined
+        ? 'its schedule was removed'
+        : 'later runs have replaced it in the list';
+    throw new SkepError('FAILED_PRECONDITION', `the result of the run of ${name} is unknown: ${why}`, {
+      help: `view its tasks with skep service ps ${name}`,
+    });
+  }
   if (run.state === 'running') return { line: `${name} is running`, isDone: false };
   const reason = runReason(run);
   const line = `The run of ${name} ${run.state} after ${runDuration(run, nowMs)}${reason === '' ? '' : `: ${reason}`}`;

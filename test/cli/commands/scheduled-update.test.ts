@@ -10,6 +10,21 @@ const JOB: Service = service(
   { runs: { plannedBy: '@yearly UTC', nextAtMs: Date.UTC(2100, 0), items: [] } },
 );
 
+describe('skep service run-now', () => {
+  it('fails if the schedule is removed before the run has ended', () => {
+    const items = [{ plannedAtMs: 1, state: 'running', manual: true }] as const;
+    const control = {
+      runService: async () => ({ ...JOB, runs: { plannedBy: '', items } }),
+      getService: async () => service('job', { mode: JOB.spec.mode }),
+    };
+    return withDaemon({ control }, async ({ run }) => {
+      const { exitCode, stderr } = await run(['service', 'run-now', 'job']);
+      assert.equal(exitCode, 1);
+      assert.match(stderr, /the result of the run of job is unknown: its schedule was removed/);
+    });
+  });
+});
+
 describe('skep service update of a scheduled job', () => {
   it('prints the next run of the new schedule, and says that --force starts none', () =>
     withDaemon(
