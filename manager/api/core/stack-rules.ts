@@ -278,5 +278,16 @@ export function removeStackRule(view: StoreView, context: RuleContext, name: str
     ...stackChanges(before, context, next),
   ];
   const parts = [...services, ...others].map((part) => partOf(part, 'removed'));
-  return { changes, result: { parts, warnings: siteWarnings(view, changes) } };
+  const warnings = [...siteWarnings(view, changes), ...repositoryWarnings(view, stackName)];
+  return { changes, result: { parts, warnings } };
+}
+
+function repositoryWarnings({ repositories }: StoreView, stackName: string): readonly string[] {
+  const repository = [...repositories.values()].find(({ spec }) => isSameName(spec.name, stackName));
+  if (repository === undefined) return [];
+  const { name, selfHeal, suspended } = repository.spec;
+  const when = selfHeal ? 'at its next check' : 'with the next commit that changes it';
+  return [
+    `the repository of stack ${name} deploys it again ${suspended ? 'after it is resumed' : when}; end this with skep gitops rm ${name}`,
+  ];
 }

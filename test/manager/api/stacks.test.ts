@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NetworkSpec, ServiceSpec, StoreObject } from '../../../lib/domain/objects.ts';
+import { newStatus } from '../../../manager/api/core/repository-rules.ts';
 import { imagesToLookUp, type StackAnswers } from '../../../manager/api/core/stack-services.ts';
 import { decideStacks } from '../../../manager/orchestrator/stacks.ts';
 import type { ReplicatedStore } from '../../../manager/store/memory-store.ts';
@@ -378,6 +379,19 @@ describe('removeStack', () => {
       'NOT_FOUND',
       /^Nothing found in stack: shop$/,
     );
+  });
+
+  it('warns that a repository deploys a removed stack again', async () => {
+    const { api, store, deploy } = await openShop();
+    await deploy(shop([ofShop('web')]));
+    const place = { name: 'shop', url: 'https://example.com/shop.git', branch: '', path: '', secret: '' };
+    const spec = { ...place, selfHeal: true, prune: false, suspended: false, intervalMs: 60_000 };
+    const stored = { id: 'r1', version: 0, createdAtMs: 0, updatedAtMs: 0, syncRequests: 0 };
+    await store.update(() => [
+      { kind: 'put', object: { kind: 'repository', ...stored, spec, status: newStatus(0) } },
+    ]);
+    const { warnings } = await api.removeStack({ reference: 'shop' });
+    assert.match(warnings.join(), /deploys it again at its next check; end this with skep gitops rm shop/);
   });
 
   it('is cancelled by a new deployment', async () => {
