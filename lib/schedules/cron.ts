@@ -157,11 +157,19 @@ function parseField(text: string, range: FieldRange, schedule: CronSchedule): Cr
 function parse(schedule: CronSchedule): Cron {
   const { cron } = schedule;
   const text = cron.trim().toLowerCase();
+  const zone = /^\s*(?:CRON_)?TZ=(\S*)/i.exec(cron)?.[1];
+  if (zone !== undefined) {
+    throw invalidArgument(`invalid schedule "${cron}": the time zone is a separate setting`, {
+      help: `use --time-zone ${zone}, or time-zone in a stack file`,
+    });
+  }
   const period = /^@every\s+(\S+)$/.exec(text)?.[1];
   if (period !== undefined) {
     const periodMs = parseDurationMs(period) ?? 0;
     if (periodMs >= MINUTE_MS && periodMs % MINUTE_MS === 0) return { kind: 'every', periodMs };
-    throw invalidSchedule(cron, 'the period must be whole minutes, such as 90m');
+    const days = /^(\d+)d$/.exec(period)?.[1];
+    if (days !== undefined) throw invalidSchedule(cron, `write days as hours: @every ${Number(days) * 24}h`);
+    throw invalidSchedule(cron, 'the period must be whole minutes, written such as 90m or 24h');
   }
   if (text.startsWith('@') && NICKNAMES[text] === undefined)
     throw invalidSchedule(
@@ -190,6 +198,18 @@ function parse(schedule: CronSchedule): Cron {
       return needsBoth ? isDay && isWeekday : isDay || isWeekday;
     },
   };
+}
+
+/** Returns warnings about the steps of a valid schedule that are longer than their field, such as 90 minutes. */
+export function stepWarnings(cron: string): readonly string[] {
+  const fields = cron.trim().split(/\s+/);
+  return RANGES.flatMap(({ name, min, max }, index) => {
+    const step = Number(/\/(\d+)/.exec(fields[index] ?? '')?.[1] ?? 0);
+    if (step <= max - min + 1) return [];
+    const period = [`${step}m`, `${step}h`, `${step * 24}h`][index];
+    const help = period === undefined ? '' : `; for such a period, use "@every ${period}"`;
+    return `schedule "${cron}": the step ${step} is longer than the field for the ${name}, so only its first value matches${help}`;
+  });
 }
 
 /** A cache, because the managers need all schedules in every pass. */

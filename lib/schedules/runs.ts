@@ -1,7 +1,7 @@
 import type { Service, ServiceRun, ServiceRuns, Task } from '../domain/objects.ts';
 import type { Job } from '../services/service-mode.ts';
 import { type CronSchedule, latestTimeMs, nextTimeMs } from './cron.ts';
-import { type ServiceSchedule, scheduleOf } from './schedule.ts';
+import { hasCronLabels, type ServiceSchedule, scheduleOf } from './schedule.ts';
 
 const NO_RUNS: ServiceRuns = { plannedBy: '', items: [] };
 
@@ -181,6 +181,21 @@ export function withDueRun(service: Service, schedule: ServiceSchedule, nowMs: n
       ? withRun(service, { ...run, state: 'skipped', cause: 'late' }, schedule.history)
       : beginRun(service, schedule, run, nowMs);
   return withNextTime(next);
+}
+
+/**
+ * Returns a service that has no schedule now, without its runs. Users of swarm-cronjob scale a service up to run it by
+ * hand, so with these labels it keeps its results and its suspension.
+ */
+export function withoutSchedule(service: Service, nowMs: number): Service {
+  const { runs, ...others } = service;
+  if (runs === undefined) return service;
+  if (!hasCronLabels(service.spec)) return others;
+  if (runs.plannedBy === '' && openRuns(service).length === 0) return service;
+  const { nextAtMs: _, ...kept } = runs;
+  const end = { state: 'stopped', error: 'an update ended the schedule', endedAtMs: nowMs } as const;
+  const items = runs.items.map((run) => (run.state === 'running' ? { ...run, ...end } : run));
+  return { ...service, runs: { ...kept, plannedBy: '', items } };
 }
 
 /** Suspends or resumes the schedule. Runs in progress continue. */

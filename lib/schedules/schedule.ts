@@ -2,7 +2,7 @@ import type { Labels, Schedule, ServiceSpec } from '../domain/objects.ts';
 import { SkepError } from '../errors.ts';
 import { isJob, type Job } from '../services/service-mode.ts';
 import { parseBoolean } from '../text/units.ts';
-import { type CronSchedule, requireSchedule } from './cron.ts';
+import { type CronSchedule, requireSchedule, stepWarnings } from './cron.ts';
 
 export const DEFAULT_RUN_HISTORY = 10;
 
@@ -98,20 +98,25 @@ export function scheduleOf(spec: Scheduled): ServiceSchedule | undefined {
   return { times, overlap: labels.overlap, history: DEFAULT_RUN_HISTORY, job };
 }
 
+/** Reports whether the labels of swarm-cronjob are enabled on a service that is no job itself, with or without effect. */
+export function hasCronLabels({ labels, mode }: Scheduled): boolean {
+  return !isJob(mode) && cronLabels(labels) !== null;
+}
+
 /** Returns the job mode of a service, also if only its labels make it a job; undefined for a long-running service. */
 export function jobOf(spec: Scheduled): Job | undefined {
   return isJob(spec.mode) ? spec.mode : scheduleOf(spec)?.job;
 }
 
-/** Returns warnings that explain why a schedule or the labels of swarm-cronjob have no effect. */
+/** Returns warnings that explain why a schedule or the labels of swarm-cronjob do not have the intended effect. */
 export function scheduleWarnings(spec: Scheduled): readonly string[] {
-  const job = scheduleOf(spec)?.job;
+  const { job, times } = scheduleOf(spec) ?? {};
   if (job?.kind === 'replicated-job' && job.replicas === 0)
     return ['the service has 0 replicas, so all its runs are skipped: a schedule needs at least 1'];
+  if (times !== undefined) return stepWarnings(times.cron);
   const labels = spec.schedule === undefined ? cronLabels(spec.labels) : null;
   if (labels === null) return [];
   if (labels.problem !== undefined) return [`the service has no schedule: ${labels.problem}`];
-  if (job !== undefined) return [];
   const need = spec.mode.kind === 'replicated' ? 'replicas: 0' : 'the restart condition none';
   return [`no effect of the labels ${PREFIX}*: a service that runs at certain times needs ${need}`];
 }
@@ -133,4 +138,9 @@ export function withScheduledRestart(before: ServiceSpec, spec: ServiceSpec): Se
   const getsSchedule = isJob(spec.mode) && scheduleOf(before) === undefined && scheduleOf(spec) !== undefined;
   if (!getsSchedule || restart.condition !== 'on-failure' || restart.maxAttempts > 0) return spec;
   return { ...spec, task: { ...spec.task, restart: { ...restart, condition: 'none' } } };
+}
+
+/** Reports whether a job gets or loses its schedule. Its restart policy then changes too, which is no reason to repeat it. */
+export function switchesSchedule(before: Scheduled, spec: Scheduled): boolean {
+  return isJob(spec.mode) && (scheduleOf(before) === undefined) !== (scheduleOf(spec) === undefined);
 }

@@ -7,7 +7,13 @@ import {
   type ServiceRun,
   type Task,
 } from '../../lib/domain/objects.ts';
-import { openRuns, withAdoptedRun, withChangedRuns, withDueRun } from '../../lib/schedules/runs.ts';
+import {
+  openRuns,
+  withAdoptedRun,
+  withChangedRuns,
+  withDueRun,
+  withoutSchedule,
+} from '../../lib/schedules/runs.ts';
 import { type ServiceSchedule, scheduleOf } from '../../lib/schedules/schedule.ts';
 import { isJob, type Job } from '../../lib/services/service-mode.ts';
 import { MINUTE_MS } from '../../lib/text/units.ts';
@@ -49,8 +55,8 @@ export const decideSchedules: Decide = (view, context, focus) => {
   for (const service of existingServices(pass, view, withDependents(view, focus))) {
     const schedule = scheduleOf(service.spec);
     if (schedule === undefined) {
-      const { runs, ...others } = service;
-      if (runs !== undefined) put(pass, others);
+      const next = withoutSchedule(service, nowMs);
+      if (next !== service) put(pass, next);
       continue;
     }
     if (commonFormat(view) < THIRD_FORMAT) {

@@ -11,6 +11,7 @@ import {
 import type { SwarmBackupSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, hasCode, SkepError } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
+import { stepWarnings } from '../../../lib/schedules/cron.ts';
 import { counted, formatAgo, formatByteSize } from '../../../lib/text/units.ts';
 import type {
   Omission,
@@ -131,6 +132,7 @@ async function backUp(context: Context, flags: Flags): Promise<void> {
     coverage,
     newKey,
   } = await context.control().backUpSwarm({ spec, environment, ...consent });
+  for (const warning of stepWarnings(spec.schedule)) terminal.writeError(`Warning: ${warning}\n`);
   if (newKey !== undefined) printNewKey(context, newKey);
   terminal.writeError(formatCoverage(coverage));
   if (flags.detach === true) return;

@@ -5,6 +5,7 @@ import { formatDestination, parseDestination } from '../../../lib/backups/destin
 import { formatRetention, KEEP_ALL, parseRetention } from '../../../lib/backups/retention.ts';
 import type { BackupSpec } from '../../../lib/domain/objects.ts';
 import { ensureError, SkepError } from '../../../lib/errors.ts';
+import { stepWarnings } from '../../../lib/schedules/cron.ts';
 import { formatAgo, formatByteSize, HOUR_MS } from '../../../lib/text/units.ts';
 import type {
   BackupReference,
@@ -101,6 +102,7 @@ async function backUp(context: Context, volume: string, flags: Flags): Promise<v
       'Warning: the manager runs an earlier version of Skep, and ignores --before-service and --before-timeout.\n',
     );
   }
+  for (const warning of stepWarnings(spec.schedule)) terminal.writeError(`Warning: ${warning}\n`);
   if (started.newKey !== undefined) printNewKey(context, started.newKey);
   if (flags.detach === true) {
     terminal.writeOut(`${volume}\n`);

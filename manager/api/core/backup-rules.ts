@@ -6,7 +6,7 @@ import { newObject } from '../../../lib/domain/new-object.ts';
 import type { Backup, BackupRun, BackupSpec, Change, Node } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { nextTimeMs, requireSchedule, scheduleOfBackup } from '../../../lib/schedules/cron.ts';
+import { nextTimeMs, requireSchedule, scheduleOfBackup, stepWarnings } from '../../../lib/schedules/cron.ts';
 import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
@@ -227,6 +227,7 @@ export function stackBackupsRule(
     const request = { spec: { beforeService: '', beforeTimeoutMs: 0, ...spec }, environment: {}, now: false };
     const { backup, newKey } = backUpVolumeRule(view, context, request).result;
     keptIds.add(backup.id);
+    warnings.push(...stepWarnings(spec.schedule));
     const problem = whyFailing(view, backup.spec);
     if (problem !== undefined) warnings.push(`the backups of volume ${spec.volume} can fail: ${problem}`);
     const object = { ...backup, stack };

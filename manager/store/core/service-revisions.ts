@@ -9,6 +9,7 @@ import type {
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { canServePorts } from '../../../lib/network/ports.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { switchesSchedule } from '../../../lib/schedules/schedule.ts';
 import { isSameButForReplicas, withStateOf } from '../../../lib/services/autoscale.ts';
 import { boundedBuild } from '../../../lib/services/build-record.ts';
 import { isHeldBack, withDeployment } from '../../../lib/services/deploy-commands.ts';
@@ -189,8 +190,9 @@ function needsWebAddress(spec: ServiceSpec): boolean {
 export function replaceSpec(service: Service, spec: ServiceSpec): Service {
   if (isSameData(withStateOf(service.spec, spec), service.spec)) return { ...service, spec };
   const { updateStatus, unproven: _before, previousOutcome: _outcome, origin: _origin, ...rest } = service;
+  const { restart } = (switchesSchedule(service.spec, spec) ? service.spec : spec).task;
   const isTaskChanged =
-    !isSameTaskSpec(service.spec.task, spec.task, isJob(spec.mode)) ||
+    !isSameTaskSpec(service.spec.task, { ...spec.task, restart }, isJob(spec.mode)) ||
     !canServePorts(service.spec.endpoint.ports, spec.endpoint.ports) ||
     (needsWebAddress(spec) && !needsWebAddress(service.spec));
   // When a service is only scaled during a release, a rollback still returns to the specification before the release.

@@ -66,6 +66,12 @@ describe('a schedule', () => {
     );
   });
 
+  it('is refused with the right way to write days and time zones', () => {
+    const check = (cron: string) => () => requireSchedule({ cron, timeZone: 'UTC', name: '' }, 0);
+    assert.throws(check('@every 2d'), /@every 48h/);
+    assert.throws(check('CRON_TZ=Asia/Tokyo 0 3 * * *'), { help: /--time-zone Asia\/Tokyo/ });
+  });
+
   it('is refused if it is invalid or never due', () => {
     const invalid = [
       '',

@@ -7,6 +7,7 @@ import {
   type ServiceRun,
   type Task,
 } from '../../../lib/domain/objects.ts';
+import { withSuspension } from '../../../lib/schedules/runs.ts';
 import { scheduleWarnings } from '../../../lib/schedules/schedule.ts';
 import { decideJobs } from '../../../manager/orchestrator/jobs.ts';
 import { decideReaper } from '../../../manager/orchestrator/reaper.ts';
@@ -113,6 +114,13 @@ describe('a service with a schedule', () => {
       runsOf(store).map(({ state, error }) => [state, error]),
       [['skipped', 'the service has 0 replicas']],
     );
+  });
+
+  it('gets a warning if a step is longer than its field', () => {
+    const warnings = (cron: string) => scheduleWarnings(scheduled({ cron }).spec).join();
+    assert.match(warnings('*/90 * * * *'), /"@every 90m"/);
+    assert.match(warnings('0 */36 * * *'), /"@every 36h"/);
+    assert.equal(warnings('*/60 */24 * * *') + warnings('@every 90m'), '');
   });
 
   it('completes a run with the version with which it started', () => {
@@ -230,6 +238,21 @@ describe('a service with a schedule', () => {
       assert.equal(wanted(store).length, 0);
     });
   }
+
+  it('does not repeat a completed job whose schedule is added and taken back', () => {
+    const job = service({
+      mode: { kind: 'replicated-job', replicas: 1 },
+      restart: { condition: 'on-failure' },
+    });
+    const store = modelStore([manager(), job], at('01-01T12:00'));
+    rest(store);
+    end(store, wanted(store)[0] as Task);
+    for (const spec of [scheduled({ cron: '@yearly' }).spec, job.spec]) {
+      setObject(store, replaceSpec(webOf(store), spec));
+      rest(store);
+    }
+    assert.equal(tasksOf(store).length, 1);
+  });
 
   it('starts no run when its schedule is created or changed', () => {
     const store = started({ cron: '0 3 * * *' });
@@ -351,6 +374,24 @@ describe('labels of swarm-cronjob', () => {
   ] as const) {
     it(`are due as in swarm-cronjob: ${schedule}`, () => {
       assert.equal(webOf(withLabels({ 'swarm.cronjob.schedule': schedule })).runs?.nextAtMs, at(next));
+    });
+  }
+
+  for (const isSuspended of [true, false]) {
+    it(`keep their runs${isSuspended ? ' and suspension' : ''} while the service is scaled up`, () => {
+      const store = withLabels({});
+      later(store, at('01-01T13:00'));
+      end(store, wanted(store)[0] as Task);
+      later(store, at('01-01T14:00'));
+      setObject(store, withSuspension(webOf(store), isSuspended, store.nowMs));
+      for (const replicas of [1, 0]) {
+        const web = webOf(store);
+        setObject(store, replaceSpec(web, { ...web.spec, mode: { kind: 'replicated', replicas } }));
+        later(store, at(replicas === 1 ? '01-01T14:10' : '01-01T15:10'));
+      }
+      assert.deepEqual(runsOf(store).map(summaryOf), ['01-01T13:00 succeeded', '01-01T14:00 stopped']);
+      assert.equal(webOf(store).runs?.nextAtMs, isSuspended ? undefined : at('01-01T16:00'));
+      assert.equal(wanted(store).length, 0);
     });
   }
 
