@@ -194,7 +194,10 @@ function failureOf(
   const { release, specVersion } = service;
   const isAborted = release?.failure?.cause === 'aborted' && release.newVersion === specVersion - 1;
   const isRequested = question.operation === 'rollback' && (status.reason === undefined || isAborted);
-  return isRequested ? undefined : failed('update rolled back');
+  if (isRequested) return undefined;
+  if (status.reason !== undefined) return failed('update rolled back');
+  const help = `skep service history ${service.spec.name} shows who changed the service`;
+  return { outcome: 'failed', message: 'service update rolled back before it was complete', help };
 }
 
 function replacementOf(

@@ -322,3 +322,11 @@ describe('assessProgress, for a replica that an update replaces,', () => {
     assert.equal(assessProgress(observation(THREE, { tasks })).slots[0]?.reason, '');
   });
 });
+
+describe('an update that a user rolls back', () => {
+  it('fails with a message that says so', () => {
+    const status = { ...updateStatus('rollback_completed'), message: 'rollback completed' };
+    const progress = assessProgress(observation({ ...THREE, updateStatus: status }, { operation: 'update' }));
+    assert.match(progress.message, /^service update rolled back before it was complete/);
+  });
+});
