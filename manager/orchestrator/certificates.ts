@@ -31,7 +31,7 @@ export const decideCertificates: Decide = (view, { nowMs, newId }) => {
   if (commonFormat(view) < THIRD_FORMAT || areObjectsArriving(view)) return toDecision(pass);
   const certificates = [...view.certificates.values()];
   const uploaded = certificates.filter(({ source }) => source === 'own');
-  const uploadedNames = uploaded.flatMap(({ names }) => names);
+  const uploadedNames = uploaded.flatMap(({ names, notBeforeMs }) => (notBeforeMs <= nowMs ? names : []));
   markReplaced(pass, uploaded, nowMs);
   const issuedNames = new Set(
     certificates.filter((each) => isFromAuthority(each, nowMs)).flatMap(({ names }) => names),
@@ -67,7 +67,10 @@ export const decideCertificates: Decide = (view, { nowMs, newId }) => {
   return toDecision(pass);
 };
 
-/** Withdraws the uploaded certificates whose names all have one that lasts longer, because HAProxy shows the first. */
+/**
+ * Withdraws the uploaded certificates that are not valid yet, or whose names all have one that lasts longer, because
+ * HAProxy shows the first.
+ */
 function markReplaced(pass: Pass, uploaded: readonly SiteCertificate[], nowMs: number): void {
   for (const certificate of uploaded) {
     const { names, notAfterMs } = certificate;
@@ -76,7 +79,7 @@ function markReplaced(pass: Pass, uploaded: readonly SiteCertificate[], nowMs: n
     const lastDayMs = notAfterMs - LAST_DAY_MS;
     const hasSuccessor = (name: string) =>
       laterNames.some((other) => (nowMs < lastDayMs ? other === name : isNameFor(other, name)));
-    if (names.every(hasSuccessor)) markUnused(pass, certificate, nowMs);
+    if (nowMs < certificate.notBeforeMs || names.every(hasSuccessor)) markUnused(pass, certificate, nowMs);
     else markUsed(pass, certificate, 'own');
     if (nowMs < certificate.notBeforeMs) wakeAt(pass, certificate.notBeforeMs);
     if (nowMs < lastDayMs && later.length > 0) wakeAt(pass, lastDayMs);

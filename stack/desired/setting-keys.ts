@@ -7,9 +7,23 @@ import { textListOf } from '../text/tree.ts';
 import { command } from './container-keys.ts';
 import { type KeyHandler, listHandler, valueHandler, warnAt } from './key-handlers.ts';
 
+const PROTECTIONS = ['ingress.allowed', 'ingress.users'];
+
+/** A template without entries gives an empty list, which looks as if nobody could get in. */
+function protectionHandler(handler: KeyHandler): KeyHandler {
+  return (value, context) => {
+    if (value.kind === 'list' && value.items.length === 0)
+      warnAt(value, context, 'is empty, so it keeps nobody out', 'add an entry, or remove the key');
+    return handler(value, context);
+  };
+}
+
 function handlerOf({ input, yaml, path }: Setting): KeyHandler {
   if (input === undefined) throw new Error(`the setting ${path} has a key that cannot set it`);
-  if (input.type !== 'value') return listHandler(input.field);
+  if (input.type !== 'value')
+    return PROTECTIONS.includes(path)
+      ? protectionHandler(listHandler(input.field))
+      : listHandler(input.field);
   if (yaml !== 'command') return valueHandler(input.field);
   return (value, context) => {
     const warning = shellOperatorWarning(textListOf(value));

@@ -135,6 +135,15 @@ export function addCertificateRule(
   const before = [...view.certificates.values()].find(
     (certificate) => certificate.source === 'own' && isSameName(nameOfCertificate(certificate), name),
   );
+  if (
+    before !== undefined &&
+    before.notBeforeMs <= nowMs &&
+    nowMs < Math.min(before.notAfterMs, uploaded.notBeforeMs)
+  ) {
+    throw failedPrecondition(`the certificate ${name} is valid, and the new one is not valid yet`, {
+      help: 'add it under another name: it is used as soon as it is valid',
+    });
+  }
   const certificate: SiteCertificate = {
     ...(before ?? { kind: 'certificate', ...newObject({ nowMs, newId }) }),
     ...uploaded,

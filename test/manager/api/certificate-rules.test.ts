@@ -160,3 +160,11 @@ it('says what another authority means for valid certificates', () => {
     refusal('FAILED_PRECONDITION', /staging server/),
   );
 });
+
+it('does not replace a valid certificate with one that is not valid yet', () => {
+  const view = viewOf([certificate({ source: 'own', name: 'shop' })]);
+  const add = (name: string) =>
+    addCertificateRule(view, CONTEXT, name, { ...GIVEN, notBeforeMs: NOW_MS + HOUR_MS });
+  assert.throws(() => add('shop'), refusal('FAILED_PRECONDITION', /not valid yet/));
+  assert.equal(add('next').result.created, true);
+});

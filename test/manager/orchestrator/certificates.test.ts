@@ -86,7 +86,11 @@ describe('certificates for the domains of services', () => {
     assert.deepEqual(unusedOf(own('old', 10, [shop]), wildcard), []);
     assert.deepEqual(unusedOf(own('old', 0.5, [shop]), wildcard), ['c-old']);
     const early = own('new', 900, [shop], { notBeforeMs: NOW_MS + 400 * DAY_MS });
-    assert.deepEqual(unusedOf(own('old', 500, [shop]), early), []);
+    assert.deepEqual(unusedOf(own('old', 500, [shop]), early), ['c-new']);
+    assert.equal(
+      sourcesOf(plane(ACME, [site('shop', shop), { ...early, names: ['*.example.com'] }]))[shop],
+      'acme',
+    );
     assert.deepEqual(unusedOf(own('old', 10, [shop], { unusedSinceMs: NOW_MS })), []);
   });
 

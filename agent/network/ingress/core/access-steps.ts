@@ -5,7 +5,7 @@ import { digestOf } from '../../../../lib/images/digest.ts';
 import { isApacheHash } from '../../../../lib/ingress/access.ts';
 import { isHttpToken } from '../../../../lib/ingress/domain.ts';
 import { isAddressBlock } from './conditions.ts';
-import { isSet, quoted, section, wholeNumber } from './syntax.ts';
+import { isSet, quoted, section, wholeNumber, withoutHeaderLine } from './syntax.ts';
 
 export type Section = readonly [head: string, text: string];
 
@@ -125,7 +125,9 @@ export function passwordLines(
       ]),
     `http-request auth realm ${quoted((realm || service).replaceAll(/["\\]/g, '\\$&'))} unless ${isSet(passed)} or { http_auth(${list}) }`,
     ...(remembers ? ['http-request sc-set-gpt0(1) 1'] : []),
-    ...(isHttpToken(userHeader) ? [`http-request set-header ${quoted(userHeader)} %[http_auth_user]`] : []),
+    ...(isHttpToken(userHeader)
+      ? [withoutHeaderLine(userHeader), `http-request set-header ${quoted(userHeader)} %[http_auth_user]`]
+      : []),
     ...(removesHeader === true ? ['http-request del-header authorization'] : []),
   ];
   const table = `stick-table type binary len 32 size ${LOGINS} expire ${LOGIN_EXPIRY} store gpt0`;

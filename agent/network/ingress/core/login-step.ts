@@ -124,7 +124,8 @@ end
 -- These describe one connection or one body, so they are never copied.
 local OWN = setOf('host,connection,keep-alive,proxy-connection,te,trailer,transfer-encoding,upgrade,content-length,expect')
 local ALWAYS = setOf('x-forwarded-for,x-forwarded-host,x-forwarded-port,x-forwarded-proto')
-local REPLACED = setOf('x-forwarded-method,x-forwarded-uri,${BACKEND_HEADER}')
+-- Login services judge these instead of the request, and prefer X-Original-URL to the headers of Skep.
+local REPLACED = setOf('x-forwarded-method,x-forwarded-uri,x-original-method,x-original-uri,x-original-url,${BACKEND_HEADER}')
 
 local compiled = {}
 local function fits(pattern, text)
@@ -142,7 +143,7 @@ local function question(txn, headers, backend, host, path, wanted)
     'x-forwarded-uri: ' .. txn.sf:pathq(),
   }
   for name, values in pairs(headers) do
-    if not OWN[name] and not REPLACED[name] and (next(wanted) == nil or wanted[name] or ALWAYS[name]) then
+    if not OWN[name] and not REPLACED[name:gsub('_', '-')] and (next(wanted) == nil or wanted[name] or ALWAYS[name]) then
       for index = 0, #values do lines[#lines + 1] = name .. ': ' .. values[index] end
     end
   end

@@ -23,7 +23,7 @@ import {
 import { errorPageLines, loginLines } from './login-step.ts';
 import { normalPath, READABLE_PATH, setPathLines } from './paths.ts';
 import { decisionAcls, decisionOf, substitutionOf } from './patterns.ts';
-import { isSet, quoted, quotedFormat, textAcl } from './syntax.ts';
+import { isSet, quoted, quotedFormat, textAcl, withoutHeaderLine } from './syntax.ts';
 
 export const MAINTENANCE_FILE = 'maintenance.html';
 export const NOT_FOUND_FILE = 'unknown-host.html';
@@ -150,6 +150,14 @@ function headerActions({ headers }: HeadersStep): readonly string[] {
     );
 }
 
+function requestHeaderLines(step: HeadersStep): readonly string[] {
+  const spelled = step.headers.filter(({ name }) => isHttpToken(name) && /[-_]/.test(name));
+  return [
+    ...spelled.map(({ name }) => withoutHeaderLine(name)),
+    ...headerActions(step).map((action) => `http-request ${action}`),
+  ];
+}
+
 function corsLines(step: CorsStep, name: string): StepLines {
   const [origin, isOrdinary] = [`txn.${name}_origin`, `txn.${name}_ordinary`];
   const sample = 'req.fhdr(origin,1)';
@@ -193,8 +201,7 @@ function requestLines(step: WebStep, name: string): readonly string[] | undefine
   if (step.otherHost !== undefined) return otherHostLines(step.otherHost);
   if (step.redirect !== undefined) return urlRedirectLines(step.redirect, name);
   if (step.maintenance !== undefined) return step.maintenance ? [MAINTENANCE_LINE] : [];
-  if (step.requestHeaders !== undefined)
-    return headerActions(step.requestHeaders).map((action) => `http-request ${action}`);
+  if (step.requestHeaders !== undefined) return requestHeaderLines(step.requestHeaders);
   if (step.strip !== undefined) return stripLines(step.strip, name);
   if (step.addPrefix !== undefined) {
     const prefix = normalPath(`/${step.addPrefix}`).replace(/\/$/, '').replaceAll('%', '%%');

@@ -37,3 +37,11 @@ const LARGEST_NUMBER = 2_000_000_000;
 export function wholeNumber(value: number): number {
   return Math.min(LARGEST_NUMBER, Math.max(1, Math.round(value) || 1));
 }
+
+/** Returns the line that removes a header of the request in all spellings. Many programs read `_` in its name as `-`. */
+export function withoutHeaderLine(name: string): string {
+  const pattern = name
+    .toLowerCase()
+    .replaceAll(/[^a-z0-9]/g, (sign) => ('-_'.includes(sign) ? '[-_]' : hexOf(sign, '\\x')));
+  return `http-request del-header ${quoted(`^${pattern}$`)} -m reg`;
+}

@@ -312,8 +312,9 @@ function addPort(
 /** A route that is not served may lack the very middleware that protects it. */
 function hasProtectedRoute(balancer: BalancerItem): boolean {
   return routesOfBalancer(balancer).some(
-    ({ refusal, steps }) =>
+    ({ refusal, steps, matches }) =>
       refusal !== undefined ||
+      matches.some(({ conditions }) => conditions.some(({ subject }) => subject === 'client')) ||
       steps.some(({ allow, password, login }) => (allow ?? password ?? login) !== undefined),
   );
 }

@@ -150,10 +150,15 @@ describe('the steps and targets of a route', { skip }, () => {
       { password: { users: users('ann'), realm: 'a "b"', removesHeader: true, userHeader: 'X-User' } },
     );
     const login = (name: string) =>
-      ask('/', { headers: { authorization: `Basic ${btoa(`${name}:pw`)}`, 'x-user': 'root' } });
+      ask('/', {
+        headers: { authorization: `Basic ${btoa(`${name}:pw`)}`, 'x-user': 'root', X_User: 'root' },
+      });
     for (const _ of ['checked', 'remembered']) {
       const { headers } = receivedIn(await login('ann'));
-      assert.deepEqual([headers['x-user'], headers.authorization], ['ann', undefined]);
+      assert.deepEqual(
+        [headers['x-user'], headers.x_user, headers.authorization],
+        ['ann', undefined, undefined],
+      );
       assert.equal((await login('bob')).headers['www-authenticate'], 'Basic realm="a \\"b\\""');
     }
   });
@@ -182,6 +187,29 @@ describe('the steps and targets of a route', { skip }, () => {
     assert.deepEqual([large.status, large.body], [302, '']);
     await useLogin({ ...LOGIN, requestHeaders: ['Cookie'] });
     assert.equal(receivedIn(await ask('/', { headers: forged })).headers.accept, undefined);
+  });
+
+  it('do not let the client tell a login service another address or method', async () => {
+    await useLogin(LOGIN);
+    const names = ['x-original-url', 'x_original_url', 'x-original-uri', 'x-original-method'];
+    const { headers } = receivedIn(
+      await ask('/', { headers: Object.fromEntries(names.map((name) => [name, '/public'])) }),
+    );
+    assert.deepEqual(
+      names.filter((name) => name in headers),
+      [],
+    );
+  });
+
+  it('replace a request header in all its spellings', async () => {
+    await use({ requestHeaders: header('X-Ten.ant', 'shop') });
+    const { headers } = receivedIn(
+      await ask('/', { headers: { 'X_Ten.ant': 'other', 'X-TenXant': 'kept' } }),
+    );
+    assert.deepEqual(
+      [headers['x-ten.ant'], headers['x_ten.ant'], headers['x-tenxant']],
+      ['shop', undefined, 'kept'],
+    );
   });
 
   it('give tasks the headers of a login service, and never those of the client', async () => {
