@@ -39,6 +39,8 @@ describe("Skep's keys", () => {
   for (const [file, warning] of [
     [web('x-domains: a.test'), /did you mean x-ingress\?/],
     [web('deploy: {x-on-partition: keep}'), /no key for --on-partition/],
+    [web('x-ingress: {domains: [a.test], allow: []}'), /allow: is empty, so it keeps nobody out/],
+    [web('x-ingress: {domains: [a.test], auth: []}'), /auth: is empty, so it keeps nobody out/],
     [web('x-egress: none'), /did you mean x-ingress\?/],
     [web('init: true', 'x-backup: {to: /b}'), /the file has the key "x-backup"/],
     [
