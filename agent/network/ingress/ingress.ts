@@ -24,7 +24,7 @@ import {
   stopHaproxy,
 } from './haproxy-process.ts';
 import { type MarkedFrame, writeIngressFiles } from './ingress-files.ts';
-import { findRefusals, problemsOf, refusalsIn } from './refused-parts.ts';
+import { findRefusals, problemsOf, refusalsIn, startProblems } from './refused-parts.ts';
 import { listenToHaproxy } from './runtime-socket.ts';
 import { connectWorkers, RefusedCommand, type Workers } from './workers.ts';
 
@@ -49,7 +49,7 @@ export interface IngressOptions {
   readonly createNodeCertificate: () => Promise<string>;
   /** Called repeatedly with the ID of a service while web requests wait for its first task. */
   readonly onNeeded: (serviceId: string) => void;
-  /** Called when HAProxy refuses other services or certificates than before. */
+  /** Called when HAProxy leaves out other services or certificates than before. */
   readonly onProblems: (problems: readonly WebProblem[]) => void;
   readonly clock: Clock;
   readonly log: Log;
@@ -237,6 +237,7 @@ async function applyLatest(state: State): Promise<void> {
       });
       // Release the waiters if HAProxy is not running: no request can then reach a task that is stopping.
       if ((await processesOf(state)) === undefined) {
+        reportProblems(state, startProblems(latest, describeError(thrown)));
         state.done = generation;
         releaseWaiters(state);
       }
@@ -271,11 +272,17 @@ async function applyState(state: State, latest: IngressState): Promise<void> {
     await applyPlan(state, planIngress(newest, state.refusals));
   }
   const problems = problemsOf(state.latest ?? latest, state.refusals);
-  if (isSameData(problems, state.problems)) return;
-  state.problems = problems;
+  if (!reportProblems(state, problems)) return;
   for (const problem of problems)
     options.log('warn', 'HAProxy serves the other sites without a part that it refuses.', { ...problem });
-  options.onProblems(problems);
+}
+
+/** Returns false if the problems have not changed. */
+function reportProblems(state: State, problems: readonly WebProblem[]): boolean {
+  if (isSameData(problems, state.problems)) return false;
+  state.problems = problems;
+  state.options.onProblems(problems);
+  return true;
 }
 
 /** Applies a plan. The worker is updated before any reload, so that ended tasks get no requests during it. */

@@ -85,3 +85,12 @@ export function problemsOf({ balancers }: IngressState, refusals: Refusals): rea
   });
   return problems.slice(0, MAX_PROBLEMS);
 }
+
+/** Returns a problem for each service with routes while HAProxy does not start, for example because a port is in use. */
+export function startProblems({ balancers }: IngressState, error: string): readonly WebProblem[] {
+  const reason = `its domains are not served, because ${error.replace(/\[ALERT\][^:]*:\s*/, '').slice(0, MAX_REASON_LENGTH)}`;
+  return balancers
+    .filter((balancer) => routesOfBalancer(balancer).length > 0)
+    .slice(0, MAX_PROBLEMS)
+    .map(({ id }) => ({ serviceId: id, reason }));
+}

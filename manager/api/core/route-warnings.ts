@@ -29,6 +29,17 @@ function rollbackWarnings(view: StoreView, changes: readonly Change[], service: 
   );
 }
 
+/** Browsers remember these redirects, and a domain that is removed and added again becomes the last one. */
+function redirectWarnings(
+  before: ServiceSpec | undefined,
+  { name, ingress }: ServiceSpec,
+): readonly string[] {
+  const [from, to] = [before?.ingress?.routes[0]?.host, ingress?.routes[0]?.host];
+  const kept = ingress?.redirects.filter((host) => before?.ingress?.redirects.includes(host)) ?? [];
+  if (kept.length === 0 || to === undefined || from === to) return [];
+  return [`service "${name}" now redirects ${shortList(kept)} to its first domain ${to}, instead of ${from}`];
+}
+
 /** Returns what sites lose when the moves that are under way in `view` end, with `changes` before that. */
 function lossesOfMoves(view: StoreView, changes: readonly Change[]): readonly string[] {
   const services = webServicesAfter(view, changes);
@@ -84,6 +95,7 @@ export function siteWarnings(
     ...services.flatMap((service) => [
       ...routeWarnings(after.get(service.id)).map((warning) => about(service, warning)),
       ...rollbackWarnings(view, changes, service),
+      ...redirectWarnings(view.services.get(service.id)?.spec, service.spec),
     ]),
   ];
 }

@@ -128,3 +128,11 @@ describe('a site that becomes public', () => {
       );
     }));
 });
+
+it('a new target of redirects is named', () =>
+  withWebSwarm({}, async (swarm) => {
+    await swarm.create('web', '--domain', 'a.test', '--domain', 'b.test', '--domain-redirect', 'www.a.test');
+    assert.equal(await update(swarm, '--domain-add', 'a.test,rate=9/s'), '');
+    const warnings = await update(swarm, '--domain-rm', 'a.test', '--domain-add', 'a.test');
+    assert.match(warnings, /now redirects www.a.test to its first domain b.test, instead of a.test/);
+  }));

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
+import { once } from 'node:events';
 import { after, before, describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { IngressState } from '../../../../lib/domain/assignment.ts';
@@ -7,6 +8,7 @@ import type { WebStep } from '../../../../lib/domain/objects.ts';
 import { tryOr } from '../../../../lib/errors.ts';
 import { patternFor } from '../../../../lib/ingress/domain.ts';
 import { validateIngress } from '../../../../lib/validation/ingress.ts';
+import { eventually } from '../../../harness/eventually.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 import { serviceSpec } from '../../../manager/api/cluster-samples.ts';
 import { type IngressHost, startIngressHost } from './ingress-namespace.ts';
@@ -239,4 +241,25 @@ describe('the sites beside one that HAProxy refuses', { skip }, () => {
       );
     }
   });
+});
+
+it('all sites are reported while another program has port 80', { skip }, async (test) => {
+  const host = startIngressHost(makeFolder());
+  test.after(() => host.close());
+  await host.serve('127.0.0.2', PORT);
+  const other = host.run(
+    process.execPath,
+    '-e',
+    'net.createServer().listen(80, "127.0.0.1", () => console.log())',
+  );
+  test.after(() => other.kill());
+  await once(other.stdout ?? other, 'data');
+  await host.apply(stateOf({ shop: {} }));
+  const [problem] = await host.problems();
+  assert.match(
+    `${problem?.serviceId}: ${problem?.reason}`,
+    /^shop: .* not served, .*Address already in use.*:80/,
+  );
+  other.kill();
+  await eventually('the problem ends', async () => (await host.problems()).length === 0);
 });
