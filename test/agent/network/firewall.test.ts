@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
 import { after, before, describe, it } from 'node:test';
 import { createFirewall, firewallRemoval, firewallScript } from '../../../agent/network/firewall/firewall.ts';
 import { eventually } from '../../harness/eventually.ts';
@@ -13,6 +14,7 @@ import {
   type TestOverlay,
 } from './overlay-hosts.ts';
 
+const needsIptables = !existsSync('/usr/sbin/iptables') && 'needs iptables';
 const PORTS = { peers: ['10.0.0.2'], tcpPorts: [2377, 7946], dataPathPort: 4789 };
 const OPEN = '-P INPUT ACCEPT\n-P FORWARD ACCEPT\n-P OUTPUT ACCEPT\n';
 const CLOSED = '-P INPUT ACCEPT\n-P FORWARD DROP\n-P OUTPUT ACCEPT\n';
@@ -112,14 +114,16 @@ describe('a host where other programs change the network configuration', { skip:
       'iptables -F; iptables -P INPUT DROP; iptables -P FORWARD DROP',
   };
   for (const [what, command] of Object.entries(CHANGES)) {
-    it(`responds again soon after ${what}`, async () => {
+    it(`responds again soon after ${what}`, {
+      skip: command.includes('iptables') && needsIptables,
+    }, async () => {
       await undo(command);
       // This is faster than the regular comparison each minute.
       await eventually('a response', async () => (await ask()).startsWith('web1'), 30_000);
     });
   }
 
-  it('accepts only packets of the nodes', async () => {
+  it('accepts only packets of the nodes', { skip: needsIptables }, async () => {
     const listing = await inside(overlay.hosts[0].namespace, 'iptables', '-S', 'SKEP-INPUT');
     const sources = [...listing.matchAll(/-s (\S+)/g)].map(([, source]) => source);
     assert.deepEqual([...new Set(sources)], ['198.18.0.2/32', '198.18.0.3/32']);

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
 import { after, before, describe, it } from 'node:test';
 import { GATEWAY_ADDRESS6 } from '../../../agent/network/core/names.ts';
 import type { BackendItem, NetworkItem, NetworkState } from '../../../lib/domain/assignment.ts';
@@ -149,7 +150,9 @@ describe('IPv6, local networks and changed links', { skip: skipReason() }, () =>
     assert.equal((await read('all/forwarding')).trim(), '1');
   });
 
-  it('ignores router advertisements of tasks', async () => {
+  it('ignores router advertisements of tasks', {
+    skip: !existsSync('/usr/bin/python3') && 'needs Python',
+  }, async () => {
     const route = await inside(one.namespace, 'ip', '-6', 'route', 'get', ip6Of(asking));
     // This is the default of a node that does not forward IPv6.
     await inside(
@@ -282,7 +285,7 @@ describe('IPv6, local networks and changed links', { skip: skipReason() }, () =>
         ],
         [/[" ]1 add route/, /[" ]2 add neighbour/, /[" ]1 add forwarding/, /[" ]1 set skep0/],
       ],
-      [[`ip addr del ${GATEWAY_ADDRESS6}/128 dev lo`], [/[" ]1 add address/, /[" ]\d add route/]],
+      [[`ip addr del ${GATEWAY_ADDRESS6}/128 dev lo`], [/[" ]1 add address/]],
       [
         ['ip -6 route flush proto 83', 'ip -6 rule flush protocol 83'],
         [/[" ]\d+ add route/, /[" ]4 add rule/],

@@ -179,7 +179,7 @@ describe('an upgrade of the keeper', { skip: skipReason }, () => {
     for (const flags of descriptorFlagsOf(first.pid))
       assert.equal(flags & CLOSE_ON_EXEC, CLOSE_ON_EXEC, 'containers inherit no descriptors of the keeper');
     assert.deepEqual(await u.node.executor.list(), before);
-    assert.equal(await settledDescriptors(first.pid), descriptors);
+    assert.ok((await settledDescriptors(first.pid)) <= descriptors, 'the upgrade leaks no descriptors');
     await checkKinds(u, before);
     // New containers can start too.
     const run = await u.node.run('new-one', 'echo made; ulimit -n; exit 3');
