@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import type { NetworkState } from '../../lib/domain/assignment.ts';
 import type { Task } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { describeError, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
 import type { ContainerNetwork, Executor } from '../containers/executor/executor.ts';
@@ -12,6 +12,7 @@ import type { LocalPort } from './core/address.ts';
 import { DNS_PORT, GATEWAY_ADDRESS, OVERLAY_LINK } from './core/names.ts';
 import type { NodeFacts } from './core/node-plan.ts';
 import { chooseNameServerPort, createNodeDns, type NodeDns } from './dns/node-dns.ts';
+import { openSavedNames, type SavedNames } from './dns/saved-names.ts';
 import { createEncryption, type Encryption } from './encryption/encryption.ts';
 import { type LocalPart, mergeNetworkState } from './local/core/merge-network-state.ts';
 import { movesQueries } from './mesh/mesh-table.ts';
@@ -75,6 +76,8 @@ export interface NodeNetwork {
 
 export interface NodeNetworkOptions {
   readonly executor: Pick<Executor, 'netlink'>;
+  /** The file for `SavedNames`. */
+  readonly namesPath: string;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -91,6 +94,7 @@ interface NodeNetworkState {
   encryption: Encryption | null;
   readonly resolvers: ContainerResolvers;
   readonly nameServerPort: number;
+  readonly savedNames: SavedNames;
   current: OpenNetwork | null;
   facts: NodeFacts;
   /** The last network state from the managers; empty outside a swarm. */
@@ -122,7 +126,7 @@ function open(state: NodeNetworkState): OpenNetwork {
   network.publish(state.ports);
   const dns = createNodeDns({
     network,
-    networkState: () => state.networkState,
+    networkState: () => state.savedNames.previous ?? state.networkState,
     resolvers: state.resolvers.of,
     clock,
     log,
@@ -141,6 +145,7 @@ function apply(state: NodeNetworkState, networkState: NetworkState): void {
       : mergeNetworkState(networkState, { nodeId: state.facts.nodeId, ...part });
   state.resolvers.setContainers(part?.containers ?? []);
   state.hasNetworkState = true;
+  state.savedNames.save(state.networkState);
   network.apply(state.networkState);
   dns.start(state.nameServerPort);
 }
@@ -158,6 +163,14 @@ async function prepareFirstState(state: NodeNetworkState, { network, dns }: Open
     return dns.start(isMoved ? state.nameServerPort : DNS_PORT);
   apply(state, EMPTY_NETWORK_STATE);
   return network.applied();
+}
+
+/** Answers the tasks that an earlier daemon has left, without waiting for a leader. */
+function resumeNameServer(state: NodeNetworkState): void {
+  if (state.savedNames.previous === undefined) return;
+  waitUntilReady(state, 'the name server').catch((thrown: unknown) =>
+    state.options.log('warn', 'The name server waits for a leader.', { error: describeError(thrown) }),
+  );
 }
 
 function noNetworkState(task: Task): SkepError {
@@ -227,6 +240,7 @@ async function leave(state: NodeNetworkState): Promise<void> {
   const { current, encryption } = state;
   state.encryption = null;
   await encryption?.removeAll();
+  await state.savedNames.remove();
   if (current === null) return;
   if (state.links.size > 0) {
     current.network.moveTo({ ...NO_SWARM, nameServerPort: state.nameServerPort });
@@ -256,6 +270,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     encryption: null,
     resolvers,
     nameServerPort: await chooseNameServerPort(),
+    savedNames: await openSavedNames(options.namesPath, options.clock, options.log),
     current: null,
     facts: NO_SWARM,
     managed: EMPTY_NETWORK_STATE,
@@ -282,9 +297,11 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
         overlayApplied: network.applied,
       });
       state.encryption.moveTo(facts);
+      resumeNameServer(state);
     },
     expectSwarm: () => {
       state.expectsSwarm = true;
+      resumeNameServer(state);
     },
     apply: (networkState) => {
       state.isManaged = true;
@@ -340,6 +357,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     close: async () => {
       resolvers.close();
       await relays.set([]);
+      await state.savedNames.flush();
       await state.encryption?.close();
       await state.current?.dns.close();
       await state.current?.network.close();

@@ -165,7 +165,9 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     await transfer.close();
     throw thrown;
   });
-  for (const [taskId, status] of worker.statuses()) reporter.add(taskId, status);
+  const statuses = worker.statuses();
+  for (const [taskId, status] of statuses) reporter.add(taskId, status);
+  engine.network.resolvers.setTasks(worker.tasks().filter(({ id }) => statuses.has(id) && worker.isLive(id)));
   const disk = await followFullDisk(options.dataRoot, clock);
   const history = openHistory(dependencies, worker);
   const session: Session = openSession({

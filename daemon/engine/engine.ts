@@ -80,7 +80,12 @@ export async function startEngine(options: DaemonOptions, log: Log): Promise<Sta
   await executor.cleanLeftovers([]);
   await resumeLeftovers(executor, pausedFolder(options), log);
   const forwarding = createLogForwarding({ hostname: options.hostname, clock: systemClock, log });
-  const network = await createNodeNetwork({ executor, clock: systemClock, log });
+  const network = await createNodeNetwork({
+    executor,
+    namesPath: join(options.runRoot, 'names.json'),
+    clock: systemClock,
+    log,
+  });
   const facts = {
     hostname: options.hostname,
     resolverAddress: RESOLVER_ADDRESS,

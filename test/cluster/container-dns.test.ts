@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
+import type { NetworkState } from '../../lib/domain/assignment.ts';
 import { execInHost, killDaemon, releaseDaemon } from '../../playground/playground.ts';
 import { awaitUp, bringUp, eventually, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
 import { WITH_NODE } from './with-node.ts';
@@ -106,5 +107,28 @@ describe('the name server of containers', { skip }, () => {
       await onHost('inspect', '-f', '{{.State.Status}}', 'hole', 'hole-tcp'),
       'running\nrunning\n',
     );
+  });
+
+  it('answers tasks after a restart of the daemon without a leader', async () => {
+    const flags = [
+      '--network',
+      'wide',
+      '--constraint',
+      'node.hostname==h2',
+      '--dns',
+      cluster.state.hosts[0]?.address ?? '',
+    ];
+    await onHost('service', 'create', '-d', '--name', 'alone', '--hostname', 'lonely', ...flags, IMAGE);
+    const [{ id = '', attachments = [] } = {}] = await awaitUp(cluster, 'alone', 1);
+    await eventually('the names are saved', async () => {
+      const { stdout } = await execInHost(cluster.name, 'h2', ['cat', '/run/skep/names.json']);
+      const saved = JSON.parse(stdout || '{}') as Partial<NetworkState>;
+      return saved.backends?.some((backend) => backend.id === id && backend.ready) ? '' : stdout;
+    });
+    for (const host of ['h1', 'h2']) await killDaemon(cluster.name, host, { hold: true });
+    await releaseDaemon(cluster.name, 'h2');
+    await resolves(attachments[0]?.address ?? '', id, 'lonely', '169.254.1.1', 'h2');
+    await resolves('192.0.2.7', id, 'ads.example', '169.254.1.1', 'h2');
+    await releaseDaemon(cluster.name, 'h1');
   });
 });
