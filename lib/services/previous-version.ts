@@ -1,6 +1,7 @@
 import type { Service, ServiceSpec } from '../domain/objects.ts';
 import { withoutConstraints } from '../placement/placement.ts';
 import { isSameData } from '../same-data.ts';
+import { isRecord } from '../text/json-fields.ts';
 import { withChanges } from '../with-changes.ts';
 import { withStateOf } from './autoscale.ts';
 import { isHeldBack, withoutCommands } from './deploy-commands.ts';
@@ -38,6 +39,15 @@ export function specBefore({ spec, previousSpec = spec }: Service): ServiceSpec 
 /** The settings that apply to the tasks of both versions at once. */
 const SHARED_SETTINGS = ['ingress', 'endpoint', 'labels', 'mode'] as const;
 
+/** Identifies an item in the lists of these settings: a port, a domain, a user, a header or a text. */
+function keyOf(item: unknown): string {
+  if (!isRecord(item)) return String(item);
+  const { protocol, publishedPort, targetPort, host, path, exactPath, name } = item;
+  if (targetPort !== undefined)
+    return JSON.stringify([protocol, publishedPort, publishedPort === 0 && targetPort]);
+  return JSON.stringify([host, path, exactPath, name]);
+}
+
 /**
  * Returns the previous specification for a service that changes to `next` before its update has succeeded. What
  * changes meanwhile is no part of that update, and must not be taken back with it: new content of a secret or config,
@@ -52,7 +62,7 @@ export function previousAfterChange(service: Service, next: ServiceSpec): Servic
   }
   const task = isRotation ? previousSpec.task : withChangedContents(previousSpec.task, spec.task, next.task);
   const sharedOf = (from: ServiceSpec) => Object.fromEntries(SHARED_SETTINGS.map((key) => [key, from[key]]));
-  const changed = withChanges({ ...previousSpec, task }, sharedOf(spec), sharedOf(next));
+  const changed = withChanges({ ...previousSpec, task }, sharedOf(spec), sharedOf(next), { keyOf });
   return isSameData(changed, previousSpec) ? previousSpec : changed;
 }
 

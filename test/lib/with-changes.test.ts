@@ -19,3 +19,12 @@ describe('a three-way merge', () => {
     });
   });
 });
+
+it('merges lists by their keys, but never empties one', () => {
+  const merge = (...[current, before, after]: readonly string[]) =>
+    withChanges([...(current ?? '')], [...(before ?? '')], [...(after ?? '')], { keyOf: String }).join('');
+  assert.equal(merge('ab', 'ax', 'axy'), 'aby');
+  assert.equal(merge('ab', 'ax', 'x'), 'b');
+  assert.equal(merge('a', 'ax', 'x'), 'x');
+  assert.equal(merge('ab', 'ab', 'ba'), 'ba');
+});

@@ -10,7 +10,9 @@ import {
   MAX_ADDED_HEADER_BYTES,
 } from '../../../lib/ingress/ingress.ts';
 import { unusedProtections } from '../../../lib/ingress/protection.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { counted } from '../../../lib/text/units.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
 import { routesOf } from '../../store/core/web-routes.ts';
@@ -55,11 +57,15 @@ function requireReachable(view: StoreView, spec: ServiceSpec): void {
   );
 }
 
+function newWebPort(spec: ServiceSpec, before: ServiceSpec | undefined): PortConfig | undefined {
+  const publishedBefore =
+    before === undefined ? [] : webPortsOf(before).map(({ publishedPort }) => publishedPort);
+  return webPortsOf(spec).find(({ publishedPort }) => !publishedBefore.includes(publishedPort));
+}
+
 /** Throws FAILED_PRECONDITION when the service newly publishes a port that the domains of services need. */
 export function requireOpenWebPorts({ servicesBy }: StoreView, spec: ServiceSpec, before?: Service): void {
-  const publishedBefore =
-    before === undefined ? [] : webPortsOf(before.spec).map(({ publishedPort }) => publishedPort);
-  const port = webPortsOf(spec).find(({ publishedPort }) => !publishedBefore.includes(publishedPort));
+  const port = newWebPort(spec, before?.spec);
   if (port === undefined) return;
   const others = servicesBy.withDomains();
   const other = hasOwnDomains(spec) ? spec : others.find(({ id }) => id !== before?.id)?.spec;
@@ -111,6 +117,25 @@ function portWarnings(spec: ServiceSpec, before: ServiceSpec | undefined): reado
   });
 }
 
+/** Sites of Traefik's labels do not prevent publishing the ports, because Traefik itself must be able to get them back. */
+function takenPortWarnings(
+  view: StoreView,
+  spec: ServiceSpec,
+  before: ServiceSpec | undefined,
+): readonly string[] {
+  const port = newWebPort(spec, before);
+  if (port === undefined || !hasWebServer(view) || /traefik/i.test(mainContainerOf(spec.task).image))
+    return [];
+  const names = view.servicesBy
+    .onWeb()
+    .map((service) => service.spec.name)
+    .filter((name) => name !== spec.name);
+  if (names.length === 0) return [];
+  return [
+    `it takes all requests on port ${port.publishedPort} from the sites of ${shortList(names)}; to keep them, give it a domain instead`,
+  ];
+}
+
 function headerWarnings(spec: ServiceSpec): readonly string[] {
   const text = (ingressOf(spec)?.headers ?? []).map(({ name, value }) => name + value).join('');
   const bytes = new TextEncoder().encode(text).length;
@@ -126,6 +151,7 @@ export function ingressWarnings(view: StoreView, spec: ServiceSpec, before?: Ser
     ...unusedProtections(spec, before),
     ...headerWarnings(spec),
     ...portWarnings(spec, before),
+    ...takenPortWarnings(view, spec, before),
   ];
   if (ingressOf(spec) === undefined) return warnings;
   if (isOnHostNetwork(view, spec))

@@ -136,3 +136,41 @@ it('a new target of redirects is named', () =>
     const warnings = await update(swarm, '--domain-rm', 'a.test', '--domain-add', 'a.test');
     assert.match(warnings, /now redirects www.a.test to its first domain b.test, instead of a.test/);
   }));
+
+it('a service that takes port 80 from the sites of labels names them', () =>
+  withWebSwarm({}, async (swarm) => {
+    await swarm.create('site', ...SITE);
+    await swarm.create('web');
+    assert.match(
+      await update(swarm, '--publish-add', '80:80'),
+      /takes all requests on port 80 from the sites of site/,
+    );
+    assert.equal(await update(swarm, '--env-add', 'A=1'), '');
+  }));
+
+it('a rollback takes back the domains and ports of a failed update, and keeps later ones', () =>
+  withWebSwarm({}, async (swarm) => {
+    await swarm.create(
+      'web',
+      '--domain',
+      'a.test:7000',
+      '--domain',
+      `a.test/admin:7000,auth=${USER}`,
+      '-p',
+      '8300:7000',
+    );
+    const moved = ['--domain-add', 'a.test:7001', '--publish-rm', '7000', '--publish-add', '8300:7001'];
+    await update(swarm, ...moved, '--domain-rm', 'a.test/admin', '--env-add', 'PORT=7001');
+    await update(swarm, '--domain-add', 'b.test:9090', '--publish-add', '8301:9090');
+    await swarm.skep('service', 'rollback', '--detach', 'web');
+    const { ingress, endpoint } =
+      [...swarm.store.view().services.values()].find(({ spec }) => spec.name === 'web')?.spec ?? {};
+    assert.deepEqual(
+      ingress?.routes.map(({ host, path, port }) => `${host}${path}:${port}`),
+      ['a.test:7000', 'a.test/admin:7000', 'b.test:9090'],
+    );
+    assert.deepEqual(
+      endpoint?.ports.map((port) => `${port.publishedPort}:${port.targetPort}`),
+      ['8300:7000', '8301:9090'],
+    );
+  }));
