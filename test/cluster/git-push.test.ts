@@ -168,6 +168,41 @@ describe('git push to a node', { skip }, () => {
     }
   });
 
+  it('does not run the jobs of the previous commit again, and waits for the service that needs them', async () => {
+    const stack = join(cluster.folder, 'jobs');
+    await requireCommand(['git', 'init', '--quiet', '--initial-branch=main', stack]);
+    await client([ssh.client, `root@${ssh.address}`, 'skep git init jobs && mkdir /run/db']);
+    const pushVersion = async (version: number, failing = '') => {
+      const keys = 'image: hello-web:1, stop_grace_period: 0s';
+      const job = (name: string) =>
+        `${keys}, volumes: ["/run/db:/db"], entrypoint: [sh, -c, "echo ${version} >> /db/${name}; test ${name} != '${failing}'"]`;
+      const done = '{condition: service_completed_successfully}';
+      const text = `services:
+  migrate: {${job('migrate')}, restart: "no"}
+  seed: {${job('seed')}, deploy: {mode: replicated-job}}
+  web:
+    {${keys}, environment: {V: ${version}}, depends_on: {migrate: ${done}, seed: ${done}},
+     deploy: {update_config: {monitor: 1s}, rollback_config: {monitor: 1s}},
+     entrypoint: [sh, -c, "test web != '${failing}' && sleep 600"]}`;
+      await commit({ 'compose.yaml': text }, stack);
+      return push([`root@${ssh.address}:jobs`, 'main'], stack);
+    };
+    assert.equal((await pushVersion(1)).exitCode, 0);
+    for (const [version, failing] of [
+      [2, 'web'],
+      [3, 'migrate'],
+    ] as const) {
+      const { exitCode, stderr } = await pushVersion(version, failing);
+      assert.equal(exitCode, 1, stderr);
+      assert.match(stderr, /the rollback is complete/);
+      assert.equal(await requireSkep(cluster, 'h1', 'exec', 'jobs_web.1', 'sh', '-c', 'printf $V'), '1');
+    }
+    const runs = async (name: string) =>
+      (await execInHost(cluster.name, 'h1', ['cat', `/run/db/${name}`])).stdout;
+    assert.equal(await runs('migrate'), '1\n2\n3\n');
+    assert.match(await runs('seed'), /^1\n2\n(?:3\n)?$/);
+  });
+
   it('takes back the secrets and configs of a refused commit', async () => {
     const stack = join(cluster.folder, 'files');
     await requireCommand(['git', 'init', '--quiet', '--initial-branch=main', stack]);

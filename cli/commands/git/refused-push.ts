@@ -1,12 +1,19 @@
-import type { Service, ServiceSpec } from '../../../lib/domain/objects.ts';
-import { describeError } from '../../../lib/errors.ts';
+import { isWanted, type Service, type ServiceSpec, type Task } from '../../../lib/domain/objects.ts';
+import { describeError, hasCode, SkepError } from '../../../lib/errors.ts';
+import { groupBy, shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { scheduleOf } from '../../../lib/schedules/schedule.ts';
 import { withStateOf } from '../../../lib/services/autoscale.ts';
 import { changedContents, withContentsExcept } from '../../../lib/services/file-versions.ts';
 import { keepsChanges } from '../../../lib/services/kept-changes.ts';
 import { pauseReasonOf } from '../../../lib/services/previous-version.ts';
-import type { StackPart } from '../../../proto/messages.ts';
+import { hasFailed, mayRestart } from '../../../lib/services/restart-rule.ts';
+import { MINUTE_MS } from '../../../lib/text/units.ts';
+import type { EndedSlot, StackPart } from '../../../proto/messages.ts';
 import type { Context, ControlClient } from '../../context.ts';
+import { awaitDone } from '../await-done.ts';
+import { queryProgress } from '../service/convergence.ts';
+import { serviceLine } from '../stack/wait.ts';
 import { withCommit } from './with-commit.ts';
 
 /** What a push has done to one service. */
@@ -17,6 +24,50 @@ interface PushedService {
   readonly revision: number | undefined;
   /** The secrets and configs to which the push gave new content. */
   readonly fileIds: readonly string[];
+  readonly endedSlots: readonly EndedSlot[];
+}
+
+/** The services before a push changed them. */
+interface Earlier {
+  readonly services: readonly Service[];
+  /** The tasks of the services whose programs may end for good. */
+  readonly tasks: readonly Task[];
+}
+
+/** What became of a service of a refused push. */
+interface Fate {
+  readonly note: string;
+  readonly isReturning: boolean;
+}
+
+/** A rollback that takes longer continues after the push has ended. */
+const MAX_ROLLBACK_MS = 2 * MINUTE_MS;
+
+async function readEarlier(control: ControlClient): Promise<Earlier> {
+  const { services } = await control.listServices({});
+  const tasks: Task[] = [];
+  for (const { id, spec } of services) {
+    if (spec.task.restart.condition === 'any' || scheduleOf(spec) !== undefined) continue;
+    try {
+      const filter = { serviceReferences: [id], nodeReferences: [], desiredRunning: false };
+      tasks.push(...(await control.listTasks(filter)).tasks);
+    } catch (thrown) {
+      if (!hasCode(thrown, 'NOT_FOUND')) throw thrown;
+    }
+  }
+  return { services, tasks };
+}
+
+/** Returns the slots in which the current version of the service has ended, and is not started again. */
+function endedSlotsOf({ id, specVersion }: Service, tasks: readonly Task[]): readonly EndedSlot[] {
+  const own = tasks.filter((task) => task.serviceId === id && task.desiredState !== 'REMOVE');
+  return [...groupBy(own, ({ slot, nodeId }) => slot || nodeId).values()].flatMap((ofSlot) => {
+    const ended = ofSlot.filter((task) => task.specVersion === specVersion && !mayRestart(task));
+    const last = ended.find((task) => !hasFailed(task)) ?? ended[0];
+    if (last === undefined || ofSlot.some((task) => isWanted(task) && mayRestart(task))) return [];
+    const { slot, nodeId, status } = last;
+    return { slot, nodeId, ...(hasFailed(last) ? { error: status.error ?? status.message } : {}) };
+  });
 }
 
 /** Runs the deploy of a push. If it fails, git keeps the previous commit, so its changes of services are taken back. */
@@ -25,53 +76,95 @@ export async function orRollBack(
   commit: string,
   deploy: (context: Context) => Promise<void>,
 ): Promise<void> {
-  const control = context.control();
-  let before: readonly Service[] = [];
+  let before: Earlier = { services: [], tasks: [] };
   const parts: StackPart[] = [];
   const beforeChange = async () => {
-    before = (await control.listServices({})).services;
+    before = await readEarlier(context.control());
   };
   try {
     await deploy(withCommit(context, { commit, beforeChange, onChanged: (part) => parts.push(part) }));
   } catch (thrown) {
-    await takeBack(context, before, parts);
+    await awaitReturn(context, await takeBack(context, before, parts));
     throw thrown;
   }
 }
 
-/** Only reports its problems, because the error of the deploy must stay the one that is thrown. */
+/**
+ * Returns the services that are on their way back. Only reports its problems, because the error of the deploy must stay
+ * the one that is thrown.
+ */
 async function takeBack(
   context: Context,
-  before: readonly Service[],
+  before: Earlier,
   parts: readonly StackPart[],
-): Promise<void> {
+): Promise<readonly Service[]> {
   const control = context.control();
   const files = parts.filter(
     ({ kind, outcome }) => (kind === 'secret' || kind === 'config') && outcome === 'updated',
   );
   const fileIds = files.map(({ id }) => id);
+  const returning: Service[] = [];
   for (const current of await currentServices(context, parts)) {
     const part = parts.find(({ id }) => id === current.id);
-    const earlier = before.find(({ id }) => id === current.id);
+    const earlier = before.services.find(({ id }) => id === current.id);
     const report = (note: string) => context.terminal.writeError(`Service ${current.spec.name} ${note}\n`);
     if (earlier === undefined) {
       if (part !== undefined) report('is new, and stays');
       continue;
     }
-    const pushed = { earlier, current, revision: part?.revision, fileIds };
+    const endedSlots = endedSlotsOf(earlier, before.tasks);
+    const pushed = { earlier, current, revision: part?.revision, fileIds, endedSlots };
     // Services outside the stack file follow its secrets and configs too.
-    if (part === undefined ? !hasPushedContent(pushed) : isRestored(pushed, current.spec)) continue;
-    report(
-      await rollBack(control, pushed).catch(
-        (thrown: unknown) => `keeps the version of this push: ${describeError(thrown)}`,
-      ),
-    );
+    if (part === undefined && !hasPushedContent(pushed)) continue;
+    if (part !== undefined && isRestored(pushed, current.spec)) {
+      if (current.updateStatus?.state === 'rollback_started') returning.push(current);
+      continue;
+    }
+    const { note, isReturning } = await rollBack(control, pushed).catch((thrown: unknown) => ({
+      note: `keeps the version of this push: ${describeError(thrown)}`,
+      isReturning: false,
+    }));
+    report(note);
+    if (isReturning) returning.push(current);
   }
   for (const { kind, name } of files) {
     context.terminal.writeError(
       `Warning: the newest version of the ${kind} ${name} is that of this push; a service that adds it gets that one\n`,
     );
   }
+  return returning;
+}
+
+/** Waits until the rollbacks have ended, and reports the services whose previous version does not run. */
+async function awaitReturn(context: Context, services: readonly Service[]): Promise<void> {
+  if (services.length === 0) return;
+  const { terminal } = context;
+  const deadlineMs = terminal.nowMs() + MAX_ROLLBACK_MS;
+  const pending = new Map(services.map(({ id, spec }) => [id, spec.name]));
+  let isFailed = false;
+  const check = async () => {
+    const questions = [...pending.keys()].map((serviceId) => ({ serviceId, operation: 'rollback' }) as const);
+    const answers = await queryProgress(context.control(), questions);
+    const waiting: string[] = [];
+    for (const [id, name] of pending) {
+      const progress = answers.find(({ serviceId }) => serviceId === id);
+      if (progress?.outcome === 'waiting') waiting.push(serviceLine(name, progress));
+      else pending.delete(id);
+      if (progress?.outcome !== 'failed' || progress.running === progress.desired) continue;
+      isFailed = true;
+      terminal.writeError(`Warning: the previous version of ${name} does not run: ${progress.message}\n`);
+    }
+    if (waiting.length === 0)
+      return { line: isFailed ? 'the rollback has failed' : 'the rollback is complete', isDone: true };
+    if (terminal.nowMs() < deadlineMs)
+      return { line: `rolling back; waiting for ${shortList(waiting)}`, isDone: false };
+    const message = `after ${MAX_ROLLBACK_MS / MINUTE_MS} minutes, it still waits for ${shortList(waiting)}`;
+    throw new SkepError('DEADLINE_EXCEEDED', message);
+  };
+  await awaitDone(context, { name: 'rollback', check }).catch((thrown: unknown) => {
+    const help = `check it with skep service ps ${[...pending.values()].join(' ')}`;
+    terminal.writeError(`Warning: the rollback is not complete: ${describeError(thrown)}; ${help}\n`);
+  });
 }
 
 async function currentServices(context: Context, parts: readonly StackPart[]): Promise<readonly Service[]> {
@@ -124,18 +217,29 @@ async function revisionToRestore(control: ControlClient, pushed: PushedService):
   return undefined;
 }
 
-/** Returns what became of the service. */
-async function rollBack(control: ControlClient, pushed: PushedService): Promise<string> {
-  const { id: reference, updateStatus } = pushed.current;
+async function rollBack(control: ControlClient, pushed: PushedService): Promise<Fate> {
+  const { current, fileIds, endedSlots } = pushed;
   const note = 'returns to its previous version';
-  if (updateStatus?.state.startsWith('rollback') === true && !hasPushedContent(pushed)) return note;
+  if (current.updateStatus?.state.startsWith('rollback') === true && !hasPushedContent(pushed))
+    return { note, isReturning: true };
   if (await isReplaced(control, pushed)) {
     const content = hasPushedContent(pushed) ? ', with secrets or configs of this push' : '';
-    return `is not rolled back: it keeps the change that replaced this push${content}`;
+    return {
+      note: `is not rolled back: it keeps the change that replaced this push${content}`,
+      isReturning: false,
+    };
   }
-  const request = { reference, version: 0, undoneFiles: { ids: pushed.fileIds } };
+  const request = {
+    reference: current.id,
+    version: 0,
+    undoneFiles: { ids: fileIds },
+    endedSlots: { items: endedSlots },
+  };
   const number = await revisionToRestore(control, pushed);
   if (number === undefined) await control.updateService({ ...request, rollback: true });
   else await control.rollBackService({ ...request, number });
-  return note;
+  return {
+    note: endedSlots.length === 0 ? note : `${note}, whose ended tasks do not run again`,
+    isReturning: true,
+  };
 }

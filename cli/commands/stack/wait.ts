@@ -148,7 +148,7 @@ function servicesToAwait({ pending }: StackProgress): readonly AwaitedService[] 
   return pending.slice(0, MAX_AT_ONCE);
 }
 
-function serviceLine(name: string, { running, desired, slots, note }: ServiceProgress): string {
+export function serviceLine(name: string, { running, desired, slots, note }: ServiceProgress): string {
   const reason = note || slots.find((slot) => !slot.done && slot.reason !== '')?.reason || '';
   return `${name} ${running}/${desired}${reason === '' ? '' : ` (${reason})`}`;
 }

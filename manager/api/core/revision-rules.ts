@@ -9,6 +9,7 @@ import { requireFormat } from '../../store/core/manager-formats.ts';
 import { outcomeOf, outcomeOfVersion, revisionsOf } from '../../store/core/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
+import { withEndedSlots } from './ended-slots.ts';
 import { findService, requireServiceVersion } from './references.ts';
 import { rollBackTo } from './rollback-rules.ts';
 
@@ -67,7 +68,7 @@ export function getRevision(view: StoreView, reference: string, number: number):
 export function rollBackServiceRule(
   view: StoreView,
   context: RuleContext,
-  { reference, version, number, undoneFiles }: RollBackServiceRequest,
+  { reference, version, number, undoneFiles, endedSlots }: RollBackServiceRequest,
 ): Outcome<ServiceResponse> {
   const service = findService(view, reference);
   const { name } = service.spec;
@@ -80,5 +81,6 @@ export function rollBackServiceRule(
   }
   // Revisions of earlier releases may have no result; rollbacks to them always were immediate.
   const outcome = outcomeOfVersion(view, service, spec.task) ?? 'ran';
-  return rollBackTo(view, context, service, { spec, outcome, isPrevious: false, undoneFiles });
+  const restored = rollBackTo(view, context, service, { spec, outcome, isPrevious: false, undoneFiles });
+  return withEndedSlots(view, context, restored, endedSlots);
 }

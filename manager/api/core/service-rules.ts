@@ -39,6 +39,7 @@ import { dependencyWarnings, requireAcyclicDependencies } from './dependency-rul
 import { sharedDomainWarnings } from './domain-claims.ts';
 import { withDefaultPorts, withoutIdleFields } from './domain-defaults.ts';
 import { moveWarnings, withMoves } from './domain-moves.ts';
+import { withEndedSlots } from './ended-slots.ts';
 import { resolveFiles } from './file-rules.ts';
 import { pinContainer, type RegistryAnswer, referenceToResolve } from './image-pinning.ts';
 import { completeIngress, ingressWarnings, requirePossibleDomains } from './ingress-rules.ts';
@@ -278,7 +279,8 @@ function changeService(
     if (request.spec !== undefined) {
       throw invalidArgument(`service "${name}": a rollback does not accept a specification`);
     }
-    return rollBack(view, context, service, request.undoneFiles);
+    const outcome = rollBack(view, context, service, request.undoneFiles);
+    return withEndedSlots(view, context, outcome, request.endedSlots);
   }
   if (request.spec === undefined) {
     throw invalidArgument(`service "${name}": the new specification is missing`);
