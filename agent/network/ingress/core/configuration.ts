@@ -14,6 +14,7 @@ import { SCRIPTS } from './scripts.ts';
 import { GRPC_SUFFIX, poolOf } from './service-sections.ts';
 import { NOT_FOUND_LINE } from './step-lines.ts';
 import { isSet, section } from './syntax.ts';
+import { CURRENT_WORKER, RESUMING_FRONTEND_LINES, RESUMING_SOCKET } from './waiting.ts';
 
 /** The certificate of the node, for host names that have none. */
 export const NODE_CERTIFICATE_FILE = 'node.pem';
@@ -287,9 +288,6 @@ const CERTIFIED_LINES = [
   `http-request set-var(txn.certified) var(txn.host),${PARENT_DOMAIN},${lookup('wildcard-secure')} if ${IS_PLAIN} !${isSet('txn.certified')}`,
 ];
 
-/** The name of the only server of the backends that lead to the current worker. */
-export const CURRENT_WORKER = ':current';
-
 /**
  * HAProxy refuses to change the tasks of a worker from before a reload, and its routes are outdated. So it passes the
  * requests of its idle connections to the current worker. Clients with HTTP/2 are told to connect again.
@@ -346,6 +344,10 @@ export function sharedSections(facts: WebServerFacts, plan: PlannedFrontends): s
   return [
     ...[globalSection(facts), DEFAULTS, frontend('http', facts, plan), frontend('https', facts, plan)],
     ...[handOverBackend('http'), handOverBackend('https')],
+    section('frontend :resuming', [
+      socketLine(RESUMING_SOCKET, facts.hasOwnUser),
+      ...RESUMING_FRONTEND_LINES,
+    ]),
     section('backend :unknown-host', [NOT_FOUND_LINE]),
     ...(plan.hasLogins ? [loginFrontend(facts)] : []),
     ...(plan.hasSplits ? [VERSIONS] : []),

@@ -6,6 +6,7 @@ import { isHttpToken } from '../../../../lib/ingress/domain.ts';
 import { namedSection, type Section, type StepLines, type StepPlace } from './access-steps.ts';
 import { decisionOf } from './patterns.ts';
 import { hexOf, isSet, quoted, wholeNumber } from './syntax.ts';
+import { waitingLines } from './waiting.ts';
 
 /** In the chroot of the workers. */
 export const LOGIN_SOCKET = 'login.sock';
@@ -59,9 +60,7 @@ function secondsOf(step: AskedService): string {
 function backendSection(step: AskedService): Section {
   return namedSection(`backend ${loginBackend(step)}`, [
     `timeout server ${timeoutMsOf(step)}ms`,
-    ...(step.sleeps === true
-      ? [`http-request lua.wait_for_task ${quoted(step.serviceId)} if { nbsrv eq 0 }`]
-      : []),
+    ...(step.sleeps === true ? waitingLines(step.serviceId, loginBackend(step)) : []),
     // Each question has its own connection to the frontend, and can be repeated.
     'http-reuse always',
     'retry-on conn-failure empty-response',

@@ -60,7 +60,7 @@ const MESSAGE_INTERVAL_SECONDS = 1;
 
 /**
  * The action `lua.wait_for_task SERVICE` holds a request while its backend has no server, and tells the agent which
- * service is needed. If there is still no server after the wait, the request gets the 503 page.
+ * service is needed. If there is still no server after the wait, the request gets the 503 page. A reload ends the wait.
  *
  * The script is not notified when a client disconnects, so waiting requests are recounted every second.
  */
@@ -91,7 +91,7 @@ core.register_action('wait_for_task', { 'http-req' }, function(txn, service)
   local now = count()
   if math.max(before, waiting) > ${MAX_WAITING} then return end
   local last = now + ${MAX_WAIT_SECONDS}
-  while txn.f:nbsrv(backend) == 0 and now <= last do
+  while txn.f:nbsrv(backend) == 0 and now <= last and txn.sf:stopping() ~= '1' do
     notify(service, now)
     core.msleep(10 + math.max(before, waiting) // 10)
     if core.now().sec ~= now then now = count() end

@@ -9,6 +9,7 @@ import { namedSection, nameFor, type Section } from './access-steps.ts';
 import { usableMatch } from './route-lookup.ts';
 import { NOT_FOUND_LINE, routeLines } from './step-lines.ts';
 import { quoted, wholeNumber } from './syntax.ts';
+import { waitingLines } from './waiting.ts';
 
 /** Ends the name of the backend with the same tasks for gRPC, which needs HTTP/2. */
 export const GRPC_SUFFIX = ':grpc';
@@ -72,22 +73,26 @@ function routeSections({ id, name, split, sleeps }: BalancerItem, route: WebRout
   const lines = [
     ...steps.lines,
     ...(target === undefined ? [NOT_FOUND_LINE] : cookieLines(id, target, sharesHost)),
-    ...(target !== undefined && sleeps === true
-      ? [`http-request lua.wait_for_task ${quoted(id)} if { nbsrv eq 0 }`]
-      : []),
   ];
   const timeoutMs = target?.responseTimeoutMs;
+  const waits = target !== undefined && sleeps === true;
   const pool = target === undefined ? name : `${name}:${target.port}:${target.protocol}-${id}`;
-  const backend = `${pool}:steps-${nameFor([lines, timeoutMs])}`;
+  const backend = `${pool}:steps-${nameFor([lines, timeoutMs, ...(waits ? ['waits'] : [])])}`;
+  const resuming = `${pool}:steps-done${nameFor([timeoutMs])}`;
   const versions =
     split === undefined || target === undefined ? [backend] : [backend, `${backend}${NEW_SUFFIX}`];
-  const sections = versions.flatMap((version) => [
-    namedSection(`backend ${version}`, [...timeoutLines(timeoutMs), ...lines]),
-    namedSection(`backend ${version}${GRPC_SUFFIX}`, [
-      ...timeoutLines(timeoutMs ?? LONGEST_STREAM_MS),
-      ...lines,
-    ]),
-  ]);
+  const sectionsOf = (head: string, rules: readonly string[]) =>
+    ['', GRPC_SUFFIX].map((suffix) =>
+      namedSection(`backend ${head}${suffix}`, [
+        ...timeoutLines(suffix === '' ? timeoutMs : (timeoutMs ?? LONGEST_STREAM_MS)),
+        ...rules,
+        ...(waits ? waitingLines(id, `${resuming}${suffix}`, suffix !== '') : []),
+      ]),
+    );
+  const sections = [
+    ...versions.flatMap((version) => sectionsOf(version, lines)),
+    ...(waits ? sectionsOf(resuming, []) : []),
+  ];
   return {
     backend: { name: backend, matches: route.matches.flatMap(usableMatch), target },
     sections: [...steps.sections, ...sections],

@@ -1,4 +1,4 @@
-import { CERTIFICATE_LIST_FILE, CURRENT_WORKER, mapFileName, serverOptions } from './configuration.ts';
+import { CERTIFICATE_LIST_FILE, mapFileName, serverOptions } from './configuration.ts';
 import {
   type IngressPlan,
   MAP_FILES,
@@ -9,6 +9,7 @@ import {
 } from './ingress-plan.ts';
 import { bySpecificity } from './route-lookup.ts';
 import { poolOf } from './service-sections.ts';
+import { CURRENT_WORKER } from './waiting.ts';
 import type { ActualServer, WorkerState } from './worker-state.ts';
 
 const ENABLE_COOKIES = 'enable dynamic-cookie backend';

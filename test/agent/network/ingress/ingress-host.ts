@@ -250,7 +250,10 @@ async function execute(request: HostRequest): Promise<HostAnswer> {
       const answer = ask(request.request);
       await Promise.race([isNeeded, answer]);
       const open = needed.splice(0).map((serviceId) => [serviceId, 0] as const);
-      ingress.apply(request.state);
+      for (const state of request.states) {
+        ingress.apply(state);
+        await ingress.applied();
+      }
       return { open, answer: await answer };
     }
     case 'open':

@@ -46,7 +46,7 @@ export type HostRequest =
   | { readonly kind: 'problems' }
   | { readonly kind: 'upgrade'; readonly version: string }
   | { readonly kind: 'ask'; readonly request: WebRequest }
-  | { readonly kind: 'wake'; readonly request: WebRequest; readonly state: IngressState }
+  | { readonly kind: 'wake'; readonly request: WebRequest; readonly states: readonly IngressState[] }
   | { readonly kind: 'open'; readonly service: string; readonly host: string }
   | { readonly kind: 'send'; readonly text: string };
 
@@ -74,10 +74,10 @@ export interface IngressHost {
   ask(request: WebRequest): Promise<WebAnswer>;
   /** Sends text to port 80, and resolves with the response when the connection is closed. */
   send(text: string): Promise<string>;
-  /** Applies a state while a request waits. Resolves with the IDs of needed services, and the response. */
+  /** Applies states while a request waits. Resolves with the IDs of needed services, and the response. */
   wake(
     request: WebRequest,
-    state: IngressState,
+    ...states: readonly IngressState[]
   ): Promise<readonly [needed: string, answer: WebAnswer | undefined]>;
   /** Resolves with the open requests of a service by task while a request for the host is open. */
   openRequests(service: string, host: string): Promise<Readonly<Record<string, number>>>;
@@ -116,8 +116,8 @@ export function startIngressHost(folder: string, ...options: readonly 'proxy-pro
       return answer;
     },
     send: async (text) => (await sendRequest({ kind: 'send', text })).received ?? '',
-    wake: async (request, state) => {
-      const { open = [], answer } = await sendRequest({ kind: 'wake', request, state });
+    wake: async (request, ...states) => {
+      const { open = [], answer } = await sendRequest({ kind: 'wake', request, states });
       return [open.map(([serviceId]) => serviceId).join(), answer];
     },
     openRequests: async (service, name) =>

@@ -292,6 +292,34 @@ describe('the ingress of a node', { skip }, () => {
     assert.deepEqual([answer?.status, requestIn(answer?.body ?? '{}').url], [200, '/a']);
   });
 
+  it('keeps holding a request during a reload, and runs its steps only once', async () => {
+    const withSleeper = (tasks: readonly string[], others = {}): IngressState => {
+      const routes = [{ host: 'shop.example', path: '/a', port: PORT, stripPath: true }];
+      const state = stateOf({ shop: { tasks, routes }, ...others });
+      return { ...state, balancers: state.balancers.map((balancer) => ({ ...balancer, sleeps: true })) };
+    };
+    await apply(withSleeper([]));
+    const request = {
+      scheme: 'http',
+      host: 'shop.example',
+      path: '/a/a/b',
+      method: 'POST',
+      body: 'text',
+    } as const;
+    const [, answer] = await host.wake(
+      request,
+      withSleeper([], { late: {} }),
+      withSleeper([], { later: {} }),
+      withSleeper(['127.0.0.3']),
+    );
+    assert.equal(answer?.status, 200);
+    const { url, headers } = requestIn(answer?.body ?? '');
+    assert.deepEqual(
+      [url, headers['x-forwarded-for'], headers['x-skep-backend']],
+      ['/a/b', '127.0.0.1', undefined],
+    );
+  });
+
   it('counts the open requests of each task', async () => {
     await apply(stateOf({ shop: { tasks: ['127.0.0.2'] }, other: {} }));
     assert.deepEqual(await host.openRequests('shop', 'other.example'), { 'shop.0.127.0.0.2': 0 });
