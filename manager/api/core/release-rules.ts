@@ -1,9 +1,16 @@
 import type { Release, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
+import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { olderSecrets } from '../../../lib/services/file-versions.ts';
 import { rollbackPortWarnings } from '../../../lib/services/port-restrictions.ts';
 import { awaitsTrial } from '../../../lib/services/previous-version.ts';
-import { isReleasing, releaseText, withdrawRelease, withNextStep } from '../../../lib/services/release.ts';
+import {
+  isReleasing,
+  judgeNumbers,
+  releaseText,
+  withdrawRelease,
+  withNextStep,
+} from '../../../lib/services/release.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
 import type { PromoteServiceRequest, ServiceResponse } from '../../../proto/messages.ts';
 import { phaseOf } from '../../orchestrator/rollout/phase.ts';
@@ -39,6 +46,18 @@ export function trialWarnings(service: Service): readonly string[] {
   if (release === undefined || !isStopped || !awaitsTrial(service)) return [];
   return [
     `service "${name}" has no replicas, so its new version is not tried yet: it will start with the previous version and a ${release.kind} update`,
+  ];
+}
+
+/** Warns that a new version ends the keep time of a blue-green update whose version has not been judged good. */
+export function keepWarnings(before: Service | undefined, { spec, specVersion }: Service): readonly string[] {
+  const release = before?.release;
+  if (release?.state !== 'keeping' || release.policy.kind !== 'blue-green') return [];
+  if (before?.specVersion !== release.newVersion || specVersion === release.newVersion) return [];
+  if (ingressOf(spec) === undefined || judgeNumbers(release.policy, release.numbers).verdict === 'good')
+    return [];
+  return [
+    `service "${spec.name}": the kept tasks of the last blue-green update stop now, although the running version has had too few requests to be judged; skep service history ${spec.name} shows the way back for rollback --to`,
   ];
 }
 

@@ -7,7 +7,7 @@ import { revisionChanges, revisionsOf } from '../../store/core/service-revisions
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { volumesOfNewMounts, volumeWarnings, withSeparateVolumes } from './mount-rules.ts';
-import { requirePossibleRelease, trialWarnings } from './release-rules.ts';
+import { keepWarnings, requirePossibleRelease, trialWarnings } from './release-rules.ts';
 import { siteWarnings } from './route-warnings.ts';
 
 /** Returns warnings about changed access to ports, and about the nodes that cannot learn of it now. */
@@ -60,6 +60,7 @@ export function storeService(
         ...(context.isInStack ? [] : siteWarnings(view, [put], [service])),
         ...warnings,
         ...trialWarnings(service),
+        ...keepWarnings(before, service),
         ...volumeWarnings(withVolumes, service, before, volumes),
       ],
     },

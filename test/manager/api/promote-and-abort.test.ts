@@ -29,3 +29,17 @@ describe('a canary', () => {
     assert.match(abort(shop).warnings.join(), /shop\.test/);
   });
 });
+
+it('a new version warns that it ends the keep time of a version that was not judged', () => {
+  const release = {
+    kind: 'blue-green',
+    steps: [],
+    promote: 'manual',
+    successRate: 99,
+    keepMs: 3_600_000,
+  } as const;
+  const shop = shopWith({ ...CANARY, release, ingress: FROM_ZERO.ingress });
+  assert.doesNotMatch(shop.update('app:2').warnings.join(), /kept tasks/);
+  shop.ask((view, context) => promoteServiceRule(view, context, { reference: 'shop', full: true }));
+  assert.match(shop.update('app:3').warnings.join(), /kept tasks .* too few requests/);
+});
