@@ -44,9 +44,19 @@ function faultOf({ name = '', quoted, rest = '' }: Statement): Fault | undefined
   return undefined;
 }
 
+/** Reports whether a faulty statement has options that would count in a shell, where a later line replaces them. */
+function losesOptions({ name = '', quoted }: Statement, following: string): boolean {
+  if (/^\s*["']?--/.test(name)) return true;
+  const isBareExport = quoted === undefined && /^export\s+\w+\s*$/.test(name);
+  return /SKEPD?_OPT/i.test(name) && !isBareExport && !setsOptions(following);
+}
+
+function setsOptions(text: string): boolean {
+  return /\n\s*SKEPD_OPTIONS\s*=/.test(text);
+}
+
 /** Reports whether a quote that is not closed affects the options: it continues to the next quote, or to the end. */
 function hidesOptions({ name = '', quoted = '', rest = '' }: Statement, following: string): boolean {
-  const setsOptions = (text: string): boolean => /\n\s*SKEPD_OPTIONS\s*=/.test(text);
   if (!/^["']/.test(rest)) return setsOptions(quoted);
   return name.trim() === OPTIONS ? following.trim() !== '' : setsOptions(following);
 }
@@ -72,7 +82,9 @@ export function daemonConfigFindings(path: string, content: string): readonly Fi
     if (hidesOptions(groups, text.slice(index + statement.length))) {
       findings.push(errorFinding(subject, `line ${line} of ${path}: its quote is not closed`, 'close it'));
     } else if (fault !== undefined) {
-      const finding = /SKEPD?_OPT|^\s*["']?--/i.test(groups.name) ? errorFinding : warningFinding;
+      const finding = losesOptions(groups, text.slice(index + statement.length))
+        ? errorFinding
+        : warningFinding;
       findings.push(finding(subject, `line ${line} of ${path}: ${fault.text}`, fault.remedy));
     } else if (groups.name.trim() === OPTIONS) {
       if (lineOfOptions !== undefined) {

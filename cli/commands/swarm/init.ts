@@ -58,7 +58,7 @@ export function applyClusterFlags(existing: ClusterSpec, flags: Flags): ClusterS
 /** Printed after `--force-new-cluster`: the old managers would form a second cluster with the same identity. */
 const OLD_MANAGERS_WARNING =
   'Warning: the other managers must not start with their old data again. Before one of them comes back, ' +
-  "remove its data directory or run 'skep swarm leave --force' on it, then join it again.\n";
+  "run 'skep system reset' on it, which keeps its volumes, then join it again.\n";
 
 export function availabilityFlag(flags: Flags): string {
   return wordFlag(flags, 'availability', ['active', 'pause', 'drain']) ?? 'active';

@@ -102,7 +102,8 @@ async function reset(context: Context, flags: ResetFlags): Promise<void> {
   if (info !== null) await stopDaemon(context, info);
   await clearKernel(context, paths);
   await removeData(paths.dataRoot, removesVolumes, (path) => terminal.writeOut(`removed ${path}\n`));
-  terminal.writeOut('All data of Skep was removed. To start again: systemctl start skepd\n');
+  const kept = removesVolumes || volumes.length === 0 ? '' : ', except for the volumes';
+  terminal.writeOut(`All data of Skep was removed${kept}. To start again: systemctl start skepd\n`);
 }
 
 export function addReset(parent: SkepCommand, context: Context): void {
@@ -173,7 +174,7 @@ const VOLUMES = 'volumes';
 /** Skep's files in the data directory; others are left alone. */
 const SKEP_FILES: readonly string[] = [
   VOLUMES,
-  ...'audit build certificates containers containers.local image manager networks node.json skepd.lock worker'.split(
+  ...'audit build certificates containers containers.local image manager networks node.json skepd.lock web worker'.split(
     ' ',
   ),
 ];

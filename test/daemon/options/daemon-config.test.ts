@@ -54,6 +54,8 @@ describe('skepd.conf', () => {
     [`NO_PROXY='a\n${LINE}`, /^fails line 1 .*quote/],
     [Buffer.from(`\uFEFF${LINE}`, 'utf16le').toString(), /^fails .*not UTF-8$/],
     [Buffer.from(`PLACE=café\n${LINE}`, 'latin1').toString(), /^fails .*not UTF-8$/],
+    [`${LINE}\nexport SKEPD_OPTIONS`, /^worse line 2 .*"export"$/],
+    [`export ${LINE}\n${LINE}`, /^worse line 1 .*"export"$/],
     ['export HTTPS_PROXY=http://proxy', /^worse line 1 .*"export"$/],
     [`${LINE}\n${LINE}`, /^worse line 1 .*line 2 sets SKEPD_OPTIONS again$/],
   ] as const) {
