@@ -49,6 +49,8 @@ export interface Terminal {
   onResize(callback: () => void): () => void;
   /** Replaces the default action of signals; the returned function restores it. */
   onSignals(names: readonly NodeJS.Signals[], callback: (name: NodeJS.Signals) => void): () => void;
+  /** From now on, text that cannot be written is dropped and `callback` is called, instead of ending the process. */
+  onOutputLost(callback: () => void): void;
   /** Reads a line from the terminal without echo. */
   readSecret(prompt: string): Promise<string>;
   readLine(prompt: string): Promise<string>;

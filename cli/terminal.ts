@@ -84,15 +84,13 @@ function listen(names: readonly NodeJS.Signals[], callback: (name: NodeJS.Signal
   };
 }
 
-/** Returns standard output. If its reader closes the pipe (`skep service ls | head -1`), the process exits quietly. */
-function openStandardOutput(): NodeJS.WriteStream {
-  return process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-    process.exit(error.code === 'EPIPE' ? 0 : 1);
-  });
+/** Exits quietly if the reader of standard output has closed the pipe, as in `skep service ls | head -1`. */
+function exitWithoutOutput(error: NodeJS.ErrnoException): void {
+  process.exit(error.code === 'EPIPE' ? 0 : 1);
 }
 
 export function processTerminal(): Terminal {
-  const output = startTextOutput(1, openStandardOutput);
+  const output = startTextOutput(1, () => process.stdout.on('error', exitWithoutOutput));
   const errors = startTextOutput(2, () => process.stderr);
   return {
     writeOut: output.write,
@@ -106,6 +104,10 @@ export function processTerminal(): Terminal {
     size: terminalSize,
     onResize: (callback) => listen(['SIGWINCH'], callback),
     onSignals: listen,
+    onOutputLost: (callback) => {
+      output.stream.off('error', exitWithoutOutput).on('error', callback);
+      errors.stream.on('error', callback);
+    },
     readSecret,
     readLine,
     // Node creates its streams on first access, and most commands read nothing.

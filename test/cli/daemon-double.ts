@@ -136,6 +136,7 @@ export async function runSkep(argv: readonly string[], options: RunOptions = {})
       });
       return () => undefined;
     },
+    onOutputLost: () => undefined,
     readSecret: async (prompt) => {
       stderr += prompt;
       return options.secret ?? '';

@@ -195,12 +195,56 @@ describe('git push to a node', { skip }, () => {
       const { exitCode, stderr } = await pushVersion(version, failing);
       assert.equal(exitCode, 1, stderr);
       assert.match(stderr, /the rollback is complete/);
+      assert.doesNotMatch(stderr, /Warning: service|Warning: the (?:commit|previous)/);
       assert.equal(await requireSkep(cluster, 'h1', 'exec', 'jobs_web.1', 'sh', '-c', 'printf $V'), '1');
     }
     const runs = async (name: string) =>
       (await execInHost(cluster.name, 'h1', ['cat', `/run/db/${name}`])).stdout;
     assert.equal(await runs('migrate'), '1\n2\n3\n');
     assert.match(await runs('seed'), /^1\n2\n(?:3\n)?$/);
+  });
+
+  it('rolls back a push whose client is gone, and names what a killed push has left', async () => {
+    const stack = join(cluster.folder, 'lost');
+    await requireCommand(['git', 'init', '--quiet', '--initial-branch=main', stack]);
+    await client([ssh.client, `root@${ssh.address}`, 'skep git init lost && mkdir /run/lost']);
+    const onNode = (script: string) => execInHost(cluster.name, 'h1', ['sh', '-c', script]);
+    const commitVersion = (version: number) => {
+      const keys = `image: hello-web:1, stop_grace_period: 0s, environment: {V: ${version}},
+        deploy: {update_config: {monitor: 1s}, rollback_config: {monitor: 1s}}`;
+      const migration = `test ${version} = 1 && exit; touch /m/${version}; until test -e /m/end${version}; do sleep 0.1; done; false`;
+      const text = `services:
+  web: {${keys}}
+  api: {${keys}, volumes: ["/run/lost:/m"], x-before-deploy: [sh, -c, "${migration}"]}`;
+      return commit({ 'compose.yaml': text }, stack);
+    };
+    const again = () => push([`root@${ssh.address}:lost`, 'main'], stack);
+    const variables = async () => (await serviceOf(cluster, 'lost_web')).spec.task.container.env.join();
+    /** Pushes a version whose migration fails after `stop` has run. `$hook` is the process of the hook. */
+    const interrupt = async (version: number, stop: string) => {
+      await commitVersion(version);
+      const pushed = again();
+      await eventually('the migration runs', async () => (await onNode(`ls /run/lost/${version}`)).stderr);
+      const { exitCode, stderr } = await onNode(
+        `hook=$(cat /run/lost/hook); ${stop}; touch /run/lost/end${version}`,
+      );
+      assert.deepEqual([exitCode, stderr], [0, '']);
+      assert.notEqual((await pushed).exitCode, 0);
+    };
+    await onNode(`sed -i '2a echo $$ > /run/lost/hook' /root/lost.git/hooks/pre-receive`);
+    await commitVersion(1);
+    assert.equal((await again()).exitCode, 0);
+    const deploy = '$(cat /proc/$hook/task/$hook/children)';
+    const git = "$(cut -d ' ' -f 4 /proc/$hook/stat)";
+    // Over SSH, git ends and nobody reads the output. With a local repository, Ctrl-C also reaches the deploy.
+    await interrupt(2, `kill -INT ${deploy}; kill ${git}`);
+    await eventually('web is rolled back', async () => ((await variables()) === 'V=1' ? '' : 'not yet'));
+    await interrupt(3, `kill -KILL ${deploy}`);
+    assert.match(
+      (await again()).stderr,
+      /service lost_web keeps the version of commit \w{7} from an earlier push/,
+    );
+    assert.equal(await variables(), 'V=3');
   });
 
   it('takes back the secrets and configs of a refused commit', async () => {

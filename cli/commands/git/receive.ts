@@ -3,13 +3,13 @@ import { basename, join, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { SkepError } from '../../../lib/errors.ts';
 import { runGit, tryGit } from '../../../platform/git.ts';
-import type { Context } from '../../context.ts';
+import type { Context, Terminal } from '../../context.ts';
 import type { Flags } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { deployFolder, findService, SERVICE_FLAGS, stackFileIn, writeDockerfile } from '../deploy/deploy.ts';
 import { withRepeatedWarnings } from '../deploy/repeated-warnings.ts';
 import { isAbsent, type PushedRef, parsePushedRefs, planPush } from './core/pushed-refs.ts';
-import { orRollBack } from './refused-push.ts';
+import { orRollBack, type Push } from './refused-push.ts';
 
 const CHECKOUT = 'skep-checkout';
 const INDEX = 'skep-index';
@@ -69,6 +69,23 @@ async function deployCheckout(
   return deployFolder(context, checkout, { name, serviceFlags: isNew ? settings : {} });
 }
 
+/**
+ * Returns a context whose commands continue when the client of the push is gone. Ending with it would leave a deploy
+ * that fails without its rollback.
+ */
+function outlivingClient(context: Context, onLost: () => void): Context {
+  const { terminal } = context;
+  terminal.onOutputLost(onLost);
+  terminal.onSignals(['SIGINT', 'SIGHUP'], onLost);
+  const overrides: Partial<Terminal> = {
+    onInterrupt: () => () => undefined,
+    // These would reject without a reader.
+    writeBytes: (bytes) => terminal.writeBytes(bytes).catch(onLost),
+    writeErrorBytes: (bytes) => terminal.writeErrorBytes(bytes).catch(onLost),
+  };
+  return { ...context, terminal: Object.assign(Object.create(terminal), overrides) };
+}
+
 /** Deploys a push. Runs in the pre-receive hook, so git accepts the new commits only if this command succeeds. */
 async function receive(context: Context): Promise<void> {
   const { environment } = context.terminal;
@@ -96,7 +113,21 @@ async function receive(context: Context): Promise<void> {
       env: { ...env, GIT_INDEX_FILE: index },
     });
     const settings = await readSettings(env);
-    await orRollBack({ ...context, checkout }, deployed.after, (marked) =>
+    let isClientLost = false;
+    const lasting = outlivingClient(context, () => {
+      isClientLost = true;
+    });
+    const push: Push = {
+      commit: deployed.after,
+      requireWanted: () => {
+        if (isClientLost)
+          throw new SkepError('CANCELLED', 'the push was interrupted before its deploy began');
+      },
+      isInBranch: async (commit) =>
+        (await tryGit(['merge-base', '--is-ancestor', '--end-of-options', commit, deployed.before], { env }))
+          .code === 0,
+    };
+    await orRollBack({ ...lasting, checkout }, push, (marked) =>
       deployCheckout(marked, checkout, name, settings),
     );
   } finally {

@@ -3,7 +3,7 @@ import { describeError, hasCode, SkepError } from '../../../lib/errors.ts';
 import { groupBy, shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { scheduleOf } from '../../../lib/schedules/schedule.ts';
-import { withStateOf } from '../../../lib/services/autoscale.ts';
+import { isSameButForReplicas, withStateOf } from '../../../lib/services/autoscale.ts';
 import { changedContents, withContentsExcept } from '../../../lib/services/file-versions.ts';
 import { keepsChanges } from '../../../lib/services/kept-changes.ts';
 import { pauseReasonOf } from '../../../lib/services/previous-version.ts';
@@ -70,23 +70,56 @@ function endedSlotsOf({ id, specVersion }: Service, tasks: readonly Task[]): rea
   });
 }
 
+export interface Push {
+  readonly commit: string;
+  /** Throws if the deploy must not begin any more. */
+  readonly requireWanted: () => void;
+  /** Reports whether the branch contained a commit before the push. */
+  readonly isInBranch: (commit: string) => Promise<boolean>;
+}
+
 /** Runs the deploy of a push. If it fails, git keeps the previous commit, so its changes of services are taken back. */
 export async function orRollBack(
   context: Context,
-  commit: string,
+  push: Push,
   deploy: (context: Context) => Promise<void>,
 ): Promise<void> {
   let before: Earlier = { services: [], tasks: [] };
   const parts: StackPart[] = [];
   const beforeChange = async () => {
     before = await readEarlier(context.control());
+    push.requireWanted();
   };
   try {
-    await deploy(withCommit(context, { commit, beforeChange, onChanged: (part) => parts.push(part) }));
+    await deploy(
+      withCommit(context, { commit: push.commit, beforeChange, onStored: (part) => parts.push(part) }),
+    );
   } catch (thrown) {
-    await awaitReturn(context, await takeBack(context, before, parts));
+    const changed = parts.filter(({ outcome }) => outcome === 'created' || outcome === 'updated');
+    await awaitReturn(context, await takeBack(context, before, changed));
+    for (const earlier of before.services.filter(({ id }) => parts.some((part) => part.id === id))) {
+      await reportStrayCommit(context, push, earlier).catch((unread: unknown) =>
+        context.terminal.writeError(
+          `Warning: the commit of service ${earlier.spec.name} is unknown: ${describeError(unread)}\n`,
+        ),
+      );
+    }
     throw thrown;
   }
+}
+
+/** Warns if the service still has the version of an earlier push that git has not accepted. */
+async function reportStrayCommit(context: Context, { isInBranch }: Push, earlier: Service): Promise<void> {
+  const control = context.control();
+  const { id: reference, spec, updatedAtMs } = earlier;
+  const { revisions } = await control.listRevisions({ reference });
+  const commit = revisions.findLast(({ askedAtMs }) => askedAtMs <= updatedAtMs)?.commit;
+  if (commit === undefined || (await isInBranch(commit))) return;
+  if (!isSameButForReplicas(spec, (await control.getService({ reference })).spec)) return;
+  context.terminal.writeError(
+    `Warning: service ${spec.name} keeps the version of commit ${commit.slice(0, 7)} from an earlier push, which the ` +
+      `branch does not contain; push a commit that works, or use skep service rollback ${spec.name}\n`,
+  );
 }
 
 /**

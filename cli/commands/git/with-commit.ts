@@ -6,14 +6,14 @@ interface CommitOptions {
   readonly repository?: RepositoryDeploy;
   /** Runs after the builds, before the managers get the deploy. */
   readonly beforeChange?: () => Promise<void>;
-  /** Gets each part that a deploy has created or updated. */
-  readonly onChanged?: (part: StackPart) => void;
+  /** Gets each part of a deploy that the managers have stored. */
+  readonly onStored?: (part: StackPart) => void;
 }
 
 /** Returns a context whose deploys tell the managers which commit they are. */
 export function withCommit(
   context: Context,
-  { commit, repository, beforeChange, onChanged }: CommitOptions,
+  { commit, repository, beforeChange, onStored }: CommitOptions,
 ): Context {
   const source = repository === undefined ? { commit } : { commit, repository };
   const noted = async (outcome: StackPart['outcome'], send: () => Promise<ServiceResponse>) => {
@@ -21,7 +21,7 @@ export function withCommit(
     const response = await send();
     const { service, revision } = response;
     const part = { kind: 'service', id: service.id, name: service.spec.name, outcome } as const;
-    onChanged?.(revision === undefined ? part : { ...part, revision });
+    onStored?.(revision === undefined ? part : { ...part, revision });
     return response;
   };
   const control = (): ControlClient => {
@@ -35,9 +35,7 @@ export function withCommit(
       async deployStack(request, options) {
         await beforeChange?.();
         const response = await client.deployStack({ ...request, ...source }, options);
-        for (const part of response.parts) {
-          if (part.outcome === 'created' || part.outcome === 'updated') onChanged?.(part);
-        }
+        for (const part of response.parts) onStored?.(part);
         return response;
       },
     };
