@@ -231,7 +231,7 @@ describe('git push to a node', { skip }, () => {
       assert.deepEqual([exitCode, stderr], [0, '']);
       assert.notEqual((await pushed).exitCode, 0);
     };
-    await onNode(`sed -i '2a echo $$ > /run/lost/hook' /root/lost.git/hooks/pre-receive`);
+    await onNode(`sed -i '2a echo $$ > /run/lost/hook' ~root/lost.git/hooks/pre-receive`);
     await commitVersion(1);
     assert.equal((await again()).exitCode, 0);
     const deploy = '$(cat /proc/$hook/task/$hook/children)';
@@ -358,6 +358,15 @@ secrets: {s: {file: ./content}}`;
       /Warning/,
     );
     assert.deepEqual((await serviceOf(cluster, 'app')).spec.task.container.env, ['PW=se$cret', 'MODE=flag']);
+  });
+
+  it('warns of the earlier services when an application gains or loses its stack file', async () => {
+    const app = join(cluster.folder, 'app');
+    const deploy = async () => (await skep(cluster, 'h1', 'deploy', '--detach', app)).stderr;
+    await writeFile(join(app, 'compose.yaml'), 'services: {web: {image: "hello-web:1", scale: 0}}');
+    assert.match(await deploy(), /the service app is not part of this deploy.*skep service rm app/);
+    await rm(join(app, 'compose.yaml'));
+    assert.match(await deploy(), /the stack app is not part of this deploy.*skep stack rm app/);
   });
 
   it('keeps the port of the image when a domain is deployed again', async () => {

@@ -254,6 +254,14 @@ function withBuild(context: Context, build: BuildRecord | undefined): Context {
   return { ...context, control };
 }
 
+/** An application that gains or loses its stack file gets new services, and nothing removes the earlier ones. */
+function warnOfEarlierForm({ terminal }: Context, kind: 'service' | 'stack', name: string): void {
+  terminal.writeError(
+    `Warning: the ${kind} ${name} is not part of this deploy, and keeps running with its domains and ports; ` +
+      `if it is an earlier version, remove it with skep ${kind} rm ${name}\n`,
+  );
+}
+
 async function deployDockerfile(
   context: Context,
   folder: string,
@@ -283,8 +291,10 @@ async function deployDockerfile(
   await withOutputOfFailure(context, before, (check) =>
     rollOut(withBuild(context, builds[0]), name, before, { ...options, serviceFlags }, check),
   );
-  const service = await findService(context, name);
+  const { services } = await context.control().listServices({});
+  const service = services.find(({ spec }) => spec.name === name);
   if (service !== undefined) await printAddresses(context, service);
+  if (services.some((other) => stackOf(other) === name)) warnOfEarlierForm(context, 'stack', name);
 }
 
 async function deployStackFile(
@@ -309,6 +319,9 @@ async function deployStackFile(
   for (const service of services) {
     if (stackOf(service) === name) await printAddresses(context, service);
   }
+  const single = services.find(({ spec }) => spec.name === name);
+  if (single !== undefined && mainContainerOf(single.spec.task).image === `${name}:latest`)
+    warnOfEarlierForm(context, 'service', name);
 }
 
 export async function deployFolder(

@@ -47,7 +47,7 @@ export function printParts({ terminal }: Context, parts: readonly StackPart[]): 
     if (verb !== undefined) terminal.writeOut(`${verb} ${kind} ${name}${idSuffix}\n`);
     if (outcome === 'left')
       terminal.writeError(
-        `Warning: the ${kind} ${name} is no longer in the stack file; use --prune to remove it\n`,
+        `Warning: the ${kind} ${name} is no longer in the stack file; skep stack deploy --prune or skep ${kind} rm removes it\n`,
       );
   }
 }

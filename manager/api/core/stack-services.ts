@@ -275,7 +275,9 @@ export function* deployServices(
   const hintFor = ({ spec }: Service): string | undefined => {
     const key = spec.name.toLowerCase();
     const isLeftover = existing.has(key) && !requested.has(key);
-    return isLeftover ? `${spec.name} is no longer in the files: --prune removes it` : undefined;
+    return isLeftover
+      ? `${spec.name} is no longer in the files: --prune or skep service rm removes it`
+      : undefined;
   };
   const changedFiles = files.filter(({ outcome }) => outcome !== 'unchanged');
   const parts = new Map<string, StackPart>();

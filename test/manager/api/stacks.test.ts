@@ -201,7 +201,7 @@ describe('deployStack', () => {
     const portInUse = /"shop_c": port 80\/tcp is already published by service "shop_b"/;
     const deployRenamed = () => api.deployStack(renamed, NONE, '');
     const { help } = await assertRefused(store, deployRenamed, 'FAILED_PRECONDITION', portInUse);
-    assert.equal(help, 'shop_b is no longer in the files: --prune removes it');
+    assert.equal(help, 'shop_b is no longer in the files: --prune or skep service rm removes it');
     assert.deepEqual((await deploy({ ...renamed, prune: true })).outcomes, [
       'shop_default unchanged',
       'shop_a unchanged',
