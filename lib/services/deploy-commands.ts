@@ -44,7 +44,10 @@ export function withDeployment(service: Service, before: Service, isNewVersion: 
   const withHeldBackFlag = ({ previousHeldBack: _earlier, ...deployment }: Deployment): Deployment =>
     isPreviousSpecHeldBack ? { ...deployment, previousHeldBack: true } : deployment;
   if (isNewVersion || isNewCommand) {
-    const deployment = newDeployment(deployCommands, previous);
+    // A command that has begun holds the tasks back even if the new specification has none.
+    const jobId = previous?.phase === 'before' ? previous.jobId : undefined;
+    const deployment =
+      jobId === undefined ? newDeployment(deployCommands, previous) : ({ jobId, phase: 'before' } as const);
     return deployment === undefined ? others : { ...others, deployment: withHeldBackFlag(deployment) };
   }
   if (previous === undefined) return others;

@@ -283,6 +283,12 @@ function isAboutToBeTried(service: Service): boolean {
   return service.spec.autoscale?.minReplicas === 0 && phaseOf(service).kind === 'awaiting-trial';
 }
 
+/** Reports whether the service was without tasks when its command failed. No version starts then (version-to-start.ts). */
+function staysStopped({ service, tasks }: Observation): boolean {
+  if (service.deployment?.phase !== 'failed' || service.spec.autoscale?.minReplicas === 0) return false;
+  return !tasks.some((task) => isWanted(task) || task.runningSinceMs !== undefined);
+}
+
 function verdictOf(
   observation: Observation,
   status: UpdateStatus | undefined,
@@ -308,6 +314,8 @@ function verdictOf(
   const isDeploying =
     ['before', 'rolling', 'after'].includes(deployment?.phase ?? '') || isAboutToBeTried(observation.service);
   const paused = isComplete || status !== undefined ? undefined : failureOf(observation, updateStatus);
+  if (paused !== undefined && staysStopped(observation))
+    return { ...paused, message: `no task starts, and the service stays stopped: ${updateStatus?.message}` };
   if (paused !== undefined && slots.some(({ reason }) => reason !== '')) return paused;
   return {
     outcome: isComplete && !isUpdating && !isDeploying && moving.length === 0 ? 'settled' : 'waiting',

@@ -81,11 +81,18 @@ function advance(scope: ServicePass): void {
   if (deployment === undefined) return;
   const { deployCommands } = service.spec;
   const job = view.services.get(deployment.jobId ?? '');
+  const { phase } = deployment;
+  if (phase === 'before' && deployCommands?.before === undefined) {
+    if (waitsForEarlierCommand(scope, job, {})) return;
+    if (job !== undefined) stopJob(scope, job);
+    const next = newDeployment(deployCommands)?.phase ?? 'done';
+    put(pass, withoutStatus({ ...service, deployment: { ...deployment, phase: next } }));
+    return;
+  }
   if (deployCommands === undefined) {
     put(pass, isHeldBack(service) ? withoutStatus(others) : others);
     return;
   }
-  const { phase } = deployment;
   if (phase === 'before' && deployCommands.before !== undefined) {
     if (deployment.jobVersion !== undefined) checkCommand(scope, job, deployCommands.before, 'before');
     else if (!waitsForEarlierCommand(scope, job, deployCommands.before))
@@ -105,7 +112,7 @@ function advance(scope: ServicePass): void {
 function waitsForEarlierCommand(
   scope: ServicePass,
   job: Service | undefined,
-  command: DeployCommand,
+  command: Pick<DeployCommand, 'timeoutMs'>,
 ): boolean {
   const { pass, view, context, service } = scope;
   const isStarted = (task: Task) => isWanted(task) && hasReached(task.status.state, 'STARTING');
@@ -243,7 +250,7 @@ type Outcome = Pick<DeployResult, 'problem' | 'exitCode'>;
 function outcomeOf(
   scope: ServicePass,
   job: Service,
-  { timeoutMs = DEFAULT_COMMAND_TIMEOUT_MS }: DeployCommand,
+  { timeoutMs = DEFAULT_COMMAND_TIMEOUT_MS }: Pick<DeployCommand, 'timeoutMs'>,
 ): Outcome | undefined {
   const { pass, view, service } = scope;
   const { nowMs } = scope.context;

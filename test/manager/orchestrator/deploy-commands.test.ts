@@ -10,6 +10,7 @@ import {
 import { scaleFromZero } from '../../../lib/services/autoscale.ts';
 import { newDeployment, withoutCommands } from '../../../lib/services/deploy-commands.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
+import { progressOfServices } from '../../../manager/api/core/service-progress.ts';
 import { decideJobs } from '../../../manager/orchestrator/jobs.ts';
 import { decideDeployCommands } from '../../../manager/orchestrator/rollout/deploy-commands.ts';
 import { replaceSpec } from '../../../manager/store/core/service-revisions.ts';
@@ -191,6 +192,23 @@ describe('the commands of a deployment', () => {
     assert.equal(tasksOf(store).length, 0);
   });
 
+  it('hold the new version back until they end, also if they are removed meanwhile', () => {
+    for (const remaining of [{}, { deployCommands: { after: COMMANDS.after } }]) {
+      const store = deployed();
+      report(store, commandTasks(store)[0] as Task, 'RUNNING');
+      const { deployCommands: _, ...spec } = webOf(store).spec;
+      setObject(store, replaceSpec(webOf(store), { ...spec, ...remaining }));
+      rest(store);
+      assert.deepEqual(images(store), []);
+      end(store, 'migrate');
+      runAll(store);
+      assert.deepEqual(
+        [images(store).length, commandTasks(store).length],
+        [2, Object.keys(remaining).length],
+      );
+    }
+  });
+
   it('do not time out while their node is disconnected', () => {
     const store = deployed();
     report(store, commandTasks(store)[0] as Task, 'RUNNING');
@@ -307,5 +325,19 @@ describe('a service without tasks whose new version waits for its command', () =
     end(store, 'migrate');
     change(store, { image: 'web:2', replicas: 2 });
     assert.deepEqual(images(store), []);
+  });
+
+  it('tells a user who scales it up after a failed command why no task starts', () => {
+    const store = asleep(1);
+    end(store, 'migrate');
+    change(store, { image: 'web:2' });
+    end(store, 'migrate', 3);
+    const { updateStatus: earlierStatus = assert.fail() } = webOf(store);
+    change(store, { replicas: 1 });
+    const [progress] = progressOfServices(store.view, [
+      { serviceId: 'web', operation: 'update', earlierStatus },
+    ]);
+    assert.deepEqual([images(store), progress?.outcome], [[], 'failed']);
+    assert.match(`${progress?.message} ${progress?.help}`, /stays stopped.*exit code 3.*service rollback/);
   });
 });
