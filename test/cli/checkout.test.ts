@@ -225,7 +225,7 @@ describe('a deploy from git', () => {
     const check = async ({ push }: Repository) => {
       const { exitCode, stderr } = await push();
       assert.equal(exitCode, 1);
-      assert.match(stderr, /Nothing was rolled back.*no leader\n.*skep service rollback: s1/);
+      assert.match(stderr, /Nothing was rolled back.*no leader\n.*skep service rollback for each: shop_web/);
     };
     return withRepository(web('image: a'), check, control);
   });

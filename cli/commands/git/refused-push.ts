@@ -208,7 +208,7 @@ async function currentServices(context: Context, parts: readonly StackPart[]): P
     const names = parts.flatMap(({ kind, name }) => (kind === 'service' ? name : []));
     context.terminal.writeError(
       `Nothing was rolled back, because the services cannot be listed: ${describeError(thrown)}\n` +
-        `These may keep the version of this push; use skep service rollback: ${names.join(' ')}\n`,
+        `These may keep the version of this push; use skep service rollback for each: ${names.join(' ')}\n`,
     );
     return [];
   }

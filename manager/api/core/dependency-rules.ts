@@ -18,16 +18,17 @@ export function requireAcyclicDependencies(view: StoreView, spec: ServiceSpec): 
   }
 }
 
-/** Returns warnings about missing services, for which the tasks will wait. */
+/** Returns warnings about services for which the tasks will wait: missing ones, and those that scale to zero. */
 export function dependencyWarnings(view: StoreView, { dependsOn }: ServiceSpec): readonly string[] {
-  const missing = (dependsOn?.items ?? []).filter(
-    ({ service }) =>
-      findOneNamed(view.servicesBy.named(service), ({ spec }) => spec.name, service) === undefined,
-  );
-  return missing.map(
-    (dependency) =>
-      `there is no service for ${formatDependency(dependency)} yet; the tasks wait until it is created`,
-  );
+  return (dependsOn?.items ?? []).flatMap((dependency) => {
+    const { service: name } = dependency;
+    const service = findOneNamed(view.servicesBy.named(name), ({ spec }) => spec.name, name);
+    if (service === undefined)
+      return `there is no service for ${formatDependency(dependency)} yet; the tasks wait until it is created`;
+    return service.spec.autoscale?.minReplicas === 0
+      ? `${name} scales to zero, and a dependency does not wake it: tasks cannot start until it gets a request; give it --min-replicas 1`
+      : [];
+  });
 }
 
 /** Returns a function that adds to a task's status what the task waits for: a dependency, or the node of its volume. */

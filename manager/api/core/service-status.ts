@@ -26,12 +26,14 @@ export function serviceStatus(
   const isOutdated = createOutdatedCheck(view, service, placement);
   let running = 0;
   let outdated = 0;
-  let completed = 0;
+  // A slot can complete twice, if its first task was replaced while its node was cut off.
+  const completed = new Set<number | string>();
   let wanted = 0;
   const wantedNodes = new Set<string>();
   const version = runVersion(service);
   for (const task of view.tasksOfService(service.id)) {
-    if (task.status.state === 'COMPLETE' && task.specVersion === version) completed += 1;
+    if (task.status.state === 'COMPLETE' && task.specVersion === version)
+      completed.add(task.slot || task.nodeId);
     if (compareTaskStates(task.desiredState, 'RUNNING') > 0) continue;
     const node = view.nodes.get(task.nodeId);
     if (isLeftBehind(service, node)) continue;
@@ -44,7 +46,7 @@ export function serviceStatus(
   }
   const { mode } = service.spec;
   if (jobOf(service.spec) !== undefined)
-    return { serviceId: service.id, running, desired: wanted, completed };
+    return { serviceId: service.id, running, desired: wanted, completed: completed.size };
   const desired = mode.kind === 'replicated' ? mode.replicas : wantedNodes.size;
   return { serviceId: service.id, running, desired, ...(outdated === 0 ? {} : { outdated }) };
 }

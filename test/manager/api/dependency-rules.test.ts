@@ -20,6 +20,14 @@ describe('services that depend on others', () => {
     ]);
   });
 
+  it('get a warning if the other service scales to zero', async () => {
+    const { api, store } = await openApi(...PRESENT_CLUSTER);
+    const { service } = await api.createService(serviceSpec({ name: 'db' }));
+    const spec = { ...service.spec, autoscale: { minReplicas: 0, maxReplicas: 2 } };
+    await store.update(() => [{ kind: 'put', object: { ...service, spec } }]);
+    assert.match((await api.createService(dependent('web', on('db')))).warnings.join(), /db scales to zero/);
+  });
+
   it('are refused with circular dependencies, which the error lists', async () => {
     const { api, store } = await openApi(...PRESENT_CLUSTER);
     await api.createService(dependent('web', on('api')));
