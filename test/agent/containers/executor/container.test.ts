@@ -63,7 +63,7 @@ describe('a container', { skip: skipReason }, () => {
   });
 
   describe('reports why a program cannot run, for all ways to start it', () => {
-    const dynamic = readFileSync('/bin/true');
+    const dynamic = readFileSync('/bin/cp');
     dynamic.write('/no', dynamic.indexOf('/lib'));
     const foreign = readFileSync('/bin/busybox');
     const OTHER_PROCESSOR = 183;
@@ -182,8 +182,8 @@ describe('a container', { skip: skipReason }, () => {
       '1000:1500 750',
       'touch: /owned/b: No space left on device',
     ]);
-    assert.match(run.output, /tmpfs \/strict tmpfs rw,nosuid,nodev,noexec,relatime /);
-    assert.match(run.output, /tmpfs \/free tmpfs rw,noatime /);
+    assert.match(run.output, /tmpfs \/strict tmpfs rw,nosuid,nodev,noexec,relatime(,inode64)? /);
+    assert.match(run.output, /tmpfs \/free tmpfs rw,noatime(,inode64)? /);
     const tenth = Math.floor(totalmem() / 10 / 1024);
     const [, size] =
       /\/share tmpfs rw,nosuid,nodev,noexec,nodiratime,relatime,size=(\d+)k/.exec(run.output) ?? [];
