@@ -8,7 +8,7 @@ import { newId } from '../../lib/identifiers.ts';
 import type { HostPort } from '../../lib/network/host-port.ts';
 import { DEFAULT_TRANSFER_PORT } from '../../lib/network/ports.ts';
 import type { Clock, Log, Seams } from '../../lib/seams.ts';
-import { createDelayedRun } from '../../lib/time/timing.ts';
+import { createDelayedRun, runPeriodically } from '../../lib/time/timing.ts';
 import { accountControl } from '../../manager/access/account-control.ts';
 import { createControlApi } from '../../manager/api/control-api.ts';
 import { createCallAuthorizer } from '../../manager/ca/authorize-call.ts';
@@ -404,10 +404,16 @@ function announceWhenMoved(dependencies: AnnounceDependencies): () => void {
     next.in(ANNOUNCE_RETRY_MS);
   };
   const next = createDelayedRun(clock, check);
+  // This copy of the store may lack the last change of the address, which the leader then goes on using.
+  const stopSearching = runPeriodically(clock, ANNOUNCE_RETRY_MS, async () => {
+    if (replica.leadership().leaderId !== null) stopSearching();
+    else await announce(dependencies).catch(() => undefined);
+  });
   const unwatch = replica.store.watch(() => void check());
   void check();
   return () => {
     unwatch();
+    stopSearching();
     next.close();
   };
 }

@@ -178,27 +178,34 @@ describe('a swarm of three managers and a worker', { skip }, () => {
     assert.deepEqual((await containersOf(cluster)).map(formatContainer).sort(), containers);
   });
 
-  it('accepts a manager whose address changed while it was down', async () => {
+  it('accepts a manager whose address changed while it was down, and changed back', async () => {
     const host = 'h3';
     const [witness = 'h1'] = others(host);
-    const old = hostAddress(cluster.state.subnet, host);
-    const fresh = old.replace(/\d+$/, '93');
-    await killDaemon(cluster.name, host, { hold: true });
-    for (const words of [
-      ['addr', 'del', `${old}/24`, 'dev', 'eth0'],
-      ['addr', 'add', `${fresh}/24`, 'dev', 'eth0'],
-      ['route', 'add', 'default', 'via', gatewayAddress(cluster.state.subnet)],
+    const first = hostAddress(cluster.state.subnet, host);
+    const second = first.replace(/\d+$/, '93');
+    for (const [old, fresh] of [
+      [first, second],
+      [second, first],
     ]) {
-      const { exitCode, stderr } = await execInHost(cluster.name, host, ['ip', ...words]);
-      assert.equal(exitCode, 0, stderr);
+      await killDaemon(cluster.name, host, { hold: true });
+      for (const words of [
+        ['addr', 'del', `${old}/24`, 'dev', 'eth0'],
+        ['addr', 'add', `${fresh}/24`, 'dev', 'eth0'],
+        ['route', 'add', 'default', 'via', gatewayAddress(cluster.state.subnet)],
+      ]) {
+        const { exitCode, stderr } = await execInHost(cluster.name, host, ['ip', ...words]);
+        assert.equal(exitCode, 0, stderr);
+      }
+      await releaseDaemon(cluster.name, host);
+      await eventually('the new address', async () => {
+        const info = await requireSkep(cluster, witness, 'info');
+        return info.includes(`${fresh}:2378`) && info.includes(`${fresh}:2377`) ? '' : info;
+      });
+      await awaitRoles(witness, { [host]: 'reachable' }).catch(() =>
+        awaitRoles(witness, { [host]: 'leader' }),
+      );
+      await requireSkep(cluster, host, 'network', 'create', `from-${fresh?.replaceAll('.', '-')}`);
     }
-    await releaseDaemon(cluster.name, host);
-    await eventually('the new address', async () => {
-      const info = await requireSkep(cluster, witness, 'info');
-      return info.includes(`${fresh}:2378`) && info.includes(`${fresh}:2377`) ? '' : info;
-    });
-    await awaitRoles(witness, { [host]: 'reachable' }).catch(() => awaitRoles(witness, { [host]: 'leader' }));
-    await requireSkep(cluster, host, 'network', 'create', 'from-the-new-address');
   });
 
   it('keeps working with two managers after the third leaves with --force', async () => {
