@@ -21,7 +21,6 @@ import type {
   ServiceSpec,
   StoreObject,
 } from '../../../lib/domain/objects.ts';
-import { failedPrecondition } from '../../../lib/errors.ts';
 import { isWebService } from '../../../lib/ingress/ingress.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { mayMount } from '../../../lib/services/volume-mounts.ts';
@@ -134,7 +133,7 @@ function checkService(check: Check, service: Service): Candidate | undefined {
 }
 
 /** Whoever writes a file of a privileged program, or of one that the nodes run themselves, can act in its place. */
-function requireOrdinaryUsers({ view, caller }: Check, file: Secret | Config, isRemoved = false): void {
+function requireOrdinaryUsers({ view, caller }: Check, file: Secret | Config): void {
   const asked = `change the ${file.kind} "${file.spec.name}"`;
   for (const service of view.services.values()) {
     const special = mayNeedFile(service, file) ? serviceWayToHost(view, service) : undefined;
@@ -143,16 +142,7 @@ function requireOrdinaryUsers({ view, caller }: Check, file: Secret | Config, is
   }
   const isNamed = ({ spec }: { readonly spec: { readonly secret?: string } }) =>
     isSameName(spec.secret ?? '', file.spec.name);
-  const repositories = [...view.repositories.values()];
-  const [own] = repositories.filter((one) => isLimitedRepository(one.spec) && isNamed(one));
-  if (file.kind === 'secret' && isRemoved && own !== undefined)
-    throw failedPrecondition(
-      `the secret "${file.spec.name}" is in use by the repository of ${own.spec.name}`,
-      {
-        help: `first run skep gitops rm ${own.spec.name}`,
-      },
-    );
-  const unlimited = repositories.filter(({ spec }) => !isLimitedRepository(spec));
+  const unlimited = [...view.repositories.values()].filter(({ spec }) => !isLimitedRepository(spec));
   if (file.kind === 'secret' && [...view.backups.values(), ...unlimited].some(isNamed))
     throw denied(caller, `${asked}, which a backup or a repository uses`, SWARM_OPERATOR);
 }
@@ -214,7 +204,7 @@ function checkRemoved(check: Check, object: StoreObject): void {
     case 'secret':
     case 'config':
       requireStack(check, object, 'remove');
-      if (object.kind !== 'network') requireOrdinaryUsers(check, object, true);
+      if (object.kind !== 'network') requireOrdinaryUsers(check, object);
       return;
     case 'repository':
       requireDeployer(caller, { stack: object.spec.name }, `remove the repository of ${object.spec.name}`);

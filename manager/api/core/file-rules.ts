@@ -130,7 +130,7 @@ export function removeFileRule(view: StoreView, { kind, reference }: FileRequest
     );
   }
   const backup = recoveryOf(view).backups.find(
-    ({ spec }) => kind === 'secret' && spec.secret === file.spec.name,
+    ({ spec }) => kind === 'secret' && isSameName(spec.secret ?? '', file.spec.name),
   );
   if (backup !== undefined) {
     throw failedPrecondition(`secret "${file.spec.name}" has the credentials for the backups of the swarm`, {
@@ -138,7 +138,7 @@ export function removeFileRule(view: StoreView, { kind, reference }: FileRequest
     });
   }
   const repository = [...view.repositories.values()].find(
-    ({ spec }) => kind === 'secret' && spec.secret === file.spec.name,
+    ({ spec }) => kind === 'secret' && isSameName(spec.secret ?? '', file.spec.name),
   );
   if (repository !== undefined) {
     const { name } = repository.spec;

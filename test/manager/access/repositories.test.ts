@@ -41,7 +41,7 @@ describe('the repositories of a deployer', () => {
     await must(DEPLOYER, `${ADD} --secret ${key?.id.slice(0, 12)}`);
     const shown = 'gitops ls --format {{.Role}},{{.Secret}},{{.Webhook}}';
     assert.match(await must(DEPLOYER, shown), /^deployer,shop_key,\/hooks\/\w+$/);
-    await refuses(DEPLOYER, 'secret rm shop_key', /in use by the repository/);
+    await refuses(DEPLOYER, 'secret rm shop_key', /has the credentials for the repository/);
     for (const verb of ['suspend', 'resume', 'diff']) await must(DEPLOYER, `gitops ${verb} shop`);
     await admin(`${ADD} --secret blog_key`);
     assert.match(await admin(shown), /^deployer,blog_key/);
