@@ -1,3 +1,5 @@
+import { stat } from 'node:fs/promises';
+import { join } from 'node:path';
 import { describeError } from '../lib/errors.ts';
 import { daemonConfigFindings } from '../lib/host-check/daemon-config.ts';
 import type { Log, LogLevel } from '../lib/seams.ts';
@@ -52,14 +54,25 @@ function stopOnSignal(daemon: Daemon, log: Log): void {
   });
 }
 
+/** Reports whether a release before 0.4.0, which had no audit log, has used the data root since the file changed. */
+async function predatesUpgrade(path: string, dataRoot: string): Promise<boolean> {
+  const [file, images, audit] = await Promise.all(
+    [path, join(dataRoot, 'image'), join(dataRoot, 'audit')].map((each) => stat(each).catch(() => undefined)),
+  );
+  return images !== undefined && (file?.mtimeMs ?? 0) < (audit?.birthtimeMs ?? Number.POSITIVE_INFINITY);
+}
+
 /** Returns the options. Exits with 2 when they are invalid, or when systemd has not passed them as they are written. */
 async function readOptions(): Promise<DaemonOptions> {
   // Only skepd.service sets this, so a daemon that is started by hand does not depend on the file.
   const path = process.env.SKEPD_CONFIG;
   const findings = path === undefined ? [] : daemonConfigFindings(path, (await textOrNull(path)) ?? '');
   for (const { text, remedy } of findings) process.stderr.write(`skepd: ${text} (${remedy})\n`);
-  if (findings.some(({ state }) => state === 'fails')) process.exit(2);
-  return parseDaemonOptions(process.argv, path);
+  const options = parseDaemonOptions(process.argv, path);
+  // A node that an earlier release has run with this very file loses nothing, and must not go down with its upgrade.
+  const isFaulty = path !== undefined && findings.some(({ state }) => state === 'fails');
+  if (isFaulty && !(await predatesUpgrade(path, options.dataRoot))) process.exit(2);
+  return options;
 }
 
 async function main(): Promise<void> {

@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
+import { lockDataRoot } from '../../../daemon/engine/data-root-lock.ts';
 import { DAEMON_CONFIG_PATH, daemonConfigFindings } from '../../../lib/host-check/daemon-config.ts';
 import { projectRoot } from '../../../platform/project.ts';
+import { makeFolder } from '../../harness/folder.ts';
 
 const LINE = 'SKEPD_OPTIONS="--data-root /srv/skep"';
 const findings = (content: string) =>
@@ -14,7 +16,7 @@ const findings = (content: string) =>
     .join('\n');
 const shipped = (path: string) => readFile(join(projectRoot(), path), 'utf8');
 
-/** Runs skepd as its unit does. All callers pass invalid options, so that no daemon starts. */
+/** Runs skepd as its unit does. All callers pass invalid options or an unusable folder, so that no daemon starts. */
 async function refusal(content: string, ...words: string[]): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'skep-config-'));
   try {
@@ -67,9 +69,37 @@ describe('skepd.conf', () => {
       (await shipped('docs/skepd.service')).includes(`\nEnvironment=SKEPD_CONFIG=${DAEMON_CONFIG_PATH}\n`),
     );
     assert.equal(
-      await refusal(`export ${LINE}\n`, '--lable'),
+      await refusal(`export ${LINE}\n`, '--data-root', '/proc/no-folder'),
       'skepd: line 1 of skepd.conf: systemd ignores it, because it begins with "export" (remove that word)\n',
     );
+  });
+
+  it('does not stop a node that an earlier release ran with it, until it changes', async () => {
+    const folder = makeFolder();
+    const path = join(folder, 'skepd.conf');
+    await writeFile(path, `export ${LINE}`);
+    await utimes(path, 0, 0);
+    // The lock of this process ends a daemon that has accepted the file.
+    const unlock = await lockDataRoot(folder);
+    const isAccepted = () => {
+      const env = { ...process.env, SKEPD_CONFIG: path };
+      const words = ['--data-root', folder, '--run-root', join(folder, 'run')];
+      const { status, stderr } = spawnSync(join(projectRoot(), 'bin/skepd'), words, {
+        env,
+        encoding: 'utf8',
+        timeout: 60_000,
+      });
+      assert.match(stderr, /begins with "export"/);
+      return status !== 2;
+    };
+    assert.equal(isAccepted(), false);
+    for (const part of ['image', 'audit']) {
+      await mkdir(join(folder, part), { recursive: true });
+      assert.equal(isAccepted(), true);
+    }
+    await utimes(path, new Date(), new Date(Date.now() + 1_000));
+    assert.equal(isAccepted(), false);
+    await unlock();
   });
 
   it('is named when an option is wrong', async () => {
