@@ -28,7 +28,7 @@ describe('the audit log of a swarm', { skip }, () => {
   it('has one entry for a call through a follower, on every manager', async () => {
     const { follower } = await managers();
     const file = join(cluster.folder, 'shop.yml');
-    for (const replicas of [2, 1]) {
+    for (const replicas of [1, 2]) {
       await writeFile(file, STACK(replicas));
       await requireSkep(cluster, follower, 'stack', 'deploy', '--detach', '-c', file, 'shop');
     }
@@ -41,18 +41,16 @@ describe('the audit log of a swarm', { skip }, () => {
       );
       assert.equal(found.length, 2, found.join('\n'));
       assert.ok(found.every((line) => line.startsWith(`socket ${follower} cli deploy allowed`)));
-      assert.match(found[0] ?? '', /created service\/shop_db: replicas 2, image hello-web:1/);
-      assert.match(found[1] ?? '', /updated service\/shop_db: replicas 2 -> 1, env PASSWORD$/);
+      assert.match(found[0] ?? '', /created service\/shop_db: replicas 1, image hello-web:1/);
+      assert.match(found[1] ?? '', /updated service\/shop_db: replicas 1 -> 2, env PASSWORD$/);
     }
   });
 
   it('names the service of a container on another node, and has the calls of workers', async () => {
     const { follower, leader } = await managers();
-    await awaitUp(cluster, 'shop_db', 1);
-    assert.equal(
-      (await skep(cluster, follower, 'exec', 'shop_db.1', 'sh', '-c', `exit 3 # ${SECRET}`)).exitCode,
-      3,
-    );
+    await awaitUp(cluster, 'shop_db', 2);
+    const executed = await skep(cluster, follower, 'exec', 'shop_db.1', 'sh', '-c', `exit 3 # ${SECRET}`);
+    assert.equal(executed.exitCode, 3, executed.stderr);
     await requireSkep(
       cluster,
       'h3',
