@@ -104,6 +104,22 @@ describe('the counters of new connections to services', { skip: skipReason() }, 
     assert.deepEqual(await counted('other'), [0, 0, 0]);
   });
 
+  it('count once, and reach a task, when a table shrinks after the chain was chosen', async () => {
+    const [one] = overlay.hosts;
+    const [found = 0] = await counted();
+    await inside(one.namespace, 'nft', `delete element ip skep vip_backends { ${VIP} . 0:1 }`);
+    await inside(one.namespace, 'nft', 'delete element ip skep port_backends { tcp . 8080 . 0:1 }');
+    const connectOften = `
+      const [host, port] = process.argv.slice(1);
+      const next = (left) => left === 0 ? process.exit() : require('net').connect(+port, host).once('data', () => next(left - 1));
+      next(30);`;
+    await inside(caller.namespace, process.execPath, '-e', connectOften, VIP, '80');
+    await inside(overlay.client, process.execPath, '-e', connectOften, one.address, '8080');
+    assert.equal((await counted())[0], found + 60);
+    await inside(one.namespace, 'nft', 'flush', 'table', 'ip', 'skep');
+    await one.network.compare();
+  });
+
   it('keep their values when tasks or ports change, and when a table is created again', async () => {
     const found = await counted();
     const [one] = overlay.hosts;

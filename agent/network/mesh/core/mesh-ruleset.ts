@@ -334,25 +334,37 @@ function translationChains({ family, router }: FamilyPlan): Chains {
 /**
  * Returns a chain for each table size. The chain counts the connection, chooses a bucket, and translates to the
  * bucket's address. Only the first packet of a connection to a service passes these chains, so counting is cheap.
+ *
+ * A packet does not see the maps of one moment: a table can shrink after its chain was chosen. A connection whose bucket
+ * is gone takes the first one, which exists as long as the service has a task.
  */
 function balancingChains(family: MeshFamily): Chains {
   const countVip = `counter name ${family} daddr map @vip_counters`;
   const countPort = 'counter name meta l4proto . th dport map @port_counters';
   const toVip = `dnat to ${family} daddr . ${BUCKET} map @vip_backends`;
   const toPort = `meta l4proto { tcp, udp, sctp } dnat ${family} to meta l4proto . th dport . ${BUCKET} map @port_backends`;
+  const portChain = (chooseBucket: string): Chain => ({
+    hook: '',
+    rules: [countPort, `${chooseBucket} ${toPort}`, 'goto port_first'],
+  });
   const sizes = [...Array.from({ length: MAX_EXACT_SHARES }, (_, index) => index + 1), ...TABLE_SIZES];
   const spreading = sizes.flatMap((size): Chains => {
     const chooseBucket = `${BUCKET} set numgen random mod ${size}`;
     return [
-      [`vip_${size}`, { hook: '', rules: [countVip, `${chooseBucket} ${toVip}`] }],
-      [`port_${size}`, { hook: '', rules: [countPort, `${chooseBucket} ${toPort}`] }],
+      [`vip_${size}`, { hook: '', rules: [countVip, `${chooseBucket} ${toVip}`, 'goto vip_first'] }],
+      [`port_${size}`, portChain(chooseBucket)],
     ];
   });
   const hashing = HASH_SIZES.map((size): Chains[number] => {
     const chooseBucket = `${BUCKET} set jhash ${family} saddr mod ${size} seed ${HASH_SEED}`;
-    return [`port_hash_${size}`, { hook: '', rules: [countPort, `${chooseBucket} ${toPort}`] }];
+    return [`port_hash_${size}`, portChain(chooseBucket)];
   });
-  return [...spreading, ...hashing];
+  return [
+    ['vip_first', { hook: '', rules: [`${BUCKET} set 0 ${toVip}`] }],
+    ['port_first', { hook: '', rules: [`${BUCKET} set 0 ${toPort}`] }],
+    ...spreading,
+    ...hashing,
+  ];
 }
 
 /** Returns the chains that decide which addresses may communicate. */
