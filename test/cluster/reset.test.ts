@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdir, readdir, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { hostPaths } from '../../playground/core/names.ts';
@@ -126,6 +126,19 @@ describe('skep system reset', { skip }, () => {
     assert.match(stderr, /still running, so the data was not deleted/);
     assert.deepEqual(await dataOf('h1'), ['volumes']);
     await execInHost(cluster.name, 'h1', ['kill', pid]);
+    await requireSkep(cluster, 'h1', ...words);
+    assert.deepEqual(await dataOf('h1'), []);
+  });
+
+  it('removes the logs of web requests, and leaves other files in their folder', async () => {
+    const { cgroup, data } = hostPaths(cluster.name, 'h1');
+    const words = ['system', 'reset', '--force', '--cgroup-parent', `/${cgroup}/containers`];
+    await mkdir(join(data, 'web'));
+    for (const name of ['access.log', 'access.log.1', 'index.html'])
+      await writeFile(join(data, 'web', name), '');
+    await requireSkep(cluster, 'h1', ...words);
+    assert.deepEqual(await readdir(join(data, 'web')), ['index.html']);
+    await rm(join(data, 'web/index.html'));
     await requireSkep(cluster, 'h1', ...words);
     assert.deepEqual(await dataOf('h1'), []);
   });

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readdir, readFile, rm } from 'node:fs/promises';
+import { lstat, readdir, readFile, rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { quorumOf } from '../../../lib/cluster/nodes.ts';
@@ -174,7 +174,7 @@ const VOLUMES = 'volumes';
 /** Skep's files in the data directory; others are left alone. */
 const SKEP_FILES: readonly string[] = [
   VOLUMES,
-  ...'audit build certificates containers containers.local image manager networks node.json skepd.lock web worker'.split(
+  ...'audit build certificates containers containers.local image manager networks node.json skepd.lock worker'.split(
     ' ',
   ),
 ];
@@ -237,6 +237,19 @@ async function removeData(
     await rm(path, { recursive: true, force: true });
     onRemove(path);
   }
+  await removeWebLogs(join(dataRoot, 'web'), onRemove);
+}
+
+/** A data directory such as `/srv` may have a folder of this name with the user's own files. */
+async function removeWebLogs(folder: string, onRemove: (path: string) => void): Promise<void> {
+  const names = await readdir(folder).catch(() => undefined);
+  if (names === undefined) return;
+  const logs = names.filter((name) => name.startsWith('access.log')).map((name) => join(folder, name));
+  for (const path of logs) {
+    await rm(path, { force: true });
+    onRemove(path);
+  }
+  if (logs.length === names.length && (await lstat(folder)).isDirectory()) await rmdir(folder);
 }
 
 /** The timeout for stopping all containers. It is long, because their grace periods may be long. */
