@@ -104,9 +104,21 @@ function accessSettingsOf({ ingress, labels, endpoint }: ServiceSpec): unknown {
   return [ingress, traefikLabelsOf(labels), endpoint.ports.filter(({ access }) => access !== undefined)];
 }
 
+/** A new service can protect a path that another service has served to everybody. */
+function addsProtectingService(view: StoreView, changes: readonly Change[]): boolean {
+  const addsWebService = changes.some(
+    (change) =>
+      change.kind === 'put' &&
+      change.object.kind === 'service' &&
+      !view.services.has(change.object.id) &&
+      isWebService(change.object.spec),
+  );
+  return addsWebService && lostProtections(routesOf(view, changes), routesOf(view)).length > 0;
+}
+
 /** Reports whether the changes may affect who can open an existing site or port. */
 export function changesAccess(view: StoreView, changes: readonly Change[]): boolean {
-  return changes.some((change) => {
+  const changesSettings = changes.some((change) => {
     if (change.kind !== 'put') return false;
     const { object } = change;
     if (object.kind === 'cluster') return !isSameData(object.spec.ingress, view.cluster?.spec.ingress);
@@ -114,6 +126,7 @@ export function changesAccess(view: StoreView, changes: readonly Change[]): bool
     const before = view.services.get(object.id)?.spec;
     return before !== undefined && !isSameData(accessSettingsOf(before), accessSettingsOf(object.spec));
   });
+  return changesSettings || addsProtectingService(view, changes);
 }
 
 export function lateNodeWarnings(nodes: readonly Node[]): readonly string[] {

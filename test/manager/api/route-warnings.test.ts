@@ -103,6 +103,10 @@ describe('a site that becomes public', () => {
       );
       await swarm.create('web', '--domain', 'a.test');
       assert.equal(await update(swarm, '--env-add', 'A=1'), '');
+      const protect = (name: string, domain: string) =>
+        swarm.create(name, '--domain', domain, '--domain-auth', USER);
+      assert.doesNotMatch(await protect('other', 'b.test'), /has not reached/);
+      assert.match(await protect('admin', 'a.test/admin'), /has not reached w1 yet/);
       assert.match(await update(swarm, '--domain-auth-add', USER), /has not reached w1 yet/);
       assert.match(await swarm.skep('service', 'maintenance', 'on', 'web'), /has not reached w1 yet/);
       assert.match(
