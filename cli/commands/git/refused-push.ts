@@ -271,8 +271,10 @@ async function rollBack(control: ControlClient, pushed: PushedService): Promise<
   const number = await revisionToRestore(control, pushed);
   if (number === undefined) await control.updateService({ ...request, rollback: true });
   else await control.rollBackService({ ...request, number });
+  // A leader of an earlier release tells no revision, and ignores the ended slots.
+  const keepsEnded = endedSlots.length > 0 && pushed.revision !== undefined;
   return {
-    note: endedSlots.length === 0 ? note : `${note}, whose ended tasks do not run again`,
+    note: keepsEnded ? `${note}, whose ended tasks do not run again` : note,
     isReturning: true,
   };
 }
