@@ -232,11 +232,14 @@ function versionText({ number, createdAtMs, users }: FileVersion): string {
 }
 
 const ACTIONS: Readonly<Record<FileFollower['action'], (follower: FileFollower) => string>> = {
-  restart: ({ delay, serviceName }) => {
+  restart: ({ delay, serviceName, endsKeepTime }) => {
     if (delay === 'paused') {
       return `its update is paused, so its tasks keep the old content until you update it again or run skep service rollback ${serviceName}`;
     }
     const replaced = 'its tasks are replaced according to its update policy';
+    if (endsKeepTime === true) {
+      return `${replaced}; the kept tasks of its last blue-green update stop now, although the running version has not been judged (skep service history ${serviceName} shows the way back)`;
+    }
     return delay === 'release'
       ? `${replaced}; the old ones keep the old content until that update ends`
       : replaced;

@@ -43,6 +43,7 @@ import { recoveryOf } from '../../store/core/recovery.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { findFile, requireVersion } from './references.ts';
+import { keepsUnjudged } from './release-rules.ts';
 
 type Files = ReadonlyMap<string, Secret | Config>;
 
@@ -243,8 +244,14 @@ function followerOf(service: Service, { fixed, onChange = 'restart', signal }: F
   if (fixed === true) return { serviceName, action: 'fixed' };
   if (isJob(service.spec.mode)) return { serviceName, action: 'none' };
   if (signal !== undefined) return { serviceName, action: onChange, signal };
-  const delay = onChange === 'restart' ? delayOf(service) : undefined;
-  return { serviceName, action: onChange, ...(delay === undefined ? {} : { delay }) };
+  if (onChange !== 'restart') return { serviceName, action: onChange };
+  const delay = delayOf(service);
+  return {
+    serviceName,
+    action: onChange,
+    ...(delay === undefined ? {} : { delay }),
+    ...(keepsUnjudged(service) ? { endsKeepTime: true } : {}),
+  };
 }
 
 function delayOf(service: Service): FileFollower['delay'] {

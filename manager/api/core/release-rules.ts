@@ -49,13 +49,15 @@ export function trialWarnings(service: Service): readonly string[] {
   ];
 }
 
-/** Warns that a new version ends the keep time of a blue-green update whose version has not been judged good. */
+/** Reports whether a blue-green update keeps its old tasks, and its new version has not been judged good. */
+export function keepsUnjudged({ release, spec, specVersion }: Service): boolean {
+  if (release?.state !== 'keeping' || release.policy.kind !== 'blue-green') return false;
+  if (specVersion !== release.newVersion || ingressOf(spec) === undefined) return false;
+  return judgeNumbers(release.policy, release.numbers).verdict !== 'good';
+}
+
 export function keepWarnings(before: Service | undefined, { spec, specVersion }: Service): readonly string[] {
-  const release = before?.release;
-  if (release?.state !== 'keeping' || release.policy.kind !== 'blue-green') return [];
-  if (before?.specVersion !== release.newVersion || specVersion === release.newVersion) return [];
-  if (ingressOf(spec) === undefined || judgeNumbers(release.policy, release.numbers).verdict === 'good')
-    return [];
+  if (before === undefined || specVersion === before.specVersion || !keepsUnjudged(before)) return [];
   return [
     `service "${spec.name}": the kept tasks of the last blue-green update stop now, although the running version has had too few requests to be judged; skep service history ${spec.name} shows the way back for rollback --to`,
   ];

@@ -42,4 +42,7 @@ it('a new version warns that it ends the keep time of a version that was not jud
   assert.doesNotMatch(shop.update('app:2').warnings.join(), /kept tasks/);
   shop.ask((view, context) => promoteServiceRule(view, context, { reference: 'shop', full: true }));
   assert.match(shop.update('app:3').warnings.join(), /kept tasks .* too few requests/);
+  shop.ask((view, context) => promoteServiceRule(view, context, { reference: 'shop', full: true }));
+  assert.equal(shop.rotate('pw2').followers[0]?.endsKeepTime, true);
+  assert.equal(shopWith(CANARY).rotate('pw2').followers[0]?.endsKeepTime, undefined);
 });
