@@ -50,9 +50,9 @@ configs: {settings: {file: ./settings}}
 `;
 const BLOG = 'services: {web: {image: hello-web:1, stop_grace_period: 0s}}\n';
 
-/** Asks each node for the site with and without its password, and logs both statuses until the file `$1.stop` exists. */
+/** Asks each node for the site with and without its password, trusting only its own certificate, and logs both statuses until the file `$1.stop` exists. */
 const VISIT = `log=$1; shift
-status() { curl -sk -m 20 --noproxy '*' -o /dev/null -w '%{http_code}' --resolve "shop.test:443:$node" "$@" https://shop.test/; }
+status() { curl -s --cacert "\${log%/*}/site.crt" -m 20 --noproxy '*' -o /dev/null -w '%{http_code}' --resolve "shop.test:443:$node" "$@" https://shop.test/; }
 until [ -e "$log.stop" ]; do for node; do echo "$(status -u admin:password) $(status)" >>"$log"; sleep 0.1; done; done`;
 
 /** What the client of the release shows, and the upgrade must not change. */
@@ -62,6 +62,7 @@ const LISTS = [
   'config ls -q',
   'network ls -q',
   'certificate ls -q',
+  'context ls -q',
   'volume backup ls data -q',
   'volume backup key',
   'stack ls',
@@ -80,10 +81,33 @@ async function followRepository(cluster: MixedCluster): Promise<void> {
   await cluster.run('h1', 'gitops', 'add', `root@${ssh.address}:${repository}`, ...flags);
 }
 
-async function useAllFeatures(cluster: MixedCluster): Promise<void> {
+/** Runs a script on a host, in the folder of the cluster and with the `skep` of a release. */
+async function runScript(
+  cluster: MixedCluster,
+  host: string,
+  { root }: Release,
+  script: string,
+): Promise<string> {
+  const start = 'cd "$0"; export HOME="$0" PATH="$1/bin:$PATH"';
+  const words = ['sh', '-ec', `${start}; ${script}`, cluster.folder, root];
+  const { exitCode, stdout, stderr } = await execInHost(cluster.name, host, words);
+  assert.equal(exitCode, 0, stderr);
+  return stdout;
+}
+
+const ADD_CERTIFICATE = `openssl req -x509 -newkey rsa:2048 -nodes -days 30 -subj /CN=shop.test \\
+  -addext subjectAltName=DNS:shop.test -keyout site.key -out site.crt
+skep certificate add shop --cert site.crt --key site.key`;
+const INIT_APPLICATION = `skep git init pushed; git init -q -b main work
+printf 'FROM hello-web:1\\nCOPY note /note\\n' >work/Dockerfile`;
+const pushNote = (note: string) => `cd work; echo ${note} >note; git add .
+git -c user.name=Test -c user.email=test@example.com commit -qm Change; git push ../pushed.git main`;
+
+async function useAllFeatures(cluster: MixedCluster, released: Release): Promise<void> {
   const run = (line: string, ...words: string[]) => cluster.run('h1', ...line.split(' '), ...words);
   for (const [name, text] of Object.entries({ 'shop.yaml': SHOP, password: 'a password', settings: 'a = b' }))
     await writeFile(join(cluster.folder, name), text);
+  await runScript(cluster, 'h1', released, ADD_CERTIFICATE);
   await run('node update --label-add disk=fast h4');
   await run('stack deploy shop -c', join(cluster.folder, 'shop.yaml'));
   await run('service create --name db --constraint node.labels.disk==fast', ...COUNTING);
@@ -95,9 +119,13 @@ async function useAllFeatures(cluster: MixedCluster): Promise<void> {
   await awaitUp(cluster, 'tried', 3);
   await cluster.run('h2', 'run', '--detach', '--name', 'alone', '--restart', 'always', 'hello-web:1');
   await followRepository(cluster);
-  const addUser = `echo a-long-password | "$0"/bin/skep dashboard user add --role operator operator`;
-  const { root } = await buildRelease(THIRD_RELEASE);
-  assert.equal((await execInHost(cluster.name, 'h1', ['sh', '-c', addUser, root])).stderr, '');
+  for (const script of [
+    'echo a-long-password | skep dashboard user add --role operator operator',
+    'skep context export laptop',
+    INIT_APPLICATION,
+    pushNote('before'),
+  ])
+    await runScript(cluster, 'h1', released, script);
 }
 
 describe('a swarm of 0.3.0 with all its features in use', { skip: skip || noHistory }, () => {
@@ -132,9 +160,12 @@ describe('a swarm of 0.3.0 with all its features in use', { skip: skip || noHist
 
   before(async () => {
     released = await buildRelease(THIRD_RELEASE);
-    cluster = await bringUpRelease('all', { managers: 3, workers: 1 }, released);
+    cluster = await bringUpRelease('all', { managers: 3, workers: 1 }, released, [
+      '--docker-tcp',
+      '0.0.0.0:2376',
+    ]);
     rolling = await startRolling(cluster);
-    await useAllFeatures(cluster);
+    await useAllFeatures(cluster, released);
   });
 
   after(async () => {
@@ -165,6 +196,14 @@ describe('a swarm of 0.3.0 with all its features in use', { skip: skip || noHist
     assert.deepEqual([...new Set(visits)], ['200 401']);
     assert.deepEqual(await readState(), state);
     assert.ok((await countOn(cluster, 'h4')) > count);
+  });
+
+  it('accepts the context and the repository that 0.3.0 made', async () => {
+    const listNodes =
+      'docker context import laptop laptop.dockercontext >&2; docker --context laptop node ls -q';
+    assert.equal(await runScript(cluster, CLIENT_HOST, PRESENT, listNodes), await runReleased('node ls -q'));
+    await runScript(cluster, 'h1', PRESENT, pushNote('after'));
+    assert.equal(await runReleased('exec pushed.1 cat /note'), 'after\n');
   });
 
   it('still obeys the client of 0.3.0', async () => {

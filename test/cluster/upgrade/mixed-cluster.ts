@@ -15,7 +15,8 @@ import { PRESENT, type Release } from './release.ts';
 /** Starts the daemon of the release that is currently installed on a host. */
 const LAUNCHER = `
 folder=$1 host=$2 group=$3
-exec "$(cat "$folder/$host.release")/bin/skepd" --hostname "$host" --cgroup-parent "/$group/containers"
+shift 3
+exec "$(cat "$folder/$host.release")/bin/skepd" --hostname "$host" --cgroup-parent "/$group/containers" "$@"
 `;
 
 /** A cluster in which each host can run a different release. */
@@ -39,6 +40,7 @@ export async function bringUpRelease(
   purpose: string,
   shape: { readonly managers: number; readonly workers: number },
   release: Release,
+  daemonFlags: readonly string[] = [],
 ): Promise<MixedCluster> {
   const name = `t-${purpose}-${process.pid}`;
   const folder = await mkdtemp(join(tmpdir(), `skep-${name}-`));
@@ -66,7 +68,7 @@ export async function bringUpRelease(
     const state = await up({
       name,
       ...shape,
-      daemon: ['sh', '-c', LAUNCHER, 'launch', folder, '{host}', group],
+      daemon: ['sh', '-c', LAUNCHER, 'launch', folder, '{host}', group, ...daemonFlags],
     });
     await formSwarm({ name, layout: state, hosts, managers: shape.managers });
     const archive = join(folder, 'hello-web.tar');
