@@ -1,7 +1,15 @@
 // Whose volumes, secrets, networks and ports a service of a limited caller may name.
 
 import { denied, type Holder, SWARM_OPERATOR } from '../../../lib/access/rights.ts';
-import type { Config, Network, Secret, Service, Share, TaskSpec } from '../../../lib/domain/objects.ts';
+import type {
+  Config,
+  Network,
+  PortConfig,
+  Secret,
+  Service,
+  Share,
+  TaskSpec,
+} from '../../../lib/domain/objects.ts';
 import type { SkepError } from '../../../lib/errors.ts';
 import { affinitiesOf, nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { isSameData } from '../../../lib/same-data.ts';
@@ -9,6 +17,7 @@ import { fileIdOf, filesOfSpec } from '../../../lib/services/file-versions.ts';
 import { containersOf, mountsOf } from '../../../lib/services/sidecars.ts';
 import { mayMount } from '../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
+import { swarmPortLookup } from '../../store/core/swarm-ports.ts';
 import { holdersOf, isOnStorage } from '../../store/core/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isSameStack, isShared, placeOfService, stackOfName } from './owners.ts';
@@ -158,14 +167,21 @@ function requireOwnAliases(candidate: Candidate): void {
 
 function requireOrdinaryPorts(candidate: Candidate): void {
   const { view, service, before, stack } = candidate;
-  const had = new Set(before?.spec.endpoint.ports.map(({ publishedPort }) => publishedPort));
+  const keyOf = ({ publishedPort, protocol }: PortConfig) => `${publishedPort}/${protocol}`;
+  const had = new Set(before?.spec.endpoint.ports.map(keyOf));
+  const swarmPortOf = swarmPortLookup(view);
   const dashboards = [...view.nodes.values()].map(({ description }) =>
     Number(description?.dashboardAddress?.split(':').at(-1)),
   );
-  for (const { publishedPort: port } of service.spec.endpoint.ports) {
+  for (const published of service.spec.endpoint.ports) {
+    const port = published.publishedPort;
     const isOrdinary =
-      port >= FIRST_UNPRIVILEGED_PORT && !PORTS_OF_DAEMONS.includes(port) && !dashboards.includes(port);
-    if (port === 0 || isOrdinary || had.has(port) || isShared(view, stack, 'port', String(port))) continue;
+      swarmPortOf(published) === undefined &&
+      port >= FIRST_UNPRIVILEGED_PORT &&
+      !PORTS_OF_DAEMONS.includes(port) &&
+      !dashboards.includes(port);
+    if (port === 0 || isOrdinary || had.has(keyOf(published)) || isShared(view, stack, 'port', String(port)))
+      continue;
     throw needsShare(candidate, 'port', String(port), 'which programs of the nodes may use');
   }
 }

@@ -32,6 +32,7 @@ import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
 import { validateTemplates } from '../../../lib/validation/templates.ts';
 import type { ServiceResponse, UpdateServiceRequest } from '../../../proto/messages.ts';
 import { replaceSpec, triedSpecs } from '../../store/core/service-revisions.ts';
+import { checkSwarmPorts } from '../../store/core/swarm-ports.ts';
 import type { StoreView } from '../../store/store.ts';
 import { affinityWarnings, budgetWarnings, strategyWarnings } from '../placement-checks.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
@@ -197,6 +198,7 @@ function resolveSpec(
       ...aliasWarnings(view, spec),
       ...ipv6PortWarnings(view, spec),
       ...natPortWarnings(view, spec),
+      ...checkSwarmPorts(view, spec, before?.spec),
       ...hostBitWarnings(spec, before?.spec),
       ...budgetWarnings(view, spec),
       ...dependencyWarnings(view, spec),

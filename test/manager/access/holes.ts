@@ -24,6 +24,8 @@ export const HOLES: readonly (readonly [string, RegExp])[] = [
   ['--priority 5', /evicts/],
   ['--publish mode=host,target=80,published=8080', /host mode/],
   ['--publish 22:22', /the port 22.*skep share add port 22 --stack shop/],
+  ['--publish 7946:80', /the port 7946.*skep share add port 7946 --stack shop/],
+  ['--publish 4790:80/udp', /the port 4790/],
   ['--constraint node.role==manager', /on managers only/],
   ['--constraint node.hostname==m1', /on managers only/],
   ['--mount src=blog_data,dst=/x', /the volume blog_data/],

@@ -14,6 +14,7 @@ import { rollBack } from '../../../manager/api/core/rollback-rules.ts';
 import { requireNoOpenTwin } from '../../../manager/api/core/service-checks.ts';
 import { storeService } from '../../../manager/api/core/store-service.ts';
 import { networkItems } from '../../../manager/dispatcher/core/assignment-set.ts';
+import { checkSwarmPorts } from '../../../manager/store/core/swarm-ports.ts';
 import { THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { UpdateServiceRequest } from '../../../proto/messages.ts';
 import { type WebSwarm, withWebSwarm } from '../../cli/commands/ingress/web-swarm.ts';
@@ -280,4 +281,16 @@ describe('a private port', () => {
     assert.ok(item?.kind === 'balancer');
     assert.deepEqual([texts(item.ports), texts(item.privatePorts)], [['8080:80'], ['127.0.0.1:8081:80']]);
   });
+});
+
+it('a port of the swarm is refused on all addresses if the nodes need it, and otherwise gets a warning', () => {
+  const check = (port: string, ...before: readonly string[]) =>
+    checkSwarmPorts(viewOf(), specWith(port), specWith(...before)).join();
+  for (const port of ['2377:80', '2378:80', '4789:80/udp'])
+    assert.throws(() => check(port), /nodes use port/);
+  assert.throws(() => check('2377:80', '127.0.0.1:2377:80'), /nodes use port/);
+  for (const port of ['7946:80', '4790:80/udp', '127.0.0.1:2377:80'])
+    assert.match(check(port), /may get that/);
+  assert.equal(check('4789:80'), '');
+  assert.equal(check('2377:81', '2377:80'), '');
 });

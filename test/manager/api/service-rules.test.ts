@@ -122,6 +122,12 @@ describe('createService', () => {
       /port 8080\/tcp is already published by service "api"/,
     ],
     [
+      'the port of the managers',
+      publishing(2377),
+      'FAILED_PRECONDITION',
+      /nodes use port 2377\/tcp for the managers/,
+    ],
+    [
       'a port that was assigned to another service',
       publishing(30_004),
       'FAILED_PRECONDITION',
