@@ -209,12 +209,10 @@ export function parseService(body: Fields): ParsedService {
   return { spec, writtenForm: formOf(body, spec), warnings };
 }
 
-/** Drops the pinned image ID if the image name changed or the update is forced, so the name is resolved again. */
+/** Drops the pinned image ID if the image name changed, so the name is resolved again. */
 function withoutStalePin(spec: ServiceSpec, before: ServiceSpec): ServiceSpec {
-  const { forceUpdate } = spec.task;
   const container = mainContainerOf(spec.task);
-  if (container.image === mainContainerOf(before.task).image && forceUpdate === before.task.forceUpdate)
-    return spec;
+  if (container.image === mainContainerOf(before.task).image) return spec;
   const { imageId: _stale, ...rest } = container;
   return { ...spec, task: { ...spec.task, container: rest } };
 }

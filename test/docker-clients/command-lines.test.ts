@@ -141,6 +141,9 @@ describe("docker's command line with a cluster", {
         assert.deepEqual(await taskAfter(deploy), task);
         const third = await build(3);
         assert.equal(await idAfter('docker service update -d --force --image rebuilt rebuilt_a'), third);
+        const earlier = await idAfter('skep service rollback --detach rebuilt_a');
+        assert.notEqual(earlier, third);
+        assert.equal(await idAfter('docker service update -d --force rebuilt_a'), earlier);
         await must('docker stack rm rebuilt');
       });
 
