@@ -42,6 +42,7 @@ import { coverageOf, nameOfImage, servicesOfUsers } from './core/coverage.ts';
 import { requireUsableNodes } from './core/node-map.ts';
 import { describeSuspended } from './core/rehearsal.ts';
 import { planRestore } from './core/restore-plan.ts';
+import { finishedTasks } from './core/restored-services.ts';
 import {
   backUpSwarmRule,
   endSwarmRun,
@@ -83,7 +84,7 @@ function servicesWithoutTasks(view: StoreView, stack: string): readonly Service[
     .filter((service) => (stack === '' || stackOf(service) === stack) && jobOf(service.spec) === undefined)
     .filter((service) => {
       const { running, desired } = serviceStatus(view, service);
-      return running < desired;
+      return running + finishedTasks(service, view.tasksOfService(service.id)).length < desired;
     });
 }
 

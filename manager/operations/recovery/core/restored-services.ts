@@ -22,6 +22,8 @@ import { isHeldBack } from '../../../../lib/services/deploy-commands.ts';
 import { fileIdOf, filesOfSpec, versionOf } from '../../../../lib/services/file-versions.ts';
 import { canFallBack, takeBack } from '../../../../lib/services/previous-version.ts';
 import { hasAllTraffic, isReleasing } from '../../../../lib/services/release.ts';
+import { mayRestart } from '../../../../lib/services/restart-rule.ts';
+import { isPerNode } from '../../../../lib/services/service-mode.ts';
 import { containersOf, mapContainers } from '../../../../lib/services/sidecars.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
@@ -210,14 +212,28 @@ function withoutOldTasks({ view }: Restoring, saved: Service, nowMs: number): Se
   };
 }
 
-function endedJobTasks({ spec, specVersion }: Service, tasks: readonly Task[]): readonly Task[] {
-  if (spec.mode.kind !== 'replicated-job' || scheduleOf(spec) !== undefined) return [];
-  return tasks
-    .filter(
-      (task) =>
-        task.specVersion === specVersion && isTerminal(task.status.state) && task.desiredState !== 'REMOVE',
-    )
-    .map((task) => ({ ...task, spec: spec.task, attachments: [], ports: [] }));
+/** Returns a task for each slot of a service whose program runs only once, and has done so. */
+export function finishedTasks({ spec, specVersion }: Service, tasks: readonly Task[]): readonly Task[] {
+  if (jobOf(spec) !== undefined) return [];
+  const isFinished = (task: Task) =>
+    task.specVersion === specVersion &&
+    !mayRestart(task) &&
+    (task.status.state === 'COMPLETE' || task.spec.restart.condition === 'none');
+  const kept = tasks.filter(({ desiredState }) => desiredState !== 'REMOVE');
+  return [...groupBy(kept, ({ slot, nodeId }) => slot || nodeId).values()].flatMap((ofSlot) =>
+    ofSlot.some((task) => isWanted(task) && mayRestart(task)) ? [] : (ofSlot.findLast(isFinished) ?? []),
+  );
+}
+
+/** Returns the tasks that keep a service from running again. */
+function endedTasks(service: Service, tasks: readonly Task[]): readonly Task[] {
+  const { spec, specVersion } = service;
+  if (isPerNode(spec.mode) || scheduleOf(spec) !== undefined) return [];
+  const isEnded = (task: Task) =>
+    task.specVersion === specVersion && isTerminal(task.status.state) && task.desiredState !== 'REMOVE';
+  return (spec.mode.kind === 'replicated' ? finishedTasks(service, tasks) : tasks.filter(isEnded)).map(
+    (task) => ({ ...task, spec: spec.task, attachments: [], ports: [] }),
+  );
 }
 
 /** Returns first tasks on the nodes that get their folders, because the scheduler only follows volumes that are bound. */
@@ -305,14 +321,18 @@ export function planServices(
     if (service !== replaced && (old.runs?.suspended !== true || isSuspended(saved, old.id)))
       suspendedIds.push(old.id);
     const tasks = oldTasks.get(old.id) ?? [];
-    const ended = endedJobTasks(service, tasks);
+    const ended = endedTasks(service, tasks);
     warnings.push(...changeWarnings(old, service, ended));
+    if (ended.length === 0 && finishedTasks(old, tasks).length > 0)
+      warnings.push(`service ${spec.name} had ended, and runs again`);
+    const unfinished = tasks.filter(({ slot }) => ended.every((task) => task.slot !== slot));
     if (ended.length <= MAX_JOB_TASKS)
-      return { service, tasks: [...ended, ...tasksAtTheirData(data, service, tasks, context)] };
+      return { service, tasks: [...ended, ...tasksAtTheirData(data, service, unfinished, context)] };
+    const kind = spec.mode.kind === 'replicated' ? 'replicated' : 'replicated-job';
     return {
       service: {
         ...service,
-        spec: { ...service.spec, mode: { kind: 'replicated-job', replicas: 0 } as const },
+        spec: { ...service.spec, mode: { kind, replicas: 0 } as const },
       },
       tasks: [],
     };

@@ -8,6 +8,7 @@ import {
 } from '../../../../manager/operations/recovery/core/node-map.ts';
 import { batchesOf, type Plan } from '../../../../manager/operations/recovery/core/restore-plan.ts';
 import { decideJobs } from '../../../../manager/orchestrator/jobs.ts';
+import { decideReplicated } from '../../../../manager/orchestrator/replicated.ts';
 import { MAX_ENTRY_BYTES } from '../../../../manager/store/core/pending-entry.ts';
 import { whyLost } from '../../../../manager/store/core/volume-places.ts';
 import { transactionCodec } from '../../../../proto/messages.ts';
@@ -297,6 +298,26 @@ describe('the services of a restore', () => {
     );
     const { view } = settle(decideJobs, after(ONE_NEW, plan(old, ONE_NEW)));
     assert.deepEqual([...view.tasks.keys()], ['done']);
+  });
+
+  it('do not repeat a service that had ended for good, and warn of a global one', () => {
+    const restore = (kind: 'replicated' | 'global') => {
+      const { spec, ...others } = app('seed', [], {
+        mode: kind === 'global' ? { kind } : { kind, replicas: 1 },
+      });
+      const once = { ...spec.task, restart: { ...spec.task.restart, condition: 'on-failure' } } as const;
+      const slot = kind === 'global' ? 0 : 1;
+      const done = task('done', 'seed', 'COMPLETE', {
+        nodeId: 'a',
+        slot,
+        desiredState: 'SHUTDOWN',
+        spec: once,
+      });
+      return plan(oldWith({}, { ...others, spec: { ...spec, task: once } }, done), ONE_NEW);
+    };
+    const { view } = settle(decideReplicated, after(ONE_NEW, restore('replicated')));
+    assert.deepEqual([...view.tasks.keys()], ['done']);
+    assert.match(restore('global').shown.warnings.join(), /service seed had ended, and runs again/);
   });
 
   it('get the version that ran, if the new one had not passed its migration', () => {
