@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import { parseUnlockKey } from '../../lib/cluster/unlock-key.ts';
 import type { NodeRole } from '../../lib/domain/objects.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
 import { until } from '../../platform/until.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import type { JoinManagersResponse } from '../../proto/messages.ts';
@@ -24,6 +24,27 @@ function hasDesiredRole(active: ActiveMember): boolean {
   return (desiredRole(active) === 'manager') === (active.manager !== null);
 }
 
+/** Reports whether the node may have been demoted and promoted again without noticing. */
+function mayBeFormerMember(active: ActiveMember): boolean {
+  const node = active.agent.session.node();
+  return node?.spec.role === 'manager' && node.manager === undefined && isAdmittedManager(active.state);
+}
+
+/** Asks the leader, because the node of the session may be from before the admission. */
+async function isFormerMember({ state, identities }: ActiveMember): Promise<boolean> {
+  const addresses = managersFor(state, false).map(({ address }) => address);
+  const endpoints = { address: state.advertiseAddress, raftAddress: raftAddressOf(state) };
+  return withAnyManager(managersMethods, addresses, identities, async (calls) => {
+    try {
+      await calls.announce(endpoints);
+      return false;
+    } catch (thrown) {
+      if (hasCode(thrown, 'FAILED_PRECONDITION')) return true;
+      throw thrown;
+    }
+  });
+}
+
 /**
  * Changes the role of this node if it differs from the desired role, and retries until the change succeeds. Called for
  * every session message from the managers.
@@ -32,8 +53,10 @@ export function checkRole(context: MembershipContext): void {
   context.cancelRoleCheck();
   void context.runSerially(async () => {
     const { active, clock, log } = context;
-    if (active === null || hasDesiredRole(active)) return;
+    if (active === null || (hasDesiredRole(active) && !mayBeFormerMember(active))) return;
     try {
+      if (mayBeFormerMember(active) && (await isFormerMember(active))) await dropManager(context, active);
+      if (hasDesiredRole(active)) return;
       if (desiredRole(active) === 'manager') await becomeManager(context, active);
       else await becomeWorker(context, active);
     } catch (thrown) {
@@ -44,7 +67,8 @@ export function checkRole(context: MembershipContext): void {
         reason,
       });
     }
-    if (!hasDesiredRole(active)) context.cancelRoleCheck = clock.schedule(RETRY_MS, () => checkRole(context));
+    if (!hasDesiredRole(active) || mayBeFormerMember(active))
+      context.cancelRoleCheck = clock.schedule(RETRY_MS, () => checkRole(context));
   });
 }
 
@@ -90,6 +114,11 @@ async function requestAdmission({ state, identities }: ActiveMember): Promise<Jo
 /** Demotes this node. The managers issue a worker certificate only after the node has left the quorum. */
 async function becomeWorker(context: MembershipContext, active: ActiveMember): Promise<void> {
   await obtainCertificate(active, 'worker');
+  await dropManager(context, active);
+}
+
+/** Stops the manager, and removes its data. */
+async function dropManager(context: MembershipContext, active: ActiveMember): Promise<void> {
   const { manager } = active;
   active.manager = null;
   await manager?.close();

@@ -150,6 +150,21 @@ describe('a swarm of three managers and a worker', { skip }, () => {
     });
   });
 
+  it('takes back a manager that was demoted and promoted while it was down', async () => {
+    const witness = await leader();
+    const [away = 'h2'] = others(witness);
+    await killDaemon(cluster.name, away, { hold: true });
+    await requireSkep(cluster, witness, 'node', 'demote', away);
+    await awaitRoles(witness, { [away]: 'worker' });
+    await requireSkep(cluster, witness, 'node', 'promote', away);
+    await releaseDaemon(cluster.name, away);
+    await awaitRoles(witness, { [away]: 'reachable' });
+    await eventually('all three managers can vote', async () => {
+      const { stdout } = await skep(cluster, away, 'info');
+      return (stdout.match(/\(voter/g) ?? []).length === 3 ? '' : stdout;
+    });
+  });
+
   /** Demotes one of two managers while the other is down, which must fail because there is no quorum. */
   async function killAndDemote(broken: string, by: string): Promise<string> {
     await killDaemon(cluster.name, broken, { hold: true });
