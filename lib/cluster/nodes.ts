@@ -79,6 +79,18 @@ export function refuseManagerLoss({
   const unreachable = remaining.filter(({ manager }) => manager?.reachability !== 'reachable');
   const reachable = remaining.length - unreachable.length;
   const needed = quorumOf(remaining.length);
+  const full = remaining.filter((node) => !unreachable.includes(node) && hasFullDisk(node));
+  if (
+    reachable >= needed &&
+    reachable - full.length < needed &&
+    leaving.manager?.reachability === 'reachable' &&
+    !hasFullDisk(leaving)
+  ) {
+    return failedPrecondition(
+      `${subject} cannot be ${verb}: the quorum would depend on ${listNames(full)}, where the disk is full`,
+      { help: 'first free space there, or promote another node' },
+    );
+  }
   if (reachable >= needed) return undefined;
   const isOrAre = reachable === 1 ? 'is' : 'are';
   return failedPrecondition(
@@ -92,4 +104,9 @@ const MAX_LISTED = 5;
 function listNames(nodes: readonly Node[]): string {
   const names = nodes.slice(0, MAX_LISTED).map(nodeName).join(', ');
   return nodes.length > MAX_LISTED ? `${names}, …` : names;
+}
+
+/** A manager with a full disk fails and starts again, so it is reachable only from time to time. */
+export function hasFullDisk({ description }: Node): boolean {
+  return (description?.fullDisk?.percent ?? 0) >= 95;
 }

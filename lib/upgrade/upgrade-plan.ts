@@ -1,4 +1,4 @@
-import { nodeName, quorumOf } from '../cluster/nodes.ts';
+import { hasFullDisk, nodeName, quorumOf } from '../cluster/nodes.ts';
 import { HEARTBEATS_BEFORE_SILENT } from '../defaults.ts';
 import { isWanted, type Node, type Service, type Task, type Volume } from '../domain/objects.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from '../host-check/finding.ts';
@@ -85,7 +85,16 @@ function managersFinding(
   if (!managersVote || !toUpgrade.some((node) => managers.includes(node))) return undefined;
   const unreachable = managers.filter(({ manager }) => manager?.reachability !== 'reachable');
   const needed = quorumOf(managers.length);
-  if (managers.length - unreachable.length - 1 >= needed) {
+  const full = managers.filter((node) => !unreachable.includes(node) && hasFullDisk(node));
+  const spare = managers.length - unreachable.length - 1 - needed;
+  if (spare >= 0 && spare < full.length) {
+    return errorFinding(
+      'managers',
+      `the disk of ${shortList(full.map(nodeName))} is full: the quorum may be lost while another manager restarts`,
+      'first free space there',
+    );
+  }
+  if (spare >= 0) {
     return okFinding(
       'managers',
       `${managers.length - unreachable.length - 1} stay available while one restarts, and a quorum needs ${needed}`,

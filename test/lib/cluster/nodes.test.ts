@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { downSinceMs, quorumOf, refuseManagerLoss } from '../../../lib/cluster/nodes.ts';
 import type { ManagerStatus, Node } from '../../../lib/domain/objects.ts';
 import { node } from '../../manager/api/cluster-samples.ts';
+import { nodeDescription } from '../../samples/node.ts';
 
 type Reachability = ManagerStatus['reachability'];
 
@@ -23,6 +24,19 @@ describe('refuseManagerLoss', () => {
     assert.equal(refusal(a, [b, c]), undefined);
     assert.equal(refusal(a, [b]), undefined);
     assert.equal(refusal(manager('a', 'unreachable'), [b, c]), undefined);
+  });
+
+  it('does not leave the quorum to a manager with a full disk', () => {
+    const full = {
+      ...manager('c'),
+      description: nodeDescription('c', { fullDisk: { percent: 95, sinceMs: 0 } }),
+    };
+    assert.match(
+      refusal(manager('a'), [manager('b'), full])?.message ?? '',
+      /depend on c, where the disk is full/,
+    );
+    assert.equal(refusal(manager('a', 'unreachable'), [manager('b'), full]), undefined);
+    assert.equal(refusal(full, [manager('a'), manager('b')]), undefined);
   });
 
   it('refuses the loss of the last manager', () => {

@@ -20,6 +20,11 @@ function nodeOf(
 const old = (name: string, leader?: boolean, isReachable?: boolean) =>
   nodeOf(name, '0.1.0', 0, leader, isReachable);
 
+function withFullDisk(node: Node): Node {
+  const fullDisk = { percent: 95, sinceMs: 0 };
+  return { ...node, description: nodeDescription(node.id, { ...node.description, fullDisk }) };
+}
+
 function planOf(nodes: readonly Node[], facts: Partial<UpgradeFacts> = {}) {
   const { isDone, steps, findings } = planUpgrade({
     ...{ target, nodes, services: [], tasks: [], volumes: [], heartbeatPeriodMs: 10_000, managersVote: true },
@@ -112,6 +117,11 @@ describe('planUpgrade', () => {
     [
       'three managers, one unreachable',
       [old('h1', true), old('h2', false), old('h3', false, false)],
+      'fails',
+    ],
+    [
+      'three managers, one with a full disk',
+      [old('h1', true), old('h2', false), withFullDisk(old('h3', false))],
       'fails',
     ],
     ['one manager with etcd', [old('h1', true)], undefined, false],
