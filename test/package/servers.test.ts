@@ -246,6 +246,17 @@ describe('skep cluster up', {
     assert.match(text, /root@c\.example\.com: installing .*root@c\.example\.com: joined/s);
   });
 
+  it('names the earlier node of a server that joins again', async () => {
+    const earlier = (await skep('skep node inspect --format {{.ID}} d')).text.trim();
+    await runOn(network.server('d'), 'skep swarm leave');
+    const { exitCode, text } = await skep('skep machine add --sudo-password-stdin admin@d.example.com', {
+      input: PASSWORD,
+    });
+    assert.equal(exitCode, 0, text);
+    assert.match(text, new RegExp(`has joined as a new node.*skep node rm ${earlier}`));
+    assert.equal((await skep(`skep node rm --force ${earlier}`)).exitCode, 0);
+  });
+
   it('is not touched by the shutdown of a machine that has saved it', async () => {
     const key = (
       await runOn(network.server('c'), "ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519; cat .ssh/*.pub")

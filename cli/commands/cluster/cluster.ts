@@ -78,6 +78,23 @@ export async function saveCluster(
   });
 }
 
+/** Warns of servers that have joined again, while the swarm still lists their earlier node. */
+async function warnOfEarlierNodes(
+  { terminal }: Context,
+  { manager, nodeIds }: ClusterUp,
+  earlierIds: Readonly<Record<string, string>>,
+): Promise<void> {
+  const replaced = Object.entries(earlierIds).filter(([name, id]) => (nodeIds[name] ?? id) !== id);
+  if (replaced.length === 0) return;
+  const { nodes } = await manager.node.control().listNodes({});
+  for (const [name, id] of replaced) {
+    if (!nodes.some((node) => node.id === id)) continue;
+    terminal.writeError(
+      `Warning: ${name} has joined as a new node; services with volumes there wait until its earlier entry is removed: skep node rm ${id}\n`,
+    );
+  }
+}
+
 export async function upAndSave(
   context: Context,
   name: string,
@@ -97,6 +114,7 @@ export async function upAndSave(
   const cluster = { ...saved, servers: ordered, nodeIds, ...(managers === undefined ? {} : { managers }) };
   await saveCluster(context, name, cluster, makeCurrent);
   const count = `${result.servers.length} of ${servers.length} servers`;
+  await warnOfEarlierNodes(context, result, saved?.nodeIds ?? {});
   if (result.encrypts) await awaitEncryption(result.manager);
   if (result.isChanged) await warnOfExposure(context, result);
   terminal.writeOut(`Cluster ${name} has ${count}\n`);

@@ -1,4 +1,4 @@
-import { quorumOf } from '../../../lib/cluster/nodes.ts';
+import { isSilent, quorumOf } from '../../../lib/cluster/nodes.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { SWARM_CALL_TIMEOUT_MS } from '../../../proto/method.ts';
 import { type Context, createContext } from '../../context.ts';
@@ -45,6 +45,17 @@ async function requireSpareManager(cluster: Context, nodeId: string): Promise<vo
   });
 }
 
+/** Returns another server of the list that is the same node, as after a change of its address. */
+function otherNameOf(
+  { servers, nodeIds }: SavedCluster,
+  name: string,
+  nodeId: string | undefined,
+): string | undefined {
+  return nodeId === undefined
+    ? undefined
+    : servers.find((each) => each !== name && nodeIds?.[each] === nodeId);
+}
+
 async function remove(context: Context, text: string, flags: Flags): Promise<void> {
   const { terminal } = context;
   const { name, cluster: saved } = requireCluster(context, textFlag(flags, 'cluster'));
@@ -58,22 +69,27 @@ async function remove(context: Context, text: string, flags: Flags): Promise<voi
   const cluster = contextWithout(context, saved, removed);
   const server = createContext(terminal, () => `ssh://${removed}`, context.exitWith);
   const force = booleanFlag(flags, 'force') === true;
+  const savedId = saved.nodeIds?.[removed];
+  const hasOtherName = otherNameOf(saved, removed, savedId) !== undefined;
   const info = await server
     .local()
     .info({})
     .catch((thrown: unknown) => {
-      if (force) return undefined;
+      if (force || hasOtherName) return undefined;
       throw new SkepError('UNAVAILABLE', `${removed} does not answer`, {
         cause: thrown,
         help: 'to remove an unreachable server, add --force',
       });
     });
-  const nodeId = info?.nodeId || saved.nodeIds?.[removed];
-  const isMember =
-    nodeId !== undefined && (await cluster.control().listNodes({})).nodes.some(({ id }) => id === nodeId);
-  if (isMember) {
+  const nodeId = info?.nodeId || savedId;
+  const otherName = otherNameOf(saved, removed, nodeId);
+  const node = (await cluster.control().listNodes({})).nodes.find(({ id }) => id === nodeId);
+  if (otherName !== undefined) {
+    terminal.writeError(`${removed} is another name of ${otherName}, which stays in the cluster\n`);
+  } else if (nodeId !== undefined && node !== undefined) {
     await requireSpareManager(cluster, nodeId);
-    if (info !== undefined) {
+    // A node that only SSH cannot reach still has tasks and data.
+    if (info !== undefined || !isSilent(node)) {
       await requireNoOnlyCopy(cluster, nodeId, removed);
       await changeNode(cluster, nodeId, (spec) => ({ ...spec, availability: 'drain' }));
       if (!(await awaitEmptyNode(cluster, nodeId))) return;

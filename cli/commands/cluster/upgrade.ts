@@ -167,7 +167,12 @@ async function awaitReady(cluster: Context, server: Server): Promise<void> {
   }
 }
 
-async function upgradeOne(cluster: Context, { server, info: before }: Candidate, packagePath: string) {
+async function upgradeOne(
+  cluster: Context,
+  { server, info: before }: Candidate,
+  packagePath: string,
+  remaining: readonly Candidate[],
+) {
   await installOn(cluster, server, packagePath);
   const { pid, swarmState } = await awaitDaemon(server);
   if (pid === before?.pid) {
@@ -176,8 +181,10 @@ async function upgradeOne(cluster: Context, { server, info: before }: Candidate,
     });
   }
   if (swarmState === 'locked') {
+    const names = remaining.map((each) => each.server.name).join(' ');
+    const next = names === '' ? '' : `, then run this command for the remaining servers: ${names}`;
     throw failedPrecondition(`${server.name} is upgraded, but its manager is locked after the restart`, {
-      help: `run skep --host ssh://${server.name} swarm unlock, then upgrade the remaining servers`,
+      help: `run skep --host ssh://${server.name} swarm unlock${next}`,
     });
   }
   await awaitReady(cluster, server);
@@ -211,9 +218,9 @@ export async function upgradeServers(context: Context, targets: readonly string[
   });
   try {
     await lengthenHeartbeat(cluster, name);
-    for (const candidate of outdated) {
+    for (const [index, candidate] of outdated.entries()) {
       if (isInterrupted) throw new InterruptedError();
-      await upgradeOne(cluster, candidate, packageOf(candidate.server));
+      await upgradeOne(cluster, candidate, packageOf(candidate.server), outdated.slice(index + 1));
     }
   } catch (thrown) {
     throw isInterrupted ? new InterruptedError() : thrown;

@@ -23,6 +23,14 @@ async function onlyCopies(context: Context, nodeId: string): Promise<readonly Cl
 
 /** Throws if data would be lost with the node. `subject` names it in the message. */
 export async function requireNoOnlyCopy(context: Context, nodeId: string, subject: string): Promise<void> {
+  const rejoined = (await volumesOfCluster(context)).find(
+    (row) => row.nodeId === nodeId && row.hasRejoined === true,
+  );
+  if (rejoined !== undefined) {
+    throw new SkepError('FAILED_PRECONDITION', `${subject} has volume ${rejoined.name} of its earlier node`, {
+      help: `first remove that entry with skep node rm ${rejoined.volume?.nodeId}, then move the volume`,
+    });
+  }
   const names = (await onlyCopies(context, nodeId)).map(({ name }) => name);
   if (names.length === 0) return;
   const noun = names.length === 1 ? 'volume' : 'volumes';
