@@ -146,7 +146,11 @@ export async function deployStack(
   const builds = new Map<string, BuildRecord>();
   const building: Context = { ...context, onBuilt: (imageId, build) => builds.set(imageId, build) };
   const stack = await withBuiltImages(building, options, await loadStack(context, name, options));
-  const { parts, warnings } = await sendStack(context, options, stack, (request) =>
+  const {
+    parts,
+    warnings,
+    changedBackups = [],
+  } = await sendStack(context, options, stack, (request) =>
     context.control().deployStack(withBuilds(request, builds), SERVICE_CALL),
   );
   const checkTime = deadlineOf(context, options.waitTimeoutMs);
@@ -155,7 +159,8 @@ export async function deployStack(
     context.onWarning?.(warning);
   }
   printParts(context, parts);
-  if (parts.every(({ outcome }) => VERBS[outcome] === undefined))
+  for (const volume of changedBackups) terminal.writeOut(`Updating the backups of volume ${volume}\n`);
+  if (changedBackups.length === 0 && parts.every(({ outcome }) => VERBS[outcome] === undefined))
     terminal.writeOut(`No changes in ${name}\n`);
   if (options.isDetached === true) return;
   await awaitStack(context, name, parts, { checkTime, isQuiet: options.isQuiet === true });
@@ -298,6 +303,7 @@ export async function compareStack(
     parts,
     warnings,
     services: planned,
+    changedBackups = [],
   } = await sendStack(context, options, stack, (request) =>
     context.control().planStack(request, SERVICE_CALL),
   );
@@ -312,7 +318,10 @@ export async function compareStack(
     }
     return { kind, name: part, outcome, differences };
   });
-  return { changes, warnings };
+  const backups = changedBackups.map(
+    (name): StackChange => ({ kind: 'backup', name, outcome: 'updated', differences: [] }),
+  );
+  return { changes: [...changes, ...backups], warnings };
 }
 
 export function changesText(changes: readonly StackChange[]): string {

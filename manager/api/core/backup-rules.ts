@@ -5,11 +5,13 @@ import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { newObject } from '../../../lib/domain/new-object.ts';
 import type { Backup, BackupRun, BackupSpec, Change, Node } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { nextTimeMs, requireSchedule, scheduleOfBackup, stepWarnings } from '../../../lib/schedules/cron.ts';
 import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
 import { requireVolumeName } from '../../../lib/text/names.ts';
 import type { BackUpVolumeRequest, CopyOrder, Storage } from '../../../proto/backup-messages.ts';
 import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
@@ -217,9 +219,14 @@ export function stackBackupsRule(
   context: RuleContext,
   stack: string,
   specs: readonly BackupSpec[],
-): Outcome<{ readonly isKeyNew: boolean; readonly warnings: readonly string[] }> {
+): Outcome<{
+  readonly isKeyNew: boolean;
+  readonly warnings: readonly string[];
+  readonly changedVolumes: readonly string[];
+}> {
   const changes: Change[] = [];
   const warnings: string[] = [];
+  const changedVolumes = new Set<string>();
   let isKeyNew = false;
   const keptIds = new Set<string>();
   for (const spec of specs) {
@@ -231,16 +238,32 @@ export function stackBackupsRule(
     const problem = whyFailing(view, backup.spec);
     if (problem !== undefined) warnings.push(`the backups of volume ${spec.volume} can fail: ${problem}`);
     const object = { ...backup, stack };
-    if (!isSameData(view.backups.get(backup.id), object)) changes.push({ kind: 'put', object });
+    const before = view.backups.get(backup.id);
+    if (!isSameData(before, object)) changes.push({ kind: 'put', object });
+    if (!isSameData(before?.spec, backup.spec)) changedVolumes.add(spec.volume);
+    if (before !== undefined && before.stack !== stack) {
+      const owner =
+        before.stack === undefined ? 'a command has defined' : `stack ${before.stack} also defines`;
+      warnings.push(
+        `${owner} the backups of volume ${spec.volume} to ${spec.to}; they now follow stack ${stack}, and end with it`,
+      );
+    }
     const { cluster } = view;
     if (newKey === undefined || isKeyNew || cluster === undefined) continue;
     isKeyNew = true;
     changes.push({ kind: 'put', object: { ...cluster, backupKey: newKey } });
   }
-  for (const { id, stack: owner } of view.backups.values()) {
-    if (owner === stack && !keptIds.has(id)) changes.push({ kind: 'remove', objectKind: 'backup', id });
+  for (const { id, spec, stack: owner } of view.backups.values()) {
+    if (owner !== stack || keptIds.has(id)) continue;
+    changes.push({ kind: 'remove', objectKind: 'backup', id });
+    changedVolumes.add(spec.volume);
+    const others = servicesMounting(view, spec.volume).filter((service) => stackOf(service) !== stack);
+    if (others.length === 0) continue;
+    warnings.push(
+      `the backups of volume ${spec.volume} to ${spec.to} end, although ${shortList(others.map((service) => service.spec.name))} still mounts it`,
+    );
   }
-  return { changes, result: { isKeyNew, warnings } };
+  return { changes, result: { isKeyNew, warnings, changedVolumes: [...changedVolumes] } };
 }
 
 /** Removes the backup schedule of a volume. Existing data in the storage is not deleted. */

@@ -223,6 +223,7 @@ export function* deployStackSteps(
   const remainingFiles = leftoverFiles(draft, request);
   const backups = stackBackupsRule(draft.view, context, name, request.backups?.items ?? []);
   draft.add(backups.changes);
+  const changedBackups = backups.result.changedVolumes;
   const keyWarnings = backups.result.isKeyNew ? [NEW_KEY_WARNING] : [];
   const removedNetworks = remaining.filter(
     ({ kind, outcome }) => kind === 'network' && outcome === 'removed',
@@ -251,6 +252,7 @@ export function* deployStackSteps(
         ...backups.result.warnings,
         ...keyWarnings,
       ],
+      ...(changedBackups.length === 0 ? {} : { changedBackups }),
     },
     isCurrent: (current) => draft.isCurrent(current),
   };
@@ -272,13 +274,18 @@ export function removeStackRule(view: StoreView, context: RuleContext, name: str
     leavingServices: [...(before?.leavingServices ?? []), ...services.map(({ id }) => id)],
     leavingNetworks: others.flatMap(({ kind, id }) => (kind === 'network' ? id : [])),
   };
+  const backups = stackBackupsRule(view, context, stackName, []);
   const changes = [
     ...services.flatMap(({ id }) => removeServiceRule(view, id).changes),
-    ...stackBackupsRule(view, context, stackName, []).changes,
+    ...backups.changes,
     ...stackChanges(before, context, next),
   ];
   const parts = [...services, ...others].map((part) => partOf(part, 'removed'));
-  const warnings = [...siteWarnings(view, changes), ...repositoryWarnings(view, stackName)];
+  const warnings = [
+    ...siteWarnings(view, changes),
+    ...backups.result.warnings,
+    ...repositoryWarnings(view, stackName),
+  ];
   return { changes, result: { parts, warnings } };
 }
 

@@ -128,6 +128,16 @@ describe('the scheduled backups of a stack', () => {
     return outcome;
   };
 
+  it('are reported as changed only when their settings differ, and name the stack that had them', () => {
+    const store = storeWith();
+    const specs = [{ ...SPEC, to: '/one' }];
+    assert.deepEqual(deploy(store, specs).result.changedVolumes, [SPEC.volume]);
+    assert.deepEqual(deploy(store, specs).result.changedVolumes, []);
+    const other = stackBackupsRule(store.view, { nowMs: store.nowMs, newId }, 'blog', specs);
+    assert.match(other.result.warnings.join(), /stack shop also defines .* now follow stack blog/);
+    assert.deepEqual(deploy(store, []).result.changedVolumes, [SPEC.volume]);
+  });
+
   it('are updated to those of its file, and other backups do not change', () => {
     const store = storeWith();
     const other = stored(store);
