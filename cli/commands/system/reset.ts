@@ -1,12 +1,13 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { lstat, readdir, readFile, rm, rmdir } from 'node:fs/promises';
-import { join } from 'node:path';
+import { isAbsolute, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { quorumOf } from '../../../lib/cluster/nodes.ts';
 import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
+import { configuredOption, DAEMON_CONFIG_PATH } from '../../../lib/host-check/daemon-config.ts';
 import { shortList } from '../../../lib/lists.ts';
-import { pathExists } from '../../../platform/files.ts';
+import { nullIfMissing, pathExists } from '../../../platform/files.ts';
 import { projectRoot } from '../../../platform/project.ts';
 import type { NodeInfo } from '../../../proto/messages.ts';
 import { SWARM_CALL_TIMEOUT_MS } from '../../../proto/method.ts';
@@ -41,10 +42,19 @@ async function cgroupParentOf(pid: number): Promise<string | undefined> {
 
 async function findPaths(info: NodeInfo | null, flags: ResetFlags): Promise<NodePaths> {
   const runningGroup = info === null ? undefined : await cgroupParentOf(info.pid);
+  const config = info === null ? ((await nullIfMissing(readFile(DAEMON_CONFIG_PATH, 'utf8'))) ?? '') : '';
+  const dataRoot =
+    info?.dataRoot ?? flags.dataRoot ?? configuredOption(config, '--data-root') ?? '/var/lib/skep';
+  if (info === null && flags.dataRoot === undefined && !isAbsolute(dataRoot)) {
+    throw failedPrecondition(`the --data-root of ${DAEMON_CONFIG_PATH} is not an absolute path`, {
+      help: 'name the data directory with --data-root',
+    });
+  }
   return {
-    dataRoot: info?.dataRoot ?? flags.dataRoot ?? '/var/lib/skep',
-    runRoot: info?.runRoot ?? '/run/skep',
-    cgroupParent: runningGroup ?? flags.cgroupParent ?? '/skep',
+    dataRoot,
+    runRoot: info?.runRoot ?? configuredOption(config, '--run-root') ?? '/run/skep',
+    cgroupParent:
+      runningGroup ?? flags.cgroupParent ?? configuredOption(config, '--cgroup-parent') ?? '/skep',
   };
 }
 
@@ -113,10 +123,10 @@ export function addReset(parent: SkepCommand, context: Context): void {
   command
     .option('--volumes', 'Remove the volumes too')
     .option('-f, --force', 'Do not prompt for confirmation')
-    .option('--data-root <folder>', 'Data directory if no daemon is running (default /var/lib/skep)')
+    .option('--data-root <folder>', 'Data directory if no daemon is running (default from skepd.conf)')
     .option(
       '--cgroup-parent <group>',
-      'Parent control group of containers if no daemon is running (default /skep)',
+      'Parent control group of containers if no daemon is running (default from skepd.conf)',
     );
   command.action((flags: ResetFlags) => reset(context, flags));
 }

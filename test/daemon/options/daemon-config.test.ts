@@ -5,7 +5,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { lockDataRoot } from '../../../daemon/engine/data-root-lock.ts';
-import { DAEMON_CONFIG_PATH, daemonConfigFindings } from '../../../lib/host-check/daemon-config.ts';
+import {
+  configuredOption,
+  DAEMON_CONFIG_PATH,
+  daemonConfigFindings,
+} from '../../../lib/host-check/daemon-config.ts';
 import { projectRoot } from '../../../platform/project.ts';
 import { makeFolder } from '../../harness/folder.ts';
 
@@ -106,4 +110,14 @@ describe('skepd.conf', () => {
     assert.match(await refusal('', '--lable'), /'--lable'.*\(the options are in skepd\.conf\)\n$/);
     assert.match(await refusal('', 'ssd', '--proxy-protocol'), /"ssd" is neither an option .*skepd\.conf/);
   });
+});
+
+it('an option is read from the last line of skepd.conf that counts', () => {
+  for (const content of [
+    LINE,
+    `SKEPD_OPTIONS=--data-root /old\r\n${LINE}\r\n`,
+    "SKEPD_OPTIONS='--label a=b \\\n --data-root=/srv/skep'",
+  ])
+    assert.equal(configuredOption(content, '--data-root'), '/srv/skep', content);
+  assert.equal(configuredOption(`# ${LINE}\nSKEPD_OPTIONS=""`, '--data-root'), undefined);
 });
