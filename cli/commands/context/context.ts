@@ -1,6 +1,8 @@
 import { Readable } from 'node:stream';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { DockerContext, Right } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { formatAgo } from '../../../lib/text/units.ts';
 import { encodeHeader, paddingFor, TAR_END } from '../../../platform/archive/core/tar-codec.ts';
 import type { ExportedContext, ListContextsResponse } from '../../../proto/messages.ts';
@@ -100,8 +102,17 @@ export function addContext(program: SkepCommand, context: Context): void {
   addListCommand(parent, 'List the contexts with access', (options) => list(context, options));
 
   const removeCommand = parent.command('rm').alias('remove').description('Revoke the access of a context');
-  actOnEach(removeCommand.argument('<context...>'), context, (reference) =>
-    context.control().removeContext({ reference }),
+  actOnEach(removeCommand.argument('<context...>'), context, (reference) => remove(context, reference));
+}
+
+/** The context of an admin works without a leader, so a manager that is cut off goes on accepting it. */
+async function remove({ control, terminal }: Context, reference: string): Promise<void> {
+  const { nodes } = await control().listNodes({});
+  await control().removeContext({ reference });
+  const away = nodes.filter(({ manager }) => manager !== undefined && manager.reachability !== 'reachable');
+  if (away.length === 0) return;
+  terminal.writeError(
+    `Warning: cannot reach ${shortList(away.map(nodeName))}: a context without --role still controls the containers there, until that manager returns or is stopped\n`,
   );
 }
 
