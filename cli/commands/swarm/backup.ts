@@ -32,6 +32,7 @@ import {
   addCredentialOptions,
   addScheduleOptions,
   firstStoredColumns,
+  NOT_SAVED,
   printNewKey,
   printNextTime,
   readCredentials,
@@ -158,7 +159,10 @@ async function backUp(context: Context, flags: Flags): Promise<void> {
     // When the first backup fails, the settings are probably wrong, so they are not kept.
     if (started.last === undefined)
       await context.control().unscheduleSwarmBackup({ ...NO_SOURCE, from: spec.to });
-    throw failedPrecondition(`the swarm was not backed up: ${last.problem}`);
+    throw failedPrecondition(
+      `the swarm was not backed up: ${last.problem}`,
+      started.last === undefined ? { help: NOT_SAVED } : {},
+    );
   }
   if (last.warning !== undefined) terminal.writeError(`Warning: ${last.warning}\n`);
   terminal.writeOut(`${id}: ${formatByteSize(last.totalBytes)} of volumes and images, in ${spec.to}\n`);

@@ -114,13 +114,19 @@ async function backUp(context: Context, volume: string, flags: Flags): Promise<v
   if (last.problem !== undefined) {
     // When the first backup fails, the settings are probably wrong, so they are not kept.
     if (started.last === undefined) await context.control().removeBackup({ volume, to: spec.to });
-    throw new SkepError('FAILED_PRECONDITION', `volume ${volume} was not backed up: ${last.problem}`);
+    throw new SkepError(
+      'FAILED_PRECONDITION',
+      `volume ${volume} was not backed up: ${last.problem}`,
+      started.last === undefined ? { help: NOT_SAVED } : {},
+    );
   }
   if (last.warning !== undefined) terminal.writeError(`Warning: ${last.warning}\n`);
   const size = `${last.fileCount} files, ${formatByteSize(last.totalBytes)}`;
   terminal.writeOut(`${last.backupId.slice(0, 8)}: ${size}, in ${spec.to}\n`);
   printNextTime(context, state);
 }
+
+export const NOT_SAVED = 'the settings and the schedule were not saved; repair this and repeat the command';
 
 export function printNextTime(
   { terminal }: Context,
