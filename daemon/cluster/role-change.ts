@@ -39,7 +39,7 @@ async function isFormerMember({ state, identities }: ActiveMember): Promise<bool
       await calls.announce(endpoints);
       return false;
     } catch (thrown) {
-      if (hasCode(thrown, 'FAILED_PRECONDITION')) return true;
+      if (hasCode(thrown, 'NOT_FOUND')) return true;
       throw thrown;
     }
   });

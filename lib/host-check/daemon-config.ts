@@ -97,13 +97,21 @@ export function daemonConfigFindings(path: string, content: string): readonly Fi
   return findings;
 }
 
-/** Returns the value that skepd.conf gives to an option of the daemon. Like systemd, it splits the options at spaces. */
+function unquoted(text: string): string {
+  return text.replace(
+    /"((?:\\[\s\S]|[^"\\])*)"|'([^']*)'/g,
+    (_, double?: string, single?: string) => single ?? double?.replaceAll('\\"', '"') ?? '',
+  );
+}
+
+/** Returns the value that skepd.conf gives to an option of the daemon. Escapes other than `\"` stay in it. */
 export function configuredOption(content: string, option: string): string | undefined {
   const { quoted = '', rest = '' }: Statement =
     [...content.replaceAll('\r\n', '\n').matchAll(STATEMENT)].findLast(
       ({ groups }) => groups?.name?.trim() === OPTIONS,
     )?.groups ?? {};
-  const words = `${quoted}${rest}`.replaceAll('\\\n', '').replace(/["']/g, '').split(/\s+/);
+  const value = `${unquoted(quoted)}${rest}`.replaceAll('\\\n', '');
+  const words = (value.match(/(?:"[^"]*"|'[^']*'|\S)+/g) ?? []).map(unquoted);
   const index = words.findLastIndex((word) => word === option || word.startsWith(`${option}=`));
   if (index < 0) return undefined;
   return words[index] === option ? words[index + 1] : words[index]?.slice(option.length + 1);

@@ -47,6 +47,7 @@ export function createManagers(dependencies: ManagersDependencies) {
      * or the leader changes.
      */
     leave: (nodeId: string) => leave(dependencies, nodeId),
+    /** Rejects with NOT_FOUND if the node has the role manager, but no member in the quorum. */
     announce: (nodeId: string, endpoints: ManagerEndpoints) => announce(dependencies, nodeId, endpoints),
   };
 }
@@ -264,7 +265,7 @@ async function announce(
   await store.update((view) => {
     const node = requireManagerNode(view, nodeId);
     if (node.manager === undefined) {
-      throw failedPrecondition(`node "${nodeName(node)}" has not joined the quorum yet`, {
+      throw new SkepError('NOT_FOUND', `node "${nodeName(node)}" has not joined the quorum yet`, {
         help: 'wait until the node has joined as a manager',
       });
     }

@@ -70,21 +70,20 @@ async function remove(context: Context, text: string, flags: Flags): Promise<voi
   const server = createContext(terminal, () => `ssh://${removed}`, context.exitWith);
   const force = booleanFlag(flags, 'force') === true;
   const savedId = saved.nodeIds?.[removed];
-  const hasOtherName = otherNameOf(saved, removed, savedId) !== undefined;
+  const otherName = otherNameOf(saved, removed, savedId);
   const info = await server
     .local()
     .info({})
     .catch((thrown: unknown) => {
-      if (force || hasOtherName) return undefined;
+      if (force || otherName !== undefined) return undefined;
       throw new SkepError('UNAVAILABLE', `${removed} does not answer`, {
         cause: thrown,
         help: 'to remove an unreachable server, add --force',
       });
     });
   const nodeId = info?.nodeId || savedId;
-  const otherName = otherNameOf(saved, removed, nodeId);
   const node = (await cluster.control().listNodes({})).nodes.find(({ id }) => id === nodeId);
-  if (otherName !== undefined) {
+  if (info === undefined && otherName !== undefined) {
     terminal.writeError(`${removed} is another name of ${otherName}, which stays in the cluster\n`);
   } else if (nodeId !== undefined && node !== undefined) {
     await requireSpareManager(cluster, nodeId);

@@ -100,7 +100,10 @@ async function compare(context: CheckoutContext, name: string, flags: Flags): Pr
   const { changes, warnings } = await compareStack(context, { resolveImage }, withImages(stack, images));
   for (const warning of warnings) context.onWarning?.(warning);
   const orphans = changes.filter(({ outcome }) => outcome === 'left');
-  const differences = changesText(changes.filter(({ outcome }) => outcome !== 'left'));
+  // Two stacks may define the same backups, and would then heal each other's settings without end.
+  const differences = changesText(
+    changes.filter(({ kind, outcome }) => outcome !== 'left' && kind !== 'backup'),
+  );
   return {
     file,
     fingerprint: fingerprintOf(request, stack.builds.length === 0 ? '' : (textFlag(flags, 'commit') ?? '')),

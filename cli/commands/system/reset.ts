@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { lstat, readdir, readFile, rm, rmdir } from 'node:fs/promises';
-import { isAbsolute, join } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { quorumOf } from '../../../lib/cluster/nodes.ts';
 import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
@@ -45,14 +45,14 @@ async function findPaths(info: NodeInfo | null, flags: ResetFlags): Promise<Node
   const config = info === null ? ((await nullIfMissing(readFile(DAEMON_CONFIG_PATH, 'utf8'))) ?? '') : '';
   const dataRoot =
     info?.dataRoot ?? flags.dataRoot ?? configuredOption(config, '--data-root') ?? '/var/lib/skep';
-  if (info === null && flags.dataRoot === undefined && !isAbsolute(dataRoot)) {
-    throw failedPrecondition(`the --data-root of ${DAEMON_CONFIG_PATH} is not an absolute path`, {
+  if (info === null && flags.dataRoot === undefined && !/^\/[^\\"']*$/.test(dataRoot)) {
+    throw failedPrecondition(`the --data-root of ${DAEMON_CONFIG_PATH} is not a plain, absolute path`, {
       help: 'name the data directory with --data-root',
     });
   }
   return {
     dataRoot,
-    runRoot: info?.runRoot ?? configuredOption(config, '--run-root') ?? '/run/skep',
+    runRoot: info?.runRoot ?? '/run/skep',
     cgroupParent:
       runningGroup ?? flags.cgroupParent ?? configuredOption(config, '--cgroup-parent') ?? '/skep',
   };

@@ -143,7 +143,7 @@ function pinImages(
     if (before === undefined || !isGivenUpImage(view, before, container, pinned.container, sidecar))
       return pinned.container;
     warnings.add(
-      `${container.image} names an image that the service has left, so it keeps its own; --image chooses that one`,
+      `${container.image} names an image that the service has left, so it keeps its own; skep service update --image chooses that one`,
     );
     return container;
   };

@@ -1,7 +1,7 @@
 // The calls of users about backups and restores of the whole swarm, which run on the leader.
 
 import { findSwarmBackup, type SwarmSnapshot } from '../../../lib/backups/snapshots.ts';
-import type { Service, SwarmBackup, SwarmRestore } from '../../../lib/domain/objects.ts';
+import type { Service, SwarmBackup, SwarmRestore, Task } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError, tryOr } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { shortList } from '../../../lib/lists.ts';
@@ -79,12 +79,19 @@ function backupState(
   };
 }
 
-function servicesWithoutTasks(view: StoreView, stack: string): readonly Service[] {
+function servicesWithoutTasks(
+  view: StoreView,
+  { choices: { stack }, startedAtMs }: SwarmRestore,
+): readonly Service[] {
+  const isInOrder = ({ status, createdAtMs }: Task) =>
+    status.state === 'COMPLETE' || createdAtMs < startedAtMs;
   return servicesOfUsers(view)
     .filter((service) => (stack === '' || stackOf(service) === stack) && jobOf(service.spec) === undefined)
     .filter((service) => {
       const { running, desired } = serviceStatus(view, service);
-      return running + finishedTasks(service, view.tasksOfService(service.id)).length < desired;
+      return (
+        running + finishedTasks(service, view.tasksOfService(service.id)).filter(isInOrder).length < desired
+      );
     });
 }
 
@@ -97,7 +104,7 @@ function restoreState({ store, leading }: VolumeControlOptions, restore: SwarmRe
   const { id, from, backupId, phase, problem } = restore;
   const { stack } = restore.choices;
   const progress = leading().volumes.recoveryProgress.get(id);
-  const waiting = phase === 'done' ? servicesWithoutTasks(store.view(), stack) : [];
+  const waiting = phase === 'done' ? servicesWithoutTasks(store.view(), restore) : [];
   const namesOf = (services: readonly Service[]) => services.map(({ spec }) => spec.name).sort();
   return {
     ...{ id, from, backupId, stack, phase, waitingServices: namesOf(waiting) },

@@ -22,7 +22,10 @@ describe('skep machine rm of a server with the only copy of a volume', () => {
       listNodes: async () => ({ nodes: [node] }),
       listClusterVolumes: async () => ({ volumes }),
     };
-    const local = { info: async () => ({ nodeId: node.id }) as never };
+    let answers = true;
+    const local = {
+      info: async () => (answers ? ({ nodeId: node.id } as never) : assert.fail('the server is away')),
+    };
     await withDaemon({ control, local }, async ({ folder }) => {
       const environment = environmentWithSsh(folder);
       const servers = ['root@a.invalid', 'root@b.invalid'];
@@ -48,6 +51,11 @@ describe('skep machine rm of a server with the only copy of a volume', () => {
         { servers, nodeIds },
         true,
       );
+      assert.match(
+        (await runSkep(['machine', 'rm', 'root@b.invalid'], { environment })).stderr,
+        /has volume data/,
+      );
+      answers = false;
       const renamed = await runSkep(['machine', 'rm', '--force', 'root@b.invalid'], { environment });
       assert.equal(renamed.exitCode, 0, renamed.stderr);
       assert.match(renamed.stderr, /another name of root@a.invalid, which stays/);

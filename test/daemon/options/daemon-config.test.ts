@@ -119,5 +119,11 @@ it('an option is read from the last line of skepd.conf that counts', () => {
     "SKEPD_OPTIONS='--label a=b \\\n --data-root=/srv/skep'",
   ])
     assert.equal(configuredOption(content, '--data-root'), '/srv/skep', content);
+  for (const value of [
+    `"--data-root '/my data' --x"`,
+    '"--data-root \\"/my data\\""',
+    '--data-root "/my data"',
+  ])
+    assert.equal(configuredOption(`SKEPD_OPTIONS=${value}`, '--data-root'), '/my data', value);
   assert.equal(configuredOption(`# ${LINE}\nSKEPD_OPTIONS=""`, '--data-root'), undefined);
 });

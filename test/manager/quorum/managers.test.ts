@@ -253,7 +253,7 @@ describe('a manager with a new address', () => {
 
   it('is refused if it has never joined', async () => {
     const { managers } = await open();
-    await assert.rejects(managers.announce('n', ENDPOINTS), refusal('FAILED_PRECONDITION', /not joined/));
+    await assert.rejects(managers.announce('n', ENDPOINTS), refusal('NOT_FOUND', /not joined/));
     await assert.rejects(managers.announce('w', ENDPOINTS), refusal('FAILED_PRECONDITION', /a worker/));
   });
 });

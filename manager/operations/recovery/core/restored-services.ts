@@ -25,6 +25,7 @@ import { hasAllTraffic, isReleasing } from '../../../../lib/services/release.ts'
 import { mayRestart } from '../../../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../../../lib/services/service-mode.ts';
 import { containersOf, mapContainers } from '../../../../lib/services/sidecars.ts';
+import { mayMount } from '../../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
 import { packSpec, unpackSpec } from '../../../../proto/packed-spec.ts';
@@ -33,6 +34,7 @@ import { phaseOf } from '../../../orchestrator/rollout/phase.ts';
 import { versionToStart } from '../../../orchestrator/rollout/version-to-start.ts';
 import { createTask } from '../../../orchestrator/slots.ts';
 import { newestFiles, newestNamed } from '../../../store/core/file-users.ts';
+import { differsBeyondConstraints } from '../../../store/core/outdated.ts';
 import { isSuspended } from '../../../store/core/recovery.ts';
 import type { DecisionContext, StoreView } from '../../../store/store.ts';
 import { type NodeMap, renamedConstraint } from './node-map.ts';
@@ -213,10 +215,10 @@ function withoutOldTasks({ view }: Restoring, saved: Service, nowMs: number): Se
 }
 
 /** Returns a task for each slot of a service whose program runs only once, and has done so. */
-export function finishedTasks({ spec, specVersion }: Service, tasks: readonly Task[]): readonly Task[] {
-  if (jobOf(spec) !== undefined) return [];
+export function finishedTasks(service: Service, tasks: readonly Task[]): readonly Task[] {
+  if (jobOf(service.spec) !== undefined) return [];
   const isFinished = (task: Task) =>
-    task.specVersion === specVersion &&
+    !differsBeyondConstraints(service, task) &&
     !mayRestart(task) &&
     (task.status.state === 'COMPLETE' || task.spec.restart.condition === 'none');
   const kept = tasks.filter(({ desiredState }) => desiredState !== 'REMOVE');
@@ -226,14 +228,19 @@ export function finishedTasks({ spec, specVersion }: Service, tasks: readonly Ta
 }
 
 /** Returns the tasks that keep a service from running again. */
-function endedTasks(service: Service, tasks: readonly Task[]): readonly Task[] {
+function endedTasks(old: Service, service: Service, tasks: readonly Task[]): readonly Task[] {
   const { spec, specVersion } = service;
   if (isPerNode(spec.mode) || scheduleOf(spec) !== undefined) return [];
+  const finished = isUndecided(old) ? [] : finishedTasks(old, tasks);
   const isEnded = (task: Task) =>
     task.specVersion === specVersion && isTerminal(task.status.state) && task.desiredState !== 'REMOVE';
-  return (spec.mode.kind === 'replicated' ? finishedTasks(service, tasks) : tasks.filter(isEnded)).map(
-    (task) => ({ ...task, spec: spec.task, attachments: [], ports: [] }),
-  );
+  return (spec.mode.kind === 'replicated' ? finished : tasks.filter(isEnded)).map((task) => ({
+    ...task,
+    spec: spec.task,
+    specVersion,
+    attachments: [],
+    ports: [],
+  }));
 }
 
 /** Returns first tasks on the nodes that get their folders, because the scheduler only follows volumes that are bound. */
@@ -289,6 +296,23 @@ function changeWarnings(saved: Service, service: Service, ended: readonly Task[]
   ];
 }
 
+function endedWarnings(
+  { restore }: Restoring,
+  old: Service,
+  tasks: readonly Task[],
+  kept: readonly Task[],
+): readonly string[] {
+  const { name } = old.spec;
+  if (kept.length === 0)
+    return finishedTasks(old, tasks).length === 0 ? [] : [`service ${name} had ended, and runs again`];
+  return restore.choices.emptyVolumes
+    .filter((volume) => mayMount(old.spec, volume))
+    .map(
+      (volume) =>
+        `service ${name} had ended, and does not fill volume ${volume} again; to run it: skep service update --force ${name}`,
+    );
+}
+
 /** Throws if the swarm has a network, a secret or a config that cannot stand for the one of the backup. */
 export function planServices(
   restoring: Restoring,
@@ -321,10 +345,8 @@ export function planServices(
     if (service !== replaced && (old.runs?.suspended !== true || isSuspended(saved, old.id)))
       suspendedIds.push(old.id);
     const tasks = oldTasks.get(old.id) ?? [];
-    const ended = endedTasks(service, tasks);
-    warnings.push(...changeWarnings(old, service, ended));
-    if (ended.length === 0 && finishedTasks(old, tasks).length > 0)
-      warnings.push(`service ${spec.name} had ended, and runs again`);
+    const ended = endedTasks(old, service, tasks);
+    warnings.push(...changeWarnings(old, service, ended), ...endedWarnings(restoring, old, tasks, ended));
     const unfinished = tasks.filter(({ slot }) => ended.every((task) => task.slot !== slot));
     if (ended.length <= MAX_JOB_TASKS)
       return { service, tasks: [...ended, ...tasksAtTheirData(data, service, unfinished, context)] };

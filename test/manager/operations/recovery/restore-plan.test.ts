@@ -301,8 +301,8 @@ describe('the services of a restore', () => {
   });
 
   it('do not repeat a service that had ended for good, and warn of a global one', () => {
-    const restore = (kind: 'replicated' | 'global') => {
-      const { spec, ...others } = app('seed', [], {
+    const restore = (kind: 'replicated' | 'global', emptyVolumes: string[] = []) => {
+      const { spec, ...others } = app('seed', emptyVolumes, {
         mode: kind === 'global' ? { kind } : { kind, replicas: 1 },
       });
       const once = { ...spec.task, restart: { ...spec.task.restart, condition: 'on-failure' } } as const;
@@ -313,11 +313,19 @@ describe('the services of a restore', () => {
         desiredState: 'SHUTDOWN',
         spec: once,
       });
-      return plan(oldWith({}, { ...others, spec: { ...spec, task: once } }, done), ONE_NEW);
+      return plan(
+        oldWith({}, { ...others, specVersion: 9, spec: { ...spec, task: { ...once } } }, done),
+        ONE_NEW,
+        { emptyVolumes },
+      );
     };
     const { view } = settle(decideReplicated, after(ONE_NEW, restore('replicated')));
     assert.deepEqual([...view.tasks.keys()], ['done']);
     assert.match(restore('global').shown.warnings.join(), /service seed had ended, and runs again/);
+    assert.match(
+      restore('replicated', ['assets']).shown.warnings.join(),
+      /does not fill volume assets again/,
+    );
   });
 
   it('get the version that ran, if the new one had not passed its migration', () => {
