@@ -101,24 +101,23 @@ export function createDistributionLookup(
   return async ({ reference, login = null }, call): Promise<ImageDistribution> => {
     const parsed = parseReference(reference);
     const name = formatReference(parsed);
-    const local =
-      lastNamed(imagesOfThisNode(dependencies), name) ??
-      lastNamed(await imagesOfNodes(dependencies, call), name);
+    const local = lastNamed(await imagesOfNodes(dependencies, call), name);
     if (local === undefined) return askRegistry(dependencies, parsed, login, call);
     return { mediaType: OCI_CONFIG, digest: local.imageId, sizeBytes: 0, platforms: [] };
   };
 }
 
-/** Finds a local image of this node by its name, or one of any node by an ID in place of the digest. */
+/** Finds a local image of any node by its name, or by an ID in place of the digest. */
 async function findLocalImage(
   dependencies: DistributionDependencies,
   reference: ImageReference,
   call: Call,
 ): Promise<FoundImage> {
+  const images = await imagesOfNodes(dependencies, call);
   const image =
     reference.digest === null
-      ? lastNamed(imagesOfThisNode(dependencies), formatReference(reference))
-      : (await imagesOfNodes(dependencies, call)).find(({ imageId }) => imageId === reference.digest);
+      ? lastNamed(images, formatReference(reference))
+      : images.find(({ imageId }) => imageId === reference.digest);
   return image === undefined ? {} : { imageId: image.imageId };
 }
 

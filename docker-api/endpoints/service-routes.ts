@@ -68,7 +68,7 @@ async function inspect({ parameters, query, call }: DockerRequest, node: NodeCal
 const CLIENT_RESOLVES_DIGESTS_SINCE = 30;
 
 /**
- * Adds the ID of an image that was built or loaded on this node, because the managers may not know it yet. A client that
+ * Adds the ID of an image that was built or loaded on a node, because the managers may not know it yet. A client that
  * has looked up a local image sends its ID as the digest, which leaves the name again.
  */
 async function withLocalImage(spec: ServiceSpec, { details }: NodeCalls, call: Call): Promise<ServiceSpec> {

@@ -60,3 +60,12 @@ describe('the image information of a registry', { skip: reasonToSkip() }, () => 
     assert.equal((await find('wax:1', `${server.host}/wax:1`)).digest, ID);
   });
 });
+
+it('a name leads to a newer build on another node, not to the copy of an earlier one', async () => {
+  const named = (atMs: number) => ({ localReferences: ['shop:latest'], localNamedAtMs: [atMs] });
+  const engine = { registry: {} as RegistryClient, images: { list: () => [{ id: ID, ...named(1) }] } };
+  const nodes = [{ description: { images: [{ imageId: 'sha256:new', ...named(2) }] } }];
+  const control = { listNodes: async () => ({ nodes }) as never };
+  const lookUp = createDistributionLookup({ engine, control, registryTimeoutMs: 1 });
+  assert.equal((await lookUp({ reference: 'shop' }, LOCAL_CALL)).digest, 'sha256:new');
+});
