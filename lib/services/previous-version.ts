@@ -11,6 +11,7 @@ import {
   isSameTaskSpec,
   olderSecrets,
   withChangedContents,
+  withSecretsOf,
 } from './file-versions.ts';
 import { keptProtections, withProtectionOf } from './port-restrictions.ts';
 
@@ -58,7 +59,10 @@ export function previousAfterChange(service: Service, next: ServiceSpec): Servic
   const isRotation = isSameButForContents({ ...withStateOf(spec, previousSpec), mode: spec.mode }, spec);
   if (!isSameTaskButForContents(spec.task, next.task)) {
     const keepsContents = isRotation && pauseReasonOf(service) === undefined;
-    return keepsContents ? { ...previousSpec, task: spec.task } : previousSpec;
+    // Docker's client sends a new config just before the version that it belongs to.
+    return keepsContents
+      ? { ...previousSpec, task: withSecretsOf(spec.task, previousSpec.task) }
+      : previousSpec;
   }
   const task = isRotation ? previousSpec.task : withChangedContents(previousSpec.task, spec.task, next.task);
   const sharedOf = (from: ServiceSpec) => Object.fromEntries(SHARED_SETTINGS.map((key) => [key, from[key]]));

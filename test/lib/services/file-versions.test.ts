@@ -3,8 +3,10 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { FileReference, TaskSpec } from '../../../lib/domain/objects.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { blankTaskSpec } from '../../../lib/services/blank-service.ts';
+import { blankServiceSpec, blankTaskSpec } from '../../../lib/services/blank-service.ts';
 import { fileIdOf, isSameTaskSpec, versionId } from '../../../lib/services/file-versions.ts';
+import { previousAfterChange } from '../../../lib/services/previous-version.ts';
+import { service } from '../../manager/api/cluster-samples.ts';
 
 function withKey(changes: Partial<FileReference> = {}): TaskSpec {
   const spec = blankTaskSpec('web:1');
@@ -59,4 +61,22 @@ describe('a task whose service has a new version of a secret', () => {
 it('The id of a version contains the id of its file', () => {
   for (const number of [1, 2, 30]) assert.equal(fileIdOf(versionId('abc', number)), 'abc');
   assert.equal(versionId('abc', 1), 'abc');
+});
+
+it('an update that interrupts new contents goes back to the new secret, and to the old config', () => {
+  const specOf = (image: string, secret: Partial<FileReference>, config: Partial<FileReference>) => {
+    const task = withKey(secret);
+    const { secrets: configs = { items: [] } } = withKey(config).container;
+    const blank = blankServiceSpec('web', { kind: 'replicated', replicas: 1 }, image);
+    return { ...blank, task: { ...task, container: { ...task.container, image, configs } } };
+  };
+  const rotating = {
+    ...service('web', {}),
+    previousSpec: specOf('web:1', {}, {}),
+    spec: specOf('web:1', SECOND, SECOND),
+  };
+  assert.deepEqual(
+    previousAfterChange(rotating, specOf('web:2', SECOND, SECOND)),
+    specOf('web:1', SECOND, {}),
+  );
 });
