@@ -1,14 +1,17 @@
 import { createInterface } from 'node:readline';
 import type { TestOverlay } from './overlay-hosts.ts';
 
-/** For each input line with number, address, port and count, opens connections and prints their responses. */
+/**
+ * For each input line with number, address, port and count, opens connections and prints their responses. It waits for
+ * repeated SYNs, because a task may still know the client's port from a connection through another node.
+ */
 const PROGRAM = `
   const connectOnce = (host, port) => new Promise((resolve) => {
     let answer = '';
     const s = require('net').connect({ host, port });
     s.on('data', (data) => { answer += data; });
     s.on('error', (error) => { answer = error.code; });
-    s.setTimeout(1000, () => { answer = 'silence'; s.destroy(); });
+    s.setTimeout(2500, () => { answer = 'silence'; s.destroy(); });
     s.on('close', () => resolve(answer));
   });
   require('readline').createInterface({ input: process.stdin }).on('line', async (line) => {
