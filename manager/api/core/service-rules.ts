@@ -323,6 +323,8 @@ function withClearedStatus(view: StoreView, service: Service, isFromDocker: bool
   const { updateStatus, ...rest } = service;
   if (updateStatus === undefined) return service;
   if (service.deployment?.phase === 'failed') return withDeployment(rest, service, true);
+  // An update that began again would not watch the tasks that it has already started.
+  if (updateStatus.state === 'updating') return service;
   const hasOutdatedTasks = view
     .tasksOfService(service.id)
     .some((task) => isWanted(task) && task.specVersion !== service.specVersion);

@@ -280,6 +280,16 @@ describe('updateService', () => {
     assert.equal(next.previousSpec, undefined);
   });
 
+  it('with the same specification does not restart an update in progress', async () => {
+    const { api, store, web } = await withService();
+    const updateStatus = { state: 'updating', startedAtMs: 1, message: '' } as const;
+    await store.update(() => [
+      { kind: 'put', object: { ...web, updateStatus, specVersion: 2 } },
+      { kind: 'put', object: task('old', web.id, 'RUNNING', { specVersion: 1 }) },
+    ]);
+    assert.deepEqual((await api.updateService(change(web, {}))).service.updateStatus, updateStatus);
+  });
+
   it('ignores the order of lists in which it has no meaning', async () => {
     const { api, store, web } = await withService();
     const { container } = web.spec.task;
