@@ -305,14 +305,19 @@ function changeService(
   }
   const next = replaceSpec(withoutStaleLookups(service, spec), spec);
   const scaled = chosen.isScaled ? { ...next, scaling: scalingByUser(service, spec, context.nowMs) } : next;
-  // Docker's clients wait without showing why.
-  if (
-    writtenForm !== undefined &&
-    spec.release?.promote === 'manual' &&
-    next.specVersion !== service.specVersion
-  )
-    warnings.push(`the update of service "${name}" will wait for skep service promote ${name}`);
+  if (writtenForm !== undefined && next.specVersion !== service.specVersion)
+    warnings.push(...dockerWaitWarnings(spec));
   return storeService(view, context, service, { service: scaled, warnings });
+}
+
+/** Docker's clients only count the new tasks, and do not show what a gradual update waits for. */
+function dockerWaitWarnings({ name, release }: ServiceSpec): readonly string[] {
+  if (release === undefined) return [];
+  return [
+    release.promote === 'manual'
+      ? `the update of service "${name}" will wait for skep service promote ${name}`
+      : `docker may report success before the ${release.kind} update of service "${name}" has been judged; skep service ls shows its state`,
+  ];
 }
 
 /**

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { abortServiceRule, promoteServiceRule } from '../../../manager/api/core/release-rules.ts';
+import { updateServiceRule } from '../../../manager/api/core/service-rules.ts';
 import { CANARY, FROM_ZERO, type Shop, shopWith, withImage } from '../orchestrator/rollout/shop.ts';
 
 const abort = (shop: Shop) => shop.ask((view, context) => abortServiceRule(view, context, 'shop'));
@@ -17,6 +18,14 @@ describe('a canary', () => {
     assert.throws(() => promoteSeen(seen), /got another version meanwhile/);
     promoteSeen(next);
     assert.deepEqual(shop.running(), ['app:3 pw1']);
+  });
+
+  it("warns Docker's clients, which do not wait for its end", () => {
+    const shop = shopWith({ release: { ...CANARY.release, promote: 'auto' } });
+    const spec = withImage(shop.service().spec, 'app:2');
+    const request = { reference: 'shop', version: 0, rollback: false, spec, writtenForm: '' };
+    const { warnings } = shop.ask((view, context) => updateServiceRule(view, context, request));
+    assert.match(warnings.join(), /docker may report success before the canary update/);
   });
 
   it('names the protection that its abort removes', () => {
