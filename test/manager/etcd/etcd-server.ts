@@ -50,7 +50,7 @@ export async function withEtcd(
   const kill = async (): Promise<void> => {
     const ending = child;
     child = undefined;
-    if (ending === undefined) return;
+    if (ending === undefined || ending.exitCode !== null || ending.signalCode !== null) return;
     const exited = once(ending, 'exit');
     ending.kill('SIGKILL');
     await exited;
