@@ -6,7 +6,6 @@ import type { Node, StoreObject } from '../../lib/domain/objects.ts';
 import { assert, describeError, SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import type { HostPort } from '../../lib/network/host-port.ts';
-import { DEFAULT_TRANSFER_PORT } from '../../lib/network/ports.ts';
 import type { Clock, Log, Seams } from '../../lib/seams.ts';
 import { createDelayedRun, runPeriodically } from '../../lib/time/timing.ts';
 import { accountControl } from '../../manager/access/account-control.ts';
@@ -21,6 +20,7 @@ import { controlHandlers } from '../../manager/calls/control-handlers.ts';
 import { answerAtManager, type ControlAnswer } from '../../manager/calls/control-routes.ts';
 import { identifyOnClusterPort } from '../../manager/calls/identify.ts';
 import { createToLeader, type ToLeader } from '../../manager/calls/to-leader.ts';
+import { probedPortOf } from '../../manager/dispatcher/core/liveness.ts';
 import { parseStoreAddress } from '../../manager/etcd/core/records.ts';
 import { createEtcdReplica } from '../../manager/etcd/etcd-replica.ts';
 import { followLeadership } from '../../manager/leading.ts';
@@ -201,9 +201,9 @@ export async function untilLeading(replica: Replica, clock: Clock): Promise<void
   throw new SkepError('UNAVAILABLE', 'the only manager of the cluster did not become the leader in time');
 }
 
-async function isMachineAnswering({ status, description }: Node): Promise<boolean> {
-  const port = description?.transferPort ?? DEFAULT_TRANSFER_PORT;
-  return (await findPortState(status.address, port)) !== 'silent';
+async function isMachineAnswering(node: Node): Promise<boolean> {
+  const port = probedPortOf(node);
+  return port === undefined || (await findPortState(node.status.address, port)) !== 'silent';
 }
 
 /** Starts everything that a manager does in addition to a worker: store, control loops, and the cluster port. */

@@ -1,6 +1,8 @@
 import { isSilent, replaceAfterMs } from '../../../lib/cluster/nodes.ts';
 import { DEFAULT_CLUSTER_SPEC, HEARTBEATS_BEFORE_SILENT } from '../../../lib/defaults.ts';
 import type { Change, Node, NodeState } from '../../../lib/domain/objects.ts';
+import { encryptionStageOf } from '../../../lib/network/node-encryption.ts';
+import { DEFAULT_TRANSFER_PORT } from '../../../lib/network/ports.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Heartbeat, ProbeResult, SessionTable } from './session-table.ts';
 
@@ -119,6 +121,12 @@ function markSilent(node: Node, state: NodeState, nowMs: number): readonly Chang
   const message = 'no heartbeat';
   if (status.state === state && status.message === message) return [];
   return [withState(node, state, message, status.downSinceMs ?? nowMs)];
+}
+
+/** Returns the port at which a running machine answers probes; undefined if it may drop them, as with `--encrypt`. */
+export function probedPortOf({ description }: Node): number | undefined {
+  if (encryptionStageOf(description?.encryption?.stage) !== 'off') return undefined;
+  return description?.transferPort ?? DEFAULT_TRANSFER_PORT;
 }
 
 function suspectAtMs({ seenAtMs, periodMs }: Heartbeat): number {
