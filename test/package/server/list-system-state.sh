@@ -2,9 +2,11 @@
 # Lists processes, files, network settings and so on, to compare the machine before and after an installation.
 # Link-local addresses are omitted, because they change after each boot.
 export LC_ALL=C
+# Listed before the pipeline below, whose own programs would appear by chance.
+processes=$(exec ps -e -o ppid= -o pid= -o comm=)
 {
   # Without threads of the kernel, this script, and services that systemd starts on demand.
-  ps -e -o ppid= -o pid= -o comm= |
+  printf '%s\n' "$processes" |
     awk -v own=$$ '$1 != 2 && $1 != own && $2 != own && $3 !~ /^systemd-/ { print "process", $3 }'
   ip -oneline link | awk '{ print "link", $2 }'
   ip -oneline address | awk '{ print "address", $2, $4 }'
