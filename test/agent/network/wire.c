@@ -19,7 +19,11 @@ static int read_device(const char *name) {
   int reader = socket(AF_PACKET, SOCK_RAW, htons(ETH_P_ALL));
   struct sockaddr_ll device = {
       .sll_family = AF_PACKET, .sll_protocol = htons(ETH_P_ALL), .sll_ifindex = (int)if_nametoindex(name)};
-  if (reader < 0 || bind(reader, (struct sockaddr *)&device, sizeof device) < 0) return 1;
+  /* The default buffer drops packets of a burst, and a test cannot find what the capture has lost. */
+  int buffer_bytes = 64 << 20;
+  if (reader < 0 || setsockopt(reader, SOL_SOCKET, SO_RCVBUFFORCE, &buffer_bytes, sizeof buffer_bytes) < 0 ||
+      bind(reader, (struct sockaddr *)&device, sizeof device) < 0)
+    return 1;
   if (write(1, "ready\n", 6) != 6) return 1;
   for (;;) {
     ssize_t length = recv(reader, packet, sizeof packet, 0);
