@@ -3,6 +3,7 @@
 import { DEFAULT_API_PORT } from '../../../lib/defaults.ts';
 import type { PortConfig, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
+import { rangeContains } from '../../../lib/network/port-access.ts';
 import { DEFAULT_PORTS, encryptedPort, type NodePort, nodePorts } from '../../../lib/network/ports.ts';
 import type { StoreView } from '../store.ts';
 
@@ -24,8 +25,17 @@ export function swarmPortLookup(view: StoreView): (port: PortConfig) => NodePort
     used.find((each) => each.protocol === protocol && each.port === publishedPort);
 }
 
-function isOpenEverywhere({ publishMode, access }: PortConfig): boolean {
-  return publishMode === 'ingress' && (access?.addresses.length ?? 0) === 0;
+/** Reports whether the routing mesh takes a port at an address where the other nodes expect `used`. */
+function isAtNodeAddress(view: StoreView, { publishMode, access }: PortConfig, used: NodePort): boolean {
+  if (publishMode !== 'ingress') return false;
+  const ranges = access?.addresses ?? [];
+  if (ranges.length === 0) return true;
+  return [...view.nodes.values()].some(({ manager, description, status }) => {
+    const address = used.ofManagers
+      ? manager?.address.replace(/:\d+$/, '')
+      : description?.dataPathAddress || status.address;
+    return address !== undefined && ranges.some((range) => rangeContains(range, address));
+  });
 }
 
 /** Reports whether the nodes lose each other without the port. */
@@ -45,12 +55,13 @@ export function checkSwarmPorts(view: StoreView, spec: ServiceSpec, before?: Ser
   return spec.endpoint.ports.flatMap((port) => {
     const used = swarmPortOf(port);
     if (used === undefined) return [];
+    const takesTraffic = isAtNodeAddress(view, port, used);
     const isKept = before?.endpoint.ports.some(
-      (had) => swarmPortOf(had) === used && (isOpenEverywhere(had) || !isOpenEverywhere(port)),
+      (had) => swarmPortOf(had) === used && (!takesTraffic || isAtNodeAddress(view, had, used)),
     );
     if (isKept === true) return [];
     const message = `service "${spec.name}": nodes use port ${used.port}/${used.protocol} for ${used.use}`;
-    if (isOpenEverywhere(port) && isVital(view, used))
+    if (takesTraffic && isVital(view, used))
       throw failedPrecondition(message, { help: 'publish another port' });
     return `${message}, and the service may get that traffic`;
   });

@@ -294,3 +294,17 @@ it('a port of the swarm is refused on all addresses if the nodes need it, and ot
   assert.equal(check('4789:80'), '');
   assert.equal(check('2377:81', '2377:80'), '');
 });
+
+it('a port of the swarm is refused at the address where the nodes use it', () => {
+  const manager = { address: '10.0.0.5:2377' } as never;
+  const view = viewOf(
+    node('m', { manager, description: { dataPathAddress: '10.1.0.5' } }),
+    node('w', { description: { dataPathAddress: '10.1.0.6' } }),
+  );
+  const check = (port: string, ...before: readonly string[]) =>
+    checkSwarmPorts(view, specWith(port), specWith(...before)).join();
+  for (const port of ['10.0.0.5:2377:80', '10.0.0.0/24:2378:80', '10.1.0.6:4789:80/udp'])
+    assert.throws(() => check(port), /nodes use port/, port);
+  assert.throws(() => check('10.0.0.5:2377:80', '127.0.0.1:2377:80'), /nodes use port/);
+  for (const port of ['10.1.0.6:2377:80', '10.0.0.5:4789:80/udp']) assert.match(check(port), /may get that/);
+});
