@@ -90,6 +90,9 @@ describe('skep system reset', { skip }, () => {
       /removed \/var\/lib\/skep\/volumes/,
     );
     assert.deepEqual(await dataOf('h2'), []);
+    const again = await requireSkep(cluster, 'h2', 'system', 'reset', ...rest);
+    assert.match(again, /Nothing to remove in \/var\/lib\/skep/);
+    assert.doesNotMatch(again, /All data/);
   });
 
   it('removes everything after the daemon was killed', async () => {

@@ -5,7 +5,11 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { quorumOf } from '../../../lib/cluster/nodes.ts';
 import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
-import { configuredOption, DAEMON_CONFIG_PATH } from '../../../lib/host-check/daemon-config.ts';
+import {
+  configuredOption,
+  DAEMON_CONFIG_PATH,
+  daemonConfigFindings,
+} from '../../../lib/host-check/daemon-config.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { nullIfMissing, pathExists } from '../../../platform/files.ts';
 import { projectRoot } from '../../../platform/project.ts';
@@ -40,18 +44,24 @@ async function cgroupParentOf(pid: number): Promise<string | undefined> {
   return index < 0 ? undefined : (argv[index]?.split('=')[1] ?? argv[index + 1]);
 }
 
+/** Returns the data directory of skepd.conf. Throws FAILED_PRECONDITION if the file leaves a doubt. */
+export function configuredDataRoot(config: string): string {
+  const help = 'name the data directory with --data-root';
+  const fault = daemonConfigFindings(DAEMON_CONFIG_PATH, config).find(({ state }) => state === 'fails');
+  if (fault !== undefined)
+    throw failedPrecondition(`the data directory is not known: ${fault.text}`, { help });
+  const dataRoot = configuredOption(config, '--data-root') ?? '/var/lib/skep';
+  if (/^\/[^\\"']*$/.test(dataRoot)) return dataRoot;
+  throw failedPrecondition(`the --data-root of ${DAEMON_CONFIG_PATH} is not a plain, absolute path`, {
+    help,
+  });
+}
+
 async function findPaths(info: NodeInfo | null, flags: ResetFlags): Promise<NodePaths> {
   const runningGroup = info === null ? undefined : await cgroupParentOf(info.pid);
   const config = info === null ? ((await nullIfMissing(readFile(DAEMON_CONFIG_PATH, 'utf8'))) ?? '') : '';
-  const dataRoot =
-    info?.dataRoot ?? flags.dataRoot ?? configuredOption(config, '--data-root') ?? '/var/lib/skep';
-  if (info === null && flags.dataRoot === undefined && !/^\/[^\\"']*$/.test(dataRoot)) {
-    throw failedPrecondition(`the --data-root of ${DAEMON_CONFIG_PATH} is not a plain, absolute path`, {
-      help: 'name the data directory with --data-root',
-    });
-  }
   return {
-    dataRoot,
+    dataRoot: info?.dataRoot ?? flags.dataRoot ?? configuredDataRoot(config),
     runRoot: info?.runRoot ?? '/run/skep',
     cgroupParent:
       runningGroup ?? flags.cgroupParent ?? configuredOption(config, '--cgroup-parent') ?? '/skep',
@@ -111,7 +121,17 @@ async function reset(context: Context, flags: ResetFlags): Promise<void> {
   else if (!(await confirm(terminal, resetQuestion(loss)))) return;
   if (info !== null) await stopDaemon(context, info);
   await clearKernel(context, paths);
-  await removeData(paths.dataRoot, removesVolumes, (path) => terminal.writeOut(`removed ${path}\n`));
+  const removed: string[] = [];
+  await removeData(paths.dataRoot, removesVolumes, (path) => {
+    removed.push(path);
+    terminal.writeOut(`removed ${path}\n`);
+  });
+  if (removed.length === 0) {
+    terminal.writeOut(
+      `Nothing to remove in ${paths.dataRoot}. If the node keeps its data elsewhere, name that folder with --data-root.\n`,
+    );
+    return;
+  }
   const kept = removesVolumes || volumes.length === 0 ? '' : ', except for the volumes';
   terminal.writeOut(`All data of Skep was removed${kept}. To start again: systemctl start skepd\n`);
 }

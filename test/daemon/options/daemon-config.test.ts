@@ -4,6 +4,7 @@ import { mkdir, mkdtemp, readFile, rm, utimes, writeFile } from 'node:fs/promise
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
+import { configuredDataRoot } from '../../../cli/commands/system/reset.ts';
 import { lockDataRoot } from '../../../daemon/engine/data-root-lock.ts';
 import {
   configuredOption,
@@ -126,4 +127,13 @@ it('an option is read from the last line of skepd.conf that counts', () => {
   ])
     assert.equal(configuredOption(`SKEPD_OPTIONS=${value}`, '--data-root'), '/my data', value);
   assert.equal(configuredOption(`# ${LINE}\nSKEPD_OPTIONS=""`, '--data-root'), undefined);
+});
+
+it('a reset does not guess the data directory from a faulty skepd.conf', async () => {
+  assert.equal(configuredDataRoot(LINE), '/srv/skep');
+  for (const content of ['', await shipped('packaging/skepd.conf')])
+    assert.equal(configuredDataRoot(content), '/var/lib/skep');
+  for (const content of [`export ${LINE}`, `\uFEFF${LINE}`, Buffer.from(LINE, 'utf16le').toString()])
+    assert.throws(() => configuredDataRoot(content), /the data directory is not known: .*systemd ignores/);
+  assert.throws(() => configuredDataRoot('SKEPD_OPTIONS="--data-root data"'), /not a plain, absolute path/);
 });
