@@ -1,12 +1,10 @@
 // The calls of users about backups and restores of the whole swarm, which run on the leader.
 
 import { findSwarmBackup, type SwarmSnapshot } from '../../../lib/backups/snapshots.ts';
-import type { Service, SwarmBackup, SwarmRestore, Task } from '../../../lib/domain/objects.ts';
+import type { Service, SwarmBackup, SwarmRestore } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError, tryOr } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { shortList } from '../../../lib/lists.ts';
-import { jobOf } from '../../../lib/schedules/schedule.ts';
-import { stackOf } from '../../../lib/text/labels.ts';
 import { counted } from '../../../lib/text/units.ts';
 import type {
   RecoveryProgress,
@@ -23,7 +21,6 @@ import type { Handlers } from '../../../proto/method.ts';
 import { type controlMethods, swarmCopiesMethods, volumeCopiesMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
 import { constraintWarnings } from '../../api/core/service-checks.ts';
-import { serviceStatus } from '../../api/core/service-status.ts';
 import {
   changeRecovery,
   isRestoring,
@@ -38,11 +35,11 @@ import { requireCluster, type StoreView } from '../../store/store.ts';
 import { callNode, resultOf } from '../call-node.ts';
 import { failedOutcome } from '../volumes/backups.ts';
 import type { VolumeControlOptions } from '../volumes/volume-operations.ts';
-import { coverageOf, nameOfImage, servicesOfUsers } from './core/coverage.ts';
+import { coverageOf, nameOfImage } from './core/coverage.ts';
 import { requireUsableNodes } from './core/node-map.ts';
 import { describeSuspended } from './core/rehearsal.ts';
 import { planRestore } from './core/restore-plan.ts';
-import { finishedTasks } from './core/restored-services.ts';
+import { servicesWithoutTasks } from './core/restored-services.ts';
 import {
   backUpSwarmRule,
   endSwarmRun,
@@ -77,22 +74,6 @@ function backupState(
     ...(progress && { progress }),
     isSuspended: isStorageSuspended(options.store.view(), backup.spec.to),
   };
-}
-
-function servicesWithoutTasks(
-  view: StoreView,
-  { choices: { stack }, startedAtMs }: SwarmRestore,
-): readonly Service[] {
-  const isInOrder = ({ status, createdAtMs }: Task) =>
-    status.state === 'COMPLETE' || createdAtMs < startedAtMs;
-  return servicesOfUsers(view)
-    .filter((service) => (stack === '' || stackOf(service) === stack) && jobOf(service.spec) === undefined)
-    .filter((service) => {
-      const { running, desired } = serviceStatus(view, service);
-      return (
-        running + finishedTasks(service, view.tasksOfService(service.id)).filter(isInOrder).length < desired
-      );
-    });
 }
 
 function isBlocked(view: StoreView, { spec, deployment }: Service): boolean {

@@ -11,6 +11,7 @@ import {
   type Service,
   type ServiceSpec,
   type StoreObject,
+  type SwarmRestore,
   type Task,
 } from '../../../../lib/domain/objects.ts';
 import { ensureError, failedPrecondition } from '../../../../lib/errors.ts';
@@ -30,6 +31,7 @@ import { stackOf } from '../../../../lib/text/labels.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
 import { packSpec, unpackSpec } from '../../../../proto/packed-spec.ts';
 import { createNetworkRule } from '../../../api/core/network-rules.ts';
+import { serviceStatus } from '../../../api/core/service-status.ts';
 import { phaseOf } from '../../../orchestrator/rollout/phase.ts';
 import { versionToStart } from '../../../orchestrator/rollout/version-to-start.ts';
 import { createTask } from '../../../orchestrator/slots.ts';
@@ -37,6 +39,7 @@ import { newestFiles, newestNamed } from '../../../store/core/file-users.ts';
 import { differsBeyondConstraints } from '../../../store/core/outdated.ts';
 import { isSuspended } from '../../../store/core/recovery.ts';
 import type { DecisionContext, StoreView } from '../../../store/store.ts';
+import { servicesOfUsers } from './coverage.ts';
 import { type NodeMap, renamedConstraint } from './node-map.ts';
 import { newNodeOf, type RestoredData, type Restoring } from './restored-data.ts';
 
@@ -215,7 +218,7 @@ function withoutOldTasks({ view }: Restoring, saved: Service, nowMs: number): Se
 }
 
 /** Returns a task for each slot of a service whose program runs only once, and has done so. */
-export function finishedTasks(service: Service, tasks: readonly Task[]): readonly Task[] {
+function finishedTasks(service: Service, tasks: readonly Task[]): readonly Task[] {
   if (jobOf(service.spec) !== undefined) return [];
   const isFinished = (task: Task) =>
     !differsBeyondConstraints(service, task) &&
@@ -225,6 +228,23 @@ export function finishedTasks(service: Service, tasks: readonly Task[]): readonl
   return [...groupBy(kept, ({ slot, nodeId }) => slot || nodeId).values()].flatMap((ofSlot) =>
     ofSlot.some((task) => isWanted(task) && mayRestart(task)) ? [] : (ofSlot.findLast(isFinished) ?? []),
   );
+}
+
+/** Returns the restored services that lack tasks. A task that has failed since the restore does not count as ended. */
+export function servicesWithoutTasks(
+  view: StoreView,
+  { choices: { stack }, startedAtMs }: Pick<SwarmRestore, 'choices' | 'startedAtMs'>,
+): readonly Service[] {
+  const isInOrder = ({ status, createdAtMs }: Task) =>
+    status.state === 'COMPLETE' || createdAtMs < startedAtMs;
+  return servicesOfUsers(view)
+    .filter((service) => (stack === '' || stackOf(service) === stack) && jobOf(service.spec) === undefined)
+    .filter((service) => {
+      const { running, desired } = serviceStatus(view, service);
+      return (
+        running + finishedTasks(service, view.tasksOfService(service.id)).filter(isInOrder).length < desired
+      );
+    });
 }
 
 /** Returns the tasks that keep a service from running again. */

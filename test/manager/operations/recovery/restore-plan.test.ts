@@ -7,6 +7,7 @@ import {
   requireUsableNodes,
 } from '../../../../manager/operations/recovery/core/node-map.ts';
 import { batchesOf, type Plan } from '../../../../manager/operations/recovery/core/restore-plan.ts';
+import { servicesWithoutTasks } from '../../../../manager/operations/recovery/core/restored-services.ts';
 import { decideJobs } from '../../../../manager/orchestrator/jobs.ts';
 import { decideReplicated } from '../../../../manager/orchestrator/replicated.ts';
 import { MAX_ENTRY_BYTES } from '../../../../manager/store/core/pending-entry.ts';
@@ -326,6 +327,19 @@ describe('the services of a restore', () => {
       restore('replicated', ['assets']).shown.warnings.join(),
       /does not fill volume assets again/,
     );
+  });
+
+  it('are waited for if their only run has failed since the restore', () => {
+    const { spec, ...others } = app('seed', []);
+    const once = { ...spec.task, restart: { ...spec.task.restart, condition: 'none' } } as const;
+    const waitsAfter = (state: 'COMPLETE' | 'FAILED', createdAtMs: number) => {
+      const ended = task('t', 'seed', state, { slot: 1, desiredState: 'SHUTDOWN', spec: once, createdAtMs });
+      const view = viewOf({ ...others, spec: { ...spec, task: once } }, ended);
+      return servicesWithoutTasks(view, { choices: { stack: '' } as never, startedAtMs: NOW_MS }).length > 0;
+    };
+    assert.equal(waitsAfter('FAILED', NOW_MS + 1), true);
+    assert.equal(waitsAfter('FAILED', NOW_MS - 1), false);
+    assert.equal(waitsAfter('COMPLETE', NOW_MS + 1), false);
   });
 
   it('get the version that ran, if the new one had not passed its migration', () => {
