@@ -16,7 +16,8 @@ export function downSinceMs({ status, updatedAtMs }: Pick<Node, 'status' | 'upda
   return status.downSinceMs ?? updatedAtMs;
 }
 
-const DISK_LEVELS_PERCENT = [95, 80];
+const FULL_DISK_PERCENT = 95;
+const DISK_LEVELS_PERCENT = [FULL_DISK_PERCENT, 80];
 /** A level ends this far below itself, so that a disk at the level does not come and go. */
 const DISK_MARGIN_PERCENT = 5;
 
@@ -108,5 +109,5 @@ function listNames(nodes: readonly Node[]): string {
 
 /** A manager with a full disk fails and starts again, so it is reachable only from time to time. */
 export function hasFullDisk({ description }: Node): boolean {
-  return (description?.fullDisk?.percent ?? 0) >= 95;
+  return (description?.fullDisk?.percent ?? 0) >= FULL_DISK_PERCENT;
 }

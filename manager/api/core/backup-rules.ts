@@ -242,10 +242,9 @@ export function stackBackupsRule(
     if (!isSameData(before, object)) changes.push({ kind: 'put', object });
     if (!isSameData(before?.spec, backup.spec)) changedVolumes.add(spec.volume);
     if (before !== undefined && before.stack !== stack) {
-      const owner =
-        before.stack === undefined ? 'a command has defined' : `stack ${before.stack} also defines`;
+      const origin = before.stack === undefined ? 'were set up by hand' : `are also in stack ${before.stack}`;
       warnings.push(
-        `${owner} the backups of volume ${spec.volume} to ${spec.to}; they now follow stack ${stack}, and end with it`,
+        `the backups of volume ${spec.volume} to ${spec.to} ${origin}; they now follow stack ${stack}, and end with it`,
       );
     }
     const { cluster } = view;

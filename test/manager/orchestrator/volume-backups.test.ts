@@ -134,7 +134,7 @@ describe('the scheduled backups of a stack', () => {
     assert.deepEqual(deploy(store, specs).result.changedVolumes, [SPEC.volume]);
     assert.deepEqual(deploy(store, specs).result.changedVolumes, []);
     const other = stackBackupsRule(store.view, { nowMs: store.nowMs, newId }, 'blog', specs);
-    assert.match(other.result.warnings.join(), /stack shop also defines .* now follow stack blog/);
+    assert.match(other.result.warnings.join(), /are also in stack shop; they now follow stack blog/);
     assert.deepEqual(deploy(store, []).result.changedVolumes, [SPEC.volume]);
   });
 
