@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { orphanConnections, UDP_FLOWS } from '../../agent/network/connections/core/stale-connections.ts';
 import { type NodeFacts, planNode } from '../../agent/network/core/node-plan.ts';
 import { reconcile } from '../../agent/network/core/reconcile.ts';
+import { chooseNameServerPort } from '../../agent/network/dns/node-dns.ts';
 import { readConnections, readKernelState, type SendNetlink } from '../../agent/network/kernel-port.ts';
 import { planMesh } from '../../agent/network/mesh/core/mesh-plan.ts';
 import { compareMesh } from '../../agent/network/mesh/mesh-pump.ts';
@@ -64,12 +65,18 @@ export async function disagreements(cluster: TestCluster, manager: string): Prom
   const program = compileSender(cluster.folder);
   const networkState = await networkStateOfStore(cluster, manager);
   const { hosts } = await status(cluster.name);
+  const nameServerPort = await chooseNameServerPort();
   const found = cluster.hosts.map(async (host): Promise<readonly string[]> => {
     const peer = networkState.peers.find(({ hostname }) => hostname === host);
     const pid = hosts.find((candidate) => candidate.host === host)?.pid;
     if (peer === undefined || pid === undefined) return [`${host} is not in the network state, or off`];
     const { id: nodeId, dataPathAddress } = peer;
-    const facts: NodeFacts = { nodeId, dataPathAddress, dataPathPort: DEFAULT_DATA_PATH_PORT };
+    const facts: NodeFacts = {
+      nodeId,
+      dataPathAddress,
+      dataPathPort: DEFAULT_DATA_PATH_PORT,
+      nameServerPort,
+    };
     const send = senderOf(program, pid);
     const { additions, removals } = reconcile(planNode(networkState, facts), await readKernelState(send));
     const orphans = orphanConnections(await readConnections(send, UDP_FLOWS), networkState);
