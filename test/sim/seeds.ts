@@ -5,6 +5,9 @@ import type { SimulationScope } from './simulate.ts';
 /** The tests simulate the seeds from 1 to this number. Together they include every type of event. */
 export const SEEDS_OF_EACH_RUN = 32;
 
+/** Node.js keeps the abort signals that crashed processes waited for, and with them about 5 MB of each seed. */
+const MAX_SEEDS_PER_THREAD = 100;
+
 /** The combined results of all seeds. */
 export interface SeedsReport {
   readonly passed: number;
@@ -35,9 +38,8 @@ export async function runSeeds(
   onOutcome: (outcome: SeedOutcome) => void = () => undefined,
 ): Promise<SeedsReport> {
   const outcomes: SeedOutcome[] = [];
-  const runThread = (place: number): Promise<void> => {
-    const task: SeedsTask = { first: first + place, last, stride: threads, scope };
-    return new Promise((resolve, reject) => {
+  const runThread = (task: SeedsTask) =>
+    new Promise<void>((resolve, reject) => {
       const worker = new Worker(new URL('./seeds-thread.js', import.meta.url), { workerData: task });
       worker.on('message', (outcome: SeedOutcome) => {
         outcomes.push(outcome);
@@ -46,8 +48,12 @@ export async function runSeeds(
       worker.on('error', reject);
       worker.on('exit', () => resolve());
     });
+  const span = threads * MAX_SEEDS_PER_THREAD;
+  const runThreadsInTurn = async (place: number): Promise<void> => {
+    for (let start = first + place; start <= last; start += span)
+      await runThread({ first: start, last: Math.min(last, start + span - 1), stride: threads, scope });
   };
-  await Promise.all(Array.from({ length: threads }, (_, place) => runThread(place)));
+  await Promise.all(Array.from({ length: threads }, (_, place) => runThreadsInTurn(place)));
   return sumUp(outcomes);
 }
 
