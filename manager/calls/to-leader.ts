@@ -69,9 +69,15 @@ export function createToLeader(options: ToLeaderOptions): ToLeader {
     connection = undefined;
   };
   const unwatch = onRenewal(disconnect);
+  // After a partition, TCP may wait as long again before it retransmits, so an older connection is not reused.
+  let hasLeaderChanged = false;
+  const unwatchLeader = replica.onLeadership(() => {
+    hasLeaderChanged = true;
+  });
 
   const callsTo = (address: string): LeaderCalls => {
-    if (connection?.address !== address) {
+    if (connection?.address !== address || hasLeaderChanged) {
+      hasLeaderChanged = false;
       disconnect();
       connection = { address, ...connect(FORWARDED_METHODS, address, credentials()) };
     }
@@ -91,6 +97,7 @@ export function createToLeader(options: ToLeaderOptions): ToLeader {
     const deadlineMs = clock.nowMs() + LEADER_WAIT_MS;
     let lastError: SkepError | undefined;
     for (;;) {
+      const isLastAttempt = clock.nowMs() >= deadlineMs;
       let usedConnection: typeof connection;
       try {
         const current = leading();
@@ -109,7 +116,8 @@ export function createToLeader(options: ToLeaderOptions): ToLeader {
         // Retry with a new connection, because the failed connection would back off before it reconnects.
         if (thrown instanceof ConnectionError && connection === usedConnection) disconnect();
       }
-      if (clock.nowMs() >= deadlineMs) throw noLeaderError(replica, lastError);
+      // One slow attempt can use up all the time, so the last one starts after the deadline.
+      if (isLastAttempt) throw noLeaderError(replica, lastError);
       await waitForLeaderChange(replica, clock);
     }
   };
@@ -130,6 +138,7 @@ export function createToLeader(options: ToLeaderOptions): ToLeader {
     leaderAddress,
     close() {
       unwatch();
+      unwatchLeader();
       disconnect();
     },
   };

@@ -12,6 +12,8 @@ import { ADMINISTRATOR, callBy } from '../../samples/call.ts';
 
 const NO_LEADER: ReplicaLeadership = { isLeader: false, leaderId: null, term: 1 };
 const LEADER: ReplicaLeadership = { isLeader: true, leaderId: 'n1', term: 2 };
+const FOLLOWER: ReplicaLeadership = { isLeader: false, leaderId: 'n2', term: 2 };
+const BEE = { id: 'n2', description: { hostname: 'bee' }, manager: { address: '192.0.2.2:2377' } };
 const LEADING = {} as Leading;
 
 /** A clock that skips to the next timer when nothing else is pending. */
@@ -45,10 +47,14 @@ function setUp(
   nodes: readonly { readonly id: string; readonly description?: object; readonly manager?: object }[] = [],
 ) {
   let leadership = first;
+  const listeners = new Set<() => void>();
   const clock = jumpingClock();
   const replica = {
     leadership: () => leadership,
-    onLeadership: () => () => undefined,
+    onLeadership: (listener: () => void) => {
+      listeners.add(listener);
+      return () => listeners.delete(listener);
+    },
     readBarrier: async () => {
       leadership = confirmed;
     },
@@ -63,6 +69,7 @@ function setUp(
   });
   const lead = (next: ReplicaLeadership) => {
     leadership = next;
+    for (const listener of [...listeners]) listener();
   };
   return { toLeader, lead, clock };
 }
@@ -94,6 +101,29 @@ describe('a request to the leader', () => {
     assert.deepEqual([answer, tries], ['done', 3]);
   });
 
+  it('is repeated with the new leader if the old one took long to refuse it', async () => {
+    const { toLeader, lead, clock } = setUp(FOLLOWER, undefined, [BEE]);
+    const refuseLate = async () => {
+      await new Promise<void>((resolve) => clock.schedule(12_000, resolve));
+      lead(LEADER);
+      throw new SkepError('NOT_LEADER', 'not any more');
+    };
+    assert.equal(await toLeader.run(async () => 'done', refuseLate), 'done');
+  });
+
+  it('uses a new connection after a time without a leader', async () => {
+    const { toLeader, lead } = setUp(FOLLOWER, undefined, [BEE]);
+    const usedCalls = () => toLeader.run<object>(failRemote, async (calls) => ({ calls }));
+    const first = await usedCalls();
+    assert.deepEqual(await usedCalls(), first);
+    lead(NO_LEADER);
+    lead(FOLLOWER);
+    const second = await usedCalls();
+    assert.notDeepEqual(second, first);
+    assert.deepEqual(await usedCalls(), second);
+    toLeader.close();
+  });
+
   it('is not repeated if it may have had an effect', async () => {
     const { toLeader } = setUp(LEADER);
     let tries = 0;
@@ -118,9 +148,7 @@ describe('a request to the leader', () => {
   });
 
   it('fails with the name of the leader and its reason', async () => {
-    const { toLeader } = setUp({ isLeader: false, leaderId: 'n2', term: 2 }, undefined, [
-      { id: 'n2', description: { hostname: 'bee' }, manager: { address: '192.0.2.2:2377' } },
-    ]);
+    const { toLeader } = setUp(FOLLOWER, undefined, [BEE]);
     await assert.rejects(
       toLeader.run(failRemote, async () => {
         throw new SkepError('NOT_LEADER', 'not any more');
@@ -131,9 +159,7 @@ describe('a request to the leader', () => {
   });
 
   it('fails with the name of the leader if its version does not support the request', async () => {
-    const { toLeader } = setUp({ isLeader: false, leaderId: 'n2', term: 2 }, undefined, [
-      { id: 'n2', description: { hostname: 'bee' }, manager: { address: '192.0.2.2:2377' } },
-    ]);
+    const { toLeader } = setUp(FOLLOWER, undefined, [BEE]);
     await assert.rejects(
       toLeader.run(failRemote, async () => {
         throw new SkepError('UNIMPLEMENTED', 'The server does not implement the method');
