@@ -60,6 +60,10 @@ export function runCommand(argv: readonly string[], options: CommandOptions = {}
         }),
       );
     });
+    child.on('exit', () => {
+      // The children of a killed command may keep its pipes open forever.
+      if (child.killed) for (const stream of [child.stdout, child.stderr]) stream.destroy();
+    });
     child.on('close', (code, signal) => resolve({ exitCode: exitCodeOf(code, signal), ...outputs }));
     // Ignores EPIPE: when the command exits before it reads its input, the exit code reports the failure.
     child.stdin.on('error', () => undefined);
