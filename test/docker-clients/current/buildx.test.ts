@@ -109,7 +109,7 @@ const LINES: readonly Line[] = [
   ['docker build -o out comb', /does not support --output type=local/, 1],
   // Ctrl-C ends the step.
   [
-    `printf 'FROM hello-web:1\\nRUN echo begun; exec sleep 4646' >slow; env --default-signal=INT setsid docker build -f slow comb 2>log & ` +
+    `printf 'FROM hello-web:1\\nRUN echo begun; exec sleep 4646' >slow; : >log; env --default-signal=INT setsid docker build -f slow comb 2>log & ` +
       'until grep -q "[0-9] begun" log; do sleep 0.1; done; kill -INT -$!; wait $!; echo ended $?; ' +
       'while pgrep -fx "sleep 4646" >/dev/null; do sleep 0.1; done',
     /^ended 130$/,

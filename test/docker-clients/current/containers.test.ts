@@ -83,8 +83,9 @@ describe("containers and services with Docker's current clients", { skip: whyNoC
     await run(
       `mkdir -p watched/conf && cd watched && touch conf/a conf/b && printf %s '${file}' >compose.yaml`,
     );
+    // Compose leaves a lock with its process ID, which must not outlive the test.
     const output = await run(
-      'cd watched; docker compose watch >../watch.log 2>&1 & ' +
+      'cd watched; XDG_RUNTIME_DIR=$PWD/.. docker compose watch >../watch.log 2>&1 & ' +
         'until grep -q "Watch enabled" ../watch.log; do sleep 0.1; done; rm conf/a; ' +
         'until grep -qE "restarted|Error" ../watch.log; do sleep 0.1; done; kill $!; wait; cat ../watch.log',
     );
