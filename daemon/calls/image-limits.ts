@@ -20,6 +20,7 @@ import type { BuildHeader, Caller } from '../../proto/messages.ts';
 import type { imageMethods, localMethods } from '../../proto/services.ts';
 import type { Limits } from './limit-callers.ts';
 import { LOCAL_LIMITS } from './node-limits.ts';
+import { type ReportDependencies, untilReported } from './report-images.ts';
 
 /** Clients use an image without a name only right after its build. */
 const MAX_REMEMBERED_BUILDS = 1_000;
@@ -27,6 +28,7 @@ const MAX_REMEMBERED_BUILDS = 1_000;
 export interface ImageLimitsOptions {
   readonly images: Pick<ImageStore, 'inspect' | 'list'>;
   readonly builder: Builder;
+  readonly reporting: ReportDependencies;
 }
 
 type ImageReader = ReturnType<typeof createImageReader>;
@@ -113,6 +115,7 @@ export function createImageLimits(options: ImageLimitsOptions) {
           result: { ...result, references: result.references.filter((name) => references.includes(name)) },
         };
       }
+      await untilReported(options.reporting);
     },
     tag: async ({ source, target }, call) => {
       requireOwnImageName(view(), call.caller, target, options.images.list());

@@ -41,6 +41,7 @@ import { localHandlers } from './local-handlers.ts';
 import { CONTAINER_LIMITS, DETAILS_LIMITS, HOLDINGS_LIMITS, NETWORK_LIMITS } from './node-limits.ts';
 import { auditHandlers } from './read-audit.ts';
 import { type ReadHistoryOptions, readHistory } from './read-history.ts';
+import { reportImagesAfter } from './report-images.ts';
 
 export interface NodeHandlersOptions {
   readonly options: DaemonOptions;
@@ -64,6 +65,10 @@ export interface NodeHandlers {
   close(): void;
 }
 
+/** The methods that can change the names of images. */
+const NAMING_OF_IMAGES = ['build', 'pull', 'push', 'tag', 'prune'] as const;
+const NAMING_OF_LOCAL = ['importImage', 'loadImages', 'removeImage'] as const;
+
 function holdingsOfSwarm(
   parts: AskNodeDependencies & Pick<ReadHistoryOptions, 'control'>,
   clock: Clock,
@@ -76,10 +81,9 @@ function holdingsOfSwarm(
 export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
   const { options, engine, membership, networks, containers, clock } = parts;
   const { context } = containers;
-  const control = refuseLocalNetworkNames(
-    controlOnNode(membership.requireManager, async () => membership.active()?.agent.session.described()),
-    networks,
-  );
+  const described = async () => membership.active()?.agent.session.described();
+  const reporting = { described, clock };
+  const control = refuseLocalNetworkNames(controlOnNode(membership.requireManager, described), networks);
   const events = followNode({
     engine,
     membership,
@@ -89,8 +93,10 @@ export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
       membership.active()?.manager ? control.events(request, call) : undefined,
     nowMs: clock.nowMs,
   });
-  const localContainers = containerHandlers(engine, context);
-  const images = imageHandlers(parts);
+  const localContainers = reportImagesAfter(reporting, containerMethods, containerHandlers(engine, context), [
+    'commit',
+  ]);
+  const images = reportImagesAfter(reporting, imageMethods, imageHandlers(parts), NAMING_OF_IMAGES);
   const nodeNetworks = networkHandlers({ engine, networks, containers: context });
   const localHoldings = holdingsHandlers({
     containers: localContainers,
@@ -114,13 +120,19 @@ export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
   const limiting = { replica: () => membership.active()?.manager?.replica, clock };
   const gate = <Table extends MethodTable>(table: Table, handlers: Handlers<Table>, limits?: Limits<Table>) =>
     recorded(table, guard(table, limitCallers(limiting, table, handlers, limits)), audit.recorders.users);
-  const imageLimits = createImageLimits({ images: engine.images, builder: parts.builder });
+  const imageLimits = createImageLimits({ images: engine.images, builder: parts.builder, reporting });
+  const local = reportImagesAfter(
+    reporting,
+    localMethods,
+    localHandlers({ ...parts, events }),
+    NAMING_OF_LOCAL,
+  );
   const isInSwarm = () => membership.active() !== null || membership.isLocked();
   const readers = { local: audit.read, remoteContainers, isInSwarm, hostname: options.hostname, clock };
   return {
     guarded: {
       control: gate(controlMethods, control),
-      local: gate(localMethods, localHandlers({ ...parts, events }), imageLimits.local),
+      local: gate(localMethods, local, imageLimits.local),
       containers: gate(
         containerMethods,
         routeContainers(localContainers, remoteContainers),

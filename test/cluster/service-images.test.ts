@@ -6,10 +6,11 @@ import { after, before, describe, it } from 'node:test';
 import { projectRoot } from '../../platform/project.ts';
 import { requireCommand } from '../../playground/command.ts';
 import { CLIENT_HOST, gatewayAddress, hostPaths } from '../../playground/core/names.ts';
+import { connectLocal } from '../../playground/form.ts';
 import { down, execInHost, up } from '../../playground/playground.ts';
 import { closeInAnyCase } from '../harness/ended-early.ts';
 import { PASSWORD, reasonToSkip, startRegistry, type TestRegistry, USERNAME } from '../registry/programs.ts';
-import { awaitUp, eventually, serviceOf, skip, type TestCluster, tasksOf } from './test-cluster.ts';
+import { awaitUp, eventually, nodeOf, serviceOf, skip, type TestCluster, tasksOf } from './test-cluster.ts';
 
 const [MANAGER, WORKER, OTHER] = ['h1', 'h2', 'h3'] as const;
 const TIMEOUT_MS = 60_000;
@@ -86,6 +87,18 @@ describe('images of services', { skip: skip || reasonToSkip() }, () => {
     assert.equal(container.image, 'own:1');
     assert.match(container.imageId ?? '', /^sha256:/);
     assert.match(await must(OTHER, 'image', 'ls'), /own +1 /);
+  });
+
+  it('lose their names on the managers before the call that removes them ends', async () => {
+    const names = ['brief:1', 'brief:2', 'brief:3'];
+    for (const one of names) await must(WORKER, 'image', 'tag', 'own:1', one);
+    // Without the command line, because a node pauses only briefly between two reports.
+    const worker = connectLocal(name, WORKER);
+    for (const reference of names) {
+      await worker.removeImage({ reference, force: false });
+      const { description } = await nodeOf(cluster, WORKER);
+      assert.ok(!description?.images.some(({ references }) => references.includes(reference)), reference);
+    }
   });
 
   it('of a private registry are pulled with the login of the user, and by digest', async () => {

@@ -1,0 +1,71 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
+import { REPORT_TIMEOUT_MS, reportImagesAfter } from '../../../daemon/calls/report-images.ts';
+import { imageMethods } from '../../../proto/services.ts';
+
+const TAG = { source: 'web:1', target: 'web:2' };
+
+function setUp() {
+  const reports: (() => void)[] = [];
+  const timers = new Map<() => void, number>();
+  const clock = {
+    nowMs: () => 0,
+    schedule(delayMs: number, callback: () => void) {
+      timers.set(callback, delayMs);
+      return () => timers.delete(callback);
+    },
+  };
+  const handlers = reportImagesAfter(
+    { described: () => new Promise<void>((resolve) => reports.push(resolve)), clock },
+    { tag: imageMethods.tag, history: imageMethods.history, pull: imageMethods.pull },
+    {
+      tag: async () => ({}),
+      history: async () => ({ entries: [] }),
+      async *pull() {
+        yield { progress: [] };
+      },
+    },
+    ['tag', 'pull'],
+  );
+  return { handlers, reports, timers };
+}
+
+const isPending = async (promise: Promise<unknown>) =>
+  (await Promise.race([promise, turn('pending')])) === 'pending';
+
+describe('a call that changes the name of an image', () => {
+  it('ends when the managers know the name', async () => {
+    const { handlers, reports, timers } = setUp();
+    const tagged = handlers.tag(TAG, {});
+    assert.ok(await isPending(tagged));
+    reports[0]?.();
+    assert.deepEqual(await tagged, {});
+    assert.equal(timers.size, 0);
+  });
+
+  it('sends its progress at once, and ends its stream after the report', async () => {
+    const { handlers, reports } = setUp();
+    const messages = handlers.pull({ reference: 'web:1', allTags: false }, {})[Symbol.asyncIterator]();
+    assert.deepEqual((await messages.next()).value, { progress: [] });
+    const end = messages.next();
+    assert.ok(await isPending(end));
+    reports[0]?.();
+    assert.equal((await end).done, true);
+  });
+
+  it('ends although the managers do not answer', async () => {
+    const { handlers, timers } = setUp();
+    const tagged = handlers.tag(TAG, {});
+    assert.ok(await isPending(tagged));
+    assert.deepEqual([...timers.values()], [REPORT_TIMEOUT_MS]);
+    for (const expire of timers.keys()) expire();
+    assert.deepEqual(await tagged, {});
+  });
+
+  it('does not delay other calls', async () => {
+    const { handlers, reports } = setUp();
+    assert.deepEqual(await handlers.history({ reference: 'web:1' }, {}), { entries: [] });
+    assert.equal(reports.length, 0);
+  });
+});
