@@ -224,6 +224,20 @@ async function checkPorts({ clock }: WorkerContext, record: TaskRecord): Promise
   record.portsCheck = { atMs: clock.nowMs(), closedPorts };
 }
 
+/**
+ * Saves the desired state before the first signal. After a crash, the next agent would otherwise take the exit for the
+ * program's own, and a stopped job for a completed one. Never rejects, because tasks must also stop on a full disk.
+ */
+async function saveBeforeStop(context: WorkerContext, record: TaskRecord): Promise<void> {
+  if (record.stop?.signalledAtMs !== null || record.stop.killedAtMs !== null) return;
+  await save(context, record).catch((thrown: unknown) =>
+    context.log('warn', 'A task is stopped although its state cannot be saved.', {
+      taskId: record.task.id,
+      error: describeError(thrown),
+    }),
+  );
+}
+
 export type PerformedStep = Exclude<SidecarStep, { kind: 'wait' }>;
 
 /** Rejects when the step must be retried. */
@@ -254,9 +268,11 @@ export async function perform(
     case 'checkConnections':
       return checkConnections(context, record);
     case 'signal':
+      await saveBeforeStop(context, record);
       if (record.stop !== null) record.stop = { ...record.stop, signalledAtMs: context.clock.nowMs() };
       return context.executor.signal(id, step.signal).catch(ignoreNotFound);
     case 'kill':
+      await saveBeforeStop(context, record);
       if (record.stop !== null) record.stop = { ...record.stop, killedAtMs: context.clock.nowMs() };
       return context.executor.kill(id).catch(ignoreNotFound);
     case 'removeContainer':

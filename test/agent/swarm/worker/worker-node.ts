@@ -60,8 +60,10 @@ export function createNode(folder: string) {
   const answer = (): void => {
     if (!keeper.answers) throw new SkepError('UNAVAILABLE', 'the keeper does not answer');
   };
-  const open = (): Promise<Worker> => {
+  /** Starts an agent, which finds only the containers in `found`. */
+  const open = (found: readonly ContainerState[] = []): Promise<Worker> => {
     containers.clear();
+    for (const state of found) containers.set(state.id, state);
     return createWorker({
       claims: { claim: async () => null },
       executor: {
@@ -78,6 +80,8 @@ export function createNode(folder: string) {
           return state;
         },
         signal: async (id: string, signal: number) => void signals.push(`${id} ${signal}`),
+        kill: async (id: string) => void signals.push(`${id} 9`),
+        remove: async (id: string) => void containers.delete(id),
       } as Partial<Executor> as Executor,
       keeperInstance: 'keeper',
       images: {

@@ -1,12 +1,39 @@
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describe, it } from 'node:test';
+import { describe, it, type TestContext } from 'node:test';
+import type { Worker } from '../../../../agent/swarm/worker/worker.ts';
+import type { Task } from '../../../../lib/domain/objects.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 import { image } from '../../../samples/image.ts';
 import { createNode, taskOf, until } from './worker-node.ts';
 
 const COMPARE_PERIOD_MS = 10_000;
+
+function assign(worker: Worker, task: Task): void {
+  worker.assign({ tasks: new Map([[task.id, task]]), withdrawn: new Set(), webPorts: new Map() });
+}
+
+/** Starts a task. `stop` ends when its program has got the signal. */
+async function runTask(test: TestContext, stopSignal: string) {
+  const node = createNode(makeFolder());
+  const worker = await node.open();
+  test.after(() => worker.close());
+  const { spec } = taskOf();
+  const task = { ...taskOf(), spec: { ...spec, container: { ...spec.container, stopSignal } } };
+  assign(worker, task);
+  await until(() => node.waiting.length === 1);
+  node.waiting[0]?.deliver(image());
+  await until(() => node.last().state === 'RUNNING');
+  const stop = () => {
+    assign(worker, { ...task, version: task.version + 1, desiredState: 'SHUTDOWN' });
+    return until(() => {
+      node.advance(100);
+      return node.signals.length > 0;
+    });
+  };
+  return { node, worker, task, stop };
+}
 
 describe('a task while its files cannot be saved', () => {
   it('is reported until its end', async (test) => {
@@ -15,7 +42,7 @@ describe('a task while its files cannot be saved', () => {
     test.after(() => worker.close());
     await rm(join(node.folder, 'tasks'), { recursive: true });
     const task = taskOf();
-    worker.assign({ tasks: new Map([[task.id, task]]), withdrawn: new Set(), webPorts: new Map() });
+    assign(worker, task);
     await until(() => {
       node.advance(100);
       return node.waiting.length === 1;
@@ -26,6 +53,31 @@ describe('a task while its files cannot be saved', () => {
       return node.reports.at(-1)?.state === 'REJECTED';
     });
   });
+
+  it('is stopped', async (test) => {
+    const { node, task, stop } = await runTask(test, 'SIGTERM');
+    await rm(join(node.folder, 'tasks'), { recursive: true });
+    await stop();
+    assert.equal(node.signals[0], `${task.id} 15`);
+  });
+});
+
+describe('a task whose agent ends right after the stop signal', () => {
+  for (const [stopSignal, exitCode] of [
+    ['SIGTERM', 0],
+    ['SIGKILL', 137],
+  ] as const) {
+    it(`counts as shut down after ${stopSignal} and exit code ${exitCode}`, async (test) => {
+      const { node, worker, task, stop } = await runTask(test, stopSignal);
+      await stop();
+      worker.close();
+      const exit = { exitCode, signal: null, oomKilled: false, finishedAtMs: 1 };
+      const next = await node.open([{ id: task.id, pid: 7, startedAtMs: 0, exit }]);
+      test.after(() => next.close());
+      await until(() => node.last().state !== 'RUNNING');
+      assert.equal(node.last().state, 'SHUTDOWN');
+    });
+  }
 });
 
 describe('a task whose start timed out', () => {
@@ -35,7 +87,7 @@ describe('a task whose start timed out', () => {
     const worker = await node.open();
     test.after(() => worker.close());
     const task = taskOf();
-    worker.assign({ tasks: new Map([[task.id, task]]), withdrawn: new Set(), webPorts: new Map() });
+    assign(worker, task);
     await until(() => node.waiting.length === 1);
     node.keeper.answers = false;
     node.waiting[0]?.deliver(image());
