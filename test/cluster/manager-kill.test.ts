@@ -61,7 +61,14 @@ function taskProblem(wanted: ReadonlyMap<string, ServiceSpec>, tasks: readonly T
     const settled =
       task.desiredState === 'RUNNING' ? task.status.state === 'RUNNING' : isTerminal(task.status.state);
     if (!settled) problems.push(formatTask(task));
-    if (!wanted.has(task.serviceName)) problems.push(`${formatTask(task)} is of no service`);
+    const spec = wanted.get(task.serviceName);
+    if (spec === undefined) problems.push(`${formatTask(task)} is of no service`);
+    // Between two slots of an update, all tasks run and the counts are right.
+    else if (
+      task.desiredState === 'RUNNING' &&
+      task.spec.container.env.join() !== spec.task.container.env.join()
+    )
+      problems.push(`${formatTask(task)} is outdated`);
   }
   return problems.join('; ');
 }
@@ -106,7 +113,7 @@ describe('a manager that is killed during writes', { skip }, () => {
     }
     t.diagnostic(`${ledger.acknowledgedCount()} acknowledged writes`);
 
-    await eventually('one running task for each wanted slot', async () =>
+    await eventually('one running, current task for each wanted slot', async () =>
       taskProblem(ledger.present(), await tasksOf(cluster)),
     );
     const running = (await tasksOf(cluster)).filter(({ desiredState }) => desiredState === 'RUNNING');
