@@ -1,4 +1,4 @@
-import { SkepError } from '../../../lib/errors.ts';
+import { hasCode, SkepError } from '../../../lib/errors.ts';
 import type { ProgressQuestion, ServiceProgress, StackPart } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, durationFlag, type Flags } from '../../flag-values.ts';
@@ -11,8 +11,15 @@ import { addTaskLogOptions, printTaskLogs, type ServiceLogFlags } from '../servi
 import { namedServices, servicesOf } from './inspect.ts';
 
 const DEFAULT_TIMEOUT_MS = 10 * 60_000;
-/** Exit codes of commands that wait for a stack; all other errors are 1. */
-const EXIT_CODES: Readonly<Record<string, number>> = { INVALID_ARGUMENT: 2, DEADLINE_EXCEEDED: 3 };
+
+/** The managers have accepted the change and continue. That is unknown after the timeout of a call. */
+class WaitTimeoutError extends SkepError {}
+
+/** Returns the exit code of a command that waits for a stack; undefined means 1. */
+function exitCodeOf(thrown: unknown): number | undefined {
+  if (thrown instanceof WaitTimeoutError) return 3;
+  return hasCode(thrown, 'INVALID_ARGUMENT') ? 2 : undefined;
+}
 
 export function addWaitOptions(command: SkepCommand): SkepCommand {
   return addTimeoutOptions(command.option('-d, --detach', 'Exit immediately instead of waiting'));
@@ -22,7 +29,7 @@ export function addWaitOptions(command: SkepCommand): SkepCommand {
 export function addTimeoutOptions(command: SkepCommand): SkepCommand {
   return command
     .option('--wait-timeout <duration>', 'Maximum duration to wait (default 10m)')
-    .failWith((thrown) => (thrown instanceof SkepError ? EXIT_CODES[thrown.code] : undefined));
+    .failWith(exitCodeOf);
 }
 
 export function waitTimeoutMsOf(flags: Flags): number | undefined {
@@ -37,7 +44,7 @@ export function deadlineOf(
   const deadlineMs = terminal.nowMs() + timeoutMs;
   return (stack, line) => {
     if (terminal.nowMs() < deadlineMs) return;
-    throw new SkepError('DEADLINE_EXCEEDED', `timeout while waiting for the stack ${stack}: ${line}`, {
+    throw new WaitTimeoutError('DEADLINE_EXCEEDED', `timeout while waiting for the stack ${stack}: ${line}`, {
       help: `it continues in the background; check its state with skep stack ps ${stack}`,
     });
   };

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Change, StoreObject } from '../../../lib/domain/objects.ts';
+import { SkepError } from '../../../lib/errors.ts';
 import { createRootControl } from '../../../manager/ca/rotate-root.ts';
 import { controlHandlers } from '../../../manager/calls/control-handlers.ts';
 import { decideStacks } from '../../../manager/orchestrator/stacks.ts';
@@ -101,6 +102,16 @@ describe('skep stack', () => {
       assert.deepEqual(await skep('stack rm shop'), [0, 'Nothing found in stack: shop\n']);
       assert.equal((await skep('stack ps shop'))[0], 1);
     }));
+
+  it('exits with 1, not as after --wait-timeout, if the managers do not answer a deploy', async () => {
+    const { control } = await openControl();
+    const deployStack = () => Promise.reject(new SkepError('DEADLINE_EXCEEDED', 'no answer in time'));
+    await withDaemon({ control: { ...control, deployStack } }, async ({ run }) => {
+      const { exitCode, stderr } = await run(DEPLOY.split(' '), { input: web() });
+      assert.match(stderr, /no answer in time/);
+      assert.equal(exitCode, 1);
+    });
+  });
 
   it('diff compares a stack with its file, without changes', () =>
     withStacks(async (skep) => {
