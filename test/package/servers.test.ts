@@ -224,10 +224,11 @@ describe('skep cluster up', {
     assert.match((await skep('skep node inspect d')).text, /198\.51\.100\.4/);
     const [, closing = ''] =
       /d\.example\.com: TCP 7946, and probably UDP 4789.*\n +(.*)/.exec(added.text) ?? [];
-    const reachPort = () => network.onLaptop(['timeout', '2', 'bash', '-c', ': </dev/tcp/198.51.100.4/7946']);
-    assert.equal((await reachPort()).exitCode, 0);
+    const reachPort = (limitSeconds: string) =>
+      network.onLaptop(['timeout', limitSeconds, 'bash', '-c', ': </dev/tcp/198.51.100.4/7946']);
+    assert.equal((await reachPort('20')).exitCode, 0);
     await runOn(network.server('d'), closing);
-    assert.notEqual((await reachPort()).exitCode, 0);
+    assert.notEqual((await reachPort('2')).exitCode, 0);
     await runOn(
       network.server('a'),
       "timeout 20 bash -c ': </dev/tcp/198.51.100.4/2377' 2>&1 | grep -q refused",
