@@ -196,16 +196,40 @@ function toCallOptions(settings: CallSettings | undefined, hasSingleResponse: bo
     : { deadline: new Date(Date.now() + timeoutMs) };
 }
 
-interface ClientCall {
-  cancel(): void;
+interface RunningCall {
+  cancelWithStatus(code: status, details: string): void;
 }
 
-function cancelOnAbort(call: ClientCall, signal: AbortSignal | undefined): () => void {
-  if (signal === undefined) return () => undefined;
-  const cancel = () => call.cancel();
-  if (signal.aborted) cancel();
-  signal.addEventListener('abort', cancel);
-  return () => signal.removeEventListener('abort', cancel);
+/** The calls under way on the connections that were given this set. */
+export type RunningCalls = Set<RunningCall>;
+
+/** Ends calls with a ConnectionError, as if their connection had broken. */
+export function dropCalls(running: RunningCalls, reason: string): void {
+  for (const call of [...running]) call.cancelWithStatus(status.UNAVAILABLE, reason);
+}
+
+/** What the calls of one connection share. */
+interface Link {
+  readonly client: Client;
+  readonly address: string;
+  readonly running: RunningCalls;
+}
+
+/** Lists a call as running and cancels it on abort, until the returned function is called. */
+function trackCall(
+  { running }: Link,
+  call: RunningCall | undefined,
+  signal: AbortSignal | undefined,
+): () => void {
+  if (call === undefined) return () => undefined;
+  const cancel = () => call.cancelWithStatus(status.CANCELLED, 'Cancelled on client');
+  running.add(call);
+  if (signal?.aborted === true) cancel();
+  signal?.addEventListener('abort', cancel);
+  return () => {
+    running.delete(call);
+    signal?.removeEventListener('abort', cancel);
+  };
 }
 
 function toBuffer(bytes: Uint8Array): Buffer {
@@ -216,7 +240,8 @@ function serializer(codec: Codec<unknown>): (value: unknown) => Buffer {
   return (value) => toBuffer(codec.encode(value));
 }
 
-function callUnary(client: Client, address: string, method: Method) {
+function callUnary(link: Link, method: Method) {
+  const { client, address } = link;
   const serialize = serializer(method.request);
   const decode = (bytes: Buffer): unknown => method.response.decode(bytes);
   return (request: unknown, settings?: CallSettings): Promise<unknown> =>
@@ -234,11 +259,12 @@ function callUnary(client: Client, address: string, method: Method) {
           else resolve(outcome.response);
         },
       });
-      const stopListening = cancelOnAbort(call, settings?.signal);
+      const stopListening = trackCall(link, call, settings?.signal);
     });
 }
 
-function callServerStream(client: Client, address: string, method: Method) {
+function callServerStream(link: Link, method: Method) {
+  const { client, address } = link;
   return async function* (request: unknown, settings?: CallSettings): AsyncGenerator<unknown> {
     const stream = client.makeServerStreamRequest(
       method.path,
@@ -248,7 +274,7 @@ function callServerStream(client: Client, address: string, method: Method) {
       toMetadata(settings),
       toCallOptions(settings, false),
     );
-    const stopListening = cancelOnAbort(stream, settings?.signal);
+    const stopListening = trackCall(link, stream.call, settings?.signal);
     // The stream may fail while nobody reads it; the loop below reports the error.
     stream.on('error', () => undefined);
     try {
@@ -272,7 +298,8 @@ function sinkOf(stream: Writable): RequestSink {
   };
 }
 
-function callClientStream(client: Client, address: string, method: Method) {
+function callClientStream(link: Link, method: Method) {
+  const { client, address } = link;
   return (requests: AsyncIterable<unknown>, settings?: CallSettings): Promise<unknown> =>
     new Promise((resolve, reject) => {
       const stream = client.makeClientStreamRequest(
@@ -288,7 +315,7 @@ function callClientStream(client: Client, address: string, method: Method) {
           else resolve(response);
         },
       );
-      const stopListening = cancelOnAbort(stream, settings?.signal);
+      const stopListening = trackCall(link, stream.call, settings?.signal);
       stream.on('error', () => undefined);
       const stop = sendRequests(sinkOf(stream), requests, (thrown) => {
         stream.cancel();
@@ -297,7 +324,8 @@ function callClientStream(client: Client, address: string, method: Method) {
     });
 }
 
-function callBidi(client: Client, address: string, method: Method) {
+function callBidi(link: Link, method: Method) {
+  const { client, address } = link;
   return async function* (
     requests: AsyncIterable<unknown>,
     settings?: CallSettings,
@@ -309,7 +337,7 @@ function callBidi(client: Client, address: string, method: Method) {
       toMetadata(settings),
       toCallOptions(settings, false),
     );
-    const stopListening = cancelOnAbort(stream, settings?.signal);
+    const stopListening = trackCall(link, stream.call, settings?.signal);
     stream.on('error', () => undefined);
     let failure: { readonly thrown: unknown } | undefined;
     const stop = sendRequests(sinkOf(stream), requests, (thrown) => {
@@ -330,6 +358,7 @@ function callBidi(client: Client, address: string, method: Method) {
 
 export interface Connection<Table extends MethodTable> {
   readonly call: RpcClient<Table>;
+  /** Refuses new calls. Those under way continue. */
   close(): void;
 }
 
@@ -339,6 +368,7 @@ export function connect<Table extends MethodTable>(
   address: string,
   credentials: ChannelCredentials,
   options: ClientOptions = {},
+  running: RunningCalls = new Set(),
 ): Connection<Table> {
   const client = new Client(address, credentials, {
     'grpc.max_receive_message_length': MAX_MESSAGE_BYTES,
@@ -356,10 +386,8 @@ export function connect<Table extends MethodTable>(
     clientStream: callClientStream,
     bidi: callBidi,
   } as const;
-  const entries = Object.entries(table).map(([name, method]) => [
-    name,
-    callers[method.kind](client, address, method),
-  ]);
+  const link: Link = { client, address, running };
+  const entries = Object.entries(table).map(([name, method]) => [name, callers[method.kind](link, method)]);
   return { call: Object.fromEntries(entries) as RpcClient<Table>, close: () => closeClient(client) };
 }
 
@@ -414,10 +442,6 @@ function wasSent(client: Client, call: { getPeer(): string }): boolean {
   return call.getPeer() !== client.getChannel().getTarget();
 }
 
-interface RunningCall {
-  cancel(): void;
-}
-
 /**
  * Makes a unary call directly on the client's channel and calls `onDone` once. Throws if the client is closed. This
  * bypasses `makeUnaryRequest` of grpc-js, which spends a fifth of the caller's time on capturing a stack trace and
@@ -451,7 +475,7 @@ function startUnaryCall({ client, ...options }: UnaryCall): RunningCall {
   call.sendMessageWithContext({}, options.request);
   call.halfClose();
   call.startRead();
-  return { cancel: () => call.cancelWithStatus(status.CANCELLED, 'Cancelled on client') };
+  return call;
 }
 
 function toFailure({ code, details, metadata }: StatusObject): Error & StatusObject {

@@ -2,7 +2,15 @@ import type { ChannelCredentials } from '@grpc/grpc-js';
 import { nodeName, quorumOf } from '../../lib/cluster/nodes.ts';
 import { hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
-import { type Call, type CallSettings, type Connection, connect, type RpcClient } from '../../proto/rpc.ts';
+import {
+  type Call,
+  type CallSettings,
+  type Connection,
+  connect,
+  dropCalls,
+  type RpcClient,
+  type RunningCalls,
+} from '../../proto/rpc.ts';
 import { certificateAuthorityMethods, controlMethods, managersMethods } from '../../proto/services.ts';
 import { tunnelMethods } from '../../proto/tunnel-services.ts';
 import { ConnectionError } from '../../proto/wire-error.ts';
@@ -14,6 +22,8 @@ import { notLeading, type Replica } from '../store/replica.ts';
 const LEADER_WAIT_MS = 10_000;
 /** The interval of retries when the known leader does not answer. */
 const RETRY_MS = 100;
+/** How long a replaced leader may still answer. One that is reachable does so at once, often with NOT_LEADER. */
+export const LATE_ANSWER_MS = 5_000;
 
 const FORWARDED_METHODS = {
   ...controlMethods,
@@ -64,6 +74,7 @@ export interface ToLeaderOptions {
 export function createToLeader(options: ToLeaderOptions): ToLeader {
   const { replica, credentials, onRenewal, leading, clock } = options;
   let connection: (Connection<typeof FORWARDED_METHODS> & { readonly address: string }) | undefined;
+  const forwarded = trackForwardedCalls(clock);
   const disconnect = (): void => {
     connection?.close();
     connection = undefined;
@@ -73,13 +84,17 @@ export function createToLeader(options: ToLeaderOptions): ToLeader {
   let hasLeaderChanged = false;
   const unwatchLeader = replica.onLeadership(() => {
     hasLeaderChanged = true;
+    forwarded.setLeader(leaderAddress());
   });
 
   const callsTo = (address: string): LeaderCalls => {
     if (connection?.address !== address || hasLeaderChanged) {
       hasLeaderChanged = false;
       disconnect();
-      connection = { address, ...connect(FORWARDED_METHODS, address, credentials()) };
+      connection = {
+        address,
+        ...connect(FORWARDED_METHODS, address, credentials(), {}, forwarded.callsTo(address)),
+      };
     }
     return connection.call;
   };
@@ -139,7 +154,36 @@ export function createToLeader(options: ToLeaderOptions): ToLeader {
     close() {
       unwatch();
       unwatchLeader();
+      forwarded.close();
       disconnect();
+    },
+  };
+}
+
+/** Drops the calls to a replaced leader, because a connection to one that is cut off or frozen stays open. */
+function trackForwardedCalls(clock: Clock) {
+  const callsByAddress = new Map<string, RunningCalls>();
+  const timers = new Map<string, () => void>();
+  return {
+    callsTo(address: string): RunningCalls {
+      const running = callsByAddress.get(address) ?? new Set();
+      callsByAddress.set(address, running);
+      return running;
+    },
+    setLeader(leaderAddress: string): void {
+      timers.get(leaderAddress)?.();
+      timers.delete(leaderAddress);
+      for (const [address, running] of callsByAddress) {
+        if (address === leaderAddress || timers.has(address)) continue;
+        const drop = (): void => {
+          timers.delete(address);
+          dropCalls(running, 'no answer');
+        };
+        timers.set(address, clock.schedule(LATE_ANSWER_MS, drop));
+      }
+    },
+    close(): void {
+      for (const cancel of timers.values()) cancel();
     },
   };
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import type { Node } from '../../lib/domain/objects.ts';
 import { gatewayAddress, hostAddress } from '../../playground/core/names.ts';
-import { execInHost, killDaemon, releaseDaemon } from '../../playground/playground.ts';
+import { execInHost, killDaemon, pauseHost, releaseDaemon, resumeHost } from '../../playground/playground.ts';
 import {
   ask,
   awaitUp,
@@ -111,6 +111,31 @@ describe('a swarm of three managers and a worker', { skip }, () => {
     await awaitUp(cluster, 'web', 4);
     assert.deepEqual((await containersOf(cluster)).map(formatContainer).sort(), containers);
     assert.match(await requireSkep(cluster, first, 'network', 'ls'), /after-kill/);
+  });
+
+  it('stops following logs through a leader that has frozen', async () => {
+    const first = await leader();
+    const [witness = 'h2'] = others(first);
+    const create = `service create -d --name once --mode replicated-job --constraint node.hostname==${WORKER}`;
+    await requireSkep(cluster, witness, ...create.split(' '), 'hello-web:1', 'echo', 'a line');
+    const { id } = await ask(cluster, (call) => call.getService({ reference: 'once' }), witness);
+    const request = { selector: { serviceIds: [id], taskIds: [] }, options: { follow: true, tail: -1 } };
+    let frozen: Promise<void> | undefined;
+    const following = ask(
+      cluster,
+      async (call) => {
+        for await (const _ of call.logs(request, { signal: AbortSignal.timeout(120_000) })) {
+          frozen ??= pauseHost(cluster.name, first);
+          await frozen;
+        }
+      },
+      witness,
+    );
+    await assert
+      .rejects(following, { message: 'the leader was lost during this command' })
+      .finally(() => resumeHost(cluster.name, first));
+    await awaitRoles(witness, { [first]: 'reachable' });
+    await requireSkep(cluster, witness, 'service', 'rm', 'once');
   });
 
   it('completes a rotation of the root certificate despite the loss of the leader', async () => {

@@ -1,13 +1,17 @@
 import assert from 'node:assert/strict';
-import { describe, it } from 'node:test';
+import { once } from 'node:events';
+import { createServer, type ServerHttp2Stream } from 'node:http2';
+import type { AddressInfo } from 'node:net';
+import { describe, it, type TestContext } from 'node:test';
 import { credentials } from '@grpc/grpc-js';
 import { SkepError } from '../../../lib/errors.ts';
 import type { Clock } from '../../../lib/seams.ts';
-import { createToLeader } from '../../../manager/calls/to-leader.ts';
+import { createToLeader, LATE_ANSWER_MS } from '../../../manager/calls/to-leader.ts';
 import type { Leading } from '../../../manager/leading.ts';
 import type { Replica, ReplicaLeadership } from '../../../manager/store/replica.ts';
 import type { Call } from '../../../proto/rpc.ts';
 import { refusal } from '../../harness/refusal.ts';
+import { steppedClock } from '../../harness/stepped-clock.ts';
 import { ADMINISTRATOR, callBy } from '../../samples/call.ts';
 
 const NO_LEADER: ReplicaLeadership = { isLeader: false, leaderId: null, term: 1 };
@@ -45,10 +49,10 @@ function setUp(
   first: ReplicaLeadership,
   confirmed = first,
   nodes: readonly { readonly id: string; readonly description?: object; readonly manager?: object }[] = [],
+  clock = jumpingClock(),
 ) {
   let leadership = first;
   const listeners = new Set<() => void>();
-  const clock = jumpingClock();
   const replica = {
     leadership: () => leadership,
     onLeadership: (listener: () => void) => {
@@ -203,5 +207,51 @@ describe('a request to the leader', () => {
       return tries === 1 ? nameInUse() : 'done';
     }, failRemote);
     assert.equal(await answer, 'done');
+  });
+});
+
+describe('a request that the leader has received but not answered', () => {
+  async function sendRequest(test: TestContext) {
+    const server = createServer().listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const manager = { address: `127.0.0.1:${(server.address() as AddressInfo).port}` };
+    const { clock, advance } = steppedClock();
+    const { toLeader, lead } = setUp(FOLLOWER, undefined, [{ ...BEE, manager }], clock);
+    const result = toLeader.run<object>(failRemote, (calls, settings) => calls.leave({}, settings));
+    const [stream] = (await once(server, 'stream')) as [ServerHttp2Stream];
+    stream.on('error', () => undefined);
+    test.after(() => {
+      toLeader.close();
+      server.close();
+    });
+    const refuse = () =>
+      stream.respond({ 'content-type': 'application/grpc', 'grpc-status': '5' }, { endStream: true });
+    return { result, lead, advance, refuse };
+  }
+
+  it('fails with an unknown result after the leader is replaced', async (test) => {
+    const { result, lead, advance } = await sendRequest(test);
+    lead(NO_LEADER);
+    advance(LATE_ANSWER_MS - 1);
+    lead(LEADER);
+    advance(1);
+    await assert.rejects(result, refusal('UNAVAILABLE', /unknown whether the change was made/));
+  });
+
+  it('gets a late answer of the replaced leader', async (test) => {
+    const { result, lead, advance, refuse } = await sendRequest(test);
+    lead(LEADER);
+    advance(LATE_ANSWER_MS - 1);
+    refuse();
+    await assert.rejects(result, { code: 'NOT_FOUND' });
+  });
+
+  it('keeps waiting if the same leader returns', async (test) => {
+    const { result, lead, advance, refuse } = await sendRequest(test);
+    lead(NO_LEADER);
+    lead(FOLLOWER);
+    advance(LATE_ANSWER_MS);
+    refuse();
+    await assert.rejects(result, { code: 'NOT_FOUND' });
   });
 });
