@@ -15,6 +15,9 @@ const BOOT_TIMEOUT_MS = 20 * 60_000;
 const SCRIPT_TIMEOUT_MS = 20 * 60_000;
 const SOCKET_POLL_MS = 50;
 const MOUNT_FILES = 'mount -o ro /dev/vdb /mnt';
+/** A machine accepts scripts early in its boot, before it has all its processes and its address. */
+const WAIT_FOR_BOOT = `systemctl is-system-running --wait
+  until ip -4 route show dev eth0 | grep --quiet .; do sleep 0.3; done`;
 const CONSOLE_TAIL_CHARACTERS = 4000;
 
 export interface EmulatedOptions {
@@ -151,6 +154,7 @@ export async function bootEmulated(options: EmulatedOptions): Promise<Machine> {
       },
       close,
     };
+    await runOn(machine, WAIT_FOR_BOOT);
     if (filesDisk !== undefined) await runOn(machine, MOUNT_FILES);
     return machine;
   } catch (cause) {
