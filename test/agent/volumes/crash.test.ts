@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { extname, join } from 'node:path';
 import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -69,13 +69,14 @@ describe('a daemon that is killed while it fills a volume', { skip }, () => {
       const layer = await place.layer('l', entries);
       const daemon = startDaemon(place, layer);
       const exit = once(daemon, 'exit');
-      const reached = () =>
-        filesSoFar(place) >= least && listAll(place.folder).includes('volumes/db/volume.json');
-      while (!reached()) {
-        assert.equal(daemon.exitCode, null);
-        await sleep(1);
+      try {
+        while (filesSoFar(place) < least || !existsSync(join(place.volumes, 'db', 'volume.json'))) {
+          assert.equal(daemon.exitCode, null);
+          await sleep(1);
+        }
+      } finally {
+        daemon.kill('SIGKILL');
       }
-      daemon.kill('SIGKILL');
       await exit;
       while (copyPrograms(place).length > 0) await sleep(5);
       const store = await place.open();
