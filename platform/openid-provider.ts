@@ -4,6 +4,7 @@ import type * as OpenId from 'openid-client';
 import type { SignOnSpec } from '../lib/domain/objects.ts';
 import { SkepError } from '../lib/errors.ts';
 import type { JsonRecord } from '../lib/text/json-fields.ts';
+import { quote } from '../lib/text/requirements.ts';
 
 const TIMEOUT_S = 10;
 const CLOCK_TOLERANCE_S = 60;
@@ -45,10 +46,27 @@ function explain({ issuer }: SignOnSpec, thrown: unknown): SkepError {
       help: `the clocks of the provider and the manager must agree within ${CLOCK_TOLERANCE_S} seconds`,
     });
   }
+  if (fieldOf(cause, 'attribute') === 'issuer') {
+    const own = fieldOf((cause as JsonRecord).body, 'issuer');
+    return new SkepError('UNAVAILABLE', `the provider at ${issuer} calls itself ${quote(own)}`, {
+      help: 'give skep sso set exactly that issuer, or correct it at the provider',
+    });
+  }
   const status = cause instanceof Response ? ` ${cause.status}` : '';
   return new SkepError('UNAVAILABLE', `cannot use the provider ${issuer}: ${reason}${status}`, {
     help: 'try again; users with a password do not need the provider',
   });
+}
+
+/**
+ * The library also escapes `-`, `.` and `_`, which Google and Authentik do not decode. Without that, all providers read
+ * the same.
+ */
+function basicAuthentication(secret: string): OpenId.ClientAuth {
+  return (_server, client, _body, headers) => {
+    const login = [client.client_id, secret].map(encodeURIComponent).join(':');
+    headers.set('authorization', `Basic ${btoa(login)}`);
+  };
 }
 
 function authenticationOf(library: typeof OpenId, secret: string): OpenId.ClientAuth {
@@ -56,7 +74,7 @@ function authenticationOf(library: typeof OpenId, secret: string): OpenId.Client
   return (server, ...rest) => {
     // Basic is the default of the standard, both for providers and for their clients.
     const hasBasic = server.token_endpoint_auth_methods_supported?.includes('client_secret_basic') ?? true;
-    return (hasBasic ? library.ClientSecretBasic : library.ClientSecretPost)(secret)(server, ...rest);
+    return (hasBasic ? basicAuthentication : library.ClientSecretPost)(secret)(server, ...rest);
   };
 }
 
@@ -103,9 +121,15 @@ async function claimsOf(
   return { ...(await library.fetchUserInfo(configuration, tokens.access_token, claims.sub)), ...claims };
 }
 
-/** Throws unless the provider describes itself under its address. */
+/** Throws unless the provider describes itself under its address, and has a signature that Skep can check. */
 export function checkProvider(spec: SignOnSpec): Promise<void> {
-  return withProvider(spec, async () => undefined);
+  return withProvider(spec, async (_library, configuration) => {
+    const algorithms = configuration.serverMetadata().id_token_signing_alg_values_supported;
+    if (!algorithms?.every((name) => name === 'none' || name.startsWith('HS'))) return;
+    throw new SkepError('FAILED_PRECONDITION', `the provider ${spec.issuer} has no key to sign its tokens`, {
+      help: 'select a signing key there, such as one for RS256',
+    });
+  });
 }
 
 /** Returns the page of the provider to which a browser goes. */

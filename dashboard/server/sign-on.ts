@@ -13,6 +13,7 @@ import {
   nameOf,
   RETURN_PATH,
   requireSignOn,
+  requireVerified,
 } from '../../manager/access/core/sign-on-rules.ts';
 import { type FailureTable, isBlocked, recordFailure } from '../../manager/ca/core/failure-limit.ts';
 import {
@@ -108,6 +109,7 @@ async function admitPerson(
     ...(named === undefined ? { missingClaim: groupsClaim } : { groups: named.join(', ') || 'none' }),
   };
   Object.assign(seen, { name, ...details });
+  requireVerified(claims, groupsClaim);
   const groups = grantedGroups(cluster(), name, named ?? []);
   const created = await tokens.create({ kind: 'sign-on', name, groups }, signOn.key);
   recorder.record({

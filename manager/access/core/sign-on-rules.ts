@@ -23,6 +23,13 @@ export const RETURN_PATH = '/sign-on/callback';
 const MAX_TEXT_LENGTH = 1_000;
 const MAX_PEM_LENGTH = 20_000;
 const MAX_SCOPES = 20;
+/** The claims of a profile, which people can edit at many providers. */
+const PROFILE_CLAIMS = new Set([
+  ...['name', 'given_name', 'family_name', 'middle_name', 'nickname', 'preferred_username', 'unique_name'],
+  ...['profile', 'picture', 'website', 'gender', 'birthdate', 'zoneinfo', 'locale', 'address'],
+]);
+/** People enter these themselves, and the claim NAME_verified says whether the provider has checked them. */
+const VERIFIED_CLAIMS = new Set(['email', 'phone_number']);
 
 function requireHttps(what: string, text: string): URL {
   const url = tryOr(() => new URL(text), undefined);
@@ -66,6 +73,12 @@ export function checkedSignOn(cluster: Cluster, spec: SignOnSpec): SignOnSpec {
     throw invalid(
       'sign-on',
       `the CA must be certificates in PEM, without keys, of up to ${MAX_PEM_LENGTH} bytes`,
+    );
+  if (PROFILE_CLAIMS.has(spec.groupsClaim.split('.')[0] ?? ''))
+    throw invalid(
+      'sign-on',
+      `people may be able to choose the claim ${quote(spec.groupsClaim)} themselves, and with it their roles`,
+      'use a claim with groups or roles, or else sub or email',
     );
   return {
     ...{ issuer, scopes, caPem, dashboardUrl: dashboard.origin },
@@ -146,6 +159,21 @@ export function groupsOf(claims: JsonRecord, claim: string): readonly string[] |
   const step = (value: unknown, name: string) => (isRecord(value) ? ownEntry(value, name) : undefined);
   const value = ownEntry(claims, claim) ?? claim.split('.').reduce(step, claims);
   return value === undefined ? undefined : [value].flat().filter((group) => typeof group === 'string');
+}
+
+/** Throws PERMISSION_DENIED if `claim` has an address or number that the provider has not verified. */
+export function requireVerified(claims: JsonRecord, claim: string): void {
+  if (!VERIFIED_CLAIMS.has(claim) || claims[claim] === undefined) return;
+  const verified = claims[`${claim}_verified`];
+  // Some providers send the value as text.
+  if (verified === true || verified === 'true') return;
+  throw new SkepError(
+    'PERMISSION_DENIED',
+    `the provider has not verified the ${claim} of ${nameOf(claims)}`,
+    {
+      help: `confirm it at the provider, which must send ${claim}_verified with it`,
+    },
+  );
 }
 
 /** The name is only for lists and the audit log. It gives no rights. */

@@ -29,14 +29,18 @@ const provider = new Provider(issuer, {
   ],
   jwks: { keys: [generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey.export({ format: 'jwk' })] },
   cookies: { keys: ['cookies'] },
-  claims: { profile: ['preferred_username'], groups: ['groups'] },
+  claims: { profile: ['preferred_username'], groups: ['groups'], email: ['email', 'email_verified'] },
   features: { devInteractions: { enabled: false }, deviceFlow: { enabled: true } },
   pkce: { required: () => true },
   // Shorter than the offsets, so that only the tolerance lets a token pass.
   ttl: { IdToken: 50 },
   findAccount: (_, accountId) => ({
     accountId,
-    claims: () => ({ sub: accountId, preferred_username: accountId, groups: GROUPS[accountId] }),
+    claims: () => ({
+      ...{ sub: accountId, preferred_username: accountId, groups: GROUPS[accountId] },
+      // Everybody has entered the same address, and only its owner has confirmed it.
+      ...{ email: 'grace@example.com', email_verified: accountId === 'grace@example.com' },
+    }),
   }),
 });
 const answer = provider.callback();
@@ -47,10 +51,17 @@ createServer(tls, async (request, response) => {
     rmSync('outage');
     return response.writeHead(502).end();
   }
+  // Like Google and Authentik, it does not decode the secret.
+  if (atob(request.headers.authorization?.match(/^Basic (.*)/)?.[1] ?? '').includes('%'))
+    return response.writeHead(401).end();
+  if (request.url?.startsWith('/keyless/')) {
+    const description = { issuer: `${issuer}/keyless/`, id_token_signing_alg_values_supported: ['HS256'] };
+    return response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(description));
+  }
   if (!request.url?.startsWith('/interaction/')) return answer(request, response);
   const accountId = String(request.headers['x-person']);
   const grant = new provider.Grant({ accountId, clientId: 'skep' });
-  grant.addOIDCScope('openid profile groups');
+  grant.addOIDCScope('openid profile groups email');
   const result = { login: { accountId }, consent: { grantId: await grant.save() } };
   await provider.interactionFinished(request, response, result);
 }).listen(Number(new URL(issuer).port), () => writeFileSync('provider.pid', String(process.pid)));

@@ -204,6 +204,21 @@ function testSignOn(): void {
       [`${set} --ca-file provider-root.pem`, /callback/],
     ]));
 
+  it('refuses settings with which nobody could sign on', () =>
+    expect(CLIENT_HOST, [
+      [`${set} --ca-file provider-root.pem --issuer $ISSUER/keyless`, /calls itself ".*\/keyless\/"/, 1],
+      [`${set} --ca-file provider-root.pem --issuer $ISSUER/keyless/`, /has no key to sign its tokens/, 1],
+    ]));
+
+  it('gives the role of a mail address only to the person who has confirmed it', () =>
+    expect(CLIENT_HOST, [
+      [`${set} --ca-file provider-root.pem --scopes profile,email --groups-claim email`, /callback/],
+      ['by admin grant add group:grace@example.com viewer', /./],
+      [`browse bob ${start}`, /^403 .*has not verified the email of sso\/bob/],
+      [`browse grace@example.com ${start}`, /^200/],
+      [`${set} --ca-file provider-root.pem`, /callback/],
+    ]));
+
   it('signs a browser on, which returns to another manager, until an admin ends that', () =>
     expect(CLIENT_HOST, [
       [`browse grace@example.com ${start} $H2 && ${page}`, /^200 .*Continue.*\n200$/],

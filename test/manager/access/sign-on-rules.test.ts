@@ -8,6 +8,7 @@ import {
   groupsOf,
   MAX_LOGINS,
   nameOf,
+  requireVerified,
   withLogin,
   withoutPerson,
   withoutSignOn,
@@ -65,6 +66,8 @@ describe('the settings of a sign-on', () => {
     { clientSecret: 'two\nlines' },
     { scopes: ['"groups"'] },
     { caPem: 'text' },
+    { groupsClaim: 'preferred_username' },
+    { groupsClaim: 'address.locality' },
   ]) {
     it(`are refused with ${JSON.stringify(change)}`, () =>
       assert.throws(
@@ -122,6 +125,17 @@ describe('the claims of a provider', () => {
       names.map((name) => groupsOf(claims, name)),
       [['a', 'b'], ['a'], ['c'], ['d'], undefined, undefined],
     );
+  });
+
+  it('give rights to an address or number only if it is verified', () => {
+    for (const claim of ['email', 'phone_number']) {
+      const check = (verified: unknown) =>
+        requireVerified({ sub: '7', [claim]: 'ada', [`${claim}_verified`]: verified }, claim);
+      for (const verified of [true, 'true']) check(verified);
+      for (const verified of [false, 'false', undefined])
+        assert.throws(() => check(verified), refusal('PERMISSION_DENIED'));
+    }
+    requireVerified({ sub: '7', groups: ['ops'], email: 'ada', email_verified: false }, 'groups');
   });
 
   it('give the first name that is one printable word', () => {
