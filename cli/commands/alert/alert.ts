@@ -20,7 +20,7 @@ import { actOnEach } from '../each.ts';
 import { addListCommand, addListOption, type ListOptions } from '../options.ts';
 
 /** A receiver has 15 s to answer. */
-const TEST_TIMEOUT_MS = 45_000;
+const TEST_TIMEOUT_MS = 150_000;
 
 const CHANNEL_KINDS = {
   webhook: 'URL that gets JSON in the format of Alertmanager',

@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
 import { hostname } from 'node:os';
 import { domainToASCII } from 'node:url';
 import type { AlertChannel } from '../../../lib/domain/objects.ts';
@@ -9,6 +11,9 @@ import { createTransport, NoAnswer, secureContextOf } from '../../../registry/tr
 import { type Message, requestOf, textOf, titleOf } from './core/messages.ts';
 
 const TIMEOUT_MS = 15_000;
+/** Mail servers delay their greeting against spam, and scan a mail before they confirm it. */
+const MAIL_TIMEOUT_MS = 120_000;
+const GREETING_TIMEOUT_MS = 60_000;
 const SMTP_PORTS = { 'smtp:': 587, 'smtps:': 465 } as const;
 
 /** Why a receiver did not accept a message. `problem` has nothing of the address but its host. */
@@ -20,7 +25,7 @@ export interface Refusal {
   readonly reached?: readonly string[];
 }
 
-/** Resolves with undefined if the receiver accepted the message. Never rejects, and never takes long. */
+/** Resolves with undefined if the receiver accepted the message. Never rejects, and ends within two minutes. */
 export type SendMessage = (
   channel: AlertChannel,
   message: Message,
@@ -80,32 +85,45 @@ function greetingName(sender: string): string {
   return hostname().includes('.') ? hostname() : domainToASCII(domain) || hostname();
 }
 
+/**
+ * Nodemailer would ask DNS before /etc/hosts, even for localhost, and cannot abandon a mail. `signal` closes the
+ * connection.
+ */
+async function openConnection(host: string, port: number, signal: AbortSignal): Promise<Socket> {
+  const socket = connect({ host, port, signal, timeout: TIMEOUT_MS });
+  const giveUp = () => socket.destroy(Object.assign(new Error('no connection'), { code: 'ETIMEDOUT' }));
+  // Nodemailer has no listener for errors before it begins, or after it has changed to TLS.
+  socket.once('timeout', giveUp).on('error', () => undefined);
+  await once(socket, 'connect');
+  return socket.off('timeout', giveUp).setTimeout(0);
+}
+
 async function sendMail(
   certificateFolders: readonly string[],
   { address, sender, recipients, isPlainText = false }: AlertChannel,
   message: Message,
+  signal: AbortSignal,
 ): Promise<Refusal | undefined> {
   const url = new URL(address);
   const auth = { user: decodeURIComponent(url.username), pass: decodeURIComponent(url.password) };
   const hasLogin = auth.user !== '';
-  // A relay on the node itself has no certificate for its address.
-  const skipsStartTls = isPlainText || isLoopback(url.host);
+  const host = url.hostname.replace(/^\[(.*)\]$/, '$1');
+  const port = Number(url.port) || SMTP_PORTS[url.protocol as keyof typeof SMTP_PORTS];
   const { default: nodemailer } = await import('nodemailer');
+  const secureContext = await secureContextOf(url.host, certificateFolders);
+  const connection = await openConnection(host, port, signal);
+  // A relay on the node itself has no certificate for its address.
+  const skipsStartTls = isPlainText || (isLoopback(url.host) && isLoopback(connection.remoteAddress ?? ''));
   const mailer = nodemailer.createTransport({
-    host: url.hostname.replace(/^\[(.*)\]$/, '$1'),
-    port: Number(url.port) || SMTP_PORTS[url.protocol as keyof typeof SMTP_PORTS],
+    ...{ connection, host, port },
     name: greetingName(sender),
     secure: url.protocol === 'smtps:',
     requireTLS: !skipsStartTls,
     ignoreTLS: skipsStartTls,
-    tls: { secureContext: await secureContextOf(url.host, certificateFolders) },
+    tls: { secureContext },
     ...(hasLogin ? { auth } : {}),
-    ...{
-      connectionTimeout: TIMEOUT_MS,
-      greetingTimeout: TIMEOUT_MS,
-      socketTimeout: TIMEOUT_MS,
-      dnsTimeout: TIMEOUT_MS,
-    },
+    connectionTimeout: GREETING_TIMEOUT_MS,
+    greetingTimeout: GREETING_TIMEOUT_MS,
   });
   try {
     const mail = {
@@ -126,6 +144,12 @@ async function sendMail(
   }
 }
 
+/** TLS begins at once on port 465, and after STARTTLS on the other usual ports. */
+function portAdvice({ protocol, port }: URL): string {
+  if (protocol === 'smtp:' && port === '465') return '; port 465 usually needs smtps://';
+  return protocol === 'smtps:' && ['25', '587'].includes(port) ? `; port ${port} usually needs smtp://` : '';
+}
+
 /** Returns the same text for the same failure, without words of the server. */
 function describeFailure(thrown: unknown, { address, recipients }: AlertChannel): string {
   const code = thrown instanceof NoAnswer ? thrown.failureCode : systemCodeOf(thrown);
@@ -142,7 +166,8 @@ function describeFailure(thrown: unknown, { address, recipients }: AlertChannel)
   }
   if (command === 'RCPT TO') return refusedFor(recipients, responseCode);
   if (responseCode !== undefined) return `refused the mail${withStatus(responseCode)}`;
-  return `cannot be reached: ${['ESOCKET', 'ETLS', ''].includes(code) ? message.slice(0, 200) : code}`;
+  const reason = ['ESOCKET', 'ETLS', ''].includes(code) ? message.slice(0, 200).trim() : code;
+  return `cannot be reached: ${reason}${portAdvice(new URL(address))}`;
 }
 
 /** Receivers are reached like registries: through the proxies of the environment, and with the same trusted roots. */
@@ -151,15 +176,16 @@ export function createSender(certificateFolders: readonly string[]): SendMessage
     const { host } = new URL(channel.address);
     const abort = new AbortController();
     const end = () => abort.abort();
-    const timer = setTimeout(end, TIMEOUT_MS);
+    const timeoutMs = channel.kind === 'mail' ? MAIL_TIMEOUT_MS : TIMEOUT_MS;
+    const timer = setTimeout(end, timeoutMs);
     stop.addEventListener('abort', end);
     const late = new Promise<Refusal>((resolve) => {
-      const problem = `${host} did not answer within ${TIMEOUT_MS / MS_PER_SECOND} s`;
+      const problem = `${host} did not answer within ${timeoutMs / MS_PER_SECOND} s`;
       abort.signal.addEventListener('abort', () => resolve({ problem, retryAfterMs: 0 }));
     });
     const sending =
       channel.kind === 'mail'
-        ? sendMail(certificateFolders, channel, message)
+        ? sendMail(certificateFolders, channel, message, abort.signal)
         : sendRequest(certificateFolders, channel, message, abort.signal);
     const failed = (thrown: unknown) => ({
       problem: `${host} ${describeFailure(thrown, channel)}`,
@@ -168,6 +194,7 @@ export function createSender(certificateFolders: readonly string[]): SendMessage
     try {
       return await Promise.race([late, sending.catch(failed)]);
     } finally {
+      end();
       clearTimeout(timer);
       stop.removeEventListener('abort', end);
     }

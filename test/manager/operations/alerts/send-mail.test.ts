@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { Resolver } from 'node:dns';
 import { once } from 'node:events';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import type { AddressInfo } from 'node:net';
@@ -7,6 +8,7 @@ import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text as readText } from 'node:stream/consumers';
 import { describe, it, type TestContext } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { SMTPServer, type SMTPServerOptions } from 'smtp-server';
 import type { AlertChannel } from '../../../../lib/domain/objects.ts';
 import { createSender } from '../../../../manager/operations/alerts/send-message.ts';
@@ -27,7 +29,11 @@ function pemFor(name: string): string {
 }
 
 /** `trusted` is the root that the manager has for this server. */
-async function openMailServer(test: TestContext, options: SMTPServerOptions, trusted?: string) {
+async function openMailServer(
+  test: TestContext,
+  { whileScanning, ...options }: SMTPServerOptions & { whileScanning?: () => unknown },
+  trusted?: string,
+) {
   const seen: string[] = [];
   const mails: string[] = [];
   const server = new SMTPServer({
@@ -48,6 +54,7 @@ async function openMailServer(test: TestContext, options: SMTPServerOptions, tru
         `mail for ${envelope.rcptTo.map(({ address }) => address)} ${secure ? 'with' : 'without'} TLS`,
       );
       mails.push(await readText(stream));
+      await whileScanning?.();
       done();
     },
   }).on('error', () => undefined);
@@ -63,14 +70,14 @@ async function openMailServer(test: TestContext, options: SMTPServerOptions, tru
       join(folder, `${ELSEWHERE}:${port}`, 'ca.crt'),
       trusted.slice(trusted.indexOf('-----BEGIN CERT')),
     );
-  const send = (start: string, more: Partial<AlertChannel> = {}) =>
+  const send = (start: string, more: Partial<AlertChannel> = {}, stop = new AbortController().signal) =>
     createSender([folder])(
       {
         ...{ id: 'c', name: 'ops', kind: 'mail', address: `${start}:${port}`, createdAtMs: 0 },
         ...{ recipients: ['ops@example.com'], sender: 'skep@example.com', ...more },
       },
       { swarm: 'shop', notices: [] },
-      new AbortController().signal,
+      stop,
     );
   return { seen, mails, send };
 }
@@ -127,6 +134,37 @@ describe('a mail', () => {
     assert.equal(await send(`smtp://${LOGIN}127.0.0.1`), undefined);
     const mail = 'mail for ops@example.com without TLS';
     assert.deepEqual(seen, [mail, 'login without TLS', mail]);
+  });
+
+  it('waits longer for its confirmation than a webhook for its answer', async (test) => {
+    const { send } = await openMailServer(test, { whileScanning: () => sleep(15_500) });
+    assert.equal(await send('smtp://127.0.0.1'), undefined);
+  });
+
+  for (const scheme of ['smtp', 'smtps']) {
+    it(`that is abandoned closes its connection to ${scheme}://`, async (test) => {
+      const pem = pemFor(`IP:${ELSEWHERE}`);
+      const [abandoned, closed] = [new AbortController(), new AbortController()];
+      const { send } = await openMailServer(
+        test,
+        {
+          ...{ secure: scheme === 'smtps', key: pem, cert: pem, socketTimeout: 3_600_000 },
+          onMailFrom: () => abandoned.abort(),
+          onClose: () => closed.abort(),
+        },
+        pem,
+      );
+      const closing = once(closed.signal, 'abort');
+      assert.notEqual(await send(`${scheme}://${ELSEWHERE}`, {}, abandoned.signal), undefined);
+      await closing;
+    });
+  }
+
+  it('finds localhost without DNS', async (test) => {
+    const asked = test.mock.method(Resolver.prototype, 'resolve4', () => assert.fail('DNS was asked'));
+    const { send } = await openMailServer(test, NO_TLS);
+    assert.equal(await send('smtp://localhost'), undefined);
+    assert.equal(asked.mock.callCount(), 0);
   });
 
   it('comes from a host with a full name', async (test) => {
