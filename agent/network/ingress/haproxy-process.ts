@@ -25,6 +25,9 @@ const LOG_FILE_BYTES = 100 * 1024 * 1024;
 const LOG_FILES = 5;
 const PROGRAM_TIMEOUT_MS = 30_000;
 const POLL_MS = 10;
+const START_TIMEOUT_MS = 120_000;
+/** The master does not close the connection if the worker ends before it answers. */
+const STARTING_ANSWER_TIMEOUT_MS = 1_000;
 /** A process of HAProxy that has not ended after this time is killed. */
 const END_TIMEOUT_MS = 1_000;
 
@@ -131,13 +134,16 @@ export async function startLogWriter(place: HaproxyPaths): Promise<void> {
   }
 }
 
+/** Asks the worker, because the master of HAProxy 3.2 answers before the configuration is read and the ports are open. */
 async function untilReady(place: HaproxyPaths): Promise<void> {
-  for (;;) {
-    const answer = await askHaproxy(masterSocketPath(place), 'show proc;quit\n').catch(() => undefined);
-    if (answer !== undefined) return;
+  const untilMs = performance.now() + START_TIMEOUT_MS;
+  while (performance.now() < untilMs) {
+    const asking = askHaproxy(masterSocketPath(place), '@1 show info;quit\n', STARTING_ANSWER_TIMEOUT_MS);
+    if (/^Pid: /m.test(await asking.catch(() => ''))) return;
     if ((await findHaproxy(place)).length === 0) throw await startFailure(place);
     await sleep(POLL_MS);
   }
+  throw new SkepError('UNAVAILABLE', 'HAProxy has started, but its worker does not answer');
 }
 
 async function startFailure(place: HaproxyPaths): Promise<SkepError> {

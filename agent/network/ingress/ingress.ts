@@ -302,7 +302,7 @@ async function applyPlan(state: State, plan: IngressPlan): Promise<void> {
     const isSame = (await workers.mark(found.current)) === markedFrame(options, plan).mark;
     if (isSame) state.loaded = plan;
   }
-  let mustReload = false;
+  let mustReload = found.current === undefined;
   await updateWorker(state, plan, found).catch((thrown: unknown) => {
     if (!(thrown instanceof RefusedCommand)) throw thrown;
     // A reload may load what does not fit into a command, such as a large certificate, or else shows the culprit.
@@ -336,7 +336,7 @@ async function writeFiles({ options }: State, plan: IngressPlan): Promise<void> 
 }
 
 async function start(state: State, plan: IngressPlan): Promise<void> {
-  const { options, workers } = state;
+  const { options } = state;
   // Workers may have survived their master.
   await stopHaproxy(options.place);
   await writeFiles(state, plan);
@@ -347,7 +347,8 @@ async function start(state: State, plan: IngressPlan): Promise<void> {
       ? thrown
       : new RefusedConfiguration('UNAVAILABLE', `HAProxy failed to start: ${reason}`);
   });
-  state.master = (await workers.processes())?.master;
+  state.master = (await processesOf(state))?.master;
+  if (state.master === undefined) throw new SkepError('UNAVAILABLE', 'HAProxy ended right after its start');
   state.loaded = plan;
   options.log('info', 'HAProxy serves web requests.', { pid: state.master });
 }

@@ -29,6 +29,7 @@ export interface WorkerProcesses {
 /** Reads the answer to `show proc`. */
 export function parseProcesses(text: string): WorkerProcesses {
   const pids: Record<string, number[]> = {};
+  const reloadsByPid = new Map<number, number>();
   let heading = '';
   let master = 0;
   let reloads = 0;
@@ -42,9 +43,16 @@ export function parseProcesses(text: string): WorkerProcesses {
       reloads = Number(count);
       hasFailed = !line.includes('[failed: 0]');
     }
-    if (type === 'worker') pids[heading] = [...(pids[heading] ?? []), Number(pid)];
+    if (type !== 'worker') continue;
+    pids[heading] = [...(pids[heading] ?? []), Number(pid)];
+    reloadsByPid.set(Number(pid), Number(count));
   }
-  return { master, current: pids.workers?.at(-1), old: pids['old workers'] ?? [], reloads, hasFailed };
+  const old = pids['old workers'] ?? [];
+  // After a failed reload, HAProxy 3.2 lists the worker that goes on serving as the youngest of the old ones.
+  const ageOf = (pid: number): number => reloadsByPid.get(pid) ?? 0;
+  const [youngest] = old.toSorted((left, right) => ageOf(left) - ageOf(right));
+  const current = pids.workers?.at(-1) ?? (hasFailed ? youngest : undefined);
+  return { master, current, old: old.filter((pid) => pid !== current), reloads, hasFailed };
 }
 
 /** The administrative states in which a server gets no requests; other bits only show the origin of a state. */

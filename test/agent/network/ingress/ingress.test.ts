@@ -351,9 +351,11 @@ describe('the ingress of a node', { skip }, () => {
     await apply(stateOf({ shop: {} }));
     const start = 'POST / HTTP/1.1\r\nHost: shop.example\r\n';
     const statusFor = async (text: string) => (await host.send(text)).split(' ')[1];
-    assert.equal(await statusFor(`${start}Content-Length: 3\r\nContent-Length: 4\r\n\r\nabcd`), '400');
+    // HAProxy 3.2 hangs up on two lengths, and has a status for large headers.
+    const twoLengths = `${start}Content-Length: 3\r\nContent-Length: 4\r\n\r\nabcd`;
+    assert.match(await host.send(twoLengths), /^(HTTP\/1.1 400|$)/);
     assert.equal(await statusFor(`${start}Transfer-Encoding: chunked, x\r\n\r\n0\r\n\r\n`), '400');
-    assert.equal(await statusFor(`${start}X: ${'x'.repeat(40_000)}\r\n\r\n`), '400');
+    assert.match((await statusFor(`${start}X: ${'x'.repeat(40_000)}\r\n\r\n`)) ?? '', /^(400|431)$/);
     // If both lengths are given, the chunks count, and the rest of the connection is ignored.
     const both = `${start}Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\nGET /hidden HTTP/1.1\r\n\r\n`;
     assert.doesNotMatch(await host.send(both), /hidden/);

@@ -172,6 +172,20 @@ describe('the responses of HAProxy', () => {
     assert.deepEqual(parseProcesses(answer), expected);
   });
 
+  it('of version 3.2 have the serving worker among the old ones after a failed reload', () => {
+    const answer = `#<PID>          <type>          <reloads>       <uptime>        <version>
+1162            master          5 [failed: 1]   0d00h02m07s     3.2.26
+# workers
+# old workers
+1233            worker          3               0d00h00m43s     3.2.26
+1271            worker          1               0d00h00m10s     3.2.26
+1250            worker          2               0d00h00m20s     3.2.26
+`;
+    const { current, old } = parseProcesses(answer);
+    assert.deepEqual([current, old], [1271, [1233, 1250]]);
+    assert.equal(parseProcesses(answer.replace('failed: 1', 'failed: 0')).current, undefined);
+  });
+
   it('contain servers by column, and backends without servers', () => {
     const answer = `1
 # be_id be_name srv_id srv_name srv_addr srv_op_state srv_admin_state srv_uweight srv_port
