@@ -43,10 +43,26 @@ export function sftpArguments(
   ];
 }
 
-/** Reports whether restic can restore holes in files, from the output of `restic version`. */
-export function restoresHoles(version: string): boolean {
+/** `version` is the output of `restic version`. */
+function isAtLeast(version: string, leastMinor: number): boolean {
   const [, major = '0', minor = '0'] = /^restic (\d+)\.(\d+)/.exec(version) ?? [];
-  return Number(major) > 0 || Number(minor) >= 15;
+  return Number(major) > 0 || Number(minor) >= leastMinor;
+}
+
+/** Reports whether restic can restore holes in files. */
+export function restoresHoles(version: string): boolean {
+  return isAtLeast(version, 15);
+}
+
+/**
+ * Returns the flags for a restore. Newer versions remove the attributes that a backup lacks, and fail because SELinux
+ * refuses that for its label. A volume gets its label when a container starts.
+ */
+export function restoreFlags(version: string): readonly string[] {
+  return [
+    ...(restoresHoles(version) ? ['--sparse'] : []),
+    ...(isAtLeast(version, 18) ? ['--exclude-xattr', 'security.selinux'] : []),
+  ];
 }
 
 /** Returns the arguments and variables with which restic finds a repository below `to`, except for the password. */
@@ -77,6 +93,7 @@ const PROBLEMS: readonly (readonly [RegExp, ResticProblem])[] = [
   [/wrong password or no key found/, 'key'],
   [/no space left on device|disk quota exceeded|XMinioStorageFull/i, 'full'],
   [/repository is already locked/, 'locked'],
+  [/invalid lock file|unable to create lock in backend: ciphertext verification failed/, 'damaged-lock'],
   [/no matching ID found/, 'snapshot'],
   [/repository contains errors/, 'damaged'],
   // S3 says this about an unknown access key.
@@ -92,6 +109,7 @@ export type ResticProblem =
   | 'key'
   | 'full'
   | 'locked'
+  | 'damaged-lock'
   | 'version'
   | 'damaged'
   | 'other';
@@ -174,6 +192,10 @@ export function resticError(stderr: string, to: string): SkepError {
     case 'locked':
       return new SkepError('UNAVAILABLE', `another program is using the backups in ${to}`, {
         help: 'try again when it has ended; the lock of a node that has failed expires after 30 minutes',
+      });
+    case 'damaged-lock':
+      return new SkepError('FAILED_PRECONDITION', `the backups in ${to} have a damaged lock file`, {
+        help: 'while no backup runs, delete the files in their folder locks',
       });
     case 'version':
       return new SkepError(

@@ -3,6 +3,7 @@ import { dirname, join, relative, resolve } from 'node:path';
 import {
   hasRefusedRemoval,
   problemOf,
+  restoreFlags,
   restoresHoles,
   unreadPathOf,
 } from '../../../lib/backups/restic-command.ts';
@@ -155,9 +156,9 @@ async function restore(
   { id, temporary, verify }: { readonly id: string; readonly temporary: string; readonly verify: boolean },
   signal: AbortSignal,
 ): Promise<void> {
-  const isSparse = restoresHoles(await runProgram('restic', ['version'], { timeoutMs: OPEN_TIMEOUT_MS }));
+  const version = await runProgram('restic', ['version'], { timeoutMs: OPEN_TIMEOUT_MS });
   // A backup does not say how large its holes are, so with holes the space can only be watched.
-  if (!isSparse) await requireSpace(access, id, temporary, signal);
+  if (!restoresHoles(version)) await requireSpace(access, id, temporary, signal);
   const full = new AbortController();
   const checkSpace = async (): Promise<void> => {
     if ((await diskSpaceOf(temporary)).freeBytes >= SPARE_BYTES) return;
@@ -167,7 +168,7 @@ async function restore(
   const timer = setInterval(() => void checkSpace().catch(() => undefined), SPACE_CHECK_PERIOD_MS);
   const args = [
     ...['restore', id, '--target', temporary, '--no-lock'],
-    ...(isSparse ? ['--sparse'] : []),
+    ...restoreFlags(version),
     // The node's cache has copies of the lists, which a new node would not have.
     ...(verify ? ['--verify', '--no-cache'] : []),
   ];

@@ -11,7 +11,7 @@ import {
   snapshotsToRemove,
   tagsOf,
 } from '../../../agent/volumes/backup/core/stored-backups.ts';
-import { problemOf, resticError, restoresHoles } from '../../../lib/backups/restic-command.ts';
+import { problemOf, resticError, restoreFlags, restoresHoles } from '../../../lib/backups/restic-command.ts';
 import { KEEP_ALL } from '../../../lib/backups/retention.ts';
 import type { Snapshot } from '../../../lib/backups/snapshots.ts';
 
@@ -94,6 +94,19 @@ describe('the version of restic', () => {
   it('decides whether holes are restored', () => {
     const versions = ['0.14.0', '0.15.0', '1.0.0'].map((number) => `restic ${number} compiled with go1.19.8`);
     assert.deepEqual(versions.map(restoresHoles), [false, true, true]);
+  });
+
+  it('decides whether a restore can leave the labels of SELinux alone', () => {
+    assert.deepEqual(restoreFlags('restic 0.17.3'), ['--sparse']);
+    assert.deepEqual(restoreFlags('restic 0.18.1'), ['--sparse', '--exclude-xattr', 'security.selinux']);
+  });
+
+  it('does not change the advice for a damaged lock', () => {
+    for (const stderr of [
+      '{"message_type":"exit_error","code":1,"message":"unable to create lock in backend: ciphertext verification failed"}',
+      'Fatal: invalid lock file: LoadRaw(<lock/aaaaaaaaaa>): invalid data returned',
+    ])
+      assert.match(resticError(stderr, '/b').help ?? '', /delete the files in their folder locks/);
   });
 
   it('is named as the reason if it cannot read a repository', () => {
