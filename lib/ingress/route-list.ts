@@ -40,6 +40,8 @@ export interface ListedRoute {
   readonly note: string;
   /** False if the route matches no request, so that it has no URL. */
   readonly hasRequests: boolean;
+  /** The reason only applies to the nodes that it names, so others may serve the route. */
+  readonly failsOnNodes?: true;
 }
 
 export interface RouteList {
@@ -139,7 +141,6 @@ function noteOf(claim: Claim): string {
 }
 
 /** Returns why requests with these schemes do not reach HAProxy; empty if they do. */
-/** Returns why requests do not reach HAProxy; empty if they do. */
 export function waitingReason({ services, nodes }: RouteFacts, scheme: ListedRoute['scheme']): string {
   if (!nodes.some(({ description }) => description?.webServer !== undefined)) return 'no node has HAProxy';
   const wanted = scheme === 'http' ? [80] : scheme === 'https' ? [443] : [443, 80];
@@ -220,7 +221,7 @@ function lineOf(facts: RouteFacts, claim: Claim, winner: Claim | undefined): Lin
   );
   const isUnreachable = route.target !== undefined && facts.unreachable.has(service.id);
   const moving = moveReason(claim, winner);
-  const reason =
+  const everywhere =
     route.refusal ??
     (isOnHost && route.target !== undefined ? 'tasks on the network "host" have no addresses' : undefined) ??
     (isUnreachable
@@ -228,7 +229,8 @@ function lineOf(facts: RouteFacts, claim: Claim, winner: Claim | undefined): Lin
       : undefined) ??
     (isOfDashboard ? 'the dashboard has this domain' : undefined) ??
     moving ??
-    (winner === undefined ? nodeProblem(facts.nodes, service.id) : lossReason(claim, winner));
+    (winner === undefined ? '' : lossReason(claim, winner));
+  const reason = everywhere || nodeProblem(facts.nodes, service.id);
   return {
     scheme: match.scheme === 'http' ? 'http' : 'https',
     host: match.host,
@@ -237,8 +239,9 @@ function lineOf(facts: RouteFacts, claim: Claim, winner: Claim | undefined): Lin
     route: route.name,
     protection: protectionOf(route.steps, facts.services),
     reason,
-    note: reason === '' ? noteOf(claim) : '',
+    note: everywhere === '' ? noteOf(claim) : '',
     hasRequests: true,
+    ...(reason === everywhere ? {} : { failsOnNodes: true }),
     ...(reason === moving ? { isMoving: true } : {}),
   };
 }

@@ -36,8 +36,8 @@ function urlOf({ scheme, address, hasRequests }: Row): string {
   return hasRequests ? `${scheme}://${address}` : address;
 }
 
-function protectionText({ protection, state }: Row): string {
-  return protection.join(', ') || (state === 'not-served' ? '' : 'none');
+function protectionText({ protection, state, failsOnNodes }: Row): string {
+  return protection.join(', ') || (state === 'not-served' && !failsOnNodes ? '' : 'none');
 }
 
 function statusText({ state, reason, note }: Row): string {

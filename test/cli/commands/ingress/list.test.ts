@@ -161,6 +161,11 @@ describe('skep ingress ls', () => {
       const { id: serviceId } = await swarm.api.getService({ reference: 'shop' });
       const webProblems = { items: [{ serviceId, reason: 'HAProxy refuses a line' }] };
       await describeNodes((id) => (id === 'w1' ? { webServer: 'HAProxy 2.6.12', webProblems } : {}));
+      // The other nodes may serve the site, so it still counts as open.
+      assert.match(
+        (await lines(swarm, '--filter', 'protection=none')).join('\n'),
+        /^https:[^\n]+NOT SERVED[^\n]+$/,
+      );
       assert.match((await lines(swarm)).join(), /NOT SERVED: on w1: HAProxy refuses a line$/);
     }));
 });
