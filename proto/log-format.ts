@@ -5,7 +5,7 @@ import type { StoreObjectKind } from '../lib/domain/objects.ts';
  * Increase it for every change that earlier versions cannot read; such data is written only once all managers can read
  * it.
  */
-export const LOG_FORMAT = 8;
+export const LOG_FORMAT = 9;
 
 /**
  * The second release's format. It added task edits, four kinds of objects, and fields of services, nodes and the
@@ -21,6 +21,9 @@ export const THIRD_FORMAT = 7;
 
 /** The format that added the identities of volumes. */
 export const FOURTH_FORMAT = 8;
+
+/** The format that added the platforms of images. */
+export const FIFTH_FORMAT = 9;
 
 export function formatOfKind(kind: StoreObjectKind): number {
   if (kind === 'alert') return FOURTH_FORMAT;

@@ -1,7 +1,7 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Change, Node, StoreObject, StoreObjectKind } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import { FOURTH_FORMAT, SECOND_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
+import { FIFTH_FORMAT, FOURTH_FORMAT, SECOND_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { StoreView } from '../store.ts';
 import { findObject } from './indexes.ts';
 
@@ -115,10 +115,13 @@ const FOURTH_FIELDS: FieldPaths = {
   ],
 };
 
+const FIFTH_FIELDS: FieldPaths = {};
+
 /** The fields that each format added to existing kinds of objects. */
 const LATER_FIELDS: ReadonlyMap<number, FieldPaths> = new Map([
   [THIRD_FORMAT, THIRD_FIELDS],
   [FOURTH_FORMAT, FOURTH_FIELDS],
+  [FIFTH_FORMAT, FIFTH_FIELDS],
 ]);
 
 type Fields = Readonly<Record<string, unknown>>;
