@@ -55,6 +55,9 @@ mount --bind "$run" "$stage/skep"
 mount --bind "$control" "$stage/playground"
 mount --bind "$data" /var/lib/skep
 mount --bind "$hosts" /etc/hosts
+if [ -e "$control/resolv.conf" ] && [ -e /etc/resolv.conf ]; then
+  mount --bind "$control/resolv.conf" /etc/resolv.conf
+fi
 mount --rbind "$stage" /run
 echo mounted >&3
 exec 3>&-
@@ -145,6 +148,9 @@ export async function bootHost(hierarchies: readonly Hierarchy[], plan: HostPlan
   for (const folder of [paths.data, paths.run, paths.control, join(paths.log, '..'), '/var/lib/skep']) {
     await mkdir(folder, { recursive: true });
   }
+  // Nothing listens there, so look-ups fail at once instead of waiting for a server that they cannot reach.
+  if (plan.layout.isOffline === true)
+    await writeFile(join(paths.control, 'resolv.conf'), 'nameserver 127.0.0.1\n');
   if (plan.dataLimitBytes !== undefined) await limitData(paths.data, plan.dataLimitBytes);
   await createGroups(hierarchies, paths.cgroup);
   await setCpuWeight(hierarchies, CGROUP_ROOT, CPU_WEIGHT_OF_HOSTS);

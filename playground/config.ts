@@ -29,6 +29,7 @@ export interface PlaygroundConfig extends Layout {
 
 export interface ConfigOptions {
   readonly nat?: Routers;
+  readonly isOffline?: boolean;
   readonly managers?: number;
   readonly workers?: number;
   readonly daemon?: readonly string[];
@@ -110,12 +111,18 @@ export async function planConfig(name: string, options: ConfigOptions): Promise<
       subnet,
       daemon: options.daemon ?? [],
       daemonOptions,
+      isOffline: options.isOffline ?? false,
       ...limit,
       ...routers,
     };
   }
   if (nat !== undefined && !isDeepStrictEqual(nat, existing.nat)) {
     throw failedPrecondition(`the playground "${name}" is already running, and its routers cannot change`, {
+      help: 'remove it first: skep playground down',
+    });
+  }
+  if (options.isOffline === true && existing.isOffline !== true) {
+    throw failedPrecondition(`the playground "${name}" is already running without --offline`, {
       help: 'remove it first: skep playground down',
     });
   }

@@ -93,6 +93,30 @@ async function runScript(what: string, script: string, ...words: readonly string
 }
 
 /**
+ * Returns rules for the switch that let only answers through to the machine, which is the only way out. They keep their
+ * own state for UDP, because not every kernel tracks the connections of a bridge.
+ */
+function offlineRules(uplinkPort: string, machine: string): string {
+  return `
+add table bridge skep_offline
+flush table bridge skep_offline
+table bridge skep_offline {
+  set asked { type ipv4_addr . inet_service . inet_service; flags dynamic, timeout; timeout 2m; }
+  chain forward {
+    type filter hook forward priority 0;
+    iifname "${uplinkPort}" ip protocol udp update @asked { ip daddr . udp dport . udp sport }
+    oifname != "${uplinkPort}" accept
+    ether type arp accept
+    ip daddr ${machine} tcp flags & (syn | ack) != syn accept
+    ip daddr ${machine} ip saddr . udp sport . udp dport @asked accept
+    ip daddr ${machine} icmp type { echo-reply, destination-unreachable } accept
+    drop
+  }
+}
+`;
+}
+
+/**
  * Creates the missing parts of the test hosts' network: a bridge in its own network namespace, and a link to the
  * machine. The namespace is needed because the machine's firewall may drop forwarded packets, as Docker's rules do.
  */
@@ -100,6 +124,10 @@ export async function ensureSwitch(name: string, layout: Layout): Promise<void> 
   const { switchName, uplink, uplinkPort } = linkNames(name);
   const address = `${gatewayAddress(layout.subnet)}/${SUBNET_PREFIX_LENGTH}`;
   await runScript('the test hosts', SWITCH_SCRIPT, switchName, uplink, uplinkPort, address);
+  if (layout.isOffline === true) {
+    const input = offlineRules(uplinkPort, gatewayAddress(layout.subnet));
+    await requireCommand(inSwitch(name, ['nft', '-f', '-']), { input });
+  }
   if (layout.nat === undefined) return;
   // The switch is the gateway then, and drops the packets that it has no route for.
   const gateway = `${outerGateway(layout)}/${SUBNET_PREFIX_LENGTH}`;

@@ -54,6 +54,7 @@ async function bringUp(context: Context, flags: Flags): Promise<void> {
   const state = await up({
     name: nameOf(flags),
     formsSwarm,
+    isOffline: flags.offline === true,
     ...(daemonOptions.length === 0 ? {} : { daemonOptions }),
     ...(routers.length === 0 ? {} : { nat: parseRouters(routers) }),
     ...(managers === undefined ? {} : { managers }),
@@ -130,6 +131,7 @@ export function addPlayground(program: SkepCommand, context: Context): void {
     .option('--managers <count>', 'Number of managers (default 1)')
     .option('--workers <count>', 'Number of workers (default 2)')
     .option('--data-limit <bytes>', "Size of each host's disk in memory, such as 64m")
+    .option('--offline', 'Let the hosts reach nothing outside the playground, not even a name server')
     .option('--no-swarm', 'Only start the daemons, for swarm init and swarm join by hand')
     .action((flags: Flags) => bringUp(context, flags));
   addListOption(upCommand, '--nat <host=kind>', `Put a host behind a router: ${NAT_KINDS.join(', ')}`);

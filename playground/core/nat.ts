@@ -20,6 +20,8 @@ export interface Layout {
   readonly subnet: number;
   /** Absent = no host is behind a router. */
   readonly nat?: Routers;
+  /** The hosts reach only each other. They still answer the machine. */
+  readonly isOffline?: boolean;
 }
 
 /** A block for documentation (RFC 5737). The machine has no address in it, so it stays inside the playground. */

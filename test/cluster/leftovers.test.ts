@@ -205,7 +205,7 @@ describe('removing a playground', { skip }, () => {
     const name = `t-crash-${process.pid}`;
     names.push(name);
     for (let crash = 1; crash <= CRASHES; crash++) {
-      const words = ['playground', 'up', '--name', name, '--managers', '1', '--workers', '1'];
+      const words = ['playground', 'up', '--offline', '--name', name, '--managers', '1', '--workers', '1'];
       const command = spawn(join(projectRoot(), 'bin', 'skep'), words, { stdio: 'ignore' });
       const ended = new Promise((resolve) => void command.once('close', resolve));
       const subnet = await subnetOf(name);

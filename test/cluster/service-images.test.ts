@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { projectRoot } from '../../platform/project.ts';
 import { requireCommand } from '../../playground/command.ts';
-import { CLIENT_HOST, gatewayAddress, hostPaths } from '../../playground/core/names.ts';
+import { CLIENT_HOST, hostPaths } from '../../playground/core/names.ts';
 import { connectLocal } from '../../playground/form.ts';
 import { down, execInHost, up } from '../../playground/playground.ts';
 import { closeInAnyCase } from '../harness/ended-early.ts';
@@ -41,6 +41,7 @@ describe('images of services', { skip: skip || reasonToSkip() }, () => {
     });
     const cgroup = `/${hostPaths(name, '{host}').cgroup}/containers`;
     const state = await up({
+      isOffline: true,
       name,
       managers: 1,
       workers: 2,
@@ -51,7 +52,7 @@ describe('images of services', { skip: skip || reasonToSkip() }, () => {
     });
     const hosts = state.hosts.map(({ host }) => host).filter((host) => host !== CLIENT_HOST);
     cluster = { name, state, hosts, folder, close };
-    registry = await startRegistry('password', gatewayAddress(state.subnet));
+    registry = await startRegistry('password', state);
     archive = join(folder, 'image.tar');
     const script = join(projectRoot(), 'cluster-examples', 'hello-web', 'build-rootfs.sh');
     await requireCommand(['sh', script, archive, '1']);

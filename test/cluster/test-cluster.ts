@@ -76,7 +76,7 @@ export async function bringUp(
     await rm(folder, { recursive: true, force: true });
   });
   try {
-    const state = await bringUpPatiently({ name, ...shape });
+    const state = await bringUpPatiently({ name, isOffline: true, ...shape });
     const hosts = state.hosts.map(({ host }) => host).filter((host) => host !== CLIENT_HOST);
     const cluster = { name, state, hosts, folder, close };
     if (shape.replaceAfter !== undefined)
@@ -101,7 +101,7 @@ export async function bringUpBare(
     await rm(folder, { recursive: true, force: true });
   });
   try {
-    const state = await up({ name, managers: 1, workers: 0, daemon: daemon(name) });
+    const state = await up({ name, isOffline: true, managers: 1, workers: 0, daemon: daemon(name) });
     const cluster = { name, state, hosts: ['h1'], folder, close };
     await eventually('the daemon answers', async () => {
       const { exitCode, stderr } = await skep(cluster, 'h1', 'info');

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { gatewayAddress } from '../../playground/core/names.ts';
 import { bringUp, type TestCluster } from '../cluster/test-cluster.ts';
 import {
   reasonToSkip as noRegistry,
@@ -111,8 +110,7 @@ describe("builds and transfers with docker's command line", { skip: whyNoDocker(
     await writeFile(join(comb, 'Dockerfile'), DOCKERFILE);
     await writeFile(join(comb, '.dockerignore'), 'left\nDockerfile\n.dockerignore\n');
     for (const name of ['left', 'kept']) await writeFile(join(comb, name), name);
-    if (noRegistry() === false)
-      registry = await startRegistry('password', gatewayAddress(cluster.state.subnet));
+    if (noRegistry() === false) registry = await startRegistry('password', cluster.state);
     // Selects the classic builder, and a separate folder for logins.
     environment =
       `export DOCKER_BUILDKIT=0 DOCKER_CONFIG=${join(cluster.folder, 'config')} ` +

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { gatewayAddress } from '../../playground/core/names.ts';
 import { killDaemon, releaseDaemon } from '../../playground/playground.ts';
 import { bringUp, serviceOf, skip, type TestCluster } from '../cluster/test-cluster.ts';
 import { reasonToSkip as noRegistry, startRegistry, type TestRegistry } from '../registry/programs.ts';
@@ -54,7 +53,7 @@ describe("docker's command line with a cluster", {
       workers: 1,
       daemonOptions: ['--insecure-registry', '172.30.0.0/16'],
     });
-    registry = await startRegistry('none', gatewayAddress(cluster.state.subnet));
+    registry = await startRegistry('none', cluster.state);
     const address = cluster.state.hosts.find(({ host }) => host === 'h1')?.address;
     await writeFile(join(cluster.folder, 'manager'), `${address}:2377`);
     await writeFile(join(cluster.folder, 'motto'), 'wax\n');

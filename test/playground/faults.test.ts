@@ -196,6 +196,7 @@ describe('faults of a playground', { skip }, () => {
     const name = `test-ff-${process.pid}`;
     try {
       await playground.up({
+        isOffline: true,
         name,
         managers: 3,
         workers: 0,

@@ -140,7 +140,9 @@ describe('a playground', { skip }, () => {
     const names = [`test-g-${process.pid}`, `test-h-${process.pid}`];
     try {
       const states = await Promise.all(
-        names.map((name) => playground.up({ name, managers: 1, workers: 0, daemon: PLACEHOLDER })),
+        names.map((name) =>
+          playground.up({ name, managers: 1, workers: 0, daemon: PLACEHOLDER, isOffline: true }),
+        ),
       );
       assert.notEqual(states[0]?.subnet, states[1]?.subnet);
       for (const name of names) assert.ok(await reaches(name, 'client', 'h1'));
@@ -153,7 +155,7 @@ describe('a playground', { skip }, () => {
   it('can be removed after its start was interrupted', async () => {
     const name = `test-f-${process.pid}`;
     try {
-      await playground.up({ name, managers: 1, workers: 1, daemon: PLACEHOLDER });
+      await playground.up({ name, managers: 1, workers: 1, daemon: PLACEHOLDER, isOffline: true });
       // Act as if the start was interrupted before this file was written.
       await runCommand(['rm', '-rf', join(RUN_ROOT, name, 'playground.json')]);
       assert.ok((await playground.playgroundNames()).includes(name));

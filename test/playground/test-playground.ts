@@ -64,7 +64,7 @@ export async function withPlayground(
 ): Promise<void> {
   const close = closeInAnyCase(() => down(name));
   try {
-    await up({ name, managers: 1, workers, daemon: PLACEHOLDER, ...options });
+    await up({ name, isOffline: true, managers: 1, workers, daemon: PLACEHOLDER, ...options });
     await use();
   } finally {
     await close();

@@ -3,6 +3,7 @@ import { accessSync, constants, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
+import type { PlaygroundState } from '../../playground/playground.ts';
 import { makeFolder } from '../harness/folder.ts';
 
 const run = promisify(execFile);
@@ -59,15 +60,18 @@ function configuration(folder: string, auth: 'none' | 'password' | TokenAuth, ad
   return `${lines.join('\n')}\n`;
 }
 
-/** Starts an empty docker-registry on a free port. */
+/** Starts an empty docker-registry on a free port: on loopback, or on the client host of a playground. */
 export async function startRegistry(
   auth: 'none' | 'password' | TokenAuth = 'none',
-  address = '127.0.0.1',
+  playground?: PlaygroundState,
 ): Promise<TestRegistry> {
+  const client = playground?.hosts.find(({ role }) => role === 'client');
+  const address = client?.address ?? '127.0.0.1';
+  const enter = client === undefined ? [] : ['nsenter', `--net=/proc/${client.pid}/ns/net`];
   const folder = makeFolder();
   writeFileSync(join(folder, 'htpasswd'), HTPASSWD);
   writeFileSync(join(folder, 'config.yml'), configuration(folder, auth, address));
-  const child = spawn('docker-registry', ['serve', join(folder, 'config.yml')], {
+  const child = spawn('env', [...enter, 'docker-registry', 'serve', join(folder, 'config.yml')], {
     stdio: ['ignore', 'ignore', 'pipe'],
     env: { PATH: process.env.PATH, OTEL_TRACES_EXPORTER: 'none' },
   });

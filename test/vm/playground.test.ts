@@ -36,7 +36,7 @@ describe('a playground on a machine with control groups of version 2 only', { sk
 
   before(async () => {
     folder = makeFolder();
-    await up({ name, managers: 1, workers: 1 });
+    await up({ name, isOffline: true, managers: 1, workers: 1 });
     const layer = join(folder, 'layer');
     buildLayer(layer);
     const archive = join(folder, 'busybox.tar');

@@ -66,6 +66,7 @@ export async function bringUpRelease(
     for (const host of hosts) await setRelease(host, release);
     const group = hostPaths(name, '{host}').cgroup;
     const state = await up({
+      isOffline: true,
       name,
       ...shape,
       daemon: ['sh', '-c', LAUNCHER, 'launch', folder, '{host}', group, ...daemonFlags],

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { gatewayAddress } from '../../../playground/core/names.ts';
 import { bringUp, type TestCluster } from '../../cluster/test-cluster.ts';
 import { PASSWORD, startRegistry, type TestRegistry, USERNAME } from '../../registry/programs.ts';
 import { currentClients, runLine, whyNoCurrentClients } from '../docker-cli.ts';
@@ -132,7 +131,7 @@ describe('builds with buildx', { skip: whyNoCurrentClients() }, () => {
   before(async () => {
     const daemonOptions = ['--insecure-registry', '172.30.0.0/16'];
     cluster = await bringUp('buildx', { managers: 1, workers: 0, daemonOptions });
-    registry = await startRegistry('password', gatewayAddress(cluster.state.subnet));
+    registry = await startRegistry('password', cluster.state);
     for (const [name, content] of Object.entries(FILES)) {
       await mkdir(dirname(join(cluster.folder, name)), { recursive: true });
       await writeFile(join(cluster.folder, name), content);
