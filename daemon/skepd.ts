@@ -1,5 +1,6 @@
 import { release } from 'node:os';
 import { join } from 'node:path';
+import { renewSocketMounts } from '../agent/containers/executor/socket-mounts.ts';
 import { openNodeBuilder } from '../agent/handlers/build-handlers.ts';
 import { startImageUpkeep } from '../agent/images/image-use.ts';
 import { openNodeNetworks } from '../agent/network/local/node-networks.ts';
@@ -97,8 +98,10 @@ async function serveNode(
     ...seams,
   });
   cleanups.push(() => dashboard.close());
-  // Before containers start: one that mounts the missing path would create a folder there.
+  // Before containers start: one that mounts a missing path would create a folder there.
   cleanups.push(await linkDockerSocket(options, log));
+  const dockerSockets = await openDockerSockets(options, guarded, { nodeId, currentManager, ...seams });
+  cleanups.push(() => dockerSockets.close());
   await membership.resume();
   if (membership.isLocked()) engine.network.expectSwarm();
   containers.begin();
@@ -110,8 +113,8 @@ async function serveNode(
   cleanups.push(async () => upkeep.close());
   const socket = await openSkepSocket(socketPath, guarded, nodeId, identifyToken);
   cleanups.push(() => socket.close());
-  const dockerSockets = await openDockerSockets(options, guarded, { nodeId, currentManager, ...seams });
-  cleanups.push(() => dockerSockets.close());
+  await dockerSockets.serve();
+  await renewSocketMounts(engine, [socketPath, ...dockerSockets.paths], log);
   await dashboard.open();
   const metrics = await openMetrics({ ...parts, containers: containers.context });
   cleanups.push(() => metrics.close());

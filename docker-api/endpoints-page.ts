@@ -11,7 +11,7 @@ const INTRODUCTION = `Every node supports Docker's API: the \`docker\` command l
 
 - **Access:** root and the members of the group \`skep\` can use the socket, which [makes them root](../operate/security.md#who-is-root).
 - **Docker's own path:** on a node without Docker Engine, \`/var/run/docker.sock\` is a link to this socket while \`skepd\` runs, so clients need no setting. \`skepd\` never replaces a file at that path, and creates no link with \`--no-docker-link\` or another \`--run-root\`. \`--docker-socket PATH\` creates a second socket; if another daemon already uses that path, \`skepd\` does not start.
-- **Containers** get the socket with \`-v /run/skep/docker.sock:/var/run/docker.sock\`, and services with \`--mount type=bind,src=/run/skep/docker.sock,dst=/var/run/docker.sock\`. After a restart of \`skepd\`, the socket is a new file, and a container with the old one cannot connect any more. To avoid this, mount the folder instead (\`-v /run/skep:/run/skep -e DOCKER_HOST=unix:///run/skep/docker.sock\`), or let systemd keep the socket (see below).
+- **Containers** get the socket with \`-v /run/skep/docker.sock:/var/run/docker.sock\`, and services with \`--mount type=bind,src=/run/skep/docker.sock,dst=/var/run/docker.sock\`. They keep it when \`skepd\` restarts or is upgraded. While the daemon is stopped, connections are refused.
 - **Playground:** \`skep playground exec h1 -- docker ps\` works without a setting.
 - **Versions:** Skep supports API versions ${OLDEST} to ${NEWEST}.
 - **Tasks** are in \`docker ps\` with the same labels as in a Docker swarm. Only their service can start, rename or remove their containers.
@@ -31,7 +31,7 @@ The same rules apply as for Skep's own commands: see [containers](../run/contain
 
 ## A permanent socket
 
-With [skepd-docker.socket](../skepd-docker.socket) in \`/etc/systemd/system/\`, systemd keeps the socket. The file stays the same when \`skepd\` restarts, and requests wait during that time:
+With [skepd-docker.socket](../skepd-docker.socket) in \`/etc/systemd/system/\`, systemd keeps the socket. Requests then wait while \`skepd\` restarts, instead of being refused:
 
     systemctl stop skepd
     systemctl enable --now skepd-docker.socket

@@ -27,6 +27,7 @@ export interface StartedEngine extends Engine {
   /** The client for ACME certificate authorities. Opens no connection before the first use. */
   readonly authorities: AuthorityConnection;
   readonly ingress: NodeIngress;
+  readonly keeperBinaryPath: string;
   close(): Promise<void>;
 }
 
@@ -121,6 +122,7 @@ export async function startEngine(options: DaemonOptions, log: Log): Promise<Sta
     network,
     ingress,
     unpackBinaryPath: UNPACK_BINARY,
+    keeperBinaryPath: KEEPER_BINARY,
     close,
   };
 }

@@ -15,6 +15,9 @@ import { type DockerTcpOptions, openDockerTcp } from './docker-tcp.ts';
 const HELP = 'stop that daemon, or choose another path with --docker-socket';
 
 export interface DockerSockets {
+  readonly paths: readonly string[];
+  /** Begins to answer requests, which wait until then, and opens the TCP port. */
+  serve(): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -38,7 +41,9 @@ export async function openDockerSockets(
     await chown(runRoot, 0, groupId);
     await chmod(runRoot, 0o710);
   }
-  const paths = [join(runRoot, 'docker.sock'), ...(dockerSocket === '' ? [] : [dockerSocket])];
+  const passed = await passedSockets();
+  const own = [join(runRoot, 'docker.sock'), ...(dockerSocket === '' ? [] : [dockerSocket])];
+  const paths = [...new Set([...own, ...passed.keys()])];
   const cleanups: (() => Promise<void>)[] = [];
   const close = async () => {
     for (const cleanUp of cleanups.splice(0)) await cleanUp();
@@ -52,10 +57,13 @@ export async function openDockerSockets(
     way: 'api',
     proof: 'socket',
   });
-  const passed = await passedSockets();
+  let onReady: () => void = () => undefined;
+  const ready = new Promise<void>((resolve) => {
+    onReady = resolve;
+  });
   try {
-    for (const path of new Set([...paths, ...passed.keys()])) {
-      const server = createDockerServer(options, identify);
+    for (const path of paths) {
+      const server = createDockerServer({ ...options, ready }, identify);
       const descriptor = passed.get(path);
       if (descriptor === undefined) await listenOnSocket(server, path, { groupId }, HELP);
       else await listenOnPassed(server, descriptor);
@@ -66,15 +74,17 @@ export async function openDockerSockets(
         if (descriptor === undefined) await rm(path, { force: true });
       });
     }
-    if (dockerTcp !== '') {
-      const { close: closeTcp } = await openDockerTcp({ ...options, ...seams, address: dockerTcp });
-      cleanups.push(closeTcp);
-    }
   } catch (thrown) {
     await close();
     throw thrown;
   }
-  return { close };
+  const serve = async () => {
+    onReady();
+    if (dockerTcp === '') return;
+    const { close: closeTcp } = await openDockerTcp({ ...options, ...seams, address: dockerTcp });
+    cleanups.push(closeTcp);
+  };
+  return { paths, serve, close };
 }
 
 /** The first descriptor passed by a supervisor (sd_listen_fds(3)). */

@@ -42,6 +42,8 @@ export interface DockerServerOptions {
   /** Skep's version for the header `Server`. */
   readonly version: string;
   readonly log: Log;
+  /** Requests wait for this, while the daemon starts. */
+  readonly ready?: Promise<void>;
 }
 
 /** Returns who is at the other end of a connection. Throws the reason why a client may not use the API. */
@@ -96,7 +98,7 @@ function sendError(recipient: Recipient, thrown: unknown, statuses: Route['statu
 }
 
 async function serve(
-  { node, log, identify }: DockerServerOptions & { readonly identify: IdentifyClient },
+  { node, log, identify, ready }: DockerServerOptions & { readonly identify: IdentifyClient },
   recipient: Recipient,
   input: AsyncIterable<Uint8Array>,
 ): Promise<void> {
@@ -115,6 +117,7 @@ async function serve(
   const [path = '/', search = ''] = splitOnce(request.url ?? '/', '?');
   let statuses: Route['statuses'];
   try {
+    if (ready !== undefined) await ready;
     const caller = identifyOrRecord(identify, socket, node);
     const { route, version, parameters } = findRoute(request.method ?? 'GET', path);
     permitOrRecord(caller, route, node);
