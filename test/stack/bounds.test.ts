@@ -8,11 +8,11 @@ import { findingsOf } from './reading.ts';
 
 /** Memory for a file of at most 256 KiB. */
 const MAX_MEGABYTES = 200;
-/** Processor time for each file. */
-const MAX_MS = 1_000;
+/** The work for each file. */
+const MAX_STEPS = 20_000_000;
 
 describe('a stack that would need many resources', () => {
-  it('is refused within one second and 200 MB', async () => {
+  it('is refused with bounded work and memory', async () => {
     const worker = new Worker(new URL('./hostile-reader.js', import.meta.url), {
       resourceLimits: { maxOldGenerationSizeMb: MAX_MEGABYTES },
     });
@@ -23,11 +23,11 @@ describe('a stack that would need many resources', () => {
       readings.map(({ name }) => name),
       HOSTILE_TEXTS.map(({ name }) => name),
     );
-    for (const [index, { name, findings, processorMs }] of readings.entries()) {
+    for (const [index, { name, findings, steps }] of readings.entries()) {
       const refusal = HOSTILE_TEXTS[index]?.refusal;
       if (refusal === undefined) assert.deepEqual(findings, [], name);
       else assert.match(findings.join('\n'), refusal, name);
-      assert.ok(processorMs < MAX_MS, `${name} took ${processorMs} ms`);
+      assert.ok(steps > 0 && steps < MAX_STEPS, `${name} took ${steps} steps`);
     }
   });
 

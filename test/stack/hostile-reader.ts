@@ -1,30 +1,32 @@
 // Runs in a worker thread, whose memory is limited by the test.
+import { Session } from 'node:inspector/promises';
 import { parentPort } from 'node:worker_threads';
 import { HOSTILE_TEXTS } from './hostile-texts.ts';
-import { findingsOf } from './reading.ts';
 
 /** The result of reading one text. */
 export interface HostileReading {
   readonly name: string;
   readonly findings: readonly string[];
-  /** The minimum of several attempts, because the machine can be busy with other tests. */
-  readonly processorMs: number;
+  /** How many functions and blocks of code ran. Unlike a time, this does not depend on the machine. */
+  readonly steps: number;
 }
 
-const ATTEMPTS = 3;
+const session = new Session();
+session.connect();
+await session.post('Profiler.enable');
+await session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: true });
+// V8 only counts the blocks of code that it compiles from now on.
+const { findingsOf } = await import('./reading.ts');
 
-function read(text: string): Omit<HostileReading, 'name'> {
-  const start = process.cpuUsage();
-  const findings = findingsOf(text);
-  const { user, system } = process.cpuUsage(start);
-  return { findings, processorMs: (user + system) / 1_000 };
+/** Returns the steps since the last call. */
+async function takeSteps(): Promise<number> {
+  const { result } = await session.post('Profiler.takePreciseCoverage');
+  const ranges = result.flatMap(({ functions }) => functions).flatMap((each) => each.ranges);
+  return ranges.reduce((sum, { count }) => sum + count, 0);
 }
 
+await takeSteps();
 for (const { name, text } of HOSTILE_TEXTS) {
-  let best = read(text);
-  for (let count = 1; count < ATTEMPTS && best.processorMs > 500; count++) {
-    const next = read(text);
-    if (next.processorMs < best.processorMs) best = next;
-  }
-  parentPort?.postMessage({ name, ...best } satisfies HostileReading);
+  const findings = findingsOf(text);
+  parentPort?.postMessage({ name, findings, steps: await takeSteps() } satisfies HostileReading);
 }
