@@ -9,6 +9,7 @@ import { quote } from '../lib/text/requirements.ts';
 const TIMEOUT_S = 10;
 const CLOCK_TOLERANCE_S = 60;
 const MAX_ANSWER_BYTES = 1024 ** 2;
+const MAX_EXPLANATION_LENGTH = 500;
 const DEVICE_GRANT = 'urn:ietf:params:oauth:grant-type:device_code';
 /** RFC 8628 prescribes it for a provider that names none. */
 const DEFAULT_INTERVAL_S = 5;
@@ -27,17 +28,33 @@ function fieldOf(thrown: unknown, name: string): string {
   return typeof value === 'string' ? value : '';
 }
 
+/** The provider's explanation is for the log: it can quote settings of the client, or any text from a browser. */
+export class ProviderRefusal extends SkepError {
+  readonly explanation: string;
+
+  constructor(message: string, explanation: string) {
+    super('UNAUTHENTICATED', message, {
+      help: explanation && "the manager's log has the provider's explanation",
+    });
+    this.explanation = explanation.slice(0, MAX_EXPLANATION_LENGTH);
+  }
+}
+
 /** Does not keep the cause, which may contain the tokens of the provider. */
-function explain({ issuer }: SignOnSpec, thrown: unknown): SkepError {
+function explain({ issuer, clientSecret }: SignOnSpec, thrown: unknown): SkepError {
   if (thrown instanceof SkepError) return thrown;
   const cause = (thrown as Error).cause;
   // A provider may name its reason in the header WWW-Authenticate instead of the body.
-  const refusal =
-    fieldOf(thrown, 'error') || (Array.isArray(cause) ? fieldOf(cause[0]?.parameters, 'error') : '');
+  const answer: unknown = Array.isArray(cause) ? cause[0]?.parameters : thrown;
+  const refusal = fieldOf(answer, 'error');
   if (refusal !== '') {
     // The address of a browser can carry any text in this field.
     const code = /^[a-z_]{1,40}$/.test(refusal) ? refusal : 'an unknown error';
-    return new SkepError('UNAUTHENTICATED', `the provider ${issuer} refused the sign-on with ${code}`);
+    const description = fieldOf(answer, 'error_description');
+    return new ProviderRefusal(
+      `the provider ${issuer} refused the sign-on with ${code}`,
+      clientSecret === '' ? description : description.replaceAll(clientSecret, '(secret)'),
+    );
   }
   const reason = fieldOf(cause, 'message') || fieldOf(thrown, 'message');
   const code = fieldOf(thrown, 'code');
@@ -163,7 +180,18 @@ export function finishCodeFlow(
 
 export function beginDeviceFlow(spec: SignOnSpec) {
   return withProvider(spec, async (library, configuration) => {
-    if (configuration.serverMetadata().device_authorization_endpoint === undefined) {
+    const { device_authorization_endpoint: endpoint, grant_types_supported: grants } =
+      configuration.serverMetadata();
+    if (endpoint === undefined && grants?.includes(DEVICE_GRANT)) {
+      throw new SkepError(
+        'FAILED_PRECONDITION',
+        `the provider ${spec.issuer} does not announce the address of its sign-on for terminals`,
+        {
+          help: 'log in with --user, or use a token',
+        },
+      );
+    }
+    if (endpoint === undefined) {
       throw new SkepError('FAILED_PRECONDITION', `the provider ${spec.issuer} has no sign-on for terminals`, {
         help: 'enable its device flow, or log in with --user',
       });

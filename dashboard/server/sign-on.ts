@@ -22,6 +22,7 @@ import {
   beginDeviceFlow,
   type Challenge,
   finishCodeFlow,
+  ProviderRefusal,
 } from '../../platform/openid-provider.ts';
 import type { SignOnAnswer } from '../../proto/local/over-tls.ts';
 import type { Caller, CreatedToken } from '../../proto/messages.ts';
@@ -80,7 +81,10 @@ function createSteps({ cluster, recorder, clock, log }: SignOnOptions) {
       return await run(signOn, seen);
     } catch (error) {
       recordFailure(failures, address, clock.nowMs());
-      if (hasCode(error, 'UNAVAILABLE')) log('warn', 'A sign-on failed.', { error: describeError(error) });
+      if (error instanceof ProviderRefusal)
+        log('warn', 'A sign-on failed.', { error: error.message, explanation: error.explanation });
+      else if (hasCode(error, 'UNAVAILABLE'))
+        log('warn', 'A sign-on failed.', { error: describeError(error) });
       const { name = '', ...details } = seen;
       const caller: Caller = { ...client, kind: 'stranger', name, nodeId: '', proof: 'sign-on' };
       recorder.record({ verb: 'login', caller, details, error });

@@ -8,6 +8,7 @@ import { createServer } from 'node:https';
 import Provider from 'oidc-provider';
 
 const [issuer = '', returnUrl = ''] = process.argv.slice(2);
+const DEVICE_GRANT = 'urn:ietf:params:oauth:grant-type:device_code';
 const GROUPS: Readonly<Record<string, readonly string[]>> = {
   ada: ['staff', 'shop-team'],
   'grace@example.com': ['staff', 'ops'],
@@ -24,7 +25,7 @@ const provider = new Provider(issuer, {
       client_id: 'skep',
       client_secret: 'the-secret-of-the-client',
       redirect_uris: [returnUrl],
-      grant_types: ['authorization_code', 'urn:ietf:params:oauth:grant-type:device_code'],
+      grant_types: ['authorization_code', DEVICE_GRANT],
     },
   ],
   jwks: { keys: [generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey.export({ format: 'jwk' })] },
@@ -56,6 +57,11 @@ createServer(tls, async (request, response) => {
     return response.writeHead(401).end();
   if (request.url?.startsWith('/keyless/')) {
     const description = { issuer: `${issuer}/keyless/`, id_token_signing_alg_values_supported: ['HS256'] };
+    return response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(description));
+  }
+  // Like GitLab, it has a device flow without announcing its address.
+  if (request.url?.startsWith('/unannounced/')) {
+    const description = { issuer: `${issuer}/unannounced`, grant_types_supported: [DEVICE_GRANT] };
     return response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(description));
   }
   if (!request.url?.startsWith('/interaction/')) return answer(request, response);

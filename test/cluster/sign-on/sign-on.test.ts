@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { certifyDockerServer } from '../../../manager/ca/docker-access.ts';
 import { createRootAuthority } from '../../../manager/ca/root-authority.ts';
 import { projectRoot } from '../../../platform/project.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
-import { CLIENT_HOST } from '../../../playground/core/names.ts';
+import { CLIENT_HOST, hostPaths } from '../../../playground/core/names.ts';
 import { CONTRACT } from '../../../proto/generated/calls.ts';
 import { runLine } from '../../docker-clients/docker-cli.ts';
 import { bringUp, eventually, skip, type TestCluster } from '../test-cluster.ts';
@@ -201,6 +201,22 @@ function testSignOn(): void {
     expect(CLIENT_HOST, [
       [`${set.replace('the-secret', 'no-secret')} --ca-file provider-root.pem`, /callback/],
       [`browse grace@example.com ${start}`, /^401 .*refused the sign-on with invalid_client/],
+      [`${set} --ca-file provider-root.pem`, /callback/],
+    ]));
+
+  it("logs the provider's explanation of a refusal", async () => {
+    const log = await readFile(hostPaths(cluster.name, 'h1').log, 'utf8');
+    assert.match(log, /A sign-on failed.*invalid_client.*client authentication failed/);
+  });
+
+  it('does not advise to enable a device flow that is only unannounced', () =>
+    expect(CLIENT_HOST, [
+      [`${set} --ca-file provider-root.pem --issuer $ISSUER/unannounced`, /callback/],
+      [
+        'on lab cluster login https://$H1:8443 --fingerprint $(cat fingerprint)',
+        /does not announce.*--user/s,
+        1,
+      ],
       [`${set} --ca-file provider-root.pem`, /callback/],
     ]));
 
