@@ -10,6 +10,7 @@ import type { LocalManager } from '../dashboard/server/page-connections.ts';
 import { describeError } from '../lib/errors.ts';
 import { explainStartFailure, requireSupportedMachine } from '../lib/host-check/start-refusal.ts';
 import type { Log } from '../lib/seams.ts';
+import type { Replica } from '../manager/store/replica.ts';
 import { readDiskFacts } from '../platform/host-facts/disk-facts.ts';
 import { readNftVersion } from '../platform/host-facts/read-host-facts.ts';
 import { requireUnusedSocket } from '../platform/listen.ts';
@@ -35,11 +36,12 @@ export interface Daemon {
   close(): Promise<void>;
 }
 
-function localManagerOf(membership: Membership): LocalManager | undefined {
+function localManagerOf(membership: Membership): (LocalManager & { readonly replica: Replica }) | undefined {
   const active = membership.active();
   if (active === null || active.manager === null) return undefined;
   const { nodeId, advertiseAddress } = active.state;
-  return { nodeId, advertiseAddress, store: active.manager.replica.store };
+  const { replica } = active.manager;
+  return { nodeId, advertiseAddress, store: replica.store, replica };
 }
 
 /** Starts everything that uses the engine. Appends a cleanup function for each component to `cleanups`. */

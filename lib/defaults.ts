@@ -75,3 +75,6 @@ export const MAX_CLOCK_SKEW_MS = 60_000;
 
 /** The lowest supported TLS version, as some Docker clients are old. */
 export const MIN_TLS_VERSION = 'TLSv1.2';
+
+/** How long a manager without a leader accepts contexts without a role. Such a manager hears of no revocation. */
+export const CONTEXT_LEASE_MS = 60_000;

@@ -47,7 +47,7 @@ export interface DockerServerOptions {
 }
 
 /** Returns who is at the other end of a connection. Throws the reason why a client may not use the API. */
-type IdentifyClient<Connection = Socket> = (socket: Connection) => Caller;
+type IdentifyClient<Connection = Socket> = (socket: Connection) => Caller | Promise<Caller>;
 
 const findRoute = createRouter(ROUTES, MISSING_ROUTES);
 
@@ -56,9 +56,13 @@ function callOf(caller: Caller, socket: Socket, signal: AbortSignal): Call {
   return createCall(caller, { peerCertificate: null, peerAddress, signal, header: () => undefined });
 }
 
-function identifyOrRecord(identify: IdentifyClient, socket: Socket, { recorder }: NodeCalls): Caller {
+async function identifyOrRecord(
+  identify: IdentifyClient,
+  socket: Socket,
+  { recorder }: NodeCalls,
+): Promise<Caller> {
   try {
-    return identify(socket);
+    return await identify(socket);
   } catch (error) {
     const caller: Caller = {
       kind: 'stranger',
@@ -118,7 +122,7 @@ async function serve(
   let statuses: Route['statuses'];
   try {
     if (ready !== undefined) await ready;
-    const caller = identifyOrRecord(identify, socket, node);
+    const caller = await identifyOrRecord(identify, socket, node);
     const { route, version, parameters } = findRoute(request.method ?? 'GET', path);
     permitOrRecord(caller, route, node);
     statuses = route.statuses;
