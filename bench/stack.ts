@@ -1,5 +1,8 @@
 // Deploying a large stack: first the decisions in this process, then the complete command with three managers.
+
 import { createControlApi } from '../manager/api/control-api.ts';
+import { HOSTILE_TEXTS } from '../test/stack/hostile-texts.ts';
+import { findingsOf } from '../test/stack/reading.ts';
 import { type Effort, effortOf, nextId, startCluster } from './control-plane/cluster-in-memory.ts';
 import { threadMs } from './control-plane/thread-time.ts';
 import { benchDeployCommand } from './stack/deploy-command.ts';
@@ -47,7 +50,17 @@ async function benchDecisions(services: number): Promise<void> {
   cluster.close();
 }
 
+function benchHostileFiles(): void {
+  const timesMs = HOSTILE_TEXTS.map(({ text }) => {
+    const startedAtMs = threadMs();
+    findingsOf(text);
+    return threadMs() - startedAtMs;
+  });
+  console.log(`reading the slowest of the files at the limits: ${Math.max(...timesMs).toFixed(0)} ms`);
+}
+
 export async function benchStack(): Promise<void> {
   for (const services of SIZES) await benchDecisions(services);
   await benchDeployCommand(SIZES[0], CONFIGS);
+  benchHostileFiles();
 }

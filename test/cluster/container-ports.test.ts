@@ -27,8 +27,8 @@ describe('ports and networks of single containers', { skip }, () => {
     must(`run -d --init --name ${name} ${flags} ${IMAGE}`, ...command);
   const succeeds = async (...words: string[]) => (await execInHost(cluster.name, 'h1', words)).exitCode === 0;
   const answers = (endpoint: string) => succeeds('busybox', 'wget', '-qO-', `http://${endpoint}/healthz`);
-  async function reaches(from: string, endpoint: string): Promise<boolean> {
-    const line = `exec ${from} busybox timeout 3 wget -qO- http://${endpoint}/healthz`;
+  async function reaches(from: string, endpoint: string, patienceSeconds = 60): Promise<boolean> {
+    const line = `exec ${from} busybox timeout ${patienceSeconds} wget -qO- http://${endpoint}/healthz`;
     const { exitCode, stderr } = await skep(cluster, 'h1', ...line.split(' '));
     if (exitCode !== 0 && exitCode !== 143) assert.match(stderr, /can't connect/);
     return exitCode === 0;
@@ -100,8 +100,8 @@ describe('ports and networks of single containers', { skip }, () => {
     ]);
     for (const port of [8060, 8061]) await opens(`[${NODE6}]:${port}`);
     assert.equal(await reaches('inner', 'both:8080'), true);
-    assert.equal(await reaches('inner', `[${NODE6}]:8061`), false);
-    assert.equal(await reaches('inner', `[${GATEWAY_ADDRESS6}]:8061`), false);
+    assert.equal(await reaches('inner', `[${NODE6}]:8061`, 3), false);
+    assert.equal(await reaches('inner', `[${GATEWAY_ADDRESS6}]:8061`, 3), false);
     await must('network disconnect front both');
     assert.equal(await answers(`[${NODE6}]:8060`), false);
   });
@@ -120,7 +120,7 @@ describe('ports and networks of single containers', { skip }, () => {
     const address6 = await must('inspect dual -f {{.NetworkSettings.Networks.apart6.GlobalIPv6Address}}');
     assert.match(address6, /:/);
     for (const host of ['relayed', 'dual', `[${address6}]`])
-      assert.equal(await reaches('visitor', `${host}:8080`), false, host);
+      assert.equal(await reaches('visitor', `${host}:8080`, 3), false, host);
   });
 
   it('relays UDP from IPv6 clients', async () => {

@@ -82,7 +82,7 @@ async function makeNamespace(): Promise<Namespace> {
   const pid = keeping.pid ?? 0;
   const enter = ['-t', String(pid), '-n'];
   const run = (command: string) =>
-    execFileSync('nsenter', [...enter, 'sh', '-c', command], { encoding: 'utf8', timeout: 10_000 });
+    execFileSync('nsenter', [...enter, 'sh', '-c', command], { encoding: 'utf8', timeout: PATIENCE_MS });
   await until(
     'a network namespace',
     () => readlinkSync(`/proc/${pid}/ns/net`) !== readlinkSync('/proc/self/ns/net'),

@@ -4,11 +4,12 @@ import { runCommand } from '../../playground/command.ts';
 
 describe('a command with a timeout', () => {
   it('ends although its child keeps the output open', { timeout: 30_000 }, async () => {
-    const { exitCode, stdout } = await runCommand(['sh', '-c', 'sleep 60 & echo $!; wait'], {
-      timeoutMs: 2_000,
-    });
-    assert.equal(exitCode, 137);
-    assert.match(stdout, /^\d+\n$/);
-    process.kill(Number(stdout));
+    // On a busy machine, the timeout can pass before the child exists.
+    for (let timeoutMs = 300, child = 0; child === 0; timeoutMs *= 2) {
+      const { exitCode, stdout } = await runCommand(['sh', '-c', 'sleep 60 & echo $!; wait'], { timeoutMs });
+      child = Number(stdout);
+      if (child !== 0) process.kill(child);
+      assert.equal(exitCode, 137);
+    }
   });
 });

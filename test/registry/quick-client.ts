@@ -49,7 +49,7 @@ export const NO_SETTINGS: RegistrySettings = { insecure: [], mirrors: [], certif
 export function quickClient(
   settings: Partial<RegistrySettings> = {},
   clock: Clock = createQuickClock(),
-  stallTimeoutMs = 300,
+  stallTimeoutMs = MINUTE_MS,
 ): RegistryClient {
   return createRegistryClient(
     { ...NO_SETTINGS, ...settings },

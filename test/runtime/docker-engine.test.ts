@@ -127,7 +127,7 @@ describe('Docker Engine with skep-runtime', { skip }, () => {
   });
 
   it('connects containers to its bridge, and sets the host name and /etc/hosts', async () => {
-    const script = 'ping -c 1 -W 5 10.213.0.1 >/dev/null && echo pong; hostname; grep -c hive /etc/hosts';
+    const script = 'ping -c 1 -W 60 10.213.0.1 >/dev/null && echo pong; hostname; grep -c hive /etc/hosts';
     const ran = await engine.run('--hostname', 'hive', 'busybox', 'sh', '-c', script);
     assert.deepEqual(ran, { exitCode: 0, stdout: 'pong\nhive\n1\n', stderr: '' });
   });

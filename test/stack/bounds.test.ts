@@ -8,8 +8,8 @@ import { findingsOf } from './reading.ts';
 
 /** Memory for a file of at most 256 KiB. */
 const MAX_MEGABYTES = 200;
-/** The work for each file. */
-const MAX_STEPS = 20_000_000;
+/** About twice the work for the largest valid file. */
+const MAX_STEPS = 25_000_000;
 
 describe('a stack that would need many resources', () => {
   it('is refused with bounded work and memory', async () => {

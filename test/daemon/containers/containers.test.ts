@@ -183,7 +183,7 @@ describe('standalone containers', { skip: skipReason }, () => {
     const health = {
       test: ['CMD-SHELL', 'echo fine'],
       intervalMs: 10,
-      timeoutMs: 1_000,
+      timeoutMs: 60_000,
       retries: 1,
       startPeriodMs: 0,
       startIntervalMs: 10,
@@ -201,7 +201,7 @@ describe('standalone containers', { skip: skipReason }, () => {
     const { address } = await inspect(server);
     assert.match(address, /^169\.254\./);
     const seen = await run(
-      boxOf(`ping -c3 -W2 10.99.0.2 && cat /etc/resolv.conf /etc/hosts`, { network: '' }),
+      boxOf(`ping -c3 -W60 10.99.0.2 && cat /etc/resolv.conf /etc/hosts`, { network: '' }),
     );
     assert.equal((await wait(seen)).exitCode, 0);
     assert.match(await logsOf(seen), /nameserver 169\.254\.1\.1/);

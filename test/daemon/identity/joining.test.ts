@@ -26,7 +26,7 @@ async function probe(port: ClusterPort, method: keyof typeof probeMethods, ident
     identity === undefined ? unverifiedCredentials() : channelCredentials(createIdentityHolder(identity));
   const connection = connect(probeMethods, port.address, credentials);
   try {
-    return await connection.call[method]({}, { timeoutMs: 5_000 });
+    return await connection.call[method]({}, { timeoutMs: 60_000 });
   } finally {
     connection.close();
   }

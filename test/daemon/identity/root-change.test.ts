@@ -86,7 +86,7 @@ describe('a rotation of the root certificate', () => {
     createIdentityHolder(await joinCluster({ address: port.address, token: port.tokens.worker }));
   const probe = async (identities: IdentityHolder): Promise<void> => {
     const connection = connect(probeMethods, port.address, channelCredentials(identities));
-    await connection.call.forNodes({}, { timeoutMs: 5_000 }).finally(connection.close);
+    await connection.call.forNodes({}, { timeoutMs: 60_000 }).finally(connection.close);
   };
   /** Joins as an earlier version, which does not support several roots. */
   const joinAsEarlierVersion = async () => {

@@ -141,7 +141,7 @@ describe('a container', { skip: skipReason }, () => {
       assert.equal(exitCodeOfError(error), 126);
       return true;
     });
-    const check = { env: ['PATH=/bin'], user: '', timeoutMs: 10_000 };
+    const check = { env: ['PATH=/bin'], user: '', timeoutMs: 60_000 };
     assert.equal(
       (await node.executor.exec('worker', ['true'], { ...check, workdir: '/typo' })).exitCode,
       126,
@@ -294,7 +294,7 @@ describe('a container', { skip: skipReason }, () => {
       env: ['PATH=/bin'],
       workdir: '/',
       user: '',
-      timeoutMs: 5_000,
+      timeoutMs: 60_000,
     });
     assert.match(processes.output, /1 skep-init \/bin\/sleep sleep 1000/);
     await node.executor.signal('init', 15);

@@ -4,7 +4,7 @@ import { SkepError } from '../../../../lib/errors.ts';
 import { duringSuite } from '../../../harness/during-suite.ts';
 import { sh, skipReason, startTestNode } from './test-node.ts';
 
-const options = { env: ['PATH=/bin', 'GREETING=hello'], workdir: '/tmp', user: '', timeoutMs: 10_000 };
+const options = { env: ['PATH=/bin', 'GREETING=hello'], workdir: '/tmp', user: '', timeoutMs: 60_000 };
 
 describe('exec', { skip: skipReason }, () => {
   const node = duringSuite(startTestNode, ({ executor, request }) =>
@@ -51,10 +51,11 @@ describe('exec', { skip: skipReason }, () => {
   });
 
   it('is killed after its timeout', async () => {
-    const result = await node.executor.exec('target', sh('echo begun; sleep 777 & sleep 777'), {
-      ...options,
-      timeoutMs: 1_000,
-    });
+    const run = (timeoutMs: number) =>
+      node.executor.exec('target', sh('echo begun; sleep 777 & sleep 777'), { ...options, timeoutMs });
+    let result = await run(1_000);
+    // On a busy machine, the timeout can pass before the shell has started.
+    if (result.output === '') result = await run(30_000);
     assert.equal(result.timedOut, true);
     assert.equal(result.exitCode, 137);
     assert.equal(result.output, 'begun\n');

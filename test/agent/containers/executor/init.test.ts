@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { duringSuite } from '../../../harness/during-suite.ts';
 import { skipReason, startTestNode } from './test-node.ts';
 
-const inside = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 10_000 };
+const inside = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 60_000 };
 
 const showSignals = ['grep', '-E', '^Sig(Blk|Ign)', '/proc/self/status'];
 

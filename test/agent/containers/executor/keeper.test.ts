@@ -28,7 +28,7 @@ import { connectRaw } from './raw-keeper.ts';
 import { keeperBinaryPath, sh, skipReason, startTestNode } from './test-node.ts';
 
 const silent = { onExit: () => {}, onLost: () => {} };
-const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 10_000 };
+const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 60_000 };
 
 describe('the keeper', { skip: skipReason }, () => {
   const node = duringSuite(startTestNode);

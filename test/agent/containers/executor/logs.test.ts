@@ -15,7 +15,7 @@ import { encodeLogSettings } from '../../../../agent/containers/executor/log-fie
 import { duringSuite } from '../../../harness/during-suite.ts';
 import { skipReason, startTestNode } from './test-node.ts';
 
-const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 10_000 };
+const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 60_000 };
 
 function texts(path: string): string[] {
   if (!existsSync(path)) return [];

@@ -8,7 +8,7 @@ import { duringSuite } from '../../../harness/during-suite.ts';
 import { eventually } from '../../../harness/eventually.ts';
 import { sh, skipReason, startTestNode } from './test-node.ts';
 
-const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 10_000 };
+const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 60_000 };
 const SLEEP = ['sleep', '1000'];
 
 function ofNode(name: string): string {

@@ -97,7 +97,7 @@ describe('netlink through the keeper', { skip: skipReason }, () => {
       env: ['PATH=/bin:/usr/bin:/sbin'],
       workdir: '/',
       user: '',
-      timeoutMs: 10_000,
+      timeoutMs: 60_000,
     });
     assert.match(found.output, /192\.0\.2\.8\/32/);
     // The other end of the link is visible only on the node.

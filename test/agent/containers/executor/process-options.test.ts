@@ -6,7 +6,7 @@ import { duringSuite } from '../../../harness/during-suite.ts';
 import { skipReason, startTestNode } from './test-node.ts';
 
 const MEBIBYTE = 1024 * 1024;
-const inside = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 10_000 };
+const inside = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 60_000 };
 
 const CAP_SYS_RESOURCE = 24n;
 

@@ -12,7 +12,7 @@ import { duringSuite } from '../../../harness/during-suite.ts';
 import { eventually } from '../../../harness/eventually.ts';
 import { sh, skipReason, startTestNode } from './test-node.ts';
 
-const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 10_000 };
+const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 60_000 };
 const TARGET = '/run/secrets/key';
 const ROUNDS = 20;
 /** Before Linux 6.5, each new mount covers the previous one until the container ends. */

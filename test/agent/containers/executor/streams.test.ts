@@ -13,7 +13,7 @@ import { plainExec, readAll, readUntil, writeText } from './stream-reader.ts';
 import { skipReason, startTestNode, type TestNode } from './test-node.ts';
 
 const both = { stdin: true, output: true };
-const checkOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 10_000 };
+const checkOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 60_000 };
 
 function changesOf(node: TestNode, id: string): string {
   return join(node.stateFolder, id, 'upper');

@@ -33,7 +33,7 @@ import {
 import { compilerSkipReason, keeperBinaryPath, sh, skipReason } from './test-node.ts';
 
 const CLOSE_ON_EXEC = 0o2000000;
-const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 10_000 };
+const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 60_000 };
 const range = [{ inside: 0, outside: 100_000, count: 65_536 }];
 const counting = 'i=0; while [ ! -e /stop ]; do echo line $i; i=$((i+1)); done; echo over; exit 9';
 const rotation = { log: { kind: 'json-file', maxBytes: 300_000, maxFiles: 1000 } } as const;

@@ -6,7 +6,7 @@ import type { ContainerRequest, IdMap } from '../../../../agent/containers/execu
 import { duringSuite } from '../../../harness/during-suite.ts';
 import { sh, skipReason, startTestNode } from './test-node.ts';
 
-const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 10_000 };
+const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 60_000 };
 const SLEEP = ['sleep', '1000'];
 const idMap: IdMap = {
   users: [

@@ -31,7 +31,7 @@ interface Node {
 /** Creates a node with an empty store. */
 function makeNode(test: TestContext, architecture = 'amd64'): Node {
   const clock = createQuickClock();
-  const client = quickClient({}, clock);
+  const client = quickClient({}, clock, 2_000);
   const store = createTestExchange();
   const machine = { os: 'linux', architecture, variant: '' };
   const puller = createImagePuller({

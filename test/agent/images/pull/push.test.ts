@@ -18,7 +18,7 @@ interface Node {
 
 function makeNode(test: TestContext): Node {
   const clock = createQuickClock();
-  const client = quickClient({}, clock, 2000);
+  const client = quickClient({}, clock);
   const store = createTestExchange();
   const puller = createImagePuller({ client, exchange: store.exchange, clock, random: countingRandom });
   test.after(async () => {
