@@ -7,7 +7,7 @@ import { decideAllocation } from './allocator/allocation.ts';
 import { decideAutoscale } from './orchestrator/autoscale.ts';
 import { decideCertificates } from './orchestrator/certificates.ts';
 import { decideConstraints } from './orchestrator/constraint-enforcer.ts';
-import { decideDomains } from './orchestrator/domains.ts';
+import { decideDomains, decideOwnProxies } from './orchestrator/domains.ts';
 import { decideEncryption } from './orchestrator/encryption.ts';
 import { decideFutureTimes } from './orchestrator/future-times.ts';
 import { decideGlobal } from './orchestrator/global.ts';
@@ -71,6 +71,7 @@ export const CONTROLLERS: readonly Controller[] = [
   { name: 'stacks', decide: decideStacks },
   { name: 'certificates', decide: decideCertificates },
   { name: 'encryption', decide: decideEncryption },
+  { name: 'own-proxies', decide: decideOwnProxies },
   { name: 'allocation', decide: decideAllocation },
   { name: 'scheduling', decide: decideScheduling },
 ];

@@ -5,6 +5,7 @@ import type {
   IngressSpec,
   Network,
   Node,
+  OwnProxy,
   Task,
   WebCondition,
   WebMatch,
@@ -16,6 +17,7 @@ import { isSameData } from '../same-data.ts';
 import { limitsClients } from './access.ts';
 import { claimOf } from './domain.ts';
 import { GIVEN_UP } from './domain-moves.ts';
+import { SERVE_COMMAND, webPortsOf, whyLabelsUnserved } from './own-proxies.ts';
 import { hostsCovering } from './priorities.ts';
 import { routeTable, type WebService } from './route-table.ts';
 import { isNameFor } from './site-certificates.ts';
@@ -33,13 +35,14 @@ export interface ListedRoute {
   /** The name of the router or domain; empty for the dashboard. */
   readonly route: string;
   readonly protection: readonly string[];
-  /** `waiting`: Skep will serve the route as soon as its requests reach HAProxy. */
+  /** `waiting`: nothing is wrong with the route, but no node serves it yet. */
   readonly state: 'served' | 'waiting' | 'not-served';
   readonly reason: string;
   /** What the route does other than passing requests to tasks, such as a redirect. */
   readonly note: string;
   /** False if the route matches no request, so that it has no URL. */
   readonly hasRequests: boolean;
+  readonly isFromLabels: boolean;
   /** The reason only applies to the nodes that it names, so others may serve the route. */
   readonly failsOnNodes?: true;
 }
@@ -53,6 +56,7 @@ export interface RouteList {
 export interface RouteFacts {
   readonly services: readonly WebService[];
   readonly settings: IngressSpec | undefined;
+  readonly labelOwner?: OwnProxy | undefined;
   readonly nodes: readonly Node[];
   readonly networks: readonly Network[];
   /** The IDs of the services that {@link unreachableServices} returns. */
@@ -64,6 +68,7 @@ interface Claim {
   readonly service: WebService;
   readonly route: WebRoute;
   readonly match: WebMatch;
+  readonly isFromLabels: boolean;
 }
 
 function coversPath(wide: WebMatch, narrow: WebMatch): boolean {
@@ -140,17 +145,24 @@ function noteOf(claim: Claim): string {
   return steps.some(({ redirect }) => redirect !== undefined) ? 'only redirects' : 'answers with 404';
 }
 
-/** Returns why requests with these schemes do not reach HAProxy; empty if they do. */
-export function waitingReason({ services, nodes }: RouteFacts, scheme: ListedRoute['scheme']): string {
-  if (!nodes.some(({ description }) => description?.webServer !== undefined)) return 'no node has HAProxy';
+/** Describes what keeps requests with these schemes from HAProxy; undefined if nothing does. */
+export function obstacleFor(
+  { services, nodes }: RouteFacts,
+  scheme: ListedRoute['scheme'],
+): { readonly reason: string; readonly isEverywhere: boolean } | undefined {
+  if (!nodes.some(({ description }) => description?.webServer !== undefined))
+    return { reason: 'no node has HAProxy', isEverywhere: true };
   const wanted = scheme === 'http' ? [80] : scheme === 'https' ? [443] : [443, 80];
-  for (const port of wanted) {
-    const publisher = services.find(({ spec }) =>
-      spec.endpoint.ports.some(({ protocol, publishedPort }) => protocol === 'tcp' && publishedPort === port),
-    );
-    if (publisher !== undefined) return `service ${publisher.spec.name} publishes port ${port}`;
-  }
-  return '';
+  const published = services.flatMap(({ spec }) =>
+    webPortsOf(spec).map((port) => ({ ...port, name: spec.name })),
+  );
+  const takers = wanted.map((port) => published.filter(({ publishedPort }) => publishedPort === port));
+  const [first] = takers.flat();
+  if (first === undefined) return undefined;
+  const isEverywhere = takers.every((ports) =>
+    ports.some(({ publishMode, access }) => publishMode !== 'host' && !access?.addresses.length),
+  );
+  return { reason: `service ${first.name} publishes port ${first.publishedPort}`, isEverywhere };
 }
 
 function nodeProblem(nodes: readonly Node[], serviceId: string): string {
@@ -241,6 +253,7 @@ function lineOf(facts: RouteFacts, claim: Claim, winner: Claim | undefined): Lin
     reason,
     note: everywhere === '' ? noteOf(claim) : '',
     hasRequests: true,
+    isFromLabels: claim.isFromLabels,
     ...(reason === everywhere ? {} : { failsOnNodes: true }),
     ...(reason === moving ? { isMoving: true } : {}),
   };
@@ -263,15 +276,34 @@ function joinSchemes(lines: readonly Line[]): readonly Line[] {
 
 function unmatchedLine({ spec }: WebService, route: string, address: string, reason: string): Line {
   const unknown = { scheme: 'http(s)', host: '', protection: [], note: '', hasRequests: false } as const;
-  return { ...unknown, service: spec.name, route, address, reason };
+  return { ...unknown, service: spec.name, route, address, reason, isFromLabels: true };
 }
 
 function dashboardLines({ settings, nodes }: RouteFacts): readonly Line[] {
   const host = settings?.dashboardDomain;
   if (host === undefined) return [];
   const reason = dashboardServer(nodes) === undefined ? 'no manager serves the dashboard to other nodes' : '';
-  const names = { service: '', route: '', protection: ['login'] };
+  const names = { service: '', route: '', protection: ['login'], isFromLabels: false };
   return [{ scheme: 'https', host, address: host, ...names, reason, note: '', hasRequests: true }];
+}
+
+function withStates(facts: RouteFacts, lines: readonly Line[]): readonly ListedRoute[] {
+  const unserved = whyLabelsUnserved(facts.settings, facts.labelOwner);
+  const obstacles = new Map(
+    (['http', 'https', 'http(s)'] as const).map((each) => [each, obstacleFor(facts, each)]),
+  );
+  return lines.map(({ isMoving, ...line }): ListedRoute => {
+    if (line.reason !== '') return { ...line, state: isMoving ? 'waiting' : 'not-served' };
+    if (line.isFromLabels && unserved !== undefined) return { ...line, reason: unserved, state: 'waiting' };
+    const obstacle = obstacles.get(line.scheme);
+    if (obstacle === undefined) return { ...line, state: 'served' };
+    if (obstacle.isEverywhere) return { ...line, reason: obstacle.reason, state: 'waiting' };
+    return {
+      ...line,
+      note: `${line.note && `${line.note}, `}except where ${obstacle.reason}`,
+      state: 'served',
+    };
+  });
 }
 
 export function listRoutes(facts: RouteFacts): RouteList {
@@ -284,7 +316,8 @@ export function listRoutes(facts: RouteFacts): RouteList {
   )) {
     const routes = table.get(service.id);
     for (const route of routes?.web.routes ?? []) {
-      claims.push(...route.matches.map((match) => ({ service, route, match })));
+      const isFromLabels = routes?.rules.has(route.name) === true;
+      claims.push(...route.matches.map((match) => ({ service, route, match, isFromLabels })));
       if (route.matches.length > 0) continue;
       const rule = routes?.rules.get(route.name) || `router ${route.name}`;
       unmatched.push(
@@ -318,13 +351,8 @@ export function listRoutes(facts: RouteFacts): RouteList {
   const sorted = [...joined, ...dashboardLines(facts)].sort(
     (left, right) => left.host.localeCompare(right.host) || left.address.localeCompare(right.address),
   );
-  const waits = new Map(
-    (['http', 'https', 'http(s)'] as const).map((each) => [each, waitingReason(facts, each)]),
-  );
-  const routes = [...sorted, ...unmatched].map(({ isMoving, ...line }): ListedRoute => {
-    if (line.reason !== '') return { ...line, state: isMoving ? 'waiting' : 'not-served' };
-    const reason = waits.get(line.scheme) ?? '';
-    return { ...line, reason, state: reason === '' ? 'served' : 'waiting' };
-  });
+  const routes = withStates(facts, [...sorted, ...unmatched]);
+  if (facts.labelOwner !== undefined && routes.some(({ isFromLabels }) => isFromLabels))
+    warnings.push(`no node serves Traefik's labels until you run ${SERVE_COMMAND}`);
   return { routes, warnings };
 }

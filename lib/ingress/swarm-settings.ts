@@ -9,6 +9,8 @@ import { invalid, quote } from '../text/requirements.ts';
 
 export const BLANK_INGRESS_SPEC: IngressSpec = { trustedProxies: [], entryPoints: {}, middlewares: {} };
 
+export const LABEL_SETTINGS = ['serve', 'ignore'] as const;
+
 export const ENTRY_POINT_KINDS: readonly string[] = ['http', 'https', 'none'];
 
 /** Returns an address or a CIDR block in the one form in which it is stored. Throws INVALID_ARGUMENT. */

@@ -1,6 +1,7 @@
-import type { Node, Service } from '../domain/objects.ts';
+import type { Node, Service, ServiceSpec } from '../domain/objects.ts';
 import { type Finding, warningFinding } from '../host-check/finding.ts';
 import { hasOwnDomains, urlsOf } from '../ingress/ingress.ts';
+import { labelOwner, SERVE_COMMAND, webPortsOf } from '../ingress/own-proxies.ts';
 import { routeTable } from '../ingress/route-table.ts';
 import { traefikLabelsOf } from '../ingress/traefik-labels.ts';
 import { redirectsUnnamedHttp } from '../ingress/traefik-routers.ts';
@@ -10,10 +11,12 @@ import { scheduleOf } from '../schedules/schedule.ts';
 /** Managers follow the labels of Traefik and swarm-cronjob from this format on (proto/log-format.ts). */
 const FORMAT_WITH_LABELS = 7;
 const FORMAT_WITH_ROUTES = 8;
+const FORMAT_WITH_OWN_PROXIES = 9;
 
 function hasManagerBefore(format: number, nodes: readonly Node[]): boolean {
   return nodes.some(
-    ({ manager, description }) => manager !== undefined && (description?.logFormat ?? 0) < format,
+    ({ spec, manager, description }) =>
+      (spec.role === 'manager' || manager !== undefined) && (description?.logFormat ?? 0) < format,
   );
 }
 
@@ -45,13 +48,27 @@ function routerFindings(services: readonly Service[]): readonly Finding[] {
   );
 }
 
-/** Warns of labels for other programs that the managers ignore now, and follow after the upgrade. */
+/** Warns of the sites that nodes serve past the user's own proxy until the upgrade. */
+function proxyFindings(proxy: ServiceSpec, sites: readonly string[]): readonly Finding[] {
+  const taken = webPortsOf(proxy).filter(({ publishMode, access }) => publishMode !== 'host' && !access);
+  if (sites.length === 0 || taken.length > 1) return [];
+  const text = `after the upgrade, only service ${proxy.name} serves the Traefik labels of ${shortList(sites)}`;
+  const help = `if Skep has replaced that proxy, remove it first; to keep both, run ${SERVE_COMMAND} afterwards`;
+  return [warningFinding('domains', text, help)];
+}
+
+/** Warns of labels for other programs that the managers treat differently after the upgrade. */
 export function labelFindings(nodes: readonly Node[], services: readonly Service[]): readonly Finding[] {
-  if (!hasManagerBefore(FORMAT_WITH_LABELS, nodes))
-    return hasManagerBefore(FORMAT_WITH_ROUTES, nodes) ? routerFindings(services) : [];
+  if (!hasManagerBefore(FORMAT_WITH_OWN_PROXIES, nodes)) return [];
   const specs = services.map(({ spec }) => spec);
-  const jobs = specs.filter((spec) => scheduleOf(spec) !== undefined).map(({ name }) => name);
   const sites = specs.filter(({ labels }) => urlsOf({ labels }).length > 0).map(({ name }) => name);
+  const owner = labelOwner({ services, networks: new Map(), settings: undefined, known: [] });
+  const proxy = specs.find(({ name }) => name === owner?.name);
+  if (!hasManagerBefore(FORMAT_WITH_LABELS, nodes)) {
+    if (proxy !== undefined) return proxyFindings(proxy, sites);
+    return hasManagerBefore(FORMAT_WITH_ROUTES, nodes) ? routerFindings(services) : [];
+  }
+  const jobs = specs.filter((spec) => scheduleOf(spec) !== undefined).map(({ name }) => name);
   const findings: Finding[] = [];
   if (jobs.length > 0) {
     const text = `after the upgrade, Skep follows the labels of swarm-cronjob and starts ${shortList(jobs)}`;
@@ -59,7 +76,7 @@ export function labelFindings(nodes: readonly Node[], services: readonly Service
       warningFinding('schedules', text, 'remove the service of swarm-cronjob, or both start them'),
     );
   }
-  if (sites.length > 0) {
+  if (sites.length > 0 && proxy === undefined) {
     const text = `after the upgrade, Skep follows the labels of Traefik and serves ${shortList(sites)} on ports 80 and 443 of each node, unless a service publishes these`;
     findings.push(warningFinding('domains', text, 'see docs/run/traefik.md'));
   }

@@ -1,7 +1,7 @@
 import type { IngressSpec, Labels } from '../domain/objects.ts';
 import { hasAllOfIpv4 } from '../ingress/access.ts';
 import { parseHost } from '../ingress/domain.ts';
-import { ENTRY_POINT_KINDS, parseProxy } from '../ingress/swarm-settings.ts';
+import { ENTRY_POINT_KINDS, LABEL_SETTINGS, parseProxy } from '../ingress/swarm-settings.ts';
 import { invalid, quote, requireOneOf, requireShortList, requireText } from '../text/requirements.ts';
 
 const MAX_ENTRY_POINTS = 100;
@@ -70,7 +70,8 @@ function validateMiddlewares(subject: string, middlewares: Labels): void {
 
 /** Throws INVALID_ARGUMENT. */
 export function validateIngressSpec(subject: string, spec: IngressSpec): void {
-  const { trustedProxies, entryPoints, middlewares, dashboardDomain } = spec;
+  const { trustedProxies, entryPoints, middlewares, dashboardDomain, traefikLabels } = spec;
+  if (traefikLabels !== undefined) requireOneOf(subject, '--traefik-labels', traefikLabels, LABEL_SETTINGS);
   validateProxies(subject, trustedProxies);
   validateEntryPoints(subject, entryPoints);
   validateMiddlewares(subject, middlewares);

@@ -261,7 +261,7 @@ function apiCalls(dependencies: ControlApiDependencies) {
       log('info', 'Removing a stack.', { name });
       return response;
     },
-    getCluster: async () => showCluster(requireCluster(store.view())),
+    getCluster: async () => showCluster(store.view()),
     updateCluster: async (request) => {
       const rule = (view: StoreView) => {
         const { changes, result } = updateClusterRule(view, { newJoinToken, newUnlockKey, newId }, request);
@@ -275,7 +275,7 @@ function apiCalls(dependencies: ControlApiDependencies) {
       const { rotateWorkerToken, rotateManagerToken, rotateUnlockKey } = request;
       log('info', 'Updated the cluster.', { rotateWorkerToken, rotateManagerToken, rotateUnlockKey });
       return {
-        ...showCluster(store.view().cluster ?? cluster),
+        ...showCluster(store.view(), store.view().cluster ?? cluster),
         ...(warnings.length === 0 ? {} : { warnings }),
       };
     },

@@ -183,7 +183,13 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
         ),
       };
     },
-    getCluster: (request, call) => visible().getCluster(request, call),
+    getCluster: async (request, call) => {
+      const { labelOwner: _, ...cluster } = await visible().getCluster(request, call);
+      // The proxy of another stack also decides about the caller's sites.
+      const { labelOwner: owner } = await checked().getCluster(request, call);
+      if (owner === undefined) return cluster;
+      return { ...cluster, labelOwner: seesEverything(caller) ? owner : { ...owner, name: '' } };
+    },
     getRootRotation: (request, call) => checked().getRootRotation(request, call),
     listShares: (request, call) => checked().listShares(request, call),
     // A problem can depend on the objects of others. The handler leaves out what the caller may not see.

@@ -11,6 +11,7 @@ import { DAY_MS } from '../../lib/text/units.ts';
 import { THIRD_FORMAT } from '../../proto/log-format.ts';
 import { commonFormat } from '../store/core/manager-formats.ts';
 import { areObjectsArriving } from '../store/core/recovery.ts';
+import { whyLabelsUnservedIn } from '../store/core/web-routes.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { createPass, type Pass, put, remove, toDecision, wakeAt } from './pass.ts';
 
@@ -88,21 +89,23 @@ function markReplaced(pass: Pass, uploaded: readonly SiteCertificate[], nowMs: n
 
 /** Returns the host names that no uploaded certificate and no wildcard covers, with the source for each certificate. */
 function wantedHosts(
-  { services, cluster }: Pick<StoreView, 'services' | 'cluster'>,
+  view: StoreView,
   uploadedNames: readonly string[],
   issuedNames: ReadonlySet<string>,
 ): Map<string, ManagedSource> {
+  const { services, cluster } = view;
+  const servesLabels = whyLabelsUnservedIn(view) === undefined;
   const acme = cluster?.spec.acme;
   const hosts = new Map<string, ManagedSource>();
   const want = (host: string): void => {
     if (!hosts.has(host) && !uploadedNames.some((name) => isNameFor(name, host)))
       hosts.set(host, sourceFor(host, acme));
   };
-  for (const { web } of routeTable(services.values(), cluster?.spec.ingress).values()) {
-    for (const { matches, refusal } of web.routes) {
+  for (const { web, rules } of routeTable(services.values(), cluster?.spec.ingress).values()) {
+    for (const { name, matches, refusal } of web.routes) {
+      const isServed = refusal === undefined && (servesLabels || !rules.has(name));
       // A route that is not served may be internal, so no authority hears of its host.
-      for (const { host } of matches)
-        if (host !== '' && (refusal === undefined || issuedNames.has(host))) want(host);
+      for (const { host } of matches) if (host !== '' && (isServed || issuedNames.has(host))) want(host);
     }
   }
   const dashboardDomain = cluster?.spec.ingress?.dashboardDomain;

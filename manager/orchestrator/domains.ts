@@ -12,10 +12,15 @@ import {
   withoutDomain,
   withoutMove,
 } from '../../lib/ingress/domain-moves.ts';
+import { ownProxies } from '../../lib/ingress/own-proxies.ts';
+import { isSameData } from '../../lib/same-data.ts';
 import { exposedPortsOf } from '../../lib/services/exposed-ports.ts';
 import { stackOf } from '../../lib/text/labels.ts';
+import { FIFTH_FORMAT } from '../../proto/log-format.ts';
+import { commonFormat } from '../store/core/manager-formats.ts';
 import { revisionChanges } from '../store/core/service-revisions.ts';
 import { isReadyForDomains } from '../store/core/web-readiness.ts';
+import { proxyFactsOf } from '../store/core/web-routes.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import {
   addChanges,
@@ -168,3 +173,15 @@ function decidePruned(servicePass: ServicePass, untilMs: number): void {
     put(pass, { ...service, leavesAtMs: servicePass.context.nowMs + LINGER_MS });
   else if (isWaiting && !waitsUntil(servicePass, untilMs)) put(pass, { ...service, prunedUntilMs: GIVEN_UP });
 }
+
+/** Stores the roles of the swarm's own proxies, which decide about Traefik's labels once a proxy changes or is gone. */
+export const decideOwnProxies: Decide = (view) => {
+  const facts = proxyFactsOf(view);
+  const items = ownProxies(facts);
+  if (view.cluster === undefined || isSameData(items, facts.known)) return { changes: [] };
+  const { ownProxies: stored, ...cluster } = view.cluster;
+  if (stored === undefined && commonFormat(view) < FIFTH_FORMAT) return { changes: [] };
+  return {
+    changes: [{ kind: 'put', object: items.length === 0 ? cluster : { ...cluster, ownProxies: { items } } }],
+  };
+};

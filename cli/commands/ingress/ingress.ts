@@ -1,10 +1,11 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Node } from '../../../lib/domain/objects.ts';
+import { isOwnProxy } from '../../../lib/ingress/own-proxies.ts';
 import { type ListedRoute, listRoutes, unreachableServices } from '../../../lib/ingress/route-list.ts';
 import { isNameFor } from '../../../lib/ingress/site-certificates.ts';
 import { absentNodeWarnings } from '../../../lib/ingress/swarm-settings.ts';
 import { shortList } from '../../../lib/lists.ts';
-import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
+import { FIFTH_FORMAT, FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { CertificateSummary } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Column, type FilterTests, filterRows, formatList, isTable } from '../../format/list.ts';
@@ -86,9 +87,17 @@ function versionWarnings(nodes: readonly Node[]): readonly string[] {
   ];
 }
 
+function earlierLeaderWarnings(nodes: readonly Node[]): readonly string[] {
+  const earlier = nodes.filter((node) => node.manager !== undefined && formatOf(node) < FIFTH_FORMAT);
+  if (earlier.length === 0) return [];
+  return [
+    `while an earlier version of Skep leads, nodes serve Traefik's labels past your own proxy: upgrade ${shortList(earlier.map(nodeName))}`,
+  ];
+}
+
 async function list(context: Context, options: ListOptions): Promise<void> {
   const control = context.control();
-  const [{ services }, { nodes }, { networks }, { spec }, { tasks }] = await Promise.all([
+  const [{ services }, { nodes }, { networks }, { spec, labelOwner }, { tasks }] = await Promise.all([
     control.listServices({}),
     control.listNodes({}),
     control.listNetworks({}),
@@ -100,7 +109,14 @@ async function list(context: Context, options: ListOptions): Promise<void> {
   );
   const { certificates } = hasCertificates ? await control.listCertificates({}) : { certificates: [] };
   const unreachable = unreachableServices(tasks, networks);
-  const { routes, warnings } = listRoutes({ services, nodes, networks, unreachable, settings: spec.ingress });
+  const { routes, warnings } = listRoutes({
+    services,
+    nodes,
+    networks,
+    unreachable,
+    settings: spec.ingress,
+    labelOwner,
+  });
   const all = routes.map((route) => ({ ...route, certificate: certificateOf(certificates, route) }));
   const rows = filterRows(all, options.filter ?? [], FILTERS);
   context.terminal.writeOut(formatList(isTable(options) ? COLUMNS : FIELDS, rows, options, urlOf));
@@ -108,6 +124,7 @@ async function list(context: Context, options: ListOptions): Promise<void> {
   for (const warning of [
     ...(isWhole ? warnings : []),
     ...versionWarnings(nodes),
+    ...(services.some((service) => isOwnProxy(service.spec)) ? earlierLeaderWarnings(nodes) : []),
     ...absentNodeWarnings(nodes),
   ])
     context.terminal.writeError(`Warning: ${warning}\n`);

@@ -1,14 +1,26 @@
 import type { IngressSpec, Labels } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { parseHost } from '../../../lib/ingress/domain.ts';
-import { BLANK_INGRESS_SPEC, ENTRY_POINT_KINDS, parseProxy } from '../../../lib/ingress/swarm-settings.ts';
+import {
+  BLANK_INGRESS_SPEC,
+  ENTRY_POINT_KINDS,
+  LABEL_SETTINGS,
+  parseProxy,
+} from '../../../lib/ingress/swarm-settings.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import type { ClusterResponse } from '../../../proto/messages.ts';
 import { type Flags, flagName, listFlag, refuseValue, textFlag } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { addListOption } from '../options.ts';
 
-const FLAGS = ['trustedProxyAdd', 'trustedProxyRm', 'entryPointAdd', 'entryPointRm', 'dashboardDomain'];
+const FLAGS = [
+  'trustedProxyAdd',
+  'trustedProxyRm',
+  'entryPointAdd',
+  'entryPointRm',
+  'dashboardDomain',
+  'traefikLabels',
+];
 
 export function addIngressOptions(command: SkepCommand): void {
   addListOption(
@@ -24,6 +36,10 @@ export function addIngressOptions(command: SkepCommand): void {
   );
   addListOption(command, '--entry-point-rm <name>', 'Remove a declared entry point');
   command.option('--dashboard-domain <host>', 'Domain at which the nodes serve the dashboard, or none');
+  command.option(
+    '--traefik-labels <use>',
+    "What nodes do with Traefik's labels: serve, ignore, or auto to leave them to your own proxy if you have one",
+  );
 }
 
 /** Splits at commas and white space, so that a provider's list of addresses can be one value. */
@@ -63,6 +79,14 @@ function entryPointsOf(existing: Labels, flags: Flags): Labels {
   ]);
 }
 
+function labelSettingOf(existing: IngressSpec | undefined, flags: Flags): Pick<IngressSpec, 'traefikLabels'> {
+  const text = textFlag(flags, 'traefikLabels') ?? existing?.traefikLabels ?? 'auto';
+  const traefikLabels = LABEL_SETTINGS.find((setting) => setting === text.toLowerCase());
+  if (traefikLabels !== undefined) return { traefikLabels };
+  if (text.toLowerCase() === 'auto') return {};
+  throw refuseValue('traefikLabels', text)('', 'use serve, ignore or auto');
+}
+
 /** Applies the flags of `swarm update`; undefined if there are none. Throws UsageError or SkepError. */
 export function applyIngressFlags(existing: IngressSpec | undefined, flags: Flags): IngressSpec | undefined {
   if (FLAGS.every((key) => flags[key] === undefined)) return undefined;
@@ -72,6 +96,7 @@ export function applyIngressFlags(existing: IngressSpec | undefined, flags: Flag
     trustedProxies: proxiesOf(trustedProxies, flags),
     entryPoints: entryPointsOf(entryPoints, flags),
     middlewares,
+    ...labelSettingOf(existing, flags),
     ...(domain.toLowerCase() === 'none'
       ? {}
       : { dashboardDomain: parseHost(domain.replace(/^https?:\/\/|\/$/gi, '')) }),
@@ -80,7 +105,8 @@ export function applyIngressFlags(existing: IngressSpec | undefined, flags: Flag
 
 /** Throws FAILED_PRECONDITION if the managers dropped the settings, as earlier versions do. */
 export function requireStoredIngress(requested: IngressSpec, { spec }: ClusterResponse): void {
-  if (spec.ingress !== undefined || isSameData(requested, BLANK_INGRESS_SPEC)) return;
+  if (isSameData(requested, BLANK_INGRESS_SPEC)) return;
+  if (spec.ingress !== undefined && spec.ingress.traefikLabels === requested.traefikLabels) return;
   throw new SkepError(
     'FAILED_PRECONDITION',
     'the managers run an earlier version of Skep, which ignored the ingress settings of the swarm',

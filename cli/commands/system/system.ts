@@ -74,6 +74,7 @@ function ingressLines(ingress: IngressSpec = BLANK_INGRESS_SPEC): readonly strin
       .map(([name, kind]) => `${name}=${kind}`)
       .sort(),
     Middlewares: middlewareNames(ingress.middlewares),
+    'Traefik Labels': ingress.traefikLabels === undefined ? [] : [ingress.traefikLabels],
     'Dashboard Domain': ingress.dashboardDomain === undefined ? [] : [ingress.dashboardDomain],
   };
   return Object.entries(lists).flatMap(([title, items]) =>

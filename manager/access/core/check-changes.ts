@@ -34,7 +34,7 @@ import { serviceWayToHost, specialSettingOf, specialSettingOfNetwork, wayToHost 
 import { isSameStack, knownStacks, placeOfService, stackOfName } from './owners.ts';
 import { type Candidate, requireOwnReferences } from './references.ts';
 import { requireLimitedRepository, requireOwnRepository } from './repositories.ts';
-import { requireOwnRoutes } from './routes.ts';
+import { requireOwnRoutes, requireSameLabelUse } from './routes.ts';
 
 interface Check extends Pick<Candidate, 'view' | 'caller' | 'stacks' | 'find' | 'provenImages'> {
   /** The services that the transaction stores, by ID. */
@@ -267,5 +267,6 @@ export function requireAllowedChanges(
     return isOnWeb(view.services.get(id)) || isOnWeb(services.get(id));
   });
   const mayChange = (id: string) => mayDeployService(check, id);
+  requireSameLabelUse({ view, caller, mayChange }, changes);
   if (touchesWeb) requireOwnRoutes({ view, caller, mayChange }, changes, candidates);
 }

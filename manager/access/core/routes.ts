@@ -4,13 +4,20 @@
 import { denied, type Holder, SWARM_OPERATOR } from '../../../lib/access/rights.ts';
 import type { Change, ServiceSpec, WebMatch, WebRoute } from '../../../lib/domain/objects.ts';
 import { movingRoutes } from '../../../lib/ingress/domain-moves.ts';
+import { labelOwner } from '../../../lib/ingress/own-proxies.ts';
 import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { listOf, middlewaresOf, referenceOf, traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { routesOf } from '../../store/core/web-routes.ts';
+import { proxyFactsOf, routesOf } from '../../store/core/web-routes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isShared } from './owners.ts';
 import { type Candidate, isOwn, needsShare } from './references.ts';
+
+interface RouteCheck {
+  readonly view: StoreView;
+  readonly caller: Holder;
+  readonly mayChange: (serviceId: string) => boolean;
+}
 
 function matchesOf(table: RouteTable, isWanted: (serviceId: string) => boolean): readonly WebMatch[] {
   return [...table].flatMap(([id, { web }]) =>
@@ -167,15 +174,7 @@ function withoutPriorities(table: RouteTable, id: string): unknown {
 
 /** Throws PERMISSION_DENIED. `mayChange` reports whether the caller may deploy a stored service. */
 export function requireOwnRoutes(
-  {
-    view,
-    caller,
-    mayChange,
-  }: {
-    readonly view: StoreView;
-    readonly caller: Holder;
-    readonly mayChange: (serviceId: string) => boolean;
-  },
+  { view, caller, mayChange }: RouteCheck,
   changes: readonly Change[],
   candidates: readonly Candidate[],
 ): void {
@@ -203,4 +202,20 @@ export function requireOwnRoutes(
     requireOwnHosts(candidate, before, after);
     for (const route of after.get(id)?.web.routes ?? []) requireOwnTargets(candidate, route);
   }
+}
+
+/** Throws PERMISSION_DENIED if a proxy comes or goes, so that the sites of other stacks would close or open. */
+export function requireSameLabelUse(
+  { view, caller, mayChange }: RouteCheck,
+  changes: readonly Change[],
+): void {
+  const [before, after] = [labelOwner(proxyFactsOf(view)), labelOwner(proxyFactsOf(view, changes))];
+  if ((before === undefined) === (after === undefined)) return;
+  if ([...routesOf(view)].every(([id, { rules }]) => rules.size === 0 || mayChange(id))) return;
+  throw denied(
+    caller,
+    `${before === undefined ? 'add' : 'take away'} a proxy for the Traefik labels of all stacks`,
+    SWARM_OPERATOR,
+    'an admin can first decide about them with skep swarm update --traefik-labels serve, or ignore',
+  );
 }

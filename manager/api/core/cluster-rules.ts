@@ -1,10 +1,12 @@
 import type { Change, Cluster, ClusterSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
+import { labelOwner } from '../../../lib/ingress/own-proxies.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { validateClusterSpec } from '../../../lib/validation/cluster-spec.ts';
 import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { AcmeBinding, ClusterResponse, UpdateClusterRequest } from '../../../proto/messages.ts';
 import { requireFormat } from '../../store/core/manager-formats.ts';
+import { proxyFactsOf } from '../../store/core/web-routes.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import type { Outcome } from '../rule.ts';
 import { completeEncryption, requirePossibleEncryption } from './encryption-rules.ts';
@@ -20,7 +22,8 @@ const FIXED_FIELDS = [
 ] as const satisfies readonly (readonly [keyof ClusterSpec, string])[];
 
 /** Returns the cluster as users see it: without its private key and unlock key. */
-export function showCluster(cluster: Cluster): ClusterResponse {
+export function showCluster(view: StoreView, cluster = requireCluster(view)): ClusterResponse {
+  const owner = labelOwner(proxyFactsOf(view));
   const { id, version, createdAtMs, updatedAtMs, spec, joinTokens, rootAuthority, encryptionStage } = cluster;
   return {
     id,
@@ -31,6 +34,7 @@ export function showCluster(cluster: Cluster): ClusterResponse {
     joinTokens,
     rootCertificatePem: rootAuthority.certificatePem,
     ...(encryptionStage === undefined ? {} : { encryptionStage }),
+    ...(owner === undefined ? {} : { labelOwner: owner }),
   };
 }
 

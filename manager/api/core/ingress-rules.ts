@@ -9,25 +9,17 @@ import {
   keepsDomainSettings,
   MAX_ADDED_HEADER_BYTES,
 } from '../../../lib/ingress/ingress.ts';
+import { isOwnProxy, WEB_PORTS, webPortsOf } from '../../../lib/ingress/own-proxies.ts';
 import { unusedProtections } from '../../../lib/ingress/protection.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { counted } from '../../../lib/text/units.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
-import { routesOf } from '../../store/core/web-routes.ts';
+import { routesOf, whyLabelsUnservedIn } from '../../store/core/web-routes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { certificateWarnings } from './certificate-rules.ts';
 import { requireFreeDomains } from './domain-claims.ts';
 import { requireNoDashboardDomain } from './swarm-ingress-rules.ts';
-
-const WEB_PORTS: readonly number[] = [80, 443];
-
-function webPortsOf({ endpoint }: ServiceSpec): readonly PortConfig[] {
-  return endpoint.ports.filter(
-    ({ protocol, publishedPort }) => protocol === 'tcp' && WEB_PORTS.includes(publishedPort),
-  );
-}
 
 /**
  * Removes ingress settings that have no effect. Removing the last domain of a service also removes its other ingress
@@ -124,8 +116,8 @@ function takenPortWarnings(
   before: ServiceSpec | undefined,
 ): readonly string[] {
   const port = newWebPort(spec, before);
-  if (port === undefined || !hasWebServer(view) || /traefik/i.test(mainContainerOf(spec.task).image))
-    return [];
+  if (port === undefined || !hasWebServer(view) || whyLabelsUnservedIn(view) !== undefined) return [];
+  if (isOwnProxy(spec) && view.cluster?.spec.ingress?.traefikLabels === undefined) return [];
   const names = view.servicesBy
     .onWeb()
     .map((service) => service.spec.name)
@@ -154,6 +146,7 @@ export function ingressWarnings(view: StoreView, spec: ServiceSpec, before?: Ser
     ...takenPortWarnings(view, spec, before),
   ];
   if (ingressOf(spec) === undefined) return warnings;
+  if (!hasOwnDomains(spec) && (isOwnProxy(spec) || whyLabelsUnservedIn(view) !== undefined)) return warnings;
   if (isOnHostNetwork(view, spec))
     return [...warnings, 'its Traefik labels make no route: tasks on the network "host" have no addresses'];
   const others = WEB_PORTS.flatMap((publishedPort) =>
@@ -163,8 +156,6 @@ export function ingressWarnings(view: StoreView, spec: ServiceSpec, before?: Ser
   );
   const ownPublishers = webPortsOf(spec).map(({ publishedPort }) => ({ name: spec.name, publishedPort }));
   const publishers = [...others.filter(({ name }) => name !== spec.name), ...ownPublishers];
-  // If the domains are only in labels, the publishing service is usually Traefik, which serves them.
-  if (publishers.length > 0 && !hasOwnDomains(spec)) return warnings;
   for (const { name, publishedPort } of publishers) {
     warnings.push(
       `service "${name}" publishes port ${publishedPort} and gets all requests there: the domains will work once that port is no longer published`,

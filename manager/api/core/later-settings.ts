@@ -1,6 +1,6 @@
 import { CONTAINER_PATH, type Setting } from '../../../lib/settings/setting.ts';
 import { SETTINGS } from '../../../lib/settings/table.ts';
-import { FOURTH_FORMAT, SECOND_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
+import { FIFTH_FORMAT, FOURTH_FORMAT, SECOND_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 
 /*
  * Clients read a specification, change it and send all of it back, without the fields that they do not know. These
@@ -40,6 +40,7 @@ export const LATER_CLUSTER_SETTINGS: LaterSettings = new Map([
   [THIRD_FORMAT, ['keptSettings', 'acme']],
   // Release 7c07d153 has `keptSettings`, but its `swarm update` leaves it out.
   [FOURTH_FORMAT, ['keptSettings', 'replaceAfterMs', 'ingress', 'encrypt']],
+  [FIFTH_FORMAT, ['ingress.traefikLabels']],
 ]);
 
 export const LATER_BACKUP_SETTINGS: LaterSettings = new Map([

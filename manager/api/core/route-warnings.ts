@@ -5,13 +5,27 @@ import type { Change, Node, Service, ServiceSpec } from '../../../lib/domain/obj
 import { claimOf } from '../../../lib/ingress/domain.ts';
 import { mapRoutes, movingRoutes, withoutDomain, withoutMove } from '../../../lib/ingress/domain-moves.ts';
 import { isWebService } from '../../../lib/ingress/ingress.ts';
+import {
+  isOwnProxy,
+  labelOwner,
+  type ProxyFacts,
+  SERVE_COMMAND,
+  webPortsOf,
+  whyLabelsUnserved,
+} from '../../../lib/ingress/own-proxies.ts';
 import { lostProtections, routeWarnings, tableChangeWarnings } from '../../../lib/ingress/protection.ts';
+import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { absentNodeWarnings } from '../../../lib/ingress/swarm-settings.ts';
 import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
-import { routesOf, webServicesAfter } from '../../store/core/web-routes.ts';
+import {
+  proxyFactsOf,
+  routesOf,
+  webServicesAfter,
+  whyLabelsUnservedIn,
+} from '../../store/core/web-routes.ts';
 import type { StoreView } from '../../store/store.ts';
 
 /** Nobody may be watching when an update fails, so its user hears now what the rollback would take away. */
@@ -71,6 +85,29 @@ function lossesOfMoves(view: StoreView, changes: readonly Change[]): readonly st
     : lostProtections(routesOf(view, changes), routesOf(view, [...changes, ...ends]));
 }
 
+/** Returns warnings if nodes begin or cease to serve Traefik's labels, or if nothing may serve them any more. */
+export function labelWarnings(view: StoreView, after: ProxyFacts, routes: RouteTable): readonly string[] {
+  const names = [...routes.values()].flatMap(({ name, rules }) => (rules.size === 0 ? [] : name));
+  if (names.length === 0) return [];
+  const labels = `the Traefik labels of ${shortList(names.sort())}`;
+  const before = proxyFactsOf(view);
+  const wasServed = whyLabelsUnservedIn(view) === undefined;
+  const owner = labelOwner(after);
+  const reason = whyLabelsUnserved(after.settings, owner);
+  if (reason === undefined)
+    return wasServed
+      ? []
+      : [`nodes now serve ${labels}, with only the protection that skep ingress ls shows`];
+  const hasPorts = ({ services }: ProxyFacts) =>
+    services.some(({ spec }) => spec.name === owner?.name && webPortsOf(spec).length > 0);
+  const losesPorts = hasPorts(before) && !hasPorts(after);
+  if (!wasServed && !losesPorts && owner?.isGone !== true) return [];
+  return [
+    `Skep does not serve ${labels}: ${reason}; to change that, run ${SERVE_COMMAND}`,
+    ...(wasServed ? absentNodeWarnings(view.nodes.values()) : []),
+  ];
+}
+
 /**
  * Returns warnings about the sites that `changes` open or take away, and about what is not served of `services`, which
  * the user has just sent. `about` adds the service to a warning that does not name it.
@@ -83,12 +120,13 @@ export function siteWarnings(
 ): readonly string[] {
   const ids = changes.map((change) => (change.kind === 'remove' ? change.id : change.object.id));
   const involved = [...services, ...ids.flatMap((id) => view.services.get(id) ?? [])];
-  if (!involved.some(({ spec }) => isWebService(spec))) return [];
+  if (!involved.some(({ spec }) => isWebService(spec) || isOwnProxy(spec))) return [];
   const [before, after] = [routesOf(view), routesOf(view, changes)];
   const absent = absentNodeWarnings(view.nodes.values());
   const announced = lossesOfMoves(view, []);
   const coming = lossesOfMoves(view, changes).filter((warning) => !announced.includes(warning));
   return [
+    ...labelWarnings(view, proxyFactsOf(view, changes), after),
     ...tableChangeWarnings(before, after, new Set(services.map(({ id }) => id))),
     ...(absent.length > 0 && lostProtections(after, before).length > 0 ? absent : []),
     ...coming.map((warning) => `when the move of its domain ends, ${warning}`),
@@ -126,7 +164,8 @@ export function changesAccess(view: StoreView, changes: readonly Change[]): bool
     const before = view.services.get(object.id)?.spec;
     return before !== undefined && !isSameData(accessSettingsOf(before), accessSettingsOf(object.spec));
   });
-  return changesSettings || addsProtectingService(view, changes);
+  const handsLabelsOver = whyLabelsUnservedIn(view) !== whyLabelsUnservedIn(view, changes);
+  return changesSettings || handsLabelsOver || addsProtectingService(view, changes);
 }
 
 export function lateNodeWarnings(nodes: readonly Node[]): readonly string[] {

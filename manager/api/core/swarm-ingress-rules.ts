@@ -14,9 +14,11 @@ import { middlewareProblems } from '../../../lib/ingress/traefik-middlewares.ts'
 import { shortList } from '../../../lib/lists.ts';
 import { parseSubnet, subnetsOverlap } from '../../../lib/network/ip-address.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
+import { FIFTH_FORMAT, FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import { formatOfNode, hasWebServer, requireFormat } from '../../store/core/manager-formats.ts';
+import { proxyFactsOf } from '../../store/core/web-routes.ts';
 import type { StoreView } from '../../store/store.ts';
+import { labelWarnings } from './route-warnings.ts';
 
 const FEATURE = 'the ingress settings of the swarm';
 
@@ -64,6 +66,7 @@ export function requirePossibleIngress(view: StoreView, after: IngressSpec | und
   const before = view.cluster?.spec.ingress;
   if (after === undefined || isSameData(before, after)) return;
   requireKnownToAll(view);
+  if (after.traefikLabels !== before?.traefikLabels) requireFormat(view, '--traefik-labels', FIFTH_FORMAT);
   const domain = after.dashboardDomain;
   if (domain !== undefined && domain !== before?.dashboardDomain) requireDashboardFor(view, domain);
 }
@@ -153,6 +156,7 @@ export function ingressSpecWarnings(view: StoreView, spec: ClusterSpec): readonl
   const domain = after.dashboardDomain;
   const tableWith = (settings: IngressSpec) => routeTable(view.services.values(), settings);
   return [
+    ...labelWarnings(view, { ...proxyFactsOf(view), settings: after }, tableWith(after)),
     ...middlewareWarnings(before, after),
     ...tableChangeWarnings(tableWith(before), tableWith(after)),
     ...proxyWarnings(view, before, after),

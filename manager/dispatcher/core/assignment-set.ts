@@ -40,7 +40,7 @@ import { expandTemplate } from '../../../lib/services/task-template.ts';
 import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { Changed } from '../../store/core/journal.ts';
 import { formatOfNode } from '../../store/core/manager-formats.ts';
-import { routesOf } from '../../store/core/web-routes.ts';
+import { servedRoutesOf } from '../../store/core/web-routes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { createTrafficShares, splitOf, type TrafficShare } from './traffic-shares.ts';
 
@@ -72,7 +72,7 @@ export function networkItems(view: StoreView): AssignmentSet {
   };
   for (const node of view.nodes.values()) add(peerItem(view, node));
   for (const network of view.networks.values()) add(networkItem(network));
-  const routes = routesOf(view);
+  const routes = servedRoutesOf(view);
   for (const service of view.services.values()) add(balancerItem(service, routes));
   add(ingressItem(view));
   for (const item of containerItems(view)) add(item);
@@ -152,7 +152,7 @@ function changedBalancers(
   changed: Changed,
 ): readonly (readonly [string, BalancerItem | undefined])[] {
   if (changed.services.size === 0 && !changed.isClusterChanged) return [];
-  const routes = routesOf(view);
+  const routes = servedRoutesOf(view);
   return [...new Set([...changed.services, ...routes.keys()])].map((id) => {
     const service = view.services.get(id);
     return [id, service && balancerItem(service, routes)];

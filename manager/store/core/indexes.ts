@@ -9,6 +9,7 @@ import {
   type TaskState,
 } from '../../../lib/domain/objects.ts';
 import { claimedAddresses, hasOwnDomains, isWebService } from '../../../lib/ingress/ingress.ts';
+import { isOwnProxy } from '../../../lib/ingress/own-proxies.ts';
 import { FOURTH_FORMAT, formatOfKind, SECOND_FORMAT } from '../../../proto/log-format.ts';
 
 /** The table of each kind of object, in the order of snapshots and backups. The cluster is stored separately. */
@@ -151,6 +152,8 @@ export interface ServiceLookup {
   withDomains(): readonly Service[];
   /** Returns the services with domains or Traefik labels. */
   onWeb(): readonly Service[];
+  /** Returns the services for which Traefik's labels may be meant. */
+  ownProxies(): readonly Service[];
 }
 
 export interface ServiceIndex extends ServiceLookup {
@@ -165,6 +168,7 @@ const portKey = ({ publishedPort, protocol }: Pick<PortConfig, 'publishedPort' |
 const domainKey = (address: string): string => `domain ${address}`;
 const ANY_DOMAIN = 'domains';
 const ON_WEB = 'web';
+const OWN_PROXY = 'proxy';
 
 function keysOf({ spec, endpoint }: Service): ReadonlySet<string> {
   const keys = new Set([nameKey(spec.name)]);
@@ -174,6 +178,7 @@ function keysOf({ spec, endpoint }: Service): ReadonlySet<string> {
   for (const address of claimedAddresses(spec)) keys.add(domainKey(address));
   if (hasOwnDomains(spec)) keys.add(ANY_DOMAIN);
   if (isWebService(spec)) keys.add(ON_WEB);
+  if (isOwnProxy(spec)) keys.add(OWN_PROXY);
   return keys;
 }
 
@@ -203,6 +208,7 @@ export function createServiceIndex(services: ReadonlyMap<string, Service>): Serv
     onDomain: (address) => find(domainKey(address)),
     withDomains: () => find(ANY_DOMAIN),
     onWeb: () => find(ON_WEB),
+    ownProxies: () => find(OWN_PROXY),
     update(previous, next) {
       if (previous !== undefined) drop(previous);
       if (next !== undefined) add(next);

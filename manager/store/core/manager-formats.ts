@@ -115,7 +115,9 @@ const FOURTH_FIELDS: FieldPaths = {
   ],
 };
 
-const FIFTH_FIELDS: FieldPaths = {};
+const FIFTH_FIELDS: FieldPaths = {
+  cluster: [['spec', 'ingress', 'traefikLabels'], ['ownProxies']],
+};
 
 /** The fields that each format added to existing kinds of objects. */
 const LATER_FIELDS: ReadonlyMap<number, FieldPaths> = new Map([

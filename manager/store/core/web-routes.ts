@@ -1,6 +1,13 @@
 import type { Change, Service } from '../../../lib/domain/objects.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
 import { holds, mapRoutes, movingRoutes, withoutMove } from '../../../lib/ingress/domain-moves.ts';
+import {
+  labelOwner,
+  ownProxies,
+  type ProxyFacts,
+  whyLabelsUnserved,
+  withoutLabelRoutes,
+} from '../../../lib/ingress/own-proxies.ts';
 import { LOWEST_PRIORITY } from '../../../lib/ingress/own-routes.ts';
 import { type RouteTable, routeTable, type ServiceRoutes } from '../../../lib/ingress/route-table.ts';
 import type { StoreView } from '../store.ts';
@@ -33,12 +40,8 @@ function withoutEndedMoves(service: Service, services: ReadonlyMap<string, Servi
   return { ...service, spec };
 }
 
-/** Returns the services that may have routes after `changes`, by their IDs. */
-export function webServicesAfter(
-  { servicesBy }: Pick<StoreView, 'servicesBy'>,
-  changes: readonly Change[],
-): Map<string, Service> {
-  const services = new Map<string, Service>(servicesBy.onWeb().map((service) => [service.id, service]));
+function servicesAfter(stored: readonly Service[], changes: readonly Change[]): Map<string, Service> {
+  const services = new Map(stored.map((service) => [service.id, service]));
   for (const change of changes) {
     if (change.kind === 'remove') services.delete(change.id);
     else if (change.object.kind === 'service') services.set(change.object.id, change.object);
@@ -46,7 +49,15 @@ export function webServicesAfter(
   return services;
 }
 
-/** Returns the routes of all services, as they are after `changes`. */
+/** Returns the services that may have routes after `changes`, by their IDs. */
+export function webServicesAfter(
+  { servicesBy }: Pick<StoreView, 'servicesBy'>,
+  changes: readonly Change[],
+): Map<string, Service> {
+  return servicesAfter(servicesBy.onWeb(), changes);
+}
+
+/** Returns the routes that the services define after `changes`, also those that nodes leave to another proxy. */
 export function routesOf(
   { servicesBy, cluster }: Pick<StoreView, 'servicesBy' | 'cluster'>,
   changes: readonly Change[] = [],
@@ -63,4 +74,31 @@ export function routesOf(
       services.get(id)?.leavesAtMs === undefined ? entry : outranked(entry),
     ]),
   );
+}
+
+type ProxyView = Pick<StoreView, 'servicesBy' | 'cluster' | 'networks'>;
+
+export function proxyFactsOf(
+  { servicesBy, cluster, networks }: ProxyView,
+  changes: readonly Change[] = [],
+): ProxyFacts {
+  const services = servicesBy.ownProxies();
+  const facts = {
+    services,
+    networks,
+    settings: cluster?.spec.ingress,
+    known: cluster?.ownProxies?.items ?? [],
+  };
+  if (changes.length === 0) return facts;
+  return { ...facts, services: [...servicesAfter(services, changes).values()], known: ownProxies(facts) };
+}
+
+/** Returns why no node serves Traefik's labels after `changes`; undefined if all do. */
+export function whyLabelsUnservedIn(view: ProxyView, changes: readonly Change[] = []): string | undefined {
+  return whyLabelsUnserved(view.cluster?.spec.ingress, labelOwner(proxyFactsOf(view, changes)));
+}
+
+/** Returns the routes that nodes get. */
+export function servedRoutesOf(view: ProxyView): RouteTable {
+  return whyLabelsUnservedIn(view) === undefined ? routesOf(view) : withoutLabelRoutes(routesOf(view));
 }

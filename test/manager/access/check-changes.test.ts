@@ -54,6 +54,15 @@ describe('the fields that a deployer may set', () => {
 });
 
 describe('a deployer of one stack', () => {
+  it("does not decide whether other stacks' Traefik labels are served, and sees that they are not", async () => {
+    const swarm = await openTwoStacks();
+    const proxy = `${swarm.image} --providers.swarm`;
+    await refuses(swarm, DEPLOYER, `service create -d ${IN_SHOP} --name shop_edge ${proxy}`, /add a proxy/);
+    await swarm.admin(`service create -d --name edge ${proxy}`);
+    const { labelOwner } = await swarm.control.getCluster({ withoutTokens: true }, callBy(DEPLOYER));
+    assert.deepEqual(labelOwner, { name: '', role: 'guarding', isGone: false });
+  });
+
   it('meets the same refusal in a new service, an update, a stack, a plan and a sidecar', async () => {
     const swarm = await openTwoStacks();
     const { control, store, image } = swarm;

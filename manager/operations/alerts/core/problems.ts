@@ -3,13 +3,15 @@
 import { accessOf, contextsOf } from '../../../../lib/access/accounts.ts';
 import { downSinceMs, isSilent, nodeName, quorumOf } from '../../../../lib/cluster/nodes.ts';
 import type { Node, Problem, Repository, SiteCertificate, Volume } from '../../../../lib/domain/objects.ts';
-import { listRoutes, unreachableServices, waitingReason } from '../../../../lib/ingress/route-list.ts';
+import { labelOwner, whyLabelsUnserved } from '../../../../lib/ingress/own-proxies.ts';
+import { listRoutes, obstacleFor, unreachableServices } from '../../../../lib/ingress/route-list.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
 import { isCommandJob } from '../../../../lib/services/deploy-commands.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { nameOfCertificate } from '../../../api/core/certificate-rules.ts';
 import { waysOut, whyLost } from '../../../store/core/volume-places.ts';
+import { proxyFactsOf } from '../../../store/core/web-routes.ts';
 import type { StoreView } from '../../../store/store.ts';
 import { backupConditions } from './backup-problems.ts';
 import { aboutService, type Condition, serviceConditions } from './service-problems.ts';
@@ -116,7 +118,7 @@ function repositoryCondition({ spec, status }: Repository): Condition | undefine
   };
 }
 
-/** A swarm in which another proxy has the ports is not asked to serve the routes. */
+/** Routes that are left to another proxy are no problem, unless that proxy is gone. */
 function routeConditions(view: StoreView): readonly Condition[] {
   const onWeb = view.servicesBy.onWeb();
   if (onWeb.length === 0) return [];
@@ -124,13 +126,17 @@ function routeConditions(view: StoreView): readonly Condition[] {
   const facts = {
     ...{ services: [...view.services.values()], nodes: [...view.nodes.values()], networks },
     settings: view.cluster?.spec.ingress,
+    labelOwner: labelOwner(proxyFactsOf(view)),
     unreachable: unreachableServices(
       onWeb.flatMap(({ id }) => view.tasksOfService(id)),
       networks,
     ),
   };
-  if (waitingReason(facts, 'http(s)') !== '') return [];
-  const refused = listRoutes(facts).routes.filter(({ state }) => state === 'not-served');
+  if (obstacleFor(facts, 'http(s)')?.isEverywhere === true) return [];
+  const servesLabels = whyLabelsUnserved(facts.settings, facts.labelOwner) === undefined;
+  const refused = listRoutes(facts).routes.filter(({ state, isFromLabels }) =>
+    isFromLabels && !servesLabels ? facts.labelOwner?.isGone === true : state === 'not-served',
+  );
   return [...groupBy(refused, ({ service }) => service)].flatMap(([name, routes]) =>
     view.servicesBy.named(name).map((service) => ({
       ...aboutService(service, 'routes'),

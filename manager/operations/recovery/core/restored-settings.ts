@@ -107,7 +107,7 @@ export function restoredSettings(current: Cluster, saved: Cluster, restore: Swar
     ...rest
   } = saved.spec;
   const { dataPathPort: _port, autolockManagers: _autolock, encrypt: _encrypt, ...settings } = rest;
-  const { acmeAccounts, dashboardProxyKey, backupKey } = saved;
+  const { acmeAccounts, dashboardProxyKey, backupKey, ownProxies } = saved;
   const own = cluster.alerting ?? { channels: [], silences: [] };
   const isTaken = (name: string): boolean => own.channels.some((channel) => isSameName(channel.name, name));
   const oldChannels = saved.alerting?.channels ?? [];
@@ -123,6 +123,7 @@ export function restoredSettings(current: Cluster, saved: Cluster, restore: Swar
     spec: { ...cluster.spec, ...settings },
     ...(acmeAccounts && { acmeAccounts }),
     ...(dashboardProxyKey && { dashboardProxyKey }),
+    ...(ownProxies && { ownProxies }),
     ...(backupKey && { backupKey }),
     ...(channels.length > 0 && { alerting: { ...own, channels: [...own.channels, ...channels] } }),
   };

@@ -139,7 +139,7 @@ describe('skep ingress ls', () => {
         'traefik.tcp.routers.db.rule=HostSNI(`*`)',
       );
       assert.deepEqual(await lines(swarm), [
-        'https://shop.test | shop | none | waiting: service traefik publishes port 443',
+        'https://shop.test | shop | none | waiting: the labels are for service traefik',
       ]);
       const { stderr } = await swarm.run(['ingress', 'ls']);
       assert.match(

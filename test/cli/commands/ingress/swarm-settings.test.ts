@@ -6,6 +6,7 @@ import { itemsForNode, networkItems } from '../../../../manager/dispatcher/core/
 import { createNetworkStates } from '../../../../manager/dispatcher/core/network-state.ts';
 import { decideCertificates } from '../../../../manager/orchestrator/certificates.ts';
 import { THIRD_FORMAT } from '../../../../proto/log-format.ts';
+import { openApi } from '../../../manager/api/api-store.ts';
 import { cluster, counter, NOW_MS, node } from '../../../manager/api/cluster-samples.ts';
 import { withDaemon } from '../../daemon-double.ts';
 import { labelFlags, withWebSwarm } from './web-swarm.ts';
@@ -86,7 +87,8 @@ describe('the ingress settings of the swarm', () => {
   }
 
   it('do not count as stored when an earlier leader drops them', () => {
-    const answer = async () => showCluster(cluster({ spec: DEFAULT_CLUSTER_SPEC }));
+    const answer = async () =>
+      showCluster((await openApi(cluster({ spec: DEFAULT_CLUSTER_SPEC }))).store.view());
     return withDaemon({ control: { getCluster: answer, updateCluster: answer } }, async ({ run }) => {
       const { exitCode, stderr } = await run([...UPDATE, '--entry-point-add', 'web=http']);
       assert.deepEqual([exitCode, /earlier version/.test(stderr)], [1, true]);

@@ -1,0 +1,168 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { labelFindings } from '../../../../lib/upgrade/label-findings.ts';
+import { networkItems } from '../../../../manager/dispatcher/core/assignment-set.ts';
+import { decideCertificates } from '../../../../manager/orchestrator/certificates.ts';
+import { decideOwnProxies } from '../../../../manager/orchestrator/domains.ts';
+import { FOURTH_FORMAT } from '../../../../proto/log-format.ts';
+import { counter, NOW_MS } from '../../../manager/api/cluster-samples.ts';
+import { sampleManager } from '../../../manager/store/store-samples.ts';
+import { labelFlags, type WebSwarm, withWebSwarm } from './web-swarm.ts';
+
+const SOCKET = '--mount type=bind,source=/var/run/docker.sock,target=/var/run/docker.sock';
+const PORTS = '-p 80:80 -p 443:443';
+const HOST_PORTS = '-p mode=host,published=80,target=80 -p mode=host,published=443,target=443';
+const PLAIN = 'web:1 --providers.swarm';
+const LOGIN = `${PLAIN} --entryPoints.web.http.middlewares=login@swarm`;
+const UNPUBLISH = 'service update -d --publish-rm 80 --publish-rm 443 edge';
+
+const routed = (rule: string) =>
+  labelFlags('enable=true', 'services.s.loadbalancer.server.port=80', `routers.r.rule=${rule}`);
+
+/** Runs a command, and then the leader's controller. Returns the warnings. */
+async function command(swarm: WebSwarm, line: string): Promise<string> {
+  const warnings = await swarm.skep(...line.split(' '));
+  await swarm.store.update((view) => decideOwnProxies(view, { nowMs: NOW_MS, newId: counter('c') }).changes);
+  return warnings;
+}
+
+const createEdge = (swarm: WebSwarm, words: string) =>
+  command(swarm, `service create -d --no-resolve-image --name edge ${words}`);
+
+function routesOnNodes({ store }: WebSwarm) {
+  const view = store.view();
+  const endpoint = { mode: 'vip', ports: [], vips: [] } as const;
+  const services = new Map([...view.services].map(([id, service]) => [id, { ...service, endpoint }]));
+  const items = [...networkItems({ ...view, services }).values()];
+  return items.flatMap((item) => (item.kind === 'balancer' ? (item.web?.routes ?? []) : []));
+}
+
+async function statusOf({ run }: WebSwarm): Promise<string> {
+  return (await run(['ingress', 'ls', '--filter', 'service=shop', '--format', '{{.Status}}'])).stdout.trim();
+}
+
+/** Also checks that `ingress ls` says what the nodes are told. */
+async function isServed(swarm: WebSwarm): Promise<boolean> {
+  const isOnNodes = routesOnNodes(swarm).length > 0;
+  assert.match(await statusOf(swarm), isOnNodes ? /^served/ : /^waiting/);
+  return isOnNodes;
+}
+
+const withShop = (use: (swarm: WebSwarm) => Promise<void>, nodes: Parameters<typeof withWebSwarm>[0] = {}) =>
+  withWebSwarm(nodes, async (swarm) => {
+    await swarm.create('shop', ...routed('Host(`shop.test`)'));
+    await use(swarm);
+  });
+
+describe("Traefik's labels", () => {
+  const GUARDING = [
+    `${HOST_PORTS} ${LOGIN}`,
+    `${PORTS} ${LOGIN}`,
+    `-p 127.0.0.1:8000:80 ${PLAIN}`,
+    `-p 127.0.0.1:80:80 ${PLAIN}`,
+    `--network host ${PLAIN}`,
+    `--replicas 0 ${PLAIN}`,
+    `${PORTS} ${PLAIN} --providers.file.directory=/rules`,
+    `${PORTS} ${PLAIN} --providers.swarm.constraints=x`,
+    `${PORTS} -e TRAEFIK_PROVIDERS_DOCKER=true -e TRAEFIK_ENTRYPOINTS_WEB_HTTP_TLS_OPTIONS=own web:1`,
+    `${SOCKET} --mount type=bind,source=/t.yml,target=/etc/traefik/traefik.yml web:1`,
+    `${SOCKET} -p 8000:80 our-traefik:1`,
+    'localhost:5000/library/traefik:v3',
+    'web:1 /usr/bin/traefik --configFile=/c',
+  ];
+  for (const proxy of GUARDING)
+    it(`are not served beside ${proxy}, nor after its removal until the user says so`, () =>
+      withShop(async (swarm) => {
+        assert.match(await createEdge(swarm, proxy), /does not serve the Traefik labels of shop/);
+        assert.equal(await isServed(swarm), false);
+        assert.match(await command(swarm, 'service rm edge'), /is gone.*--traefik-labels serve/);
+        assert.equal(await isServed(swarm), false);
+        assert.match(await command(swarm, 'swarm update --traefik-labels serve'), /nodes now serve/);
+        await command(swarm, 'swarm update --traefik-labels auto');
+        assert.equal(await isServed(swarm), true);
+      }));
+
+  const OTHERS = [
+    'traefik/whoami:1',
+    '-p 80:80 traefik/whoami:1',
+    'team/traefik-forward-auth:2',
+    `${SOCKET} team/traefik-certs-dumper:2`,
+    `${SOCKET} -p 9000:9000 portainer:2`,
+    'traefik:v3 --providers.file.directory=/rules',
+  ];
+  for (const other of OTHERS)
+    it(`are served beside ${other}`, () =>
+      withShop(async (swarm) => {
+        await createEdge(swarm, other);
+        assert.equal(await isServed(swarm), true);
+      }));
+
+  for (const proxy of [PLAIN, 'web:1'])
+    it(`follow the ports of ${proxy}, which guards nothing`, () =>
+      withShop(async (swarm) => {
+        await createEdge(swarm, `${HOST_PORTS} ${proxy}`);
+        assert.equal(await isServed(swarm), false);
+        assert.match(await command(swarm, UNPUBLISH), /nodes now serve the Traefik labels of shop/);
+        await command(swarm, 'service scale -d edge=0');
+        assert.equal(await isServed(swarm), true);
+        await command(swarm, 'service update -d --publish-add 80:80 --publish-add 443:443 edge');
+        assert.equal(await isServed(swarm), false);
+        await command(swarm, 'service rm edge');
+        assert.equal(await isServed(swarm), true);
+      }));
+
+  for (const [proxy, change] of [
+    [LOGIN, UNPUBLISH],
+    [PLAIN, `${UNPUBLISH} --publish-add 127.0.0.1:8000:80`],
+  ] as const)
+    it(`stay with ${proxy} after ${change}`, () =>
+      withShop(async (swarm) => {
+        await createEdge(swarm, `${PORTS} ${proxy}`);
+        assert.match(await command(swarm, change), /does not serve.*--traefik-labels serve/);
+        assert.equal(await isServed(swarm), false);
+      }));
+
+  it('follow the setting of the swarm, which other updates keep', () =>
+    withShop(async (swarm) => {
+      assert.match(await swarm.refused('swarm', 'update', '--traefik-labels', 'no'), /serve, ignore or auto/);
+      await command(swarm, 'swarm update --traefik-labels Ignore');
+      await command(swarm, 'swarm update --trusted-proxy-add 10.0.0.1');
+      await command(swarm, 'ingress middleware add zip compress=true');
+      assert.equal(await isServed(swarm), false);
+      const { changes } = decideCertificates(swarm.store.view(), { nowMs: NOW_MS, newId: counter('c') });
+      assert.deepEqual(changes, []);
+      await command(swarm, 'swarm update --traefik-labels serve');
+      await createEdge(swarm, `${HOST_PORTS} ${LOGIN}`);
+      assert.equal(await isServed(swarm), true);
+      assert.match(await statusOf(swarm), /except where service edge publishes port 443/);
+    }));
+
+  it('keep their requests from a domain with the same host', () =>
+    withShop(async (swarm) => {
+      await swarm.create('blog', '--domain', 'blog.test');
+      await swarm.create('admin', ...routed('Host(`blog.test`) && PathPrefix(`/admin`)'));
+      await createEdge(swarm, PLAIN);
+      const routes = routesOnNodes(swarm).map(
+        ({ matches: [match], target }) => `${match?.host}${match?.path} ${target ? 'served' : 'refused'}`,
+      );
+      assert.deepEqual([...new Set(routes)].sort(), ['blog.test served', 'blog.test/admin refused']);
+    }));
+
+  it('are left to the proxy while a manager has format 8, unless it has handed its ports over', () =>
+    withShop(
+      async (swarm) => {
+        const plan = () => {
+          const { services } = swarm.store.view();
+          return JSON.stringify(labelFindings([sampleManager('m1', FOURTH_FORMAT)], [...services.values()]));
+        };
+        await createEdge(swarm, `${HOST_PORTS} ${PLAIN}`);
+        assert.equal(await isServed(swarm), false);
+        assert.match(plan(), /only service edge serves the Traefik labels of shop/);
+        assert.match(await swarm.refused('swarm', 'update', '--traefik-labels', 'serve'), /earlier version/);
+        await command(swarm, UNPUBLISH);
+        assert.equal(await isServed(swarm), true);
+        assert.equal(plan(), '[]');
+      },
+      { m1: { logFormat: FOURTH_FORMAT } },
+    ));
+});
