@@ -154,6 +154,7 @@ const ITEM_FIELDS: { readonly [Kind in AssignmentItemKind]: Readonly<Record<Sent
     web: true,
     split: true,
     sleeps: true,
+    isJudged: true,
   },
   certificate: { kind: true, id: true, names: true, pem: true },
   challenge: { kind: true, id: true, answer: true },

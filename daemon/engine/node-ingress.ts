@@ -8,6 +8,7 @@ import type { WebProblem } from '../../lib/domain/objects.ts';
 import { isUsableHaproxy } from '../../lib/host-check/check-host.ts';
 import { idInTaskName } from '../../lib/identifiers.ts';
 import { createListeners } from '../../lib/listeners.ts';
+import { isSameData } from '../../lib/same-data.ts';
 import type { Clock, Seams } from '../../lib/seams.ts';
 import { NO_REQUESTS, type RequestCounts } from '../../lib/services/load-windows.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
@@ -124,11 +125,12 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
     if (version !== undefined && latest !== undefined) ingress.apply(latest);
     listeners.call();
   });
+  const apply = (state: IngressState) => {
+    latest = { ...state, judgedGrpcServices: judgedGrpcServicesOf(accessLog, state) };
+    if (version !== undefined) ingress.apply(latest);
+  };
   return {
-    apply(state) {
-      latest = state;
-      if (version !== undefined) ingress.apply(state);
-    },
+    apply,
     applied: () => ingress.applied(),
     webServer: () => (version === undefined ? undefined : `HAProxy ${version}`),
     problems: () => problems,
@@ -145,8 +147,14 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
       }));
     },
     totals: () => totalsOf(accessLog, latest),
-    load: (serviceIds) =>
-      loadOf({ accessLog, ingress, clock }, version === undefined ? undefined : latest, serviceIds),
+    load(serviceIds) {
+      if (
+        latest !== undefined &&
+        !isSameData(latest.judgedGrpcServices, judgedGrpcServicesOf(accessLog, latest))
+      )
+        apply(latest);
+      return loadOf({ accessLog, ingress, clock }, version === undefined ? undefined : latest, serviceIds);
+    },
     async leave() {
       latest = undefined;
       problems = [];
@@ -160,6 +168,11 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
       await accessLog.close();
     },
   };
+}
+
+/** Reading the status of calls costs a reload and much processor time, which services without gRPC are spared. */
+function judgedGrpcServicesOf(accessLog: AccessLog, { balancers }: IngressState): readonly string[] {
+  return accessLog.judge(balancers.filter(({ isJudged }) => isJudged).map(({ name }) => name));
 }
 
 async function totalsOf(accessLog: AccessLog, state: IngressState | undefined) {

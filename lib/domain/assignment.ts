@@ -63,6 +63,8 @@ export interface BalancerItem {
   readonly split?: TrafficSplit;
   /** True if the service can scale to zero and is woken by a web request. */
   readonly sleeps?: boolean;
+  /** True while a canary or blue-green update depends on the answers of the tasks. */
+  readonly isJudged?: boolean;
 }
 
 export function allPortsOf({ ports, privatePorts }: BalancerItem): readonly PortConfig[] {
@@ -202,5 +204,7 @@ export interface IngressState {
   readonly challenges: readonly ChallengeItem[];
   /** The networks of the swarm's trusted proxies, in addition to those of the daemon. */
   readonly trustedProxies?: readonly string[];
+  /** The names of the judged services for which this node has seen calls of gRPC. */
+  readonly judgedGrpcServices?: readonly string[];
   readonly dashboard?: DashboardSite;
 }

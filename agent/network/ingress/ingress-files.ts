@@ -5,10 +5,10 @@ import {
   CERTIFICATE_LIST_FILE,
   configurationText,
   EMPTY_FOLDER,
-  errorFile,
   mapFileName,
   NODE_CERTIFICATE_FILE,
 } from './core/configuration.ts';
+import { errorFile } from './core/cut-requests.ts';
 import { CERTIFICATE_FOLDER, type IngressPlan, MAP_FILES } from './core/ingress-plan.ts';
 import { SCRIPTS } from './core/scripts.ts';
 import { MAINTENANCE_FILE, NOT_FOUND_FILE } from './core/step-lines.ts';
@@ -60,7 +60,7 @@ async function writeCertificates(folder: string, { certificates }: IngressPlan):
   }
 }
 
-/** The time in `Retry-After`. */
+/** The time in `Retry-After`, which only a request that no task has seen may get. */
 const RETRY_SECONDS = 5;
 
 function page(title: string, text: string): string {
@@ -79,12 +79,12 @@ body { font: 18px/1.5 system-ui, sans-serif; max-width: 32em; margin: 20vh auto;
 `;
 }
 
-function errorResponse(status: string, title: string, text: string): string {
+function errorResponse(status: string, title: string, text: string, ...others: readonly string[]): string {
   const headers = [
     `HTTP/1.1 ${status}`,
     'Content-Type: text/html; charset=utf-8',
     'Cache-Control: no-store',
-    `Retry-After: ${RETRY_SECONDS}`,
+    ...others,
   ];
   return [...headers, '', page(title, text)].join('\r\n');
 }
@@ -98,6 +98,10 @@ export const FIXED_FILES: ReadonlyMap<string, string> = new Map([
     page('Maintenance', 'This site is being maintained. Please try again in a few minutes.'),
   ],
   [
+    errorFile(408),
+    errorResponse('400 Bad Request', 'Incomplete request', 'The rest of the request did not arrive.'),
+  ],
+  [
     errorFile(502),
     errorResponse('502 Bad Gateway', 'Invalid answer', 'The service of this site gave no valid answer.'),
   ],
@@ -107,6 +111,7 @@ export const FIXED_FILES: ReadonlyMap<string, string> = new Map([
       '503 Service Unavailable',
       'Not available',
       'No task of this service is ready. Please try again in a moment.',
+      `Retry-After: ${RETRY_SECONDS}`,
     ),
   ],
   [

@@ -118,6 +118,7 @@ function markedFrame({ facts, version }: IngressOptions, plan: IngressPlan): Mar
 function hasAllSections(loaded: IngressPlan | undefined, plan: IngressPlan): boolean {
   return (
     loaded !== undefined &&
+    loaded.hasScriptFilters === plan.hasScriptFilters &&
     isSameData([loaded.rules, loaded.trustedProxies], [plan.rules, plan.trustedProxies]) &&
     [...plan.sections].every(([head, text]) => loaded.sections.get(head) === text)
   );
@@ -193,6 +194,7 @@ function isSameState(before: IngressState, after: IngressState): boolean {
   return (
     before.networkId === after.networkId &&
     isSameData(before.trustedProxies, after.trustedProxies) &&
+    isSameData(before.judgedGrpcServices, after.judgedGrpcServices) &&
     isSameData(before.dashboard, after.dashboard) &&
     lists.every(
       (name) =>

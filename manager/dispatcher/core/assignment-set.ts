@@ -239,6 +239,7 @@ function balancerItem(service: Service, routes: RouteTable): BalancerItem | unde
     ...(routing === undefined ? {} : { routing }),
     ...(split === undefined ? {} : { split }),
     ...(web !== undefined && service.spec.autoscale?.minReplicas === 0 ? { sleeps: true } : {}),
+    ...(web !== undefined && isReleasing(service) ? { isJudged: true } : {}),
   };
   balancers.set(service, item);
   return item;

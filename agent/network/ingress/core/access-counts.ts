@@ -2,6 +2,7 @@ import { idInTaskName } from '../../../../lib/identifiers.ts';
 import { RESPONSE_BOUNDS_MS, type RequestCounts } from '../../../../lib/services/load-windows.ts';
 import { MS_PER_SECOND } from '../../../../lib/text/units.ts';
 import { createHistogram, type Distribution, type Histogram } from '../../../../lib/time/histogram.ts';
+import { isServerFault } from './grpc-status.ts';
 
 /** Why a request was not answered completely. */
 export type RequestError = 'no_task' | 'connection' | 'timeout' | 'answer' | 'client' | 'refused';
@@ -26,8 +27,9 @@ const BOUNDS_SECONDS = RESPONSE_BOUNDS_MS.map((boundMs) => boundMs / MS_PER_SECO
 /** The name of the task in the log when HAProxy selected none. */
 const NO_TASK = '<NOSRV>';
 const NO_SERVICE = '-';
+const ABSENT = '-1';
 const RECORD =
-  /"service":"([^"]*)","task":"([^"]*)","status":(\d+),"end":"(..)","connectMs":(-?\d+),"responseMs":(-?\d+)/g;
+  /"service":"([^"]*)","task":"([^"]*)","status":(-?\d+),"end":"(..)","connectMs":(-?\d+),"responseMs":(-?\d+)(?:,"isGrpc":true,"grpcStatus":(-?\d+))?/g;
 
 /** Returns why a response was incomplete, from HAProxy's termination state (section 8.5 of its manual). */
 export function errorOf(end: string, task: string): RequestError | undefined {
@@ -39,6 +41,10 @@ export function errorOf(end: string, task: string): RequestError | undefined {
   if (cause === 'L' || cause === '-') return undefined;
   return phase === 'C' ? 'connection' : 'answer';
 }
+
+/** The answers of `cut-requests.ts`, by their status. HAProxy takes them for complete ones. */
+const CUT_END = 'LH';
+const CUT_ERRORS: Readonly<Record<string, RequestError>> = { 400: 'client', 502: 'answer', 504: 'timeout' };
 
 /** Errors that are not the fault of a client. */
 const SERVER_ERRORS = new Set<RequestError | undefined>(['no_task', 'connection', 'timeout', 'answer']);
@@ -58,12 +64,16 @@ interface CountersByTask {
 interface TaskRecord {
   readonly task: string;
   readonly status: number;
+  readonly grpcStatus: number;
   readonly error: RequestError | undefined;
   /** Undefined without an answer. */
   readonly waitedMs: number | undefined;
 }
 
-function countTask({ tasks }: CountersByTask, { task, status, error, waitedMs }: TaskRecord): void {
+function countTask(
+  { tasks }: CountersByTask,
+  { task, status, grpcStatus, error, waitedMs }: TaskRecord,
+): void {
   // Skip requests that HAProxy answered itself, for example with a redirect.
   if (task.startsWith('<') && error !== 'no_task') return;
   const id = task === NO_TASK ? '' : idInTaskName(task);
@@ -75,7 +85,9 @@ function countTask({ tasks }: CountersByTask, { task, status, error, waitedMs }:
   };
   tasks.set(id, counters);
   counters.requests += 1;
-  if (status >= 500 || SERVER_ERRORS.has(error)) counters.errors += 1;
+  // A call that its client has left has no status.
+  const isFailedCall = error !== 'client' && isServerFault(grpcStatus);
+  if (status >= 500 || isFailedCall || SERVER_ERRORS.has(error)) counters.errors += 1;
   if (waitedMs !== undefined) counters.responseMs.observe(waitedMs);
   counters.isChanged = true;
 }
@@ -109,6 +121,8 @@ export type AccessCounts = ReturnType<typeof createAccessCounts>;
 export function createAccessCounts() {
   const services = new Map<string, ServiceCounters>();
   const byTask = new Map<string, CountersByTask>();
+  const grpcServices = new Set<string>();
+  let judged: readonly string[] = [];
   const countersOf = (service: string): ServiceCounters => {
     const existing = services.get(service);
     if (existing !== undefined) return existing;
@@ -122,18 +136,33 @@ export function createAccessCounts() {
   };
   return {
     add(lines: string) {
-      for (const [, service = '', task = '', status = '', end = '', connectMs, responseMs] of lines.matchAll(
-        RECORD,
-      )) {
+      for (const [, service = '', task = '', status = '', end = '', ...rest] of lines.matchAll(RECORD)) {
+        const [connectMs, responseMs, grpcStatus] = rest;
+        if (grpcStatus !== undefined) grpcServices.add(service);
         const { statuses, errors, responseSeconds } = countersOf(service === NO_SERVICE ? '' : service);
-        increase(statuses, `${status.charAt(0)}xx`);
-        const error = errorOf(end, task);
+        if (status !== ABSENT) increase(statuses, `${status.charAt(0)}xx`);
+        const error = end === CUT_END ? CUT_ERRORS[status] : errorOf(end, task);
         if (error !== undefined) increase(errors, error);
         const waitedMs = Number(responseMs) < 0 ? undefined : Number(connectMs) + Number(responseMs);
         if (waitedMs !== undefined) responseSeconds.observe(waitedMs / MS_PER_SECOND);
         const tasks = byTask.get(service);
-        if (tasks !== undefined) countTask(tasks, { task, status: Number(status), error, waitedMs });
+        // Until HAProxy reads their status, calls say nothing in favour of a new version.
+        const isUnread =
+          grpcStatus === ABSENT && status === '200' && error === undefined && judged.includes(service);
+        if (tasks !== undefined && !isUnread)
+          countTask(tasks, {
+            task,
+            status: Number(status),
+            grpcStatus: Number(grpcStatus ?? ABSENT),
+            error,
+            waitedMs,
+          });
       }
+    },
+    /** Sets the services whose answers are judged, and returns those of them that have had calls of gRPC. */
+    judge(names: readonly string[]): readonly string[] {
+      judged = names;
+      return names.filter((name) => grpcServices.has(name));
     },
     /** From now on, counts the requests by task only for these services. */
     countTasks(names: readonly string[], nowMs: number) {

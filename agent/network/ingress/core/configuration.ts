@@ -1,5 +1,7 @@
 import { MAX_ADDED_HEADER_BYTES } from '../../../../lib/ingress/ingress.ts';
 import { addressAcls } from './access-steps.ts';
+import { CUT_REQUEST_LINES, errorFile } from './cut-requests.ts';
+import { GRPC_LOG_FIELDS } from './grpc-status.ts';
 import type {
   IngressPlan,
   MapFile,
@@ -66,12 +68,16 @@ const CIPHERS = [
 
 const MAX_RELOADS = 25;
 
-function globalSection(facts: WebServerFacts): string {
+/** Earlier versions start and end the filters of scripts without a lock, and hang under load. */
+const ONE_THREAD_LINES = ['.if version_before(3.0)', 'nbthread 1', '.endif'];
+
+function globalSection(facts: WebServerFacts, { hasScriptFilters }: PlannedFrontends): string {
   return section('global', [
     `maxconn ${maxConnections(facts)}`,
     ...(facts.hasOwnUser ? ['user haproxy', 'group haproxy'] : []),
     `chroot ${EMPTY_FOLDER}`,
     ...[...SCRIPTS.keys()].map((file) => `lua-load ${file}`),
+    ...(hasScriptFilters ? ONE_THREAD_LINES : []),
     // An old worker that still has connections, such as WebSockets, is stopped after this many reloads.
     `mworker-max-reloads ${MAX_RELOADS}`,
     // With SO_REUSEPORT, another program could listen on the same ports and get some of the connections.
@@ -115,21 +121,19 @@ const DEFAULTS = section('defaults', [
   ...[502, 503, 504].map((status) => `errorfile ${status} ${errorFile(status)}`),
 ]);
 
-export function errorFile(status: number): string {
-  return `${status}.http`;
-}
-
 export function mapFileName(file: MapFile): string {
   return `${file}.map`;
 }
 
 /**
- * The fields of an access log record. `access-counts.ts` parses the second line. Client-supplied text is escaped, so it
- * cannot imitate a field. Only built-in backends begin with a colon, so they are logged without a service.
+ * The fields of an access log record. `access-counts.ts` parses the second and third line. Client-supplied text is
+ * escaped, so it cannot imitate a field. Only built-in backends begin with a colon,
+ * so they are logged without a service.
  */
 const LOG_FORMAT = [
   '{"timeMs":%Ts%ms',
   '"service":"%[be_name,field(1,:)]","task":"%s","status":%ST,"end":"%ts","connectMs":%Tc,"responseMs":%Tr',
+  GRPC_LOG_FIELDS,
   '"durationMs":%Ta,"client":"%[src]","host":"%[var(txn.host),json(utf8s)]"',
   '"method":"%HM","path":"%[var(txn.path),json(utf8s)]","protocol":"%HV"',
   '"receivedBytes":%U,"sentBytes":%B}',
@@ -263,13 +267,17 @@ const VERSIONS = section('backend :versions', [
 ]);
 
 /** gRPC requests need HTTP/2 all the way to the task; gRPC-Web requests do not. */
-const BACKEND_LINES = [
+const GRPC_LINES = [
   'acl grpc req.hdr(content-type) -m beg application/grpc',
   'acl grpc_web req.hdr(content-type) -m beg application/grpc-web',
+  'http-request set-var(txn.is_grpc) str(true) if HTTP_2.0 grpc !grpc_web',
   // Later versions end a stream whose client is silent. A longer timeout for all would also apply to TLS handshakes.
   '.if version_atleast(2.9)',
   'http-request set-timeout client 1h if HTTP_2.0 grpc !grpc_web',
   '.endif',
+];
+
+const BACKEND_LINES = [
   'use_backend %[var(txn.route)]:grpc if HTTP_2.0 grpc !grpc_web',
   'use_backend %[var(txn.route)]',
   'default_backend :unknown-host',
@@ -305,6 +313,7 @@ function handOverBackend(scheme: 'http' | 'https'): string {
   return section(`backend :current-${scheme}`, [
     'http-request set-log-level silent',
     'timeout server 24d',
+    ...CUT_REQUEST_LINES,
     `server ${CURRENT_WORKER} unix@/${scheme}.sock send-proxy-v2`,
   ]);
 }
@@ -330,6 +339,7 @@ function frontend(scheme: 'http' | 'https', facts: WebServerFacts, plan: Planned
     ...LOOKUP_LINES,
     ...plan.rules,
     ...(plan.hasSplits ? splitLines() : []),
+    ...GRPC_LINES,
     `use_backend :current-${scheme} if ${isSet('txn.outdated')}`,
     ...BACKEND_LINES,
   ]);
@@ -342,7 +352,7 @@ function loginFrontend({ hasOwnUser }: WebServerFacts): string {
 /** Returns the sections that all services share. */
 export function sharedSections(facts: WebServerFacts, plan: PlannedFrontends): string {
   return [
-    ...[globalSection(facts), DEFAULTS, frontend('http', facts, plan), frontend('https', facts, plan)],
+    ...[globalSection(facts, plan), DEFAULTS, frontend('http', facts, plan), frontend('https', facts, plan)],
     ...[handOverBackend('http'), handOverBackend('https')],
     section('frontend :resuming', [
       socketLine(RESUMING_SOCKET, facts.hasOwnUser),

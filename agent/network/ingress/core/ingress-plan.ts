@@ -11,9 +11,11 @@ import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
 import { namedSection } from './access-steps.ts';
 import { isAddressBlock, needsPattern } from './conditions.ts';
 import { dashboardBalancer } from './dashboard-route.ts';
+import { GRPC_STATUS_LINES } from './grpc-status.ts';
 import { loginBackend } from './login-step.ts';
 import { type Claim, planLookup, usableMatch } from './route-lookup.ts';
 import { GRPC_SUFFIX, isUsableTarget, NEW_SUFFIX, poolOf, serviceSections } from './service-sections.ts';
+import { section } from './syntax.ts';
 
 /** The map files: the tables in which HAProxy looks up requests. */
 export const MAP_FILES = ['routes', 'secure', 'wildcard-secure', 'challenges'] as const;
@@ -41,6 +43,8 @@ export interface PlannedFrontends {
   readonly hasSplits: boolean;
   /** True when a route asks another service about its requests. */
   readonly hasLogins: boolean;
+  /** True when a backend has a filter that is written in Lua. */
+  readonly hasScriptFilters: boolean;
   /** The lines for matches with conditions. */
   readonly rules: readonly string[];
   /** Those of the swarm. */
@@ -91,15 +95,19 @@ export function planIngress(state: IngressState, refusals: Refusals = new Map())
     if (refusal !== undefined) planLeftOut(plan, balancer, refusal);
     else planService(plan, balancer, tasks.get(balancer.id) ?? []);
   }
+  const judged = state.balancers.filter(
+    (one) => state.judgedGrpcServices?.includes(one.name) && !refusals.has(one),
+  );
+  for (const [head, text] of judged.flatMap((balancer) => serviceSections(balancer).sections))
+    if (head.endsWith(GRPC_SUFFIX)) plan.sections.set(head, section(text.trimEnd(), GRPC_STATUS_LINES));
   if (state.dashboard !== undefined) {
     const managers = state.dashboard.addresses
       .filter(isAddressBlock)
       .map((address) => ({ name: address, address, weight: FULL_WEIGHT, isNew: false }));
     planService(plan, dashboardBalancer(state.dashboard), managers);
   }
-  const logins = state.balancers
-    .flatMap(({ web }) => web?.routes ?? [])
-    .flatMap(({ steps }) => steps.flatMap(({ login, errorPage }) => login ?? errorPage ?? []));
+  const steps = state.balancers.flatMap(({ web }) => web?.routes ?? []).flatMap((route) => route.steps);
+  const logins = steps.flatMap(({ login, errorPage }) => login ?? errorPage ?? []);
   for (const login of logins.filter(({ target }) => isUsableTarget(target))) {
     const { port, protocol } = login.target;
     plan.servers.set(loginBackend(login), serversFor(tasks.get(login.serviceId) ?? [], { port, protocol }));
@@ -116,6 +124,7 @@ export function planIngress(state: IngressState, refusals: Refusals = new Map())
     ...{ sections: plan.sections, servers: plan.servers, maps, rules },
     hasSplits: state.balancers.some(({ split }) => split !== undefined),
     readyTasks: new Set([...tasks.values()].flat().map(({ name }) => name)),
+    hasScriptFilters: judged.length > 0 || steps.some(({ maxBodyBytes }) => maxBodyBytes !== undefined),
     hasLogins: logins.length > 0,
     trustedProxies: state.trustedProxies ?? [],
     certificates: certificates.map(plannedCertificate),

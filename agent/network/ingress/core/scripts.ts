@@ -1,6 +1,8 @@
 // The Lua scripts that HAProxy loads.
 
 import { LIMIT_SCRIPT } from './access-steps.ts';
+import { CUT_REQUEST_SCRIPT } from './cut-requests.ts';
+import { GRPC_STATUS_SCRIPT } from './grpc-status.ts';
 import { LOGIN_SCRIPT } from './login-step.ts';
 import { PATH_SCRIPT } from './paths.ts';
 
@@ -106,4 +108,6 @@ export const SCRIPTS: ReadonlyMap<string, string> = new Map([
   ['paths.lua', PATH_SCRIPT],
   ['limits.lua', LIMIT_SCRIPT],
   ['login.lua', LOGIN_SCRIPT],
+  ['cut-requests.lua', CUT_REQUEST_SCRIPT],
+  ['grpc-status.lua', GRPC_STATUS_SCRIPT],
 ]);

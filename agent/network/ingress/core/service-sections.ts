@@ -6,6 +6,7 @@ import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
 import { isHttpToken } from '../../../../lib/ingress/domain.ts';
 import { DEFAULT_COOKIE } from '../../../../lib/ingress/traefik-labels.ts';
 import { namedSection, nameFor, type Section } from './access-steps.ts';
+import { CUT_REQUEST_LINES } from './cut-requests.ts';
 import { usableMatch } from './route-lookup.ts';
 import { NOT_FOUND_LINE, routeLines } from './step-lines.ts';
 import { quoted, wholeNumber } from './syntax.ts';
@@ -86,6 +87,7 @@ function routeSections({ id, name, split, sleeps }: BalancerItem, route: WebRout
       namedSection(`backend ${head}${suffix}`, [
         ...timeoutLines(suffix === '' ? timeoutMs : (timeoutMs ?? LONGEST_STREAM_MS)),
         ...rules,
+        ...(target === undefined ? [] : CUT_REQUEST_LINES),
         ...(waits ? waitingLines(id, `${resuming}${suffix}`, suffix !== '') : []),
       ]),
     );

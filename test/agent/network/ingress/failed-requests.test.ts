@@ -1,0 +1,175 @@
+import assert from 'node:assert/strict';
+import { type ChildProcess, execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { extname, join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { after, before, describe, it } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { createAccessCounts } from '../../../../agent/network/ingress/core/access-counts.ts';
+import type { WebStep, WebTarget } from '../../../../lib/domain/objects.ts';
+import { eventually } from '../../../cluster/test-cluster.ts';
+import { makeFolder } from '../../../harness/folder.ts';
+import { type IngressHost, startIngressHost } from './ingress-namespace.ts';
+import { match, routedState, skip } from './sites.ts';
+
+const GRPC = ['--http2', '-H', 'Content-Type: application/grpc'];
+
+function site(name: string, target: Partial<WebTarget> = {}, steps: readonly WebStep[] = []) {
+  const matches = [match(name, { scheme: 'https' })];
+  return { [name]: [{ matches, steps, target: { port: 8080, protocol: 'http' as const, ...target } }] };
+}
+
+const SITES = routedState({
+  ...site('pay'),
+  ...site('filtered', {}, [{ compress: true }, { maxBodyBytes: 1e9 }]),
+  ...site('hasty', { responseTimeoutMs: 200 }),
+  ...site('left'),
+  ...site('compressed', {}, [{ compress: true }]),
+  ...site('unread', { port: 8081 }),
+  ...site('h2c', { port: 8081, protocol: 'h2c' }),
+  ...site('grpc', { port: 8081 }),
+  ...site('canary', { port: 8081 }),
+});
+const STATE = { ...SITES, judgedGrpcServices: ['canary'] };
+
+/** HAProxy 2.6 lets no rule answer a request that it has not sent completely. */
+const answersCutUploads = () => !execFileSync('haproxy', ['-v'], { encoding: 'utf8' }).includes('version 2.');
+
+describe('a request that its task fails', { skip }, () => {
+  const folder = makeFolder();
+  const large = join(folder, 'large');
+  let host: IngressHost;
+  let task: ChildProcess;
+
+  before(async () => {
+    writeFileSync(large, Buffer.alloc(900_000));
+    host = startIngressHost(folder);
+    await host.apply(SITES);
+    assert.deepEqual([await host.apply(STATE), await host.problems()], [[], []]);
+    const script = fileURLToPath(new URL(`./failing-task${extname(import.meta.url)}`, import.meta.url));
+    task = host.run(process.execPath, ...process.execArgv, script, '127.0.0.2');
+    await once(task.stdout ?? assert.fail(), 'data');
+  });
+  after(async () => {
+    task?.stdin?.end();
+    await host?.close();
+  });
+
+  const curl = (...words: readonly string[]) => text(host.run('curl', ...words).stdout ?? assert.fail());
+  const options = (name: string) => ['-sk', '--noproxy', '*', '-H', `Host: ${name}`, '-o', '/dev/null'];
+  const received = () => curl('-s', '--noproxy', '*', 'http://127.0.0.2:8080/count');
+
+  /** Sends a POST over connections that were used before. Returns its status, and how often the task got it. */
+  async function post(name: string, path: string, protocol: readonly string[], body = ['-d', 'x']) {
+    const common = [...options(name), ...protocol];
+    const second = [...common, ...body, '-w', '%{http_code}', `https://127.0.0.1${path}`];
+    return `${await curl(...common, 'https://127.0.0.1/', '--next', ...second)} ${await received()}`;
+  }
+
+  /** Waits for this many POSTs of a service in the access log, and returns their counts. */
+  async function counted(name: string, posts: number) {
+    const lines = () =>
+      readFileSync(join(folder, 'access.log'), 'utf8')
+        .split('\n')
+        .filter((line) => line.includes(`"service":"${name}"`) && line.includes('"POST"'));
+    await eventually('the requests are logged', async () => (lines().length >= posts ? '' : `has ${lines()}`));
+    const counts = createAccessCounts();
+    counts.judge([name]);
+    counts.countTasks([name], 0);
+    counts.add(lines().join('\n'));
+    const [ofTask] =
+      counts
+        .readTasks(() => true)
+        .get(name)
+        ?.tasks.values() ?? [];
+    return { failures: ofTask?.errors, ...Object.fromEntries(counts.read()[0]?.errors ?? []) };
+  }
+
+  for (const protocol of ['--http1.1', '--http2']) {
+    it(`gets the status 502 and is not repeated, with ${protocol}`, async () => {
+      for (const name of ['pay', 'filtered', 'h2c'])
+        for (const path of ['/close', '/reset'])
+          assert.equal(await post(name, path, [protocol]), '502 1', `${name}${path}`);
+    });
+
+    it(`is not repeated during its upload or its answer, with ${protocol}`, async () => {
+      for (const name of ['pay', 'filtered']) {
+        if (answersCutUploads())
+          assert.match(await post(name, '/unread', [protocol], ['--data-binary', `@${large}`]), / 1$/, name);
+        assert.match(await post(name, '/begun', [protocol]), / 1$/, name);
+      }
+    });
+
+    it(`is not repeated after an interim answer, with ${protocol}`, async () => {
+      const expecting = ['-d', 'x', '-H', 'Expect: 100-continue', '--expect100-timeout', '600'];
+      assert.equal(await post('pay', '/hints', [protocol]), '200 1');
+      assert.equal(await post('pay', '/', [protocol], expecting), '200 1');
+      const expected = protocol === '--http2' ? /^502 1$/ : / 1$/;
+      assert.match(await post('pay', '/hints/close', [protocol]), expected);
+      assert.match(await post('pay', '/close', [protocol], expecting), expected);
+    });
+  }
+
+  it('is not repeated with gRPC, and counts as a failure', async () => {
+    for (const path of ['/close', '/reset']) assert.equal(await post('grpc', path, GRPC), '502 1');
+    assert.deepEqual(await counted('grpc', 2), { failures: 2, answer: 2 });
+  });
+
+  it('ends and is logged behind a filter', async () => {
+    assert.equal(await post('compressed', '/close', ['--http2']), '502 1');
+    assert.deepEqual(await counted('compressed', 1), { failures: 1, answer: 1 });
+  });
+
+  it('does not count for a canary while the status of gRPC is not read', async () => {
+    assert.equal(await post('unread', '/trailers/13', GRPC), '200 1');
+    assert.deepEqual(await counted('unread', 1), { failures: undefined });
+  });
+
+  it('is not caused by the filter of a script under load', async () => {
+    const parallel = ['-Z', '--http1.1', '-m', '120', '--fail-early', '-w', '%{http_code}'];
+    assert.equal(
+      await curl(...options('filtered'), ...parallel, 'https://127.0.0.1/[1-4000]'),
+      '200'.repeat(4_000),
+    );
+  });
+
+  it('gets the status 504 after the timeout', async () => {
+    for (const protocol of ['--http1.1', '--http2'])
+      assert.equal(await post('hasty', '/silent', [protocol]), '504 1');
+    assert.deepEqual(await counted('hasty', 2), { failures: 2, timeout: 2 });
+  });
+
+  it('is not one that its client has left', async () => {
+    for (const protocol of ['--http1.1', '--http2']) {
+      const upload = [protocol, '--limit-rate', '1k', '--data-binary', `@${large}`];
+      const client = host.run('curl', ...options('left'), ...upload, 'https://127.0.0.1/silent');
+      await eventually('the task has the request', async () => ((await received()) === '1' ? '' : 'no'));
+      client.kill();
+    }
+    assert.deepEqual(await counted('left', 2), { failures: 0, client: 2 });
+  });
+
+  it('counts against a canary by the status of gRPC, and if that is missing', async () => {
+    const good = ['/trailers/0', '/trailers/0/0', '/trailers/0/500', '/trailers/5', '/headers/16'];
+    const bad = ['/trailers/13', '/trailers/2/500', '/headers/14', '/trailers/x"', '/none'];
+    for (const path of good) assert.equal(await post('canary', path, GRPC), '200 1');
+    assert.equal((await counted('canary', good.length)).failures, 0);
+    for (const path of bad) assert.equal(await post('canary', path, GRPC), '200 1');
+    assert.equal((await counted('canary', good.length + bad.length)).failures, bad.length);
+  });
+
+  it('gets the status 502 from a worker before a reload', async () => {
+    const request = { scheme: 'https', host: 'pay', keepsConnection: true } as const;
+    const cut = { ...request, method: 'POST', path: '/close' };
+    const sleeping = { ...STATE, balancers: STATE.balancers.map((one) => ({ ...one, sleeps: true })) };
+    await host.ask(request);
+    await host.apply(sleeping);
+    assert.deepEqual([(await host.ask(cut)).status, await received()], [502, '1']);
+    await host.ask(request);
+    await host.apply({ ...sleeping, backends: [] });
+    const reloaded = { ...sleeping, trustedProxies: ['127.0.0.8/32'] };
+    const [, answer] = await host.wake(cut, { ...reloaded, backends: [] }, reloaded);
+    assert.deepEqual([answer?.status, await received()], [502, '1']);
+  });
+});

@@ -1,0 +1,49 @@
+// A task that fails as the path of a request says, with HTTP/1.1 on port 8080 and HTTP/2 on 8081.
+// Usage: failing-task ADDRESS. `/count` answers with the number of POSTs since the last such question.
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { constants, createServer as createH2cServer } from 'node:http2';
+
+const [address] = process.argv.slice(2);
+let posts = 0;
+
+const plain = createServer((request, response) => {
+  const { method, url = '', socket } = request;
+  if (method === 'POST') posts += 1;
+  if (url === '/unread') return void socket.resetAndDestroy();
+  request.resume().on('end', () => {
+    if (url.startsWith('/hints')) response.writeEarlyHints({ link: '</a.css>; rel=preload' });
+    if (url.endsWith('/close')) socket.end();
+    else if (url === '/reset') socket.resetAndDestroy();
+    else if (url === '/begun')
+      socket.write('HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nab', () => socket.resetAndDestroy());
+    else if (url === '/count') {
+      response.end(String(posts));
+      posts = 0;
+    } else if (url !== '/silent') setTimeout(() => response.end(), 5);
+  });
+});
+
+const h2c = createH2cServer().on('stream', (stream, headers) => {
+  if (headers[':method'] === 'POST') posts += 1;
+  const [, kind, code = '0', messages = '1'] = (headers[':path'] ?? '').split('/');
+  const head = { ':status': 200, 'content-type': 'application/grpc' };
+  stream.on('error', () => undefined).resume();
+  stream.on('end', async () => {
+    if (stream.destroyed) return;
+    if (kind === 'close') return stream.session?.destroy();
+    if (kind === 'reset') return stream.close(constants.NGHTTP2_INTERNAL_ERROR);
+    if (kind === 'headers') return stream.respond({ ...head, 'grpc-status': code }, { endStream: true });
+    stream.respond(head, { waitForTrailers: kind === 'trailers' });
+    stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': code, 'grpc-message': 'as asked' }));
+    for (let sent = 0; sent < Number(messages); sent++)
+      await new Promise((resolve) => stream.write(Buffer.alloc(1_000), resolve));
+    stream.end();
+  });
+});
+
+await Promise.all(
+  [plain.listen(8080, address), h2c.listen(8081, address)].map((one) => once(one, 'listening')),
+);
+process.stdout.write('listening\n');
+process.stdin.resume().on('end', () => process.exit(0));
