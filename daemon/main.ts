@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { describeError } from '../lib/errors.ts';
 import { daemonConfigFindings } from '../lib/host-check/daemon-config.ts';
 import type { Log, LogLevel } from '../lib/seams.ts';
+import { waitForDistantHosts } from '../platform/distant-hosts.ts';
 import { textOrNull } from '../platform/host-facts/text-or-null.ts';
 import { releaseIdleMemory, releaseOldMemory } from '../platform/idle-memory.ts';
 import { type DaemonOptions, parseDaemonOptions } from './options/options.ts';
@@ -88,6 +89,7 @@ async function main(): Promise<void> {
     process.stderr.write('skepd: must be started as root to run containers and set up networks\n');
     process.exit(1);
   }
+  waitForDistantHosts();
   stopOnSignal(await startDaemon(options, log), log);
   releaseIdleMemory();
   releaseOldMemory(log);

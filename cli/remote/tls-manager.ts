@@ -10,6 +10,7 @@ import { WebSocket } from 'ws';
 import { MIN_TLS_VERSION } from '../../lib/defaults.ts';
 import { ensureError, invalidArgument, SkepError, systemCodeOf, tryOr } from '../../lib/errors.ts';
 import { type JsonRecord, parseRecord } from '../../lib/text/json-fields.ts';
+import { waitForDistantHosts } from '../../platform/distant-hosts.ts';
 import { detailToError } from '../../proto/error-detail.ts';
 import { CALLS_PATH } from '../../proto/local/over-tls.ts';
 import { fingerprintOf } from './fingerprint.ts';
@@ -70,6 +71,7 @@ async function handshake(origin: string, trust: ConnectionOptions): Promise<TLSS
   const { hostname, port } = new URL(origin);
   const host = hostname.replace(/^\[(.*)\]$/, '$1');
   const name = isIP(host) === 0 ? { servername: host } : {};
+  waitForDistantHosts();
   const socket = connect({ host, port: Number(port || 443), minVersion: MIN_TLS_VERSION, ...name, ...trust });
   const timer = setTimeout(() => socket.destroy(new Error('no answer in time')), CONNECT_TIMEOUT_MS);
   try {

@@ -94,7 +94,7 @@ describe('the problems of a swarm', { skip }, () => {
 
   it('can be preceded by a test, which fails with the reason', async () => {
     await run('skep alert channel test ops mail', 'h3');
-    assert.deepEqual(alerts(), ['firing test swarm']);
+    assert.deepEqual(alerts(), ['firing test swarm', 'resolved test swarm']);
     assert.match(await run('! skep alert channel test 500'), /answered with status 500/);
     assert.match(await run('skep alert channel ls'), /^500 +webhook .* answered with status 500$/m);
     assert.notEqual(bodies('/beat').length, 0);
@@ -121,7 +121,7 @@ describe('the problems of a swarm', { skip }, () => {
     ];
     await untilTold(...problems.map((problem) => `firing ${problem}`));
     assert.deepEqual(
-      [...new Set(alerts().slice(1))].sort(),
+      [...new Set(alerts().slice(2))].sort(),
       problems.map((problem) => `firing ${problem}`).sort(),
     );
     await eventually('the mail has arrived', async () =>

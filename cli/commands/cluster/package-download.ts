@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { rootCertificates } from 'node:tls';
 import { SkepError } from '../../../lib/errors.ts';
+import { waitForDistantHosts } from '../../../platform/distant-hosts.ts';
 import { projectRoot } from '../../../platform/project.ts';
 import type { Terminal } from '../../context.ts';
 
@@ -50,6 +51,7 @@ async function request(url: URL, terminal: Terminal, redirects = 0): Promise<Inc
   const extra = terminal.environment.NODE_EXTRA_CA_CERTS;
   const trust =
     extra && existsSync(extra) ? { ca: [...rootCertificates, await readFile(extra, 'utf8')] } : {};
+  waitForDistantHosts();
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     const options = { agent: false, timeout: SILENCE_TIMEOUT_MS, ...trust };
     const call = (url.protocol === 'https:' ? getOverTls : get)(url, options, resolve);

@@ -95,7 +95,10 @@ export function startAlertLoop(dependencies: AlertDependencies): () => void {
   async function deliver(id: string, channel: AlertChannel, delivery: Delivery, signal: AbortSignal) {
     const { name, kind } = channel;
     const { receivers } = delivery;
-    const alerts = delivery.alerts.slice(0, MAX_ALERTS_AT_ONCE);
+    // The end of a problem must not arrive after its return.
+    const alerts = delivery.alerts
+      .toSorted((one, other) => one.createdAtMs - other.createdAtMs)
+      .slice(0, MAX_ALERTS_AT_ONCE);
     const message = { swarm: swarmNameOf(store.view()), notices: alerts };
     const refusal = await send(onlyFor(channel, receivers), message, signal);
     if (signal.aborted) return;
@@ -110,13 +113,16 @@ export function startAlertLoop(dependencies: AlertDependencies): () => void {
     turns.set(id, { dueAtMs: clock.nowMs() + pauseMs, failures });
     if (failures === 1)
       log('warn', 'A channel did not accept a message; retrying.', { name, error: refusal?.problem });
-    const reached = refusal === undefined ? receivers : (refusal.reached ?? []);
+    const accepted =
+      refusal === undefined || refusal.acceptedNotices !== undefined
+        ? { receivers, alerts: alerts.slice(0, refusal?.acceptedNotices) }
+        : { receivers: refusal.reached ?? [], alerts };
     const othersWait = (view: StoreView) =>
       pendingDeliveries(view, channel).some((other) =>
         other.receivers.some((one) => !receivers.includes(one)),
       );
     await store.update((view) => [
-      ...recordDelivery(view, channel, { receivers: reached, alerts }),
+      ...recordDelivery(view, channel, accepted),
       ...(refusal === undefined && othersWait(view)
         ? []
         : recordResult(view, channel.id, refusal?.problem, clock.nowMs())),

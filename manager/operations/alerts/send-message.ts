@@ -8,12 +8,14 @@ import { shortList } from '../../../lib/lists.ts';
 import { MS_PER_SECOND } from '../../../lib/text/units.ts';
 import { isLoopback } from '../../../registry/core/endpoints.ts';
 import { createTransport, NoAnswer, secureContextOf } from '../../../registry/transport.ts';
-import { type Message, requestOf, textOf, titleOf } from './core/messages.ts';
+import { type Message, partsOf, problemOfAnswer, requestOf, textOf, titleOf } from './core/messages.ts';
 
 const TIMEOUT_MS = 15_000;
 /** Mail servers delay their greeting against spam, and scan a mail before they confirm it. */
 const MAIL_TIMEOUT_MS = 120_000;
 const GREETING_TIMEOUT_MS = 60_000;
+/** Of a longer answer, only the status counts. */
+const MAX_ANSWER_BYTES = 4_096;
 const SMTP_PORTS = { 'smtp:': 587, 'smtps:': 465 } as const;
 
 /** Why a receiver did not accept a message. `problem` has nothing of the address but its host. */
@@ -23,9 +25,11 @@ export interface Refusal {
   readonly retryAfterMs: number;
   /** The recipients of a mail for whom the server has accepted it nevertheless. */
   readonly reached?: readonly string[];
+  /** How many notices a webhook has accepted before the refused one. */
+  readonly acceptedNotices?: number;
 }
 
-/** Resolves with undefined if the receiver accepted the message. Never rejects, and ends within two minutes. */
+/** Resolves with undefined if the receiver accepted the message. Never rejects, and each request has a time limit. */
 export type SendMessage = (
   channel: AlertChannel,
   message: Message,
@@ -40,17 +44,11 @@ function refusedFor(recipients: readonly string[], status: number | undefined): 
   return `refused the mail for ${shortList(recipients)}${withStatus(status)}`;
 }
 
-function adviceFor(status: number): string {
-  if (status >= 300 && status < 400) return '; Skep follows no redirects';
-  return [400, 401, 403, 404, 410].includes(status) ? '; check the address of the channel' : '';
-}
-
 function retryAfterMsOf(header = ''): number {
   const pauseMs = /^[\d.]+$/.test(header) ? Number(header) * MS_PER_SECOND : Date.parse(header) - Date.now();
   return Math.max(pauseMs || 0, 0);
 }
 
-/** The body of an answer is not read, because servers repeat the address in it. */
 async function sendRequest(
   certificateFolders: readonly string[],
   channel: AlertChannel,
@@ -58,16 +56,15 @@ async function sendRequest(
   signal: AbortSignal,
 ): Promise<Refusal | undefined> {
   const transport = createTransport({ insecure: [], mirrors: [], certificateFolders }, TIMEOUT_MS);
-  const request = requestOf(channel, message, Date.now());
+  const request = requestOf(channel, message);
   const url = new URL(request.url);
   try {
     const trust = url.protocol === 'http:' ? 'plain' : 'checked';
     const answer = await transport.send({ ...request, url, trust, signal });
-    await answer.discard();
-    const { status } = answer;
-    if (status >= 200 && status < 300) return undefined;
-    const problem = `${url.host} answered with status ${status}${adviceFor(status)}`;
-    return { problem, retryAfterMs: retryAfterMsOf(answer.header('retry-after')) };
+    const body = await answer.collect(MAX_ANSWER_BYTES).catch(() => undefined);
+    const problem = problemOfAnswer(channel, answer.status, new TextDecoder().decode(body));
+    if (problem === undefined) return undefined;
+    return { problem: `${url.host} ${problem}`, retryAfterMs: retryAfterMsOf(answer.header('retry-after')) };
   } finally {
     await transport.close();
   }
@@ -170,8 +167,7 @@ function describeFailure(thrown: unknown, { address, recipients }: AlertChannel)
   return `cannot be reached: ${reason}${portAdvice(new URL(address))}`;
 }
 
-/** Receivers are reached like registries: through the proxies of the environment, and with the same trusted roots. */
-export function createSender(certificateFolders: readonly string[]): SendMessage {
+function createPartSender(certificateFolders: readonly string[]): SendMessage {
   return async (channel, message, stop) => {
     const { host } = new URL(channel.address);
     const abort = new AbortController();
@@ -183,6 +179,7 @@ export function createSender(certificateFolders: readonly string[]): SendMessage
       const problem = `${host} did not answer within ${timeoutMs / MS_PER_SECOND} s`;
       abort.signal.addEventListener('abort', () => resolve({ problem, retryAfterMs: 0 }));
     });
+    if (stop.aborted) end();
     const sending =
       channel.kind === 'mail'
         ? sendMail(certificateFolders, channel, message, abort.signal)
@@ -198,5 +195,17 @@ export function createSender(certificateFolders: readonly string[]): SendMessage
       clearTimeout(timer);
       stop.removeEventListener('abort', end);
     }
+  };
+}
+
+/** Receivers are reached like registries: through the proxies of the environment, and with the same trusted roots. */
+export function createSender(certificateFolders: readonly string[]): SendMessage {
+  const sendPart = createPartSender(certificateFolders);
+  return async (channel, message, stop) => {
+    for (const [index, part] of partsOf(channel, message, Date.now()).entries()) {
+      const refusal = await sendPart(channel, part, stop);
+      if (refusal !== undefined) return index === 0 ? refusal : { ...refusal, acceptedNotices: index };
+    }
+    return undefined;
   };
 }

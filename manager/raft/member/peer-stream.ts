@@ -1,6 +1,7 @@
 import { connect as connectTcp, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { SkepError, toSkepError } from '../../../lib/errors.ts';
+import { waitForDistantHosts } from '../../../platform/distant-hosts.ts';
 import { detailToError } from '../../../proto/error-detail.ts';
 import { errorDetailCodec } from '../../../proto/messages.ts';
 import { MAX_MESSAGE_BYTES } from '../../../proto/method.ts';
@@ -77,6 +78,7 @@ export function peerHeaders(from: MemberId, to: MemberId): Record<string, string
 
 /** Connects to the member. Only tests connect without TLS; they skip the negotiation and always use frames. */
 function openSocket({ address, transport, signal }: PeerStreamOptions): Promise<Socket> {
+  waitForDistantHosts();
   const hostAndPort = splitAddress(address.address);
   const tls = peerTlsOptions(transport, address.commonName);
   const socket =

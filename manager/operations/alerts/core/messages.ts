@@ -98,48 +98,52 @@ const TEST_NOTICE: Notice = {
   },
 };
 
+/**
+ * Returns the messages that a channel gets in place of one. Receivers of webhooks open and close an incident by the key
+ * and status of a whole message, so each problem gets its own, and a test is followed by its end.
+ */
+export function partsOf({ kind }: AlertChannel, message: Message, nowMs: number): readonly Message[] {
+  if (kind !== 'webhook') return [message];
+  const problem = { ...TEST_NOTICE.problem, sinceMs: nowMs };
+  const notices = message.notices.length > 0 ? message.notices : [{ problem }, { problem, endedAtMs: nowMs }];
+  return notices.map((notice) => ({ ...message, notices: [notice] }));
+}
+
 /** Version 4 of the webhook of Prometheus Alertmanager. */
-function alertmanagerBody({ swarm, notices }: Message, receiver: string, nowMs: number): object {
-  const all = notices.length > 0 ? notices : [{ problem: { ...TEST_NOTICE.problem, sinceMs: nowMs } }];
-  const alerts = all.map((notice: Notice) => {
-    const { key, kind, severity, object, stack, summary, cause, help, sinceMs } = notice.problem;
-    return {
-      status: isOpen(notice) ? 'firing' : 'resolved',
-      labels: {
-        alertname: key === 'test' ? key : kind,
-        severity,
-        swarm,
-        object,
-        ...(stack === '' ? {} : { stack }),
-      },
-      annotations: {
-        summary,
-        description: cause,
-        help,
-        ...(notice.closedBy && { closed: closingText(notice) }),
-      },
-      startsAt: new Date(sinceMs).toISOString(),
-      endsAt:
-        notice.endedAtMs === undefined ? '0001-01-01T00:00:00Z' : new Date(notice.endedAtMs).toISOString(),
-      generatorURL: '',
-      fingerprint: fingerprintOf(`${swarm} ${key}`),
-    };
-  });
-  const common = (maps: readonly Readonly<Record<string, string>>[]) =>
-    Object.fromEntries(
-      Object.entries(maps[0] ?? {}).filter(([name, value]) => maps.every((map) => map[name] === value)),
-    );
+function alertmanagerBody({ swarm, notices: [notice = TEST_NOTICE] }: Message, receiver: string): object {
+  const { key, kind, severity, object, stack, summary, cause, help, sinceMs } = notice.problem;
+  const alert = {
+    status: isOpen(notice) ? 'firing' : 'resolved',
+    labels: {
+      alertname: key === 'test' ? key : kind,
+      severity,
+      swarm,
+      object,
+      ...(stack === '' ? {} : { stack }),
+    },
+    annotations: {
+      summary,
+      description: cause,
+      help,
+      ...(notice.closedBy && { closed: closingText(notice) }),
+    },
+    startsAt: new Date(sinceMs).toISOString(),
+    endsAt:
+      notice.endedAtMs === undefined ? '0001-01-01T00:00:00Z' : new Date(notice.endedAtMs).toISOString(),
+    generatorURL: '',
+    fingerprint: fingerprintOf(`${swarm} ${key}`),
+  };
   return {
     version: '4',
-    groupKey: `{}:{swarm=${JSON.stringify(swarm)}}`,
+    groupKey: `{}:{problem=${JSON.stringify(key)}, swarm=${JSON.stringify(swarm)}}`,
     truncatedAlerts: 0,
-    status: all.some(isOpen) ? 'firing' : 'resolved',
+    status: alert.status,
     receiver,
-    groupLabels: { swarm },
-    commonLabels: common(alerts.map(({ labels }) => labels)),
-    commonAnnotations: common(alerts.map(({ annotations }) => annotations)),
+    groupLabels: { swarm, object },
+    commonLabels: alert.labels,
+    commonAnnotations: alert.annotations,
     externalURL: '',
-    alerts,
+    alerts: [alert],
   };
 }
 
@@ -155,11 +159,7 @@ function quoteForDiscord(text: string): string {
   return text.replace(/[\\*_~`|<>[\]#@]/g, '\\$&');
 }
 
-function contentOf(
-  channel: AlertChannel,
-  message: Message,
-  nowMs: number,
-): Pick<WebRequest, 'headers' | 'body'> {
+function contentOf(channel: AlertChannel, message: Message): Pick<WebRequest, 'headers' | 'body'> {
   const json = (value: object) => ({
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify(value),
@@ -187,21 +187,42 @@ function contentOf(
     case 'heartbeat':
       return { headers: {} };
     default:
-      return json(alertmanagerBody(message, channel.name, nowMs));
+      return json(alertmanagerBody(message, channel.name));
   }
 }
 
-/** Returns the request for a channel other than mail. A user and password in its address become a header. */
-export function requestOf(channel: AlertChannel, message: Message, nowMs: number): WebRequest {
+/** Returns the request for a result of `partsOf`, except for mail. A user and password in the address become a header. */
+export function requestOf(channel: AlertChannel, message: Message): WebRequest {
   const url = new URL(channel.address);
   const login = decodeURIComponent(`${url.username}:${url.password}`);
   url.username = '';
   url.password = '';
-  const { headers, ...content } = contentOf(channel, message, nowMs);
+  // Otherwise Discord answers before it knows whether it can save the message.
+  if (channel.kind === 'discord') url.searchParams.set('wait', 'true');
+  const { headers, ...content } = contentOf(channel, message);
   return {
     method: channel.kind === 'heartbeat' ? 'GET' : 'POST',
     url: url.href,
     headers: login === ':' ? headers : { ...headers, authorization: `Basic ${base64Of(login)}` },
     ...content,
   };
+}
+
+function adviceFor({ kind }: AlertChannel, status: number, body: string): string {
+  const chat = kind === 'telegram' ? /"migrate_to_chat_id":\s*(-?\d{1,20})/.exec(body)?.[1] : undefined;
+  if (chat !== undefined) return `; the group has a new number, so add the channel again with --to=${chat}`;
+  if (status >= 300 && status < 400) return '; Skep follows no redirects';
+  return [400, 401, 403, 404, 410].includes(status) ? '; check the address of the channel' : '';
+}
+
+/** What healthchecks.io answers with the status 200 to a request that it ignores. */
+const IGNORED_PINGS: ReadonlyMap<string, string> = new Map([
+  ['OK (not found)', 'does not know the check; check the address of the channel'],
+  ['OK (rate limited)', 'ignored the request, because the check gets too many'],
+]);
+
+/** Returns why an answer is no acceptance. It quotes no text of the body, because servers repeat the address in it. */
+export function problemOfAnswer(channel: AlertChannel, status: number, body: string): string | undefined {
+  if (status >= 200 && status < 300) return IGNORED_PINGS.get(body.trim());
+  return `answered with status ${status}${adviceFor(channel, status, body)}`;
 }

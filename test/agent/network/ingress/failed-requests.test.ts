@@ -73,7 +73,9 @@ describe('a request that its task fails', { skip }, () => {
       readFileSync(join(folder, 'access.log'), 'utf8')
         .split('\n')
         .filter((line) => line.includes(`"service":"${name}"`) && line.includes('"POST"'));
-    await eventually('the requests are logged', async () => (lines().length >= posts ? '' : `has ${lines()}`));
+    await eventually('the requests are logged', async () =>
+      lines().length >= posts ? '' : `has ${lines()}`,
+    );
     const counts = createAccessCounts();
     counts.judge([name]);
     counts.countTasks([name], 0);

@@ -7,7 +7,7 @@ import {
   addSilence,
   removeChannel,
 } from '../../../../manager/operations/alerts/core/channel-rules.ts';
-import { requestOf, textOf } from '../../../../manager/operations/alerts/core/messages.ts';
+import { partsOf, requestOf, textOf } from '../../../../manager/operations/alerts/core/messages.ts';
 import { MAX_ALERTS } from '../../../../manager/operations/alerts/core/problems.ts';
 import { node, service, taskSpec } from '../../api/cluster-samples.ts';
 import { sampleObject } from '../../store/store-samples.ts';
@@ -59,6 +59,18 @@ describe('the messages of a leader', () => {
     await swarm.setNode('w1', 'ready');
     await swarm.pass(600);
     assert.deepEqual(swarm.messages, []);
+  });
+
+  it('are not repeated for the problems that a webhook has accepted', async () => {
+    const swarm = await openWatchedSwarm(service('a', ONE), service('b', ONE), service('c', ONE));
+    const accepted: string[] = [];
+    swarm.answer = async (_, { notices }) => {
+      accepted.push(notices[0]?.problem.object ?? '');
+      return notices.length > 1 ? { problem: 'busy', retryAfterMs: 0, acceptedNotices: 1 } : undefined;
+    };
+    swarm.crash = { afterMs: 0 };
+    await swarm.pass(240);
+    assert.deepEqual(accepted.sort(), ['service/a', 'service/b', 'service/c']);
   });
 
   for (const afterMs of [0, 30_000, 240_000]) {
@@ -137,7 +149,12 @@ describe('the messages of a leader', () => {
       'Closed after 3 minutes, because node w3 was removed: node w3 is lost',
     ]);
     const [channel = assert.fail()] = swarm.store.view().cluster?.alerting?.channels ?? [];
-    assert.match(requestOf(channel, message, 0).body ?? '', /"closed":"node w3 was removed"/);
+    assert.match(
+      partsOf(channel, message, 0)
+        .map((part) => requestOf(channel, part).body)
+        .join(),
+      /"closed":"node w3 was removed"/,
+    );
   });
 
   it('are not lost when the leader is killed, at any second or during a request', async () => {

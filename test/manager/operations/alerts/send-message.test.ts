@@ -62,7 +62,7 @@ async function openReceiver(
     assert.equal(await send(kind, `http://ada:p%40ss@${host}/sesame`, message), undefined);
     return requests.at(-1) ?? assert.fail();
   };
-  return { host, received };
+  return { host, received, requests };
 }
 
 describe('a message', () => {
@@ -94,6 +94,48 @@ describe('a message', () => {
       },
       annotations: { summary: PROBLEM.summary, description: CAUSE, help: PROBLEM.help },
     });
+  });
+
+  it('gives each problem and the test an incident of its own at a webhook', async (test) => {
+    const { received, requests } = await openReceiver(test);
+    const disk = { ...PROBLEM, key: 'disk/1' };
+    await received('webhook', { ...MESSAGE, notices: [{ problem: PROBLEM }, { problem: disk }] });
+    await received('webhook', { ...MESSAGE, notices: [{ problem: disk, endedAtMs: 1 }] });
+    await received('webhook', { ...MESSAGE, notices: [] });
+    const bodies = requests.map(({ body }) => JSON.parse(body));
+    const keys = [...new Set(bodies.map(({ groupKey }) => groupKey))];
+    assert.deepEqual(
+      bodies.map(({ groupKey, status }) => `${keys.indexOf(groupKey)} ${status}`),
+      ['0 firing', '1 firing', '1 resolved', '2 firing', '2 resolved'],
+    );
+  });
+
+  it('says how many problems a webhook has accepted before it failed', async (test) => {
+    const statuses = [200, 200, 429];
+    const { host } = await openReceiver(test, (response) =>
+      response.writeHead(statuses.shift() ?? 200).end(),
+    );
+    const notices = Array.from({ length: 5 }, () => ({ problem: PROBLEM }));
+    assert.equal((await send('webhook', `http://${host}/`, { ...MESSAGE, notices }))?.acceptedNotices, 2);
+  });
+
+  it('is no heartbeat if healthchecks.io has ignored it', async (test) => {
+    const bodies = ['OK (not found)', 'OK (rate limited)', 'OK', 'not found '.repeat(100_000)];
+    const { host } = await openReceiver(test, (response) => response.end(bodies.shift()));
+    for (const expected of [/does not know the check/, /too many/, /^$/, /^$/])
+      assert.match((await send('heartbeat', `http://${host}/`))?.problem ?? '', expected);
+  });
+
+  it('waits until Discord has saved it', async (test) => {
+    const { host, requests } = await openReceiver(test);
+    await send('discord', `http://${host}/hook?thread_id=1&wait=false`);
+    assert.equal(requests[0]?.line, 'POST /hook?thread_id=1&wait=true');
+  });
+
+  it('is refused with the new number of a group at Telegram', async (test) => {
+    const body = JSON.stringify({ ok: false, parameters: { migrate_to_chat_id: -1001234567890 } });
+    const { host } = await openReceiver(test, (response) => response.writeHead(400).end(body));
+    assert.match((await send('telegram', `http://${host}/`))?.problem ?? '', /--to=-1001234567890$/);
   });
 
   it('stays text in each chat', async (test) => {
