@@ -68,7 +68,7 @@ describe('requests that their tasks fail', { skip }, () => {
     );
 
   before(async () => {
-    cluster = await bringUp('failed', { managers: 1, workers: 1 });
+    cluster = await bringUp('failed', { managers: 1, workers: 2 });
     if (haproxy !== undefined) {
       const copy = join(cluster.folder, 'haproxy');
       await copyFile(haproxy, copy);
@@ -81,6 +81,8 @@ describe('requests that their tasks fail', { skip }, () => {
     await create(
       ...['--name', 'pay', '--domain', `${DOMAIN}:8080`, '--domain-http', '--update-order', 'start-first'],
       ...['--constraint', 'node.hostname==h2'],
+      // Chromium ends its requests when the addresses of its machine change.
+      ...['--constraint', 'node.hostname!=h1'],
     );
     const pid = cluster.state.hosts.find(({ host }) => host === 'h1')?.pid;
     browser = await openBrowser(['nsenter', '-t', String(pid), '-n']);
@@ -101,6 +103,7 @@ describe('requests that their tasks fail', { skip }, () => {
     const page = await browser.page.context().newPage();
     const session = await page.context().newCDPSession(page);
     await session.send('Security.setIgnoreCertificateErrors', { ignore: true });
+    page.on('requestfailed', (request) => console.log(request.url(), request.failure()?.errorText));
     await page.goto(`${scheme}://${DOMAIN}/`);
     const protocol = await page.evaluate("performance.getEntriesByType('navigation')[0].nextHopProtocol");
     const status = await page.evaluate(
