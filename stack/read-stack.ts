@@ -91,12 +91,12 @@ function desiredServices(scope: Scope): readonly DesiredService[] {
 }
 
 /** Returns the builds sorted by dependency. */
-function desiredBuilds(scope: Scope): readonly DesiredBuild[] {
+function desiredBuilds(scope: Scope, contents: Contents): readonly DesiredBuild[] {
   const services = entriesOf(valueAt(scope.content, 'services'));
   const builds = services.flatMap(([key, service]) =>
     service.kind === 'mapping' ? (desiredBuild(scope, key, service) ?? []) : [],
   );
-  return inOrderOfBuilds(builds, scope);
+  return inOrderOfBuilds(builds, scope).map((build) => ({ ...build, stackFiles: [...contents.keys()] }));
 }
 
 /** Reads the files of a stack as the objects of a cluster. */
@@ -114,7 +114,7 @@ export function readStack(
     return {
       name,
       services: desiredServices(scope),
-      builds: desiredBuilds(scope),
+      builds: desiredBuilds(scope, contents),
       ...desiredNetworks(scope),
       secrets: desiredFiles(scope, 'secrets'),
       configs: desiredFiles(scope, 'configs'),
@@ -130,7 +130,7 @@ export function readStack(
 export function readChecked(request: ComposeRequest, contents: Contents): StackAnswer<ComposedStack> {
   return readScope('stack', request, contents, (scope) => {
     desiredServices(scope);
-    desiredBuilds(scope);
+    desiredBuilds(scope, contents);
     desiredNetworks(scope);
     desiredBackups(scope);
     return { content: scope.content, project: scope.project };
@@ -145,7 +145,7 @@ export function readProject(
 ): StackAnswer<DesiredProject> {
   return readScope(name, { ...request, isOneNode: true }, contents, (scope) => {
     const nodeScope: Scope = { ...scope, isOneNode: true };
-    return { ...desiredProject(nodeScope), builds: desiredBuilds(nodeScope) };
+    return { ...desiredProject(nodeScope), builds: desiredBuilds(nodeScope, contents) };
   });
 }
 

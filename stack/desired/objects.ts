@@ -78,6 +78,8 @@ export interface DesiredBuild {
   readonly pulls: boolean;
   readonly secrets: readonly { readonly id: string; readonly value: Uint8Array }[];
   readonly contexts: readonly NamedContext[];
+  /** The paths of all files that the stack was read from, with its variables, secrets and configs. */
+  readonly stackFiles?: readonly string[];
   readonly place: Position;
 }
 

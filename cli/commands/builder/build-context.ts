@@ -17,6 +17,7 @@ import type { Terminal } from '../../context.ts';
 import { requireWholeSkep } from '../../only-client.ts';
 import { UsageError } from '../../usage.ts';
 import { readFileIfThere, readUserText } from '../../user-file.ts';
+import { withoutPrivateFiles } from './static-site.ts';
 
 const STDIN = '-';
 const REMOTE = /^(?:[a-z][a-z0-9+.-]*:\/\/|git@|(?:github|gitlab|bitbucket)\.(?:com|org)\/)/i;
@@ -61,19 +62,23 @@ function withLowerCaseFallbacks(paths: readonly string[]): readonly string[] {
 }
 
 /** Reads the ignore file of the Dockerfile (`Dockerfile.dockerignore`), or else the `.dockerignore` of the context. */
-async function filterOf(
+async function ignoreTextOf(
   folder: string,
   dockerfilePath: string | undefined,
   read: ReadFile,
-): Promise<ContextFilter> {
+): Promise<string> {
   // As in Docker, `Dockerfile.dockerignore` also applies to a lowercase `dockerfile`.
   const dockerfiles = dockerfilePath === undefined ? [] : [dockerfilePath];
   if (dockerfiles[0]?.endsWith('/dockerfile')) dockerfiles.push(join(dirname(dockerfiles[0]), 'Dockerfile'));
   let text: string | undefined;
   for (const path of [...dockerfiles, `${folder}/`])
     text ??= await read(`${path}.dockerignore`, '.dockerignore');
-  if (text === undefined) return NO_IGNORED_FILES;
-  const patterns = parseIgnoreFile(withLineFeeds(text));
+  return withLineFeeds(text ?? '');
+}
+
+function filterOf(ignoreText: string): ContextFilter {
+  if (ignoreText === '') return NO_IGNORED_FILES;
+  const patterns = parseIgnoreFile(ignoreText);
   return {
     isIgnored: (path) => isIgnored(patterns, path),
     mayContainIncluded: (path) => mayContainIncluded(patterns, path),
@@ -120,16 +125,18 @@ async function folderSource(
   findDockerfile: (folder: string) => Promise<Dockerfile>,
   onSkip: (path: string) => void,
   read: ReadFile,
+  privateFiles: readonly string[] = [],
 ): Promise<BuildSource> {
   const folder = await realpath(contextPath);
   const { text, name, path } = await findDockerfile(folder);
-  const filter = await filterOf(folder, path, read);
+  const ignoreText = await ignoreTextOf(folder, path, read);
+  const filter = filterOf(ignoreText);
   const root = toByteString(folder);
   const key = contextKey(root, filter, onSkip, Date.now());
   // `contextKey` has already reported the skipped files.
   const content = packContext(root, filter, () => undefined);
   return {
-    dockerfile: withLineFeeds(text),
+    dockerfile: await withoutPrivateFiles(withLineFeeds(text), { folder, ignoreText, privateFiles }),
     dockerfileName: name,
     contextKey: key,
     content,
@@ -186,12 +193,14 @@ async function* emptyContext(): AsyncGenerator<Uint8Array> {
 /**
  * Finds the Dockerfile and the context of a build: a directory, a tar archive (also gzipped), or `-` for an archive or
  * a Dockerfile on standard input. Throws UsageError and NOT_FOUND. With `checkout`, no file outside it is read.
+ * `privateFiles` stay out of a static site.
  */
 export async function openBuildSource(
   terminal: Terminal,
   contextPath: string,
   file: string | undefined,
   checkout?: string,
+  privateFiles: readonly string[] = [],
 ): Promise<BuildSource> {
   const onSkip = (path: string) => terminal.writeError(`Warning: skipped ${path}: it is a device or pipe\n`);
   if (contextPath === STDIN) {
@@ -211,7 +220,7 @@ export async function openBuildSource(
       file === STDIN
         ? { text: await inputText(terminal), name: 'Dockerfile', path: undefined }
         : dockerfileOf(folder, file, read);
-    return folderSource(contextPath, findDockerfile, onSkip, read);
+    return folderSource(contextPath, findDockerfile, onSkip, read, privateFiles);
   }
   if (file === STDIN)
     throw new UsageError(

@@ -10,9 +10,10 @@ import { hasPort } from '../../../lib/settings/route-text.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { pathExists } from '../../../platform/files.ts';
 import type { ServiceResponse } from '../../../proto/messages.ts';
-import type { Context, ControlClient } from '../../context.ts';
+import type { Context, ControlClient, Terminal } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
+import { readFileIfThere } from '../../user-file.ts';
 import { openBuildSource } from '../builder/build-context.ts';
 import { runBuild } from '../builder/run-build.ts';
 import { addListOption } from '../options.ts';
@@ -29,6 +30,7 @@ import { nameInStackFile } from './stack-name.ts';
 import { copiesVariablesFile, VARIABLES_FILE, withVariablesOfFiles } from './variables.ts';
 
 const DOCKERFILE = 'Dockerfile';
+const IGNORE_FILE = '.dockerignore';
 const STACK_FILES = [
   ...COMPOSE_FILE_NAMES,
   ...['docker-stack.yaml', 'docker-stack.yml', 'stack.yaml', 'stack.yml'],
@@ -107,10 +109,37 @@ export async function writeDockerfile(
   return suggested;
 }
 
-async function buildFolder(context: Context, folder: string, name: string, isQuiet: boolean): Promise<void> {
+/** Writes a Dockerfile and its `.dockerignore`. Existing lines of that come last, so they win. */
+export async function initFolder(
+  terminal: Terminal,
+  folder: string,
+  names: readonly string[],
+  mayCreate: boolean,
+): Promise<void> {
+  const path = join(folder, IGNORE_FILE);
+  const existing = await readFileIfThere(path, IGNORE_FILE);
+  const { ignored } = await writeDockerfile(folder, names, { folderName: folder, mayCreate });
+  await writeFile(path, [...ignored, existing ?? ''].join('\n'));
+  terminal.writeError(
+    `Wrote ${join(folder, DOCKERFILE)} and ${IGNORE_FILE}; check them, and commit them with your application\n`,
+  );
+}
+
+async function buildFolder(
+  context: Context,
+  folder: string,
+  name: string,
+  { environmentFiles = [], isQuiet = false }: DeployFolderOptions,
+): Promise<void> {
   const { terminal } = context;
   const choices = buildSettingsOf(context, { tag: [name], quiet: isQuiet });
-  const source = await openBuildSource(terminal, folder, undefined, context.checkout);
+  const source = await openBuildSource(
+    terminal,
+    folder,
+    undefined,
+    context.checkout,
+    environmentFiles.map((file) => resolve(file)),
+  );
   try {
     if (copiesVariablesFile(source) && (await pathExists(join(folder, VARIABLES_FILE)))) {
       terminal.writeError(
@@ -268,7 +297,7 @@ async function deployDockerfile(
   { name, stack }: ServicePlace,
   options: DeployFolderOptions,
 ): Promise<void> {
-  const { environmentFiles = [], isQuiet = false } = options;
+  const { environmentFiles = [] } = options;
   const before = await findService(context, name);
   const image = before && mainContainerOf(before.spec.task).image;
   if (image !== undefined && image !== `${name}:latest`) {
@@ -287,7 +316,7 @@ async function deployDockerfile(
     ...(before === undefined && stack !== undefined ? { label: [`${STACK_LABEL}=${stack}`] } : {}),
   };
   const builds: BuildRecord[] = [];
-  await buildFolder({ ...context, onBuilt: (_, build) => builds.push(build) }, folder, name, isQuiet);
+  await buildFolder({ ...context, onBuilt: (_, build) => builds.push(build) }, folder, name, options);
   await withOutputOfFailure(context, before, (check) =>
     rollOut(withBuild(context, builds[0]), name, before, { ...options, serviceFlags }, check),
   );
@@ -334,14 +363,8 @@ export async function deployFolder(
   const stackFile = stackFileIn(names);
   if (stackFile !== undefined) return deployStackFile(context, folder, stackFile, options);
   const name = options.name ?? requireNameOfFolder(folder);
-  if (!names.includes(DOCKERFILE)) {
-    await writeDockerfile(folder, names, {
-      folderName: folder,
-      mayCreate: options.mayWriteDockerfile === true,
-    });
-    const path = join(folder, DOCKERFILE);
-    context.terminal.writeError(`Wrote ${path}; check it, and commit it with your application\n`);
-  }
+  if (!names.includes(DOCKERFILE))
+    await initFolder(context.terminal, folder, names, options.mayWriteDockerfile === true);
   return deployDockerfile(context, folder, await placeOfFolder(context, name), options);
 }
 

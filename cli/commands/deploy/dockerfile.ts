@@ -1,9 +1,14 @@
+import { PRIVATE_SITE_FILES } from '../builder/static-site.ts';
+
 export interface SuggestedDockerfile {
   /** The file that revealed the type of application, such as `package.json`. */
   readonly detectedFile: string;
   readonly text: string;
+  /** The lines for `.dockerignore`. */
+  readonly ignored: readonly string[];
 }
 
+const PRIVATE_FILES = ['**/.git', '**/.env', '**/.env.*'];
 const PYTHON_PROGRAMS = ['app.py', 'main.py', 'server.py', 'manage.py'];
 
 function nodeDockerfile(hasLock: boolean): string {
@@ -41,9 +46,19 @@ EXPOSE 80
 export function suggestDockerfile(names: readonly string[]): SuggestedDockerfile | undefined {
   const has = (name: string) => names.includes(name);
   if (has('package.json'))
-    return { detectedFile: 'package.json', text: nodeDockerfile(has('package-lock.json')) };
+    return {
+      detectedFile: 'package.json',
+      text: nodeDockerfile(has('package-lock.json')),
+      ignored: PRIVATE_FILES,
+    };
   const program = PYTHON_PROGRAMS.find(has);
   if (program !== undefined)
-    return { detectedFile: program, text: pythonDockerfile(program, has('requirements.txt')) };
-  return has('index.html') ? { detectedFile: 'index.html', text: STATIC_SITE_DOCKERFILE } : undefined;
+    return {
+      detectedFile: program,
+      text: pythonDockerfile(program, has('requirements.txt')),
+      ignored: PRIVATE_FILES,
+    };
+  return has('index.html')
+    ? { detectedFile: 'index.html', text: STATIC_SITE_DOCKERFILE, ignored: PRIVATE_SITE_FILES }
+    : undefined;
 }

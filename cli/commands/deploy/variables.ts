@@ -37,7 +37,10 @@ export function copiesVariablesFile({
         .trim()
         .split(/[\s",[\]]+/)
         .filter((word) => word !== '');
-      if (!/^(?:copy|add)$/i.test(instruction) || words.some((word) => word.startsWith('--from=')))
+      if (
+        !/^(?:copy|add)$/i.test(instruction) ||
+        words.some((word) => word.startsWith('--from=') || word === '--exclude=**/.*')
+      )
         return false;
       return words.slice(0, -1).some((source) => /^(?:\.?\/)?(?:\.?|\.?\*|\.env\*?)$/.test(source));
     });

@@ -27,15 +27,16 @@ async function sourceOf(
     context: folder,
     dockerfile,
     dockerfileText,
-  }: Pick<DesiredBuild, 'context' | 'dockerfile' | 'dockerfileText'>,
+    stackFiles,
+  }: Pick<DesiredBuild, 'context' | 'dockerfile' | 'dockerfileText' | 'stackFiles'>,
 ): Promise<BuildSource> {
   if (dockerfileText === undefined)
-    return openBuildSource(context.terminal, folder, dockerfile, context.checkout);
+    return openBuildSource(context.terminal, folder, dockerfile, context.checkout, stackFiles);
   const readInput = async function* () {
     yield Buffer.from(dockerfileText);
   };
   const terminal = { ...context.terminal, readInput, inputIsTerminal: false };
-  return openBuildSource(terminal, folder, '-', context.checkout);
+  return openBuildSource(terminal, folder, '-', context.checkout, stackFiles);
 }
 
 function flagsOf(build: DesiredBuild, options: BuildOptions): Flags {
