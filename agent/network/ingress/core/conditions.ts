@@ -2,7 +2,7 @@ import type { WebCondition } from '../../../../lib/domain/objects.ts';
 import { isHttpToken, patternFor } from '../../../../lib/ingress/domain.ts';
 import { parseAddress, parseAddress6, parseBlock, parseBlock6 } from '../../../../lib/network/ip-address.ts';
 import { normalPath, READABLE_PATH } from './paths.ts';
-import { decisionAcls, decisionOf } from './patterns.ts';
+import { type Decision, decisionAcls, decisionOf } from './patterns.ts';
 import { hexOf, quoted, textAcl } from './syntax.ts';
 
 /** A condition in the words of HAProxy. */
@@ -54,8 +54,17 @@ export function testOf(acl: string, condition: WebCondition): Test {
     isList: subject === 'query',
     ignoresCase: subject === 'host',
   });
+  return patternTest(acl, condition, sampleOf(condition), decision);
+}
+
+export function patternTest(
+  acl: string,
+  { subject, name, isNegated }: WebCondition,
+  sample: string,
+  decision: Decision,
+): Test {
   const acls = [
-    ...decisionAcls(acl, sampleOf(condition), decision),
+    ...decisionAcls(acl, sample, decision),
     ...(subject === 'header' ? [`acl ${acl}_not ${quoted(`req.fhdr_cnt("${name}")`)} eq 0`] : []),
   ];
   // Of several headers with one name, one can match and another not.

@@ -14,7 +14,15 @@ import { dashboardBalancer } from './dashboard-route.ts';
 import { GRPC_STATUS_LINES } from './grpc-status.ts';
 import { loginBackend } from './login-step.ts';
 import { type Claim, planLookup, usableMatch } from './route-lookup.ts';
-import { GRPC_SUFFIX, isUsableTarget, NEW_SUFFIX, poolOf, serviceSections } from './service-sections.ts';
+import {
+  GRPC_SUFFIX,
+  isProtectedRoute,
+  isUsableTarget,
+  NEW_SUFFIX,
+  poolOf,
+  serviceSections,
+} from './service-sections.ts';
+import { planSpellings } from './spellings.ts';
 import { section } from './syntax.ts';
 
 /** The map files: the tables in which HAProxy looks up requests. */
@@ -45,7 +53,7 @@ export interface PlannedFrontends {
   readonly hasLogins: boolean;
   /** True when a backend has a filter that is written in Lua. */
   readonly hasScriptFilters: boolean;
-  /** The lines for matches with conditions. */
+  /** The lines for matches with conditions, and for the spellings of protected paths. */
   readonly rules: readonly string[];
   /** Those of the swarm. */
   readonly trustedProxies: readonly string[];
@@ -112,7 +120,9 @@ export function planIngress(state: IngressState, refusals: Refusals = new Map())
     const { port, protocol } = login.target;
     plan.servers.set(loginBackend(login), serversFor(tasks.get(login.serviceId) ?? [], { port, protocol }));
   }
-  const { map: routes, rules } = planLookup(plan.claims);
+  const lookups = [planLookup(plan.claims), planSpellings(plan.claims)];
+  const routes = new Map(lookups.flatMap(({ map }) => [...map]));
+  const rules = lookups.flatMap((lookup) => lookup.rules);
   const maps = { ...emptyMaps(), routes };
   const certificates = state.certificates.filter((certificate) => !refusals.has(certificate));
   for (const name of certificates.flatMap(({ names }) => names)) {
@@ -218,10 +228,18 @@ function planService(plan: MutablePlan, balancer: BalancerItem, tasks: readonly 
   for (const [head, text] of sections) plan.sections.set(head, text);
   const isOpen =
     web?.routes.every(({ target, steps }) => target !== undefined && !steps.some(mayKeepOut)) === true;
-  for (const { name: backend, matches, target } of backends) {
+  for (const { name: backend, matches, target, isProtected } of backends) {
     for (const match of matches) {
       const value = isSplit && target !== undefined ? splitRoute(backend, split, match) : backend;
-      plan.claims.push({ match, serviceId: id, createdAtMs: web?.createdAtMs ?? 0, backend, value, isOpen });
+      plan.claims.push({
+        match,
+        serviceId: id,
+        createdAtMs: web?.createdAtMs ?? 0,
+        backend,
+        value,
+        isOpen,
+        isProtected,
+      });
     }
     if (target === undefined) continue;
     // The second name is that of 0.3.0, whose workers still run during an upgrade.
@@ -254,9 +272,17 @@ function planLeftOut(plan: MutablePlan, balancer: BalancerItem, { hasBadConditio
   for (const name of [LEFT_OUT, `${LEFT_OUT}${GRPC_SUFFIX}`])
     plan.sections.set(...namedSection(`backend ${name}`, []));
   const owner = { serviceId: balancer.id, createdAtMs: balancer.web?.createdAtMs ?? 0 };
-  for (const usable of routesOfBalancer(balancer).flatMap(({ matches }) => matches.flatMap(usableMatch))) {
-    const match = hasBadConditions === true ? withoutPatterns(usable) : usable;
-    plan.claims.push({ ...owner, match, backend: LEFT_OUT, value: LEFT_OUT });
+  for (const route of routesOfBalancer(balancer)) {
+    for (const usable of route.matches.flatMap(usableMatch)) {
+      const match = hasBadConditions === true ? withoutPatterns(usable) : usable;
+      plan.claims.push({
+        ...owner,
+        match,
+        backend: LEFT_OUT,
+        value: LEFT_OUT,
+        isProtected: isProtectedRoute(route),
+      });
+    }
   }
 }
 

@@ -63,8 +63,9 @@ export function setPathLines(
   ];
 }
 
-/** The path as patterns see it, like in Traefik: only reserved and control characters are still escaped. */
-export const READABLE_PATH = "path,regsub('%(?=[01]|2[13-9ABCF]|3[ABDF]|40|5[BD])','%25',g),url_dec";
+/** Converts a path to what patterns see, like in Traefik: only reserved and control characters are still escaped. */
+export const TO_READABLE = "regsub('%(?=[01]|2[13-9ABCF]|3[ABDF]|40|5[BD])','%25',g),url_dec";
+export const READABLE_PATH = `path,${TO_READABLE}`;
 
 export const PATH_SCRIPT = String.raw`local function escape(character)
   return string.format('%%%02X', character:byte())

@@ -27,6 +27,8 @@ const REPETITION = /^(?:[*+?]|\{.+\})/;
 
 interface Options {
   readonly ignoresCase?: boolean;
+  /** The pattern matches as it is written, or else without regard to case. */
+  readonly triesAnyCase?: boolean;
   /** The subject is a list of values, with a line end before and after each. */
   readonly isList?: boolean;
   /** The numbers of the groups that capture, in ascending order. */
@@ -123,11 +125,16 @@ export interface Decision {
 }
 
 export function decisionOf(pattern: string, options: Options = {}): Decision {
-  const body = translate(pattern, options);
+  const written = translate(pattern, options);
+  const body =
+    options.triesAnyCase === true
+      ? `(?:${written}|${translate(pattern, { ...options, ignoresCase: true })})`
+      : written;
   // The limit holds for each starting point, so the search is part of the pattern.
   const findsItself = /^(?:\^|\(?\.[*+]\)?)(?![*?{])[^|]*$/.test(pattern) && !/^\(\.[*+][^)]/.test(pattern);
   const single = findsItself ? body : `(?s:.*?)${body}`;
-  const search = options.isList === true ? `(?s:.+?)${body}(?!\\z)` : single;
+  const skipped = findsItself ? '(?:[^\\x0A]*+\\x0A)+?' : '(?s:.+?)';
+  const search = options.isList === true ? `${skipped}${body}(?!\\z)` : single;
   const start = `${LIMIT}^${tokensOf(pattern).some(needsUnicode) ? '(?=[\\x00-\\x7F]*+\\z)' : ''}`;
   return { yes: `${start}${search}`, no: `${start}(?!${search})` };
 }

@@ -7,7 +7,7 @@ import { testOf } from './conditions.ts';
 import { DECODED_PATH_LINES, decodedPath, normalPath } from './paths.ts';
 import { hexOf, isSet, textAcl } from './syntax.ts';
 
-const ROUTES_MAP = 'routes.map';
+export const ROUTES_MAP = 'routes.map';
 
 /** Removes the first label of a host name, to look up wildcards. */
 export const PARENT_DOMAIN = 'field(2,.,0)';
@@ -21,6 +21,8 @@ export interface Claim extends ServiceMatch {
   readonly value: string;
   /** True if the service passes all its requests to tasks, so that nothing is lost if a pattern misses one. */
   readonly isOpen?: boolean;
+  /** True if the route itself turns clients away. */
+  readonly isProtected: boolean;
 }
 
 export interface RouteLookup {
@@ -83,8 +85,8 @@ function bestFor(path: string, sites: readonly Paths[]): Entry | undefined {
   return best;
 }
 
-/** The claims of one service must be in the order of its routes. */
-export function planLookup(claims: readonly Claim[]): RouteLookup {
+/** Returns the value for each key of the map, and the claims with conditions, the best first. */
+export function rankClaims(claims: readonly Claim[]) {
   const sorted = claims.toSorted(byPrecedence);
   const hasRules = sorted.some(({ match }) => match.conditions.length > 0);
   const ruled: Claim[] = [];
@@ -101,17 +103,26 @@ export function planLookup(claims: readonly Claim[]): RouteLookup {
     const value = hasRules ? `${ruled.length}|${claim.value}` : claim.value;
     for (const path of pathKeys(match)) if (!site.paths.has(path)) site.paths.set(path, { place, value });
   }
-  const map = new Map(ruled.map(({ value }, index) => [ruleKey(index), value]));
-  for (const [key, value] of claims.flatMap(guardsOf)) map.set(key, value);
+  const winners = new Map<string, string>();
   for (const [key, { paths, wider }] of sites) {
     const all = [paths, ...wider.flatMap((name) => sites.get(name)?.paths ?? [])];
     for (const path of new Set(all.flatMap((some) => [...some.keys()]))) {
       // A request that fits no key of its own site goes on to the wider ones.
       const best = bestFor(path, [paths]) && bestFor(path, all);
-      if (best !== undefined) map.set(`${key}${path}`, best.value);
+      if (best !== undefined) winners.set(`${key}${path}`, best.value);
     }
   }
-  return { map, rules: hasRules ? ruleLines(ruled) : [] };
+  return { winners, ruled };
+}
+
+/** The claims of one service must be in the order of its routes. */
+export function planLookup(claims: readonly Claim[]): RouteLookup {
+  const { winners, ruled } = rankClaims(claims);
+  const values = ruled.map(({ value }, index) => [ruleKey(index), value] as const);
+  return {
+    map: new Map([...values, ...claims.flatMap(guardsOf), ...winners]),
+    rules: ruled.length > 0 ? ruleLines(ruled) : [],
+  };
 }
 
 /** The keys of paths that a request must not enter only by being decoded. No request has such a key as its route. */
@@ -136,13 +147,13 @@ function ruleKey(index: number): string {
   return `/rule/${index}#`;
 }
 
-function placeAcls(name: string, match: WebMatch): readonly string[] {
+export function placeAcls(name: string, match: WebMatch, path = 'path'): readonly string[] {
   const { host } = match;
   const isWildcard = host.startsWith('*.');
   const sample = isWildcard ? `var(txn.host),${PARENT_DOMAIN}` : 'var(txn.host)';
   return [
     textAcl(`${name}_host`, sample, host === '' ? 'prefix' : 'equals', host.slice(isWildcard ? 2 : 0)),
-    `acl ${name}_path 'path,concat(#),hex' -m beg ${pathKeys(match)
+    `acl ${name}_path '${path},concat(#),hex' -m beg ${pathKeys(match)
       .map((key) => hexOf(key))
       .join(' ')}`,
   ];
@@ -204,11 +215,13 @@ function guardLines(site: string): readonly string[] {
 }
 
 const BY_SCHEME = 'str(/),concat(,txn.scheme)';
+/** The keys of a request's site, the narrowest first. */
+export const SITE_SAMPLES = [BY_NAME, BY_WILDCARD, BY_SCHEME];
 
 /** Sets `txn.route` from the map. */
 export const LOOKUP_LINES = [
   ...DECODED_PATH_LINES,
-  ...[BY_NAME, BY_WILDCARD, BY_SCHEME].flatMap(guardLines),
+  ...SITE_SAMPLES.flatMap(guardLines),
   lookupLine(BY_NAME, ''),
   `http-request set-var(txn.missed) bool(true) unless ${isSet('txn.route')}`,
   lookupLine(BY_WILDCARD, ` if ${isSet('txn.missed')}`),

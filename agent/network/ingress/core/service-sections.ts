@@ -25,6 +25,7 @@ export interface RouteBackend {
   readonly name: string;
   readonly matches: readonly WebMatch[];
   readonly target: WebTarget | undefined;
+  readonly isProtected: boolean;
 }
 
 export interface ServiceSections {
@@ -43,6 +44,13 @@ export function poolOf(backend: string): string {
 
 export function isUsableTarget({ port, protocol }: WebTarget): boolean {
   return port > 0 && port <= MAX_PORT && ['http', 'https', 'h2c'].includes(protocol);
+}
+
+export function isProtectedRoute({ refusal, steps }: WebRoute): boolean {
+  return (
+    refusal !== undefined ||
+    steps.some(({ allow, password, login, rate }) => (allow ?? password ?? login ?? rate) !== undefined)
+  );
 }
 
 /** The item of an unchanged service is the same object in every state. */
@@ -96,7 +104,12 @@ function routeSections({ id, name, split, sleeps }: BalancerItem, route: WebRout
     ...(waits ? sectionsOf(resuming, []) : []),
   ];
   return {
-    backend: { name: backend, matches: route.matches.flatMap(usableMatch), target },
+    backend: {
+      name: backend,
+      matches: route.matches.flatMap(usableMatch),
+      target,
+      isProtected: isProtectedRoute(route),
+    },
     sections: [...steps.sections, ...sections],
   };
 }

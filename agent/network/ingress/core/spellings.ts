@@ -1,0 +1,177 @@
+// Many tasks ignore letter case, parameters and a final slash, or decode separators. So the route of a request is
+// looked up a second time, as such a task reads the path. If that finds a protected route other than the request's
+// own, the request is refused.
+
+import type { WebCondition, WebMatch } from '../../../../lib/domain/objects.ts';
+import { patternTest, type Test, testOf } from './conditions.ts';
+import { decodedPath, normalPath, TO_READABLE } from './paths.ts';
+import { decisionOf } from './patterns.ts';
+import {
+  type Claim,
+  placeAcls,
+  ROUTES_MAP,
+  type RouteLookup,
+  rankClaims,
+  SITE_SAMPLES,
+} from './route-lookup.ts';
+import { isSet, quoted, textAcl } from './syntax.ts';
+
+/** Begins the keys of the second lookup. No request has such a key as its route. */
+const KEYS = '/lenient/';
+
+/**
+ * A value is `KIND~BACKEND`. A `plain` route is protected, and the first lookup finds it for all paths that need no
+ * folding. These are not compared, because the two lookups may disagree for a moment while the map changes.
+ */
+type Kind = 'open' | 'plain' | 'protected';
+
+function foldedPath(path: string): string {
+  return decodedPath(normalPath(path)).toLowerCase();
+}
+
+function isExclusion({ subject, isNegated }: WebCondition): boolean {
+  return subject === 'path' && isNegated;
+}
+
+function foldedClaims(claim: Claim): readonly Claim[] {
+  const { match, backend, isProtected } = claim;
+  const path = foldedPath(match.path);
+  const as = (kind: Kind, fields: Partial<WebMatch> = {}, name = backend): Claim => ({
+    ...claim,
+    match: { ...match, path, ...fields },
+    isProtected: kind !== 'open',
+    value: `${kind}~${name}`,
+  });
+  if (isProtected) {
+    const isPlain = path === match.path && match.conditions.length === 0;
+    const lacksSlash = match.pathKind === 'exact' && /[^/]$/.test(path);
+    return [
+      as(isPlain ? 'plain' : 'protected'),
+      ...(lacksSlash ? [as('protected', { path: `${path}/` })] : []),
+    ];
+  }
+  if (!match.conditions.some(isExclusion)) return [as('open')];
+  // What a route excludes and no other takes is protected by the status 404.
+  const conditions = match.conditions.filter((condition) => !isExclusion(condition));
+  return [as('open'), as('protected', { conditions, priority: -Number.MAX_VALUE }, ':excluded')];
+}
+
+/** An open `/Admin` must not win the second lookup for a protected `/admin`. */
+function withoutOpenTwins(claims: readonly Claim[]): readonly Claim[] {
+  const placeOf = ({ scheme, host, path }: WebMatch) => `${scheme} ${host} ${foldedPath(path)}`;
+  const written = new Map(
+    claims.filter(({ isProtected }) => isProtected).map(({ match }) => [placeOf(match), match.path]),
+  );
+  return claims.filter(
+    ({ match, isProtected }) => isProtected || (written.get(placeOf(match)) ?? match.path) === match.path,
+  );
+}
+
+/** Returns the claims of the hosts that have both a protected route and one that depends on the path. */
+function claimsAtRisk(claims: readonly Claim[]): readonly Claim[] {
+  const isWide = (host: string) => host === '' || host.startsWith('*.');
+  const hostsOf = (some: readonly Claim[]) => new Set(some.map(({ match }) => match.host));
+  const withPaths = hostsOf(
+    claims.filter(
+      ({ match }) =>
+        match.path.length > 1 ||
+        match.pathKind === 'exact' ||
+        match.conditions.some(({ subject }) => subject === 'path'),
+    ),
+  );
+  const guarded = [...hostsOf(claims.filter(({ isProtected }) => isProtected))];
+  if (withPaths.size > 0 && guarded.some(isWide)) return claims;
+  const hosts = new Set(
+    [...withPaths].some(isWide) ? guarded : guarded.filter((host) => withPaths.has(host)),
+  );
+  return hosts.size === 0 ? [] : claims.filter(({ match }) => hosts.has(match.host) || isWide(match.host));
+}
+
+/** A path that leads to protection is found in any reading; one that leads out of it, only in the most lenient. */
+function lenientTest(acl: string, condition: WebCondition, isProtected: boolean): Test {
+  const { subject, test, value, isNegated } = condition;
+  if (subject !== 'path') return testOf(acl, condition);
+  const protects = isProtected !== isNegated;
+  if (test === 'pattern') {
+    const decision = decisionOf(value, { isList: protects, triesAnyCase: protects });
+    return patternTest(acl, condition, `var(txn.${protects ? 'readings' : 'readable'})`, decision);
+  }
+  const endings = protects && test === 'equals' ? ['', '/'] : [''];
+  return {
+    acls: endings.map((ending) => textAcl(acl, 'var(txn.folded)', test, `${foldedPath(value)}${ending}`)),
+    holds: isNegated ? `!${acl}` : acl,
+  };
+}
+
+/** For patterns: the lenient path, that without a final slash, and the path with its parameters. */
+const READING_LINES = [
+  `http-request set-var(txn.readable) ${quoted(`var(txn.lenient),${TO_READABLE}`)}`,
+  `http-request set-var(txn.trimmed) ${quoted("var(txn.readable),regsub('(?<=.)/$','')")}`,
+  `http-request set-var(txn.separated) ${quoted(`path,regsub('(?:/|%2F|%5C)+','/',g),${TO_READABLE}`)}`,
+  String.raw`http-request set-var-fmt(txn.readings) "\n%[var(txn.readable)]\n%[var(txn.trimmed)]\n%[var(txn.separated)]\n"`,
+];
+
+/** The readings of a longer path do not fit into a buffer. */
+const MAX_PATH_BYTES = 10_000;
+
+function ruleLines({ match, value, isProtected }: Claim, index: number): readonly string[] {
+  const name = `lenient${index}`;
+  const tests = match.conditions.map((condition, place) =>
+    lenientTest(`${name}_${place}`, condition, isProtected),
+  );
+  const applies = `${name}_host !lenient_ruled { var(txn.rank) -m int gt ${index} } { var(txn.scheme) -m str ${match.scheme} } ${name}_path`;
+  const terms = tests.map(({ holds, mayHold = holds }) => (isProtected ? mayHold : holds));
+  const needsReadings = match.conditions.some(
+    ({ subject, test, isNegated }) => subject === 'path' && test === 'pattern' && isProtected !== isNegated,
+  );
+  return [
+    ...placeAcls(name, match, 'var(txn.folded)'),
+    ...tests.flatMap(({ acls }) => acls),
+    ...(needsReadings
+      ? [`http-request deny deny_status 400 if ${applies} { path,length gt ${MAX_PATH_BYTES} }`]
+      : []),
+    `http-request set-var-fmt(txn.lenient_rule) ${quoted(value)} if ${[applies, ...terms].join(' ')}`,
+  ];
+}
+
+function rankedLines(ruled: readonly Claim[]): readonly string[] {
+  return [
+    ...READING_LINES,
+    'acl lenient_ruled var(txn.lenient_rule) -m found',
+    `http-request set-var(txn.rank) int(${ruled.length})`,
+    'http-request set-var(txn.rank) var(txn.second),field(1,|),add(0)',
+    'http-request set-var(txn.second) var(txn.second),field(2,|)',
+    ...ruled.flatMap(ruleLines),
+    'http-request set-var(txn.second) var(txn.lenient_rule)',
+  ];
+}
+
+/** A variable keeps its value if it is set to one that does not exist. */
+const LOOKUP_LINES = [
+  'http-request set-var(txn.lenient) var(txn.normal)',
+  'http-request set-var(txn.lenient) var(txn.decoded)',
+  'http-request set-var(txn.folded) var(txn.lenient),lower',
+  ...SITE_SAMPLES.flatMap((site) => [
+    `http-request set-var(txn.site) '${site}' unless ${isSet('txn.second')}`,
+    `http-request set-var(txn.second) 'str(${KEYS}),concat(,txn.site),concat(,txn.folded,#),map_beg(${ROUTES_MAP})' unless ${isSet('txn.second')}`,
+  ]),
+];
+
+const isKind = (...kinds: readonly Kind[]) => `{ var(txn.second),field(1,~) -m str ${kinds.join(' ')} }`;
+
+const REFUSAL_LINES = [
+  `http-request unset-var(txn.second) if ${isKind('plain')} !${isSet('txn.rule')} { var(txn.folded),strcmp(txn.normal) eq 0 }`,
+  `http-request set-var(txn.first) var(txn.route),field(1,~) if ${isKind('plain', 'protected')}`,
+  `http-request deny deny_status 400 if ${isSet('txn.first')} !{ var(txn.second),field(2,~),strcmp(txn.first) eq 0 }`,
+];
+
+/** Returns the keys and lines of the second lookup, which follow those of the first. */
+export function planSpellings(claims: readonly Claim[]): RouteLookup {
+  const folded = claimsAtRisk(withoutOpenTwins(claims).flatMap(foldedClaims));
+  if (folded.length === 0) return { map: new Map(), rules: [] };
+  const { winners, ruled } = rankClaims(folded);
+  return {
+    map: new Map([...winners].map(([key, value]) => [`${KEYS}${key}`, value])),
+    rules: [...LOOKUP_LINES, ...(ruled.length > 0 ? rankedLines(ruled) : []), ...REFUSAL_LINES],
+  };
+}

@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict';
+import { after, before, describe, it } from 'node:test';
+import type { IngressState } from '../../../../lib/domain/assignment.ts';
+import type { WebCondition, WebMatch } from '../../../../lib/domain/objects.ts';
+import { makeFolder } from '../../../harness/folder.ts';
+import { type IngressHost, startIngressHost } from './ingress-namespace.ts';
+import { condition, match, PORT, routedState, skip } from './sites.ts';
+
+const SITE = 'shop.example';
+const SPELLINGS = [
+  ...['/admin/users', '/%61dmin/users', '//admin//users', '/x/../admin/./users', '/x/%2e%2e/admin/users'],
+  ...['/ADMIN/users', '/%41dmin/Users', '/admin%2fusers', '/admin\\users', '/admin%5cusers', '/admin/users/'],
+  ...['/admin;a/users', '/admin/users;a=b', '/;a/admin/users', '/x/..;/admin/users', '/.%2FAdmin;a/users%2F'],
+];
+const OTHERS = ['/', '/Shop/', '/projects/a%2Fb', '/cart;id=1', '/x/admin/users', `/${'Ab/'.repeat(2_000)}`];
+
+const pattern = (text: string) => condition('path', 'pattern', text);
+const not = (one: WebCondition) => ({ ...one, isNegated: true });
+const open = (fields: Partial<WebMatch>) => ({ matches: [match(SITE, { priority: 2, ...fields })] });
+const closed = (fields: Partial<WebMatch>) => ({
+  ...open(fields),
+  steps: [{ allow: { blocks: ['127.0.0.7/32'] } }],
+});
+
+describe('a protected path', { skip }, () => {
+  let host: IngressHost;
+
+  before(async () => {
+    host = startIngressHost(makeFolder());
+    await host.serve('127.0.0.2', PORT);
+  });
+  after(() => host?.close());
+
+  const apply = async (state: IngressState) =>
+    assert.deepEqual([await host.apply(state), await host.problems()], [[], []]);
+  async function served(paths: readonly string[], from = '127.0.0.1') {
+    const found = [];
+    for (const path of paths)
+      if ((await host.ask({ scheme: 'http', host: SITE, path, from })).status === 200) found.push(path);
+    return found;
+  }
+
+  const cases = {
+    'a domain': [{}, closed({ path: '/admin', pathKind: 'below' })],
+    'a path with capitals': [{}, closed({ path: '/Admin' })],
+    'a path with an escape': [{}, closed({ path: '/admin%2Fusers' })],
+    'a path of a wildcard': [{}, closed({ host: '*.example', path: '/admin' })],
+    Path: [{}, closed({ path: '/admin/users', pathKind: 'exact' })],
+    'Path as a condition': [{}, closed({ conditions: [condition('path', 'equals', '/admin/users')] })],
+    PathRegexp: [{}, closed({ conditions: [pattern('^/admin/(users|keys)$')] })],
+    'PathRegexp for any host': [{}, closed({ host: '', conditions: [pattern('^/admin/')] })],
+    'a refused PathRegexp': [{}, { ...open({ conditions: [pattern('^/admin/')] }), refusal: 'no login' }],
+    '!PathPrefix': [open({ conditions: [not(condition('path', 'prefix', '/admin/'))] })],
+    '!PathRegexp': [open({ conditions: [not(pattern('^/admin/users$'))] }), closed({ priority: 1 })],
+  };
+  for (const [name, routes] of Object.entries(cases)) {
+    it(`holds in all spellings for ${name}`, async () => {
+      await apply(routedState({ shop: routes }));
+      assert.deepEqual(await served([...SPELLINGS, ...OTHERS]), OTHERS);
+    });
+  }
+
+  it('is not opened by a parameter that fits an open pattern', async () => {
+    await apply(routedState({ shop: [closed({ priority: 1 }), open({ conditions: [pattern('\\.css$')] })] }));
+    assert.deepEqual(await served(['/admin;.css', '/A.css']), ['/A.css']);
+  });
+
+  it('is not opened by a route that differs only in case', async () => {
+    await apply(routedState({ shop: [{}, open({ path: '/Admin' }), closed({ path: '/admin' })] }));
+    assert.deepEqual(await served(['/ADMIN', '/Admin']), []);
+  });
+
+  it('stays open to its clients, and leaves better routes their requests', async () => {
+    const routes = [
+      ...[closed({ path: '/admin' }), closed({ conditions: [pattern('^/Keys/')] })],
+      ...[closed({ conditions: [pattern('(?-i)^/X')] }), closed({ conditions: [pattern('.*\\.php$')] })],
+      ...[open({ path: '/admin/Help', priority: 3 }), closed({ host: '', path: '/api', priority: 0 })],
+    ];
+    await apply(routedState({ shop: [{}, ...routes] }));
+    const [inside, outside] = [
+      ['/admin/A%2Fb;c/', '/Keys/a%2FB', '/X'],
+      ['/admin/Help/', '/API', '/x', ...OTHERS],
+    ];
+    assert.deepEqual(await served(inside, '127.0.0.7'), inside);
+    assert.deepEqual(await served([...inside, ...outside]), outside);
+  });
+});
