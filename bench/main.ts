@@ -23,6 +23,7 @@ import { benchSpread } from './spread.ts';
 import { benchStack } from './stack.ts';
 import { benchStart } from './start.ts';
 import { benchNomad, benchSecret, benchSwarm, benchUpdate } from './swarm.ts';
+import { benchUpload } from './upload.ts';
 import { benchVolumeCopy } from './volume-copy.ts';
 
 interface Benchmark {
@@ -40,6 +41,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   spread: { run: benchSpread, subject: 'modules' },
   mesh: { run: benchMesh, subject: 'modules' },
   ingress: { run: benchIngress, subject: 'modules' },
+  upload: { run: benchUpload, subject: 'modules' },
   overlay: { run: benchOverlay, subject: 'modules' },
   encryption: { run: benchEncryption, subject: 'modules' },
   swarm: { run: benchSwarm, subject: 'programs' },

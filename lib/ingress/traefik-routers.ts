@@ -11,6 +11,7 @@ import {
   DEFAULT_COOKIE,
   type IgnoredLabels,
   listOf,
+  NO_RESPONSE_TIMEOUT_MS,
   NO_SUCH_SETTING,
   type Options,
   referenceOf,
@@ -117,15 +118,15 @@ function targetOf(service: Options | undefined): WebTarget {
       ? true
       : option === 'loadbalancer.sticky.cookie' && parseBoolean(text) === true,
   );
-  if (!isSticky) return { port, protocol };
+  const target: WebTarget = { port, protocol, responseTimeoutMs: NO_RESPONSE_TIMEOUT_MS };
+  if (!isSticky) return target;
   const stickyCookie = value('sticky.cookie.name') || DEFAULT_COOKIE;
   if (!isHttpToken(stickyCookie)) throw invalidArgument(`${quote(stickyCookie)} is not the name of a cookie`);
   const cookieSameSite = (['Strict', 'None'] as const).find(
     (word) => word.toLowerCase() === value('sticky.cookie.samesite')?.toLowerCase(),
   );
   return {
-    port,
-    protocol,
+    ...target,
     stickyCookie,
     ...(cookieSameSite === undefined ? {} : { cookieSameSite }),
     isCookieSecure: parseBoolean(value('sticky.cookie.secure') ?? '') === true,

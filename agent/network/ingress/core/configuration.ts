@@ -68,6 +68,18 @@ const CIPHERS = [
 
 const MAX_RELOADS = 25;
 
+/** How much of an upload over HTTP/2 a client may send in each round trip. With this much, TCP sets the limit. */
+const UPLOAD_WINDOW_BYTES = 16 * 1024 * 1024;
+
+/** Earlier versions have only one setting, which also applies to the answers of tasks. */
+const WINDOW_LINES = [
+  '.if version_atleast(2.8)',
+  `tune.h2.fe.initial-window-size ${UPLOAD_WINDOW_BYTES}`,
+  '.else',
+  `tune.h2.initial-window-size ${UPLOAD_WINDOW_BYTES}`,
+  '.endif',
+];
+
 /** Earlier versions start and end the filters of scripts without a lock, and hang under load. */
 const ONE_THREAD_LINES = ['.if version_before(3.0)', 'nbthread 1', '.endif'];
 
@@ -85,6 +97,7 @@ function globalSection(facts: WebServerFacts, { hasScriptFilters }: PlannedFront
     'ssl-default-bind-options ssl-min-ver TLSv1.2',
     `ssl-default-bind-ciphers ${CIPHERS}`,
     'tune.h2.max-concurrent-streams 100',
+    ...WINDOW_LINES,
     `tune.bufsize ${BUFFER_BYTES}`,
     `tune.maxrewrite ${ADDED_BYTES}`,
     `tune.http.maxhdr ${MAX_HEADERS}`,

@@ -4,7 +4,7 @@ import type { BalancerItem } from '../../../../lib/domain/assignment.ts';
 import type { WebMatch, WebRoute, WebTarget } from '../../../../lib/domain/objects.ts';
 import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
 import { isHttpToken } from '../../../../lib/ingress/domain.ts';
-import { DEFAULT_COOKIE } from '../../../../lib/ingress/traefik-labels.ts';
+import { DEFAULT_COOKIE, NO_RESPONSE_TIMEOUT_MS } from '../../../../lib/ingress/traefik-labels.ts';
 import { namedSection, nameFor, type Section } from './access-steps.ts';
 import { CUT_REQUEST_LINES } from './cut-requests.ts';
 import { usableMatch } from './route-lookup.ts';
@@ -115,9 +115,18 @@ function routeSections({ id, name, split, sleeps }: BalancerItem, route: WebRout
 }
 
 function timeoutLines(timeoutMs: number | undefined): readonly string[] {
-  return timeoutMs === undefined || Number.isNaN(timeoutMs)
-    ? []
-    : [`timeout server ${wholeNumber(timeoutMs)}ms`];
+  if (timeoutMs === undefined || Number.isNaN(timeoutMs)) return [];
+  const line = `timeout server ${wholeNumber(timeoutMs)}ms`;
+  if (timeoutMs !== NO_RESPONSE_TIMEOUT_MS) return [line];
+  // A request to a task that hangs must end with its client. HAProxy 2.6 notices that only with HTTP/2.
+  return [
+    'option abortonclose',
+    '.if version_atleast(3.0)',
+    line,
+    '.else',
+    `timeout server ${LONGEST_STREAM_MS}ms`,
+    '.endif',
+  ];
 }
 
 /** The number of characters of a service's ID in the name of its cookie. */

@@ -8,6 +8,7 @@ import { after, before, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { createAccessCounts } from '../../../../agent/network/ingress/core/access-counts.ts';
 import type { WebStep, WebTarget } from '../../../../lib/domain/objects.ts';
+import { NO_RESPONSE_TIMEOUT_MS } from '../../../../lib/ingress/traefik-labels.ts';
 import { eventually } from '../../../cluster/test-cluster.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 import { type IngressHost, startIngressHost } from './ingress-namespace.ts';
@@ -25,6 +26,7 @@ const SITES = routedState({
   ...site('filtered', {}, [{ compress: true }, { maxBodyBytes: 1e9 }]),
   ...site('hasty', { responseTimeoutMs: 200 }),
   ...site('left'),
+  ...site('patient', { responseTimeoutMs: NO_RESPONSE_TIMEOUT_MS }),
   ...site('compressed', {}, [{ compress: true }]),
   ...site('unread', { port: 8081 }),
   ...site('h2c', { port: 8081, protocol: 'h2c' }),
@@ -150,6 +152,13 @@ describe('a request that its task fails', { skip }, () => {
       client.kill();
     }
     assert.deepEqual(await counted('left', 2), { failures: 0, client: 2 });
+  });
+
+  it('ends with its client if there is no timeout', async () => {
+    const client = host.run('curl', ...options('patient'), '--http2', '-d', 'x', 'https://127.0.0.1/silent');
+    await eventually('the task has the request', async () => ((await received()) === '1' ? '' : 'no'));
+    client.kill();
+    assert.deepEqual(await counted('patient', 1), { failures: 0, client: 1 });
   });
 
   it('counts against a canary by the status of gRPC, and if that is missing', async () => {

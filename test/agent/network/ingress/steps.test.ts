@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
+import { once } from 'node:events';
 import { after, before, describe, it } from 'node:test';
 import type { IngressState } from '../../../../lib/domain/assignment.ts';
 import type { LoginStep, WebStep } from '../../../../lib/domain/objects.ts';
@@ -40,6 +41,13 @@ describe('the steps and targets of a route', { skip }, () => {
     return `${url} ${headers[header]}`;
   };
   const header = (name: string, value: string) => ({ headers: [{ name, value }] });
+
+  it('may get an upload of 10 MB over HTTP/2 without a further round trip', async () => {
+    await host.apply(routedState({ shop: [{}] }));
+    const script = `require('node:http2').connect('http://127.0.0.1').on('remoteSettings', (settings) =>
+      process.exit(settings.initialWindowSize >= 10e6 ? 0 : 1))`;
+    assert.deepEqual(await once(host.run(process.execPath, '-e', script), 'exit'), [0, null]);
+  });
 
   it('redirect, and keep the port unless the scheme changes', async () => {
     await use({ https: { status: 301, needsCertificate: false, port: 444 } });
