@@ -22,6 +22,7 @@ import { bringUpRelease } from './mixed-cluster.ts';
 import {
   buildRelease,
   FIRST_RELEASE,
+  FOURTH_RELEASE,
   isInHistory,
   PRESENT,
   SECOND_RELEASE,
@@ -145,7 +146,7 @@ describe('the clients of earlier releases', { skip: skip || noHistory }, () => {
 
   it('only change what they were asked to: this version', () => changeNodeAndSwarm(present, 10));
 
-  for (const [index, commit] of [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE].entries()) {
+  for (const [index, commit] of [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE].entries()) {
     it(`only change what they were asked to: ${commit}`, async () => {
       const client = await clientOf(commit);
       await changeEachService(client, { scalesJobs: commit !== FIRST_RELEASE });

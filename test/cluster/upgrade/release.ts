@@ -9,6 +9,7 @@ import { requireCommand, runCommand } from '../../../playground/command.ts';
 export const FIRST_RELEASE = 'f74e792';
 export const SECOND_RELEASE = 'fee407b8';
 export const THIRD_RELEASE = '7c07d153';
+export const FOURTH_RELEASE = '3d8b41f8';
 const BUILD_TIMEOUT_MS = 600_000;
 /** The folders of the native programs differ between releases. */
 const BUILD_SCRIPT = `cd "$1"

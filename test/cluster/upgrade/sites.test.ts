@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { execInHost } from '../../../playground/playground.ts';
 import { labelFlags, USER } from '../../cli/commands/ingress/web-swarm.ts';
 import { PORT, router } from '../../lib/ingress/labelled-services.ts';
 import { eventually, skip } from '../test-cluster.ts';
 import { bringUpRelease, type MixedCluster } from './mixed-cluster.ts';
-import { buildRelease, isInHistory, PRESENT, THIRD_RELEASE } from './release.ts';
+import { buildRelease, FOURTH_RELEASE, isInHistory, PRESENT, THIRD_RELEASE } from './release.ts';
 
 const noHistory = (await isInHistory(THIRD_RELEASE))
   ? false
@@ -86,5 +87,37 @@ describe('the sites of a swarm of 0.3.0', { skip: skip || noHistory }, () => {
     } finally {
       await cluster.close();
     }
+  });
+});
+
+describe('the sites behind the proxy of a swarm of 0.4.0', { skip: skip || noHistory }, () => {
+  it('are no longer served past it, also by earlier workers, until the user says so', async (test) => {
+    const cluster = await bringUpRelease(
+      'proxy',
+      { managers: 1, workers: 1 },
+      await buildRelease(FOURTH_RELEASE),
+    );
+    test.after(cluster.close);
+    const run = (line: string) => cluster.run('h1', ...line.split(' '));
+    const awaitStatus = (wanted: RegExp) =>
+      eventually(`the nodes answer with ${wanted}`, async () => {
+        const curl = `curl -sk -m 20 -o /dev/null -w '%{http_code} ' -H 'Host: labelled.test'`;
+        const script = `${curl} https://h1; ${curl} https://h2`;
+        const { stdout } = await execInHost(cluster.name, 'client', ['sh', '-c', script]);
+        return wanted.test(stdout) ? '' : `got ${stdout}`;
+      });
+    await run('service create --name edge -p 127.0.0.1:8000:80 -e TRAEFIK_PROVIDERS_SWARM=true hello-web:1');
+    await cluster.run('h1', 'service', 'create', '--name', 'labelled', ...SITES.labelled, 'hello-web:1');
+    await awaitStatus(/401 401/);
+    await cluster.install('h1', PRESENT);
+    await awaitStatus(/000 000/);
+    await run('service rm edge');
+    await cluster.install('h1', PRESENT);
+    assert.match(await run('ingress ls'), /waiting: the labels were for service edge/);
+    await run('swarm update --traefik-labels serve');
+    await awaitStatus(/401 401/);
+    const earlier = join((await buildRelease(FOURTH_RELEASE)).root, 'bin/skep');
+    await execInHost(cluster.name, 'h1', [earlier, 'swarm', 'update', '--entry-point-add', 'inner=none']);
+    assert.match(await run('info'), /inner=none\n +Traefik Labels: serve/);
   });
 });

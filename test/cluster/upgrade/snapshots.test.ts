@@ -7,13 +7,14 @@ import { bringUpRelease } from './mixed-cluster.ts';
 import {
   buildRelease,
   FIRST_RELEASE,
+  FOURTH_RELEASE,
   isInHistory,
   PRESENT,
   SECOND_RELEASE,
   THIRD_RELEASE,
 } from './release.ts';
 
-for (const commit of [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE]) {
+for (const commit of [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE]) {
   const unreachable = (await isInHistory(commit))
     ? false
     : `${commit} is not in the history of this checkout`;
