@@ -20,6 +20,8 @@ import type { ActiveMember } from '../cluster/membership-context.ts';
 const MAX_CONCURRENT_PEER_CHECKS = 16;
 /** The timeout for asking a peer to test this node's ports, which takes the peer a few seconds. */
 const ANSWER_TIMEOUT_MS = 10_000;
+/** Several services are tried, because a task may have a firewall of its own. */
+const MAX_TRIED_TASKS = 4;
 const PING_TIMEOUT_MS = 10_000;
 /** The size of the IPv4 and ICMP headers. */
 const ECHO_HEADER_BYTES = 28;
@@ -46,6 +48,30 @@ interface PeerCheckContext {
   /** Whether this node sends through WireGuard. */
   readonly isEncrypted: boolean;
   readonly handshakes: readonly EncryptedPeerStatus[];
+  readonly networkState: NetworkState;
+}
+
+/** Returns an address for each service on a node. Those in internal and encrypted networks do not answer other nodes. */
+function taskAddresses({ networks, backends }: NetworkState, nodeId: string): readonly string[] {
+  const open = new Set(
+    networks.filter(({ internal, encrypted }) => !internal && !encrypted).map(({ id }) => id),
+  );
+  const byService = new Map<string, string>();
+  for (const task of backends.filter((each) => each.nodeId === nodeId && each.ready)) {
+    const attachment = task.attachments.find(({ networkId }) => open.has(networkId));
+    if (attachment !== undefined) byService.set(task.serviceId, attachment.address);
+  }
+  return [...byService.values()];
+}
+
+/**
+ * Reports whether any task of a peer answers; undefined if it has none. Unlike the peer's own answer, that of a task is
+ * forwarded, marked, and routed by the policy rules.
+ */
+async function pingTasks(networkState: NetworkState, nodeId: string): Promise<boolean | undefined> {
+  const addresses = taskAddresses(networkState, nodeId).slice(0, MAX_TRIED_TASKS);
+  const answers = await Promise.all(addresses.map((address) => ping(address, 0)));
+  return answers.includes(true) ? true : answers[0];
 }
 
 async function findPassingMtu({ largeBytes, isEncrypted }: PeerCheckContext, peer: PeerItem) {
@@ -58,9 +84,10 @@ async function findPassingMtu({ largeBytes, isEncrypted }: PeerCheckContext, pee
 async function checkPath(context: PeerCheckContext, peer: PeerItem): Promise<PeerCheck> {
   const { id: nodeId, hostname, dataPathAddress: address, routerAddress, seenAddress } = peer;
   const { largeBytes, handshakes } = context;
-  const [smallPacket, largePacket] = await Promise.all([
+  const [smallPacket, largePacket, taskPacket] = await Promise.all([
     ping(routerAddress, 0),
     ping(routerAddress, largeBytes),
+    pingTasks(context.networkState, nodeId),
   ]);
   const passingMtu = smallPacket && !largePacket ? await findPassingMtu(context, peer) : undefined;
   const handshake = handshakes.find((each) => each.nodeId === nodeId);
@@ -69,6 +96,7 @@ async function checkPath(context: PeerCheckContext, peer: PeerItem): Promise<Pee
     ...(seenAddress === undefined ? {} : { seenAddress }),
     ...(smallPacket === undefined ? {} : { smallPacket }),
     ...(largePacket === undefined ? {} : { largePacket }),
+    ...(taskPacket === undefined ? {} : { taskPacket }),
     ...(passingMtu === undefined ? {} : { passingMtu }),
     ...(handshake === undefined ? {} : { handshake }),
   };
@@ -154,7 +182,8 @@ async function checkEach(
   const transferPort = active.agent.transfer.port ?? 0;
   const [links] = await sendAll(executor.netlink, [dumpMessage('links')]);
   const overlay = parseLinks(links?.messages ?? []).find(({ name }) => name === OVERLAY_LINK);
-  const { peers } = network.networkState();
+  const networkState = network.networkState();
+  const { peers } = networkState;
   const { hostname = '', seenAddress, encryptionStage } = peers.find(({ id }) => id === nodeId) ?? {};
   const context = {
     active,
@@ -162,6 +191,7 @@ async function checkEach(
     largeBytes: overlay?.mtu ?? 0,
     isEncrypted: sendsEncrypted(encryptionStageOf(encryptionStage)),
     handshakes: network.encryption()?.status()?.peers ?? [],
+    networkState,
   };
   const slots = createSlots(MAX_CONCURRENT_PEER_CHECKS);
   const others = peers.filter(({ id }) => id !== nodeId);

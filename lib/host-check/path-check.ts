@@ -22,6 +22,8 @@ export interface PathFacts extends PathEnd {
   /** Like `smallPacket`, for the largest packets that tasks send (`largeBytes`). */
   readonly largePacket?: boolean;
   readonly largeBytes: number;
+  /** Whether a task on the other node answered; absent when it has none that could. */
+  readonly taskPacket?: boolean;
   /** After a lost large packet: the largest of the usual MTUs with which packets pass; absent = none. */
   readonly passingMtu?: number;
   /** Absent = the stage is `off`. */
@@ -129,6 +131,13 @@ export function packetProblem(
       state: 'fails',
       text: `no overlay packet returns from ${peer.address}: tasks on the two nodes cannot reach each other, unless its firewall only drops this test`,
       remedy: `open ${ports}, in both directions, in the firewall between the nodes; skep system check on that node prints the rules for its own`,
+    };
+  }
+  if (peer.taskPacket === false) {
+    return {
+      state: 'fails',
+      text: `the overlay reaches ${peer.hostname}, but its tasks do not answer ${origin.hostname}: their services only work on that node, unless the tasks themselves ignore ping`,
+      remedy: `on ${peer.hostname}, run skep system check for its firewall, and ip rule for the rules of a VPN; beside Tailscale, it needs a later Skep than 0.4.0`,
     };
   }
   if (peer.largePacket !== false) return undefined;

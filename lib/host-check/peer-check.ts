@@ -126,5 +126,6 @@ export function peerFindings(
   const overlay = smallPacket === undefined ? [] : [`${udp} with ${largeBytes} bytes`];
   const prefix = wasAsked ? 'both nodes reach each other on' : 'answers on';
   const note = smallPacket === undefined ? '; the overlay was not tested (apt-get install iputils-ping)' : '';
-  return [okFinding(subject, `${prefix} ${[...ports, ...overlay].join(', ')}${note}`)];
+  const tasks = peer.taskPacket === true ? '; its tasks answer' : '';
+  return [okFinding(subject, `${prefix} ${[...ports, ...overlay].join(', ')}${tasks}${note}`)];
 }

@@ -88,6 +88,8 @@ export interface KernelRule {
   readonly priority: number;
   /** Null when the rule ignores the mark; otherwise it compares all 32 bits. */
   readonly mark: number | null;
+  /** The name of the device from which packets must come; absent = any. */
+  readonly inputLink?: string;
   readonly action: RuleAction;
   readonly protocol: number;
 }

@@ -47,12 +47,14 @@ export const PROHIBIT_METRIC = 0x7fff_ffff;
 /** The kernel's default metric for IPv6 routes. */
 export const ROUTE_METRIC6 = 1_024;
 /**
- * Priorities of the policy rules. Packets without a mark jump from SKIP to END. Marked packets find the rule of their
- * peer at PEER.
+ * Priorities of the policy rules. Packets without a mark jump from SKIP to END, and those from the overlay from INBOUND.
+ * Marked packets find the rule of their peer at PEER. All come before Tailscale's rules (5210 to 5270), which would
+ * send the reply to a client in a tailnet past the node that it has called.
  */
-export const RULE_PRIORITY_SKIP = 5_300;
-export const RULE_PRIORITY_PEER = 5_301;
-export const RULE_PRIORITY_END = 5_302;
+export const RULE_PRIORITY_SKIP = 5_190;
+export const RULE_PRIORITY_INBOUND = 5_191;
+export const RULE_PRIORITY_PEER = 5_192;
+export const RULE_PRIORITY_END = 5_193;
 
 const FNV_OFFSET = 0xcbf29ce484222325n;
 const FNV_PRIME = 0x100000001b3n;

@@ -35,6 +35,7 @@ import {
   ROUTE_METRIC6,
   ROUTE_PROTOCOL,
   RULE_PRIORITY_END,
+  RULE_PRIORITY_INBOUND,
   RULE_PRIORITY_PEER,
   RULE_PRIORITY_SKIP,
   taskLinkName,
@@ -284,9 +285,13 @@ function backendRoutes(
 function peerRules(peers: NetworkState['peers'], family: Family): readonly KernelRule[] {
   if (peers.length === 0) return [];
   const rule = { family, protocol: ROUTE_PROTOCOL };
+  const skip = { kind: 'goto', priority: RULE_PRIORITY_END } as const;
   return [
     { ...rule, priority: RULE_PRIORITY_END, mark: null, action: { kind: 'nop' } },
-    { ...rule, priority: RULE_PRIORITY_SKIP, mark: 0, action: { kind: 'goto', priority: RULE_PRIORITY_END } },
+    { ...rule, priority: RULE_PRIORITY_SKIP, mark: 0, action: skip },
+    // The reverse path filter looks up a task's address as for a packet from the overlay. With `src_valid_mark`, which
+    // VPNs set, it uses the mark of the reply, and would find the peer instead of the task's link.
+    { ...rule, priority: RULE_PRIORITY_INBOUND, mark: null, inputLink: OVERLAY_LINK, action: skip },
     ...peers.map((peer): KernelRule => {
       const mark = peerMark(peer.routerAddress);
       return { ...rule, priority: RULE_PRIORITY_PEER, mark, action: { kind: 'table', table: mark } };

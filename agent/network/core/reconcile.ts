@@ -294,7 +294,7 @@ export function lacksRules(wanted: readonly KernelRule[], actual: readonly Kerne
 }
 
 function ruleKey(rule: KernelRule): string {
-  return JSON.stringify([rule.family, rule.priority, rule.mark, rule.action]);
+  return JSON.stringify([rule.family, rule.priority, rule.mark, rule.inputLink, rule.action]);
 }
 
 /** `missing` must be added or replaced; `surplus` has keys that are not wanted. */

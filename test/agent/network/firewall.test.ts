@@ -106,7 +106,7 @@ describe('a host where other programs change the network configuration', { skip:
 
   const CHANGES: Readonly<Record<string, string>> = {
     'systemd-networkd removed the policy rules':
-      'ip rule del pref 5300; ip rule del pref 5302; while ip rule del pref 5301 2>/dev/null; do :; done',
+      'for pref in 5190 5191 5193; do ip rule del pref $pref; done; while ip rule del pref 5192 2>/dev/null; do :; done',
     'sysctl --system reset the device settings':
       'sysctl -q -w net.ipv4.ip_forward=0; for each in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 1 > $each; done',
     'Docker set the policy to drop forwarded packets': 'iptables -P FORWARD DROP',

@@ -333,7 +333,7 @@ describe('the overlay and mesh of three hosts', { skip: skipReason() }, () => {
       ['nft', 'flush', 'map', 'ip', 'skep', 'vip_backends'],
       ['ip', 'route', 'del', '10.77.1.12/32'],
       ['ip', 'route', 'del', '10.77.1.11/32'],
-      ['ip', 'rule', 'del', 'priority', '5301'],
+      ['ip', 'rule', 'del', 'priority', '5192'],
       ['ip', 'neigh', 'del', '10.255.0.2', 'dev', 'skep0'],
       ['ip', 'link', 'set', 'skep0', 'down'],
       ['ip', 'link', 'del', 'skep0'],

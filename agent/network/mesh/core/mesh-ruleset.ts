@@ -253,7 +253,8 @@ function markChains(family: MeshFamily): Chains {
     [
       'mark_in',
       {
-        hook: 'type filter hook prerouting priority mangle;',
+        // Just after `mangle`, where Tailscale replaces the packet's mark with a part of the connection's.
+        hook: 'type filter hook prerouting priority -149;',
         rules: [
           // Mark the connection with the node that it came through, so that replies return the same way. Every packet
           // sets the mark, because the same addresses and ports may later arrive through another node.

@@ -91,7 +91,15 @@ export const RTA = {
 /** Attributes of a neighbour or forwarding entry. */
 export const NDA = { destination: 1, mac: 2 } as const;
 /** Attributes of a policy rule. */
-export const FRA = { target: 4, priority: 6, mark: 10, table: 15, markMask: 16, protocol: 21 } as const;
+export const FRA = {
+  inputLink: 3,
+  target: 4,
+  priority: 6,
+  mark: 10,
+  table: 15,
+  markMask: 16,
+  protocol: 21,
+} as const;
 export const RTNH_F_ONLINK = 4;
 export const NTF_SELF = 2;
 export const NUD_PERMANENT = 0x80;
@@ -454,6 +462,7 @@ function ruleMessage(
   if (rule.mark !== null) {
     attributes.push(u32Attribute(FRA.mark, rule.mark), u32Attribute(FRA.markMask, 0xffffffff));
   }
+  if (rule.inputLink !== undefined) attributes.push(textAttribute(FRA.inputLink, rule.inputLink));
   if (rule.action.kind === 'table') attributes.push(u32Attribute(FRA.table, rule.action.table));
   if (rule.action.kind === 'goto') attributes.push(u32Attribute(FRA.target, rule.action.priority));
   const head = routeHead(familyNumber(rule.family), 0, 0, 0, 0, action, 0);

@@ -149,6 +149,7 @@ export function parseRules(messages: readonly Uint8Array[]): readonly KernelRule
       family,
       priority: number(attributes.get(FRA.priority)),
       mark: hasMark ? number(attributes.get(FRA.mark)) : null,
+      ...(attributes.has(FRA.inputLink) ? { inputLink: text(attributes.get(FRA.inputLink)) } : {}),
       action: ruleAction(head, attributes),
       protocol: attributes.get(FRA.protocol)?.[0] ?? 0,
     };
