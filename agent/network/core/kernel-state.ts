@@ -26,6 +26,8 @@ export interface KernelAddress {
   readonly linkIndex: number;
   readonly address: string;
   readonly prefixLength: number;
+  /** True if the subnet is behind a gateway, so the kernel must not add a route for it. IPv6 addresses never get one. */
+  readonly isOffLink?: boolean;
 }
 
 export type RouteType = 'unicast' | 'local' | 'prohibit' | 'other';

@@ -8,6 +8,7 @@ import {
   formatBlock6,
   parseBlock,
   parseBlock6,
+  requireAddress,
 } from '../../../../lib/network/ip-address.ts';
 import type { ContainerNetwork } from '../../../containers/executor/executor.ts';
 import { canonicalAddress6, defaultBlock, familyOf, hostBlock } from '../../core/address.ts';
@@ -223,10 +224,7 @@ export function taskObjects(link: Pick<TaskLink, 'addresses'>): LinkObjects {
     ...(first6 === null ? [] : [LINK_GATEWAY6]),
   ];
   return {
-    addresses: addresses.flatMap(({ address, address6 }) => [
-      { linkIndex, address, prefixLength: 32 },
-      ...(address6 === null ? [] : [{ linkIndex, address: address6, prefixLength: 128 }]),
-    ]),
+    addresses: addresses.flatMap(deviceAddresses),
     neighbours: gateways.map((address) => ({ linkIndex, address, mac: GATEWAY_MAC, permanent: true })),
     routes: [
       ...addresses.slice(0, 1).map(({ address }) => ({
@@ -243,6 +241,35 @@ export function taskObjects(link: Pick<TaskLink, 'addresses'>): LinkObjects {
         : [containerRoute(defaultBlock(6), outward6.address6, outward6.maxMtu)]),
     ],
   };
+}
+
+/**
+ * Programs derive their neighbours from the prefix of an address, as PostgreSQL does for `samenet`. A task has none in
+ * the ingress network and the node-local pool. The prefix has no effect on routes.
+ */
+function deviceAddresses({
+  address,
+  address6,
+  subnets,
+  subnet6,
+  ingress,
+}: LinkAddress): readonly KernelAddress[] {
+  const linkIndex = CONTAINER_LINK_INDEX;
+  const blocks = ingress ? [] : subnets.flatMap((subnet) => parseBlock(subnet) ?? []);
+  const block = blocks.find((each) => blockContains(each, requireAddress(address)));
+  const block6 = ingress || subnet6 === null ? undefined : parseBlock6(subnet6);
+  return [
+    { linkIndex, address, prefixLength: block?.prefixLength ?? 32, isOffLink: true },
+    ...(address6 === null
+      ? []
+      : [{ linkIndex, address: address6, prefixLength: block6?.prefixLength ?? 128 }]),
+  ];
+}
+
+/** Up to 0.4.0, containers got their addresses without a prefix, and the kernel only deletes an exact match. */
+function deleteBothForms(address: KernelAddress): readonly NetlinkMessage[] {
+  const lengths = new Set([address.prefixLength, familyOf(address.address) === 4 ? 32 : 128]);
+  return [...lengths].map((prefixLength) => deleteAddress({ ...address, prefixLength }));
 }
 
 function subnetRoutes({
@@ -272,7 +299,7 @@ export function additionMessages({ addresses, neighbours, routes }: LinkObjects)
 
 /**
  * Returns the messages that create a task's link: a veth pair with fixed MAC addresses and permanent neighbours, so
- * that no neighbour discovery is needed; one /32 and one /128 for each network; and a route to each on the node. An old
+ * that no neighbour discovery is needed; the addresses of each network; and a route to each on the node. An old
  * device with that name is removed first.
  */
 export function linkMessages(link: TaskLink, mtu: number = OVERLAY_MTU): ContainerNetwork {
@@ -331,10 +358,13 @@ export interface LinkStep {
 export function linkSteps(before: TaskLink, after: TaskLink): readonly LinkStep[] {
   const host = { before: hostObjects(before), after: hostObjects(after) };
   const container = { before: taskObjects(before), after: taskObjects(after) };
+  const additions = additionMessages(container.after);
+  const removals = removalMessages(container.before, container.after);
   const steps: readonly LinkStep[] = [
     { side: 'host', messages: additionMessages(host.after) },
-    { side: 'container', messages: additionMessages(container.after) },
-    { side: 'container', messages: removalMessages(container.before, container.after) },
+    { side: 'container', messages: additions },
+    // With an address, the kernel removes the later ones of the same subnet.
+    { side: 'container', messages: removals.length === 0 ? [] : [...removals, ...additions] },
     { side: 'host', messages: removalMessages(host.before, host.after) },
   ];
   return steps.filter(({ messages }) => messages.length > 0);
@@ -348,7 +378,7 @@ function removalMessages(before: LinkObjects, after: LinkObjects): readonly Netl
   return [
     ...before.routes.filter(({ destination }) => !routes.has(destination)).map(deleteRoute),
     ...before.neighbours.filter(({ address }) => !neighbours.has(address)).map(deleteNeighbour),
-    ...before.addresses.filter(({ address }) => !addresses.has(address)).map(deleteAddress),
+    ...before.addresses.filter(({ address }) => !addresses.has(address)).flatMap(deleteBothForms),
   ];
 }
 

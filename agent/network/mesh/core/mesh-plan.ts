@@ -13,8 +13,7 @@ import type {
   VirtualAddress,
 } from '../../../../lib/domain/objects.ts';
 import { shortId } from '../../../../lib/identifiers.ts';
-import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
-import { hasLeftIngress, isCutOff } from '../../../../lib/ingress/cut-off.ts';
+import { isCutOff } from '../../../../lib/ingress/cut-off.ts';
 import { groupBy } from '../../../../lib/lists.ts';
 import { parseAddress } from '../../../../lib/network/ip-address.ts';
 import { rangesIn } from '../../../../lib/network/port-access.ts';
@@ -52,7 +51,7 @@ export const ELEMENT_NAMES = [
   'screened_ports', // Published ports that only some clients may use.
   'port_clients', // These clients, by published port.
   'cut_off_tasks', // The addresses in the ingress network that tasks on internal networks no longer need.
-  'private_tasks', // The addresses in the ingress network of tasks with a private port or a protected route.
+  'public_targets', // The addresses and ports in the ingress network to which public ports lead.
   'entry_nodes', // The connection mark for each other node, by its MAC address.
   'vips', // The chain that chooses a task, by VIP.
   'ports', // The chain that chooses a task, by published port.
@@ -142,7 +141,7 @@ function planFamily(
     addVips(view, balancer, tasks);
     addPorts(view, balancer, tasks, ingress);
   }
-  addPrivateTasks(view, networkState, ingress);
+  if (ingress !== null) addIngressTasks(view, networkState, ingress);
   addRestrictions(view);
   addLocalPorts(view, localPorts);
   const router = routerAddress(networkState, facts.nodeId);
@@ -309,44 +308,31 @@ function addPort(
   }
 }
 
-/** A route that is not served may lack the very middleware that protects it. */
-function hasProtectedRoute(balancer: BalancerItem): boolean {
-  return routesOfBalancer(balancer).some(
-    ({ refusal, steps, matches }) =>
-      refusal !== undefined ||
-      matches.some(({ conditions }) => conditions.some(({ subject }) => subject === 'client')) ||
-      steps.some(({ allow, password, login }) => (allow ?? password ?? login) !== undefined),
-  );
-}
-
 /**
- * Hides the tasks of services with private ports or protected routes from the other tasks in the ingress network. A
- * port in host mode is also restricted while its task starts or drains.
+ * Tasks in the ingress network are hidden from each other, except for what a port offers to everybody. A private port
+ * in host mode is also restricted while its task starts or drains.
  */
-function addPrivateTasks(
-  view: FamilyView,
+function addIngressTasks(
+  { family, nodeId, elements, access }: FamilyView,
   { balancers, backends, networks }: NetworkState,
-  ingress: string | null,
+  ingress: string,
 ): void {
-  const portsOf = new Map(
-    balancers.map((balancer) => [
-      balancer.id,
-      balancer.privatePorts ??
-        (hasProtectedRoute(balancer) || hasLeftIngress(balancer, ingress ?? '') ? [] : undefined),
-    ]),
-  );
+  const services = new Map(balancers.map((balancer) => [balancer.id, balancer]));
   for (const backend of backends) {
-    const ports = portsOf.get(backend.serviceId);
-    if (ports === undefined || ingress === null) continue;
-    const shares = sharesOn(view.family, [backend], ingress);
-    for (const { address } of shares) view.elements.private_tasks.set(address, '');
-    if (backend.nodeId !== view.nodeId || shares.length + ports.length === 0) continue;
-    const attached = networks.filter(({ id }) => backend.attachments.some((each) => each.networkId === id));
-    const balancer = balancers.find(({ id }) => id === backend.serviceId);
-    if (isCutOff(balancer, attached))
-      for (const { address } of shares) view.elements.cut_off_tasks.set(address, '');
-    for (const port of ports)
-      if (!view.access.has(keyOfPort(port))) view.access.set(keyOfPort(port), port.access);
+    const balancer = services.get(backend.serviceId);
+    if (balancer === undefined) continue;
+    const shares = sharesOn(family, [backend], ingress);
+    for (const { address } of shares) {
+      for (const { protocol, targetPort } of balancer.ports)
+        elements.public_targets.set(`${address} . ${PROTOCOL_NUMBERS[protocol]} . ${targetPort}`, '');
+    }
+    if (backend.nodeId !== nodeId) continue;
+    for (const port of balancer.privatePorts ?? [])
+      if (!access.has(keyOfPort(port))) access.set(keyOfPort(port), port.access);
+    for (const { address } of shares) {
+      const attached = networks.filter(({ id }) => backend.attachments.some((each) => each.networkId === id));
+      if (isCutOff(balancer, attached)) elements.cut_off_tasks.set(address, '');
+    }
   }
 }
 

@@ -57,7 +57,7 @@ const LAYOUTS: Readonly<Record<Exclude<ElementName, 'counters'>, Layout | null>>
   screened_ports: { key: ['protocol', 'port'], value: [] },
   port_clients: null,
   cut_off_tasks: { key: ['address'], value: [] },
-  private_tasks: { key: ['address'], value: [] },
+  public_targets: { key: ['address', 'protocol', 'port'], value: [] },
   data_paths: { key: ['address'], value: [] },
   hairpin: { key: ['address', 'address'], value: [] },
   turned_back: { key: ['address', 'address'], value: [] },

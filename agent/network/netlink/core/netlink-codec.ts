@@ -405,6 +405,8 @@ function addressMessage(
   const head = joinBytes([fixed, u32Bytes(address.linkIndex)]);
   const bytes = addressBytes(address.address);
   const attributes = [bytesAttribute(IFA.local, bytes), bytesAttribute(IFA.address, bytes)];
+  if (family === 4 && address.isOffLink === true)
+    attributes.push(u32Attribute(IFA.flags, IFA_F_NOPREFIXROUTE));
   if (family === 6) {
     // The address is usable immediately, and gets no route for its subnet.
     attributes.push(u32Attribute(IFA.flags, IFA_F_NODAD | IFA_F_NOPREFIXROUTE));
