@@ -47,8 +47,8 @@ lay_out_common() {
   rm "$library/bin/needs-node.sh"
   sed 's|^ExecStart=skepd|ExecStart=/usr/bin/skepd|; /^# In .*npm put it/d' docs/skepd.service >"$common/usr/lib/systemd/system/skepd.service"
   cp packaging/skepd.conf "$common/etc/skep/"
-  # Settings that stop other programs from changing Skep's links, rules and routes.
-  cp -R packaging/host/usr "$common/"
+  # Settings that stop other programs from restarting Skep, and from changing its links, rules and routes.
+  cp -R packaging/host/etc packaging/host/usr "$common/"
   cp packaging/end-node.sh packaging/selinux.sh packaging/docker packaging/docker-command.sh packaging/completion/complete "$library/packaging/"
   cp packaging/completion/skep.bash "$common/usr/share/bash-completion/completions/skep"
   cp packaging/completion/_skep "$common/usr/share/zsh/vendor-completions/"
@@ -96,7 +96,7 @@ make_deb() {
   mkdir "$root/DEBIAN"
   kibibytes=$(find "$root/usr" "$root/etc" -type f -printf '%s\n' | awk '{ sum += int(($1 + 1023) / 1024) } END { print sum }')
   sed -e "s/@VERSION@/$version/" -e "s/@ARCHITECTURE@/$architecture/" -e "s/@SIZE@/$kibibytes/" packaging/debian/control >"$root/DEBIAN/control"
-  echo /etc/skep/skepd.conf >"$root/DEBIAN/conffiles"
+  (cd "$root" && find etc -type f -printf '/%p\n' | LC_ALL=C sort >DEBIAN/conffiles)
   (cd "$root" && find usr -type f -print0 | LC_ALL=C sort -z | xargs -0 md5sum >DEBIAN/md5sums)
   for script in postinst prerm postrm; do install -m 755 "packaging/debian/$script" "$root/DEBIAN/"; done
   install -m 644 packaging/debian/triggers "$root/DEBIAN/"

@@ -19,8 +19,9 @@ fi
 
 if [ -e "$root/usr/lib/skep/remove.sh" ]; then DESTDIR=$root "$root/usr/lib/skep/remove.sh" --files-only; fi
 (cd "$here/root" && tar --create --exclude=./etc .) | tar --extract --directory "$root/" --no-same-owner --no-overwrite-dir
-mkdir -p "$root/etc/skep"
-[ -e "$root/etc/skep/skepd.conf" ] || cp "$here/root/etc/skep/skepd.conf" "$root/etc/skep/skepd.conf"
+(cd "$here/root" && find etc -type f) | while read -r file; do
+  [ -e "$root/$file" ] || install -D -m 644 "$here/root/$file" "$root/$file"
+done
 cp "$here/remove.sh" "$root/usr/lib/skep/remove.sh"
 (cd "$here/root" && find . -path ./etc -prune -o ! -type d -print | LC_ALL=C sort) >"$root/usr/lib/skep/installed"
 [ -z "$root" ] || exit 0

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Stops all containers, and removes the files that install.sh installed. Keeps the data in /var/lib/skep and the settings
-# in /etc/skep.
+# in /etc.
 set -eu
 root=${DESTDIR:-}
 folder=$root/usr/lib/skep

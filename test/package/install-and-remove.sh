@@ -24,6 +24,7 @@ cd "$1"
 
 apply --install "$package"
 list_files installed
+[ -e "$root/etc/needrestart/conf.d/50-skep.conf" ]
 echo "group: $(grep -c '^skep:' "$root/etc/group")"
 chroot "$root" skep --version
 if command -v systemd-analyze >/dev/null; then chroot "$root" systemd-analyze verify /usr/lib/systemd/system/skepd.service; fi
@@ -39,6 +40,7 @@ apply --remove skep
 list_files removed
 apply --purge skep
 list_files purged
+[ ! -e "$root/etc/needrestart/conf.d/50-skep.conf" ]
 [ ! -e "$root/etc/skep" ]
 grep 'stay in' ./--purge.log
 
@@ -46,6 +48,7 @@ mkdir "$root/tmp/archive"
 mount --bind "$archive" "$root/tmp/archive"
 chroot "$root" /tmp/archive/install.sh
 list_files 'from the archive'
+[ -e "$root/etc/needrestart/conf.d/50-skep.conf" ]
 chroot "$root" skep --version
 chroot "$root" /tmp/archive/install.sh
 chroot "$root" /usr/lib/skep/remove.sh
