@@ -15,7 +15,7 @@ import type { NetworksById } from '../swarm/object-json.ts';
 import { registryLoginOf } from '../swarm/registry-auth.ts';
 import { serviceJson, serviceStatusJson } from '../swarm/service-json.ts';
 import { parseService, parseServiceUpdate } from '../swarm/service-request.ts';
-import { listedTask, taskJson } from '../swarm/task-json.ts';
+import { listedTask, shownTask, taskJson } from '../swarm/task-json.ts';
 import { previousForm, withPreviousForm } from '../swarm/written-form.ts';
 import { logOptionsOf, outputsOf } from './log-options.ts';
 import { managerRoutes, networksById } from './managers.ts';
@@ -247,6 +247,7 @@ async function listTasks({ query, call }: DockerRequest, node: NodeCalls): Promi
   const known = new Map(services.map((service) => [service.id, service]));
   const value = tasks
     .filter((task) => isWanted(task, known.get(task.serviceId)))
+    .map((task) => shownTask(task, known.get(task.serviceId), networks))
     .map((task) => {
       const mode = known.get(task.serviceId)?.spec.mode;
       // `listedTask` caches its result, so it is used only when the service's mode is known.
@@ -269,8 +270,9 @@ async function inspectTask({ parameters, call }: DockerRequest, node: NodeCalls)
     control.listServices({}, call),
     networksById(node, call),
   ]);
-  const mode = services.find(({ id }) => id === task.serviceId)?.spec.mode;
-  return { kind: 'json', value: taskJson(task, networks, mode !== undefined && isJob(mode)) };
+  const service = services.find(({ id }) => id === task.serviceId);
+  const isOfJob = service !== undefined && isJob(service.spec.mode);
+  return { kind: 'json', value: taskJson(shownTask(task, service, networks), networks, isOfJob) };
 }
 
 export const SERVICE_ROUTES: readonly Route[] = managerRoutes([

@@ -1,4 +1,4 @@
-import { compareTaskStates, type Task, type TaskStatus } from '../../lib/domain/objects.ts';
+import { compareTaskStates, type Service, type Task, type TaskStatus } from '../../lib/domain/objects.ts';
 import { address6WithPrefix, addressWithPrefix } from '../../lib/network/ip-address.ts';
 import { cacheJson, withField } from '../json/json-text.ts';
 import { timeText } from '../json/time-text.ts';
@@ -39,6 +39,17 @@ function attachmentsJson({ attachments, ports }: Task, networks: NetworksById): 
     const addresses = [addressWithPrefix(address, network), shown6];
     return [{ Network: attachedNetworkJson(network), Addresses: addresses.filter((text) => text !== '') }];
   });
+}
+
+/**
+ * Leaves out the ingress address of a task with Traefik's labels and another network. Traefik could choose it, and only
+ * published ports are open there. Returns other tasks unchanged.
+ */
+export function shownTask(task: Task, service: Service | undefined, networks: NetworksById): Task {
+  if (task.ports.length === 0 || task.attachments.length < 2) return task;
+  if (!Object.keys(service?.spec.labels ?? {}).some((name) => /^traefik\./i.test(name))) return task;
+  const attachments = task.attachments.filter(({ networkId }) => !networks.get(networkId)?.spec.ingress);
+  return { ...task, attachments };
 }
 
 /** Returns the desired state as Docker reports it: `complete` instead of `running` for the tasks of a job. */

@@ -14,7 +14,7 @@ import {
   taskFilter,
 } from '../../../docker-api/swarm/object-filters.ts';
 import { serviceJson } from '../../../docker-api/swarm/service-json.ts';
-import { taskJson } from '../../../docker-api/swarm/task-json.ts';
+import { shownTask, taskJson } from '../../../docker-api/swarm/task-json.ts';
 import type { Network, Node, Service, Task } from '../../../lib/domain/objects.ts';
 import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
 
@@ -92,6 +92,16 @@ describe("objects of the cluster in Docker's JSON", () => {
       return (json.NetworksAttachments as readonly unknown[]).length;
     };
     assert.deepEqual([countWith([PORT]), countWith([])], [2, 1]);
+  });
+
+  it('offer Traefik no address in the ingress network if they have another one', () => {
+    const ingress = { ...NETWORK, id: 'net2', spec: { ...NETWORK.spec, ingress: true } };
+    const networks = new Map([...NETWORKS, [ingress.id, ingress]]);
+    const attachments = [...TASK.attachments, { networkId: 'net2', address: '10.0.0.10', aliases: [] }];
+    const task = { ...TASK, attachments, ports: [PORT] };
+    const labelled = { ...SERVICE, spec: { ...SERVICE.spec, labels: { 'Traefik.enable': 'true' } } };
+    assert.deepEqual(shownTask(task, labelled, networks).attachments, TASK.attachments);
+    assert.equal(shownTask(task, SERVICE, networks), task);
   });
 
   it('have one address in the ingress network, at which Prometheus finds a service or task', () => {
