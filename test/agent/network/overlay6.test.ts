@@ -288,7 +288,7 @@ describe('IPv6, local networks and changed links', { skip: skipReason() }, () =>
       [[`ip addr del ${GATEWAY_ADDRESS6}/128 dev lo`], [/[" ]1 add address/]],
       [
         ['ip -6 route flush proto 83', 'ip -6 rule flush protocol 83'],
-        [/[" ]\d+ add route/, /[" ]4 add rule/],
+        [/[" ]\d+ add route/, /[" ]5 add rule/],
       ],
       [[`ip link set ${link} down`], [/[" ]1 set skt/, /[" ]\d add route/]],
       [['ip link set skep0 down'], [/[" ]1 set skep0/, /[" ]\d+ add route/, /[" ]\d+ add neighbour/]],

@@ -226,34 +226,19 @@ describe('private ports', { skip: skipReason() }, () => {
       t.diagnostic(`${outcomes.filter((other) => other === outcome).length} cells: ${outcome || 'closed'}`);
   });
 
-  it('share their shield against other tasks with protected routes', async () => {
+  it('share their shield against other tasks with sites that publish no port', async () => {
     const backends = Object.values(tasks).map((task) => backendOf(task, task.id, true));
     const cellsTo = (from: Source) => cellsFrom(from).filter(({ to }) => to === 'task');
-    const conditions = [
-      { subject: 'client', name: '', test: 'equals', value: '10.9.9.9/32', isNegated: false },
-    ] as const;
-    const byClient = {
-      scheme: 'https',
-      host: 'a.test',
-      path: '',
-      pathKind: 'prefix',
-      priority: 1,
-      conditions,
-    } as const;
-    for (const [steps, matches] of [
-      [[], []],
-      [[{ allow: { blocks: ['10.9.9.9/32'] } }], []],
-      [[], [byClient]],
-    ] as const) {
-      const web = { createdAtMs: 0, routes: [{ name: 'site', matches, steps }] };
+    const web = { createdAtMs: 0, routes: [{ name: 'site', matches: [], steps: [] }] };
+    for (const isPublished of [true, false]) {
       const balancers = MODES.map((mode) => {
         const { privatePorts: _, ...open } = balancerOf(mode, {});
-        return { ...open, web };
+        return { ...open, web, ports: isPublished ? open.ports : [] };
       });
       for (const { network } of overlay.hosts)
         network.apply(networkStateOf(overlay, balancers, backends, [INGRESS]));
       for (const { network } of overlay.hosts) await network.applied();
-      await check(cellsTo('task'), () => (steps.length + matches.length === 0 ? 'task' : ''));
+      await check(cellsTo('task'), () => (isPublished ? 'task' : ''));
       for (const from of ['node', 'other node'] as const) await check(cellsTo(from));
     }
     await apply();

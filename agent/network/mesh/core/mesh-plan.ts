@@ -308,6 +308,14 @@ function addPort(
   }
 }
 
+/** Returns the public ports of a service, without those whose target also has a private port. */
+function publicTargets({ ports, privatePorts = [] }: BalancerItem): readonly PortConfig[] {
+  return ports.filter(
+    ({ protocol, targetPort }) =>
+      !privatePorts.some((port) => port.protocol === protocol && port.targetPort === targetPort),
+  );
+}
+
 /**
  * Tasks in the ingress network are hidden from each other, except for what a port offers to everybody. A private port
  * in host mode is also restricted while its task starts or drains.
@@ -323,7 +331,7 @@ function addIngressTasks(
     if (balancer === undefined) continue;
     const shares = sharesOn(family, [backend], ingress);
     for (const { address } of shares) {
-      for (const { protocol, targetPort } of balancer.ports)
+      for (const { protocol, targetPort } of publicTargets(balancer))
         elements.public_targets.set(`${address} . ${PROTOCOL_NUMBERS[protocol]} . ${targetPort}`, '');
     }
     if (backend.nodeId !== nodeId) continue;

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { release } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
@@ -8,9 +8,10 @@ import type {
   ContainerRequest,
   IdMap,
 } from '../../../../agent/containers/executor/executor.ts';
+import { renewSocketMounts } from '../../../../agent/containers/executor/socket-mounts.ts';
 import { duringSuite } from '../../../harness/during-suite.ts';
 import { eventually } from '../../../harness/eventually.ts';
-import { sh, skipReason, startTestNode } from './test-node.ts';
+import { keeperBinaryPath, sh, skipReason, startTestNode } from './test-node.ts';
 
 const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 60_000 };
 const TARGET = '/run/secrets/key';
@@ -53,6 +54,25 @@ describe('replacing a file in a running container', { skip: skipReason }, () => 
     assert.equal(await ask('whole', `grep -c ' ${TARGET} ' /proc/self/mountinfo`), `${MOUNTS}\n`);
     assert.match(await ask('whole', `echo x > ${TARGET}`), /Read-only file system/);
     await node.end('whole');
+  });
+
+  it('renews the mounts of a deleted socket and of no other path, also with mapped users', async () => {
+    const binds = ['a socket', 'other'].map((name) => ({
+      ...fileWith(name, 'old '),
+      target: `/${name}`,
+      isManaged: false,
+    }));
+    await start('renewed', ['sleep', '1000'], { idMap, binds });
+    for (const { source } of binds) {
+      rmSync(source);
+      writeFileSync(source, 'new ');
+    }
+    const paths = [join(node.folder, 'a socket')];
+    await renewSocketMounts({ executor: node.executor, keeperBinaryPath }, paths, (...entry) =>
+      assert.fail(JSON.stringify(entry)),
+    );
+    assert.equal(await ask('renewed', 'cat "/a socket" /other'), 'new old ');
+    await node.end('renewed');
   });
 
   it('sets the owner, also with mapped users', async () => {

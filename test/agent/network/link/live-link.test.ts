@@ -43,7 +43,9 @@ const stateOf = ({ addresses: own, neighbours, routes }: LinkObjects): KernelSta
 const textOf = (item: object): string => JSON.stringify(Object.entries(item).sort());
 
 const sorted = ({ addresses: own, neighbours, routes }: LinkObjects) =>
-  [own, neighbours, routes].map((items) => items.map(textOf).sort());
+  [own.map(({ isOffLink: _, ...listed }) => listed), neighbours, routes].map((items) =>
+    items.map(textOf).sort(),
+  );
 
 describe('a link change of a running container', () => {
   it('has the same result as a new link', () => {
