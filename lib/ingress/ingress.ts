@@ -1,6 +1,6 @@
 // The domains of one service, as far as its specification tells them. route-table.ts decides what nodes serve.
 
-import type { Ingress, IngressRoute, Labels, ServiceSpec } from '../domain/objects.ts';
+import type { Ingress, IngressRoute, Labels, PortConfig, ServiceSpec } from '../domain/objects.ts';
 import { isSameData } from '../same-data.ts';
 import { addressOf, claimOf } from './domain.ts';
 import { flatRoutes } from './flat-routes.ts';
@@ -107,4 +107,12 @@ export function urlsOf(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): readonly 
 export function claimedAddresses(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): readonly string[] {
   const ingress = ingressOf(spec);
   return ingress === undefined ? [] : [...ingress.routes.map(claimOf), ...ingress.redirects];
+}
+
+export const WEB_PORTS: readonly number[] = [80, 443];
+
+export function webPortsOf({ endpoint }: ServiceSpec): readonly PortConfig[] {
+  return endpoint.ports.filter(
+    ({ protocol, publishedPort }) => protocol === 'tcp' && WEB_PORTS.includes(publishedPort),
+  );
 }

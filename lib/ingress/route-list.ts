@@ -17,11 +17,12 @@ import { isSameData } from '../same-data.ts';
 import { limitsClients } from './access.ts';
 import { claimOf } from './domain.ts';
 import { GIVEN_UP } from './domain-moves.ts';
-import { SERVE_COMMAND, webPortsOf, whyLabelsUnserved } from './own-proxies.ts';
+import { webPortsOf } from './ingress.ts';
 import { hostsCovering } from './priorities.ts';
 import { routeTable, type WebService } from './route-table.ts';
 import { isNameFor } from './site-certificates.ts';
 import { dashboardServer } from './swarm-settings.ts';
+import { SERVE_COMMAND, whyLabelsUnserved } from './unserved-labels.ts';
 
 export interface ListedRoute {
   /** `https` if plain HTTP is redirected or gets no answer, `http(s)` if both are served. */

@@ -1,12 +1,13 @@
 import type { Node, Service, ServiceSpec } from '../domain/objects.ts';
 import { type Finding, warningFinding } from '../host-check/finding.ts';
-import { hasOwnDomains, urlsOf } from '../ingress/ingress.ts';
-import { labelOwner, SERVE_COMMAND, webPortsOf } from '../ingress/own-proxies.ts';
+import { hasOwnDomains, urlsOf, webPortsOf } from '../ingress/ingress.ts';
 import { routeTable } from '../ingress/route-table.ts';
 import { traefikLabelsOf } from '../ingress/traefik-labels.ts';
 import { redirectsUnnamedHttp } from '../ingress/traefik-routers.ts';
+import { SERVE_COMMAND } from '../ingress/unserved-labels.ts';
 import { shortList } from '../lists.ts';
 import { scheduleOf } from '../schedules/schedule.ts';
+import { labelOwner } from '../services/own-proxies.ts';
 
 /** Managers follow the labels of Traefik and swarm-cronjob from this format on (proto/log-format.ts). */
 const FORMAT_WITH_LABELS = 7;

@@ -12,9 +12,9 @@ import {
   withoutDomain,
   withoutMove,
 } from '../../lib/ingress/domain-moves.ts';
-import { ownProxies } from '../../lib/ingress/own-proxies.ts';
 import { isSameData } from '../../lib/same-data.ts';
 import { exposedPortsOf } from '../../lib/services/exposed-ports.ts';
+import { ownProxies } from '../../lib/services/own-proxies.ts';
 import { stackOf } from '../../lib/text/labels.ts';
 import { FIFTH_FORMAT } from '../../proto/log-format.ts';
 import { commonFormat } from '../store/core/manager-formats.ts';

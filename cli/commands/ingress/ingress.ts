@@ -1,10 +1,10 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Node } from '../../../lib/domain/objects.ts';
-import { isOwnProxy } from '../../../lib/ingress/own-proxies.ts';
 import { type ListedRoute, listRoutes, unreachableServices } from '../../../lib/ingress/route-list.ts';
 import { isNameFor } from '../../../lib/ingress/site-certificates.ts';
 import { absentNodeWarnings } from '../../../lib/ingress/swarm-settings.ts';
 import { shortList } from '../../../lib/lists.ts';
+import { isOwnProxy } from '../../../lib/services/own-proxies.ts';
 import { FIFTH_FORMAT, FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { CertificateSummary } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';

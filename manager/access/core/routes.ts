@@ -4,10 +4,10 @@
 import { denied, type Holder, SWARM_OPERATOR } from '../../../lib/access/rights.ts';
 import type { Change, ServiceSpec, WebMatch, WebRoute } from '../../../lib/domain/objects.ts';
 import { movingRoutes } from '../../../lib/ingress/domain-moves.ts';
-import { labelOwner } from '../../../lib/ingress/own-proxies.ts';
 import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { listOf, middlewaresOf, referenceOf, traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { labelOwner } from '../../../lib/services/own-proxies.ts';
 import { proxyFactsOf, routesOf } from '../../store/core/web-routes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isShared } from './owners.ts';

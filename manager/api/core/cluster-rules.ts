@@ -1,7 +1,7 @@
 import type { Change, Cluster, ClusterSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
-import { labelOwner } from '../../../lib/ingress/own-proxies.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { labelOwner } from '../../../lib/services/own-proxies.ts';
 import { validateClusterSpec } from '../../../lib/validation/cluster-spec.ts';
 import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { AcmeBinding, ClusterResponse, UpdateClusterRequest } from '../../../proto/messages.ts';

@@ -8,11 +8,13 @@ import {
   isBlankIngress,
   keepsDomainSettings,
   MAX_ADDED_HEADER_BYTES,
+  WEB_PORTS,
+  webPortsOf,
 } from '../../../lib/ingress/ingress.ts';
-import { isOwnProxy, WEB_PORTS, webPortsOf } from '../../../lib/ingress/own-proxies.ts';
 import { unusedProtections } from '../../../lib/ingress/protection.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { isOwnProxy } from '../../../lib/services/own-proxies.ts';
 import { counted } from '../../../lib/text/units.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
 import { routesOf, whyLabelsUnservedIn } from '../../store/core/web-routes.ts';

@@ -4,21 +4,15 @@ import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Change, Node, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
 import { mapRoutes, movingRoutes, withoutDomain, withoutMove } from '../../../lib/ingress/domain-moves.ts';
-import { isWebService } from '../../../lib/ingress/ingress.ts';
-import {
-  isOwnProxy,
-  labelOwner,
-  type ProxyFacts,
-  SERVE_COMMAND,
-  webPortsOf,
-  whyLabelsUnserved,
-} from '../../../lib/ingress/own-proxies.ts';
+import { isWebService, webPortsOf } from '../../../lib/ingress/ingress.ts';
 import { lostProtections, routeWarnings, tableChangeWarnings } from '../../../lib/ingress/protection.ts';
 import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { absentNodeWarnings } from '../../../lib/ingress/swarm-settings.ts';
 import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
+import { SERVE_COMMAND, whyLabelsUnserved } from '../../../lib/ingress/unserved-labels.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { isOwnProxy, labelOwner, type ProxyFacts } from '../../../lib/services/own-proxies.ts';
 import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
 import {
   proxyFactsOf,

@@ -9,7 +9,7 @@ import {
   type TaskState,
 } from '../../../lib/domain/objects.ts';
 import { claimedAddresses, hasOwnDomains, isWebService } from '../../../lib/ingress/ingress.ts';
-import { isOwnProxy } from '../../../lib/ingress/own-proxies.ts';
+import { isOwnProxy } from '../../../lib/services/own-proxies.ts';
 import { FOURTH_FORMAT, formatOfKind, SECOND_FORMAT } from '../../../proto/log-format.ts';
 
 /** The table of each kind of object, in the order of snapshots and backups. The cluster is stored separately. */

@@ -1,15 +1,10 @@
 import type { Change, Service } from '../../../lib/domain/objects.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
 import { holds, mapRoutes, movingRoutes, withoutMove } from '../../../lib/ingress/domain-moves.ts';
-import {
-  labelOwner,
-  ownProxies,
-  type ProxyFacts,
-  whyLabelsUnserved,
-  withoutLabelRoutes,
-} from '../../../lib/ingress/own-proxies.ts';
 import { LOWEST_PRIORITY } from '../../../lib/ingress/own-routes.ts';
 import { type RouteTable, routeTable, type ServiceRoutes } from '../../../lib/ingress/route-table.ts';
+import { whyLabelsUnserved, withoutLabelRoutes } from '../../../lib/ingress/unserved-labels.ts';
+import { labelOwner, ownProxies, type ProxyFacts } from '../../../lib/services/own-proxies.ts';
 import type { StoreView } from '../store.ts';
 
 /** The routes of a pruned service whose successors are ready stay on the nodes, but lose against all others. */

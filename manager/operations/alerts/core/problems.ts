@@ -3,10 +3,11 @@
 import { accessOf, contextsOf } from '../../../../lib/access/accounts.ts';
 import { downSinceMs, isSilent, nodeName, quorumOf } from '../../../../lib/cluster/nodes.ts';
 import type { Node, Problem, Repository, SiteCertificate, Volume } from '../../../../lib/domain/objects.ts';
-import { labelOwner, whyLabelsUnserved } from '../../../../lib/ingress/own-proxies.ts';
 import { listRoutes, obstacleFor, unreachableServices } from '../../../../lib/ingress/route-list.ts';
+import { whyLabelsUnserved } from '../../../../lib/ingress/unserved-labels.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
 import { isCommandJob } from '../../../../lib/services/deploy-commands.ts';
+import { labelOwner } from '../../../../lib/services/own-proxies.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { nameOfCertificate } from '../../../api/core/certificate-rules.ts';

@@ -6,17 +6,11 @@ import type {
   IngressSpec,
   Network,
   OwnProxy,
-  PortConfig,
   Service,
   ServiceSpec,
-  WebRoute,
 } from '../domain/objects.ts';
-import { containersOf } from '../services/sidecars.ts';
-import { hostsCovering } from './priorities.ts';
-import type { RouteTable, ServiceRoutes } from './route-table.ts';
-
-export const WEB_PORTS: readonly number[] = [80, 443];
-export const SERVE_COMMAND = 'skep swarm update --traefik-labels serve';
+import { WEB_PORTS, webPortsOf } from '../ingress/ingress.ts';
+import { containersOf } from './sidecars.ts';
 
 const TRAEFIK_API_PORT = 8080;
 const MAX_GONE_PROXIES = 10;
@@ -28,12 +22,6 @@ const LABEL_PROVIDER = /^providers\.(?:docker|swarm)\b/;
 /** The options with which Traefik serves fewer clients than the labels say, or can be told to. */
 const GUARDING_OPTION =
   /^providers\.(?!docker\b|swarm\b)|^providers\.\w+\.constraints|^entrypoints\..*\.(?:middlewares|tls\.options)/;
-
-export function webPortsOf({ endpoint }: ServiceSpec): readonly PortConfig[] {
-  return endpoint.ports.filter(
-    ({ protocol, publishedPort }) => protocol === 'tcp' && WEB_PORTS.includes(publishedPort),
-  );
-}
 
 /** Returns the names of the flags and of Traefik's variables, in one spelling: `providers.swarm.endpoint`. */
 function optionsOf({ command, args, env }: ContainerSpec): readonly string[] {
@@ -132,54 +120,4 @@ export function ownProxies({ services, networks, settings, known }: ProxyFacts):
 export function labelOwner(facts: ProxyFacts): OwnProxy | undefined {
   if (facts.settings?.traefikLabels !== undefined) return undefined;
   return ownProxies(facts).find(({ role }) => role !== 'replaced');
-}
-
-/** Returns why no node serves the labels; undefined if all do. */
-export function whyLabelsUnserved(
-  settings: IngressSpec | undefined,
-  owner: OwnProxy | undefined,
-): string | undefined {
-  if (settings?.traefikLabels === 'ignore') return 'the swarm has --traefik-labels ignore';
-  if (owner === undefined) return undefined;
-  const proxy = owner.name === '' ? 'a proxy in another stack' : `service ${owner.name}`;
-  return owner.isGone
-    ? `the labels were for ${proxy}, which is gone and may have protected the sites`
-    : `the labels are for ${proxy}`;
-}
-
-function onlyRedirects({ target, steps }: WebRoute): boolean {
-  return target === undefined && steps.every(({ https, redirect }) => (https ?? redirect) !== undefined);
-}
-
-/** A cache, because the leader needs the routes after each change, and compares them by identity. */
-const withheld = new WeakMap<RouteTable, RouteTable>();
-
-/**
- * Returns the table without the routers of labels. Where they share hosts with Skep's own domains, they stay as refused
- * routes: their requests must not fall to a domain that lacks their protection.
- */
-export function withoutLabelRoutes(table: RouteTable): RouteTable {
-  const known = withheld.get(table);
-  if (known !== undefined) return known;
-  const own = [...table.values()].flatMap(({ web, rules }) =>
-    web.routes.filter(({ name }) => !rules.has(name)),
-  );
-  const ownHosts = new Set(own.flatMap(({ matches }) => matches.map(({ host }) => host)));
-  const aboveOwn = new Set([...ownHosts].flatMap(hostsCovering));
-  const isShared = (host: string) =>
-    aboveOwn.has(host) || hostsCovering(host).some((wide) => ownHosts.has(wide));
-  const withhold = (entry: ServiceRoutes): ServiceRoutes => {
-    if (entry.rules.size === 0) return entry;
-    const routes = entry.web.routes.flatMap((route): readonly WebRoute[] => {
-      if (!entry.rules.has(route.name)) return [route];
-      const matches = route.matches.filter(({ host }) => isShared(host));
-      if (matches.length === 0) return [];
-      if (onlyRedirects(route)) return [{ ...route, matches }];
-      return [{ name: route.name, matches, steps: [], refusal: "Skep does not serve Traefik's labels" }];
-    });
-    return { ...entry, web: { ...entry.web, routes } };
-  };
-  const result = new Map([...table].map(([id, entry]) => [id, withhold(entry)]));
-  withheld.set(table, result);
-  return result;
 }
