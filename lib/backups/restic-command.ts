@@ -168,6 +168,12 @@ export function reasonOf(stderr: string): string {
   return (reason ?? '').replace(/^(subprocess ssh|Fatal): /, '').slice(0, 300);
 }
 
+export function refusedKeyError(to: string): SkepError {
+  return new SkepError('PERMISSION_DENIED', `the key of this cluster cannot decrypt the backups in ${to}`, {
+    help: 'if another cluster made them, set its key here with skep volume backup key --set',
+  });
+}
+
 /** Returns the error for a failed run, for people who know Skep but not restic. */
 export function resticError(stderr: string, to: string): SkepError {
   switch (problemOf(stderr)) {
@@ -178,13 +184,7 @@ export function resticError(stderr: string, to: string): SkepError {
     case 'snapshot':
       return new SkepError('NOT_FOUND', `${to} no longer has this backup`, { help: 'use another one' });
     case 'key':
-      return new SkepError(
-        'PERMISSION_DENIED',
-        `the key of this cluster cannot decrypt the backups in ${to}`,
-        {
-          help: 'if another cluster made them, set its key here with skep volume backup key --set',
-        },
-      );
+      return refusedKeyError(to);
     case 'full':
       return new SkepError('RESOURCE_EXHAUSTED', `there is no space left in the backup storage ${to}`, {
         help: 'free some space, or keep fewer backups',

@@ -51,7 +51,7 @@ export async function* streamToNode<Request, Response>(
 /** Like {@link callNode}, for a single answer. */
 export async function askNode<Request, Response>(
   node: CalledNode,
-  method: UnaryMethod<Request, Response>,
+  method: ServerStreamMethod<Request, Response> | UnaryMethod<Request, Response>,
   request: Request,
 ): Promise<Response> {
   for await (const answer of callNode(node, method, request)) return answer;

@@ -181,16 +181,25 @@ export async function hasRepository(access: ResticAccess, signal: AbortSignal): 
   throw failureOf(end, access);
 }
 
-export async function listSnapshots(access: ResticAccess, signal: AbortSignal): Promise<readonly Snapshot[]> {
+export async function listSnapshots(
+  access: ResticAccess,
+  signal: AbortSignal,
+  host?: string,
+): Promise<readonly Snapshot[]> {
   let found: readonly Snapshot[] = [];
   const onMessage = (message: unknown): void => {
     found = readSnapshots(message);
   };
+  const filter = host === undefined ? [] : [`--host=${host}`];
   // The cache would hide damage in the storage, or keep it after the storage was repaired.
-  const end = await runResticUnchecked(access, ['snapshots', '--json', '--no-lock', '--no-cache'], {
-    signal,
-    onMessage,
-  });
+  const end = await runResticUnchecked(
+    access,
+    ['snapshots', '--json', '--no-lock', '--no-cache', ...filter],
+    {
+      signal,
+      onMessage,
+    },
+  );
   if (end.code !== 0 || end.isTimedOut) throw failureOf(end, access);
   requireAllSnapshots(end.stderr, access.to);
   return found;

@@ -1,3 +1,4 @@
+import type { RepositoryFile } from '../../../lib/backups/repository-files.ts';
 import type { Snapshot } from '../../../lib/backups/snapshots.ts';
 import type { Storage } from '../../../proto/backup-messages.ts';
 
@@ -40,7 +41,8 @@ export interface Repository {
   check(): Promise<void>;
   /** Lets another key open the repository too. */
   addKey(key: string): Promise<void>;
-  snapshots(): Promise<readonly Snapshot[]>;
+  /** With `ofVolume`, only those that were made of a volume with this name. */
+  snapshots(ofVolume?: string): Promise<readonly Snapshot[]>;
   sizeOf(id: string): Promise<BackupSize>;
   save(saving: Saving): Promise<Saved>;
   /** Saves a folder `data` with these files, without writing them to the disk of the node. */
@@ -70,6 +72,14 @@ export interface BackupPrograms {
   ): Promise<Result>;
   /** Returns the names of the volumes that have a repository in the storage. */
   volumesIn(storage: Storage, signal: AbortSignal): Promise<readonly string[]>;
+  /** These three are described in platform/restic/key-files.ts. */
+  readKeyFiles(storage: Storage, signal: AbortSignal): Promise<readonly RepositoryFile[]>;
+  writeKeyFiles(storage: Storage, signal: AbortSignal): Promise<void>;
+  withKeyFiles(
+    volume: string,
+    files: readonly RepositoryFile[],
+    work: (to: string) => Promise<void>,
+  ): Promise<readonly RepositoryFile[]>;
   syncVolume(folder: string): Promise<void>;
   /** Reports whether there is a regular file in the folder or below it. */
   hasFiles(folder: string, signal: AbortSignal): Promise<boolean>;

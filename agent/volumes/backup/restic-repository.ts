@@ -1,4 +1,4 @@
-import { appendFile, lstat, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { appendFile, lstat, mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import {
   hasRefusedRemoval,
@@ -10,6 +10,7 @@ import {
 import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
+import { withPrivateFolder } from '../../../platform/restic/open-storage.ts';
 import {
   failureOf,
   hasRepository,
@@ -181,16 +182,6 @@ async function restore(
   }
 }
 
-/** Calls `work` with a new folder in `parent` that only root can read, and removes it afterwards. */
-async function withPrivateFolder<Result>(
-  parent: string,
-  work: (folder: string) => Promise<Result>,
-): Promise<Result> {
-  await mkdir(parent, { recursive: true, mode: 0o700 });
-  const folder = await mkdtemp(join(parent, 'files-'));
-  return work(folder).finally(() => rm(folder, { recursive: true, force: true }));
-}
-
 async function writePieces(folder: string, pieces: AsyncIterable<FilePiece>) {
   await mkdir(folder, { mode: 0o700 });
   for await (const { name, data } of pieces) await appendFile(join(folder, name), data, { mode: 0o600 });
@@ -220,7 +211,7 @@ export function resticRepository(
         await writeFile(join(folder, 'key'), key, { mode: 0o600 });
         await runRestic(access, ['key', 'add', '--new-password-file', join(folder, 'key')], opening);
       }),
-    snapshots: () => listSnapshots(access, signal),
+    snapshots: (ofVolume) => listSnapshots(access, signal, ofVolume),
     saveFiles: (pieces, tags) =>
       withPrivateFolder(memory, async (parent) => {
         const folder = join(parent, 'data');

@@ -4,13 +4,14 @@ import { createReadStream, createWriteStream } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { hasCode, invalidArgument, SkepError, systemCodeOf } from '../../../lib/errors.ts';
+import { invalidArgument, SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import type { ImageOrder, PrepareOrder, SavedPiece } from '../../../proto/backup-messages.ts';
 import type { Handlers } from '../../../proto/method.ts';
 import type { swarmCopiesMethods } from '../../../proto/services.ts';
 import type { ImageStore } from '../../images/store/image-store.ts';
 import { type CopyCall, type CopyContext, type CopyResult, withProgress } from './copy-context.ts';
 import { unsharedStorageError } from './core/stored-backups.ts';
+import { pairKeys } from './pair-keys.ts';
 
 export type SavedImages = Pick<ImageStore, 'list' | 'save' | 'load' | 'tag'>;
 
@@ -22,18 +23,10 @@ async function prepareRepository(
   { storage, nodeKey, checks }: PrepareOrder,
   { signal }: CopyCall,
 ): Promise<CopyResult> {
-  const key = nodeKey || storage.key;
-  const exists = await programs
-    .withRepository({ ...storage, key }, signal, (repository) => repository.exists())
-    .catch((thrown: unknown) => {
-      if (nodeKey !== '' && hasCode(thrown, 'PERMISSION_DENIED')) return 'without the key';
-      throw thrown;
-    });
-  if (exists === true && !checks) return {};
+  if (nodeKey !== '') await pairKeys(programs, { storage, nodeKey }, signal);
   await programs.withRepository(storage, signal, async (repository) => {
-    if (exists === false) await repository.create();
+    if (nodeKey === '' && !(await repository.exists())) await repository.create();
     else if (checks) await repository.check();
-    if (exists !== true && nodeKey !== '') await repository.addKey(nodeKey);
   });
   return {};
 }

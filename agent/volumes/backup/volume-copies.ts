@@ -12,6 +12,7 @@ import {
   withUsers,
 } from './copy-context.ts';
 import { findBackups, makeBackup, prepareBackup, removeBackups } from './make-backup.ts';
+import { pairKeysOfVolume } from './pair-keys.ts';
 import { restoreVolume } from './restore-volume.ts';
 import { type SavedImages, swarmCopies } from './swarm-copies.ts';
 import { openSystemPrograms } from './system-programs.ts';
@@ -66,6 +67,14 @@ export async function createVolumeCopies(options: VolumeCopiesOptions): Promise<
     async *findBackups(storage, { signal }) {
       yield await findBackups(context, storage, signal);
     },
+    async *readKeyFiles(storage, { signal }) {
+      yield { items: await programs.readKeyFiles(storage, signal) };
+    },
+    async *pairKeys(order, { signal }) {
+      yield await pairKeysOfVolume(programs, order, signal);
+    },
+    writeKeyFiles: (storage, call) =>
+      withProgress(context, call, ({ signal }) => programs.writeKeyFiles(storage, signal).then(() => ({}))),
     restoreVolume: (order, call) => withProgress(context, call, (run) => restoreVolume(context, order, run)),
     copyVolume: (order, call) => withProgress(context, call, (run) => copyVolume(context, order, run)),
     findSnapshots: async ({ reference }) => ({ snapshots: snapshotsOf(context, reference) }),

@@ -6,6 +6,7 @@ import { splitVolumesAddress, volumePath } from '../../../lib/backups/snapshots.
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Backup, Node, SwarmBackup } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, notFound, tryOr } from '../../../lib/errors.ts';
+import { requireVolumeName } from '../../../lib/text/names.ts';
 import type { Storage } from '../../../proto/backup-messages.ts';
 import { THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
@@ -111,6 +112,7 @@ export function storageOf(
     });
   }
   const { volume } = destination;
+  if (volume !== '') requireVolumeName('volume', volume);
   const part = swarmPartOf(view, destination);
   const [existing] =
     part !== undefined
@@ -143,9 +145,16 @@ function isReady(node: Node | undefined): node is Node {
 
 /**
  * Returns a node that can read a volume's backups at the destination `to`. Unless `reference` names a node, this is the
- * node that has the volume or the one that made the last backup. If both are lost, any node can read a server.
+ * node that has the volume or the one that made the last backup. If both are lost, any node can read a server;
+ * a manager does unless the node `getsVolume`, because the reader learns the key of these backups.
  */
-export function readerOf(view: StoreView, volume: string, to: string, reference = ''): Node {
+export function readerOf(
+  view: StoreView,
+  volume: string,
+  to: string,
+  reference = '',
+  getsVolume = false,
+): Node {
   if (reference !== '') {
     const node = findNode(view, reference);
     const { state } = node.status;
@@ -161,8 +170,10 @@ export function readerOf(view: StoreView, volume: string, to: string, reference 
   const isOnNode = address === '' || isFolder(address);
   // A restore puts the volume on its reader.
   const isActive = ({ spec }: Node): number => Number(spec.availability === 'active');
+  const mayKnowKey = ({ spec }: Node): number => Number(getsVolume || spec.role === 'manager');
   const newestFirst = [...view.nodes.values()].sort(
     (left, right) =>
+      mayKnowKey(right) - mayKnowKey(left) ||
       formatOfNode(right) - formatOfNode(left) ||
       isActive(right) - isActive(left) ||
       nodeName(left).localeCompare(nodeName(right), 'en'),

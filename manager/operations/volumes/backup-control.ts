@@ -15,6 +15,7 @@ import { isRehearsed, isStorageSuspended } from '../../store/core/recovery.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { callNode } from '../call-node.ts';
 import { failedOutcome } from './backups.ts';
+import { withNodeAccess } from './repository-keys.ts';
 import { callWithProgress } from './restore-control.ts';
 import type { VolumeControlOptions } from './volume-operations.ts';
 
@@ -79,7 +80,8 @@ export function backupControl(options: VolumeControlOptions) {
           { help: 'upgrade it, or choose another one with --node' },
         );
       }
-      yield* callNode({ ...leading(), nodeId: node.id, signal }, volumeCopiesMethods.findBackups, storage);
+      const opening = { ...leading(), nodeId: node.id, signal, view: store.view(), storage };
+      yield* withNodeAccess(opening, (access) => callNode(opening, volumeCopiesMethods.findBackups, access));
     },
     async *removeStoredBackups({ backup, ids }, { signal }) {
       if (!backup?.volume) throw invalidArgument('the request does not say whose backups to remove');
@@ -97,11 +99,14 @@ export function backupControl(options: VolumeControlOptions) {
           },
         );
       }
-      yield* callWithProgress(
-        { ...leading(), nodeId: node.id, signal },
-        volumeCopiesMethods.removeBackups,
-        { storage, ids, timeZone: 'UTC' },
-        backup.volume,
+      const opening = { ...leading(), nodeId: node.id, signal, view: store.view(), storage };
+      yield* withNodeAccess(opening, (access) =>
+        callWithProgress(
+          opening,
+          volumeCopiesMethods.removeBackups,
+          { storage: access, ids, timeZone: 'UTC' },
+          backup.volume,
+        ),
       );
     },
     async backupKey({ key }) {

@@ -7,9 +7,19 @@ import type { ServerStreamMethod } from '../../../proto/method.ts';
 import { volumeCopiesMethods } from '../../../proto/services.ts';
 import { planBackup } from '../../api/core/backup-rules.ts';
 import { endBackupRun } from '../../orchestrator/volume-backups.ts';
+import { lastGoodOf } from '../../store/core/recovery.ts';
 import { callNode, type NodeCallOptions, resultOf, withRetries } from '../call-node.ts';
 import { type Job, startRunner, whileWanted } from '../runner.ts';
 import type { Holds } from './holds.ts';
+import {
+  addKeyOfSwarm,
+  firstAccess,
+  hasKeyOfSwarm,
+  isOnManager,
+  type NodeAccess,
+  type Opening,
+  secondAccess,
+} from './repository-keys.ts';
 
 const RETRY_MS = 1_000;
 /** Short, because the services of the volume may be stopped meanwhile. */
@@ -97,24 +107,62 @@ export async function saveVolume(
   return callForBackup(context, nodeId, volumeCopiesMethods.makeBackup, order, 'copying').finally(resume);
 }
 
+/** After a good backup, sees to it that the key of the swarm opens it, as users of restic expect. */
+async function settleKeys(
+  opening: Opening,
+  { storage, warning }: NodeAccess,
+  isPaired: boolean,
+): Promise<{ readonly keys: NonNullable<BackupResult['keys']>; readonly warning?: string | undefined }> {
+  if (storage.key === opening.storage.key) return { keys: 'swarm', warning };
+  try {
+    if (!isPaired || isOnManager(opening)) await addKeyOfSwarm(opening);
+    return { keys: 'both' };
+  } catch (thrown) {
+    if (opening.signal.aborted) throw thrown;
+    return {
+      keys: 'own',
+      warning: `restic without Skep may need the volume's own key: ${describeError(thrown)}`,
+    };
+  }
+}
+
 async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun): Promise<BackupOutcome> {
   const { store, signal, progress } = context;
   const { volume, keep, timeZone } = backup.spec;
   const plan = planBackup(store.view(), backup, run);
   const { nodeId, order } = plan;
   const saving = { ...context, onProgress: (latest: BackupProgress) => void progress.set(run.id, latest) };
-  const removal = { storage: order.storage, ids: [], timeZone, ...(plan.removesExpired ? { keep } : {}) };
+  const opening = { ...context, nodeId, view: store.view(), storage: order.storage };
+  let access: NodeAccess = { storage: firstAccess(opening) };
+  const save = () => saveVolume(saving, nodeId, { ...order, storage: access.storage });
+  const removal = { ids: [], timeZone, ...(plan.removesExpired ? { keep } : {}) };
   const remove = (doing: string) =>
-    callForBackup(saving, nodeId, volumeCopiesMethods.removeBackups, removal, doing);
+    callForBackup(
+      saving,
+      nodeId,
+      volumeCopiesMethods.removeBackups,
+      { ...removal, storage: access.storage },
+      doing,
+    );
   try {
-    const outcome = await saveVolume(saving, nodeId, order);
+    const outcome = await save().catch(async (thrown: unknown) => {
+      access = await secondAccess(opening, thrown);
+      return save();
+    });
+    const last = lastGoodOf(backup);
+    const isPaired =
+      last?.keys === 'both' &&
+      last.nodeId === nodeId &&
+      last === backup.last &&
+      run.allowsNewStorage !== true;
+    const { keys, warning: ofKeys } = await settleKeys(opening, access, isPaired);
     const { backupId, totalBytes, fileCount, warning, lineage } = outcome;
     const problem = await remove('removing old backups').then(
       () => undefined,
       (thrown: unknown) => `old backups were not removed: ${describeError(thrown)}`,
     );
     const hidden = hiddenInVolume(store.view(), volume);
-    const warnings = [...plan.warnings, warning, ...hidden, problem]
+    const warnings = [...plan.warnings, warning, ofKeys, ...hidden, problem]
       .filter((text) => text !== undefined)
       .join('; ');
     return {
@@ -122,6 +170,7 @@ async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun
       backupId,
       totalBytes,
       fileCount,
+      keys,
       ...(lineage === undefined ? {} : { lineage }),
       ...(warnings === '' ? {} : { warning: warnings }),
     };
@@ -131,7 +180,7 @@ async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun
     if (hasCode(thrown, 'RESOURCE_EXHAUSTED')) {
       await remove('cleaning up').catch(() => undefined);
     }
-    return failedOutcome(thrown, nodeId);
+    return { ...failedOutcome(thrown, nodeId), keys: hasKeyOfSwarm(opening) ? 'swarm' : 'own' };
   }
 }
 

@@ -18,6 +18,7 @@ import { holdersOf, isOnStorage } from '../../store/core/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, callNode } from '../call-node.ts';
 import type { Stopping } from './holds.ts';
+import { withNodeAccess } from './repository-keys.ts';
 import { identifyFolder } from './volume-broker.ts';
 import type { VolumeControlOptions } from './volume-operations.ts';
 
@@ -252,10 +253,13 @@ export function restoreControl(options: VolumeControlOptions) {
       if (into !== '') requireVolumeName('volume', into);
       const view = store.view();
       const storage = storageOf(view, place, { secret, environment });
-      const node = readerOf(view, volume, storage.to, requestedNode);
+      const node = readerOf(view, volume, storage.to, requestedNode, into !== '' || !verify);
       if (requestedNode === '' && into === '' && !verify) requireChosenNode(view, volume, node);
-      const order = { volume, into, verify, storage, backupId: id, snapshot: '' };
-      yield* restore(options, node, order, stop, signal);
+      const order = { volume, into, verify, backupId: id, snapshot: '' };
+      const opening = { ...leading(), nodeId: node.id, signal, view, storage };
+      yield* withNodeAccess(opening, (access) =>
+        restore(options, node, { ...order, storage: access }, stop, signal),
+      );
     },
     replaceVolume: (request, { signal }) => replaceVolume(options, request, signal),
     async *snapshotVolume({ volume, name, during }, { signal }) {

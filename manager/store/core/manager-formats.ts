@@ -117,6 +117,10 @@ const FOURTH_FIELDS: FieldPaths = {
 
 const FIFTH_FIELDS: FieldPaths = {
   cluster: [['spec', 'ingress', 'traefikLabels'], ['ownProxies']],
+  backup: [
+    ['last', 'keys'],
+    ['lastGood', 'keys'],
+  ],
 };
 
 /** The fields that each format added to existing kinds of objects. */

@@ -87,5 +87,9 @@ export function requireOwnStorage(view: WithCluster, to: string, volume?: string
  * all secrets and the root of the swarm, so each repository has a second key.
  */
 export function storageForNodes(storage: Storage, path: string): Storage {
-  return { ...storage, path, key: createHmac('sha256', storage.key).update(path).digest('hex') };
+  return { ...storage, path, key: keyForNodes(storage.key, path) };
+}
+
+export function keyForNodes(keyOfSwarm: string, path: string): string {
+  return createHmac('sha256', keyOfSwarm).update(path).digest('hex');
 }

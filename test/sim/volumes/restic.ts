@@ -99,6 +99,9 @@ export function backupPrograms(world: VolumeWorld, machine: NodeMachine): Backup
   return {
     withRepository: (storage, signal, work) => work(openRepository(world, machine, storage, signal)),
     volumesIn: async () => [...world.repositories.keys()].filter((name) => TRACKED.includes(name)),
+    readKeyFiles: async () => [],
+    writeKeyFiles: nothing,
+    withKeyFiles: async () => [],
     syncVolume: nothing,
     hasFiles: async (folder) => contentAt(volumes, folder).rows.size > 0,
     markChangedSince: nothing,

@@ -143,7 +143,7 @@ export function vanishedStorageError({ volume, to }: Storage, { id, otherNode }:
   });
 }
 
-function isSwarmPart(snapshot: Snapshot): boolean {
+export function isSwarmPart(snapshot: Snapshot): boolean {
   return tagValue(snapshot, 'cluster') !== undefined;
 }
 

@@ -1,0 +1,128 @@
+// Which key a node gets for the backups of a volume (docs/decisions/0063-keys-of-volumes.md).
+
+import { parseDestination } from '../../../lib/backups/destination.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { describeError, failedPrecondition, hasCode } from '../../../lib/errors.ts';
+import type { PairKeysOrder, RepositoryFiles, Storage } from '../../../proto/backup-messages.ts';
+import { FIFTH_FORMAT } from '../../../proto/log-format.ts';
+import { volumeCopiesMethods } from '../../../proto/services.ts';
+import { backupsOf, isFolder } from '../../api/core/backup-access.ts';
+import { findNode } from '../../api/core/references.ts';
+import { formatOfNode } from '../../store/core/manager-formats.ts';
+import { keyForNodes, lastGoodOf } from '../../store/core/recovery.ts';
+import type { StoreView } from '../../store/store.ts';
+import { askNode, type CalledNode, callNode, resultOf } from '../call-node.ts';
+
+/** A node that is to open a storage. `storage` comes from `storageOf`, and must not be sent to the node. */
+export interface Opening extends CalledNode {
+  readonly view: StoreView;
+  readonly storage: Storage;
+}
+
+export interface NodeAccess {
+  readonly storage: Storage;
+  /** Why a worker gets the key of the swarm once more. */
+  readonly warning?: string;
+}
+
+export function isOnManager({ view, nodeId }: Opening): boolean {
+  return view.nodes.get(nodeId)?.spec.role === 'manager';
+}
+
+function withOwnKey(storage: Storage): Storage {
+  return { ...storage, key: keyForNodes(storage.key, storage.volume) };
+}
+
+/** Reports whether the node was given the key of the swarm for the last of these backups, so that it learns nothing. */
+export function hasKeyOfSwarm({ view, nodeId, storage }: Opening): boolean {
+  const [backup] = backupsOf(view, storage.volume, storage.to);
+  const last = backup && (lastGoodOf(backup) ?? backup.last);
+  return last?.nodeId === nodeId && (last.keys ?? 'swarm') === 'swarm';
+}
+
+/** Asks the managers in turn, because only some may have restic or reach the storage. */
+async function pairOnManager(opening: Opening, order: PairKeysOrder): Promise<RepositoryFiles> {
+  let failure: unknown = failedPrecondition('no manager is ready to make a key');
+  for (const node of opening.view.nodes.values()) {
+    if (node.spec.role !== 'manager' || node.status.state !== 'ready' || formatOfNode(node) < FIFTH_FORMAT)
+      continue;
+    try {
+      return await askNode({ ...opening, nodeId: node.id }, volumeCopiesMethods.pairKeys, order);
+    } catch (cause) {
+      if (opening.signal.aborted || hasCode(cause, 'PERMISSION_DENIED')) throw cause;
+      failure = failedPrecondition(`manager ${nodeName(node)} cannot make a key: ${describeError(cause)}`);
+    }
+  }
+  throw failure;
+}
+
+/** Makes the key that the repository lacks. Returns the access for the node, with the files that it has to add. */
+async function makeMissingKey(opening: Opening): Promise<Storage> {
+  const { view, nodeId, storage } = opening;
+  const node = findNode(view, nodeId);
+  const own = withOwnKey(storage);
+  const order = { storage, nodeKey: own.key };
+  const { kind } = parseDestination(storage.to);
+  if (kind !== 's3' && formatOfNode(node) >= FIFTH_FORMAT) {
+    const copy = await askNode(opening, volumeCopiesMethods.readKeyFiles, own);
+    const addedKeys = await pairOnManager(opening, { ...order, copy });
+    return addedKeys.items.length === 0 ? own : { ...own, addedKeys };
+  }
+  if (kind === 'folder')
+    throw failedPrecondition(`node ${nodeName(node)} needs an upgrade of Skep to add a key to a folder`);
+  await pairOnManager(opening, order);
+  return own;
+}
+
+async function writeAddedKeys(node: CalledNode, storage: Storage): Promise<void> {
+  if (storage.addedKeys !== undefined)
+    await resultOf(callNode(node, volumeCopiesMethods.writeKeyFiles, storage));
+}
+
+/** Lets the key of the swarm open a repository that a worker has created. */
+export async function addKeyOfSwarm(opening: Opening): Promise<void> {
+  await writeAddedKeys(opening, await makeMissingKey(opening));
+}
+
+/** Returns the access that a node tries first. That to a part of a backup of the swarm has its own key already. */
+export function firstAccess(opening: Opening): Storage {
+  const { storage } = opening;
+  return storage.path !== undefined || isOnManager(opening) ? storage : withOwnKey(storage);
+}
+
+/** Returns another access after the first has failed with `refusal`. Throws that unless it is about the key. */
+export async function secondAccess(opening: Opening, refusal: unknown): Promise<NodeAccess> {
+  const { view, nodeId, storage, signal } = opening;
+  if (!hasCode(refusal, 'PERMISSION_DENIED') || storage.path !== undefined) throw refusal;
+  if (isOnManager(opening)) return { storage: withOwnKey(storage) };
+  let made: Storage | undefined;
+  try {
+    made = await makeMissingKey(opening);
+    await writeAddedKeys(opening, made);
+    return { storage: withOwnKey(storage) };
+  } catch (thrown) {
+    if (signal.aborted || hasCode(thrown, 'PERMISSION_DENIED')) throw thrown;
+    if (made !== undefined && isFolder(storage.to)) return { storage: made };
+    const [name, reason] = [nodeName(findNode(view, nodeId)), describeError(thrown)];
+    if (hasKeyOfSwarm(opening))
+      return { storage, warning: `node ${name} still gets the key of all backups: ${reason}` };
+    throw failedPrecondition(
+      `worker ${name} has no key for the backups of volume ${storage.volume}: ${reason}`,
+      {
+        help: 'a manager can read them, with --node',
+      },
+    );
+  }
+}
+
+/** Runs `work` with an access that the node may have. A wrong key fails before anything is changed. */
+export async function* withNodeAccess<Item>(
+  opening: Opening,
+  work: (storage: Storage) => AsyncIterable<Item>,
+): AsyncGenerator<Item> {
+  try {
+    yield* work(firstAccess(opening));
+  } catch (thrown) {
+    yield* work((await secondAccess(opening, thrown)).storage);
+  }
+}

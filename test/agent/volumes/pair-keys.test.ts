@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict';
+import { cpSync, mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, it, type TestContext } from 'node:test';
+import { pairKeys, pairKeysOfVolume } from '../../../agent/volumes/backup/pair-keys.ts';
+import { openSystemPrograms } from '../../../agent/volumes/backup/system-programs.ts';
+import { requireBoundedFiles } from '../../../lib/backups/repository-files.ts';
+import type { Storage } from '../../../proto/backup-messages.ts';
+import { reasonToSkip } from '../images/store/workspace.ts';
+import { s3Storage, sshStorage } from './storages.ts';
+import { openVolumes } from './volume-place.ts';
+
+const { signal } = new AbortController();
+const [key, nodeKey] = ['key-of-the-swarm', 'key-of-the-volume'];
+
+async function* oneFile() {
+  yield { name: 'file', data: new Uint8Array(1) };
+}
+
+async function open(test: TestContext) {
+  const { folder } = (await openVolumes(test)).place;
+  const programs = await openSystemPrograms(
+    { cache: join(folder, 'cache'), temporary: join(folder, 'memory') },
+    join(folder, 'paused'),
+  );
+  const backUp = (storage: Storage, tags: readonly string[]) =>
+    programs.withRepository(storage, signal, async (repository) => {
+      await repository.create();
+      await repository.saveFiles(oneFile(), tags);
+    });
+  mkdirSync(join(folder, 'kept'));
+  return { kept: join(folder, 'kept'), programs, backUp };
+}
+
+describe('the key for nodes', { skip: reasonToSkip() }, () => {
+  for (const [kind, start] of [
+    ['SSH', sshStorage],
+    ['S3', s3Storage],
+  ] as const) {
+    it(`is added to earlier backups on an ${kind} server`, async (test) => {
+      const { kept, programs, backUp } = await open(test);
+      const { to, environment, close } = await start(kept);
+      test.after(close);
+      const storage = { volume: 'data', to, environment, key };
+      const own = { ...storage, key: nodeKey };
+      await backUp(storage, ['skep']);
+      if (kind === 'S3') await pairKeysOfVolume(programs, { storage, nodeKey }, signal);
+      else {
+        const copy = { items: await programs.readKeyFiles(own, signal) };
+        const addedKeys = await pairKeysOfVolume(programs, { storage, nodeKey, copy }, signal);
+        await programs.writeKeyFiles({ ...own, addedKeys }, signal);
+      }
+      assert.equal((await programs.withRepository(own, signal, (opened) => opened.snapshots())).length, 1);
+    });
+  }
+
+  it('is not added to a copy of the state in the place of a volume', async (test) => {
+    const { kept, programs, backUp } = await open(test);
+    const storage = { volume: 'data', to: kept, environment: {}, key };
+    await backUp(storage, ['skep-swarm', 'cluster=one']);
+    const path = '_swarm/volumes/data';
+    cpSync(join(kept, 'data'), join(kept, path), { recursive: true });
+    for (const place of [storage, { ...storage, path }])
+      await assert.rejects(pairKeys(programs, { storage: place, nodeKey }, signal), /has no key for nodes/);
+  });
+
+  it('is not made from a file that would exhaust the manager', () => {
+    const check = (text: string) => requireBoundedFiles([{ kind: 'keys', data: Buffer.from(text) }]);
+    check('{"N":32768,"r":8,"p":12}');
+    assert.throws(() => check('{"N":32768,"n":1073741824,"r":8,"p":1}'), /too costly/);
+  });
+});
