@@ -1,19 +1,14 @@
-import { buffer } from 'node:stream/consumers';
-import type { Platform } from '../../lib/domain/image.ts';
 import type { NodeImage } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { formatReference, type ImageReference, parseReference } from '../../lib/images/image-reference.ts';
-import { asRecord, parseJson, textOrEmpty } from '../../lib/text/json-fields.ts';
 import type { FoundImage, ImageDistribution, RegistryRules } from '../../proto/messages.ts';
 import type { Call, Handlers } from '../../proto/method.ts';
 import type { controlMethods, detailsMethods } from '../../proto/services.ts';
-import { OCI_CONFIG, parseManifest } from '../../registry/core/manifest.ts';
-import type { BlobDescriptor, RegistryCall, RegistryClient } from '../../registry/registry-client.ts';
+import { OCI_CONFIG } from '../../registry/core/manifest.ts';
+import { inspectImage } from '../../registry/inspect-image.ts';
+import type { RegistryCall, RegistryClient } from '../../registry/registry-client.ts';
 import type { Engine, SwarmLink } from '../engine.ts';
 import type { Builder } from '../images/build/builder.ts';
-
-/** The maximum size of an image configuration; the same limit as for pulls. */
-const MAX_CONFIG_BYTES = 4 << 20;
 
 type Details = Handlers<typeof detailsMethods>;
 type NamedImage = Pick<NodeImage, 'imageId' | 'localReferences' | 'localNamedAtMs'>;
@@ -55,25 +50,6 @@ async function imagesOfNodes(
   }
 }
 
-/** Reads the platform of a single-platform image from its configuration. */
-async function platformOf(
-  registry: Pick<RegistryClient, 'blob'>,
-  reference: ImageReference,
-  config: BlobDescriptor,
-  call: RegistryCall,
-): Promise<Platform> {
-  if (config.sizeBytes > MAX_CONFIG_BYTES) {
-    throw new SkepError('RESOURCE_EXHAUSTED', `the configuration of ${reference.path} is too large`);
-  }
-  const { content } = await registry.blob(reference, config, { ...call, fromByte: 0 });
-  const document = asRecord(parseJson(await buffer(content), 'the configuration'), 'the configuration');
-  return {
-    os: textOrEmpty(document.os, 'os'),
-    architecture: textOrEmpty(document.architecture, 'architecture'),
-    variant: textOrEmpty(document.variant, 'variant'),
-  };
-}
-
 async function askRegistry(
   { engine: { registry }, registryTimeoutMs }: DistributionDependencies,
   reference: ImageReference,
@@ -81,13 +57,8 @@ async function askRegistry(
   call: Call,
 ): Promise<ImageDistribution> {
   const signal = AbortSignal.any([call.signal, AbortSignal.timeout(registryTimeoutMs)]);
-  const fetched = await registry.manifest(reference, { login, signal });
-  const manifest = parseManifest(fetched.bytes, fetched.mediaType, formatReference(reference));
-  const platforms =
-    manifest.kind === 'index'
-      ? manifest.entries.flatMap(({ platform }) => platform ?? [])
-      : [await platformOf(registry, reference, manifest.config, { login, signal })];
-  return { mediaType: fetched.mediaType, digest: fetched.digest, sizeBytes: fetched.bytes.length, platforms };
+  const { mediaType, digest, bytes, platforms } = await inspectImage(registry, reference, { login, signal });
+  return { mediaType, digest, sizeBytes: bytes.length, platforms: platforms.filter((one) => one !== null) };
 }
 
 /**

@@ -1,4 +1,3 @@
-import { cpus, totalmem } from 'node:os';
 import { join } from 'node:path';
 import type { ContainerNetwork } from '../../agent/containers/executor/executor.ts';
 import { taskLogSources } from '../../agent/containers/logs/forward/log-sources.ts';
@@ -10,6 +9,8 @@ import {
   type TaskSecrets,
 } from '../../agent/containers/secrets/task-secrets.ts';
 import type { SwarmAgent } from '../../agent/engine.ts';
+import { machinePlatform } from '../../agent/images/pull/machine-platform.ts';
+import { type Emulators, findEmulators } from '../../agent/images/supply/emulators.ts';
 import type { ImageSupply } from '../../agent/images/supply/image-supply.ts';
 import { createImageSupply } from '../../agent/images/supply/image-supply.ts';
 import { createLoginOf } from '../../agent/images/supply/task-login.ts';
@@ -26,26 +27,21 @@ import {
   createVolumeCopies,
   type VolumeCopies,
 } from '../../agent/volumes/backup/volume-copies.ts';
-import { createVolumeClaims, describeVolumes, type VolumeClaims } from '../../agent/volumes/volume-claims.ts';
+import { createVolumeClaims, type VolumeClaims } from '../../agent/volumes/volume-claims.ts';
 import { createVolumeMoves, type VolumeMoves } from '../../agent/volumes/volume-moves.ts';
-import { dashboardAddressOf, portOnAllAddresses } from '../../dashboard/server/tls-server.ts';
+import { portOnAllAddresses } from '../../dashboard/server/tls-server.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
-import { type FullDisk, isTerminal, type NodeDescription, type Task } from '../../lib/domain/objects.ts';
+import { isTerminal, type Task } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
-import { normalArchitecture } from '../../lib/images/platform.ts';
-import { reportedPorts } from '../../lib/ingress/default-port.ts';
+import { platformsOfMachine } from '../../lib/images/platform.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
-import { encryptionStageOf, sendsEncrypted } from '../../lib/network/node-encryption.ts';
 import { nodePorts } from '../../lib/network/ports.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { isSidecar } from '../../lib/services/sidecar-task.ts';
-import { NANO_PER_CPU } from '../../lib/text/units.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
-import { VERSION } from '../../lib/version.ts';
 import { createImageResolver } from '../../manager/operations/images/registry-answers.ts';
 import { pause, untilAborted } from '../../platform/system-clock.ts';
 import { guard } from '../../proto/gate.ts';
-import { LOG_FORMAT } from '../../proto/log-format.ts';
 import type { ManagerAddress, ServiceLoad, SessionMessage, TaskLoad } from '../../proto/messages.ts';
 import type { Cancellable } from '../../proto/method.ts';
 import { connect, type Handlers } from '../../proto/rpc.ts';
@@ -63,7 +59,8 @@ import { calledNodeMethods, tunnelAgentMethods } from '../../proto/tunnel-servic
 import { type NodeSeams, pausedFolder } from '../engine/engine.ts';
 import { withManager } from '../identity/ask-managers.ts';
 import { channelCredentials } from '../identity/channel-credentials.ts';
-import { describeRoots, type IdentityHolder } from '../identity/node-identity.ts';
+import type { IdentityHolder } from '../identity/node-identity.ts';
+import { describeNode } from './describe-node.ts';
 import { followFullDisk, followHostRoutes } from './follow-machine.ts';
 import type { NodeState } from './node-state.ts';
 import { type NodeTransfer, startNodeTransfer } from './node-transfer.ts';
@@ -116,18 +113,9 @@ function tcpPortsOf({ options, state }: AgentDependencies): readonly number[] {
 
 /** Starts what every node in a cluster runs: tasks, network, DNS, logs, and the session. */
 export async function startAgent(dependencies: AgentDependencies): Promise<AgentRole> {
-  const { options, engine, state, identities, clock, log } = dependencies;
+  const { options, engine, identities, clock, log } = dependencies;
   const reporter = createStatusReporter();
-  engine.network.join({
-    nodeId: state.nodeId,
-    dataPathAddress: state.dataPathAddress,
-    dataPathPort: state.dataPathPort,
-    tcpPorts: tcpPortsOf(dependencies),
-    transferPort: options.transferPort,
-    dashboardPort: portOnAllAddresses(options.dashboard),
-  });
-  // Load the existing encryption keys first. If the session reported no keys, other nodes would discard them.
-  await engine.network.encryption()?.applied();
+  await joinNetwork(dependencies);
   const copies = await openVolumeCopies(dependencies);
   const moves = openVolumeMoves(dependencies);
   const transfer = await startNodeTransfer({
@@ -137,6 +125,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     encryption: engine.network.encryption(),
   });
   const hostRoutes = await followHostRoutes(clock);
+  const emulators = await findEmulators(clock);
   const networkBroker = createNetworkBrokerClient();
   const secrets = openTaskSecrets(dependencies, transfer);
   const described = () => session.described();
@@ -146,7 +135,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     executor: engine.executor,
     keeperInstance: engine.executor.keeperInstance,
     images: engine.images,
-    supply: createTaskImageSupply(dependencies, transfer),
+    supply: createTaskImageSupply(dependencies, transfer, emulators),
     holdImage: engine.images.hold,
     volumes: engine.volumes,
     claims: volumeClaims,
@@ -173,7 +162,8 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   const session: Session = openSession({
     managers: dependencies.managers,
     connectTo: (address) => connect(dispatcherMethods, address, channelCredentials(identities)),
-    describeNode: () => describeNode(dependencies, transfer.port, hostRoutes.current(), disk.current()),
+    describeNode: () =>
+      describeNode(dependencies, transfer.port, hostRoutes.current(), disk.current(), emulators.current()),
     reporter,
     clock,
     log,
@@ -205,6 +195,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     hostRoutes.close,
     disk.onChange(session.describe),
     disk.close,
+    emulators.follow(session.describe),
     engine.network.encryption()?.onChange(session.describe) ?? (() => undefined),
     followIdentity(identities, session),
     engine.forwarding.addSources(() => taskLogSources(worker, options.logDriver)),
@@ -244,6 +235,20 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   };
 }
 
+async function joinNetwork(dependencies: AgentDependencies): Promise<void> {
+  const { options, engine, state } = dependencies;
+  engine.network.join({
+    nodeId: state.nodeId,
+    dataPathAddress: state.dataPathAddress,
+    dataPathPort: state.dataPathPort,
+    tcpPorts: tcpPortsOf(dependencies),
+    transferPort: options.transferPort,
+    dashboardPort: portOnAllAddresses(options.dashboard),
+  });
+  // Load the existing encryption keys first. If the session reported no keys, other nodes would discard them.
+  await engine.network.encryption()?.applied();
+}
+
 /** Reopens the session when the certificate is renewed, because managers refuse the old one once it expires. */
 function followIdentity(identities: IdentityHolder, session: Session): () => void {
   let previous = identities.current().certificatePem;
@@ -257,10 +262,12 @@ function followIdentity(identities: IdentityHolder, session: Session): () => voi
 function createTaskImageSupply(
   { engine, identities, clock, log }: AgentDependencies,
   { broker, fetcher }: NodeTransfer,
+  emulators: Emulators,
 ): ImageSupply {
   const resolve = createImageResolver(engine.registry, clock, REGISTRY_TIMEOUT_MS);
   return createImageSupply({
     clock,
+    platforms: () => platformsOfMachine(machinePlatform().architecture, emulators.current()),
     images: engine.images,
     puller: engine.puller,
     fetcher,
@@ -364,60 +371,6 @@ async function readLoad(
   });
 }
 
-function describeNode(
-  { options, state, engine, identities }: AgentDependencies,
-  transferPort: number | undefined,
-  hostRoutes: readonly string[],
-  fullDisk: FullDisk | undefined,
-): NodeDescription {
-  const encryptionKeys = engine.network.encryption()?.keys() ?? [];
-  const encryption = engine.network.encryption()?.report();
-  const usesInner = sendsEncrypted(encryptionStageOf(encryption?.stage));
-  const innerAddress = usesInner ? engine.network.encryption()?.innerAddress() : undefined;
-  const generic = options.genericResources;
-  const webServer = engine.ingress.webServer();
-  const webProblems = engine.ingress.problems();
-  return {
-    hostname: options.hostname,
-    os: 'linux',
-    architecture: normalArchitecture(process.arch),
-    nanoCpus: cpus().length * NANO_PER_CPU,
-    memoryBytes: totalmem(),
-    engineVersion: VERSION,
-    logFormat: LOG_FORMAT,
-    engineLabels: options.labels,
-    images: engine.images
-      .list()
-      .map(({ id, references, digests, localReferences, localNamedAtMs, sizeBytes, config }) => ({
-        imageId: id,
-        references,
-        digests,
-        localReferences,
-        localNamedAtMs,
-        sizeBytes,
-        ...(config.volumes.length === 0 ? {} : { volumes: config.volumes.slice(0, MAX_IMAGE_VOLUMES) }),
-        exposedPorts: { items: reportedPorts(config.exposedPorts) },
-      })),
-    dataPathAddress: state.dataPathAddress,
-    advertiseAddress: state.advertiseAddress,
-    hostRoutes,
-    ...describeVolumes(engine.volumes.list()),
-    ...describeRoots(identities.current()),
-    ...(encryptionKeys.length === 0 ? {} : { encryptionKeys }),
-    ...(encryption === undefined ? {} : { encryption }),
-    ...(transferPort === undefined ? {} : { transferPort }),
-    ...(webServer === undefined ? {} : { webServer }),
-    ...(options.dashboard.address === ''
-      ? {}
-      : { dashboardAddress: dashboardAddressOf(options.dashboard, innerAddress ?? state.advertiseAddress) }),
-    ...(webProblems.length === 0 ? {} : { webProblems: { items: webProblems } }),
-    ...(fullDisk === undefined ? {} : { fullDisk }),
-    ...(generic.length === 0 ? {} : { generic: { items: generic } }),
-  };
-}
-
-/** A node reports at most this many declared volumes of each image. */
-const MAX_IMAGE_VOLUMES = 16;
 /** How often the node looks whether the volumes of services are still on its disk. */
 const VOLUME_CHECK_PERIOD_MS = 10_000;
 

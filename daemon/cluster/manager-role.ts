@@ -29,7 +29,7 @@ import { alertControl } from '../../manager/operations/alerts/alert-control.ts';
 import { reportMissingLeader } from '../../manager/operations/alerts/alert-loop.ts';
 import type { SendMessage } from '../../manager/operations/alerts/send-message.ts';
 import { certificateControl } from '../../manager/operations/certificates/certificate-control.ts';
-import { createImageResolver } from '../../manager/operations/images/registry-answers.ts';
+import { createImageResolver, withPlatformLookup } from '../../manager/operations/images/registry-answers.ts';
 import { repositoryControl } from '../../manager/operations/repositories/repository-control.ts';
 import { createWorkingCopies } from '../../manager/operations/repositories/working-copies.ts';
 import { volumeCalls } from '../../manager/operations/volumes/volume-calls.ts';
@@ -223,7 +223,10 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   const { store } = replica;
   const counts = countAtManager(replica);
   const quorum = member === null ? null : quorumControlOf(member, raftId);
-  const resolve = createImageResolver(dependencies.registry, clock);
+  const resolve = withPlatformLookup(
+    createImageResolver(dependencies.registry, clock),
+    dependencies.registry,
+  );
   const leading = followLeadership({ ...dependencies, replica, quorum, resolve, copies, isMachineAnswering });
   const toLeader = createToLeader({
     replica,

@@ -84,13 +84,13 @@ async function withLocalImage(spec: ServiceSpec, { details }: NodeCalls, call: C
 
 async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { header, call, version } = request;
-  const { spec, writtenForm, warnings } = parseService(await request.body());
+  const { spec, warnings, ...written } = parseService(await request.body());
   const registryLogin = registryLoginOf(header('X-Registry-Auth'), mainContainerOf(spec.task).image);
   const answer = await node.control.createService(
     {
       spec: await withLocalImage(spec, node, call),
       noResolveImage: version >= CLIENT_RESOLVES_DIGESTS_SINCE,
-      writtenForm,
+      ...written,
       ...(registryLogin === undefined ? {} : { registryLogin }),
     },
     call,
@@ -129,14 +129,14 @@ async function update(request: DockerRequest, node: NodeCalls): Promise<Answer> 
     const { warnings } = await control.updateService({ ...common, ...swappedForms, rollback: true }, call);
     return { kind: 'json', value: { Warnings: warnings } };
   }
-  const { spec, writtenForm, warnings } = parseServiceUpdate(await request.body(), current);
+  const { spec, warnings, ...written } = parseServiceUpdate(await request.body(), current);
   const registryLogin = registryLoginOf(header('X-Registry-Auth'), mainContainerOf(spec.task).image);
   const answer = await control.updateService(
     {
       ...common,
       spec: await withLocalImage(spec, node, call),
       noResolveImage: request.version >= CLIENT_RESOLVES_DIGESTS_SINCE,
-      writtenForm,
+      ...written,
       rollback: false,
       ...(registryLogin === undefined ? {} : { registryLogin }),
     },

@@ -17,6 +17,7 @@ import type {
   UpdatePolicy,
 } from '../../lib/domain/objects.ts';
 import { invalidArgument, SkepError } from '../../lib/errors.ts';
+import { basePlatforms } from '../../lib/images/platform.ts';
 import { parseSpread } from '../../lib/placement/placement.ts';
 import { isSameData } from '../../lib/same-data.ts';
 import { forcedUpdateWarnings, withScheduledRestart } from '../../lib/schedules/schedule.ts';
@@ -126,7 +127,11 @@ function spreadOf(spread: Fields, warn: Warn): readonly string[] {
   }
 }
 
-/** Ignores the image's platforms, which clients add: nodes know which images they can run. */
+function platformsOf(body: Fields): readonly string[] {
+  const listed = body.fields('TaskTemplate').fields('Placement').list('Platforms');
+  return basePlatforms(listed.map((one) => ({ os: one.text('OS'), architecture: one.text('Architecture') })));
+}
+
 function placementOf(placement: Fields, warn: Warn): Placement {
   const preferences = placement.list('Preferences');
   const spread = preferences.flatMap((preference) => spreadOf(preference.fields('Spread'), warn));
@@ -183,6 +188,8 @@ export interface ParsedService {
   readonly spec: ServiceSpec;
   /** Records how the client wrote the specification: see written-form.ts. */
   readonly writtenForm: string;
+  /** Absent if the client has none, or only sends back what it was shown. */
+  readonly statedPlatforms?: { readonly items: readonly string[] };
   readonly warnings: readonly string[];
 }
 
@@ -206,7 +213,13 @@ function formOf(body: Fields, spec: ServiceSpec): string {
 export function parseService(body: Fields): ParsedService {
   const warnings: string[] = [];
   const spec = specOf(body, (sentence) => warnings.push(sentence));
-  return { spec, writtenForm: formOf(body, spec), warnings };
+  const items = platformsOf(body);
+  return {
+    spec,
+    writtenForm: formOf(body, spec),
+    warnings,
+    ...(items.length > 0 && { statedPlatforms: { items } }),
+  };
 }
 
 /** Drops the pinned image ID if the image name changed, so the name is resolved again. */
@@ -249,7 +262,7 @@ export function parseServiceUpdate(
   body: Fields,
   { spec: current, writtenForm: form }: Pick<Service, 'spec' | 'writtenForm'>,
 ): ParsedService {
-  const { spec: wanted, warnings } = parseService(body);
+  const { spec: wanted, warnings, statedPlatforms } = parseService(body);
   const shown = parseService(fieldsOf(asWritten(serviceSpecJson(current), form, true)));
   const merged = withImpliedSettings(
     body,
@@ -259,8 +272,14 @@ export function parseServiceUpdate(
   const changed = withoutStalePin(withRestrictionsOf(current, merged), current);
   const hasNewCondition = changed.task.restart.condition !== current.task.restart.condition;
   const spec = hasNewCondition ? changed : withScheduledRestart(current, changed);
+  const { image } = mainContainerOf(spec.task);
+  // A client that has looked up a new image sends its digest.
+  const isLookedUp = image !== mainContainerOf(current.task).image && image.includes('@');
+  const isStated =
+    (isLookedUp && statedPlatforms !== undefined) || !isSameData(statedPlatforms, shown.statedPlatforms);
   return {
     spec,
+    ...(isStated && { statedPlatforms: statedPlatforms ?? { items: [] } }),
     writtenForm: withPreviousForm(formOf(body, spec), isSameData(spec, current) ? previousForm(form) : form),
     warnings: [
       ...warnings.filter((sentence) => !shown.warnings.includes(sentence)),

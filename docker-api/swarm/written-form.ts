@@ -21,7 +21,7 @@ interface WrittenForm {
   readonly previous?: WrittenForm;
 }
 
-/** Fields that have no effect in Skep but are returned to clients. `*` means every item of a list. */
+/** Fields that the specification lacks, but that are returned to clients. `*` means every item of a list. */
 const UNUSED = [
   'TaskTemplate.Placement.Platforms',
   'TaskTemplate.Placement.Preferences',

@@ -132,6 +132,37 @@ export function platformRank(wanted: Platform, offered: Platform): number | unde
   return rank < 0 ? undefined : rank;
 }
 
+/**
+ * Returns `os/architecture`, which decides where an image runs; undefined if the image does not say. Variants are left
+ * out, because nodes do not know the level of their processor.
+ */
+export function basePlatform({ os, architecture }: Omit<Platform, 'variant'>): string | undefined {
+  const normal = normalPlatform({ os: os || 'linux', architecture, variant: '' });
+  const isKnown = SYSTEMS.has(normal.os) && ARCHITECTURES.has(normal.architecture);
+  return isKnown ? `${normal.os}/${normal.architecture}` : undefined;
+}
+
+/** Returns the base platforms of the images in an index, without attestations; none if one may run anywhere. */
+export function basePlatforms(listed: readonly (Omit<Platform, 'variant'> | null)[]): readonly string[] {
+  if (listed.some((platform) => platform === null || platform.architecture === '')) return [];
+  return [...new Set(listed.flatMap((platform) => (platform && basePlatform(platform)) ?? []))].sort();
+}
+
+/** Returns the base platforms that a Linux machine runs, best first. */
+export function platformsOfMachine(
+  architecture: string,
+  emulated: readonly string[] = [],
+): readonly string[] {
+  const own = runnablePlatforms({ os: 'linux', architecture, variant: '' });
+  return [...new Set([...own.flatMap((platform) => basePlatform(platform) ?? []), ...emulated])];
+}
+
+/** Returns the position of an image among `platforms`, or -1. One without a platform counts as the best. */
+export function positionAmong(platforms: readonly string[], image: Omit<Platform, 'variant'>): number {
+  const platform = basePlatform(image);
+  return platform === undefined ? 0 : platforms.indexOf(platform);
+}
+
 /** The hardware of a node. */
 export interface Machine {
   /** The name that images use: `amd64`. */

@@ -25,6 +25,15 @@ export function lastLookupOf(service: Service, sidecar: string | undefined): Ima
     : ownEntry(service.sidecarTracking?.lookups ?? {}, sidecar);
 }
 
+/** Returns the first tracked image whose latest lookup has failed. */
+export function failedLookup(service: Service): (ImageTracking & TrackedImage) | undefined {
+  for (const tracked of trackedImages(service.spec)) {
+    const lookup = lastLookupOf(service, tracked.sidecar);
+    if (lookup !== undefined && lookup.error !== '') return { ...lookup, ...tracked };
+  }
+  return undefined;
+}
+
 export function withLastLookup(
   service: Service,
   sidecar: string | undefined,

@@ -2,7 +2,10 @@ import { hasWireGuard, stageOfSwarm } from '../../lib/cluster/encryption-progres
 import type { Node, NodeDescription } from '../../lib/domain/objects.ts';
 import { formatReference, parseReference } from '../../lib/images/image-reference.ts';
 import { innerAddress, sendsEncrypted } from '../../lib/network/node-encryption.ts';
+import { platformsOfNode } from '../../lib/services/image-platforms.ts';
+import { FIFTH_FORMAT } from '../../proto/log-format.ts';
 import type { ImageSourceMessage } from '../../proto/messages.ts';
+import { formatOfNode } from '../store/core/manager-formats.ts';
 import type { StoreView } from '../store/store.ts';
 
 /** The maximum number of nodes in a response, which is enough to spread the load. Later responses list other nodes. */
@@ -40,8 +43,27 @@ export function addressOf({ cluster }: Pick<StoreView, 'cluster'>, node: Node): 
   return `${host.includes(':') ? `[${host}]` : host}:${description.transferPort}`;
 }
 
+/** Rates a node's copy for the caller. A name, or the digest of an index, means another image on each platform. */
+function fitOf(source: Node, name: string, caller: Node | undefined): 'own' | 'possible' | 'useless' {
+  const runnable = caller === undefined ? [] : platformsOfNode(caller);
+  const copies = (source.description?.images ?? []).filter(
+    ({ references, digests }) =>
+      references.includes(name) || digests.some((digest) => digest.endsWith(`@${name}`)),
+  );
+  if (caller === undefined || runnable.length === 0) return 'own';
+  // Earlier versions do not report platforms. No copy is listed for an ID, which is the same image everywhere.
+  const likely = copies.map(({ platform }) => platform ?? platformsOfNode(source)[0] ?? '');
+  if (likely.every((platform) => platform === runnable[0])) return 'own';
+  // They also take whatever they are offered.
+  const isPossible =
+    formatOfNode(caller) < FIFTH_FORMAT
+      ? likely.every((platform) => runnable.includes(platform))
+      : copies.some(({ platform }) => platform === undefined || runnable.includes(platform));
+  return isPossible ? 'possible' : 'useless';
+}
+
 /**
- * Returns the available nodes that have an image, except the caller. The image is identified by its ID, the digest of a
+ * Returns the available nodes with a usable copy of an image, except the caller. It is identified by its ID, the digest of a
  * manifest or index, or its name. `offset`, any non-negative integer, rotates the list to spread the load. Throws
  * INVALID_ARGUMENT for an invalid name.
  */
@@ -52,13 +74,18 @@ export function locateImage(
   offset: number,
 ): readonly ImageSourceMessage[] {
   const name = wanted.digest || formatReference(parseReference(wanted.reference));
-  const sources: ImageSourceMessage[] = [];
+  const sources: Record<'own' | 'possible', ImageSourceMessage[]> = { own: [], possible: [] };
   for (const node of view.nodes.values()) {
     const { id, description } = node;
     if (id === callerId || description === undefined || !namesOf(description).has(name)) continue;
     const address = addressOf(view, node);
-    if (address !== undefined) sources.push({ nodeId: id, hostname: description.hostname, address });
+    const fit = fitOf(node, name, view.nodes.get(callerId));
+    if (address !== undefined && fit !== 'useless')
+      sources[fit].push({ nodeId: id, hostname: description.hostname, address });
   }
-  const first = sources.length === 0 ? 0 : offset % sources.length;
-  return [...sources.slice(first), ...sources.slice(0, first)].slice(0, MAX_SOURCES);
+  const rotated = (list: readonly ImageSourceMessage[]) => {
+    const first = list.length === 0 ? 0 : offset % list.length;
+    return [...list.slice(first), ...list.slice(0, first)];
+  };
+  return [...rotated(sources.own), ...rotated(sources.possible)].slice(0, MAX_SOURCES);
 }

@@ -1,5 +1,6 @@
 import type { RegistryLogin } from '../../lib/domain/image.ts';
 import type { Service } from '../../lib/domain/objects.ts';
+import { digestOf } from '../../lib/images/digest.ts';
 import { lastLookupOf, trackedImages } from '../../lib/services/image-tracking.ts';
 import { FOURTH_FORMAT } from '../../proto/log-format.ts';
 import { commonFormat } from '../store/core/manager-formats.ts';
@@ -28,12 +29,18 @@ function fractionOf(text: string): number {
   return ((hash ^ (hash >>> 16)) >>> 0) / 2 ** 32;
 }
 
+/** Identifies a lookup without showing its password. Some registries have one user name for all their tokens. */
+export function lookupKey(reference: string, login: RegistryLogin | null): string {
+  const parts = [reference, login?.server, login?.username, login?.password, login?.identityToken];
+  return digestOf(new TextEncoder().encode(JSON.stringify(parts)));
+}
+
 function dueAtMs(service: Service, sidecar: string | undefined): number {
   const sinceMs = lastLookupOf(service, sidecar)?.lookedAtMs ?? service.createdAtMs;
   return sinceMs + TRACKING_PERIOD_MS + (fractionOf(service.id) - 0.5) * TRACKING_SPREAD_MS;
 }
 
-/** Returns the lookups that are due, oldest first. Services with the same tag and registry user share a lookup. */
+/** Returns the lookups that are due, oldest first. Services with the same tag and login share a lookup. */
 export function dueLookups(view: StoreView, nowMs: number): readonly TagLookup[] {
   // Managers with an earlier format cannot store the lookups of sidecars.
   const tracksSidecars = commonFormat(view) >= FOURTH_FORMAT;
@@ -48,7 +55,7 @@ export function dueLookups(view: StoreView, nowMs: number): readonly TagLookup[]
   const lookups = new Map<string, TagLookup>();
   for (const { service, reference } of due) {
     const login = service.registryLogin ?? null;
-    const key = JSON.stringify([reference, login?.server ?? '', login?.username ?? '']);
+    const key = lookupKey(reference, login);
     const serviceIds = [...new Set(lookups.get(key)?.serviceIds).add(service.id)];
     lookups.set(key, { key, reference, login, serviceIds });
   }

@@ -1,8 +1,9 @@
 import type { Node, Service } from '../../lib/domain/objects.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { stopBudget } from '../../lib/services/disruption-budget.ts';
+import { platformObstacle } from '../../lib/services/image-platforms.ts';
 import { createOutdatedCheck } from '../store/core/outdated.ts';
-import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
+import { createPlacementCheck, hasEmulated, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide } from '../store/store.ts';
 import { isGivenUp, outlastsNode } from './absent-nodes.ts';
 import { withDependents } from './dependents.ts';
@@ -28,9 +29,31 @@ export function mayKeepGlobalTask(
   );
 }
 
-/** Reports whether a global service needs a task on the node. A paused node gets no new tasks. */
-export function needsGlobalTask(service: Service, node: Node, placement: PlacementCheck): boolean {
+/** Reports whether the node takes new tasks of a global service, whatever their images. A paused node does not. */
+export function acceptsGlobalTask(service: Service, node: Node, placement: PlacementCheck): boolean {
   return node.spec.availability === 'active' && mayKeepGlobalTask(service, node, placement);
+}
+
+/** Reports whether a global service needs a task on the node, of the version `task`. */
+export function needsGlobalTask(
+  service: Service,
+  node: Node,
+  placement: PlacementCheck,
+  task = service.spec.task,
+): boolean {
+  return acceptsGlobalTask(service, node, placement) && platformObstacle(service, node, task) === undefined;
+}
+
+/** Reports whether the slot has only tasks that cannot start, because they were created before their platform was known. */
+export function isOnWrongPlatform({ view, service }: ServicePass, { key, wanted }: Slot): boolean {
+  const node = view.nodes.get(String(key));
+  if (node === undefined || wanted.length === 0) return false;
+  return wanted.every(
+    ({ status, spec }) =>
+      status.state !== 'RUNNING' &&
+      platformObstacle(service, node, spec) !== undefined &&
+      !hasEmulated(view, node, spec),
+  );
 }
 
 /** Reports whether the slot of a node that is down keeps its tasks for the node's return. */
@@ -62,7 +85,8 @@ function keepOnNodes(scope: ServicePass, placement: PlacementCheck): void {
   for (const slot of slots.values()) {
     if (isFull(pass)) return;
     const node = view.nodes.get(String(slot.key));
-    if (awaitsReturn(scope, slot) || mayKeepGlobalTask(service, node, placement)) {
+    const isSuitable = mayKeepGlobalTask(service, node, placement) && !isOnWrongPlatform(scope, slot);
+    if (awaitsReturn(scope, slot) || isSuitable) {
       keptSlots.push(slot);
       continue;
     }
@@ -79,7 +103,7 @@ function keepOnNodes(scope: ServicePass, placement: PlacementCheck): void {
     if (isFull(pass)) return;
     const slot = slots.get(node.id);
     const isTaken = slot !== undefined && slotPhase(slot) !== 'vacant';
-    if (isTaken || !needsGlobalTask(service, node, placement)) continue;
+    if (isTaken || !needsGlobalTask(service, node, placement, taskVersion.spec)) continue;
     const desiredState = firstDesiredState(view, slot?.all ?? []);
     const message = 'created';
     put(pass, createTask({ service, slot: 0, nodeId: node.id, desiredState, message, taskVersion }, context));

@@ -4,7 +4,7 @@ import { jobOf, scheduleOf } from '../../lib/schedules/schedule.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
-import { awaitsReturn, mayKeepGlobalTask, needsGlobalTask } from './global.ts';
+import { awaitsReturn, isOnWrongPlatform, mayKeepGlobalTask, needsGlobalTask } from './global.ts';
 import { createPass, existingServices, isFull, put, type ServicePass, toDecision, wakeAt } from './pass.ts';
 import { firstDesiredState, stopDeadlineMs, stoppingTasks } from './promotion.ts';
 import { freeNumbers } from './replicated.ts';
@@ -154,8 +154,8 @@ function fillNodes(run: Run, placement: PlacementCheck): void {
   const { pass, view, slots } = run;
   const service = serviceOfRun(run);
   for (const slot of slots.values()) {
-    if (awaitsReturn(run, slot) || mayKeepGlobalTask(service, view.nodes.get(String(slot.key)), placement))
-      continue;
+    const isAllowed = mayKeepGlobalTask(service, view.nodes.get(String(slot.key)), placement);
+    if (awaitsReturn(run, slot) || (isAllowed && !isOnWrongPlatform(run, slot))) continue;
     for (const task of slot.wanted) put(pass, shutDown(task));
   }
   for (const node of view.nodes.values()) {

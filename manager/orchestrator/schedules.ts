@@ -15,6 +15,7 @@ import {
   withoutSchedule,
 } from '../../lib/schedules/runs.ts';
 import { type ServiceSchedule, scheduleOf } from '../../lib/schedules/schedule.ts';
+import { platformObstacle } from '../../lib/services/image-platforms.ts';
 import { isJob, type Job } from '../../lib/services/service-mode.ts';
 import { MINUTE_MS } from '../../lib/text/units.ts';
 import { THIRD_FORMAT } from '../../proto/log-format.ts';
@@ -243,6 +244,8 @@ function lossOfNode(scope: RunPass, { key, wanted }: Slot): string | undefined {
   if (node.status.state === 'down') return isGivenUp(scope, node) ? because('went down') : undefined;
   const violated = scope.placement(scope.service.spec.task.placement.constraints, node);
   if (violated !== undefined) return because(`stopped satisfying the constraint ${violated}`);
+  const obstacle = wanted.length === 0 ? platformObstacle(scope.service, node) : undefined;
+  if (obstacle !== undefined) return `node ${nodeName(node)} cannot run its task: ${obstacle}`;
   // A paused node keeps its tasks, but gets no new ones.
   const hasTask = wanted.some(({ status }) => hasReached(status.state, 'ASSIGNED'));
   return availability === 'pause' && !hasTask ? because('was paused') : undefined;

@@ -229,6 +229,7 @@ const constraints: Remedy = (demand, refused) => {
 
 const REMEDIES: Readonly<Record<FilterName, Remedy>> = {
   availability,
+  platform: () => 'build the image for the platform of the node, or add a node that can run it',
   cpu,
   memory,
   'generic resources': generic,

@@ -1,17 +1,24 @@
 import { hasWireGuard, stageOfSwarm } from '../../lib/cluster/encryption-progress.ts';
 import { changesSecurityModules } from '../../lib/containers/security-modules.ts';
 import type { ContainerSpec } from '../../lib/domain/container-spec.ts';
-import type { GenericResource, Resources, Task } from '../../lib/domain/objects.ts';
+import type { GenericResource, Node, Resources, Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { isDigest } from '../../lib/images/image-reference.ts';
 import { sendsEncrypted } from '../../lib/network/node-encryption.ts';
 import { type Constraint, nodeMatches, parseConstraints } from '../../lib/placement/placement.ts';
 import { filesOfSpec } from '../../lib/services/file-versions.ts';
+import {
+  formatNeed,
+  type PlatformNeed,
+  platformNeeds,
+  unmetNeed,
+} from '../../lib/services/image-platforms.ts';
 import { containersOf, mainContainerOf } from '../../lib/services/sidecars.ts';
 import { counted } from '../../lib/text/units.ts';
 import { SECOND_FORMAT, THIRD_FORMAT } from '../../proto/log-format.ts';
 import { formatOfNode } from '../store/core/manager-formats.ts';
 import { hostPortKeys } from '../store/core/node-use.ts';
+import { hasEmulated } from '../store/core/placement-check.ts';
 import { missingGeneric } from './generic-resources.ts';
 import type { NodeRow } from './node-row.ts';
 import type { NodeRows } from './node-rows.ts';
@@ -29,6 +36,8 @@ export interface Demand {
   readonly imageHolders: ReadonlySet<string>;
   /** The images that are in no registry and that no node can share, so only nodes that have them can run the task. */
   readonly unsharedImages: readonly { readonly image: string; readonly holders: ReadonlySet<string> }[];
+  /** Returns an image that the node cannot run. Absent if no platforms are known. */
+  readonly foreignImage: ((node: Node) => PlatformNeed | undefined) | undefined;
   readonly constraints: readonly { readonly text: string; readonly parsed: Constraint }[];
   /** Set when a stored constraint is invalid; no node is suitable then. */
   readonly constraintProblem: string | undefined;
@@ -51,12 +60,14 @@ export function demandOf(task: Task, context: DemandContext): Demand {
   const { view, table } = context;
   const { reservations, placement } = task.spec;
   const [main, containers] = [mainContainerOf(task.spec), containersOf(task.spec)];
+  const foreignImage = platformCheck(task, context);
   let constraints: readonly Constraint[] = [];
   let rules: readonly PlacementRule[] = [];
   let constraintProblem: string | undefined;
   try {
     constraints = parseConstraints(placement.constraints);
-    const isEligible = ({ isOpen, node }: NodeRow): boolean => isOpen && nodeMatches(constraints, node);
+    const isEligible = ({ isOpen, node }: NodeRow): boolean =>
+      isOpen && nodeMatches(constraints, node) && foreignImage?.(node) === undefined;
     rules = rulesFor(task, { ...context, isEligible });
   } catch (thrown) {
     if (!(thrown instanceof SkepError)) throw thrown;
@@ -76,6 +87,7 @@ export function demandOf(task: Task, context: DemandContext): Demand {
       parsed,
     })),
     constraintProblem,
+    foreignImage,
     hostPorts: hostPortKeys(task.ports),
     maxReplicasPerNode: placement.maxReplicasPerNode,
     isEncrypted:
@@ -86,6 +98,15 @@ export function demandOf(task: Task, context: DemandContext): Demand {
     needsSecurityModules: containers.some(changesSecurityModules),
     rules,
     isPacked: placement.strategy === 'binpack' && reservesAny(reservations),
+  };
+}
+
+function platformCheck(task: Task, { view }: DemandContext): Demand['foreignImage'] {
+  const needs = platformNeeds(view.services.get(task.serviceId), task.spec);
+  if (needs.length === 0) return undefined;
+  return (node) => {
+    const unmet = unmetNeed(needs, node);
+    return unmet === undefined || hasEmulated(view, node, task.spec) ? undefined : unmet;
   };
 }
 
@@ -132,6 +153,14 @@ const image: Filter = {
   refusalOf: ({ unsharedImages }, { node }) => {
     const missing = unsharedImages.find(({ holders }) => !holders.has(node.id));
     return missing === undefined ? undefined : `image ${missing.image} missing on {count}`;
+  },
+};
+
+const platform: Filter = {
+  concerns: ({ foreignImage }) => foreignImage !== undefined,
+  refusalOf: ({ foreignImage }, { node }) => {
+    const unmet = foreignImage?.(node);
+    return unmet && `unsupported platform on {count}: ${formatNeed(unmet)}`;
   },
 };
 
@@ -196,6 +225,7 @@ function ruleFilter(name: PlacementRule['filter']): Filter {
 /** All filters, by the names shown to users. The first filter that refuses a node determines the reason. */
 export const FILTERS = {
   availability,
+  platform,
   cpu,
   memory,
   'generic resources': generic,

@@ -103,4 +103,20 @@ describe('images of a private registry', { skip }, () => {
       return moved === undefined ? tasks.map(formatTask).join('; ') : '';
     });
   });
+
+  it('fail a deploy when the stored login has expired', async () => {
+    const [file, reference] = [join(cluster.folder, 'stack.yml'), `${server}/team/web:1`];
+    await writeFile(file, `services: { web: { image: "${reference}", deploy: { replicas: 0 } } }`);
+    const deploy = (...flags: string[]) =>
+      asBob('h1', 'stack', 'deploy', '--detach', '-c', file, ...flags, 'shop');
+    await deploy('--with-registry-auth');
+    await writeFile(join(cluster.folder, 'registry', 'htpasswd'), HTPASSWD.replace(USERNAME, 'alice'));
+    await assert.rejects(deploy(), /has refused the login/);
+    await assert.rejects(
+      asBob('h1', 'service', 'update', '--detach', '--image', reference, 'shop_web'),
+      /has refused the login/,
+    );
+    await deploy('--resolve-image', 'changed');
+    await asBob('h1', 'service', 'update', '--detach', '--env-add', 'A=b', 'shop_web');
+  });
 });

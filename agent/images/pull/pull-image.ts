@@ -1,8 +1,9 @@
 import { rm } from 'node:fs/promises';
 import { imageMessage, type LayerPhase, type Platform } from '../../../lib/domain/image.ts';
-import { ignoreNotFound, invalidArgument, SkepError } from '../../../lib/errors.ts';
+import { hasCode, ignoreNotFound, invalidArgument, SkepError } from '../../../lib/errors.ts';
 import { digestOf } from '../../../lib/images/digest.ts';
 import { formatReference, type ImageReference } from '../../../lib/images/image-reference.ts';
+import { basePlatform, platformRank } from '../../../lib/images/platform.ts';
 import { createSlots } from '../../../platform/slots.ts';
 import { throwIfCancelled } from '../../../registry/cancellation.ts';
 import {
@@ -12,11 +13,23 @@ import {
   parseManifest,
   requireUsableLayers,
 } from '../../../registry/core/manifest.ts';
-import type { BlobDescriptor, FetchedManifest, RegistryClient } from '../../../registry/registry-client.ts';
+import type {
+  BlobDescriptor,
+  FetchedManifest,
+  RegistryCall,
+  RegistryClient,
+} from '../../../registry/registry-client.ts';
 import { MAX_DOCUMENT_BYTES, parseImageDocument } from '../store/image-config.ts';
 import type { ImageExchange } from '../store/image-exchange.ts';
 import type { ImageIntake } from '../store/image-intake.ts';
-import { checkPlatform, type LayerPair, layersToFetch, namesOf, pairLayers } from './core/pull-plan.ts';
+import {
+  checkPlatform,
+  type LayerPair,
+  layersToFetch,
+  namesOf,
+  pairLayers,
+  requireRunnable,
+} from './core/pull-plan.ts';
 import type { PulledImage, PullRequest, TransferOptions } from './image-puller.ts';
 import type { SharedDownloads } from './shared-downloads.ts';
 
@@ -40,17 +53,59 @@ interface ResolvedManifest {
   readonly manifests: readonly FetchedManifest[];
 }
 
-async function resolveManifest(
-  { client, machine }: PullDependencies,
+/**
+ * Returns the stored manifests of a tag by their digests, and the digest that the tag has now. Registries count a GET of
+ * a manifest towards their limits, but not a HEAD.
+ */
+async function storedManifests(
+  { client, exchange }: PullDependencies,
   reference: ImageReference,
-  { login, platform }: PullRequest,
+  call: RegistryCall,
+) {
+  if (reference.digest !== null) return undefined;
+  const stored = await exchange.documents(formatReference(reference)).catch(ignoreNotFound);
+  if (stored === undefined || stored.manifests.length === 0) return undefined;
+  const digest = await client.resolve(reference, call).catch((thrown: unknown) => {
+    throwIfCancelled(call.signal);
+    if (hasCode(thrown, 'UNAVAILABLE') || hasCode(thrown, 'RESOURCE_EXHAUSTED')) throw thrown;
+    // The answer to a GET says why.
+    return undefined;
+  });
+  if (digest === undefined) return undefined;
+  return { digest, byDigest: new Map(stored.manifests.map((bytes) => [digestOf(bytes), bytes])) };
+}
+
+/** Returns the platform to take from an index: an emulated one only if there is none for the machine. */
+function platformToPull(
+  { entries }: Extract<Manifest, { kind: 'index' }>,
+  machine: Platform,
+  runnable: readonly string[],
+): Platform {
+  const offered = entries.flatMap(({ platform }) => platform ?? []);
+  if (offered.length < entries.length || offered.some((one) => platformRank(machine, one) !== undefined))
+    return machine;
+  const emulated = runnable.slice(1).flatMap((name) => offered.filter((one) => basePlatform(one) === name));
+  return emulated[0] ?? machine;
+}
+
+async function resolveManifest(
+  dependencies: PullDependencies,
+  reference: ImageReference,
+  { login, platform, runnable = [] }: PullRequest,
   { signal, onProgress }: TransferOptions,
 ): Promise<ResolvedManifest> {
   const onRetry = (message: string) => onProgress(imageMessage(message));
+  const { client, machine } = dependencies;
+  const call = { login, signal, onRetry };
+  const stored = await storedManifests(dependencies, reference, call);
   const manifests: FetchedManifest[] = [];
   let wanted = reference;
   for (let depth = 0; depth <= MAX_INDEX_DEPTH; depth++) {
-    const fetched = await client.manifest(wanted, { login, signal, onRetry });
+    const bytes = stored?.byDigest.get(wanted.digest ?? stored.digest);
+    const fetched =
+      bytes === undefined
+        ? await client.manifest(wanted, call)
+        : { bytes, digest: digestOf(bytes), mediaType: '' };
     manifests.unshift(fetched);
     const what = formatReference(wanted);
     const manifest = parseManifest(fetched.bytes, fetched.mediaType, what);
@@ -58,7 +113,11 @@ async function resolveManifest(
       requireUsableLayers(manifest.layers, what);
       return { image: manifest, digest: manifests.at(-1)?.digest ?? fetched.digest, manifests };
     }
-    const { digest } = choosePlatform(manifest.entries, platform ?? machine, what);
+    const { digest } = choosePlatform(
+      manifest.entries,
+      platform ?? platformToPull(manifest, machine, runnable),
+      what,
+    );
     wanted = { ...reference, tag: null, digest };
   }
   throw invalidArgument(
@@ -197,7 +256,8 @@ async function addImage(
     isExplicit: request.platform !== null,
     what,
   });
-  if (warning !== '') options.onProgress(imageMessage(warning));
+  if (request.runnable !== undefined) requireRunnable(document, request.runnable);
+  else if (warning !== '') options.onProgress(imageMessage(warning));
   const pairs = pairLayers(document.layers, resolved.image.layers, what);
   const missing = layersToFetch(pairs, intake.missing(document.layers));
   for (const pair of pairs) {

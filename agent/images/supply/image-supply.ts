@@ -2,17 +2,26 @@ import {
   type ImageOrigin,
   type ImageProgress,
   imageMessage,
+  type Platform,
   type RegistryLogin,
 } from '../../../lib/domain/image.ts';
 import { describeError, hasCode, SkepError, toSkepError } from '../../../lib/errors.ts';
 import { parseReference } from '../../../lib/images/image-reference.ts';
+import { positionAmong } from '../../../lib/images/platform.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import { unlessCancelled } from '../../../registry/cancellation.ts';
+import { requireRunnable } from '../pull/core/pull-plan.ts';
 import type { ImagePuller } from '../pull/image-puller.ts';
 import type { Image, ImageStore } from '../store/image-store.ts';
 import type { ImageFetcher, ImageSource } from '../transfer/image-fetcher.ts';
-import { nameToResolve, planSupply, type SupplyRequest, type SupplyStep } from './core/supply-plan.ts';
+import {
+  imagesFor,
+  nameToResolve,
+  planSupply,
+  type SupplyRequest,
+  type SupplyStep,
+} from './core/supply-plan.ts';
 
 /** Returns the nodes that have an image, by `digest` (of the image, manifest or index) or else by `reference`. */
 export type Locate = (
@@ -34,6 +43,8 @@ export interface SupplyDependencies {
   readonly puller: Pick<ImagePuller, 'pull'> | null;
   /** Null when this node does not fetch images from other nodes. */
   readonly fetcher: ImageFetcher | null;
+  /** Returns the platforms that this node runs now, best first. */
+  readonly platforms: () => readonly string[];
   readonly locate: Locate;
   readonly resolve: ResolveDigest;
   readonly loginOf: LoginOf;
@@ -103,6 +114,7 @@ async function fromNodes(
   dependencies: SupplyDependencies,
   step: Extract<SupplyStep, { kind: 'nodes' }>,
   attempt: Attempt,
+  accepts: (platform: Platform) => boolean,
 ): Promise<Image> {
   const { fetcher } = dependencies;
   const { request, onProgress, signal } = attempt;
@@ -112,7 +124,7 @@ async function fromNodes(
   const [first] = sources;
   const where = sources.length === 1 ? `node ${first?.hostname ?? ''}` : `${sources.length} nodes`;
   const reportProgress = underHeadline(`getting ${request.reference} from ${where}`, onProgress);
-  const wanted = { digest: step.digest, reference: step.name, sources };
+  const wanted = { digest: step.digest, reference: step.name, sources, accepts };
   return fetcher.fetch(wanted, { onProgress: reportProgress, signal });
 }
 
@@ -146,7 +158,7 @@ async function fromRegistry(
   if (puller === null) throw new SkepError('NOT_FOUND', 'this node does not pull from registries');
   const login = await loginFor(dependencies, step.server, attempt);
   const onProgress = underHeadline(`pulling ${step.reference} from ${step.server}`, attempt.onProgress);
-  const request = { reference: step.reference, login, platform: null };
+  const request = { reference: step.reference, login, platform: null, runnable: dependencies.platforms() };
   return (await puller.pull(request, { onProgress, signal: attempt.signal })).image;
 }
 
@@ -165,6 +177,8 @@ function supplyError(
       `cannot pull ${reference}, which the image policy "always" requires at each start: ${reasons}`,
     );
   }
+  if (relevant.length === 1 && relevant[0]?.kind === 'here')
+    return new SkepError(code, `cannot run ${reference}: ${reasons}`);
   if (relevant.length === 0) return new SkepError(code, `No such image: ${reference} (no node has it)`);
   const isAbsent = relevant.every(({ error }) => error.code === 'NOT_FOUND');
   return new SkepError(
@@ -193,28 +207,49 @@ async function newestDigest(dependencies: SupplyDependencies, attempt: Attempt):
   }
 }
 
+async function takeStep(
+  dependencies: SupplyDependencies,
+  step: SupplyStep,
+  attempt: Attempt,
+  accepts: (platform: Platform) => boolean,
+): Promise<Supplied> {
+  switch (step.kind) {
+    case 'here': {
+      const image = dependencies.images.inspect(step.imageId);
+      return { image, origin: image.localReferences.length > 0 ? 'local' : 'registry' };
+    }
+    case 'nodes': {
+      const image = await fromNodes(dependencies, step, attempt, accepts);
+      return { image, origin: attempt.request.imageId === undefined ? 'registry' : 'local' };
+    }
+    case 'registry':
+      return { image: await fromRegistry(dependencies, step, attempt), origin: 'registry' };
+  }
+}
+
 async function supply(dependencies: SupplyDependencies, attempt: Attempt): Promise<Supplied> {
-  const { images } = dependencies;
   const { request, signal } = attempt;
   const tried: { kind: SupplyStep['kind']; error: SkepError }[] = [];
   const newest = await newestDigest(dependencies, attempt);
-  for (const step of planSupply(request, images.list(), newest)) {
+  const platforms = dependencies.platforms();
+  const steps = [...planSupply(request, imagesFor(platforms, dependencies.images.list()), newest)];
+  for (let step = steps.shift(); step !== undefined; step = steps.shift()) {
+    // A copy that is emulated or has 32 bits comes after the registry, which may have a better one.
+    let isPutOff = false;
+    const accepts = (offered: Platform): boolean => {
+      const position = positionAmong(platforms, offered);
+      if (position <= 0 || !steps.some(({ kind }) => kind === 'registry')) return position >= 0;
+      isPutOff = true;
+      return false;
+    };
     try {
-      switch (step.kind) {
-        case 'here': {
-          const image = images.inspect(step.imageId);
-          return { image, origin: image.localReferences.length > 0 ? 'local' : 'registry' };
-        }
-        case 'nodes': {
-          const image = await fromNodes(dependencies, step, attempt);
-          return { image, origin: request.imageId === undefined ? 'registry' : 'local' };
-        }
-        case 'registry':
-          return { image: await fromRegistry(dependencies, step, attempt), origin: 'registry' };
-      }
+      const supplied = await takeStep(dependencies, step, attempt, accepts);
+      requireRunnable(supplied.image, platforms);
+      return supplied;
     } catch (thrown) {
       if (signal.aborted) throw thrown;
-      tried.push({ kind: step.kind, error: toSkepError(thrown) });
+      if (isPutOff) steps.push(step);
+      else tried.push({ kind: step.kind, error: toSkepError(thrown) });
     }
   }
   throw supplyError(request, tried);

@@ -1,9 +1,11 @@
 import { type ImageOrigin, imageMessage } from '../../../lib/domain/image.ts';
 import { SkepError, toSkepError } from '../../../lib/errors.ts';
 import { parseReference, repositoryOf } from '../../../lib/images/image-reference.ts';
+import { formatPlatform } from '../../../lib/images/platform.ts';
 import type { Seams } from '../../../lib/seams.ts';
 import { createSlots } from '../../../platform/slots.ts';
 import { pauseUnlessCancelled } from '../../../registry/cancellation.ts';
+import { parseImageDocument } from '../store/image-config.ts';
 import type { ImageExchange, PartCompression } from '../store/image-exchange.ts';
 import type { Image } from '../store/image-store.ts';
 import { type OfferedImage, type OfferedLayer, readAnswer } from './core/wire.ts';
@@ -45,7 +47,7 @@ interface Refusal {
 /** Asks the sources in turn until one has the image; otherwise returns the error of each source. */
 async function findOffer(
   client: PeerClient,
-  sources: readonly ImageSource[],
+  { sources, accepts }: FetchRequest,
   wanted: string,
   signal: AbortSignal,
 ): Promise<Offer | readonly Refusal[]> {
@@ -54,6 +56,9 @@ async function findOffer(
     signal.throwIfAborted();
     try {
       const image = readAnswer(await client.image(source, wanted, signal), wanted);
+      const document = parseImageDocument(image.documentBytes);
+      if (accepts?.(document) === false)
+        throw new SkepError('FAILED_PRECONDITION', `its copy is for ${formatPlatform(document)}`);
       return { image, sources: sources.slice(index) };
     } catch (thrown) {
       signal.throwIfAborted();
@@ -70,13 +75,13 @@ function formatRefusals(refusals: readonly Refusal[]): string {
 /** Repeats `findOffer` while a node is still preparing the image. The error contains each node's reason. */
 async function waitForOffer(
   { client, clock }: FetcherOptions,
-  { sources, digest, reference }: FetchRequest,
+  request: FetchRequest,
   { onProgress, signal }: FetchOptions,
 ): Promise<Offer> {
-  const wanted = digest || reference;
+  const wanted = request.digest || request.reference;
   const giveUpAtMs = clock.nowMs() + MAX_PREPARE_WAIT_MS;
   for (;;) {
-    const answer = await findOffer(client, sources, wanted, signal);
+    const answer = await findOffer(client, request, wanted, signal);
     if ('image' in answer) return answer;
     const preparing = answer.filter(({ error }) => error.code === 'RESOURCE_EXHAUSTED');
     if (preparing.length === 0 || clock.nowMs() >= giveUpAtMs) {

@@ -1,4 +1,4 @@
-import type { ImageProgress } from '../../../lib/domain/image.ts';
+import type { ImageProgress, Platform } from '../../../lib/domain/image.ts';
 import type { Image } from '../store/image-store.ts';
 
 export interface ImageSource {
@@ -14,6 +14,8 @@ export interface FetchRequest {
   /** The name for the new image; empty for none. */
   readonly reference: string;
   readonly sources: readonly ImageSource[];
+  /** Decides about each offered image before its layers are copied. Absent = any platform. */
+  readonly accepts?: (platform: Platform) => boolean;
 }
 
 /** Fetches images from other nodes over the cluster's mutual TLS, verified by digest. */

@@ -112,8 +112,9 @@ export function storageOf(
     });
   }
   const { volume } = destination;
-  if (volume !== '') requireVolumeName('volume', volume);
   const part = swarmPartOf(view, destination);
+  // The name becomes a path, and decides the key.
+  if (volume !== '' && part === undefined) requireVolumeName('volume', volume);
   const [existing] =
     part !== undefined
       ? recoveryOf(view).backups.filter(({ spec }) => spec.to === part.to)

@@ -1,26 +1,55 @@
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type { ImageTracking, NodeImage, Service } from '../../../lib/domain/objects.ts';
-import { invalidArgument, notFound } from '../../../lib/errors.ts';
+import { failedPrecondition, invalidArgument, notFound } from '../../../lib/errors.ts';
 import {
   formatReference,
   isDigest,
   parseReference,
   repositoryOf,
 } from '../../../lib/images/image-reference.ts';
-import { lastLookupOf, trackedImages, withLastLookup } from '../../../lib/services/image-tracking.ts';
+import {
+  failedLookup,
+  lastLookupOf,
+  trackedImages,
+  withLastLookup,
+} from '../../../lib/services/image-tracking.ts';
 import { awaitsTrial } from '../../../lib/services/previous-version.ts';
 import { containerNamed, mapContainers } from '../../../lib/services/sidecars.ts';
 import { counted } from '../../../lib/text/units.ts';
 import { replaceSpec, revisionChanges, triedSpecs } from '../../store/core/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
+import { type FoundPlatforms, withPlatforms } from './platform-rules.ts';
 
 const MAX_TAGS_SHOWN = 8;
 
 /** The result of looking up the digest of an image reference in its registry. */
 export type RegistryAnswer =
-  | { readonly kind: 'digest'; readonly reference: string; readonly digest: string }
-  | { readonly kind: 'failed'; readonly reference: string; readonly reason: string };
+  | {
+      readonly kind: 'digest';
+      readonly reference: string;
+      readonly digest: string;
+      /** Absent = unknown. */
+      readonly platforms?: readonly string[];
+    }
+  | {
+      readonly kind: 'failed';
+      readonly reference: string;
+      readonly reason: string;
+      /** True if a login was sent, and the registry did not accept it. */
+      readonly isLoginRefused?: boolean;
+    };
+
+/** Returns the platforms in the answers, by the references before and after pinning. */
+export function platformsIn(answers: readonly (RegistryAnswer | undefined)[]): FoundPlatforms {
+  const found = new Map<string, readonly string[]>();
+  for (const answer of answers) {
+    if (answer?.kind !== 'digest' || answer.platforms === undefined) continue;
+    const { reference, digest, platforms } = answer;
+    found.set(reference, platforms).set(formatReference({ ...parseReference(reference), digest }), platforms);
+  }
+  return found;
+}
 
 /** The information for pinning an image when a service is created or updated. */
 export interface PinningFacts {
@@ -262,6 +291,14 @@ export function pinContainer(
       const { answer } = facts;
       if (answer === undefined || answer.reference !== lookup.reference)
         return { container: unpinned, warnings: [] };
+      if (answer.kind === 'failed' && answer.isLoginRefused === true) {
+        throw failedPrecondition(
+          `the registry has refused the login for ${answer.reference}: ${answer.reason}`,
+          {
+            help: 'send a new login with --with-registry-auth; a stack keeps its images with --resolve-image changed',
+          },
+        );
+      }
       if (answer.kind === 'failed') return pinWithoutRegistry(view, unpinned, answer);
       return { container: { ...unpinned, image: `${lookup.reference}@${answer.digest}` }, warnings: [] };
     }
@@ -307,10 +344,12 @@ function withRegistryAnswer(
     answer.kind === 'failed'
       ? { lookedAtMs: nowMs, digest: lastLookupOf(service, sidecar)?.digest ?? '', error: answer.reason }
       : { lookedAtMs: nowMs, digest: answer.digest, error: '' };
-  const tracked = followers.reduce<Service>(
+  const { lookupsFailingSinceMs = nowMs, ...looked } = followers.reduce<Service>(
     (result, sidecar) => withLastLookup(result, sidecar, foundFor(sidecar)),
     service,
   );
+  const sinceMs = failedLookup(service) === undefined ? nowMs : lookupsFailingSinceMs;
+  const tracked = failedLookup(looked) === undefined ? looked : { ...looked, lookupsFailingSinceMs: sinceMs };
   if (answer.kind === 'failed') return tracked;
   const outdated = followers.filter((sidecar) => isNewImage(view, service, sidecar, answer));
   if (outdated.length === 0) return tracked;
@@ -319,7 +358,7 @@ function withRegistryAnswer(
     const { imageId: _before, ...unpinned } = container;
     return outdated.includes(sidecar?.name) ? { ...unpinned, image } : container;
   });
-  const next = replaceSpec(tracked, { ...spec, task });
+  const next = withPlatforms(view, replaceSpec(tracked, { ...spec, task }), platformsIn([answer]));
   // Leave the status unset: a canary, or the waking of an idle service, only begins if no update is in progress.
   if (spec.release !== undefined || awaitsTrial(next)) return next;
   const message = `${answer.reference} refers to a new image in its registry`;

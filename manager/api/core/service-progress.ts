@@ -14,6 +14,7 @@ import { GIVEN_UP, movingRoutes } from '../../../lib/ingress/domain-moves.ts';
 import { groupBy, shortList } from '../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { scheduleOf } from '../../../lib/schedules/schedule.ts';
+import { noPlatformReason } from '../../../lib/services/image-platforms.ts';
 import { keepsChanges } from '../../../lib/services/kept-changes.ts';
 import { canFallBack } from '../../../lib/services/previous-version.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
@@ -222,6 +223,8 @@ function noNodeReason({ service, nodes }: Observation): string {
   const parsed = parseConstraints(constraints);
   const matching = nodes.filter((node) => nodeMatches(parsed, node));
   if (matching.length === 0) return `no node satisfies ${constraints.join(', ')}`;
+  const ofPlatforms = noPlatformReason(service, matching);
+  if (ofPlatforms !== undefined) return ofPlatforms;
   const acceptsTasks = ({ spec, status }: Node) => spec.availability === 'active' && status.state !== 'down';
   return matching.some(acceptsTasks) ? '' : 'all suitable nodes are down, paused or drained';
 }

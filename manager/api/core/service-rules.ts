@@ -17,6 +17,7 @@ import { newDeployment, withDeployment } from '../../../lib/services/deploy-comm
 import { withCurrentContents } from '../../../lib/services/file-versions.ts';
 import { requireRealPasswords } from '../../../lib/services/hidden-passwords.ts';
 import { hiddenVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
+import { knownPlatforms } from '../../../lib/services/image-platforms.ts';
 import { withoutStaleLookups } from '../../../lib/services/image-tracking.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
 import {
@@ -42,9 +43,10 @@ import { withDefaultPorts, withoutIdleFields } from './domain-defaults.ts';
 import { moveWarnings, withMoves } from './domain-moves.ts';
 import { withEndedSlots } from './ended-slots.ts';
 import { resolveFiles } from './file-rules.ts';
-import { pinContainer, type RegistryAnswer, referenceToResolve } from './image-pinning.ts';
+import { pinContainer, platformsIn, type RegistryAnswer, referenceToResolve } from './image-pinning.ts';
 import { completeIngress, ingressWarnings, requirePossibleDomains } from './ingress-rules.ts';
 import { encryptionWarnings } from './network-rules.ts';
+import { isFromRegistry, placesByPlatform, platformWarnings, withPlatforms } from './platform-rules.ts';
 import { withPortLabels } from './port-labels.ts';
 import { findService, requireServiceVersion } from './references.ts';
 import { withLogin } from './registry-logins.ts';
@@ -77,6 +79,8 @@ export interface ImageAnswers {
   readonly answer?: RegistryAnswer | undefined;
   /** The responses for the images of sidecars, by the name of the sidecar. */
   readonly sidecarAnswers?: ReadonlyMap<string, RegistryAnswer | undefined> | undefined;
+  /** What a client of Docker's API says about the main image. It comes before the answer of the registry. */
+  readonly statedPlatforms?: readonly string[] | undefined;
 }
 
 /** Additional data of a request with a service specification. */
@@ -102,6 +106,30 @@ export function imageToLookUp(
   // The validation reports missing parts later.
   if (!container || container.image === '') return null;
   return referenceToResolve(view, container, pinningFacts(requested, before, sidecar));
+}
+
+/** Returns the reference to look up only for its platforms, if {@link imageToLookUp} returns none; otherwise null. */
+export function imageToInspect(
+  view: StoreView,
+  requested: ServiceSpec,
+  before?: Service,
+  sidecar?: string,
+): string | null {
+  if (!placesByPlatform(view)) return null;
+  const written = containerNamed(completeServiceSpec(requested).task, sidecar);
+  if (!written || written.image === '' || !isFromRegistry(written)) return null;
+  const facts = pinningFacts(requested, before, sidecar);
+  const { container } = pinContainer(view, written, facts);
+  const isNew = container.image !== facts.before?.image && knownPlatforms(before, container) === undefined;
+  const mayHaveMoved = facts.isForced === true && !container.image.includes('@');
+  return isFromRegistry(container) && (isNew || mayHaveMoved) ? container.image : null;
+}
+
+function withAnsweredPlatforms(view: StoreView, service: Service, answers: ImageAnswers): Service {
+  const { answer, sidecarAnswers, statedPlatforms } = answers;
+  const found = new Map(platformsIn([answer, ...(sidecarAnswers?.values() ?? [])]));
+  if (statedPlatforms !== undefined) found.set(mainContainerOf(service.spec.task).image, statedPlatforms);
+  return withPlatforms(view, service, found);
 }
 
 function pinningFacts(requested: ServiceSpec, before: Service | undefined, sidecar: string | undefined) {
@@ -252,7 +280,8 @@ export function createServiceRule(
     ...(deployment === undefined ? {} : { deployment }),
     ...(writtenForm === undefined ? {} : { writtenForm }),
   };
-  return withLogin(storeService(view, context, undefined, { service, warnings }), registryLogin);
+  const created = { service: withAnsweredPlatforms(view, service, answers), warnings };
+  return withLogin(storeService(view, context, undefined, created), registryLogin);
 }
 
 /** Stores a changed service, or returns to its previous specification. Throws like {@link createServiceRule}. */
@@ -295,15 +324,24 @@ function changeService(
   if (writtenForm !== undefined)
     warnings.push(...lostFileWarnings(service.spec, spec), ...lostConfinementWarnings(service.spec, spec));
   if (isSameData(spec, service.spec)) {
-    const next = withClearedStatus(view, service, writtenForm !== undefined);
+    const stated =
+      answers.statedPlatforms === undefined ? service : withAnsweredPlatforms(view, service, answers);
+    const next = withClearedStatus(view, stated, writtenForm !== undefined);
     if (next === service && isSameForm) {
       const ofSites = context.isInStack ? [] : siteWarnings(view, [], [service]);
       const revision = revisionAfter(view, service, []);
-      return { changes: [], result: { service, revision, warnings: [...ofSites, ...warnings] } };
+      return {
+        changes: [],
+        result: {
+          service,
+          revision,
+          warnings: [...ofSites, ...warnings, ...platformWarnings(view, service)],
+        },
+      };
     }
     return storeService(view, context, service, { service: next, warnings });
   }
-  const next = replaceSpec(withoutStaleLookups(service, spec), spec);
+  const next = withAnsweredPlatforms(view, replaceSpec(withoutStaleLookups(service, spec), spec), answers);
   const scaled = chosen.isScaled ? { ...next, scaling: scalingByUser(service, spec, context.nowMs) } : next;
   if (writtenForm !== undefined && next.specVersion !== service.specVersion)
     warnings.push(...dockerWaitWarnings(spec));

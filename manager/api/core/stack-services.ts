@@ -34,7 +34,7 @@ import { requireOpenWebPorts } from './ingress-rules.ts';
 import { changesWithOrigin } from './repository-deploy.ts';
 import { requireFreePorts } from './service-checks.ts';
 import { completeServiceSpec } from './service-completion.ts';
-import { createServiceRule, imageToLookUp, updateServiceRule } from './service-rules.ts';
+import { createServiceRule, imageToInspect, imageToLookUp, updateServiceRule } from './service-rules.ts';
 import { withStackMoves } from './stack-domains.ts';
 
 /** The registries' responses for images, by {@link answerKey}. */
@@ -88,7 +88,7 @@ export function keepUnspecified(
     const answer = answers?.get(answerKey(requested.name, sidecar));
     // A container with an image ID refers to an image that was built for this deploy, so the old image is not kept.
     const keepsImage =
-      (resolveImage !== 'always' || answer?.kind === 'failed') &&
+      (resolveImage !== 'always' || (answer?.kind === 'failed' && answer.isLoginRefused !== true)) &&
       hasSameImageName(before, requested, sidecar) &&
       container.imageId === undefined;
     if (stored === undefined || !keepsImage) return container;
@@ -129,7 +129,8 @@ export function imagesToLookUp(
     const next = before === undefined ? spec : keepUnspecified(before, spec, resolveImage);
     const login = registryLogin ?? before?.registryLogin;
     return containerNamesOf(spec.task).flatMap((sidecar) => {
-      const reference = imageToLookUp(view, next, before, sidecar);
+      const reference =
+        imageToLookUp(view, next, before, sidecar) ?? imageToInspect(view, next, before, sidecar);
       if (reference === null) return [];
       const isRefresh = before !== undefined && hasSameImageName(before, spec, sidecar);
       return [{ key: answerKey(spec.name, sidecar), reference, login, isRefresh }];

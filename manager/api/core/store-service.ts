@@ -7,6 +7,7 @@ import { revisionChanges, revisionsOf } from '../../store/core/service-revisions
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { volumesOfNewMounts, volumeWarnings, withSeparateVolumes } from './mount-rules.ts';
+import { platformWarnings } from './platform-rules.ts';
 import { keepWarnings, requirePossibleRelease, trialWarnings } from './release-rules.ts';
 import { siteWarnings } from './route-warnings.ts';
 
@@ -59,6 +60,7 @@ export function storeService(
         ...(before === undefined ? [] : portWarnings(view, before.spec, service.spec)),
         ...(context.isInStack ? [] : siteWarnings(view, [put], [service])),
         ...warnings,
+        ...platformWarnings(view, service),
         ...trialWarnings(service),
         ...keepWarnings(before, service),
         ...volumeWarnings(withVolumes, service, before, volumes),

@@ -12,6 +12,7 @@ import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../
 import { taskName } from '../../../lib/identifiers.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
+import { platformObstacle } from '../../../lib/services/image-platforms.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
 import { hasVolumeTemplates, mayMount, volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import { requireLabels, requireVolumeName } from '../../../lib/text/names.ts';
@@ -208,8 +209,11 @@ function requireSuitableNode(view: StoreView, name: string, to: Node): void {
       { help },
     );
   };
-  for (const { spec } of servicesMounting(view, name)) {
+  for (const service of servicesMounting(view, name)) {
+    const { spec } = service;
     const { constraints } = spec.task.placement;
+    const obstacle = platformObstacle(service, to);
+    if (obstacle !== undefined) refuse(spec.name, `cannot run there: ${obstacle}`, 'choose another node');
     if (isPerNode(spec.mode)) refuse(spec.name, 'uses it on every node', 'give that service another volume');
     if (nodeMatches(parseConstraints(constraints), to)) continue;
     refuse(spec.name, `has the constraint ${constraints.join(', ')}`, 'change the constraint first');

@@ -1,6 +1,17 @@
+import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
+import type { Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { knownPlatforms } from '../../../lib/services/image-platforms.ts';
+import { containersOf } from '../../../lib/services/sidecars.ts';
 import { commit } from '../../api/control-api.ts';
-import { trackImageRule } from '../../api/core/image-pinning.ts';
-import { dueLookups, type TagLookup } from '../../images/tracking.ts';
+import { platformsIn, trackImageRule } from '../../api/core/image-pinning.ts';
+import {
+  isFromRegistry,
+  placesByPlatform,
+  reportedPlatforms,
+  withPlatforms,
+} from '../../api/core/platform-rules.ts';
+import { dueLookups, type TagLookup, TRACKING_PERIOD_MS } from '../../images/tracking.ts';
+import type { StoreView } from '../../store/store.ts';
 import { type RunnerOptions, startRunner } from '../runner.ts';
 import type { ImageResolver } from './registry-answers.ts';
 
@@ -17,7 +28,8 @@ export interface TrackingDependencies extends RunnerOptions {
  * function that stops the tracking.
  */
 export function startImageTracking(dependencies: TrackingDependencies): () => void {
-  return startRunner(dependencies, {
+  const learning = startLearningPlatforms(dependencies);
+  const tracking = startRunner(dependencies, {
     failure: 'Cannot store the digest that a registry returned for a tag.',
     kinds: [],
     periodMs: CHECK_PERIOD_MS,
@@ -29,7 +41,63 @@ export function startImageTracking(dependencies: TrackingDependencies): () => vo
         fields: { reference: lookup.reference },
         run: (signal) => lookUp(dependencies, lookup, signal),
       })),
-  }).close;
+  });
+  return () => {
+    tracking.close();
+    learning.close();
+  };
+}
+
+function lacksPlatforms(service: Service): readonly ContainerSpec[] {
+  return containersOf(service.spec.task).filter(
+    (container) => knownPlatforms(service, container) === undefined,
+  );
+}
+
+/** Finds the platforms that a deploy did not record: it was before the upgrade, or the registry was away. */
+function startLearningPlatforms(dependencies: TrackingDependencies) {
+  const nextTryAtMs = new WeakMap<ServiceSpec, number>();
+  const canLearn = (view: StoreView, service: Service): boolean =>
+    lacksPlatforms(service).some(
+      (container) => isFromRegistry(container) || reportedPlatforms(view, container) !== undefined,
+    );
+  return startRunner(dependencies, {
+    failure: 'Cannot store the platforms of an image.',
+    kinds: [],
+    periodMs: CHECK_PERIOD_MS,
+    limit: MAX_CONCURRENT_LOOKUPS,
+    retryMs: CHECK_PERIOD_MS,
+    pending: (view) =>
+      (placesByPlatform(view) ? [...view.services.values()] : [])
+        .filter((service) => canLearn(view, service))
+        .map((service) => ({
+          id: service.id,
+          fields: { service: service.spec.name },
+          dueAtMs: nextTryAtMs.get(service.spec) ?? 0,
+          run: (signal) => {
+            nextTryAtMs.set(service.spec, dependencies.clock.nowMs() + TRACKING_PERIOD_MS);
+            return learnPlatforms(dependencies, service, signal);
+          },
+        })),
+  });
+}
+
+async function learnPlatforms(
+  { store, resolve }: TrackingDependencies,
+  service: Service,
+  signal: AbortSignal,
+): Promise<void> {
+  const references = lacksPlatforms(service)
+    .filter(isFromRegistry)
+    .map(({ image }) => image);
+  const login = service.registryLogin ?? null;
+  const found = platformsIn(await Promise.all(references.map((image) => resolve(image, login, signal))));
+  if (signal.aborted) return;
+  await store.update((view) => {
+    const current = view.services.get(service.id);
+    const next = current && withPlatforms(view, current, found);
+    return next === undefined || next === current ? [] : [{ kind: 'put', object: next }];
+  });
 }
 
 async function lookUp(

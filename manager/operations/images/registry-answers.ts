@@ -1,7 +1,8 @@
 import type { RegistryLogin } from '../../../lib/domain/image.ts';
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
-import { describeError, SkepError } from '../../../lib/errors.ts';
-import { parseReference } from '../../../lib/images/image-reference.ts';
+import { describeError, hasCode, SkepError } from '../../../lib/errors.ts';
+import { formatReference, parseReference } from '../../../lib/images/image-reference.ts';
+import { basePlatforms } from '../../../lib/images/platform.ts';
 import type { Clock } from '../../../lib/seams.ts';
 import { containerNamed } from '../../../lib/services/sidecars.ts';
 import { MS_PER_SECOND } from '../../../lib/text/units.ts';
@@ -13,12 +14,14 @@ import type {
   DeployStackRequest,
   UpdateServiceRequest,
 } from '../../../proto/messages.ts';
+import { inspectImage } from '../../../registry/inspect-image.ts';
 import type { RegistryClient } from '../../../registry/registry-client.ts';
 import type { RegistryAnswer } from '../../api/core/image-pinning.ts';
 import { isOnAnyNode } from '../../api/core/image-pinning.ts';
 import { findService } from '../../api/core/references.ts';
-import { type ImageAnswers, imageToLookUp } from '../../api/core/service-rules.ts';
+import { type ImageAnswers, imageToInspect, imageToLookUp } from '../../api/core/service-rules.ts';
 import { imagesToLookUp, type StackAnswers } from '../../api/core/stack-services.ts';
+import { lookupKey } from '../../images/tracking.ts';
 import type { Store } from '../../store/store.ts';
 
 /** The longest time that a node takes to report a new image to the managers. */
@@ -49,7 +52,7 @@ async function answerForContainer(
   if (noResolveImage === true) return undefined;
   const referenceToResolve = () => imageToLookUp(store.view(), spec, before, sidecar);
   await until(systemClock, () => referenceToResolve() === null, reportWait);
-  const reference = referenceToResolve();
+  const reference = referenceToResolve() ?? imageToInspect(store.view(), spec, before, sidecar);
   if (reference === null) return undefined;
   return resolve(reference, registryLogin ?? before?.registryLogin ?? null, signal);
 }
@@ -70,7 +73,7 @@ export async function answersForRequest(
     ask(),
     Promise.all(sidecars.map(async ({ name }) => [name, await ask(name)] as const)),
   ]);
-  return { answer, sidecarAnswers: new Map(ofSidecars) };
+  return { answer, sidecarAnswers: new Map(ofSidecars), statedPlatforms: request.statedPlatforms?.items };
 }
 
 export async function answersForStack(
@@ -85,7 +88,7 @@ export async function answersForStack(
   }
   const lookups = new Map<string, Promise<RegistryAnswer>>();
   const answers = imagesToLookUp(store.view(), request).map(async ({ key, reference, login }) => {
-    const lookup = `${login?.server ?? ''} ${login?.username ?? ''} ${reference}`;
+    const lookup = lookupKey(reference, login ?? null);
     const answer = lookups.get(lookup) ?? resolve(reference, login ?? null, signal);
     lookups.set(lookup, answer);
     return [key, await answer] as const;
@@ -111,19 +114,57 @@ export function createImageResolver(
     const end = () => abort.abort(new SkepError('CANCELLED', 'the answer is no longer needed'));
     signal?.addEventListener('abort', end);
     if (signal?.aborted === true) end();
+    let hasLogin = false;
     try {
       abort.signal.throwIfAborted();
       const parsed = parseReference(reference);
       const matchingLogin = login !== null && login.server === parsed.domain ? login : null;
+      hasLogin = matchingLogin !== null;
       const resolving = registry.resolve(parsed, { login: matchingLogin, signal: abort.signal });
       // Limits the user's wait even if the client ignores the signal.
       const digest = await Promise.race([resolving, rejectWhenAborted(abort.signal)]);
       return { kind: 'digest', reference, digest };
     } catch (thrown) {
-      return { kind: 'failed', reference, reason: describeError(thrown) };
+      const isLoginRefused =
+        hasLogin && (hasCode(thrown, 'UNAUTHENTICATED') || hasCode(thrown, 'PERMISSION_DENIED'));
+      return {
+        kind: 'failed',
+        reference,
+        reason: describeError(thrown),
+        ...(isLoginRefused && { isLoginRefused }),
+      };
     } finally {
       cancel();
       signal?.removeEventListener('abort', end);
     }
+  };
+}
+
+const MAX_REMEMBERED_DIGESTS = 4_096;
+
+/** Adds the platforms to the answers. It asks once for each digest, because registries count that as a pull. */
+export function withPlatformLookup(
+  resolve: ImageResolver,
+  registry: Pick<RegistryClient, 'manifest' | 'blob'>,
+): ImageResolver {
+  const remembered = new Map<string, readonly string[]>();
+  return async (reference, login, signal) => {
+    const answer = await resolve(reference, login, signal);
+    if (answer.kind === 'failed') return answer;
+    const pinned = { ...parseReference(reference), tag: null, digest: answer.digest };
+    const key = formatReference(pinned);
+    const known = remembered.get(key);
+    if (known !== undefined) return { ...answer, platforms: known };
+    const call = {
+      login: login?.server === pinned.domain ? login : null,
+      signal: AbortSignal.any([AbortSignal.timeout(RESOLVE_TIMEOUT_MS), ...(signal ? [signal] : [])]),
+    };
+    // Without the platforms, a node still refuses an image that it cannot run.
+    const inspected = await inspectImage(registry, pinned, call).catch(() => undefined);
+    if (inspected === undefined) return answer;
+    const platforms = basePlatforms(inspected.platforms);
+    if (remembered.size >= MAX_REMEMBERED_DIGESTS) remembered.clear();
+    remembered.set(key, platforms);
+    return { ...answer, platforms };
   };
 }

@@ -141,7 +141,7 @@ function startCommand(
   const { nowMs, newId } = context;
   const { result, ...deployment } = service.deployment ?? { phase: 'before' };
   const isBefore = deployment.phase === 'before';
-  const { registryLogin } = service;
+  const { registryLogin, imagePlatforms } = service;
   const id = job?.id ?? newId();
   const specVersion = (job?.specVersion ?? 0) + 1;
   const newObject = { kind: 'service', id, version: 0, createdAtMs: nowMs, updatedAtMs: nowMs } as const;
@@ -151,6 +151,7 @@ function startCommand(
     specVersion,
     deployment: { phase: 'job', ownerId: service.id },
     ...(registryLogin === undefined ? {} : { registryLogin }),
+    ...(imagePlatforms === undefined ? {} : { imagePlatforms }),
   });
   const updateStatus: UpdateStatus = {
     state: 'updating',

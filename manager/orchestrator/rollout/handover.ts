@@ -1,5 +1,6 @@
 import { hasReached, isTerminal, type Service, type Task } from '../../../lib/domain/objects.ts';
 import type { StopBudget } from '../../../lib/services/disruption-budget.ts';
+import { platformObstacle } from '../../../lib/services/image-platforms.ts';
 import { waitsForPredecessor } from '../../../lib/services/sibling-tasks.ts';
 import type { OutdatedCheck } from '../../store/core/outdated.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -42,7 +43,8 @@ export function replaceOldTasks(
     if (successor === undefined || others.length === 0) continue;
     if (hasWrongOrder(context, successor, others)) put(pass, shutDown(successor));
     if (!waitsForPredecessor(successor)) continue;
-    const isDeadlocked = successor.status.state === 'PENDING' && context.mustStopFirst();
+    const isDeadlocked =
+      successor.status.state === 'PENDING' && context.mustStopFirst() && hasPlatformFor(context, successor);
     if (!canStart(context.view.nodes, successor) && !isDeadlocked) continue;
     const notBeforeMs = successor.startNotBeforeMs ?? 0;
     if (context.nowMs < notBeforeMs) {
@@ -65,6 +67,12 @@ export function replaceOldTasks(
     if (state === 'retrying') remainingParallelism -= 1;
     for (const task of others) put(pass, shutDown(task));
   }
+}
+
+function hasPlatformFor({ view, service }: HandoverContext, { nodeId, spec }: Task): boolean {
+  return [...view.nodes.values()].some(
+    (node) => (nodeId === '' || node.id === nodeId) && platformObstacle(service, node, spec) === undefined,
+  );
 }
 
 /** Reports whether an unplaced successor was created to start beside the old tasks, but may no longer do so. */

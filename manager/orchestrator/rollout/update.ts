@@ -20,7 +20,7 @@ import { revisionChanges } from '../../store/core/service-revisions.ts';
 import { routesOf } from '../../store/core/web-routes.ts';
 import type { Decide, StoreView } from '../../store/store.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from '../dependents.ts';
-import { needsGlobalTask } from '../global.ts';
+import { acceptsGlobalTask, needsGlobalTask } from '../global.ts';
 import { createTurns, isPaced, startingTasks } from '../leaving.ts';
 import {
   addChanges,
@@ -101,7 +101,9 @@ function slotFilter(view: StoreView, service: Service, placement: PlacementCheck
   if (service.spec.mode.kind === 'replicated') return () => false;
   return (slot) => {
     const node = view.nodes.get(String(slot.key));
-    return node === undefined || !needsGlobalTask(service, node, placement);
+    // If the node cannot run the new image, the successor of its task waits and says so.
+    const takesPart = slot.wanted.length > 0 ? acceptsGlobalTask : needsGlobalTask;
+    return node === undefined || !takesPart(service, node, placement);
   };
 }
 

@@ -117,6 +117,11 @@ const FOURTH_FIELDS: FieldPaths = {
 
 const FIFTH_FIELDS: FieldPaths = {
   cluster: [['spec', 'ingress', 'traefikLabels'], ['ownProxies']],
+  node: [
+    ['description', 'emulatedPlatforms'],
+    ['description', 'images', 'platform'],
+  ],
+  service: [['imagePlatforms'], ['lookupsFailingSinceMs']],
   backup: [
     ['last', 'keys'],
     ['lastGood', 'keys'],

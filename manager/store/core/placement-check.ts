@@ -1,5 +1,11 @@
-import type { Node } from '../../../lib/domain/objects.ts';
+import type { Node, TaskSpec } from '../../../lib/domain/objects.ts';
 import { type Constraint, nodeMatches, parseConstraint } from '../../../lib/placement/placement.ts';
+import { isSameData } from '../../../lib/same-data.ts';
+import { pinnedImageOf } from '../../../lib/services/image-platforms.ts';
+import { containersOf } from '../../../lib/services/sidecars.ts';
+import { FIFTH_FORMAT } from '../../../proto/log-format.ts';
+import type { StoreView } from '../store.ts';
+import { formatOfNode } from './manager-formats.ts';
 
 /** Returns the first constraint that the node does not satisfy; undefined when it satisfies all. */
 export type PlacementCheck = (constraints: readonly string[], node: Node) => string | undefined;
@@ -39,4 +45,13 @@ function tryParse(text: string): Constraint | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** Earlier versions do not report their emulators, so such a node may run the images that it has run before. */
+export function hasEmulated(view: StoreView, node: Node, spec: TaskSpec): boolean {
+  if (formatOfNode(node) >= FIFTH_FORMAT) return false;
+  const imagesOf = (task: TaskSpec) => containersOf(task).map(pinnedImageOf);
+  return view
+    .tasksOfNode(node.id)
+    .some((task) => task.runningSinceMs !== undefined && isSameData(imagesOf(task.spec), imagesOf(spec)));
 }

@@ -16,6 +16,7 @@ import { PRESENT, type Release } from './release.ts';
 const LAUNCHER = `
 folder=$1 host=$2 group=$3
 shift 3
+if [ -e "$folder/$host.cjs" ]; then export NODE_OPTIONS="--require $folder/$host.cjs"; fi
 exec "$(cat "$folder/$host.release")/bin/skepd" --hostname "$host" --cgroup-parent "/$group/containers" "$@"
 `;
 
@@ -35,12 +36,13 @@ async function daemonProgram(name: string, host: string): Promise<string> {
   return daemon === undefined ? '' : readFile(`/proc/${daemon.pid}/cmdline`, 'utf8').catch(() => '');
 }
 
-/** Creates a swarm with one release on all hosts, and `hello-web:1` on each. */
+/** Creates a swarm with one release on all hosts, and `hello-web:1` on each. Daemons first run their `preloads`. */
 export async function bringUpRelease(
   purpose: string,
   shape: { readonly managers: number; readonly workers: number },
   release: Release,
   daemonFlags: readonly string[] = [],
+  preloads: Readonly<Record<string, string>> = {},
 ): Promise<MixedCluster> {
   const name = `t-${purpose}-${process.pid}`;
   const folder = await mkdtemp(join(tmpdir(), `skep-${name}-`));
@@ -64,6 +66,8 @@ export async function bringUpRelease(
   try {
     const hosts = Array.from({ length: shape.managers + shape.workers }, (_, index) => `h${index + 1}`);
     for (const host of hosts) await setRelease(host, release);
+    for (const [host, script] of Object.entries(preloads))
+      await writeFile(join(folder, `${host}.cjs`), script);
     const group = hostPaths(name, '{host}').cgroup;
     const state = await up({
       isOffline: true,

@@ -38,6 +38,15 @@ describe('locateImage', () => {
     assert.deepEqual(idsOf(nodes, { digest: `sha256:${'9'.repeat(64)}` }), []);
   });
 
+  it('lists other processors last, and not at all for an earlier version, which would take their copy', () => {
+    const sources = [holder('arm', { architecture: 'arm64' }), holder('same', { architecture: 'amd64' })];
+    const found = (logFormat: number, digest: string) =>
+      idsOf([...sources, holder('me', { architecture: 'amd64', logFormat })], { digest }, 'me');
+    assert.deepEqual(found(9, MANIFEST), ['same', 'arm']);
+    assert.deepEqual(found(8, MANIFEST), ['same']);
+    assert.deepEqual(found(8, WEB_1), ['arm', 'same']);
+  });
+
   it('prefers the digest over the name', () => {
     const nodes = [holder('a'), holder('bb', { images: [nodeImage(WEB_2, 'web:1')] })];
     assert.deepEqual(idsOf(nodes, { digest: WEB_1, reference: 'web:1' }), ['a']);

@@ -1,5 +1,6 @@
 import type { ImagePolicy } from '../../../../lib/domain/image.ts';
 import { formatReference, isDigest, parseReference } from '../../../../lib/images/image-reference.ts';
+import { positionAmong } from '../../../../lib/images/platform.ts';
 import type { Image } from '../../store/image-store.ts';
 
 /** The image for a task or container. */
@@ -19,6 +20,19 @@ export type SupplyStep =
   /** From other nodes that have this image ID or digest. If `digest` is empty, the image is looked up by name. */
   | { readonly kind: 'nodes'; readonly digest: string; readonly name: string }
   | { readonly kind: 'registry'; readonly reference: string; readonly server: string };
+
+/**
+ * Returns the images to plan with on a node that runs `platforms`, best first. Those for other platforms lose the
+ * names and digests from registries, which mean another image on this node.
+ */
+export function imagesFor(platforms: readonly string[], images: readonly Image[]): readonly Image[] {
+  return images
+    .map((image) => ({ image, position: positionAmong(platforms, image) }))
+    .sort((left, right) => left.position - right.position)
+    .map(({ image, position }) =>
+      position < 0 ? { ...image, digests: [], references: image.localReferences } : image,
+    );
+}
 
 function nodesStep(digest: string, name: string, images: readonly Image[]): SupplyStep {
   // If another image on this node already has the name, do not move the name to the fetched image.

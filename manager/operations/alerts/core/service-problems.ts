@@ -13,6 +13,8 @@ import { runReason } from '../../../../lib/schedules/run-text.ts';
 import { lastResult } from '../../../../lib/schedules/runs.ts';
 import { DEFAULT_RUN_HISTORY, jobOf, scheduleOf } from '../../../../lib/schedules/schedule.ts';
 import { commandProblem } from '../../../../lib/services/deploy-commands.ts';
+import { noPlatformReason } from '../../../../lib/services/image-platforms.ts';
+import { failedLookup } from '../../../../lib/services/image-tracking.ts';
 import { DEFAULT_PAUSE_MS, releaseText } from '../../../../lib/services/release.ts';
 import {
   CRASH_WINDOW_MS,
@@ -52,6 +54,8 @@ const STUCK_RELEASE_MS = 15 * MINUTE_MS;
 const REPOSITORY_MS = MINUTE_MS;
 /** A schedule is overdue after this many runs in a row were skipped because an earlier one had not ended. */
 const OVERLAPS = 3;
+/** Several lookups, so that a short outage of a registry wakes nobody. */
+const LOOKUP_MS = 30 * MINUTE_MS;
 
 export function aboutService(service: Service, topic: string) {
   const { id, spec } = service;
@@ -275,12 +279,16 @@ function unplacedService(view: StoreView, service: Service, tasks: readonly Task
   if (mode.kind !== 'global' || tasks.some(isWanted)) return undefined;
   const placement = createPlacementCheck();
   const broken = [...view.nodes.values()].map((node) => placement(task.placement.constraints, node));
-  if (broken.includes(undefined)) return undefined;
+  const ofPlatforms = noPlatformReason(
+    service,
+    [...view.nodes.values()].filter((_, index) => broken[index] === undefined),
+  );
+  if (broken.includes(undefined) && ofPlatforms === undefined) return undefined;
   return {
     ...aboutService(service, 'tasks'),
     ...{ kind: 'no-tasks', severity: 'warning', summary: `service ${name} runs on no node` },
     ...{
-      cause: `no node satisfies ${[...new Set(broken)].join(' and ')}`,
+      cause: ofPlatforms ?? `no node satisfies ${[...new Set(broken)].join(' and ')}`,
       help: `skep service inspect --pretty ${name}`,
     },
     ...{ sinceMs: service.updatedAtMs, dueAtMs: service.updatedAtMs + TOO_FEW_TASKS_MS },
@@ -398,7 +406,28 @@ function runProblem(view: StoreView, service: Service): Condition | undefined {
   };
 }
 
+function lookupProblem(service: Service): Condition | undefined {
+  const failed = failedLookup(service);
+  if (failed === undefined) return undefined;
+  const { name } = service.spec;
+  const sinceMs = service.lookupsFailingSinceMs ?? failed.lookedAtMs;
+  return {
+    ...aboutService(service, 'lookup'),
+    kind: 'lookup-failed',
+    severity: 'warning',
+    summary: `service ${name} cannot follow the image ${failed.reference}`,
+    cause: failed.error,
+    help: `if its login has expired: skep service update --with-registry-auth ${name}`,
+    sinceMs,
+    dueAtMs: sinceMs + LOOKUP_MS,
+  };
+}
+
 export function serviceConditions(view: StoreView, service: Service, nowMs: number): readonly Condition[] {
+  return [taskConditions(view, service, nowMs), lookupProblem(service) ?? []].flat();
+}
+
+function taskConditions(view: StoreView, service: Service, nowMs: number): readonly Condition[] {
   if (scheduleOf(service.spec) !== undefined) return [runProblem(view, service) ?? []].flat();
   const tasks = view.tasksOfService(service.id);
   const { mode } = service.spec;

@@ -88,6 +88,32 @@ describe('pulling an image from a registry', { skip: reasonToSkip() }, () => {
     await registry?.close();
   });
 
+  it('asks for an unchanged tag only with HEAD, and notices a change', async (test) => {
+    const node = makeNode(test);
+    await fill(`${registry.host}/moving:1`, [image, other]);
+    const first = await node.pull(`${proxy.host}/moving:1`);
+    proxy.reset();
+    assert.equal((await node.pull(`${proxy.host}/moving:1`)).digest, first.digest);
+    assert.deepEqual(
+      proxy.seen.filter(({ url }) => url.includes('/manifests/')).map(({ method }) => method),
+      ['HEAD'],
+    );
+    const digest = await fill(`${registry.host}/moving:1`, [makeImage([500])]);
+    assert.equal((await node.pull(`${proxy.host}/moving:1`)).digest, digest);
+  });
+
+  it('takes an image of another platform for a task only with an emulator', async (test) => {
+    const { puller } = makeNode(test, 'riscv64');
+    const pull = (reference: string, ...emulated: string[]) =>
+      puller.pull(
+        { reference, login: null, platform: null, runnable: ['linux/riscv64', ...emulated] },
+        { onProgress: () => undefined, signal: forever() },
+      );
+    await assert.rejects(pull(name), /is for linux.amd64, and this node is linux.riscv64/);
+    await pull(name, 'linux/amd64');
+    assert.equal((await pull(`${proxy.host}/multi:1`, 'linux/arm64')).digest, indexDigest);
+  });
+
   function assertLayers(node: Node): void {
     for (const { diffId } of image.layers) assert.ok(node.store.holds(diffId));
   }

@@ -73,6 +73,7 @@ function open({ images = [], sources = [], login = null, pull, fetch, newest, le
       if (login instanceof Error) throw login;
       return login;
     },
+    platforms: () => ['linux/amd64', 'linux/386'],
     clock: systemClock,
     log: () => undefined,
   });
@@ -94,6 +95,28 @@ describe('the image of a task', () => {
     assert.equal(result.image.id, ID);
     assert.equal(result.origin, 'local');
     assert.deepEqual(requests, []);
+  });
+
+  it('is refused if it is for another processor, but not for its 32 bits', async () => {
+    const obtain = (architecture: string) =>
+      open({ images: [image({ architecture })] }).supply.obtain(
+        { ...PINNED, imageId: ID },
+        listener().options,
+      );
+    await assert.rejects(obtain('arm64'), /cannot run .* is for linux.arm64/);
+    for (const architecture of ['386', 'x86_64', '']) await obtain(architecture);
+  });
+
+  it('is a copy with 32 bits only if the registry fails', async () => {
+    const copy = image({ architecture: '386' });
+    const fetch = async ({ accepts }: FetchRequest) =>
+      accepts?.(copy) === false ? assert.fail('refused') : copy;
+    const { supply, requests } = open({ sources: [N2], fetch });
+    assert.equal((await supply.obtain(PINNED, listener().options)).image, copy);
+    assert.deepEqual(
+      requests.map(([kind]) => kind),
+      ['locate', 'fetch', 'login', 'pull', 'locate', 'fetch'],
+    );
   });
 
   it('is fetched from another node that has it, without a login', async () => {

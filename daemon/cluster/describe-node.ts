@@ -1,0 +1,82 @@
+import { cpus, totalmem } from 'node:os';
+import { machinePlatform } from '../../agent/images/pull/machine-platform.ts';
+import type { Image } from '../../agent/images/store/image-store.ts';
+import { describeVolumes } from '../../agent/volumes/volume-claims.ts';
+import { dashboardAddressOf } from '../../dashboard/server/tls-server.ts';
+import type { FullDisk, NodeDescription } from '../../lib/domain/objects.ts';
+import { basePlatform } from '../../lib/images/platform.ts';
+import { reportedPorts } from '../../lib/ingress/default-port.ts';
+import { encryptionStageOf, sendsEncrypted } from '../../lib/network/node-encryption.ts';
+import { NANO_PER_CPU } from '../../lib/text/units.ts';
+import { VERSION } from '../../lib/version.ts';
+import { LOG_FORMAT } from '../../proto/log-format.ts';
+import type { NodeSeams } from '../engine/engine.ts';
+import { describeRoots, type IdentityHolder } from '../identity/node-identity.ts';
+import type { NodeState } from './node-state.ts';
+
+/** A node reports at most this many declared volumes of each image. */
+const MAX_IMAGE_VOLUMES = 16;
+
+interface DescribedNode extends NodeSeams {
+  readonly state: NodeState;
+  readonly identities: IdentityHolder;
+}
+
+function describeImage(image: Image): NodeDescription['images'][number] {
+  const { id, references, digests, localReferences, localNamedAtMs, sizeBytes, config } = image;
+  const platform = basePlatform(image);
+  return {
+    imageId: id,
+    references,
+    digests,
+    localReferences,
+    localNamedAtMs,
+    sizeBytes,
+    ...(config.volumes.length === 0 ? {} : { volumes: config.volumes.slice(0, MAX_IMAGE_VOLUMES) }),
+    exposedPorts: { items: reportedPorts(config.exposedPorts) },
+    ...(platform === undefined ? {} : { platform }),
+  };
+}
+
+export function describeNode(
+  { options, state, engine, identities }: DescribedNode,
+  transferPort: number | undefined,
+  hostRoutes: readonly string[],
+  fullDisk: FullDisk | undefined,
+  emulatedPlatforms: readonly string[],
+): NodeDescription {
+  const encryptionKeys = engine.network.encryption()?.keys() ?? [];
+  const encryption = engine.network.encryption()?.report();
+  const usesInner = sendsEncrypted(encryptionStageOf(encryption?.stage));
+  const innerAddress = usesInner ? engine.network.encryption()?.innerAddress() : undefined;
+  const generic = options.genericResources;
+  const webServer = engine.ingress.webServer();
+  const webProblems = engine.ingress.problems();
+  return {
+    hostname: options.hostname,
+    os: 'linux',
+    architecture: machinePlatform().architecture,
+    ...(emulatedPlatforms.length === 0 ? {} : { emulatedPlatforms: { items: emulatedPlatforms } }),
+    nanoCpus: cpus().length * NANO_PER_CPU,
+    memoryBytes: totalmem(),
+    engineVersion: VERSION,
+    logFormat: LOG_FORMAT,
+    engineLabels: options.labels,
+    images: engine.images.list().map(describeImage),
+    dataPathAddress: state.dataPathAddress,
+    advertiseAddress: state.advertiseAddress,
+    hostRoutes,
+    ...describeVolumes(engine.volumes.list()),
+    ...describeRoots(identities.current()),
+    ...(encryptionKeys.length === 0 ? {} : { encryptionKeys }),
+    ...(encryption === undefined ? {} : { encryption }),
+    ...(transferPort === undefined ? {} : { transferPort }),
+    ...(webServer === undefined ? {} : { webServer }),
+    ...(options.dashboard.address === ''
+      ? {}
+      : { dashboardAddress: dashboardAddressOf(options.dashboard, innerAddress ?? state.advertiseAddress) }),
+    ...(webProblems.length === 0 ? {} : { webProblems: { items: webProblems } }),
+    ...(fullDisk === undefined ? {} : { fullDisk }),
+    ...(generic.length === 0 ? {} : { generic: { items: generic } }),
+  };
+}
