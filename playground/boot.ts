@@ -15,6 +15,7 @@ import {
   joinFiles,
   removeGroups,
   setCpuWeight,
+  thawGroups,
 } from './cgroup.ts';
 import { requireCommand } from './command.ts';
 import { CGROUP_ROOT, type HostPaths, hostPaths } from './core/names.ts';
@@ -217,6 +218,7 @@ export async function powerOff(hierarchies: readonly Hierarchy[], cgroup: string
       throw new SkepError('INTERNAL', `cannot kill the processes ${pids.join(', ')} of ${cgroup}`);
     }
     for (const pid of pids) signalQuietly(pid, 'SIGKILL');
+    await thawGroups(hierarchies, cgroup);
     await pause(BOOT_POLL_MS);
   }
 }

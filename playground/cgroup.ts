@@ -173,3 +173,18 @@ export async function removeEmptyGroup(hierarchies: readonly Hierarchy[], cgroup
     await rmdir(join(hierarchy.mountPoint, cgroup)).catch(() => undefined);
   }
 }
+
+async function thawBelow(group: string): Promise<void> {
+  try {
+    await writeFile(join(group, 'freezer.state'), 'THAWED', { flag: 'r+' });
+  } catch {
+    // Only the hierarchy of the freezer has this file.
+    return;
+  }
+  await Promise.all((await childGroups(group)).map(thawBelow));
+}
+
+/** Resumes the paused containers of a test host. In cgroup v1, a killed process does not end while it is frozen. */
+export async function thawGroups(hierarchies: readonly Hierarchy[], cgroup: string): Promise<void> {
+  await Promise.all(hierarchies.map(({ mountPoint }) => thawBelow(join(mountPoint, cgroup))));
+}

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readFile, stat } from 'node:fs/promises';
+import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { createGroups, groupProcesses, readHierarchies, subgroupNames } from '../../playground/cgroup.ts';
@@ -78,13 +78,15 @@ describe('a playground', { skip }, () => {
     });
   });
 
-  it('ends all processes of a stopped host, and keeps its data', async () => {
+  it('ends all processes of a stopped host, also frozen ones, and keeps its data', async () => {
     const name = `test-c-${process.pid}`;
     await withPlayground(name, 1, async () => {
       await eventually(async () => (await runsOf(name, 'h2')) === 1);
       const hierarchies = await readHierarchies();
       const { cgroup } = hostPaths(name, 'h2');
       await createGroups(hierarchies, `${cgroup}/containers/one`);
+      for (const { mountPoint } of hierarchies.filter((each) => each.mountPoint.endsWith('/freezer')))
+        await writeFile(join(mountPoint, cgroup, 'freezer.state'), 'FROZEN');
       await playground.stopHost(name, 'h2');
       assert.equal((await playground.status(name)).hosts[1]?.state, 'stopped');
       assert.deepEqual(await groupProcesses(hierarchies, cgroup), []);
