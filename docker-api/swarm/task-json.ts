@@ -43,12 +43,17 @@ function attachmentsJson({ attachments, ports }: Task, networks: NetworksById): 
 
 /**
  * Leaves out the ingress address of a task with Traefik's labels and another network. Traefik could choose it, and only
- * published ports are open there. Returns other tasks unchanged.
+ * published ports are open there. It stays if a label names that network.
  */
 export function shownTask(task: Task, service: Service | undefined, networks: NetworksById): Task {
   if (task.ports.length === 0 || task.attachments.length < 2) return task;
-  if (!Object.keys(service?.spec.labels ?? {}).some((name) => /^traefik\./i.test(name))) return task;
-  const attachments = task.attachments.filter(({ networkId }) => !networks.get(networkId)?.spec.ingress);
+  const labels = Object.entries(service?.spec.labels ?? {}).filter(([name]) => /^traefik\./i.test(name));
+  if (labels.length === 0) return task;
+  const [, chosen] = labels.find(([name]) => /\.(?:docker|swarm)\.network$/i.test(name)) ?? [];
+  const attachments = task.attachments.filter(({ networkId }) => {
+    const spec = networks.get(networkId)?.spec;
+    return spec?.ingress !== true || spec.name === chosen;
+  });
   return { ...task, attachments };
 }
 

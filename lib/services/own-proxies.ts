@@ -10,12 +10,16 @@ import type {
   ServiceSpec,
 } from '../domain/objects.ts';
 import { WEB_PORTS, webPortsOf } from '../ingress/ingress.ts';
-import { containersOf } from './sidecars.ts';
+import { parseBoolean } from '../text/units.ts';
+import { containersOf, mountsOf } from './sidecars.ts';
+
+/** With this label, a service says whether Traefik's labels are for it. All releases can store it. */
+export const PROXY_LABEL = 'skep.proxy';
 
 const TRAEFIK_API_PORT = 8080;
 const MAX_GONE_PROXIES = 10;
 
-const TRAEFIK_IMAGE = /(?:^|\/)traefik(?:ee|-hub)?(?:[:@][^/]*)?$/i;
+const TRAEFIK_IMAGE = /traefik(?:ee|-hub)?(?:[:@][^/]*)?$/i;
 const TRAEFIK_PROGRAM = /(?:^|\/)traefik$/;
 const CONFIGURATION_PATH = /^\/etc\/traefik\/?$|(?:^|\/)traefik\.(?:ya?ml|toml)$/i;
 const LABEL_PROVIDER = /^providers\.(?:docker|swarm)\b/;
@@ -36,84 +40,124 @@ function hasConfigurationFile({ mounts, configs, secrets }: ContainerSpec): bool
   return files.some(({ target }) => CONFIGURATION_PATH.test(target));
 }
 
-/** Returns the role that the options of a container allow; undefined unless it is a Traefik that may read labels. */
-function roleByOptions(container: ContainerSpec, spec: ServiceSpec): 'open' | 'guarding' | undefined {
-  const { image, command, args, mounts } = container;
+function hasSocket({ task }: ServiceSpec): boolean {
+  return mountsOf(task).some((mount) => mount.kind === 'bind' && mount.source.endsWith('docker.sock'));
+}
+
+function declaredAsProxy({ labels }: ServiceSpec): boolean | undefined {
+  return parseBoolean(labels[PROXY_LABEL]?.trim() ?? '');
+}
+
+/** Reports whether Traefik has no other options than those in the specification. */
+function areOptionsKnown(container: ContainerSpec): boolean {
   const options = optionsOf(container);
-  const hasFile = hasConfigurationFile(container);
-  const areOptionsKnown =
-    !hasFile && !options.includes('configfile') && options.some((name) => name.startsWith('providers.'));
-  if (options.some((name) => LABEL_PROVIDER.test(name)))
-    return areOptionsKnown && !options.some((name) => GUARDING_OPTION.test(name)) ? 'open' : 'guarding';
-  if (areOptionsKnown) return undefined;
-  // Programs that work beside Traefik also have its name or its files, but need neither ports nor the socket.
-  const hasSocket = mounts.some((mount) => mount.kind === 'bind' && mount.source.endsWith('docker.sock'));
+  const hasFile = hasConfigurationFile(container) || options.includes('configfile');
+  return !hasFile && options.some((name) => name.startsWith('providers.'));
+}
+
+function readsLabels(container: ContainerSpec): boolean {
+  return optionsOf(container).some((name) => LABEL_PROVIDER.test(name));
+}
+
+function runsTraefik({ image, command, args }: ContainerSpec): boolean {
+  return TRAEFIK_IMAGE.test(image) || TRAEFIK_PROGRAM.test(command[0] ?? args[0] ?? '');
+}
+
+/**
+ * Returns whether a proxy may protect sites in ways that their labels do not show; undefined for other services.
+ * `reachesApi` tells whether the service has Docker's socket, or a neighbour that could pass it on.
+ */
+function kindOf(spec: ServiceSpec, reachesApi: boolean): 'plain' | 'guarding' | undefined {
+  const declared = declaredAsProxy(spec);
+  if (declared !== undefined) return declared ? 'guarding' : undefined;
+  const containers = containersOf(spec.task);
+  const readers = containers.filter(readsLabels);
+  const isPlain = (reader: ContainerSpec) =>
+    areOptionsKnown(reader) && !optionsOf(reader).some((name) => GUARDING_OPTION.test(name));
+  if (readers.length > 0) return readers.every(isPlain) ? 'plain' : 'guarding';
+
+  const isTraefik = containers.some(
+    (container) => !areOptionsKnown(container) && (runsTraefik(container) || hasConfigurationFile(container)),
+  );
   const hasPorts = spec.endpoint.ports.length > 0;
-  const isTraefik =
-    TRAEFIK_IMAGE.test(image) ||
-    TRAEFIK_PROGRAM.test(command[0] ?? args[0] ?? '') ||
-    (hasFile && (hasSocket || hasPorts)) ||
-    (hasSocket && (/(?:^|_)traefik$/i.test(spec.name) || (hasPorts && /traefik/i.test(image)))) ||
-    (hasSocket && Object.values(spec.labels).includes('api@internal'));
-  return isTraefik ? 'guarding' : undefined;
+  if (isTraefik && (reachesApi || hasPorts)) return 'guarding';
+
+  // An image of the user's own can contain Traefik with all its options.
+  const isNamed =
+    /(?:^|[_-])traefik$/i.test(spec.name) || Object.values(spec.labels).includes('api@internal');
+  const isImageNamed = containers.some(({ image }) => /traefik[^/]*$/i.test(image));
+  const webPorts = new Set(webPortsOf(spec).map(({ publishedPort }) => publishedPort));
+  const standsInFront = webPorts.size >= (isNamed || isImageNamed ? 1 : WEB_PORTS.length);
+  if (standsInFront) return reachesApi || isImageNamed ? 'guarding' : 'plain';
+  return (isNamed && reachesApi) || (isImageNamed && hasPorts && hasSocket(spec)) ? 'guarding' : undefined;
 }
 
-function traefikRolesOf(spec: ServiceSpec): readonly ('open' | 'guarding')[] {
-  return containersOf(spec.task).flatMap((container) => roleByOptions(container, spec) ?? []);
+/** Reports whether the service is a proxy, or would be one beside a service with Docker's socket. */
+export function mayBeOwnProxy(spec: ServiceSpec): boolean {
+  return kindOf(spec, true) !== undefined;
 }
 
-/** Reports whether the service runs Traefik, or stands where Traefik would. */
-export function isOwnProxy(spec: ServiceSpec): boolean {
-  const ports = new Set(webPortsOf(spec).map(({ publishedPort }) => publishedPort));
-  if (ports.size === WEB_PORTS.length || traefikRolesOf(spec).length > 0) return true;
-  const names = [spec.name, ...containersOf(spec.task).map(({ image }) => image.replace(/.*\//, ''))];
-  return ports.size > 0 && names.some((name) => /traefik[^_]*$/i.test(name));
+/** Reports whether {@link ownProxies} has to know the service. */
+export function mattersForProxies(spec: ServiceSpec): boolean {
+  return mayBeOwnProxy(spec) || hasSocket(spec) || declaredAsProxy(spec) === false;
 }
 
-function isOpen(spec: ServiceSpec | undefined): boolean {
-  if (spec === undefined || traefikRolesOf(spec).includes('guarding')) return false;
+function hasPublicWebPorts(spec: ServiceSpec): boolean {
   const ports = webPortsOf(spec);
   return ports.length > 0 && ports.every(({ access }) => access === undefined);
 }
 
-function roleOf(
-  { spec, previousSpec }: Service,
-  known: OwnProxy | undefined,
-  networks: ReadonlyMap<string, Network>,
-): OwnProxy['role'] {
-  if (isOpen(spec)) return 'open';
-  const wasOpen = known === undefined ? isOpen(previousSpec) : known.role !== 'guarding';
-  const getsRequests =
-    spec.task.networks.some(({ target }) => networks.get(target)?.spec.driver === 'host') ||
-    spec.endpoint.ports.some(
-      ({ protocol, targetPort, access }) =>
-        protocol === 'tcp' && (targetPort !== TRAEFIK_API_PORT || access !== undefined),
-    );
-  return wasOpen && !getsRequests && !traefikRolesOf(spec).includes('guarding') ? 'replaced' : 'guarding';
+export function isScaledToZero({ mode }: ServiceSpec): boolean {
+  return mode.kind === 'replicated' && mode.replicas === 0;
 }
 
 export interface ProxyFacts {
   readonly services: readonly Service[];
   readonly networks: ReadonlyMap<string, Network>;
   readonly settings: IngressSpec | undefined;
+  /** The swarm orders certificates for web sites. */
+  readonly hasAuthority: boolean;
+  readonly earlierSpecsOf: (service: Service) => readonly ServiceSpec[];
   /** The last result of {@link ownProxies} that was stored. */
   readonly known: readonly OwnProxy[];
 }
 
+function roleOf(facts: ProxyFacts, service: Service, isPlain: boolean): OwnProxy['role'] {
+  const { spec } = service;
+  if (hasPublicWebPorts(spec)) return isPlain ? 'open' : 'guarding';
+  const getsRequests =
+    spec.task.networks.some(({ target }) => facts.networks.get(target)?.spec.driver === 'host') ||
+    spec.endpoint.ports.some(
+      ({ protocol, targetPort, access }) =>
+        protocol === 'tcp' && (targetPort !== TRAEFIK_API_PORT || access !== undefined),
+    );
+  if (getsRequests || declaredAsProxy(spec) === true) return 'guarding';
+  const role = facts.known.find(({ name }) => name === spec.name)?.role;
+  if (role !== undefined)
+    return role === 'replaced' || (role === 'open' && isPlain) ? 'replaced' : 'guarding';
+  // Up to 0.4.0, which stored no roles, users replaced any Traefik by unpublishing its ports and choosing an authority.
+  const isMeant = isPlain || facts.hasAuthority || isScaledToZero(spec);
+  return isMeant && facts.earlierSpecsOf(service).some(hasPublicWebPorts) ? 'replaced' : 'guarding';
+}
+
 /** Returns the proxies of the swarm, and then the guarding ones that it had, until the user says to serve the labels. */
-export function ownProxies({ services, networks, settings, known }: ProxyFacts): readonly OwnProxy[] {
-  const byName = new Map(known.map((proxy) => [proxy.name, proxy]));
+export function ownProxies(facts: ProxyFacts): readonly OwnProxy[] {
+  const { services, settings, known } = facts;
+  const networksOf = ({ spec }: Service) => spec.task.networks.map(({ target }) => target);
+  const besideSockets = new Set(services.filter(({ spec }) => hasSocket(spec)).flatMap(networksOf));
   const present = services
-    .filter(({ spec }) => isOwnProxy(spec))
-    .map((service) => {
-      const { name } = service.spec;
-      return { name, role: roleOf(service, byName.get(name), networks), isGone: false };
+    .flatMap((service) => {
+      const { spec } = service;
+      const kind = kindOf(spec, hasSocket(spec) || networksOf(service).some((id) => besideSockets.has(id)));
+      if (kind === undefined) return [];
+      return { name: spec.name, role: roleOf(facts, service, kind === 'plain'), isGone: false };
     })
     .sort((left, right) => (left.name < right.name ? -1 : 1));
   if (settings?.traefikLabels === 'serve') return present;
-  for (const { name } of present) byName.delete(name);
-  const gone = [...byName.values()].filter(({ role }) => role === 'guarding').slice(0, MAX_GONE_PROXIES);
-  return [...present, ...gone.map((proxy) => ({ ...proxy, isGone: true }))];
+  const unrelated = services.map(({ spec }) => spec).filter((spec) => declaredAsProxy(spec) === false);
+  const settled = new Set([...present, ...unrelated].map(({ name }) => name));
+  const gone = known.filter(({ name, role }) => role === 'guarding' && !settled.has(name));
+  return [...present, ...gone.slice(0, MAX_GONE_PROXIES).map((proxy) => ({ ...proxy, isGone: true }))];
 }
 
 /** Returns the proxy to which nodes leave the labels; undefined if there is none, or if a setting decides. */

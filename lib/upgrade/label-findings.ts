@@ -4,10 +4,9 @@ import { hasOwnDomains, urlsOf, webPortsOf } from '../ingress/ingress.ts';
 import { routeTable } from '../ingress/route-table.ts';
 import { traefikLabelsOf } from '../ingress/traefik-labels.ts';
 import { redirectsUnnamedHttp } from '../ingress/traefik-routers.ts';
-import { SERVE_COMMAND } from '../ingress/unserved-labels.ts';
 import { shortList } from '../lists.ts';
 import { scheduleOf } from '../schedules/schedule.ts';
-import { labelOwner } from '../services/own-proxies.ts';
+import { labelOwner, PROXY_LABEL } from '../services/own-proxies.ts';
 
 /** Managers follow the labels of Traefik and swarm-cronjob from this format on (proto/log-format.ts). */
 const FORMAT_WITH_LABELS = 7;
@@ -53,8 +52,8 @@ function routerFindings(services: readonly Service[]): readonly Finding[] {
 function proxyFindings(proxy: ServiceSpec, sites: readonly string[]): readonly Finding[] {
   const taken = webPortsOf(proxy).filter(({ publishMode, access }) => publishMode !== 'host' && !access);
   if (sites.length === 0 || taken.length > 1) return [];
-  const text = `after the upgrade, only service ${proxy.name} serves the Traefik labels of ${shortList(sites)}`;
-  const help = `if Skep has replaced that proxy, remove it first; to keep both, run ${SERVE_COMMAND} afterwards`;
+  const text = `after the upgrade, nodes may leave the Traefik labels of ${shortList(sites)} to service ${proxy.name}`;
+  const help = `if Skep should go on serving them, first run skep service update --label-add ${PROXY_LABEL}=false ${proxy.name}`;
   return [warningFinding('domains', text, help)];
 }
 
@@ -63,7 +62,14 @@ export function labelFindings(nodes: readonly Node[], services: readonly Service
   if (!hasManagerBefore(FORMAT_WITH_OWN_PROXIES, nodes)) return [];
   const specs = services.map(({ spec }) => spec);
   const sites = specs.filter(({ labels }) => urlsOf({ labels }).length > 0).map(({ name }) => name);
-  const owner = labelOwner({ services, networks: new Map(), settings: undefined, known: [] });
+  const owner = labelOwner({
+    services,
+    networks: new Map(),
+    settings: undefined,
+    hasAuthority: false,
+    earlierSpecsOf: ({ previousSpec }) => (previousSpec === undefined ? [] : [previousSpec]),
+    known: [],
+  });
   const proxy = specs.find(({ name }) => name === owner?.name);
   if (!hasManagerBefore(FORMAT_WITH_LABELS, nodes)) {
     if (proxy !== undefined) return proxyFindings(proxy, sites);

@@ -4,7 +4,7 @@ import { type ListedRoute, listRoutes, unreachableServices } from '../../../lib/
 import { isNameFor } from '../../../lib/ingress/site-certificates.ts';
 import { absentNodeWarnings } from '../../../lib/ingress/swarm-settings.ts';
 import { shortList } from '../../../lib/lists.ts';
-import { isOwnProxy } from '../../../lib/services/own-proxies.ts';
+import { mayBeOwnProxy } from '../../../lib/services/own-proxies.ts';
 import { FIFTH_FORMAT, FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { CertificateSummary } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
@@ -124,7 +124,7 @@ async function list(context: Context, options: ListOptions): Promise<void> {
   for (const warning of [
     ...(isWhole ? warnings : []),
     ...versionWarnings(nodes),
-    ...(services.some((service) => isOwnProxy(service.spec)) ? earlierLeaderWarnings(nodes) : []),
+    ...(services.some((service) => mayBeOwnProxy(service.spec)) ? earlierLeaderWarnings(nodes) : []),
     ...absentNodeWarnings(nodes),
   ])
     context.terminal.writeError(`Warning: ${warning}\n`);

@@ -7,7 +7,7 @@ import { movingRoutes } from '../../../lib/ingress/domain-moves.ts';
 import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { listOf, middlewaresOf, referenceOf, traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { labelOwner } from '../../../lib/services/own-proxies.ts';
+import { ownProxies } from '../../../lib/services/own-proxies.ts';
 import { proxyFactsOf, routesOf } from '../../store/core/web-routes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isShared } from './owners.ts';
@@ -209,12 +209,15 @@ export function requireSameLabelUse(
   { view, caller, mayChange }: RouteCheck,
   changes: readonly Change[],
 ): void {
-  const [before, after] = [labelOwner(proxyFactsOf(view)), labelOwner(proxyFactsOf(view, changes))];
-  if ((before === undefined) === (after === undefined)) return;
+  if (view.cluster?.spec.ingress?.traefikLabels !== undefined) return;
+  const countAfter = (made: readonly Change[]) =>
+    ownProxies(proxyFactsOf(view, made)).filter(({ role }) => role !== 'replaced').length;
+  const [before, after] = [countAfter([]), countAfter(changes)];
+  if (before === after) return;
   if ([...routesOf(view)].every(([id, { rules }]) => rules.size === 0 || mayChange(id))) return;
   throw denied(
     caller,
-    `${before === undefined ? 'add' : 'take away'} a proxy for the Traefik labels of all stacks`,
+    `${before < after ? 'add' : 'take away'} a proxy for the Traefik labels of all stacks`,
     SWARM_OPERATOR,
     'an admin can first decide about them with skep swarm update --traefik-labels serve, or ignore',
   );

@@ -14,7 +14,7 @@ import {
 import { unusedProtections } from '../../../lib/ingress/protection.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { isOwnProxy } from '../../../lib/services/own-proxies.ts';
+import { mayBeOwnProxy } from '../../../lib/services/own-proxies.ts';
 import { counted } from '../../../lib/text/units.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
 import { routesOf, whyLabelsUnservedIn } from '../../store/core/web-routes.ts';
@@ -119,7 +119,7 @@ function takenPortWarnings(
 ): readonly string[] {
   const port = newWebPort(spec, before);
   if (port === undefined || !hasWebServer(view) || whyLabelsUnservedIn(view) !== undefined) return [];
-  if (isOwnProxy(spec) && view.cluster?.spec.ingress?.traefikLabels === undefined) return [];
+  if (mayBeOwnProxy(spec) && view.cluster?.spec.ingress?.traefikLabels === undefined) return [];
   const names = view.servicesBy
     .onWeb()
     .map((service) => service.spec.name)
@@ -148,7 +148,8 @@ export function ingressWarnings(view: StoreView, spec: ServiceSpec, before?: Ser
     ...takenPortWarnings(view, spec, before),
   ];
   if (ingressOf(spec) === undefined) return warnings;
-  if (!hasOwnDomains(spec) && (isOwnProxy(spec) || whyLabelsUnservedIn(view) !== undefined)) return warnings;
+  if (!hasOwnDomains(spec) && (mayBeOwnProxy(spec) || whyLabelsUnservedIn(view) !== undefined))
+    return warnings;
   if (isOnHostNetwork(view, spec))
     return [...warnings, 'its Traefik labels make no route: tasks on the network "host" have no addresses'];
   const others = WEB_PORTS.flatMap((publishedPort) =>

@@ -12,7 +12,7 @@ import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { SERVE_COMMAND, whyLabelsUnserved } from '../../../lib/ingress/unserved-labels.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { isOwnProxy, labelOwner, type ProxyFacts } from '../../../lib/services/own-proxies.ts';
+import { labelOwner, mattersForProxies, type ProxyFacts } from '../../../lib/services/own-proxies.ts';
 import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
 import {
   proxyFactsOf,
@@ -114,7 +114,7 @@ export function siteWarnings(
 ): readonly string[] {
   const ids = changes.map((change) => (change.kind === 'remove' ? change.id : change.object.id));
   const involved = [...services, ...ids.flatMap((id) => view.services.get(id) ?? [])];
-  if (!involved.some(({ spec }) => isWebService(spec) || isOwnProxy(spec))) return [];
+  if (!involved.some(({ spec }) => isWebService(spec) || mattersForProxies(spec))) return [];
   const [before, after] = [routesOf(view), routesOf(view, changes)];
   const absent = absentNodeWarnings(view.nodes.values());
   const announced = lossesOfMoves(view, []);

@@ -9,7 +9,7 @@ import {
   type TaskState,
 } from '../../../lib/domain/objects.ts';
 import { claimedAddresses, hasOwnDomains, isWebService } from '../../../lib/ingress/ingress.ts';
-import { isOwnProxy } from '../../../lib/services/own-proxies.ts';
+import { mattersForProxies } from '../../../lib/services/own-proxies.ts';
 import { FOURTH_FORMAT, formatOfKind, SECOND_FORMAT } from '../../../proto/log-format.ts';
 
 /** The table of each kind of object, in the order of snapshots and backups. The cluster is stored separately. */
@@ -152,7 +152,7 @@ export interface ServiceLookup {
   withDomains(): readonly Service[];
   /** Returns the services with domains or Traefik labels. */
   onWeb(): readonly Service[];
-  /** Returns the services for which Traefik's labels may be meant. */
+  /** Returns the services that decide for whom Traefik's labels are meant. */
   ownProxies(): readonly Service[];
 }
 
@@ -178,7 +178,7 @@ function keysOf({ spec, endpoint }: Service): ReadonlySet<string> {
   for (const address of claimedAddresses(spec)) keys.add(domainKey(address));
   if (hasOwnDomains(spec)) keys.add(ANY_DOMAIN);
   if (isWebService(spec)) keys.add(ON_WEB);
-  if (isOwnProxy(spec)) keys.add(OWN_PROXY);
+  if (mattersForProxies(spec)) keys.add(OWN_PROXY);
   return keys;
 }
 

@@ -5,6 +5,7 @@ import { LOWEST_PRIORITY } from '../../../lib/ingress/own-routes.ts';
 import { type RouteTable, routeTable, type ServiceRoutes } from '../../../lib/ingress/route-table.ts';
 import { whyLabelsUnserved, withoutLabelRoutes } from '../../../lib/ingress/unserved-labels.ts';
 import { labelOwner, ownProxies, type ProxyFacts } from '../../../lib/services/own-proxies.ts';
+import { unpackSpec } from '../../../proto/packed-spec.ts';
 import type { StoreView } from '../store.ts';
 
 /** The routes of a pruned service whose successors are ready stay on the nodes, but lose against all others. */
@@ -71,10 +72,10 @@ export function routesOf(
   );
 }
 
-type ProxyView = Pick<StoreView, 'servicesBy' | 'cluster' | 'networks'>;
+type ProxyView = Pick<StoreView, 'servicesBy' | 'cluster' | 'networks' | 'revisionsOfService'>;
 
 export function proxyFactsOf(
-  { servicesBy, cluster, networks }: ProxyView,
+  { servicesBy, cluster, networks, revisionsOfService }: ProxyView,
   changes: readonly Change[] = [],
 ): ProxyFacts {
   const services = servicesBy.ownProxies();
@@ -82,6 +83,9 @@ export function proxyFactsOf(
     services,
     networks,
     settings: cluster?.spec.ingress,
+    hasAuthority: cluster?.spec.acme !== undefined,
+    earlierSpecsOf: ({ id }: Service) =>
+      revisionsOfService(id).map(({ packedSpec }) => unpackSpec(packedSpec)),
     known: cluster?.ownProxies?.items ?? [],
   };
   if (changes.length === 0) return facts;

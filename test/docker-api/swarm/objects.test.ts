@@ -102,6 +102,8 @@ describe("objects of the cluster in Docker's JSON", () => {
     const labelled = { ...SERVICE, spec: { ...SERVICE.spec, labels: { 'Traefik.enable': 'true' } } };
     assert.deepEqual(shownTask(task, labelled, networks).attachments, TASK.attachments);
     assert.equal(shownTask(task, SERVICE, networks), task);
+    const labels = { 'traefik.swarm.network': ingress.spec.name };
+    assert.deepEqual(shownTask(task, { ...SERVICE, spec: { ...SERVICE.spec, labels } }, networks), task);
   });
 
   it('have one address in the ingress network, at which Prometheus finds a service or task', () => {

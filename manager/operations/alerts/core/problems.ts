@@ -7,7 +7,7 @@ import { listRoutes, obstacleFor, unreachableServices } from '../../../../lib/in
 import { whyLabelsUnserved } from '../../../../lib/ingress/unserved-labels.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
 import { isCommandJob } from '../../../../lib/services/deploy-commands.ts';
-import { labelOwner } from '../../../../lib/services/own-proxies.ts';
+import { isScaledToZero, labelOwner } from '../../../../lib/services/own-proxies.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { nameOfCertificate } from '../../../api/core/certificate-rules.ts';
@@ -119,7 +119,7 @@ function repositoryCondition({ spec, status }: Repository): Condition | undefine
   };
 }
 
-/** Routes that are left to another proxy are no problem, unless that proxy is gone. */
+/** Routes that are left to another proxy are no problem, unless that proxy is gone or scaled to zero. */
 function routeConditions(view: StoreView): readonly Condition[] {
   const onWeb = view.servicesBy.onWeb();
   if (onWeb.length === 0) return [];
@@ -135,8 +135,12 @@ function routeConditions(view: StoreView): readonly Condition[] {
   };
   if (obstacleFor(facts, 'http(s)')?.isEverywhere === true) return [];
   const servesLabels = whyLabelsUnserved(facts.settings, facts.labelOwner) === undefined;
+  const owner = facts.labelOwner;
+  const isDeserted =
+    owner !== undefined &&
+    (owner.isGone || view.servicesBy.named(owner.name).some(({ spec }) => isScaledToZero(spec)));
   const refused = listRoutes(facts).routes.filter(({ state, isFromLabels }) =>
-    isFromLabels && !servesLabels ? facts.labelOwner?.isGone === true : state === 'not-served',
+    isFromLabels && !servesLabels ? isDeserted : state === 'not-served',
   );
   return [...groupBy(refused, ({ service }) => service)].flatMap(([name, routes]) =>
     view.servicesBy.named(name).map((service) => ({

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { DAY_MS } from '../../../../lib/text/units.ts';
 import { labelFindings } from '../../../../lib/upgrade/label-findings.ts';
 import { networkItems } from '../../../../manager/dispatcher/core/assignment-set.ts';
+import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
 import { decideCertificates } from '../../../../manager/orchestrator/certificates.ts';
 import { decideOwnProxies } from '../../../../manager/orchestrator/domains.ts';
 import { FOURTH_FORMAT } from '../../../../proto/log-format.ts';
@@ -67,8 +69,12 @@ describe("Traefik's labels", () => {
     `${PORTS} -e TRAEFIK_PROVIDERS_DOCKER=true -e TRAEFIK_ENTRYPOINTS_WEB_HTTP_TLS_OPTIONS=own web:1`,
     `${SOCKET} --mount type=bind,source=/t.yml,target=/etc/traefik/traefik.yml web:1`,
     `${SOCKET} -p 8000:80 our-traefik:1`,
-    'localhost:5000/library/traefik:v3',
-    'web:1 /usr/bin/traefik --configFile=/c',
+    '-p 127.0.0.1:8000:80 our-traefik:1',
+    `${PORTS} traefik-with-plugins:1`,
+    `${SOCKET} ${PORTS} web:1`,
+    `${SOCKET} localhost:5000/library/traefik:v3`,
+    `${SOCKET} web:1 /usr/bin/traefik --configFile=/c`,
+    '--label skep.proxy=true web:1',
   ];
   for (const proxy of GUARDING)
     it(`are not served beside ${proxy}, nor after its removal until the user says so`, () =>
@@ -84,6 +90,8 @@ describe("Traefik's labels", () => {
 
   const OTHERS = [
     'traefik/whoami:1',
+    'traefik:v3',
+    `${HOST_PORTS} --label skep.proxy=false web:1`,
     '-p 80:80 traefik/whoami:1',
     'team/traefik-forward-auth:2',
     `${SOCKET} team/traefik-certs-dumper:2`,
@@ -137,6 +145,49 @@ describe("Traefik's labels", () => {
       assert.match(await statusOf(swarm), /except where service edge publishes port 443/);
     }));
 
+  it('are left to a Traefik behind a tunnel that gets the socket from a neighbour', () =>
+    withShop(async (swarm) => {
+      await command(swarm, 'network create -d overlay api');
+      await command(swarm, `service create -d --name socket --network api ${SOCKET} web:1`);
+      await createEdge(swarm, '--network api traefik:v3');
+      await command(swarm, 'service rm socket');
+      assert.equal(await isServed(swarm), false);
+      await command(swarm, 'service update -d --label-add skep.proxy=false edge');
+      assert.equal(await isServed(swarm), true);
+    }));
+
+  for (const [step, isReplaced] of [
+    ['service scale -d edge=0', true],
+    ['swarm update --acme-server https://ca.test/directory --acme-email a@shop.test', true],
+    ['service update -d --env-add A=b edge', false],
+  ] as const)
+    it(`${isReplaced ? 'stay' : 'are not'} served if 0.4.0 unpublished a guarding Traefik, and then ran ${step}`, () =>
+      withShop(async (swarm) => {
+        for (const line of [`service create -d --name edge ${PORTS} ${LOGIN}`, UNPUBLISH, step])
+          await swarm.skep(...line.split(' '));
+        await command(swarm, 'service update -d --env-add B=c edge');
+        assert.equal(await isServed(swarm), isReplaced);
+      }));
+
+  it('are a problem while neither the proxy nor Skep serves them', () =>
+    withShop(async (swarm) => {
+      await createEdge(swarm, `${HOST_PORTS} ${LOGIN}`);
+      for (const [line, isProblem] of [
+        ['service scale -d edge=0', true],
+        ['service scale -d edge=1', false],
+        ['service rm edge', true],
+        ['swarm update --traefik-labels ignore', false],
+      ] as const) {
+        await command(swarm, line);
+        const { problems } = findProblems(swarm.store.view(), NOW_MS + DAY_MS);
+        assert.equal(
+          problems.some(({ kind }) => kind === 'route-not-served'),
+          isProblem,
+          line,
+        );
+      }
+    }));
+
   it('keep their requests from a domain with the same host', () =>
     withShop(async (swarm) => {
       await swarm.create('blog', '--domain', 'blog.test');
@@ -157,7 +208,7 @@ describe("Traefik's labels", () => {
         };
         await createEdge(swarm, `${HOST_PORTS} ${PLAIN}`);
         assert.equal(await isServed(swarm), false);
-        assert.match(plan(), /only service edge serves the Traefik labels of shop/);
+        assert.match(plan(), /leave the Traefik labels of shop to service edge/);
         assert.match(await swarm.refused('swarm', 'update', '--traefik-labels', 'serve'), /earlier version/);
         await command(swarm, UNPUBLISH);
         assert.equal(await isServed(swarm), true);
