@@ -1,6 +1,6 @@
 import { MAX_ADDED_HEADER_BYTES } from '../../../../lib/ingress/ingress.ts';
 import { addressAcls } from './access-steps.ts';
-import { CUT_REQUEST_LINES, errorFile } from './cut-requests.ts';
+import { BODY_WAIT_LINES, CUT_REQUEST_LINES, errorFile } from './cut-requests.ts';
 import { GRPC_LOG_FIELDS } from './grpc-status.ts';
 import type {
   IngressPlan,
@@ -326,6 +326,7 @@ function handOverBackend(scheme: 'http' | 'https'): string {
   return section(`backend :current-${scheme}`, [
     'http-request set-log-level silent',
     'timeout server 24d',
+    ...BODY_WAIT_LINES,
     ...CUT_REQUEST_LINES,
     `server ${CURRENT_WORKER} unix@/${scheme}.sock send-proxy-v2`,
   ]);

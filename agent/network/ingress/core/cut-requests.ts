@@ -11,13 +11,37 @@ export function errorFile(status: number): string {
   return `${status}.http`;
 }
 
-/** The lines of each backend that leads to tasks, after its steps. */
-export const CUT_REQUEST_LINES = [
+/** Such a body fits into one buffer with the usual headers. */
+const SHORT_BODY_BYTES = 16 * 1024;
+
+/**
+ * The first lines of each backend that leads to tasks. After a step whose script has slept, HAProxy would take the end
+ * of that sleep for the end of these waits.
+ */
+export const BODY_WAIT_LINES = [
   // Browsers repeat a request after the status 408, so this file has another one.
   `errorfile 408 ${errorFile(408)}`,
   `http-request set-var(txn.holds_interim) bool(true) if !${IS_REPEATABLE} HTTP_2.0`,
   // The task's 100 Continue would be held back. This makes HAProxy send its own.
   `http-request wait-for-body time 60s at-least 1 if ${isSet('txn.holds_interim')} { req.hdr(expect) -m found }`,
+  // HAProxy 2.6 skips the rules for TCP if a task fails before HAProxy has the whole request.
+  `http-request wait-for-body time 60s if { req.hdr_val(content-length) 1:${SHORT_BODY_BYTES} }`,
+];
+
+/**
+ * A client with HTTP/2 can end a body before its declared length, as curl does after an early answer. HAProxy then uses
+ * the connection again, and the task reads the next request as the rest of that body. So a connection is closed unless
+ * the body is known to be whole. The task is not told, because its own close could overtake an early answer.
+ */
+const UNFINISHED_BODY_LINES = [
+  'option http-pretend-keepalive',
+  'http-request set-var(txn.declared_bytes) req.hdr_val(content-length) if HTTP_2.0',
+  `http-request add-header Connection close if ${isSet('txn.declared_bytes')} !{ req.body_len,sub(txn.declared_bytes) eq 0 }`,
+];
+
+/** The lines of each backend that leads to tasks, after its steps. */
+export const CUT_REQUEST_LINES = [
+  ...UNFINISHED_BODY_LINES,
   'tcp-response inspect-delay 24d',
   `tcp-response content accept if ${IS_REPEATABLE}`,
   'tcp-response content set-var(txn.sent_at_ms,ifnotset) date(0,ms)',

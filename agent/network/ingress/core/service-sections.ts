@@ -6,7 +6,7 @@ import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
 import { isHttpToken } from '../../../../lib/ingress/domain.ts';
 import { DEFAULT_COOKIE, NO_RESPONSE_TIMEOUT_MS } from '../../../../lib/ingress/traefik-labels.ts';
 import { namedSection, nameFor, type Section } from './access-steps.ts';
-import { CUT_REQUEST_LINES } from './cut-requests.ts';
+import { BODY_WAIT_LINES, CUT_REQUEST_LINES } from './cut-requests.ts';
 import { usableMatch } from './route-lookup.ts';
 import { NOT_FOUND_LINE, routeLines } from './step-lines.ts';
 import { quoted, wholeNumber } from './syntax.ts';
@@ -94,6 +94,7 @@ function routeSections({ id, name, split, sleeps }: BalancerItem, route: WebRout
     ['', GRPC_SUFFIX].map((suffix) =>
       namedSection(`backend ${head}${suffix}`, [
         ...timeoutLines(suffix === '' ? timeoutMs : (timeoutMs ?? LONGEST_STREAM_MS)),
+        ...(target === undefined ? [] : BODY_WAIT_LINES),
         ...rules,
         ...(target === undefined ? [] : CUT_REQUEST_LINES),
         ...(waits ? waitingLines(id, `${resuming}${suffix}`, suffix !== '') : []),

@@ -26,6 +26,9 @@ const SITES = routedState({
   ...site('filtered', {}, [{ compress: true }, { maxBodyBytes: 1e9 }]),
   ...site('hasty', { responseTimeoutMs: 200 }),
   ...site('left'),
+  ...site('early'),
+  ...site('reused'),
+  ...site('paced', {}, [{ rate: { perSecond: 2, burst: 1, counter: '' } }]),
   ...site('patient', { responseTimeoutMs: NO_RESPONSE_TIMEOUT_MS }),
   ...site('compressed', {}, [{ compress: true }]),
   ...site('unread', { port: 8081 }),
@@ -90,7 +93,43 @@ describe('a request that its task fails', { skip }, () => {
     return { failures: ofTask?.errors, ...Object.fromEntries(counts.read()[0]?.errors ?? []) };
   }
 
+  /** Like `post`, with a short body that follows its headers after a pause. */
+  async function postSlowly(name: string, path: string, flags: readonly string[]) {
+    const common = [...options(name), ...flags];
+    const body = ['-X', 'POST', '-T', '-', '-H', 'Content-Length: 2', '-H', 'Transfer-Encoding:'];
+    const second = [...common, ...body, '-w', '%{http_code}', `https://127.0.0.1${path}`];
+    const script = '(sleep 1; echo x) | curl "$@"';
+    const client = host.run('sh', '-c', script, 'sh', ...common, 'https://127.0.0.1/', '--next', ...second);
+    return `${await text(client.stdout ?? assert.fail())} ${await received()}`;
+  }
+
+  it('does not take the next request for the rest of its body after an early answer', async () => {
+    const upload = ['--limit-rate', '500k', '--data-binary', `@${large}`];
+    for (const method of ['POST', 'PUT', 'POST', 'PUT']) {
+      assert.match(await post('early', '/early', ['--http2'], ['-X', method, ...upload]), /^413 /);
+      const next = ['-d', 'x', '-w', '%{http_code}', 'https://127.0.0.1/'];
+      assert.deepEqual([await curl(...options('early'), ...next), await received()], ['200', '1']);
+    }
+  });
+
+  it('shares connections to the task if its body is short', async () => {
+    const request = ['-sk', '--noproxy', '*', '-H', 'Host: reused', '--http2', '-d', 'x'];
+    const ports = (await curl(...request, ...Array(20).fill('https://127.0.0.1/port'))).trim().split(' ');
+    assert.ok(new Set(ports).size < ports.length / 2, String(ports));
+  });
+
+  it('is not one whose body arrives after a rate has delayed it', async () => {
+    const common = [...options('paced'), '--http2', '-H', 'Expect: 100-continue', '-d', 'x'];
+    const statuses = await curl(...common, '--rate', '3/s', '-w', '%{http_code} ', 'https://127.0.0.1/[1-4]');
+    await received();
+    assert.match(statuses, /^200 (?:200 |429 ){3}$/);
+  });
+
   for (const protocol of ['--http1.1', '--http2']) {
+    it(`gets the status 502 if its short body is late, with ${protocol}`, async () => {
+      assert.equal(await postSlowly('pay', '/unread', [protocol, '-H', 'Expect:']), '502 1');
+    });
+
     it(`gets the status 502 and is not repeated, with ${protocol}`, async () => {
       for (const name of ['pay', 'filtered', 'h2c'])
         for (const path of ['/close', '/reset'])

@@ -11,6 +11,8 @@ const plain = createServer((request, response) => {
   const { method, url = '', socket } = request;
   if (method === 'POST') posts += 1;
   if (url === '/unread') return void socket.resetAndDestroy();
+  if (url === '/early') return void response.writeHead(413).end('too large');
+  if (url === '/port') return void request.resume().on('end', () => response.end(`${socket.remotePort} `));
   request.resume().on('end', () => {
     if (url.startsWith('/hints')) response.writeEarlyHints({ link: '</a.css>; rel=preload' });
     if (url.endsWith('/close')) socket.end();
