@@ -228,7 +228,7 @@ function planService(plan: MutablePlan, balancer: BalancerItem, tasks: readonly 
   for (const [head, text] of sections) plan.sections.set(head, text);
   const isOpen =
     web?.routes.every(({ target, steps }) => target !== undefined && !steps.some(mayKeepOut)) === true;
-  for (const { name: backend, matches, target, isProtected } of backends) {
+  for (const { name: backend, matches, target, isProtected, guards } of backends) {
     for (const match of matches) {
       const value = isSplit && target !== undefined ? splitRoute(backend, split, match) : backend;
       plan.claims.push({
@@ -239,6 +239,7 @@ function planService(plan: MutablePlan, balancer: BalancerItem, tasks: readonly 
         value,
         isOpen,
         isProtected,
+        ...(target === undefined ? {} : { passage: { pool: poolOf(backend), guards } }),
       });
     }
     if (target === undefined) continue;

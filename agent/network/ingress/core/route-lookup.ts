@@ -2,7 +2,7 @@ import { byPrecedence, type ServiceMatch } from '../../../../lib/ingress/priorit
 // Finds the route of a request. Matches with only a host and a path are keys of one map, whose winners are computed
 // here. Matches with conditions are rules of the frontends, and each value of the map says how many of them outrank it.
 
-import type { WebMatch } from '../../../../lib/domain/objects.ts';
+import type { WebMatch, WebStep } from '../../../../lib/domain/objects.ts';
 import { testOf } from './conditions.ts';
 import { DECODED_PATH_LINES, decodedPath, normalPath } from './paths.ts';
 import { hexOf, isSet, textAcl } from './syntax.ts';
@@ -23,6 +23,8 @@ export interface Claim extends ServiceMatch {
   readonly isOpen?: boolean;
   /** True if the route itself turns clients away. */
   readonly isProtected: boolean;
+  /** For a route to tasks: which these are, and the steps that turn clients away. */
+  readonly passage?: { readonly pool: string; readonly guards: readonly WebStep[] };
 }
 
 export interface RouteLookup {

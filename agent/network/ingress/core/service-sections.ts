@@ -1,7 +1,7 @@
 // The backends of a service. Their names are `SERVICE:PORT:PROTOCOL-ID:steps-DIGEST[:new][:grpc]`.
 
 import type { BalancerItem } from '../../../../lib/domain/assignment.ts';
-import type { WebMatch, WebRoute, WebTarget } from '../../../../lib/domain/objects.ts';
+import type { WebMatch, WebRoute, WebStep, WebTarget } from '../../../../lib/domain/objects.ts';
 import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
 import { isHttpToken } from '../../../../lib/ingress/domain.ts';
 import { DEFAULT_COOKIE, NO_RESPONSE_TIMEOUT_MS } from '../../../../lib/ingress/traefik-labels.ts';
@@ -26,6 +26,7 @@ export interface RouteBackend {
   readonly matches: readonly WebMatch[];
   readonly target: WebTarget | undefined;
   readonly isProtected: boolean;
+  readonly guards: readonly WebStep[];
 }
 
 export interface ServiceSections {
@@ -46,11 +47,18 @@ export function isUsableTarget({ port, protocol }: WebTarget): boolean {
   return port > 0 && port <= MAX_PORT && ['http', 'https', 'h2c'].includes(protocol);
 }
 
-export function isProtectedRoute({ refusal, steps }: WebRoute): boolean {
-  return (
-    refusal !== undefined ||
-    steps.some(({ allow, password, login, rate }) => (allow ?? password ?? login ?? rate) !== undefined)
+function isGuard({ allow, password, login, rate }: WebStep): boolean {
+  return (allow ?? password ?? login ?? rate) !== undefined;
+}
+
+/** A route with neither a target nor a redirect protects its paths with the status 404. */
+export function isProtectedRoute({ refusal, steps, target, matches }: WebRoute): boolean {
+  const isPlain = matches.every(({ scheme }) => scheme === 'http');
+  const redirects = steps.some(
+    ({ redirect, otherHost, https }) =>
+      (redirect ?? otherHost) !== undefined || (isPlain && https !== undefined),
   );
+  return refusal !== undefined || steps.some(isGuard) || (target === undefined && !redirects);
 }
 
 /** The item of an unchanged service is the same object in every state. */
@@ -110,6 +118,7 @@ function routeSections({ id, name, split, sleeps }: BalancerItem, route: WebRout
       matches: route.matches.flatMap(usableMatch),
       target,
       isProtected: isProtectedRoute(route),
+      guards: route.steps.filter(isGuard),
     },
     sections: [...steps.sections, ...sections],
   };

@@ -70,6 +70,69 @@ describe('a protected path', { skip }, () => {
     assert.deepEqual(await served(['/ADMIN', '/Admin']), []);
   });
 
+  const folders = {
+    Path: { path: '/admin/', pathKind: 'exact' },
+    PathPrefix: { path: '/admin/' },
+    'Path as a condition': { conditions: [condition('path', 'equals', '/admin/')] },
+    'PathPrefix as a condition': { conditions: [condition('path', 'prefix', '/admin/')] },
+    PathRegexp: { conditions: [pattern('^/admin/$')] },
+    'an open-ended PathRegexp': { conditions: [pattern('^/(keys|admin)/.*')] },
+  } satisfies Record<string, Partial<WebMatch>>;
+  for (const [name, fields] of Object.entries(folders)) {
+    it(`holds without the final slash of ${name}, unless that leads to another service`, async () => {
+      const paths = ['/admin/', '/admin', '/Admin', '/admins', '/'];
+      await apply(routedState({ shop: [{}, closed(fields)] }));
+      assert.deepEqual([await served(paths), await served(paths, '127.0.0.7')], [paths.slice(3), paths]);
+      await apply(routedState({ shop: [{}], office: [closed(fields)] }));
+      assert.deepEqual(await served(paths), paths.slice(1));
+    });
+  }
+
+  it('holds without the final slash of an exclusion, unless an open route takes that', async () => {
+    const shop = [open({ conditions: [not(condition('path', 'prefix', '/docs/'))] })];
+    await apply(routedState({ shop }));
+    assert.deepEqual(await served(['/docs', '/docs2']), ['/docs2']);
+    await apply(routedState({ shop, docs: [open({ path: '/docs/' })] }));
+    assert.deepEqual(await served(['/docs', '/Docs/']), ['/docs', '/Docs/']);
+  });
+
+  it('leaves the path without the final slash to a route that names it', async () => {
+    const own = open({ path: '/admin', pathKind: 'exact', priority: 1 });
+    await apply(routedState({ shop: [{}, own, closed({ path: '/admin/' })] }));
+    assert.deepEqual(await served(['/admin', '/admin/']), ['/admin']);
+  });
+
+  it('is one that a route without a target hides, but none that it redirects', async () => {
+    const moved = { ...open({ path: '/old' }), steps: [{ otherHost: 'new.example' }] };
+    const state = routedState({ shop: [{}], wall: [open({ path: '/admin' }), moved] });
+    const [shop, wall] = state.balancers;
+    assert.ok(shop !== undefined && wall?.web !== undefined);
+    const routes = wall.web.routes.map(({ target: _, ...route }) => route);
+    await apply({ ...state, balancers: [shop, { ...wall, web: { ...wall.web, routes } }] });
+    assert.deepEqual(await served([...SPELLINGS, '/OLD']), ['/OLD']);
+  });
+
+  it('serves its clients in other spellings', async () => {
+    const paths = ['/Admin/Users', '/ADMIN-Guide', '/admin'];
+    const site = closed({ priority: 1 });
+    const states = [
+      { shop: [{}, closed({ path: '/admin' })] },
+      { shop: [{}, closed({ conditions: [pattern('^/[A-Z]')] })] },
+      { shop: [{}, closed({ path: '/Admin' }), closed({ path: '/admin' })] },
+      { shop: [site], office: [closed({ path: '/admin' })] },
+    ];
+    for (const services of states) {
+      await apply(routedState(services));
+      assert.deepEqual([await served(paths), await served(paths, '127.0.0.7')], [[], paths]);
+    }
+  });
+
+  it('does not lend its clients the paths of a route with another protection', async () => {
+    const site = { ...open({ priority: 1 }), steps: [{ allow: { blocks: ['127.0.0.1/32'] } }] };
+    await apply(routedState({ shop: [site, closed({ path: '/admin' })] }));
+    assert.deepEqual([await served(['/ADMIN']), await served(['/ADMIN'], '127.0.0.7')], [[], []]);
+  });
+
   it('stays open to its clients, and leaves better routes their requests', async () => {
     const routes = [
       ...[closed({ path: '/admin' }), closed({ conditions: [pattern('^/Keys/')] })],
