@@ -17,7 +17,7 @@ import type { Terminal } from '../../context.ts';
 import { requireWholeSkep } from '../../only-client.ts';
 import { UsageError } from '../../usage.ts';
 import { readFileIfThere, readUserText } from '../../user-file.ts';
-import { withoutPrivateFiles } from './static-site.ts';
+import { leftOutNotice, withoutPrivateFiles } from './static-site.ts';
 
 const STDIN = '-';
 const REMOTE = /^(?:[a-z][a-z0-9+.-]*:\/\/|git@|(?:github|gitlab|bitbucket)\.(?:com|org)\/)/i;
@@ -31,6 +31,8 @@ export interface BuildSource {
   readonly content: AsyncIterable<Uint8Array>;
   /** Reports whether `.dockerignore` excludes a path; absent if the context is not a folder. */
   readonly isIgnored?: ContextFilter['isIgnored'];
+  /** The paths of the context that stay out of a static site. */
+  readonly leftOut?: readonly string[];
   /** Removes temporary files of the build. */
   readonly discard: () => Promise<void>;
 }
@@ -120,10 +122,14 @@ async function readFirst(
   throw new SkepError('NOT_FOUND', error, { help: 'specify its path with --file' });
 }
 
+function skipWarning(terminal: Terminal): (path: string) => void {
+  return (path) => terminal.writeError(`Warning: skipped ${path}: it is a device or pipe\n`);
+}
+
 async function folderSource(
   contextPath: string,
   findDockerfile: (folder: string) => Promise<Dockerfile>,
-  onSkip: (path: string) => void,
+  terminal: Terminal,
   read: ReadFile,
   privateFiles: readonly string[] = [],
 ): Promise<BuildSource> {
@@ -132,11 +138,13 @@ async function folderSource(
   const ignoreText = await ignoreTextOf(folder, path, read);
   const filter = filterOf(ignoreText);
   const root = toByteString(folder);
-  const key = contextKey(root, filter, onSkip, Date.now());
+  const key = contextKey(root, filter, skipWarning(terminal), Date.now());
   // `contextKey` has already reported the skipped files.
   const content = packContext(root, filter, () => undefined);
+  const site = await withoutPrivateFiles(withLineFeeds(text), { folder, ignoreText, privateFiles });
+  if (site.leftOut.length > 0) terminal.writeError(leftOutNotice(site.leftOut));
   return {
-    dockerfile: await withoutPrivateFiles(withLineFeeds(text), { folder, ignoreText, privateFiles }),
+    ...site,
     dockerfileName: name,
     contextKey: key,
     content,
@@ -149,35 +157,31 @@ async function folderSource(
 async function archiveSource(
   archive: AsyncIterable<Uint8Array>,
   file: string | undefined,
-  onSkip: (path: string) => void,
+  terminal: Terminal,
   isOfCommit = false,
 ): Promise<BuildSource> {
   const folder = await mkdtemp(join(tmpdir(), 'skep-build-'));
   const discard = () => rm(folder, { recursive: true, force: true });
   try {
-    await unpackContext(archive, folder, onSkip);
+    await unpackContext(archive, folder, terminal);
     const name = file ?? 'Dockerfile';
     const read = readerIn(isOfCommit ? await realpath(folder) : undefined);
     const findDockerfile = (root: string) =>
       readFirst([join(root, name)], file, `cannot find ${name} in the archive`, read);
-    return { ...(await folderSource(folder, findDockerfile, onSkip, read)), discard };
+    return { ...(await folderSource(folder, findDockerfile, terminal, read)), discard };
   } catch (thrown) {
     await discard();
     throw thrown;
   }
 }
 
-async function inputSource(
-  terminal: Terminal,
-  file: string | undefined,
-  onSkip: (path: string) => void,
-): Promise<BuildSource> {
+async function inputSource(terminal: Terminal, file: string | undefined): Promise<BuildSource> {
   if (terminal.inputIsTerminal)
     throw new UsageError('refusing to read from a terminal', 'use a pipe or a file');
   const input = terminal.readInput()[Symbol.asyncIterator]();
   const { kind, start } = await sniffInput(input);
   const allInput = prepend(start, input);
-  if (kind === 'archive') return archiveSource(allInput, file, onSkip);
+  if (kind === 'archive') return archiveSource(allInput, file, terminal);
   if (file !== undefined)
     throw new UsageError('cannot use --file when the Dockerfile is read from standard input');
   const text = withLineFeeds(await readUserText(allInput, 'the Dockerfile'));
@@ -202,11 +206,10 @@ export async function openBuildSource(
   checkout?: string,
   privateFiles: readonly string[] = [],
 ): Promise<BuildSource> {
-  const onSkip = (path: string) => terminal.writeError(`Warning: skipped ${path}: it is a device or pipe\n`);
   if (contextPath === STDIN) {
     if (file === STDIN)
       throw new UsageError('invalid argument: cannot use stdin for both build context and dockerfile');
-    return inputSource(terminal, file, onSkip);
+    return inputSource(terminal, file);
   }
   await requireInCheckout(checkout, contextPath);
   const status = await stat(contextPath).catch(() => undefined);
@@ -220,7 +223,7 @@ export async function openBuildSource(
       file === STDIN
         ? { text: await inputText(terminal), name: 'Dockerfile', path: undefined }
         : dockerfileOf(folder, file, read);
-    return folderSource(contextPath, findDockerfile, onSkip, read, privateFiles);
+    return folderSource(contextPath, findDockerfile, terminal, read, privateFiles);
   }
   if (file === STDIN)
     throw new UsageError(
@@ -230,7 +233,7 @@ export async function openBuildSource(
   return archiveSource(
     createReadStream(contextPath) as AsyncIterable<Uint8Array>,
     file,
-    onSkip,
+    terminal,
     checkout !== undefined,
   );
 }
@@ -315,7 +318,7 @@ function decompress(archive: AsyncIterable<Uint8Array>, compression: Compression
 async function unpackContext(
   archive: AsyncIterable<Uint8Array>,
   folder: string,
-  onSkip: (path: string) => void,
+  terminal: Terminal,
 ): Promise<void> {
   const input = archive[Symbol.asyncIterator]();
   const { start } = await sniffInput(input);
@@ -326,7 +329,7 @@ async function unpackContext(
       rename: normalizeName,
       // Only root can change owners. They are not sent, but this also keeps the set-user-ID and set-group-ID bits.
       keepOwner: process.geteuid?.() === 0,
-      onSkip,
+      onSkip: skipWarning(terminal),
     });
   } catch (thrown) {
     if ((thrown as NodeJS.ErrnoException).code?.startsWith('Z_') !== true) throw thrown;

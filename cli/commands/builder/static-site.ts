@@ -2,14 +2,14 @@
 // --init` writes such files, and earlier releases wrote them without a `.dockerignore`, so each build takes care itself.
 
 import { readdir, realpath } from 'node:fs/promises';
-import { join, relative, resolve } from 'node:path';
+import { join, posix, relative, resolve } from 'node:path';
 import { tryOr } from '../../../lib/errors.ts';
-import { ignorePatterns, isIgnored } from '../../../lib/text/path-pattern.ts';
+import { ignorePatterns, isIgnored, parseIgnoreFile } from '../../../lib/text/path-pattern.ts';
 import { readFileIfThere } from '../../user-file.ts';
 
-/** Matches the instruction and its flags. */
-const COPY_TO_SITE =
-  /^[ \t]*(?:COPY|ADD)(?:[ \t]+--(?!from=)\S+)*(?=[ \t]+\.\/?[ \t]+\/usr\/share\/nginx\/html\/?[ \t]*$)/gim;
+const SITE_ROOT = '/usr/share/nginx/html/';
+/** Captures the instruction with its flags, and the destination. */
+const COPY_OF_CONTEXT = /^([ \t]*(?:COPY|ADD)(?:[ \t]+--(?!from=)\S+)*)[ \t]+\.\/?[ \t]+(\S+)[ \t]*$/i;
 
 /** In the syntax of `.dockerignore`. */
 export const PRIVATE_SITE_FILES: readonly string[] = [
@@ -63,12 +63,70 @@ export interface SiteFolder {
   readonly privateFiles: readonly string[];
 }
 
+/**
+ * Adds flags to the instructions that copy the context into the site. A folder without a start page may hold a program
+ * that needs its hidden files, so there only the instruction that `--init` writes counts.
+ */
+function withSiteFlags(dockerfile: string, flags: readonly string[], hasStartPage: boolean): string {
+  let directory = '/';
+  const withFlags = (line: string) => {
+    if (/^[ \t]*FROM\s/i.test(line)) directory = '/';
+    directory = posix.resolve(directory, /^[ \t]*WORKDIR[ \t]+"?([^\s"]+)/i.exec(line)?.[1] ?? '.');
+    const [, start, destination] = COPY_OF_CONTEXT.exec(line) ?? [];
+    if (start === undefined || destination === undefined) return line;
+    const isSite = hasStartPage
+      ? `${posix.resolve(directory, destination)}/`.startsWith(SITE_ROOT)
+      : posix.join(destination, '/') === SITE_ROOT;
+    return isSite ? [start, ...flags, '.', destination].join(' ') : line;
+  };
+  return dockerfile.split(/\r?\n/).map(withFlags).join('\n');
+}
+
+/** Returns the paths that the patterns exclude and `.dockerignore` does not. Nobody misses the files of the build. */
+async function pathsLeftOut(
+  { folder, ignoreText }: SiteFolder,
+  patterns: readonly string[],
+): Promise<readonly string[]> {
+  const [ignored, excluded] = [
+    parseIgnoreFile(`${ignoreText}\n[Dd]ockerfile\n.dockerignore`),
+    ignorePatterns(patterns),
+  ];
+  const found: string[] = [];
+  const folders = [''];
+  for (const parent of folders) {
+    // A folder whose name is not UTF-8 cannot be opened by its decoded name.
+    for (const entry of await readdir(join(folder, parent), { withFileTypes: true }).catch(() => [])) {
+      const path = posix.join(parent, entry.name);
+      if (isIgnored(ignored, path)) continue;
+      if (isIgnored(excluded, path)) found.push(path);
+      else if (entry.isDirectory()) folders.push(path);
+    }
+  }
+  return found.sort();
+}
+
+const MAX_NAMED_PATHS = 10;
+
+export function leftOutNotice(paths: readonly string[]): string {
+  const names = paths.slice(0, MAX_NAMED_PATHS).map((path) => path.replaceAll(/\p{Cc}/gu, '?'));
+  const rest = paths.length > names.length ? ` and ${paths.length - names.length} more` : '';
+  return `Left out of the site: ${names.join(', ')}${rest} (to publish one, add !PATH to .dockerignore)\n`;
+}
+
 /** Returns a Dockerfile that keeps private files out of the site, unless a line `!PATH` of `.dockerignore` names them. */
 export async function withoutPrivateFiles(
   dockerfile: string,
-  { folder, ignoreText, privateFiles }: SiteFolder,
-): Promise<string> {
-  if (dockerfile.search(COPY_TO_SITE) < 0) return dockerfile;
+  site: SiteFolder,
+): Promise<{ readonly dockerfile: string; readonly leftOut: readonly string[] }> {
+  const { folder, ignoreText, privateFiles } = site;
+  const hasStartPage = (await readdir(folder)).includes('index.html');
+  const excluding = (patterns: readonly string[]) =>
+    withSiteFlags(
+      dockerfile,
+      patterns.map((pattern) => `--exclude=${pattern}`),
+      hasStartPage,
+    );
+  if (excluding(PRIVATE_SITE_FILES) === excluding([])) return { dockerfile, leftOut: [] };
   const files = [...privateFiles, ...(await stackFilesIn(folder))];
   const named = (await Promise.all(files.map((file) => realpath(file).catch(() => folder))))
     .map((file) => relative(folder, file))
@@ -78,6 +136,6 @@ export async function withoutPrivateFiles(
   const wanted = [...ignoreText.matchAll(/^[ \t]*!(?:\.?\/)?([\w./-]+?)\/?[ \t]*$/gm)]
     .map(([, path = '']) => path)
     .filter((path) => isIgnored(rules, path));
-  const flags = [...excluded, ...wanted.map((path) => `!${path}`)].map((pattern) => `--exclude=${pattern}`);
-  return dockerfile.replaceAll(COPY_TO_SITE, (start) => [start, ...flags].join(' '));
+  const patterns = [...excluded, ...wanted.map((path) => `!${path}`)];
+  return { dockerfile: excluding(patterns), leftOut: await pathsLeftOut(site, patterns) };
 }

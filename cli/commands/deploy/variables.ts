@@ -27,7 +27,8 @@ export async function withVariablesOfFiles(
 export function copiesVariablesFile({
   dockerfile,
   isIgnored,
-}: Pick<BuildSource, 'dockerfile' | 'isIgnored'>): boolean {
+  leftOut = [],
+}: Pick<BuildSource, 'dockerfile' | 'isIgnored' | 'leftOut'>): boolean {
   if (isIgnored?.(VARIABLES_FILE) === true) return false;
   return dockerfile
     .replaceAll(/\\[ \t]*\n/g, ' ')
@@ -37,11 +38,11 @@ export function copiesVariablesFile({
         .trim()
         .split(/[\s",[\]]+/)
         .filter((word) => word !== '');
-      if (
-        !/^(?:copy|add)$/i.test(instruction) ||
-        words.some((word) => word.startsWith('--from=') || word === '--exclude=**/.*')
-      )
+      if (!/^(?:copy|add)$/i.test(instruction) || words.some((word) => word.startsWith('--from=')))
         return false;
-      return words.slice(0, -1).some((source) => /^(?:\.?\/)?(?:\.?|\.?\*|\.env\*?)$/.test(source));
+      const sources = words
+        .slice(0, -1)
+        .filter((source) => !(leftOut.includes(VARIABLES_FILE) && /^\.\/?$/.test(source)));
+      return sources.some((source) => /^(?:\.?\/)?(?:\.?|\.?\*|\.env\*?)$/.test(source));
     });
 }

@@ -30,11 +30,24 @@ function folderWith(files: Files): string {
 describe('the image of a static site', { skip: skipReason }, () => {
   const node = duringSuite(startBuildNode);
 
+  let notice = '';
+  const terminal = {
+    writeError: (text: string) => {
+      notice = text;
+    },
+  };
+
   async function served(others: Files, ...privateNames: readonly string[]) {
     const files = { ...empty(...PUBLIC, ...HIDDEN, ...privateNames), Dockerfile: DOCKERFILE, ...others };
     const folder = folderWith(files);
     const privateFiles = privateNames.map((name) => join(folder, name));
-    const { dockerfile } = await openBuildSource({} as never, folder, undefined, undefined, privateFiles);
+    const { dockerfile } = await openBuildSource(
+      terminal as never,
+      folder,
+      undefined,
+      undefined,
+      privateFiles,
+    );
     await node.build(dockerfile, files, { references: ['site:1'] });
     const found = await node.run('site:1', 'cd /usr/share/nginx/html && find . -type f');
     return found.trim().replaceAll(/^\.\//gm, '').split('\n').sort();
@@ -45,6 +58,22 @@ describe('the image of a static site', { skip: skipReason }, () => {
       'services: {db: {image: db, env_file: [{path: vars}]}}\nsecrets: {a: {file: "./keys/ä $b"}}';
     const files = { ...empty('compose.override.yaml', 'vars', 'keys/ä $b'), 'live.yml': stack };
     assert.deepEqual(await served(files, 'deploy/password'), PUBLIC);
+  });
+
+  it('is built with a notice of what it lacks', async () => {
+    await served({ '.htpasswd': '', '.dockerignore': '**/.git\n.well-known/.env' });
+    assert.match(notice, /^Left out of the site: \.env, \.htpasswd, blog\/\.env\.local \(.*!PATH/);
+  });
+
+  it('has none of them in a working directory or a subfolder', async () => {
+    const Dockerfile = 'FROM box\nWORKDIR /usr/share/nginx\nWORKDIR html\nCOPY . .\nCOPY . z/\n';
+    assert.deepEqual(await served({ Dockerfile }), [...PUBLIC, ...PUBLIC.map((path) => `z/${path}`)]);
+  });
+
+  it('is not that of a program in the same directory', async () => {
+    const Dockerfile = 'FROM box\nWORKDIR /usr/share/nginx/html\nCOPY . .\n';
+    const folder = folderWith({ ...empty('.env', 'public/index.php'), Dockerfile });
+    assert.equal((await openBuildSource(terminal as never, folder, undefined)).dockerfile, Dockerfile);
   });
 
   it('has only those that .dockerignore asks for by name', async () => {
