@@ -4,7 +4,6 @@ import { RE2JS } from 're2js';
 import type { Ingress, IngressRoute, WebMatch, WebRoute, WebStep } from '../domain/objects.ts';
 import { isSameData } from '../same-data.ts';
 import { claimOf } from './domain.ts';
-import { NO_RESPONSE_TIMEOUT_MS } from './traefik-labels.ts';
 
 type Settings = Pick<Ingress, 'users' | 'allowed' | 'rateLimit' | 'headers' | 'maintenance'>;
 
@@ -94,9 +93,7 @@ export function flatRoutes(routes: readonly WebRoute[]): Ingress {
     ...(isPlain ? { plainHttp: true } : {}),
     ...Object.fromEntries(shared),
     ...(stickyCookie === undefined ? {} : { stickyCookie }),
-    ...(responseTimeoutMs === undefined || responseTimeoutMs === NO_RESPONSE_TIMEOUT_MS
-      ? {}
-      : { responseTimeoutMs }),
+    ...(responseTimeoutMs === undefined ? {} : { responseTimeoutMs }),
   };
 }
 

@@ -6,9 +6,6 @@ import { parseBoolean } from '../text/units.ts';
 /** The name of the cookie for sticky sessions if the user specifies no name. */
 export const DEFAULT_COOKIE = 'skep';
 
-/** Traefik waits for an answer as long as the client does. This is about the longest time that HAProxy accepts. */
-export const NO_RESPONSE_TIMEOUT_MS = 2_000_000_000;
-
 /** Labels without effect, and why. Without labels, it is another difference to Traefik. */
 export interface IgnoredLabels {
   readonly labels: readonly string[];

@@ -11,7 +11,6 @@ import {
   DEFAULT_COOKIE,
   type IgnoredLabels,
   listOf,
-  NO_RESPONSE_TIMEOUT_MS,
   NO_SUCH_SETTING,
   type Options,
   referenceOf,
@@ -118,7 +117,7 @@ function targetOf(service: Options | undefined): WebTarget {
       ? true
       : option === 'loadbalancer.sticky.cookie' && parseBoolean(text) === true,
   );
-  const target: WebTarget = { port, protocol, responseTimeoutMs: NO_RESPONSE_TIMEOUT_MS };
+  const target: WebTarget = { port, protocol, waitsForClient: true };
   if (!isSticky) return target;
   const stickyCookie = value('sticky.cookie.name') || DEFAULT_COOKIE;
   if (!isHttpToken(stickyCookie)) throw invalidArgument(`${quote(stickyCookie)} is not the name of a cookie`);

@@ -4,7 +4,7 @@ import type { BalancerItem } from '../../../../lib/domain/assignment.ts';
 import type { WebMatch, WebRoute, WebStep, WebTarget } from '../../../../lib/domain/objects.ts';
 import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
 import { isHttpToken } from '../../../../lib/ingress/domain.ts';
-import { DEFAULT_COOKIE, NO_RESPONSE_TIMEOUT_MS } from '../../../../lib/ingress/traefik-labels.ts';
+import { DEFAULT_COOKIE } from '../../../../lib/ingress/traefik-labels.ts';
 import { namedSection, nameFor, type Section } from './access-steps.ts';
 import { BODY_WAIT_LINES, CUT_REQUEST_LINES } from './cut-requests.ts';
 import { usableMatch } from './route-lookup.ts';
@@ -19,6 +19,8 @@ export const NEW_SUFFIX = ':new';
 
 /** A gRPC stream may be idle for as long as a WebSocket. */
 export const LONGEST_STREAM_MS = 3_600_000;
+/** About the longest time that HAProxy accepts. */
+const NO_RESPONSE_TIMEOUT_MS = 2_000_000_000;
 const MAX_PORT = 65_535;
 
 export interface RouteBackend {
@@ -91,7 +93,8 @@ function routeSections({ id, name, split, sleeps }: BalancerItem, route: WebRout
     ...steps.lines,
     ...(target === undefined ? [NOT_FOUND_LINE] : cookieLines(id, target, sharesHost)),
   ];
-  const timeoutMs = target?.responseTimeoutMs;
+  const timeoutMs =
+    target?.responseTimeoutMs ?? (target?.waitsForClient === true ? NO_RESPONSE_TIMEOUT_MS : undefined);
   const waits = target !== undefined && sleeps === true;
   const pool = target === undefined ? name : `${name}:${target.port}:${target.protocol}-${id}`;
   const backend = `${pool}:steps-${nameFor([lines, timeoutMs, ...(waits ? ['waits'] : [])])}`;

@@ -8,7 +8,6 @@ import { after, before, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { createAccessCounts } from '../../../../agent/network/ingress/core/access-counts.ts';
 import type { WebStep, WebTarget } from '../../../../lib/domain/objects.ts';
-import { NO_RESPONSE_TIMEOUT_MS } from '../../../../lib/ingress/traefik-labels.ts';
 import { eventually } from '../../../cluster/test-cluster.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 import { type IngressHost, startIngressHost } from './ingress-namespace.ts';
@@ -29,7 +28,7 @@ const SITES = routedState({
   ...site('early'),
   ...site('reused'),
   ...site('paced', {}, [{ rate: { perSecond: 2, burst: 1, counter: '' } }]),
-  ...site('patient', { responseTimeoutMs: NO_RESPONSE_TIMEOUT_MS }),
+  ...site('patient', { waitsForClient: true }),
   ...site('compressed', {}, [{ compress: true }]),
   ...site('unread', { port: 8081 }),
   ...site('h2c', { port: 8081, protocol: 'h2c' }),
