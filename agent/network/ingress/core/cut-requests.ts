@@ -74,8 +74,8 @@ end)
 
 local function status_of(txn)
   if not txn.req:may_recv() and txn.req:input() + txn.req:output() == 0 then return 400 end
-  local now = core.now()
-  local waitedMs = now.sec * 1000 + now.usec // 1000 - txn:get_var('txn.sent_at_ms')
+  -- core.now is another clock, which can lag behind on a busy machine.
+  local waitedMs = txn.f:date(0, 'ms') - txn:get_var('txn.sent_at_ms')
   return waitedMs + ${TIMER_MARGIN_MS} >= txn.f:be_server_timeout() and 504 or 502
 end
 
