@@ -118,6 +118,11 @@ describe('a canary update under load', { skip }, () => {
       ...['hello-web:1', '/bin/node', '/program/server.cjs'],
     );
     await awaitUp(cluster, 'shop', REPLICAS);
+    await eventually('all nodes serve the domain', async () => {
+      const load = startRequests(cluster);
+      await pause(200);
+      return (await load.stop()).failures[0] ?? '';
+    });
   });
   /** Also stops the load of a failed test. */
   let stopLoad: () => Promise<unknown> = async () => undefined;
