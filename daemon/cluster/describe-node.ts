@@ -7,6 +7,7 @@ import type { FullDisk, NodeDescription } from '../../lib/domain/objects.ts';
 import { basePlatform } from '../../lib/images/platform.ts';
 import { reportedPorts } from '../../lib/ingress/default-port.ts';
 import { encryptionStageOf, sendsEncrypted } from '../../lib/network/node-encryption.ts';
+import { isTraefikImage } from '../../lib/services/own-proxies.ts';
 import { NANO_PER_CPU } from '../../lib/text/units.ts';
 import { VERSION } from '../../lib/version.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
@@ -32,6 +33,7 @@ function describeImage(image: Image): NodeDescription['images'][number] {
     localReferences,
     localNamedAtMs,
     sizeBytes,
+    ...(isTraefikImage(config) ? { runsTraefik: true } : {}),
     ...(config.volumes.length === 0 ? {} : { volumes: config.volumes.slice(0, MAX_IMAGE_VOLUMES) }),
     exposedPorts: { items: reportedPorts(config.exposedPorts) },
     ...(platform === undefined ? {} : { platform }),

@@ -22,7 +22,7 @@ import { hostsCovering } from './priorities.ts';
 import { routeTable, type WebService } from './route-table.ts';
 import { isNameFor } from './site-certificates.ts';
 import { dashboardServer } from './swarm-settings.ts';
-import { SERVE_COMMAND, whyLabelsUnserved } from './unserved-labels.ts';
+import { keepsRequests, SERVE_COMMAND, whyLabelsUnserved } from './unserved-labels.ts';
 
 export interface ListedRoute {
   /** `https` if plain HTTP is redirected or gets no answer, `http(s)` if both are served. */
@@ -110,6 +110,19 @@ function findWinners(claims: readonly Claim[]): ReadonlyMap<Claim, Claim> {
     else if (earlier.get(host)?.push(claim) === undefined) earlier.set(host, [claim]);
   }
   return winners;
+}
+
+/** Routers that are not served are compared as if they were, but most of them take nothing from Skep's own domains. */
+function winnersOnNodes(
+  { settings, labelOwner }: RouteFacts,
+  claims: readonly Claim[],
+): ReadonlyMap<Claim, Claim> {
+  const all = findWinners(claims);
+  if (whyLabelsUnserved(settings, labelOwner) === undefined) return all;
+  const actual = findWinners(
+    claims.filter(({ isFromLabels, route }) => !isFromLabels || keepsRequests(route)),
+  );
+  return new Map([...actual, ...[...all].filter(([claim]) => claim.isFromLabels)]);
 }
 
 function conditionText({ subject, name, test, value, isNegated }: WebCondition): string {
@@ -342,7 +355,7 @@ export function listRoutes(facts: RouteFacts): RouteList {
         `service ${service.spec.name}: ${labels.length === 0 ? '' : `no effect of ${shortList(labels)}: `}${reason}`,
       );
   }
-  const winners = findWinners(claims);
+  const winners = winnersOnNodes(facts, claims);
   const lines = claims
     .filter(isWorthListing(claims, winners))
     .map((claim) => lineOf(facts, claim, winners.get(claim)));

@@ -19,17 +19,16 @@ export function whyLabelsUnserved(
     : `the labels are for ${proxy}`;
 }
 
-function onlyRedirects({ target, steps }: WebRoute): boolean {
-  return target === undefined && steps.every(({ https, redirect }) => (https ?? redirect) !== undefined);
+/** Reports whether a router keeps its requests from Skep's own domains, which may lack its protection. */
+export function keepsRequests({ target, steps }: WebRoute): boolean {
+  if (steps.some(({ allow, password, login }) => (allow ?? password ?? login) !== undefined)) return true;
+  return target === undefined && steps.every(({ https, redirect }) => (https ?? redirect) === undefined);
 }
 
 /** A cache, because the leader needs the routes after each change, and compares them by identity. */
 const withheld = new WeakMap<RouteTable, RouteTable>();
 
-/**
- * Returns the table without the routers of labels. Where they share hosts with Skep's own domains, they stay as refused
- * routes: their requests must not fall to a domain that lacks their protection.
- */
+/** Returns the table without the routers of labels. Those that keep requests from a domain stay as refused routes. */
 export function withoutLabelRoutes(table: RouteTable): RouteTable {
   const known = withheld.get(table);
   if (known !== undefined) return known;
@@ -45,11 +44,10 @@ export function withoutLabelRoutes(table: RouteTable): RouteTable {
     const routes = entry.web.routes.flatMap((route): readonly WebRoute[] => {
       if (!entry.rules.has(route.name)) return [route];
       const matches = route.matches.filter(({ host }) => isShared(host));
-      if (matches.length === 0) return [];
-      if (onlyRedirects(route)) return [{ ...route, matches }];
+      if (matches.length === 0 || !keepsRequests(route)) return [];
       return [{ name: route.name, matches, steps: [], refusal: "Skep does not serve Traefik's labels" }];
     });
-    return { ...entry, web: { ...entry.web, routes } };
+    return { ...entry, web: { ...entry.web, routes }, ignored: [] };
   };
   const result = new Map([...table].map(([id, entry]) => [id, withhold(entry)]));
   withheld.set(table, result);

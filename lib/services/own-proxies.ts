@@ -4,13 +4,16 @@
 import type {
   ContainerSpec,
   IngressSpec,
+  Labels,
   Network,
+  Node,
   OwnProxy,
   Service,
   ServiceSpec,
 } from '../domain/objects.ts';
-import { WEB_PORTS, webPortsOf } from '../ingress/ingress.ts';
+import { isWebService, WEB_PORTS, webPortsOf } from '../ingress/ingress.ts';
 import { parseBoolean } from '../text/units.ts';
+import { imageTest } from './hidden-volumes.ts';
 import { containersOf, mountsOf } from './sidecars.ts';
 
 /** With this label, a service says whether Traefik's labels are for it. All releases can store it. */
@@ -22,10 +25,11 @@ const MAX_GONE_PROXIES = 10;
 const TRAEFIK_IMAGE = /traefik(?:ee|-hub)?(?:[:@][^/]*)?$/i;
 const TRAEFIK_PROGRAM = /(?:^|\/)traefik$/;
 const CONFIGURATION_PATH = /^\/etc\/traefik\/?$|(?:^|\/)traefik\.(?:ya?ml|toml)$/i;
+const ENTRY_POINT_ADDRESS = /entrypoints[._][\w-]{1,100}[._]address[= ]['"]?(?:0\.0\.0\.0)?([^\s'"/]*)/gi;
 const LABEL_PROVIDER = /^providers\.(?:docker|swarm)\b/;
 /** The options with which Traefik serves fewer clients than the labels say, or can be told to. */
 const GUARDING_OPTION =
-  /^providers\.(?!docker\b|swarm\b)|^providers\.\w+\.constraints|^entrypoints\..*\.(?:middlewares|tls\.options)/;
+  /^providers\.(?!docker\b|swarm\b)|^providers\.\w+\.constraints|^entrypoints\..*\.(?:middlewares|tls\.options|asdefault)/;
 
 /** Returns the names of the flags and of Traefik's variables, in one spelling: `providers.swarm.endpoint`. */
 function optionsOf({ command, args, env }: ContainerSpec): readonly string[] {
@@ -63,11 +67,54 @@ function runsTraefik({ image, command, args }: ContainerSpec): boolean {
   return TRAEFIK_IMAGE.test(image) || TRAEFIK_PROGRAM.test(command[0] ?? args[0] ?? '');
 }
 
+/** Reports whether the configuration of an image shows Traefik. Images inherit the title of their base. */
+export function isTraefikImage(config: {
+  readonly entrypoint: readonly string[];
+  readonly cmd: readonly string[];
+  readonly labels: Labels;
+}): boolean {
+  const [first = ''] = config.cmd;
+  const title = config.labels['org.opencontainers.image.title'] ?? '';
+  return [...config.entrypoint, first, title.toLowerCase()].some((word) => TRAEFIK_PROGRAM.test(word));
+}
+
+function hasTraefikImage({ task }: ServiceSpec, nodes: ReadonlyMap<string, Node>): boolean {
+  if (nodes.size === 0) return false;
+  const tests = containersOf(task)
+    .filter((container) => !areOptionsKnown(container))
+    .map(imageTest);
+  return [...nodes.values()].some(({ description }) =>
+    description?.images.some(
+      (image) => image.runsTraefik === true && tests.some((isImage) => isImage(image)),
+    ),
+  );
+}
+
+function networksOf({ spec }: Service): readonly string[] {
+  return spec.task.networks.map(({ target }) => target);
+}
+
+/** Returns the networks of the services that have Docker's socket and no visitors, as a proxy for that socket does. */
+export function socketNetworks(services: readonly Service[]): ReadonlySet<string> {
+  const relays = services.filter(
+    ({ spec }) => hasSocket(spec) && !isWebService(spec) && spec.endpoint.ports.length === 0,
+  );
+  return new Set(relays.flatMap(networksOf));
+}
+
+export function isInAny(service: Service, networks: ReadonlySet<string>): boolean {
+  return networksOf(service).some((id) => networks.has(id));
+}
+
 /**
  * Returns whether a proxy may protect sites in ways that their labels do not show; undefined for other services.
  * `reachesApi` tells whether the service has Docker's socket, or a neighbour that could pass it on.
  */
-function kindOf(spec: ServiceSpec, reachesApi: boolean): 'plain' | 'guarding' | undefined {
+function kindOf(
+  spec: ServiceSpec,
+  reachesApi: boolean,
+  nodes: ReadonlyMap<string, Node>,
+): 'plain' | 'guarding' | undefined {
   const declared = declaredAsProxy(spec);
   if (declared !== undefined) return declared ? 'guarding' : undefined;
   const containers = containersOf(spec.task);
@@ -83,6 +130,7 @@ function kindOf(spec: ServiceSpec, reachesApi: boolean): 'plain' | 'guarding' | 
   if (isTraefik && (reachesApi || hasPorts)) return 'guarding';
 
   // An image of the user's own can contain Traefik with all its options.
+  if (reachesApi && hasTraefikImage(spec, nodes)) return 'guarding';
   const isNamed =
     /(?:^|[_-])traefik$/i.test(spec.name) || Object.values(spec.labels).includes('api@internal');
   const isImageNamed = containers.some(({ image }) => /traefik[^/]*$/i.test(image));
@@ -94,10 +142,10 @@ function kindOf(spec: ServiceSpec, reachesApi: boolean): 'plain' | 'guarding' | 
 
 /** Reports whether the service is a proxy, or would be one beside a service with Docker's socket. */
 export function mayBeOwnProxy(spec: ServiceSpec): boolean {
-  return kindOf(spec, true) !== undefined;
+  return kindOf(spec, true, new Map()) !== undefined;
 }
 
-/** Reports whether {@link ownProxies} has to know the service. */
+/** Reports whether {@link ownProxies} has to know the service, besides those in {@link socketNetworks}. */
 export function mattersForProxies(spec: ServiceSpec): boolean {
   return mayBeOwnProxy(spec) || hasSocket(spec) || declaredAsProxy(spec) === false;
 }
@@ -107,6 +155,15 @@ function hasPublicWebPorts(spec: ServiceSpec): boolean {
   return ports.length > 0 && ports.every(({ access }) => access === undefined);
 }
 
+/** Reports whether Traefik listens at a port besides those that everybody reaches at 80 and 443. */
+function hasOtherEntryPoint(spec: ServiceSpec): boolean {
+  const targets = webPortsOf(spec).map(({ targetPort }) => `:${targetPort}`);
+  const text = containersOf(spec.task)
+    .flatMap(({ command, args, env }) => [...command, ...args, ...env])
+    .join(' ');
+  return [...text.matchAll(ENTRY_POINT_ADDRESS)].some(([, address = '']) => !targets.includes(address));
+}
+
 export function isScaledToZero({ mode }: ServiceSpec): boolean {
   return mode.kind === 'replicated' && mode.replicas === 0;
 }
@@ -114,6 +171,7 @@ export function isScaledToZero({ mode }: ServiceSpec): boolean {
 export interface ProxyFacts {
   readonly services: readonly Service[];
   readonly networks: ReadonlyMap<string, Network>;
+  readonly nodes: ReadonlyMap<string, Node>;
   readonly settings: IngressSpec | undefined;
   /** The swarm orders certificates for web sites. */
   readonly hasAuthority: boolean;
@@ -124,7 +182,7 @@ export interface ProxyFacts {
 
 function roleOf(facts: ProxyFacts, service: Service, isPlain: boolean): OwnProxy['role'] {
   const { spec } = service;
-  if (hasPublicWebPorts(spec)) return isPlain ? 'open' : 'guarding';
+  if (hasPublicWebPorts(spec)) return isPlain && !hasOtherEntryPoint(spec) ? 'open' : 'guarding';
   const getsRequests =
     spec.task.networks.some(({ target }) => facts.networks.get(target)?.spec.driver === 'host') ||
     spec.endpoint.ports.some(
@@ -143,12 +201,11 @@ function roleOf(facts: ProxyFacts, service: Service, isPlain: boolean): OwnProxy
 /** Returns the proxies of the swarm, and then the guarding ones that it had, until the user says to serve the labels. */
 export function ownProxies(facts: ProxyFacts): readonly OwnProxy[] {
   const { services, settings, known } = facts;
-  const networksOf = ({ spec }: Service) => spec.task.networks.map(({ target }) => target);
-  const besideSockets = new Set(services.filter(({ spec }) => hasSocket(spec)).flatMap(networksOf));
+  const besideSockets = socketNetworks(services);
   const present = services
     .flatMap((service) => {
       const { spec } = service;
-      const kind = kindOf(spec, hasSocket(spec) || networksOf(service).some((id) => besideSockets.has(id)));
+      const kind = kindOf(spec, hasSocket(spec) || isInAny(service, besideSockets), facts.nodes);
       if (kind === undefined) return [];
       return { name: spec.name, role: roleOf(facts, service, kind === 'plain'), isGone: false };
     })

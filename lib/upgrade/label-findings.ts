@@ -65,6 +65,7 @@ export function labelFindings(nodes: readonly Node[], services: readonly Service
   const owner = labelOwner({
     services,
     networks: new Map(),
+    nodes: new Map(nodes.map((node) => [node.id, node])),
     settings: undefined,
     hasAuthority: false,
     earlierSpecsOf: ({ previousSpec }) => (previousSpec === undefined ? [] : [previousSpec]),

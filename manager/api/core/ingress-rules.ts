@@ -89,6 +89,30 @@ function requireProtectedAdditions(view: StoreView, spec: ServiceSpec, before: S
   });
 }
 
+function barriersOf({ ingress }: ServiceSpec): readonly string[] {
+  return [
+    ...(ingress?.maintenance === true ? ['a maintenance page'] : []),
+    ...(ingress?.users?.length ? ['a password'] : []),
+    ...(ingress?.allowed?.length ? ['an allow list'] : []),
+    ...(ingress?.login === undefined ? [] : ['a login']),
+  ];
+}
+
+/** Throws FAILED_PRECONDITION if the user wants to close a site whose requests do not pass Skep. */
+export function requireEffectiveBarriers(
+  view: StoreView,
+  spec: ServiceSpec,
+  before: Service | undefined,
+): void {
+  const present = before === undefined ? [] : barriersOf(before.spec);
+  const added = barriersOf(spec).find((barrier) => !present.includes(barrier));
+  const reason = added === undefined || hasOwnDomains(spec) ? undefined : whyLabelsUnservedIn(view);
+  if (reason === undefined) return;
+  throw failedPrecondition(`service "${spec.name}": ${added} of Skep would have no effect: ${reason}`, {
+    help: 'use a middleware in the labels instead',
+  });
+}
+
 /** Throws if the domains or web ports of a service conflict with the cluster. `spec` must contain network IDs. */
 export function requirePossibleDomains(view: StoreView, spec: ServiceSpec, before?: Service): void {
   requireReachable(view, spec);

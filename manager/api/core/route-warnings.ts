@@ -9,7 +9,11 @@ import { lostProtections, routeWarnings, tableChangeWarnings } from '../../../li
 import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { absentNodeWarnings } from '../../../lib/ingress/swarm-settings.ts';
 import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
-import { SERVE_COMMAND, whyLabelsUnserved } from '../../../lib/ingress/unserved-labels.ts';
+import {
+  SERVE_COMMAND,
+  whyLabelsUnserved,
+  withoutLabelRoutes,
+} from '../../../lib/ingress/unserved-labels.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { labelOwner, mattersForProxies, type ProxyFacts } from '../../../lib/services/own-proxies.ts';
@@ -79,6 +83,10 @@ function lossesOfMoves(view: StoreView, changes: readonly Change[]): readonly st
     : lostProtections(routesOf(view, changes), routesOf(view, [...changes, ...ends]));
 }
 
+function handsLabelsOver(view: StoreView, changes: readonly Change[]): boolean {
+  return whyLabelsUnservedIn(view) !== whyLabelsUnservedIn(view, changes);
+}
+
 /** Returns warnings if nodes begin or cease to serve Traefik's labels, or if nothing may serve them any more. */
 export function labelWarnings(view: StoreView, after: ProxyFacts, routes: RouteTable): readonly string[] {
   const names = [...routes.values()].flatMap(({ name, rules }) => (rules.size === 0 ? [] : name));
@@ -114,13 +122,16 @@ export function siteWarnings(
 ): readonly string[] {
   const ids = changes.map((change) => (change.kind === 'remove' ? change.id : change.object.id));
   const involved = [...services, ...ids.flatMap((id) => view.services.get(id) ?? [])];
-  if (!involved.some(({ spec }) => isWebService(spec) || mattersForProxies(spec))) return [];
-  const [before, after] = [routesOf(view), routesOf(view, changes)];
+  const isOnWeb = involved.some(({ spec }) => isWebService(spec) || mattersForProxies(spec));
+  if (!isOnWeb && !handsLabelsOver(view, changes)) return [];
+  const servesLabels = whyLabelsUnservedIn(view, changes) === undefined;
+  const served = (table: RouteTable) => (servesLabels ? table : withoutLabelRoutes(table));
+  const [before, after] = [served(routesOf(view)), served(routesOf(view, changes))];
   const absent = absentNodeWarnings(view.nodes.values());
   const announced = lossesOfMoves(view, []);
   const coming = lossesOfMoves(view, changes).filter((warning) => !announced.includes(warning));
   return [
-    ...labelWarnings(view, proxyFactsOf(view, changes), after),
+    ...labelWarnings(view, proxyFactsOf(view, changes), routesOf(view, changes)),
     ...tableChangeWarnings(before, after, new Set(services.map(({ id }) => id))),
     ...(absent.length > 0 && lostProtections(after, before).length > 0 ? absent : []),
     ...coming.map((warning) => `when the move of its domain ends, ${warning}`),
@@ -158,8 +169,7 @@ export function changesAccess(view: StoreView, changes: readonly Change[]): bool
     const before = view.services.get(object.id)?.spec;
     return before !== undefined && !isSameData(accessSettingsOf(before), accessSettingsOf(object.spec));
   });
-  const handsLabelsOver = whyLabelsUnservedIn(view) !== whyLabelsUnservedIn(view, changes);
-  return changesSettings || handsLabelsOver || addsProtectingService(view, changes);
+  return changesSettings || handsLabelsOver(view, changes) || addsProtectingService(view, changes);
 }
 
 export function lateNodeWarnings(nodes: readonly Node[]): readonly string[] {

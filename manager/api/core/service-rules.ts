@@ -44,7 +44,12 @@ import { moveWarnings, withMoves } from './domain-moves.ts';
 import { withEndedSlots } from './ended-slots.ts';
 import { resolveFiles } from './file-rules.ts';
 import { pinContainer, platformsIn, type RegistryAnswer, referenceToResolve } from './image-pinning.ts';
-import { completeIngress, ingressWarnings, requirePossibleDomains } from './ingress-rules.ts';
+import {
+  completeIngress,
+  ingressWarnings,
+  requireEffectiveBarriers,
+  requirePossibleDomains,
+} from './ingress-rules.ts';
 import { encryptionWarnings } from './network-rules.ts';
 import { isFromRegistry, placesByPlatform, platformWarnings, withPlatforms } from './platform-rules.ts';
 import { withPortLabels } from './port-labels.ts';
@@ -213,6 +218,7 @@ function resolveSpec(
   const spec = before === undefined ? resolved : withOrderOf(before.spec, resolved);
   requirePossibleReservation(view, spec);
   requirePossibleDomains(view, spec, before);
+  requireEffectiveBarriers(view, spec, before);
   requireSupportedSettings(view, spec, before?.spec);
   return {
     spec,

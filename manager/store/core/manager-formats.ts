@@ -118,6 +118,7 @@ const FOURTH_FIELDS: FieldPaths = {
 const FIFTH_FIELDS: FieldPaths = {
   cluster: [['spec', 'ingress', 'traefikLabels'], ['ownProxies']],
   node: [
+    ['description', 'images', 'runsTraefik'],
     ['description', 'emulatedPlatforms'],
     ['description', 'images', 'platform'],
   ],

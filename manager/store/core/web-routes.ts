@@ -4,7 +4,13 @@ import { holds, mapRoutes, movingRoutes, withoutMove } from '../../../lib/ingres
 import { LOWEST_PRIORITY } from '../../../lib/ingress/own-routes.ts';
 import { type RouteTable, routeTable, type ServiceRoutes } from '../../../lib/ingress/route-table.ts';
 import { whyLabelsUnserved, withoutLabelRoutes } from '../../../lib/ingress/unserved-labels.ts';
-import { labelOwner, ownProxies, type ProxyFacts } from '../../../lib/services/own-proxies.ts';
+import {
+  isInAny,
+  labelOwner,
+  ownProxies,
+  type ProxyFacts,
+  socketNetworks,
+} from '../../../lib/services/own-proxies.ts';
 import { unpackSpec } from '../../../proto/packed-spec.ts';
 import type { StoreView } from '../store.ts';
 
@@ -72,16 +78,22 @@ export function routesOf(
   );
 }
 
-type ProxyView = Pick<StoreView, 'servicesBy' | 'cluster' | 'networks' | 'revisionsOfService'>;
+function possibleProxies({ servicesBy, services }: StoreView): readonly Service[] {
+  const indexed = servicesBy.ownProxies();
+  const networks = socketNetworks(indexed);
+  if (networks.size === 0) return indexed;
+  return [
+    ...new Set([...indexed, ...[...services.values()].filter((service) => isInAny(service, networks))]),
+  ];
+}
 
-export function proxyFactsOf(
-  { servicesBy, cluster, networks, revisionsOfService }: ProxyView,
-  changes: readonly Change[] = [],
-): ProxyFacts {
-  const services = servicesBy.ownProxies();
+export function proxyFactsOf(view: StoreView, changes: readonly Change[] = []): ProxyFacts {
+  const { cluster, networks, nodes, revisionsOfService } = view;
+  const services = possibleProxies(view);
   const facts = {
     services,
     networks,
+    nodes,
     settings: cluster?.spec.ingress,
     hasAuthority: cluster?.spec.acme !== undefined,
     earlierSpecsOf: ({ id }: Service) =>
@@ -93,11 +105,11 @@ export function proxyFactsOf(
 }
 
 /** Returns why no node serves Traefik's labels after `changes`; undefined if all do. */
-export function whyLabelsUnservedIn(view: ProxyView, changes: readonly Change[] = []): string | undefined {
+export function whyLabelsUnservedIn(view: StoreView, changes: readonly Change[] = []): string | undefined {
   return whyLabelsUnserved(view.cluster?.spec.ingress, labelOwner(proxyFactsOf(view, changes)));
 }
 
 /** Returns the routes that nodes get. */
-export function servedRoutesOf(view: ProxyView): RouteTable {
+export function servedRoutesOf(view: StoreView): RouteTable {
   return whyLabelsUnservedIn(view) === undefined ? routesOf(view) : withoutLabelRoutes(routesOf(view));
 }

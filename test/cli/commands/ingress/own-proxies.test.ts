@@ -9,12 +9,12 @@ import { decideOwnProxies } from '../../../../manager/orchestrator/domains.ts';
 import { FOURTH_FORMAT } from '../../../../proto/log-format.ts';
 import { counter, NOW_MS } from '../../../manager/api/cluster-samples.ts';
 import { sampleManager } from '../../../manager/store/store-samples.ts';
-import { labelFlags, type WebSwarm, withWebSwarm } from './web-swarm.ts';
+import { labelFlags, USER, type WebSwarm, withWebSwarm } from './web-swarm.ts';
 
 const SOCKET = '--mount type=bind,source=/var/run/docker.sock,target=/var/run/docker.sock';
 const PORTS = '-p 80:80 -p 443:443';
 const HOST_PORTS = '-p mode=host,published=80,target=80 -p mode=host,published=443,target=443';
-const PLAIN = 'web:1 --providers.swarm';
+const PLAIN = 'web:1 --providers.swarm --entrypoints.web.address=:80';
 const LOGIN = `${PLAIN} --entryPoints.web.http.middlewares=login@swarm`;
 const UNPUBLISH = 'service update -d --publish-rm 80 --publish-rm 443 edge';
 
@@ -63,6 +63,7 @@ describe("Traefik's labels", () => {
     `-p 127.0.0.1:8000:80 ${PLAIN}`,
     `-p 127.0.0.1:80:80 ${PLAIN}`,
     `--network host ${PLAIN}`,
+    `${PORTS} -p 127.0.0.1:8444:8444 ${PLAIN} --entrypoints.websecure.address=:8444`,
     `--replicas 0 ${PLAIN}`,
     `${PORTS} ${PLAIN} --providers.file.directory=/rules`,
     `${PORTS} ${PLAIN} --providers.swarm.constraints=x`,
@@ -188,11 +189,45 @@ describe("Traefik's labels", () => {
       }
     }));
 
-  it('keep their requests from a domain with the same host', () =>
+  for (const way of [SOCKET, '--network api'])
+    it(`are left to a service with ${way} whose image only shows on a node that it starts Traefik`, () => {
+      const names = { references: ['edge:1'], localReferences: ['edge:1'], localNamedAtMs: [0], digests: [] };
+      const image = { imageId: `sha256:${'e'.repeat(64)}`, ...names, sizeBytes: 1, runsTraefik: true };
+      const check = async (swarm: WebSwarm) => {
+        await command(swarm, 'network create -d overlay api');
+        await command(swarm, `service create -d --name socket --network api ${SOCKET} web:1`);
+        await command(swarm, 'service create -d --name inner -p 8001:80 edge:1');
+        assert.equal(await isServed(swarm), true);
+        assert.match(await createEdge(swarm, `${way} -p 127.0.0.1:8000:80 edge:1`), /does not serve/);
+        assert.equal(await isServed(swarm), false);
+      };
+      return withShop(check, { w2: { images: [image] } });
+    });
+
+  it("get no maintenance page or allow list of Skep's that would have no effect", () =>
+    withShop(async (swarm) => {
+      await createEdge(swarm, `${PORTS} ${LOGIN}`);
+      for (const line of [
+        'service maintenance on shop',
+        'service update -d --domain-allow-add 10.0.0.1 shop',
+      ])
+        assert.match(await swarm.refused(...line.split(' ')), /no effect.*the labels are for service edge/);
+      await command(swarm, 'service update -d --domain-timeout 5m shop');
+    }));
+
+  it('keep their requests from a domain with the same host only if they protect them', () =>
     withShop(async (swarm) => {
       await swarm.create('blog', '--domain', 'blog.test');
-      await swarm.create('admin', ...routed('Host(`blog.test`) && PathPrefix(`/admin`)'));
+      await swarm.create(
+        'admin',
+        ...routed('Host(`blog.test`) && PathPrefix(`/admin`)'),
+        ...labelFlags('routers.r.middlewares=login', `middlewares.login.basicauth.users=${USER}`),
+      );
       await createEdge(swarm, PLAIN);
+      const catchAll = [...routed('PathPrefix(`/`)'), ...labelFlags('routers.r.priority=1000')];
+      assert.equal(await swarm.create('all', ...catchAll), '');
+      const { stdout } = await swarm.run(['ingress', 'ls', '--filter', 'state=served', '--quiet']);
+      assert.equal(stdout, 'https://blog.test\n');
       const routes = routesOnNodes(swarm).map(
         ({ matches: [match], target }) => `${match?.host}${match?.path} ${target ? 'served' : 'refused'}`,
       );
