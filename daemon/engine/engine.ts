@@ -6,6 +6,7 @@ import { createUsageReader } from '../../agent/containers/standalone/usage-reade
 import type { Engine } from '../../agent/engine.ts';
 import { createImagePuller } from '../../agent/images/pull/create-image-puller.ts';
 import { createImageStore } from '../../agent/images/store/create-image-store.ts';
+import { UNPACK_BINARY } from '../../agent/images/store/layer-program.ts';
 import { createNodeNetwork, RESOLVER_ADDRESS } from '../../agent/network/node-network.ts';
 import { resumeLeftovers } from '../../agent/volumes/backup/volume-users.ts';
 import { createVolumeStore } from '../../agent/volumes/volume-store.ts';
@@ -44,7 +45,6 @@ export function writableFolder({ dataRoot }: DaemonOptions): string {
   return join(dataRoot, 'containers');
 }
 
-const UNPACK_BINARY = join(projectRoot(), 'build', 'skep-unpack');
 const KEEPER_BINARY = join(projectRoot(), 'build', 'skep-keeper');
 
 /** Returns the folder that records which containers are paused while their volume is copied. */

@@ -8,7 +8,6 @@ import {
   MAX_FILES_OF_KIND,
   pathOf,
   type RepositoryFile,
-  requireBoundedFiles,
 } from '../../lib/backups/repository-files.ts';
 import { replaceFile } from '../files.ts';
 import {
@@ -47,11 +46,6 @@ async function readFolder(folder: string): Promise<readonly RepositoryFile[]> {
   return files;
 }
 
-async function makeLayout(folder: string): Promise<void> {
-  for (const name of [...KINDS, 'data', 'index', 'locks'])
-    await mkdir(join(folder, name), { recursive: true });
-}
-
 /** Returns the configuration, the keys and some snapshots of a repository in a folder or on an SSH server. */
 export async function readKeyFiles(
   storage: Storage,
@@ -64,7 +58,7 @@ export async function readKeyFiles(
     runSftp(storage, folders, { commands: [`cd "${volume}"`, ...commands], what: 'read the keys', signal });
   const places = neededAmong(await run(KINDS.map((kind) => `-ls -1 ${kind}`)));
   return withPrivateFolder(folders.temporary, async (copy) => {
-    await makeLayout(copy);
+    for (const kind of KINDS) await mkdir(join(copy, kind));
     await run(places.map(({ path }) => `get ${path} "${join(copy, path)}"`));
     return readFolder(copy);
   });
@@ -88,22 +82,5 @@ export async function writeKeyFiles(
       .map(pathOf)
       .flatMap((path) => [`put -f "${join(copy, path)}" ${path}.new`, `rename ${path}.new ${path}`]);
     await runSftp(storage, folders, { commands: [`cd "${volume}"`, ...uploads], what: 'add a key', signal });
-  });
-}
-
-/** Calls `work` with a storage whose repository for the volume has only `files`. Returns the files that it added. */
-export function withKeyFiles(
-  { volume, files }: { readonly volume: string; readonly files: readonly RepositoryFile[] },
-  folders: StorageFolders,
-  work: (to: string) => Promise<void>,
-): Promise<readonly RepositoryFile[]> {
-  requireBoundedFiles(files);
-  return withPrivateFolder(folders.temporary, async (to) => {
-    const copy = join(to, volume);
-    await makeLayout(copy);
-    await writeRepositoryFiles(copy, files);
-    await work(to);
-    const before = new Set(files.map(pathOf));
-    return (await readFolder(copy)).filter((file) => !before.has(pathOf(file)));
   });
 }

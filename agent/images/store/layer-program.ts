@@ -1,6 +1,10 @@
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
+import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { SkepError } from '../../../lib/errors.ts';
+import { projectRoot } from '../../../platform/project.ts';
+
+export const UNPACK_BINARY = join(projectRoot(), 'build', 'skep-unpack');
 
 const MAX_OUTPUT_CHARACTERS = 65_536;
 /** Exit codes of skep-unpack (unpack/refuse.h) for an invalid archive and a damaged layer in the store. */

@@ -72,14 +72,9 @@ export interface BackupPrograms {
   ): Promise<Result>;
   /** Returns the names of the volumes that have a repository in the storage. */
   volumesIn(storage: Storage, signal: AbortSignal): Promise<readonly string[]>;
-  /** These three are described in platform/restic/key-files.ts. */
+  /** These two are described in platform/restic/key-files.ts. */
   readKeyFiles(storage: Storage, signal: AbortSignal): Promise<readonly RepositoryFile[]>;
   writeKeyFiles(storage: Storage, signal: AbortSignal): Promise<void>;
-  withKeyFiles(
-    volume: string,
-    files: readonly RepositoryFile[],
-    work: (to: string) => Promise<void>,
-  ): Promise<readonly RepositoryFile[]>;
   syncVolume(folder: string): Promise<void>;
   /** Reports whether there is a regular file in the folder or below it. */
   hasFiles(folder: string, signal: AbortSignal): Promise<boolean>;

@@ -1,19 +1,33 @@
-// Gives a repository both of its keys: that of the swarm, and the one for nodes. Only managers do this.
+// Gives a repository both of its keys: that of the swarm, and the one for nodes.
 
+import { randomBytes } from 'node:crypto';
+import { Readable } from 'node:stream';
+import { decryptFile, unwrapKey, wrapKey } from '../../../lib/backups/key-wrapping.ts';
+import {
+  MAX_FILE_BYTES,
+  type RepositoryFile,
+  requireBoundedFiles,
+} from '../../../lib/backups/repository-files.ts';
 import { refusedKeyError } from '../../../lib/backups/restic-command.ts';
+import { readSnapshots, type Snapshot } from '../../../lib/backups/snapshots.ts';
 import { failedPrecondition, hasCode } from '../../../lib/errors.ts';
+import { asRecord, parseJson } from '../../../lib/text/json-fields.ts';
 import type { PairKeysOrder, RepositoryFiles, Storage } from '../../../proto/backup-messages.ts';
+import { decompressed } from '../../images/store/decompressed.ts';
+import { UNPACK_BINARY } from '../../images/store/layer-program.ts';
 import type { BackupPrograms, Repository } from './backup-programs.ts';
 import { isSwarmPart } from './core/stored-backups.ts';
 import { noBackupError } from './make-backup.ts';
+
+/** The first byte of a snapshot, which is compressed. The content of a saved file never begins with it. */
+const SNAPSHOT_ENCODING = 2;
 
 /**
  * Throws unless a snapshot shows that this is the repository of the volume. A worker can write to the storage, and
  * could have put the keys of the state, or of another volume, in its place.
  */
-async function requireOwnSnapshot(repository: Repository, { volume, path, to }: Storage): Promise<void> {
-  const snapshots = path === undefined ? await repository.snapshots(volume) : [];
-  if (snapshots.length > 0 && !snapshots.some(isSwarmPart)) return;
+function requireOwnSnapshot(snapshots: readonly Snapshot[], { volume, path, to }: Storage): void {
+  if (path === undefined && snapshots.length > 0 && !snapshots.some(isSwarmPart)) return;
   throw failedPrecondition(
     `${to}/${path ?? volume} has no key for nodes, and no backup that was made under this name`,
     {
@@ -22,14 +36,14 @@ async function requireOwnSnapshot(repository: Repository, { volume, path, to }: 
   );
 }
 
-/** Adds the key that is missing. `storage` has that of the swarm; `place` is where its files are. */
+/** Adds the missing key with restic. `storage` has that of the swarm. */
 export async function pairKeys(
   programs: BackupPrograms,
-  { storage, nodeKey, place = storage.to }: PairKeysOrder & { readonly place?: string },
+  { storage, nodeKey }: PairKeysOrder,
   signal: AbortSignal,
 ): Promise<void> {
   const withKey = <Result>(key: string, work: (repository: Repository) => Promise<Result>) =>
-    programs.withRepository({ ...storage, to: place, key }, signal, work);
+    programs.withRepository({ ...storage, key }, signal, work);
   const tryKey = (key: string) =>
     withKey(key, async (repository) => ((await repository.exists()) ? 'opens' : 'missing')).catch(
       (thrown: unknown) => {
@@ -41,7 +55,7 @@ export async function pairKeys(
   if (ofNodes === 'refused') {
     if (ofSwarm !== 'opens') throw refusedKeyError(storage.to);
     return withKey(storage.key, async (repository) => {
-      await requireOwnSnapshot(repository, storage);
+      requireOwnSnapshot(await repository.snapshots(storage.volume), storage);
       await repository.addKey(nodeKey);
     });
   }
@@ -53,17 +67,67 @@ export async function pairKeys(
   });
 }
 
+/** Returns the snapshot in a file, if it belongs to the master key and was made of this volume. */
+async function snapshotsIn(
+  file: Uint8Array,
+  master: Uint8Array,
+  volume: string,
+): Promise<readonly Snapshot[]> {
+  const encoded = decryptFile(master, file);
+  if (encoded?.[0] !== SNAPSHOT_ENCODING) return [];
+  let json = Buffer.alloc(0);
+  for await (const piece of decompressed(Readable.from([encoded.subarray(1)]), UNPACK_BINARY)) {
+    json = Buffer.concat([json, piece]);
+    if (json.length > MAX_FILE_BYTES) return [];
+  }
+  const fields = asRecord(parseJson(json, 'a snapshot'), 'a snapshot');
+  // A lock has a host name too, but no tree.
+  return fields.hostname === volume && fields.tree !== undefined
+    ? readSnapshots([{ ...fields, id: '' }])
+    : [];
+}
+
+/** Returns the key file that a repository with these files lacks, if any. Needs neither restic nor the storage. */
+async function missingKeyFile(
+  { storage, nodeKey }: PairKeysOrder,
+  files: readonly RepositoryFile[],
+  signal: AbortSignal,
+): Promise<Uint8Array | undefined> {
+  requireBoundedFiles(files);
+  const ofKind = (wanted: RepositoryFile['kind']) =>
+    files.filter(({ kind }) => kind === wanted).map(({ data }) => data);
+  const [config] = ofKind('config');
+  if (config === undefined) throw noBackupError(storage);
+  const masterKeyFor = async (password: string) => {
+    for (const file of ofKind('keys')) {
+      signal.throwIfAborted();
+      const master = await unwrapKey(file, password);
+      if (master !== undefined && decryptFile(master, config) !== undefined) return master;
+    }
+    return undefined;
+  };
+  const [ofNodes, ofSwarm] = [await masterKeyFor(nodeKey), await masterKeyFor(storage.key)];
+  if (ofNodes !== undefined)
+    return ofSwarm === undefined ? wrapKey(ofNodes, storage.key, randomBytes) : undefined;
+  if (ofSwarm === undefined) throw refusedKeyError(storage.to);
+  const snapshots: Snapshot[] = [];
+  for (const file of ofKind('snapshots'))
+    snapshots.push(...(await snapshotsIn(file, ofSwarm, storage.volume)));
+  requireOwnSnapshot(snapshots, storage);
+  return wrapKey(ofSwarm, nodeKey, randomBytes);
+}
+
 /** Pairs the keys in the storage, or in the copy of its files that the order has. */
 export async function pairKeysOfVolume(
   programs: BackupPrograms,
   order: PairKeysOrder,
   signal: AbortSignal,
 ): Promise<RepositoryFiles> {
-  const { storage, copy } = order;
+  const { copy } = order;
   if (copy === undefined) {
     await pairKeys(programs, order, signal);
     return { items: [] };
   }
-  const pair = (place: string) => pairKeys(programs, { ...order, place }, signal);
-  return { items: await programs.withKeyFiles(storage.volume, copy.items, pair) };
+  const data = await missingKeyFile(order, copy.items, signal);
+  return { items: data === undefined ? [] : [{ kind: 'keys', data }] };
 }

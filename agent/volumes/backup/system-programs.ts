@@ -1,6 +1,6 @@
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readKeyFiles, withKeyFiles, writeKeyFiles } from '../../../platform/restic/key-files.ts';
+import { readKeyFiles, writeKeyFiles } from '../../../platform/restic/key-files.ts';
 import { type StorageFolders, volumesIn, withStorage } from '../../../platform/restic/open-storage.ts';
 import { runProgram, runUntilExit } from '../../../platform/run-program.ts';
 import { syncVolume } from '../volume-copy.ts';
@@ -52,7 +52,6 @@ export async function openSystemPrograms(
     volumesIn: (storage, signal) => volumesIn(storage, folders, signal),
     readKeyFiles: (storage, signal) => readKeyFiles(storage, folders, signal),
     writeKeyFiles: (storage, signal) => writeKeyFiles(storage, folders, signal),
-    withKeyFiles: (volume, files, work) => withKeyFiles({ volume, files }, folders, work),
     syncVolume,
     hasFiles,
     markChangedSince,

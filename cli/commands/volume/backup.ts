@@ -93,7 +93,9 @@ async function backUp(context: Context, volume: string, flags: Flags): Promise<v
   const { backups } = await context.control().listBackups({});
   const spec = backupSpecOf(volume, flags, backups);
   const consent = { allowsEmpty: flags.allowEmpty === true, allowsNewStorage: flags.newStorage === true };
-  const started = await context.control().backUpVolume({ spec, environment, now: true, ...consent });
+  const started = await context
+    .control()
+    .backUpVolume({ spec, environment, now: true, ...consent, ...keyConsent(flags) });
   if (
     (spec.beforeService && !started.spec.beforeService) ||
     (spec.beforeTimeoutMs && !started.spec.beforeTimeoutMs)
@@ -168,7 +170,7 @@ export function addBackup(parent: SkepCommand, context: Context): void {
     .option('--new-storage', 'Start anew in a storage that no longer has the earlier backups')
     .option('--live', 'Copy while the containers run; overrides an earlier --pause or --stop');
   addDuringOptions(backup);
-  addCredentialOptions(backup);
+  addAccessOptions(backup);
   backup.option('-d, --detach', 'Exit immediately instead of waiting for the result');
   backup.action((volume: string, flags: Flags) => backUp(context, volume, flags));
   addBackupList(backup, context);
@@ -229,7 +231,7 @@ async function referenceOf(volume: string, flags: Flags): Promise<BackupReferenc
     secret: textFlag(flags, 'secret') ?? '',
     environment: await readCredentials(flags),
   };
-  return { volume, to: textFlag(flags, 'from') ?? '', access };
+  return { volume, to: textFlag(flags, 'from') ?? '', access, ...keyConsent(flags) };
 }
 
 async function restore(
@@ -242,7 +244,7 @@ async function restore(
     id,
     verify,
     stop: flags.stop === true,
-    backup: { volume, to: textFlag(flags, 'from') ?? '' },
+    backup: { volume, to: textFlag(flags, 'from') ?? '', ...keyConsent(flags) },
     into: textFlag(flags, 'to') ?? '',
     node: textFlag(flags, 'node') ?? '',
     secret: textFlag(flags, 'secret') ?? '',
@@ -266,7 +268,7 @@ function addStoredBackups(parent: SkepCommand, context: Context): void {
     .option('--stop', 'Stop the services that use the volume during the restore')
     .option(...FROM)
     .option('--node <node>', 'Node that reads the storage and gets the volume');
-  addCredentialOptions(restoreCommand);
+  addAccessOptions(restoreCommand);
   restoreCommand.action((volume: string, id: string | undefined, flags: Flags) =>
     restore(context, { volume, id: id ?? '', verify: false }, flags),
   );
@@ -280,7 +282,7 @@ function addStoredBackups(parent: SkepCommand, context: Context): void {
     .option('--to <name>', 'Keep the restored files as a new volume')
     .option(...FROM)
     .option(...READER);
-  addCredentialOptions(verifyCommand);
+  addAccessOptions(verifyCommand);
   verifyCommand.action((volume: string, id: string | undefined, flags: Flags) =>
     restore(context, { volume, id: id ?? '', verify: true }, flags),
   );
@@ -294,7 +296,7 @@ function addStoredBackups(parent: SkepCommand, context: Context): void {
     .argument('[backup...]', 'IDs of backups; without IDs, only the schedule is removed')
     .option(...FROM)
     .option(...READER);
-  addCredentialOptions(removeCommand);
+  addAccessOptions(removeCommand);
   removeCommand.action(async (volume: string, ids: readonly string[], flags: Flags) => {
     const backup = await referenceOf(volume, flags);
     if (ids.length > 0) {
@@ -324,6 +326,15 @@ export function addCredentialOptions(command: SkepCommand): void {
       'File with AWS_ACCESS_KEY_ID=… and AWS_SECRET_ACCESS_KEY=…, or an SSH key',
     )
     .option('--secret <name>', 'Secret with these credentials, instead of a file');
+}
+
+function addAccessOptions(command: SkepCommand): void {
+  addCredentialOptions(command);
+  command.option('--share-key', 'Give a worker the key of all backups, if it cannot get one for this volume');
+}
+
+function keyConsent(flags: Flags): Pick<BackupReference, 'sharesKey'> {
+  return flags.shareKey === true ? { sharesKey: true } : {};
 }
 
 function statusOf(state: BackupState, nowMs: number): string {
@@ -418,7 +429,7 @@ function addBackupList(parent: SkepCommand, context: Context): void {
     .argument('[volume]')
     .option('--from <storage>', 'Storage of the backups; without a volume, lists the volumes in it')
     .option(...READER);
-  addCredentialOptions(listCommand);
+  addAccessOptions(listCommand);
   listCommand.action(async (volume: string | undefined, options: ListOptions & Flags) => {
     const { terminal } = context;
     const nowMs = terminal.nowMs();

@@ -14,7 +14,7 @@ import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { requireVolumeName } from '../../../lib/text/names.ts';
 import type { BackUpVolumeRequest, CopyOrder, Storage } from '../../../proto/backup-messages.ts';
-import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
+import { FIFTH_FORMAT, FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
 import { isRehearsed, lastGoodOf, requireOwnStorage } from '../../store/core/recovery.ts';
 import { requireNodeOfVolume } from '../../store/core/volume-holds.ts';
@@ -145,6 +145,7 @@ export function backUpVolumeRule(
 ): Outcome<{ readonly backup: Backup; readonly newKey?: string }> {
   requireFormat(view, 'backups of volumes', THIRD_FORMAT);
   requireSupportedBackup(view, request);
+  if (request.sharesKey === true) requireFormat(view, 'new backups with --share-key', FIFTH_FORMAT);
   const { environment, now } = request;
   if (request.spec === undefined) throw invalidArgument('the request does not say which volume to back up');
   const spec = checkedSpec(view, request.spec, nowMs);
@@ -162,6 +163,7 @@ export function backUpVolumeRule(
   const consent = {
     ...(request.allowsEmpty === true ? { allowsEmpty: true } : {}),
     ...(request.allowsNewStorage === true ? { allowsNewStorage: true } : {}),
+    ...(request.sharesKey === true ? { sharesKey: true } : {}),
   };
   const backup: Backup = {
     ...stored,
@@ -313,7 +315,7 @@ export function planBackup(view: StoreView, backup: Backup, run: BackupRun): Bac
     ...(beforeTimeoutMs === undefined ? {} : { beforeTimeoutMs }),
     ...(good === undefined
       ? {}
-      : { expected: { id: good.backupId, ...(good.nodeId === node.id ? {} : { otherNode }) } }),
+      : { expected: { id: good.backupId, ...([node.id, ''].includes(good.nodeId) ? {} : { otherNode }) } }),
     ...(run.allowsEmpty === true ? { allowsEmpty: true } : {}),
     ...(isRehearsed(view, volume) ? { tags: [REHEARSAL_TAG] } : {}),
   };

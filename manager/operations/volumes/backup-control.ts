@@ -80,7 +80,8 @@ export function backupControl(options: VolumeControlOptions) {
           { help: 'upgrade it, or choose another one with --node' },
         );
       }
-      const opening = { ...leading(), nodeId: node.id, signal, view: store.view(), storage };
+      const sharesKey = reference.sharesKey === true;
+      const opening = { ...leading(), nodeId: node.id, signal, view: store.view(), storage, sharesKey };
       yield* withNodeAccess(opening, (access) => callNode(opening, volumeCopiesMethods.findBackups, access));
     },
     async *removeStoredBackups({ backup, ids }, { signal }) {
@@ -99,7 +100,8 @@ export function backupControl(options: VolumeControlOptions) {
           },
         );
       }
-      const opening = { ...leading(), nodeId: node.id, signal, view: store.view(), storage };
+      const sharesKey = backup.sharesKey === true;
+      const opening = { ...leading(), nodeId: node.id, signal, view: store.view(), storage, sharesKey };
       yield* withNodeAccess(opening, (access) =>
         callWithProgress(
           opening,

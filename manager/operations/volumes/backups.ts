@@ -7,7 +7,6 @@ import type { ServerStreamMethod } from '../../../proto/method.ts';
 import { volumeCopiesMethods } from '../../../proto/services.ts';
 import { planBackup } from '../../api/core/backup-rules.ts';
 import { endBackupRun } from '../../orchestrator/volume-backups.ts';
-import { lastGoodOf } from '../../store/core/recovery.ts';
 import { callNode, type NodeCallOptions, resultOf, withRetries } from '../call-node.ts';
 import { type Job, startRunner, whileWanted } from '../runner.ts';
 import type { Holds } from './holds.ts';
@@ -107,6 +106,11 @@ export async function saveVolume(
   return callForBackup(context, nodeId, volumeCopiesMethods.makeBackup, order, 'copying').finally(resume);
 }
 
+function opensWithKeyOfSwarm({ last }: Backup, run: BackupRun, nodeId: string): boolean {
+  if (last?.nodeId !== nodeId || last.problem !== undefined || run.allowsNewStorage === true) return false;
+  return last.keys !== 'own';
+}
+
 /** After a good backup, sees to it that the key of the swarm opens it, as users of restic expect. */
 async function settleKeys(
   opening: Opening,
@@ -132,7 +136,8 @@ async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun
   const plan = planBackup(store.view(), backup, run);
   const { nodeId, order } = plan;
   const saving = { ...context, onProgress: (latest: BackupProgress) => void progress.set(run.id, latest) };
-  const opening = { ...context, nodeId, view: store.view(), storage: order.storage };
+  const sharesKey = run.sharesKey === true;
+  const opening = { ...context, nodeId, view: store.view(), storage: order.storage, sharesKey };
   let access: NodeAccess = { storage: firstAccess(opening) };
   const save = () => saveVolume(saving, nodeId, { ...order, storage: access.storage });
   const removal = { ids: [], timeZone, ...(plan.removesExpired ? { keep } : {}) };
@@ -149,13 +154,11 @@ async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun
       access = await secondAccess(opening, thrown);
       return save();
     });
-    const last = lastGoodOf(backup);
-    const isPaired =
-      last?.keys === 'both' &&
-      last.nodeId === nodeId &&
-      last === backup.last &&
-      run.allowsNewStorage !== true;
-    const { keys, warning: ofKeys } = await settleKeys(opening, access, isPaired);
+    const { keys, warning: ofKeys } = await settleKeys(
+      opening,
+      access,
+      opensWithKeyOfSwarm(backup, run, nodeId),
+    );
     const { backupId, totalBytes, fileCount, warning, lineage } = outcome;
     const problem = await remove('removing old backups').then(
       () => undefined,

@@ -17,11 +17,13 @@ import { askNode, type CalledNode, callNode, resultOf } from '../call-node.ts';
 export interface Opening extends CalledNode {
   readonly view: StoreView;
   readonly storage: Storage;
+  /** True if an admin lets a worker have the key of the swarm, should no other key work. */
+  readonly sharesKey: boolean;
 }
 
 export interface NodeAccess {
   readonly storage: Storage;
-  /** Why a worker gets the key of the swarm once more. */
+  /** Why a worker gets the key of the swarm. */
   readonly warning?: string;
 }
 
@@ -33,14 +35,21 @@ function withOwnKey(storage: Storage): Storage {
   return { ...storage, key: keyForNodes(storage.key, storage.volume) };
 }
 
-/** Reports whether the node was given the key of the swarm for the last of these backups, so that it learns nothing. */
-export function hasKeyOfSwarm({ view, nodeId, storage }: Opening): boolean {
+/**
+ * Reports whether the node was given the key of the swarm for the last of these backups, so that it learns nothing.
+ * In the formats without `keys`, a result names its node only in that case (see `withoutLaterFields`).
+ */
+export function hasKeyOfSwarm({
+  view,
+  nodeId,
+  storage,
+}: Pick<Opening, 'view' | 'nodeId' | 'storage'>): boolean {
   const [backup] = backupsOf(view, storage.volume, storage.to);
   const last = backup && (lastGoodOf(backup) ?? backup.last);
   return last?.nodeId === nodeId && (last.keys ?? 'swarm') === 'swarm';
 }
 
-/** Asks the managers in turn, because only some may have restic or reach the storage. */
+/** Asks the managers in turn, because an order without a copy needs restic and a way to the storage. */
 async function pairOnManager(opening: Opening, order: PairKeysOrder): Promise<RepositoryFiles> {
   let failure: unknown = failedPrecondition('no manager is ready to make a key');
   for (const node of opening.view.nodes.values()) {
@@ -90,6 +99,17 @@ export function firstAccess(opening: Opening): Storage {
   return storage.path !== undefined || isOnManager(opening) ? storage : withOwnKey(storage);
 }
 
+/** Gives a worker the key of the swarm. With that, it may be able to add the key that it uses from then on. */
+async function shareKey(opening: Opening, reason: string): Promise<NodeAccess> {
+  const { view, nodeId, storage, signal } = opening;
+  const node = findNode(view, nodeId);
+  if (formatOfNode(node) >= FIFTH_FORMAT) {
+    const order = { storage, nodeKey: withOwnKey(storage).key };
+    await askNode(opening, volumeCopiesMethods.pairKeys, order).catch(() => signal.throwIfAborted());
+  }
+  return { storage, warning: `node ${nodeName(node)} got the key of all backups: ${reason}` };
+}
+
 /** Returns another access after the first has failed with `refusal`. Throws that unless it is about the key. */
 export async function secondAccess(opening: Opening, refusal: unknown): Promise<NodeAccess> {
   const { view, nodeId, storage, signal } = opening;
@@ -101,15 +121,14 @@ export async function secondAccess(opening: Opening, refusal: unknown): Promise<
     await writeAddedKeys(opening, made);
     return { storage: withOwnKey(storage) };
   } catch (thrown) {
-    if (signal.aborted || hasCode(thrown, 'PERMISSION_DENIED')) throw thrown;
+    if (signal.aborted || (made === undefined && hasCode(thrown, 'PERMISSION_DENIED'))) throw thrown;
     if (made !== undefined && isFolder(storage.to)) return { storage: made };
     const [name, reason] = [nodeName(findNode(view, nodeId)), describeError(thrown)];
-    if (hasKeyOfSwarm(opening))
-      return { storage, warning: `node ${name} still gets the key of all backups: ${reason}` };
+    if (opening.sharesKey || hasKeyOfSwarm(opening)) return shareKey(opening, reason);
     throw failedPrecondition(
       `worker ${name} has no key for the backups of volume ${storage.volume}: ${reason}`,
       {
-        help: 'a manager can read them, with --node',
+        help: `if you trust ${name} with all backups, including the secrets in those of the swarm, run the command with --share-key`,
       },
     );
   }

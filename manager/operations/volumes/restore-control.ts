@@ -256,7 +256,8 @@ export function restoreControl(options: VolumeControlOptions) {
       const node = readerOf(view, volume, storage.to, requestedNode, into !== '' || !verify);
       if (requestedNode === '' && into === '' && !verify) requireChosenNode(view, volume, node);
       const order = { volume, into, verify, backupId: id, snapshot: '' };
-      const opening = { ...leading(), nodeId: node.id, signal, view, storage };
+      const sharesKey = backup?.sharesKey === true;
+      const opening = { ...leading(), nodeId: node.id, signal, view, storage, sharesKey };
       yield* withNodeAccess(opening, (access) =>
         restore(options, node, { ...order, storage: access }, stop, signal),
       );

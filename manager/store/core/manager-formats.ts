@@ -1,5 +1,5 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
-import type { Change, Node, StoreObject, StoreObjectKind } from '../../../lib/domain/objects.ts';
+import type { Backup, Change, Node, StoreObject, StoreObjectKind } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { FIFTH_FORMAT, FOURTH_FORMAT, SECOND_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { StoreView } from '../store.ts';
@@ -121,9 +121,11 @@ const FIFTH_FIELDS: FieldPaths = {
     ['description', 'images', 'runsTraefik'],
     ['description', 'emulatedPlatforms'],
     ['description', 'images', 'platform'],
+    ['description', 'images', 'programPlatform'],
   ],
   service: [['imagePlatforms'], ['lookupsFailingSinceMs']],
   backup: [
+    ['run', 'sharesKey'],
     ['last', 'keys'],
     ['lastGood', 'keys'],
   ],
@@ -156,6 +158,18 @@ function withoutField(value: object, [name = '', ...path]: readonly string[]): o
 }
 
 /**
+ * In a result without `keys`, the node is one that got the key of the swarm, and may get it again. So a result that
+ * loses this field must not name any other node.
+ */
+function withoutKeylessNodes(stripped: Backup, whole: Backup): Backup {
+  const corrected = (name: 'last' | 'lastGood') => {
+    const [result, keys] = [stripped[name], whole[name]?.keys];
+    return result?.keys === keys || keys === 'swarm' ? {} : { [name]: { ...result, nodeId: '' } };
+  };
+  return { ...stripped, ...corrected('last'), ...corrected('lastGood') };
+}
+
+/**
  * Returns the change without the fields of formats after `format`. While a manager can read only that format, no
  * manager stores these fields, so that all copies of the state are equal. A field that the stored object already has
  * is kept, because all managers supported it when it was stored. The common format can drop after that, while a new
@@ -168,7 +182,9 @@ export function withoutLaterFields(view: StoreView, change: Change, format: numb
   const fields = [...LATER_FIELDS]
     .flatMap(([since, paths]) => (since > format ? (paths[kind] ?? []) : []))
     .filter((path) => !hasField(stored, path));
-  return { kind: 'put', object: fields.reduce<object>(withoutField, change.object) as StoreObject };
+  const object = fields.reduce<object>(withoutField, change.object) as StoreObject;
+  if (object.kind !== 'backup' || change.object.kind !== 'backup') return { kind: 'put', object };
+  return { kind: 'put', object: withoutKeylessNodes(object, change.object) };
 }
 
 /** Reports whether any node has HAProxy, which routes web requests to services. */

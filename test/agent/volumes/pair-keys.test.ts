@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import { pairKeys, pairKeysOfVolume } from '../../../agent/volumes/backup/pair-keys.ts';
 import { openSystemPrograms } from '../../../agent/volumes/backup/system-programs.ts';
-import { requireBoundedFiles } from '../../../lib/backups/repository-files.ts';
+import { unwrapKey } from '../../../lib/backups/key-wrapping.ts';
+import type { RepositoryFile } from '../../../lib/backups/repository-files.ts';
 import type { Storage } from '../../../proto/backup-messages.ts';
 import { reasonToSkip } from '../images/store/workspace.ts';
 import { s3Storage, sshStorage } from './storages.ts';
@@ -64,9 +65,40 @@ describe('the key for nodes', { skip: reasonToSkip() }, () => {
       await assert.rejects(pairKeys(programs, { storage: place, nodeKey }, signal), /has no key for nodes/);
   });
 
-  it('is not made from a file that would exhaust the manager', () => {
-    const check = (text: string) => requireBoundedFiles([{ kind: 'keys', data: Buffer.from(text) }]);
-    check('{"N":32768,"r":8,"p":12}');
-    assert.throws(() => check('{"N":32768,"n":1073741824,"r":8,"p":1}'), /too costly/);
+  it('is made only for the master key that encrypts a snapshot of the volume', async (test) => {
+    const { kept, programs, backUp } = await open(test);
+    const storageOf = (volume: string) => ({ volume, to: kept, environment: {}, key });
+    const filesOf = async (volume: string, ...tags: string[]) => {
+      await backUp(storageOf(volume), tags);
+      return programs.readKeyFiles(storageOf(volume), signal);
+    };
+    const pair = (volume: string, items: readonly RepositoryFile[]) =>
+      pairKeysOfVolume(programs, { storage: storageOf(volume), nodeKey, copy: { items } }, signal);
+    const [own, state] = [await filesOf('data', 'skep'), await filesOf('state', 'skep-swarm', 'cluster=one')];
+    const damaged = own.map(({ kind, data }) => ({
+      kind,
+      data: kind === 'snapshots' ? Buffer.concat([data.subarray(0, -16), Buffer.alloc(16)]) : data,
+    }));
+    for (const [volume, files] of [
+      ['other', own],
+      ['state', state],
+      ['data', [...state.filter(({ kind }) => kind !== 'snapshots'), ...own]],
+      ['data', damaged],
+    ] as const)
+      await assert.rejects(pair(volume, files), /has no key for nodes/);
+    const { items } = await pair('data', own);
+    assert.equal(items.length, 1);
+    assert.deepEqual(await pair('data', [...own, ...items]), { items: [] });
+  });
+
+  it('is not made from a file that would exhaust the manager', async () => {
+    for (const cost of [
+      { N: 2 ** 30, r: 8, p: 1 },
+      { N: 32_768, r: 0, p: 100_000 },
+    ])
+      await assert.rejects(
+        unwrapKey(Buffer.from(JSON.stringify({ kdf: 'scrypt', ...cost })), key),
+        /too costly/,
+      );
   });
 });

@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
+import { CLIENT_HOST, hostAddress } from '../../../playground/core/names.ts';
 import { formSwarm } from '../../../playground/form.ts';
-import { execInHost } from '../../../playground/playground.ts';
+import { execInHost, spawnInHost } from '../../../playground/playground.ts';
+import { type ServerHost, s3Storage, sshStorage } from '../../agent/volumes/storages.ts';
 import { eventually, skip } from '../test-cluster.ts';
 import { bringUpRelease, type MixedCluster } from './mixed-cluster.ts';
 import { buildRelease, FOURTH_RELEASE, isInHistory, PRESENT } from './release.ts';
@@ -20,9 +24,13 @@ const unreachable = (await isInHistory(FOURTH_RELEASE))
   ? false
   : '0.4.0 is not in the history of this checkout';
 
-describe('the backups of a worker, from release 0.4.0 on', { skip: skip || unreachable }, () => {
+describe('the backups of a worker, from release 0.4.0 on, without restic on the manager', {
+  skip: skip || unreachable,
+}, () => {
   let cluster: MixedCluster;
   let oldId = '';
+  /** The address of each server, and the flag with its credentials. */
+  const servers = { ssh: [''], s3: [''] };
 
   async function on(host: string, script: string): Promise<string> {
     const { exitCode, stdout, stderr } = await execInHost(cluster.name, host, ['sh', '-ec', script], {
@@ -45,9 +53,25 @@ describe('the backups of a worker, from release 0.4.0 on', { skip: skip || unrea
     return keys[0] ?? '';
   }
 
+  /** The servers end with their host. */
+  async function startServers(): Promise<void> {
+    const { name, state, folder } = cluster;
+    const host: ServerHost = {
+      address: hostAddress(state.subnet, CLIENT_HOST),
+      spawn: (argv) => spawnInHost(name, CLIENT_HOST, argv),
+    };
+    const [ssh, s3] = await Promise.all([sshStorage(folder, host), s3Storage(folder, host)]);
+    const variables = Object.entries(s3.environment).map((entry) => entry.join('='));
+    writeFileSync(join(folder, 's3.env'), variables.join('\n'));
+    servers.ssh = [ssh.to, '--credentials', join(folder, 'user')];
+    servers.s3 = [s3.to, '--credentials', join(folder, 's3.env')];
+  }
+
   before(async () => {
     cluster = await bringUpRelease('keys', { managers: 1, workers: 1 }, await buildRelease(FOURTH_RELEASE));
     await on('h2', `mkdir ${KEPT}; ${WATCH_RESTIC}`);
+    await on('h1', 'mount --bind /dev/null $(command -v restic)');
+    await startServers();
     await setKey(KEY);
     for (const volume of ['old', 'new']) {
       await cluster.run('h2', 'volume', 'create', volume);
@@ -56,12 +80,15 @@ describe('the backups of a worker, from release 0.4.0 on', { skip: skip || unrea
     await eventually('the manager knows the volumes', async () =>
       /new +h2/.test(await cluster.run('h1', 'volume', 'ls')) ? '' : 'not listed',
     );
+    await backup('old', '--to', ...servers.s3);
+    await backup('rm', 'old');
     await backup('old', '--to', KEPT);
     oldId = (await backup('ls', '-q', 'old')).trim();
     await on(
       'h2',
       `grep -qx ${KEY} ${PASSWORDS}; rm ${PASSWORDS}; cp -a ${KEPT} ${COPY}; cp -a ${KEPT} ${READ_ONLY}`,
     );
+    await on('h2', `cp -a ${KEPT}/old ${cluster.folder}/kept`);
     await cluster.install('h1', PRESENT);
   });
   after(() => cluster?.close());
@@ -71,7 +98,7 @@ describe('the backups of a worker, from release 0.4.0 on', { skip: skip || unrea
     assert.ok(
       (await on('h2', `printf %s new | openssl dgst -sha256 -hmac ${KEY}`)).endsWith(await usedKey()),
     );
-    assert.match(await on('h1', 'skep volume backup old 2>&1'), /h2 still gets the key of all backups/);
+    assert.match(await on('h1', 'skep volume backup old 2>&1'), /h2 got the key of all backups/);
     await on('h2', `rm ${PASSWORDS}`);
   });
 
@@ -97,6 +124,31 @@ describe('the backups of a worker, from release 0.4.0 on', { skip: skip || unrea
       backup('ls', 'new', '--from', COPY, '--node', 'h2'),
       /no backup that was made under this name/,
     );
+    await usedKey();
+  });
+
+  it('restore with read-only credentials or under another name, if an admin shares the key', async () => {
+    const authorized = join(cluster.folder, 'user.pub');
+    writeFileSync(authorized, `command="internal-sftp -R" ${readFileSync(authorized)}`);
+    for (const [volume, from] of [
+      ['old', servers.ssh],
+      ['new', [COPY]],
+    ] as const) {
+      const words = ['restore', volume, '--from', ...from, '--node', 'h2', '--to', `shared-${volume}`];
+      await assert.rejects(backup(...words), /--share-key/);
+      await usedKey();
+      await backup(...words, '--share-key');
+      assert.equal(await textIn(`shared-${volume}`), 'old');
+      await on('h2', `rm ${PASSWORDS}`);
+    }
+  });
+
+  it('need the shared key only once on S3', async () => {
+    await assert.rejects(backup('old', '--to', ...servers.s3), /--share-key/);
+    await usedKey();
+    await backup('old', '--to', ...servers.s3, '--share-key');
+    await on('h2', `rm ${PASSWORDS}`);
+    assert.doesNotMatch(await on('h1', `skep volume backup old --to ${servers.s3[0]} 2>&1`), /Warning/);
     await usedKey();
   });
 

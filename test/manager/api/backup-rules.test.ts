@@ -9,6 +9,8 @@ import {
   planBackup,
   stackBackupsRule,
 } from '../../../manager/api/core/backup-rules.ts';
+import { hasKeyOfSwarm } from '../../../manager/operations/volumes/repository-keys.ts';
+import { withoutLaterFields } from '../../../manager/store/core/manager-formats.ts';
 import type { BackUpVolumeRequest } from '../../../proto/backup-messages.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { modelStore, newId } from '../orchestrator/model-store.ts';
@@ -154,4 +156,22 @@ describe('a deploy with x-backup', () => {
       );
     });
   }
+});
+
+describe('the key of the swarm', () => {
+  it('goes only to a worker that had it, also after a time with managers of format 8', () => {
+    const storage = { volume: 'data', to: SPEC.to, key: 'key', environment: {} };
+    const { last = assert.fail(), ...backup } = backedUp(SPEC);
+    for (const keys of ['swarm', 'own', 'both'] as const) {
+      const [good, failed] = [
+        { ...last, keys },
+        { ...last, keys, problem: 'failed' },
+      ];
+      for (const results of [{ last: good }, { last: failed }, { last: failed, lastGood: good }]) {
+        const change = withoutLaterFields(viewOf(), { kind: 'put', object: { ...backup, ...results } }, 8);
+        assert.ok(change.kind === 'put');
+        assert.equal(hasKeyOfSwarm({ view: viewOf(change.object), nodeId: 'n1', storage }), keys === 'swarm');
+      }
+    }
+  });
 });

@@ -101,7 +101,6 @@ export function backupPrograms(world: VolumeWorld, machine: NodeMachine): Backup
     volumesIn: async () => [...world.repositories.keys()].filter((name) => TRACKED.includes(name)),
     readKeyFiles: async () => [],
     writeKeyFiles: nothing,
-    withKeyFiles: async () => [],
     syncVolume: nothing,
     hasFiles: async (folder) => contentAt(volumes, folder).rows.size > 0,
     markChangedSince: nothing,
