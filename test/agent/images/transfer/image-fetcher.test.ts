@@ -208,7 +208,10 @@ describe('the fetcher of images', () => {
   });
 
   it('waits for busy nodes, and also uses nodes that have received the image meanwhile', async () => {
-    const source = await node(image);
+    // This clock does not advance, so that neither cached parts nor upload slots expire.
+    const clock: Clock = { nowMs: () => 0, schedule: () => () => undefined };
+    const source = await cluster.addNode(`n${++nodeCount}`, { clock });
+    source.exchange.add(image);
     const targets = await Promise.all(Array.from({ length: 6 }, () => node()));
     await Promise.all(
       targets.map(async (target) => {
