@@ -23,7 +23,7 @@ interface DescribedNode extends NodeSeams {
   readonly identities: IdentityHolder;
 }
 
-function describeImage(image: Image): NodeDescription['images'][number] {
+function describeImage(image: Image, programPlatform: string | undefined): NodeDescription['images'][number] {
   const { id, references, digests, localReferences, localNamedAtMs, sizeBytes, config } = image;
   const platform = basePlatform(image);
   return {
@@ -37,6 +37,7 @@ function describeImage(image: Image): NodeDescription['images'][number] {
     ...(config.volumes.length === 0 ? {} : { volumes: config.volumes.slice(0, MAX_IMAGE_VOLUMES) }),
     exposedPorts: { items: reportedPorts(config.exposedPorts) },
     ...(platform === undefined ? {} : { platform }),
+    ...(programPlatform === undefined || programPlatform === platform ? {} : { programPlatform }),
   };
 }
 
@@ -64,7 +65,9 @@ export function describeNode(
     engineVersion: VERSION,
     logFormat: LOG_FORMAT,
     engineLabels: options.labels,
-    images: engine.images.list().map(describeImage),
+    images: engine.images
+      .list()
+      .map((image) => describeImage(image, engine.images.programPlatform(image.id))),
     dataPathAddress: state.dataPathAddress,
     advertiseAddress: state.advertiseAddress,
     hostRoutes,

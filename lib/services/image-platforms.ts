@@ -11,10 +11,16 @@ export interface PlatformNeed {
   /** The name for messages. */
   readonly name: string;
   readonly platforms: readonly string[];
+  /** See `ImagePlatforms` in proto/objects.proto. */
+  readonly isOnTrial: boolean;
 }
 
 export function pinnedImageOf({ image, imageId }: ContainerSpec): string {
   return imageId ?? image;
+}
+
+function entryOf(service: Service | undefined, container: ContainerSpec) {
+  return service?.imagePlatforms?.items.find(({ image }) => image === pinnedImageOf(container));
 }
 
 /** Returns undefined if they are not known. */
@@ -22,15 +28,15 @@ export function knownPlatforms(
   service: Service | undefined,
   container: ContainerSpec,
 ): readonly string[] | undefined {
-  return service?.imagePlatforms?.items.find(({ image }) => image === pinnedImageOf(container))?.platforms;
+  return entryOf(service, container)?.platforms;
 }
 
 /** `task` is any version of the service. */
 export function platformNeeds(service: Service | undefined, task: TaskSpec): readonly PlatformNeed[] {
   if (service?.imagePlatforms === undefined) return [];
   return containersOf(task).flatMap((container) => {
-    const platforms = knownPlatforms(service, container) ?? [];
-    return platforms.length === 0 ? [] : { name: imageWithoutDigest(container.image), platforms };
+    const { platforms = [], isOnTrial = false } = entryOf(service, container) ?? {};
+    return platforms.length === 0 ? [] : { name: imageWithoutDigest(container.image), platforms, isOnTrial };
   });
 }
 
@@ -46,11 +52,13 @@ export function platformsOfNode({ description }: Node): readonly string[] {
   return platforms;
 }
 
+export function hasPlatform(node: Node, platforms: readonly string[]): boolean {
+  const own = platformsOfNode(node);
+  return own.length === 0 || own.some((platform) => platforms.includes(platform));
+}
+
 export function unmetNeed(needs: readonly PlatformNeed[], node: Node): PlatformNeed | undefined {
-  return needs.find(({ platforms }) => {
-    const own = platformsOfNode(node);
-    return own.length > 0 && !own.some((platform) => platforms.includes(platform));
-  });
+  return needs.find(({ platforms, isOnTrial }) => !isOnTrial && !hasPlatform(node, platforms));
 }
 
 export function formatNeed({ name, platforms }: PlatformNeed): string {

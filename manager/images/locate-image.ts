@@ -52,7 +52,10 @@ function fitOf(source: Node, name: string, caller: Node | undefined): 'own' | 'p
   );
   if (caller === undefined || runnable.length === 0) return 'own';
   // Earlier versions do not report platforms. No copy is listed for an ID, which is the same image everywhere.
-  const likely = copies.map(({ platform }) => platform ?? platformsOfNode(source)[0] ?? '');
+  const likely = copies.map(
+    ({ platform, programPlatform }) =>
+      (programPlatform === runnable[0] ? programPlatform : platform) ?? platformsOfNode(source)[0] ?? '',
+  );
   if (likely.every((platform) => platform === runnable[0])) return 'own';
   // They also take whatever they are offered.
   const isPossible =

@@ -7,7 +7,7 @@ export interface PullRequest {
   readonly login: RegistryLogin | null;
   /** Null means this machine's platform. */
   readonly platform: Platform | null;
-  /** For a task: all platforms that the node runs, best first. An image for another is refused before its layers. */
+  /** For a task: all platforms that the node runs, best first. */
   readonly runnable?: readonly string[];
 }
 

@@ -22,14 +22,7 @@ import type {
 import { MAX_DOCUMENT_BYTES, parseImageDocument } from '../store/image-config.ts';
 import type { ImageExchange } from '../store/image-exchange.ts';
 import type { ImageIntake } from '../store/image-intake.ts';
-import {
-  checkPlatform,
-  type LayerPair,
-  layersToFetch,
-  namesOf,
-  pairLayers,
-  requireRunnable,
-} from './core/pull-plan.ts';
+import { checkPlatform, type LayerPair, layersToFetch, namesOf, pairLayers } from './core/pull-plan.ts';
 import type { PulledImage, PullRequest, TransferOptions } from './image-puller.ts';
 import type { SharedDownloads } from './shared-downloads.ts';
 
@@ -256,8 +249,7 @@ async function addImage(
     isExplicit: request.platform !== null,
     what,
   });
-  if (request.runnable !== undefined) requireRunnable(document, request.runnable);
-  else if (warning !== '') options.onProgress(imageMessage(warning));
+  if (request.runnable === undefined && warning !== '') options.onProgress(imageMessage(warning));
   const pairs = pairLayers(document.layers, resolved.image.layers, what);
   const missing = layersToFetch(pairs, intake.missing(document.layers));
   for (const pair of pairs) {

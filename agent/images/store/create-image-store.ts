@@ -18,6 +18,7 @@ import { findUnsynced, LATE_SYNC_MS } from './late-sync.ts';
 import { assembleLayer, verifyLayer } from './layer-assemble.ts';
 import { createLayerStore } from './layer-store.ts';
 import { openIntake } from './open-intake.ts';
+import { programPlatform } from './program-platform.ts';
 import { deriveImage, importRootfs, loadArchive } from './receive-images.ts';
 import { createStoreCore, type StoreCore } from './store-core.ts';
 import { openStoreFolder, readState } from './store-state.ts';
@@ -44,10 +45,29 @@ function tooMany(message: string): SkepError {
 function resolveImage(core: StoreCore, reference: string): ResolvedImage {
   const image = core.find(reference);
   core.use(image.id);
+  return withLayerFolders(core, image);
+}
+
+function withLayerFolders(core: StoreCore, image: Image): ResolvedImage {
   // overlayfs ignores an opaque mark on the root of a layer, so the layers below it are left out here.
   const lowest = image.layers.findLastIndex((layer) => core.layerStore.facts(layer)?.opaqueRoot === true);
   const visible = image.layers.slice(Math.max(0, lowest));
   return { image, layerFolders: visible.map((layer) => core.disk.layerTree(layer)) };
+}
+
+/** Remembers the answers for the images' own programs, which each report of the node asks for. */
+function createProgramPlatforms(core: StoreCore): ImageStore['programPlatform'] {
+  const known = new Map<string, string | undefined>();
+  core.onChange(() => {
+    const { images } = core.catalog();
+    for (const id of known.keys()) if (!images.has(id)) known.delete(id);
+  });
+  return (id, startup) => {
+    if (startup === undefined && known.has(id)) return known.get(id);
+    const platform = programPlatform(withLayerFolders(core, core.find(id)), startup);
+    if (startup === undefined) known.set(id, platform);
+    return platform;
+  };
 }
 
 async function readBootId(): Promise<string> {
@@ -121,6 +141,7 @@ export async function createImageStore(options: ImageStoreOptions): Promise<Imag
     verify: createVerifier(core),
     diskUsage: (inUse) => imageDiskUsage(core, inUse),
     resolve: (reference) => resolveImage(core, reference),
+    programPlatform: createProgramPlatforms(core),
     onChange: core.onChange,
   };
 }

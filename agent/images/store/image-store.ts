@@ -1,4 +1,4 @@
-import type { HealthCheck } from '../../../lib/domain/container-spec.ts';
+import type { ContainerSpec, HealthCheck } from '../../../lib/domain/container-spec.ts';
 import type { Platform } from '../../../lib/domain/image.ts';
 import type { Labels } from '../../../lib/domain/objects.ts';
 import type { ImageDiskUsage, ImageHistoryEntry, VerifyImagesMessage } from '../../../proto/messages.ts';
@@ -59,6 +59,9 @@ export interface ResolvedImage {
 export interface ContainerImage extends Pick<ResolvedImage, 'layerFolders'> {
   readonly image: Pick<Image, 'config'>;
 }
+
+/** What a container has in place of the settings of its image. */
+export type Startup = Partial<Pick<ContainerSpec, 'command' | 'args' | 'env' | 'workdir'>>;
 
 export interface RemovedImage {
   readonly untagged: readonly string[];
@@ -134,5 +137,7 @@ export interface ImageStore {
   ): Omit<ImageDiskUsage, 'buildCacheBytes' | 'buildCacheEntries'>;
   /** Returns an image with its layer folders, and updates its time of last use. Throws NOT_FOUND. */
   resolve(referenceOrId: string): ResolvedImage;
+  /** Returns the platform of the first program of a container, such as `linux/amd64`, if its files show it. */
+  programPlatform(imageId: string, startup?: Startup): string | undefined;
   onChange(listener: () => void): () => void;
 }

@@ -5,13 +5,12 @@ import {
   type Platform,
   type RegistryLogin,
 } from '../../../lib/domain/image.ts';
-import { describeError, hasCode, SkepError, toSkepError } from '../../../lib/errors.ts';
+import { describeError, failedPrecondition, hasCode, SkepError, toSkepError } from '../../../lib/errors.ts';
 import { parseReference } from '../../../lib/images/image-reference.ts';
-import { positionAmong } from '../../../lib/images/platform.ts';
+import { formatPlatform, positionAmong } from '../../../lib/images/platform.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import { unlessCancelled } from '../../../registry/cancellation.ts';
-import { requireRunnable } from '../pull/core/pull-plan.ts';
 import type { ImagePuller } from '../pull/image-puller.ts';
 import type { Image, ImageStore } from '../store/image-store.ts';
 import type { ImageFetcher, ImageSource } from '../transfer/image-fetcher.ts';
@@ -38,7 +37,7 @@ export type ResolveDigest = (
 export type LoginOf = (taskId: string, signal: AbortSignal) => Promise<RegistryLogin | null>;
 
 export interface SupplyDependencies {
-  readonly images: Pick<ImageStore, 'list' | 'inspect'>;
+  readonly images: Pick<ImageStore, 'list' | 'inspect' | 'programPlatform'>;
   /** Null when this node does not pull from registries. */
   readonly puller: Pick<ImagePuller, 'pull'> | null;
   /** Null when this node does not fetch images from other nodes. */
@@ -170,7 +169,7 @@ function supplyError(
   const code = tried.at(-1)?.error.code ?? 'NOT_FOUND';
   // Leave out "no other node has the image", because registry errors are more helpful.
   const relevant = tried.filter(({ kind, error }) => kind === 'registry' || error.code !== 'NOT_FOUND');
-  const reasons = relevant.map(({ error }) => describeError(error)).join('; ');
+  const reasons = [...new Set(relevant.map(({ error }) => describeError(error)))].join('; ');
   if (policy === 'always') {
     return new SkepError(
       code,
@@ -232,20 +231,31 @@ async function supply(dependencies: SupplyDependencies, attempt: Attempt): Promi
   const tried: { kind: SupplyStep['kind']; error: SkepError }[] = [];
   const newest = await newestDigest(dependencies, attempt);
   const platforms = dependencies.platforms();
-  const steps = [...planSupply(request, imagesFor(platforms, dependencies.images.list()), newest)];
+  const positionOf = (image: Image): number => {
+    const declared = positionAmong(platforms, image);
+    if (declared >= 0) return declared;
+    const real = dependencies.images.programPlatform(image.id, request.startup);
+    return real !== undefined && platforms.includes(real) ? platforms.length : -1;
+  };
+  const steps = [...planSupply(request, imagesFor(positionOf, dependencies.images.list()), newest)];
   for (let step = steps.shift(); step !== undefined; step = steps.shift()) {
-    // A copy that is emulated or has 32 bits comes after the registry, which may have a better one.
+    // A copy that declares another platform comes after the registry, which may have a better one.
     let isPutOff = false;
     const accepts = (offered: Platform): boolean => {
-      const position = positionAmong(platforms, offered);
-      if (position <= 0 || !steps.some(({ kind }) => kind === 'registry')) return position >= 0;
+      if (positionAmong(platforms, offered) === 0 || !steps.some(({ kind }) => kind === 'registry'))
+        return true;
       isPutOff = true;
       return false;
     };
     try {
       const supplied = await takeStep(dependencies, step, attempt, accepts);
-      requireRunnable(supplied.image, platforms);
-      return supplied;
+      if (positionOf(supplied.image) >= 0) return supplied;
+      throw failedPrecondition(
+        `the image is for ${formatPlatform(supplied.image)}, and this node is ${platforms[0]}`,
+        {
+          help: `build it with --platform ${platforms[0]}`,
+        },
+      );
     } catch (thrown) {
       if (signal.aborted) throw thrown;
       if (isPutOff) steps.push(step);

@@ -323,7 +323,8 @@ function progressReporter(context: WorkerContext, record: TaskRecord) {
 
 /** Reserves the image. Rejects after a failure or timeout, or when the task is no longer wanted. */
 async function obtainImage(context: WorkerContext, record: TaskRecord): Promise<void> {
-  const { image, imageId, imagePolicy } = mainContainerOf(record.task.spec);
+  const container = mainContainerOf(record.task.spec);
+  const { image, imageId, imagePolicy } = container;
   const abort = new AbortController();
   const stopTimer = context.clock.schedule(IMAGE_TIMEOUT_MS, () => {
     const minutes = IMAGE_TIMEOUT_MS / 60_000;
@@ -338,6 +339,7 @@ async function obtainImage(context: WorkerContext, record: TaskRecord): Promise<
       reference: image,
       policy: imagePolicy ?? 'pinned',
       taskId: assignedTask(record).id,
+      startup: container,
       ...(imageId === undefined ? {} : { imageId }),
     } as const;
     const obtained = await context.supply.obtain(request, {

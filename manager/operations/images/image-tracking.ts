@@ -5,6 +5,7 @@ import { containersOf } from '../../../lib/services/sidecars.ts';
 import { commit } from '../../api/control-api.ts';
 import { platformsIn, trackImageRule } from '../../api/core/image-pinning.ts';
 import {
+  type FoundPlatforms,
   isFromRegistry,
   placesByPlatform,
   reportedPlatforms,
@@ -29,6 +30,7 @@ export interface TrackingDependencies extends RunnerOptions {
  */
 export function startImageTracking(dependencies: TrackingDependencies): () => void {
   const learning = startLearningPlatforms(dependencies);
+  const correcting = startCorrectingPlatforms(dependencies);
   const tracking = startRunner(dependencies, {
     failure: 'Cannot store the digest that a registry returned for a tag.',
     kinds: [],
@@ -45,6 +47,7 @@ export function startImageTracking(dependencies: TrackingDependencies): () => vo
   return () => {
     tracking.close();
     learning.close();
+    correcting.close();
   };
 }
 
@@ -92,7 +95,32 @@ async function learnPlatforms(
     .map(({ image }) => image);
   const login = service.registryLogin ?? null;
   const found = platformsIn(await Promise.all(references.map((image) => resolve(image, login, signal))));
-  if (signal.aborted) return;
+  if (!signal.aborted) await storePlatforms(store, service, found);
+}
+
+/** Follows what nodes find out about images, and which platforms the nodes have. */
+function startCorrectingPlatforms(dependencies: TrackingDependencies) {
+  return startRunner(dependencies, {
+    failure: 'Cannot store the platforms of an image.',
+    kinds: [],
+    periodMs: CHECK_PERIOD_MS,
+    retryMs: CHECK_PERIOD_MS,
+    pending: (view) =>
+      [...view.services.values()]
+        .filter((service) => service.imagePlatforms !== undefined && withPlatforms(view, service) !== service)
+        .map((service) => ({
+          id: service.id,
+          fields: { service: service.spec.name },
+          run: () => storePlatforms(dependencies.store, service),
+        })),
+  });
+}
+
+async function storePlatforms(
+  store: TrackingDependencies['store'],
+  service: Service,
+  found?: FoundPlatforms,
+): Promise<void> {
   await store.update((view) => {
     const current = view.services.get(service.id);
     const next = current && withPlatforms(view, current, found);

@@ -1,8 +1,9 @@
 import { hasReached, isTerminal, type Service, type Task } from '../../../lib/domain/objects.ts';
 import type { StopBudget } from '../../../lib/services/disruption-budget.ts';
-import { platformObstacle } from '../../../lib/services/image-platforms.ts';
+import { hasPlatform, platformNeeds } from '../../../lib/services/image-platforms.ts';
 import { waitsForPredecessor } from '../../../lib/services/sibling-tasks.ts';
 import type { OutdatedCheck } from '../../store/core/outdated.ts';
+import { createPlacementCheck } from '../../store/core/placement-check.ts';
 import type { StoreView } from '../../store/store.ts';
 import { holdBack, type Turns } from '../leaving.ts';
 import { type Pass, put, wakeAt } from '../pass.ts';
@@ -69,9 +70,17 @@ export function replaceOldTasks(
   }
 }
 
+/** Reports whether a node that may get the task is known to run its images. No node has looked at them yet. */
 function hasPlatformFor({ view, service }: HandoverContext, { nodeId, spec }: Task): boolean {
+  const needs = platformNeeds(service, spec);
+  const violatedConstraint = createPlacementCheck();
   return [...view.nodes.values()].some(
-    (node) => (nodeId === '' || node.id === nodeId) && platformObstacle(service, node, spec) === undefined,
+    (node) =>
+      (nodeId === '' || node.id === nodeId) &&
+      node.status.state === 'ready' &&
+      node.spec.availability === 'active' &&
+      violatedConstraint(spec.placement.constraints, node) === undefined &&
+      needs.every(({ platforms }) => hasPlatform(node, platforms)),
   );
 }
 

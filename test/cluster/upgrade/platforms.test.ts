@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { digestOf } from '../../../lib/images/digest.ts';
 import { execInHost } from '../../../playground/playground.ts';
+import { elfProgram } from '../../agent/images/store/elf-program.ts';
 import { reasonToSkip, startRegistry, type TestRegistry } from '../../registry/programs.ts';
 import {
   awaitUp,
@@ -21,7 +22,7 @@ const [MANIFEST, INDEX] = ['v2', 'list.v2'].map(
   (kind) => `application/vnd.docker.distribution.manifest.${kind}+json`,
 );
 const ON_H1 = ['--constraint', 'node.hostname==h1'];
-/** The daemon of h2 takes its processor for arm64. All images have programs for the real one. */
+/** The daemon of h2 takes its processor for arm64. Only /server of an arm64 image is not for the real one. */
 const AS_ARM = `Object.defineProperty(process, 'arch', { value: 'arm64' });`;
 
 const skip =
@@ -72,7 +73,7 @@ describe('a swarm with two kinds of processors, from release 0.4.0 on', { skip }
     ] as const) {
       const changes = [
         '--change',
-        'CMD ["/bin/hello-web"]',
+        `CMD ["${architecture === 'arm64' ? '/server' : '/bin/hello-web'}"]`,
         '--change',
         `ENV BUILT_FOR=${architecture} TAG=${tag}`,
       ];
@@ -112,10 +113,24 @@ describe('a swarm with two kinds of processors, from release 0.4.0 on', { skip }
     await cluster.run('h2', 'pull', named(tag));
   }
 
+  /** Makes an image that declares arm64, and starts a program for amd64. */
+  function crossCompile(name: string): Promise<string> {
+    const changes = ['--change', 'CMD ["hello-web"]', '--change', `ENV NAME=${name}`];
+    return cluster.run('h2', 'image', 'import', join(cluster.folder, 'hello-web.tar'), name, ...changes);
+  }
+
+  async function pushCrossCompiled(name: string): Promise<void> {
+    await crossCompile(name);
+    await cluster.run('h2', 'push', name);
+    await cluster.run('h2', 'image', 'rm', name);
+  }
+
   before(async () => {
     const release = await buildRelease(FOURTH_RELEASE);
     const flags = ['--insecure-registry', '172.30.0.0/16'];
     cluster = await bringUpRelease('cpus', { managers: 1, workers: 1 }, release, flags, { h2: AS_ARM });
+    await writeFile(join(cluster.folder, 'server'), elfProgram('arm64'), { mode: 0o755 });
+    await onH1('tar', '-rf', join(cluster.folder, 'hello-web.tar'), '-C', cluster.folder, 'server');
     registry = await startRegistry('none', cluster.state);
     await cluster.run('h1', 'swarm', 'update', '--dispatcher-heartbeat', '30s');
   });
@@ -126,7 +141,11 @@ describe('a swarm with two kinds of processors, from release 0.4.0 on', { skip }
 
   it('keeps its tasks, learns their platforms, and stops using a wrong copy', async () => {
     await pushIndex('1');
-    await create('web', ...ON_H1, named('1'));
+    await create('web', ...ON_H1, named('1'), '/bin/hello-web');
+    await pushCrossCompiled(named('crossed'));
+    await create('crossed', '--mode', 'global', ...ON_H1, named('crossed'));
+    await create('command', ...ON_H1, named('arm64'), '/bin/hello-web');
+    for (const name of ['crossed', 'command']) await awaitUp(cluster, name, 1);
     assert.equal(await builtFor('web'), 'arm64', '0.4.0 takes the wrong copy');
     const [first] = await awaitUp(cluster, 'web', 1);
     await cluster.install('h1', PRESENT);
@@ -152,11 +171,38 @@ describe('a swarm with two kinds of processors, from release 0.4.0 on', { skip }
     await assertOnlyOn('h1', 'each', 1);
   });
 
+  it('runs native programs, whatever their image declares', async () => {
+    for (const name of ['crossed', 'command']) {
+      await eventually(`the platforms of ${name} are known`, async () =>
+        (await serviceOf(cluster, name)).imagePlatforms ? '' : 'not yet',
+      );
+      const [old] = await awaitUp(cluster, name, 1);
+      await update('--force', name);
+      await eventually(`${name} has a new task`, async () => {
+        const tasks = await tasksOf(cluster, name);
+        const isReplaced = tasks.some(({ id, status }) => id !== old?.id && status.state === 'RUNNING');
+        return isReplaced ? '' : tasks.map(formatTask).join('; ');
+      });
+    }
+    await crossCompile('built:1');
+    await create('built', ...ON_H1, 'built:1');
+    await assertOnlyOn('h1', 'built', 1);
+    const { imagePlatforms } = await serviceOf(cluster, 'built');
+    assert.deepEqual(imagePlatforms?.items[0]?.platforms, ['linux/arm64', 'linux/amd64']);
+    await pushCrossCompiled(named('next'));
+    assert.match(await create('next', ...ON_H1, named('next')), /no suitable node has the platform/);
+    await assertOnlyOn('h1', 'next', 1);
+    await eventually('the platforms are corrected', async () => {
+      const known = JSON.stringify((await serviceOf(cluster, 'next')).imagePlatforms);
+      return known.includes('linux/amd64') ? '' : known;
+    });
+  });
+
   it('stops no task for an image that cannot run', async () => {
     for (const [name, flags, reason] of [
       ['again', ['--no-resolve-image'], /is for linux.arm64/],
-      ['second', [], /unsupported platform on 1 node: image \S+ is for linux.arm64/],
-      ['each', [], /unsupported platform/],
+      ['second', [], /is for linux.arm64, and this node is linux.amd64/],
+      ['each', [], /unsupported platform on 1 node: image \S+ is for linux.arm64/],
     ] as const) {
       const [old] = await awaitUp(cluster, name, 1);
       await update(...flags, '--image', named('arm64'), name);

@@ -5,12 +5,7 @@ import {
   type ImageReference,
   repositoryOf,
 } from '../../../../lib/images/image-reference.ts';
-import {
-  formatPlatform,
-  normalArchitecture,
-  platformRank,
-  positionAmong,
-} from '../../../../lib/images/platform.ts';
+import { formatPlatform, normalArchitecture, platformRank } from '../../../../lib/images/platform.ts';
 import type { BlobDescriptor } from '../../../../registry/registry-client.ts';
 import type { ReceivedImage } from '../../store/image-intake.ts';
 
@@ -60,14 +55,6 @@ export function checkPlatform(
   const message = `${what} is for ${formatPlatform({ os: 'linux', architecture, variant: document.variant })}`;
   if (isExplicit) throw notFound(`${message}, not for ${formatPlatform(wanted)}`);
   return `${message}, and this node is ${formatPlatform(wanted)}: its programs may not run`;
-}
-
-/** Throws unless the image is for one of the platforms that a node runs. */
-export function requireRunnable(image: Platform, platforms: readonly string[]): void {
-  if (positionAmong(platforms, image) >= 0) return;
-  throw failedPrecondition(`the image is for ${formatPlatform(image)}, and this node is ${platforms[0]}`, {
-    help: `build it with --platform ${platforms[0]}`,
-  });
 }
 
 /** As in Docker, an image that was pulled by digest gets no tag. */

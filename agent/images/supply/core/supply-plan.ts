@@ -1,7 +1,6 @@
 import type { ImagePolicy } from '../../../../lib/domain/image.ts';
 import { formatReference, isDigest, parseReference } from '../../../../lib/images/image-reference.ts';
-import { positionAmong } from '../../../../lib/images/platform.ts';
-import type { Image } from '../../store/image-store.ts';
+import type { Image, Startup } from '../../store/image-store.ts';
 
 /** The image for a task or container. */
 export interface SupplyRequest {
@@ -12,6 +11,7 @@ export interface SupplyRequest {
   readonly policy: ImagePolicy;
   /** The task whose service provides the registry login; empty to pull without a login. */
   readonly taskId: string;
+  readonly startup?: Startup;
 }
 
 /** One way to get an image. */
@@ -22,12 +22,12 @@ export type SupplyStep =
   | { readonly kind: 'registry'; readonly reference: string; readonly server: string };
 
 /**
- * Returns the images to plan with on a node that runs `platforms`, best first. Those for other platforms lose the
+ * Returns the images to plan with in the order of their positions. Those that cannot run, at -1, lose the
  * names and digests from registries, which mean another image on this node.
  */
-export function imagesFor(platforms: readonly string[], images: readonly Image[]): readonly Image[] {
+export function imagesFor(positionOf: (image: Image) => number, images: readonly Image[]): readonly Image[] {
   return images
-    .map((image) => ({ image, position: positionAmong(platforms, image) }))
+    .map((image) => ({ image, position: positionOf(image) }))
     .sort((left, right) => left.position - right.position)
     .map(({ image, position }) =>
       position < 0 ? { ...image, digests: [], references: image.localReferences } : image,

@@ -102,15 +102,14 @@ describe('pulling an image from a registry', { skip: reasonToSkip() }, () => {
     assert.equal((await node.pull(`${proxy.host}/moving:1`)).digest, digest);
   });
 
-  it('takes an image of another platform for a task only with an emulator', async (test) => {
+  it('takes another platform from an index only with an emulator', async (test) => {
     const { puller } = makeNode(test, 'riscv64');
     const pull = (reference: string, ...emulated: string[]) =>
       puller.pull(
         { reference, login: null, platform: null, runnable: ['linux/riscv64', ...emulated] },
         { onProgress: () => undefined, signal: forever() },
       );
-    await assert.rejects(pull(name), /is for linux.amd64, and this node is linux.riscv64/);
-    await pull(name, 'linux/amd64');
+    await assert.rejects(pull(`${proxy.host}/multi:1`), /linux.riscv64/);
     assert.equal((await pull(`${proxy.host}/multi:1`, 'linux/arm64')).digest, indexDigest);
   });
 
