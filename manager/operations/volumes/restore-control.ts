@@ -17,6 +17,7 @@ import { jobUsingVolume, requireNodeOfVolume, serviceUsingVolume } from '../../s
 import { holdersOf, isOnStorage } from '../../store/core/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, callNode } from '../call-node.ts';
+import { newerBackupWarning } from '../recovery/core/coverage.ts';
 import type { Stopping } from './holds.ts';
 import { withNodeAccess } from './repository-keys.ts';
 import { identifyFolder } from './volume-broker.ts';
@@ -255,6 +256,9 @@ export function restoreControl(options: VolumeControlOptions) {
       const storage = storageOf(view, place, { secret, environment });
       const node = readerOf(view, volume, storage.to, requestedNode, into !== '' || !verify);
       if (requestedNode === '' && into === '' && !verify) requireChosenNode(view, volume, node);
+      const isDefault = place.to === '' && id === '' && !verify;
+      const warning = isDefault ? newerBackupWarning(view, volume, clock.nowMs()) : undefined;
+      if (warning !== undefined) yield { ...NO_PROGRESS, volume, warning };
       const order = { volume, into, verify, backupId: id, snapshot: '' };
       const sharesKey = backup?.sharesKey === true;
       const opening = { ...leading(), nodeId: node.id, signal, view, storage, sharesKey };
