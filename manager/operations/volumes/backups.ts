@@ -13,7 +13,6 @@ import type { Holds } from './holds.ts';
 import {
   addKeyOfSwarm,
   firstAccess,
-  hasKeyOfSwarm,
   isOnManager,
   type NodeAccess,
   type Opening,
@@ -183,7 +182,7 @@ async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun
     if (hasCode(thrown, 'RESOURCE_EXHAUSTED')) {
       await remove('cleaning up').catch(() => undefined);
     }
-    return { ...failedOutcome(thrown, nodeId), keys: hasKeyOfSwarm(opening) ? 'swarm' : 'own' };
+    return failedOutcome(thrown, nodeId);
   }
 }
 

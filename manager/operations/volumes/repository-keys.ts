@@ -45,7 +45,8 @@ export function hasKeyOfSwarm({
   storage,
 }: Pick<Opening, 'view' | 'nodeId' | 'storage'>): boolean {
   const [backup] = backupsOf(view, storage.volume, storage.to);
-  const last = backup && (lastGoodOf(backup) ?? backup.last);
+  // A failure proves nothing: until a backup succeeds, the key of the swarm can be replaced.
+  const last = backup && lastGoodOf(backup);
   return last?.nodeId === nodeId && (last.keys ?? 'swarm') === 'swarm';
 }
 

@@ -162,12 +162,14 @@ describe('the key of the swarm', () => {
   it('goes only to a worker that had it, also after a time with managers of format 8', () => {
     const storage = { volume: 'data', to: SPEC.to, key: 'key', environment: {} };
     const { last = assert.fail(), ...backup } = backedUp(SPEC);
+    const neverGood = { ...backup, last: { ...last, problem: 'failed' } };
+    assert.ok(!hasKeyOfSwarm({ view: viewOf(neverGood), nodeId: 'n1', storage }));
     for (const keys of ['swarm', 'own', 'both'] as const) {
       const [good, failed] = [
         { ...last, keys },
-        { ...last, keys, problem: 'failed' },
+        { ...last, problem: 'failed' },
       ];
-      for (const results of [{ last: good }, { last: failed }, { last: failed, lastGood: good }]) {
+      for (const results of [{ last: good }, { last: failed, lastGood: good }]) {
         const change = withoutLaterFields(viewOf(), { kind: 'put', object: { ...backup, ...results } }, 8);
         assert.ok(change.kind === 'put');
         assert.equal(hasKeyOfSwarm({ view: viewOf(change.object), nodeId: 'n1', storage }), keys === 'swarm');
