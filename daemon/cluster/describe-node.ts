@@ -67,7 +67,7 @@ export function describeNode(
     engineLabels: options.labels,
     images: engine.images
       .list()
-      .map((image) => describeImage(image, engine.images.programPlatform(image.id))),
+      .map((image) => describeImage(image, engine.images.ownProgramPlatform(image.id))),
     dataPathAddress: state.dataPathAddress,
     advertiseAddress: state.advertiseAddress,
     hostRoutes,

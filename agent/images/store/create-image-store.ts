@@ -55,19 +55,17 @@ function withLayerFolders(core: StoreCore, image: Image): ResolvedImage {
   return { image, layerFolders: visible.map((layer) => core.disk.layerTree(layer)) };
 }
 
-/** Remembers the answers for the images' own programs, which each report of the node asks for. */
-function createProgramPlatforms(core: StoreCore): ImageStore['programPlatform'] {
+/** Reads the program of each image before the image is listed, so that the first report of the node has its platform. */
+async function withProgramPlatforms(core: StoreCore) {
   const known = new Map<string, string | undefined>();
-  core.onChange(() => {
-    const { images } = core.catalog();
-    for (const id of known.keys()) if (!images.has(id)) known.delete(id);
-  });
-  return (id, startup) => {
-    if (startup === undefined && known.has(id)) return known.get(id);
-    const platform = programPlatform(withLayerFolders(core, core.find(id)), startup);
-    if (startup === undefined) known.set(id, platform);
-    return platform;
+  const learn: StoreCore['commit'] = async (catalog) => {
+    for (const id of known.keys()) if (!catalog.images.has(id)) known.delete(id);
+    for (const image of listImages(catalog))
+      if (!known.has(image.id)) known.set(image.id, await programPlatform(withLayerFolders(core, image)));
   };
+  const commit: StoreCore['commit'] = (after) => learn(after).then(() => core.commit(after));
+  await learn(core.catalog());
+  return { ...core, commit, ownProgramPlatform: (id: string) => known.get(id) };
 }
 
 async function readBootId(): Promise<string> {
@@ -97,7 +95,7 @@ async function openCore(options: ImageStoreOptions): Promise<StoreCore> {
 
 /** Rejects with DATA_LOSS when the list of images on disk is damaged. */
 export async function createImageStore(options: ImageStoreOptions): Promise<ImageStore & ImageExchange> {
-  const core = await openCore(options);
+  const core = await withProgramPlatforms(await openCore(options));
   let uploadCount = 0;
   let intakeCount = 0;
   const whileReceiving = async <Result>(work: () => Promise<Result>): Promise<Result> => {
@@ -141,7 +139,8 @@ export async function createImageStore(options: ImageStoreOptions): Promise<Imag
     verify: createVerifier(core),
     diskUsage: (inUse) => imageDiskUsage(core, inUse),
     resolve: (reference) => resolveImage(core, reference),
-    programPlatform: createProgramPlatforms(core),
+    programPlatform: (image, startup) => programPlatform(withLayerFolders(core, image), startup),
+    ownProgramPlatform: core.ownProgramPlatform,
     onChange: core.onChange,
   };
 }

@@ -138,6 +138,8 @@ export interface ImageStore {
   /** Returns an image with its layer folders, and updates its time of last use. Throws NOT_FOUND. */
   resolve(referenceOrId: string): ResolvedImage;
   /** Returns the platform of the first program of a container, such as `linux/amd64`, if its files show it. */
-  programPlatform(imageId: string, startup?: Startup): string | undefined;
+  programPlatform(image: Image, startup?: Startup): Promise<string | undefined>;
+  /** The same for the program that a listed image starts by itself. */
+  ownProgramPlatform(imageId: string): string | undefined;
   onChange(listener: () => void): () => void;
 }

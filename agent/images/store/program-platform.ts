@@ -1,8 +1,7 @@
 // For which processor the program of an image was compiled. A cross-compiled image often declares that of its builder.
 
-import { closeSync, lstatSync, openSync, readlinkSync, readSync } from 'node:fs';
+import { lstat, open, readlink } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { tryOr } from '../../../lib/errors.ts';
 import { DEFAULT_PATH } from './image-config.ts';
 import type { ContainerImage, Startup } from './image-store.ts';
 
@@ -41,7 +40,7 @@ export function platformOfHeader(header: Buffer): string | undefined {
  * Returns where the layers, highest first, have a regular file. It follows links itself, so that none leads out of the
  * image. It does not see that a folder is opaque, and so may find a file that a container lacks.
  */
-function findFile(layers: readonly string[], path: string): string | undefined {
+async function findFile(layers: readonly string[], path: string): Promise<string | undefined> {
   const rest = path.split('/');
   // For each level of the path so far, the folders that are merged there.
   const levels: (readonly string[])[] = [];
@@ -49,14 +48,15 @@ function findFile(layers: readonly string[], path: string): string | undefined {
     const name = rest.shift() ?? '';
     if (name === '..') levels.pop();
     if (['', '.', '..'].includes(name)) continue;
-    const entries = (levels.at(-1) ?? layers).flatMap((folder) => {
+    const lookups = (levels.at(-1) ?? layers).map(async (folder) => {
       const place = join(folder, name);
-      const status = lstatSync(place, { throwIfNoEntry: false });
-      return status === undefined ? [] : { place, status };
+      const status = await lstat(place).catch(() => undefined);
+      return status === undefined ? [] : [{ place, status }];
     });
+    const entries = (await Promise.all(lookups)).flat();
     const [top] = entries;
     if (top?.status.isSymbolicLink()) {
-      const target = readlinkSync(top.place);
+      const target = await readlink(top.place);
       if (target.startsWith('/')) levels.length = 0;
       rest.unshift(...target.split('/'));
     } else if (top?.status.isDirectory()) {
@@ -67,56 +67,62 @@ function findFile(layers: readonly string[], path: string): string | undefined {
   return undefined;
 }
 
-function readAt(file: string, position: number): Buffer {
+async function readAt(file: string, position: number): Promise<Buffer> {
   const bytes = Buffer.alloc(HEADER_BYTES);
-  const descriptor = openSync(file, 'r');
+  const handle = await open(file, 'r');
   try {
-    return bytes.subarray(0, readSync(descriptor, bytes, 0, bytes.length, position));
+    return bytes.subarray(0, (await handle.read(bytes, 0, bytes.length, position)).bytesRead);
   } finally {
-    closeSync(descriptor);
+    await handle.close();
   }
 }
 
 /** Returns the dynamic loader that a program names. Only reads 64-bit little-endian ones, as those of nodes are. */
-function loaderOf(file: string, header: Buffer): string | undefined {
+async function loaderOf(file: string, header: Buffer): Promise<string | undefined> {
   if (header.toString('hex', 4, 6) !== '0201') return undefined;
-  const segments = readAt(file, Number(header.readBigUInt64LE(32)));
+  const segments = await readAt(file, Number(header.readBigUInt64LE(32)));
   const [segmentBytes, count] = [header.readUInt16LE(54), header.readUInt16LE(56)];
   for (let offset = 0; offset < count * segmentBytes; offset += segmentBytes) {
     if (segments.readUInt32LE(offset) !== PT_INTERP) continue;
-    return readAt(file, Number(segments.readBigUInt64LE(offset + 8)))
-      .toString()
-      .split('\0')[0];
+    const name = await readAt(file, Number(segments.readBigUInt64LE(offset + 8)));
+    return name.toString().split('\0')[0];
   }
   return undefined;
 }
 
-function platformOfFile(layers: readonly string[], path: string, depth = 0): string | undefined {
-  const file = findFile(layers, path);
+async function platformOfFile(
+  layers: readonly string[],
+  path: string,
+  depth = 0,
+): Promise<string | undefined> {
+  const file = await findFile(layers, path);
   if (file === undefined || depth > MAX_INTERPRETERS) return undefined;
-  const header = readAt(file, 0);
+  const header = await readAt(file, 0);
   const interpreter = /^#![ \t]*(\S+)/.exec(header.toString())?.[1];
   if (interpreter !== undefined) return platformOfFile(layers, interpreter, depth + 1);
   const platform = platformOfHeader(header);
-  const loader = platform && loaderOf(file, header);
-  return loader === undefined || platformOfFile(layers, loader, depth + 1) === platform
+  const loader = platform && (await loaderOf(file, header));
+  return loader === undefined || (await platformOfFile(layers, loader, depth + 1)) === platform
     ? platform
     : undefined;
 }
 
 /** Returns the platform on which the first program of a container starts; undefined if the image does not show it. */
-export function programPlatform(
+export async function programPlatform(
   { image: { config }, layerFolders }: ContainerImage,
   { command = [], args = [], env = [], workdir = config.workingDir }: Startup = {},
-): string | undefined {
+): Promise<string | undefined> {
   const program = command[0] ?? config.entrypoint[0] ?? args[0] ?? config.cmd[0];
   if (program === undefined) return undefined;
   const variable = [...config.env, ...env].findLast((line) => line.startsWith('PATH=')) ?? DEFAULT_PATH;
   const folders = program.includes('/') ? [''] : variable.slice('PATH='.length).split(':', MAX_PATH_FOLDERS);
   const paths = folders.map((folder) => resolve('/', workdir, folder, program));
   const layers = layerFolders.toReversed();
-  return tryOr(() => {
-    const path = paths.find((candidate) => findFile(layers, candidate) !== undefined);
-    return path && platformOfFile(layers, path);
-  }, undefined);
+  try {
+    for (const path of paths)
+      if ((await findFile(layers, path)) !== undefined) return await platformOfFile(layers, path);
+  } catch {
+    // The headers are damaged, or the image was removed meanwhile.
+  }
+  return undefined;
 }

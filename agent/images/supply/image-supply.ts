@@ -231,13 +231,16 @@ async function supply(dependencies: SupplyDependencies, attempt: Attempt): Promi
   const tried: { kind: SupplyStep['kind']; error: SkepError }[] = [];
   const newest = await newestDigest(dependencies, attempt);
   const platforms = dependencies.platforms();
-  const positionOf = (image: Image): number => {
+  const positionOf = async (image: Image): Promise<number> => {
     const declared = positionAmong(platforms, image);
     if (declared >= 0) return declared;
-    const real = dependencies.images.programPlatform(image.id, request.startup);
+    const real = await dependencies.images.programPlatform(image, request.startup);
     return real !== undefined && platforms.includes(real) ? platforms.length : -1;
   };
-  const steps = [...planSupply(request, imagesFor(positionOf, dependencies.images.list()), newest)];
+  const rating = dependencies.images
+    .list()
+    .map(async (image) => ({ image, position: await positionOf(image) }));
+  const steps = [...planSupply(request, imagesFor(await Promise.all(rating)), newest)];
   for (let step = steps.shift(); step !== undefined; step = steps.shift()) {
     // A copy that declares another platform comes after the registry, which may have a better one.
     let isPutOff = false;
@@ -249,7 +252,7 @@ async function supply(dependencies: SupplyDependencies, attempt: Attempt): Promi
     };
     try {
       const supplied = await takeStep(dependencies, step, attempt, accepts);
-      if (positionOf(supplied.image) >= 0) return supplied;
+      if ((await positionOf(supplied.image)) >= 0) return supplied;
       throw failedPrecondition(
         `the image is for ${formatPlatform(supplied.image)}, and this node is ${platforms[0]}`,
         {

@@ -2,7 +2,6 @@
 
 import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
-import { decryptFile, unwrapKey, wrapKey } from '../../../lib/backups/key-wrapping.ts';
 import {
   MAX_FILE_BYTES,
   type RepositoryFile,
@@ -12,6 +11,7 @@ import { refusedKeyError } from '../../../lib/backups/restic-command.ts';
 import { readSnapshots, type Snapshot } from '../../../lib/backups/snapshots.ts';
 import { failedPrecondition, hasCode } from '../../../lib/errors.ts';
 import { asRecord, parseJson } from '../../../lib/text/json-fields.ts';
+import { decryptFile, unwrapKey, wrapKey } from '../../../platform/restic/key-wrapping.ts';
 import type { PairKeysOrder, RepositoryFiles, Storage } from '../../../proto/backup-messages.ts';
 import { decompressed } from '../../images/store/decompressed.ts';
 import { UNPACK_BINARY } from '../../images/store/layer-program.ts';

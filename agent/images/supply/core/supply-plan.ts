@@ -25,10 +25,11 @@ export type SupplyStep =
  * Returns the images to plan with in the order of their positions. Those that cannot run, at -1, lose the
  * names and digests from registries, which mean another image on this node.
  */
-export function imagesFor(positionOf: (image: Image) => number, images: readonly Image[]): readonly Image[] {
-  return images
-    .map((image) => ({ image, position: positionOf(image) }))
-    .sort((left, right) => left.position - right.position)
+export function imagesFor(
+  rated: readonly { readonly image: Image; readonly position: number }[],
+): readonly Image[] {
+  return rated
+    .toSorted((left, right) => left.position - right.position)
     .map(({ image, position }) =>
       position < 0 ? { ...image, digests: [], references: image.localReferences } : image,
     );

@@ -15,7 +15,7 @@ const config: ImageConfig = {
 const [AMD, ARM] = [elfProgram('amd64'), elfProgram('arm64')];
 
 /** A text in a layer is the target of a link. */
-function platformOf(layers: readonly Record<string, Buffer | string>[], startup?: Startup) {
+async function platformOf(layers: readonly Record<string, Buffer | string>[], startup?: Startup) {
   const root = mkdtempSync(join(tmpdir(), 'programs-'));
   try {
     const layerFolders = layers.map((files, index) => {
@@ -27,37 +27,37 @@ function platformOf(layers: readonly Record<string, Buffer | string>[], startup?
       }
       return folder;
     });
-    return programPlatform({ image: { config }, layerFolders }, startup);
+    return await programPlatform({ image: { config }, layerFolders }, startup);
   } finally {
     rmSync(root, { recursive: true });
   }
 }
 
 describe('the platform of the program of an image', () => {
-  it('is that of the file that the container starts', () => {
+  it('is that of the file that the container starts', async () => {
     const layers = [{ 'bin/app': ARM, 'srv/other': ARM }, { 'bin/app': AMD }];
-    assert.equal(platformOf(layers), 'linux/amd64');
-    assert.equal(platformOf(layers, { command: ['./other'] }), 'linux/arm64');
-    assert.equal(platformOf(layers, { args: ['other'], env: ['PATH=/srv'] }), 'linux/arm64');
+    assert.equal(await platformOf(layers), 'linux/amd64');
+    assert.equal(await platformOf(layers, { command: ['./other'] }), 'linux/arm64');
+    assert.equal(await platformOf(layers, { args: ['other'], env: ['PATH=/srv'] }), 'linux/arm64');
   });
 
-  it('is that of the interpreter of a script', () => {
+  it('is that of the interpreter of a script', async () => {
     const base = { bin: 'usr/bin', 'usr/bin/sh': '../../../dash', dash: '/box', box: ARM };
-    assert.equal(platformOf([base, { 'usr/bin/app': Buffer.from('#! /bin/sh -e\n') }]), 'linux/arm64');
+    assert.equal(await platformOf([base, { 'usr/bin/app': Buffer.from('#! /bin/sh -e\n') }]), 'linux/arm64');
   });
 
-  it('needs a loader for the same processor', () => {
+  it('needs a loader for the same processor', async () => {
     const app = { 'bin/app': elfProgram('amd64', '/lib/ld.so') };
-    assert.equal(platformOf([{ 'lib/ld.so': AMD }, app]), 'linux/amd64');
-    assert.equal(platformOf([{ 'lib/ld.so': ARM }, app]), undefined);
-    assert.equal(platformOf([app]), undefined);
-    const real = programPlatform({ image: { config }, layerFolders: ['/'] }, { command: ['sh'] });
+    assert.equal(await platformOf([{ 'lib/ld.so': AMD }, app]), 'linux/amd64');
+    assert.equal(await platformOf([{ 'lib/ld.so': ARM }, app]), undefined);
+    assert.equal(await platformOf([app]), undefined);
+    const real = await programPlatform({ image: { config }, layerFolders: ['/'] }, { command: ['sh'] });
     assert.equal(real, `linux/${normalArchitecture(process.arch)}`);
   });
 
-  it('is unknown for loops, damaged files and files of the node', () => {
+  it('is unknown for loops, damaged files and files of the node', async () => {
     for (const app of ['app', Buffer.from('#!/bin/app'), AMD.subarray(0, 30), process.execPath])
-      assert.equal(platformOf([{ 'bin/app': app }]), undefined);
-    assert.equal(platformOf([{ bin: '/bin' }, { 'bin/app': 'sh' }]), undefined);
+      assert.equal(await platformOf([{ 'bin/app': app }]), undefined);
+    assert.equal(await platformOf([{ bin: '/bin' }, { 'bin/app': 'sh' }]), undefined);
   });
 });

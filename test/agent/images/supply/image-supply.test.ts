@@ -42,7 +42,7 @@ function open({ images = [], sources = [], login = null, pull, fetch, newest, le
   const supply = createImageSupply({
     images: {
       list: () => images,
-      programPlatform: () => undefined,
+      programPlatform: async () => undefined,
       inspect: (id) => images.find((each) => each.id === id) ?? assert.fail(`${id} is not here`),
     },
     puller: {

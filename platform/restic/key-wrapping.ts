@@ -2,8 +2,8 @@
 // file is the master key of a repository, encrypted with a key that scrypt derives from a password.
 
 import { createCipheriv, scrypt, timingSafeEqual } from 'node:crypto';
-import { invalidArgument, tryOr } from '../errors.ts';
-import { asRecord, parseJson, textOrEmpty } from '../text/json-fields.ts';
+import { invalidArgument, tryOr } from '../../lib/errors.ts';
+import { asRecord, parseJson, textOrEmpty } from '../../lib/text/json-fields.ts';
 
 const BLOCK_BYTES = 16;
 /** A key has 32 bytes for AES-256, then 16 each for `k` and `r` of Poly1305-AES. */
