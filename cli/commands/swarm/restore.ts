@@ -135,7 +135,10 @@ export function addSwarmRestore(parent: SkepCommand, context: Context): void {
   addListOption(command, '--empty <volume>', 'Start the services of a volume without its data');
   command
     .option('--keep-volumes', 'Keep the volumes that the swarm already has, instead of refusing')
-    .option('--allow-unprotected', 'Accept that this swarm lacks the encryption or autolock of the old one')
+    .option(
+      '--allow-unprotected',
+      'Accept that this swarm lacks the encryption, autolock or proxy of the old one',
+    )
     .option('--allow-shares', 'Let a rehearsal write to the shares that the old swarm mounts')
     .option('--take-over', 'Replace the old swarm at once, without a rehearsal')
     .option('--dry-run', 'Only show the plan')

@@ -10,7 +10,7 @@ import {
 } from '../../../lib/domain/objects.ts';
 import { claimedAddresses, hasOwnDomains, isWebService } from '../../../lib/ingress/ingress.ts';
 import { mattersForProxies } from '../../../lib/services/own-proxies.ts';
-import { FOURTH_FORMAT, formatOfKind, SECOND_FORMAT } from '../../../proto/log-format.ts';
+import { FIFTH_FORMAT, FOURTH_FORMAT, formatOfKind, SECOND_FORMAT } from '../../../proto/log-format.ts';
 
 /** The table of each kind of object, in the order of snapshots and backups. The cluster is stored separately. */
 const TABLE_OF = {
@@ -77,6 +77,9 @@ export function formatOfObjects(tables: ObjectTables): number {
   const formats = kinds.map((kind) => (tableOf(tables, kind).size === 0 ? 0 : formatOfKind(kind)));
   const hasLimits = [...tables.repositories.values()].some(({ spec }) => spec.role !== undefined);
   if ((access ?? alerting ?? recovery) !== undefined || hasLimits) formats.push(FOURTH_FORMAT);
+  // An earlier version would serve the labels that are meant for a proxy.
+  if ((tables.cluster?.ownProxies ?? tables.cluster?.spec.ingress?.traefikLabels) !== undefined)
+    formats.push(FIFTH_FORMAT);
   return Math.max((dashboardAccess ?? dockerAccess) === undefined ? 0 : SECOND_FORMAT, ...formats);
 }
 

@@ -13,6 +13,7 @@ import {
 } from '../../../lib/services/own-proxies.ts';
 import { unpackSpec } from '../../../proto/packed-spec.ts';
 import type { StoreView } from '../store.ts';
+import type { ObjectTables } from './indexes.ts';
 
 /** The routes of a pruned service whose successors are ready stay on the nodes, but lose against all others. */
 function outranked(entry: ServiceRoutes): ServiceRoutes {
@@ -87,19 +88,29 @@ function possibleProxies({ servicesBy, services }: StoreView): readonly Service[
   ];
 }
 
-export function proxyFactsOf(view: StoreView, changes: readonly Change[] = []): ProxyFacts {
-  const { cluster, networks, nodes, revisionsOfService } = view;
-  const services = possibleProxies(view);
-  const facts = {
+/** Returns the facts of objects without indexes, such as those of a backup. */
+export function proxyFactsOfTables(
+  tables: ObjectTables,
+  services: readonly Service[] = [...tables.services.values()],
+): ProxyFacts {
+  const { cluster, networks, nodes, revisions } = tables;
+  return {
     services,
     networks,
     nodes,
     settings: cluster?.spec.ingress,
     hasAuthority: cluster?.spec.acme !== undefined,
-    earlierSpecsOf: ({ id }: Service) =>
-      revisionsOfService(id).map(({ packedSpec }) => unpackSpec(packedSpec)),
+    earlierSpecsOf: ({ id }) =>
+      [...revisions.values()]
+        .filter(({ serviceId }) => serviceId === id)
+        .map(({ packedSpec }) => unpackSpec(packedSpec)),
     known: cluster?.ownProxies?.items ?? [],
   };
+}
+
+export function proxyFactsOf(view: StoreView, changes: readonly Change[] = []): ProxyFacts {
+  const services = possibleProxies(view);
+  const facts = proxyFactsOfTables(view, services);
   if (changes.length === 0) return facts;
   return { ...facts, services: [...servicesAfter(services, changes).values()], known: ownProxies(facts) };
 }

@@ -24,6 +24,7 @@ import { transactionCodec } from '../../../../proto/messages.ts';
 import { setBackupKeyRule } from '../../../api/core/backup-access.ts';
 import { requireFreeDomains } from '../../../api/core/domain-claims.ts';
 import { requireOpenWebPorts } from '../../../api/core/ingress-rules.ts';
+import { labelWarnings } from '../../../api/core/route-warnings.ts';
 import {
   constraintWarnings,
   requireFreePorts,
@@ -33,13 +34,19 @@ import { findObject } from '../../../store/core/indexes.ts';
 import { MAX_CHANGES_PER_ENTRY, MAX_ENTRY_BYTES } from '../../../store/core/pending-entry.ts';
 import { isSuspended, recoveryOf, withRecovery } from '../../../store/core/recovery.ts';
 import { whyLost } from '../../../store/core/volume-places.ts';
+import { proxyFactsOf, routesOf } from '../../../store/core/web-routes.ts';
 import { type DecisionContext, requireCluster, type StoreView } from '../../../store/store.ts';
 import { nameOfImage, serviceOmissions, servicesOfUsers, unusedVolumes } from './coverage.ts';
 import { oldNodesOf, withLabelsOf } from './node-map.ts';
 import { describeSuspended, requireNoOtherRehearsal, withRehearsal } from './rehearsal.ts';
 import { lostRecord, newNodeOf, planData, type RestoredData, type Restoring } from './restored-data.ts';
 import { planServices } from './restored-services.ts';
-import { requireProtection, restoredSettings } from './restored-settings.ts';
+import {
+  requireProtection,
+  requireUnservedLabels,
+  restoredSettings,
+  withOwnProxies,
+} from './restored-settings.ts';
 
 export interface Plan extends Pick<RestoredData, 'volumes' | 'images'> {
   /** The IDs of the new nodes by those of the old ones. */
@@ -197,7 +204,7 @@ function planSettings({ view, saved, restore }: Restoring, added: Omit<Rehearsal
   const key = added.volumes.length > 0 && old.backupKey !== undefined ? { backupKey: old.backupKey } : {};
   const { cluster, channelIds, omissions } =
     isWhole && !restore.hasSettings
-      ? restoredSettings(current, old, restore)
+      ? restoredSettings(current, withOwnProxies(saved), restore)
       : { cluster: { ...key, ...current }, channelIds: [], omissions: [] };
   const rehearsal = { ...added, isWhole, ids: [...added.ids, ...channelIds] };
   return {
@@ -264,6 +271,8 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
   const services = planned.services.map(({ service }) => service);
   const ids = new Set(services.map(({ id }) => id));
   for (const service of services) if (!view.services.has(service.id)) requireNoRival(view, service, ids);
+  const puts = services.map((object) => ({ kind: 'put', object }) as const);
+  if (!isWhole && !restore.choices.allowsUnprotected) requireUnservedLabels(view, saved, puts);
   const storages = [...backups, ...(isWhole ? recoveryOf(saved).backups : [])].map(({ spec }) => spec.to);
   const settings = planSettings(restoring, {
     sinceMs: context.nowMs,
@@ -324,6 +333,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
         ...keyWarnings(restoring, settings.cluster),
         ...data.warnings,
         ...planned.warnings,
+        ...labelWarnings(view, proxyFactsOf(view, puts), routesOf(view)),
         ...placementWarnings(view, data, services),
       ],
       suspended: restore.choices.takesOver ? [] : describeSuspended(saved, settings.rehearsal),

@@ -8,11 +8,16 @@ import {
   withAccess,
   withoutAccount,
 } from '../../../../lib/access/accounts.ts';
-import type { Cluster, Grantee, SwarmBackup, SwarmRestore } from '../../../../lib/domain/objects.ts';
+import type { Change, Cluster, Grantee, SwarmBackup, SwarmRestore } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../../lib/errors.ts';
+import { whyLabelsUnserved } from '../../../../lib/ingress/unserved-labels.ts';
+import { ownProxies as findOwnProxies, labelOwner } from '../../../../lib/services/own-proxies.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
 import type { Omission } from '../../../../proto/backup-messages.ts';
+import type { ObjectTables } from '../../../store/core/indexes.ts';
 import { recoveryOf, withRecovery } from '../../../store/core/recovery.ts';
+import { proxyFactsOfTables, routesOf, whyLabelsUnservedIn } from '../../../store/core/web-routes.ts';
+import { requireCluster, type StoreView } from '../../../store/store.ts';
 
 export interface RestoredSettings {
   readonly cluster: Cluster;
@@ -30,6 +35,30 @@ export function requireProtection({ spec }: Cluster, saved: Cluster): void {
   throw failedPrecondition(`the old swarm had ${missing}, and this one has not`, {
     help: `first run skep swarm update ${missing}, or go on without with --allow-unprotected`,
   });
+}
+
+/** Throws if nodes would serve Traefik's labels of restored services, which the old swarm left to a proxy. */
+export function requireUnservedLabels(
+  view: StoreView,
+  saved: ObjectTables,
+  changes: readonly Change[],
+): void {
+  const reason = whyLabelsUnserved(saved.cluster?.spec.ingress, labelOwner(proxyFactsOfTables(saved)));
+  if (reason === undefined || whyLabelsUnservedIn(view, changes) !== undefined) return;
+  const routes = routesOf(view, changes);
+  if (!changes.some((change) => change.kind === 'put' && routes.get(change.object.id)?.rules.size)) return;
+  throw failedPrecondition(
+    `this swarm would serve the stack's Traefik labels, and the old one did not: ${reason}`,
+    {
+      help: 'first restore the proxy or run skep swarm update --traefik-labels ignore, or serve them with --allow-unprotected',
+    },
+  );
+}
+
+/** Returns the old swarm with its proxies, which may arrive after their sites. Backups of 0.4.0 do not list them. */
+export function withOwnProxies(saved: ObjectTables): Cluster {
+  const items = findOwnProxies(proxyFactsOfTables(saved));
+  return { ...requireCluster(saved), ...(items.length > 0 && { ownProxies: { items } }) };
 }
 
 function accountsOf(cluster: Cluster): readonly Grantee[] {

@@ -461,3 +461,20 @@ describe('the restore of one stack', () => {
     assert.throws(() => restoreInto(network('there', { name: 'front' })), /less protection/);
   });
 });
+
+describe('the restore of sites behind a proxy', () => {
+  const edge = app('edge', [], { labels: { 'skep.proxy': 'true' } });
+  const labels = { ...SHOP, 'traefik.enable': 'true', 'traefik.http.routers.r.rule': 'Host(`shop.test`)' };
+  const old = oldWith({}, edge, app('web', [], { labels }));
+
+  it('does not serve them without it, unless the user accepts that', () => {
+    assert.throws(() => plan(old, ONE_NEW, { stack: 'shop' }), /would serve the stack's Traefik labels/);
+    assert.ok(restoredService(plan(old, [...ONE_NEW, edge], { stack: 'shop' }), 'web'));
+    assert.ok(restoredService(plan(old, ONE_NEW, { stack: 'shop', allowsUnprotected: true }), 'web'));
+  });
+
+  it('knows the proxy before any service arrives', () => {
+    const { ownProxies } = plan(old, ONE_NEW).settings[0];
+    assert.deepEqual(ownProxies?.items, [{ name: 'edge', role: 'guarding', isGone: false }]);
+  });
+});
