@@ -1,7 +1,7 @@
 // A Dockerfile that copies its whole context into the folder of nginx gives every file to the public. `skep deploy
 // --init` writes such files, and earlier releases wrote them without a `.dockerignore`, so each build takes care itself.
 
-import { readdir, realpath } from 'node:fs/promises';
+import { readdir, realpath, writeFile } from 'node:fs/promises';
 import { join, posix, relative, resolve } from 'node:path';
 import { tryOr } from '../../../lib/errors.ts';
 import { ignorePatterns, isIgnored, parseIgnoreFile } from '../../../lib/text/path-pattern.ts';
@@ -138,4 +138,25 @@ export async function withoutPrivateFiles(
     .filter((path) => isIgnored(rules, path));
   const patterns = [...excluded, ...wanted.map((path) => `!${path}`)];
   return { dockerfile: excluding(patterns), leftOut: await pathsLeftOut(site, patterns) };
+}
+
+/**
+ * Adds to `.dockerignore` those of `files` that are only left out because this command names them, since the next one
+ * need not. Returns their paths.
+ */
+export async function keepLeftOut(
+  folder: string,
+  leftOut: readonly string[],
+  files: readonly string[],
+): Promise<readonly string[]> {
+  const [root = '', ...real] = await Promise.all(
+    [folder, ...files].map((path) => realpath(path).catch(() => path)),
+  );
+  const always = ignorePatterns(PRIVATE_SITE_FILES);
+  const paths = leftOut.filter((path) => real.includes(join(root, path)) && !isIgnored(always, path));
+  if (paths.length === 0) return [];
+  const file = join(folder, '.dockerignore');
+  const existing = await readFileIfThere(file, '.dockerignore');
+  await writeFile(file, [existing?.trimEnd() ?? [], paths.map(patternOf), ''].flat().join('\n'));
+  return paths;
 }

@@ -16,6 +16,7 @@ import { type SkepCommand, UsageError } from '../../usage.ts';
 import { readFileIfThere } from '../../user-file.ts';
 import { openBuildSource } from '../builder/build-context.ts';
 import { runBuild } from '../builder/run-build.ts';
+import { keepLeftOut } from '../builder/static-site.ts';
 import { addListOption } from '../options.ts';
 import { awaitConvergence } from '../service/convergence.ts';
 import { createService } from '../service/create.ts';
@@ -146,6 +147,8 @@ async function buildFolder(
         `Warning: the ${DOCKERFILE} copies ${VARIABLES_FILE}, so everybody with the image can read it (add it to .dockerignore)\n`,
       );
     }
+    for (const path of await keepLeftOut(folder, source.leftOut ?? [], environmentFiles))
+      terminal.writeError(`Added ${path} to ${IGNORE_FILE}, so that later deploys do not publish it\n`);
     await runBuild(context, choices, source, []);
   } finally {
     await source.discard();

@@ -3,6 +3,7 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
 import { openBuildSource } from '../../../../cli/commands/builder/build-context.ts';
+import { keepLeftOut } from '../../../../cli/commands/builder/static-site.ts';
 import { initFolder } from '../../../../cli/commands/deploy/deploy.ts';
 import { readStack } from '../../../../stack/read-stack.ts';
 import { skipReason } from '../../../agent/containers/executor/test-node.ts';
@@ -58,6 +59,22 @@ describe('the image of a static site', { skip: skipReason }, () => {
       'services: {db: {image: db, env_file: [{path: vars}]}}\nsecrets: {a: {file: "./keys/ä $b"}}';
     const files = { ...empty('compose.override.yaml', 'vars', 'keys/ä $b'), 'live.yml': stack };
     assert.deepEqual(await served(files, 'deploy/password'), PUBLIC);
+  });
+
+  it('lacks a file of variables also when the next deploy does not name it', async () => {
+    const folder = folderWith({
+      ...empty('index.html', 'vars.txt', '.env'),
+      Dockerfile: DOCKERFILE,
+      '.dockerignore': 'drafts',
+    });
+    const files = ['vars.txt', '.env'].map((name) => join(folder, name));
+    const { leftOut = [] } = await openBuildSource(terminal as never, folder, undefined, undefined, files);
+    assert.deepEqual(await keepLeftOut(folder, leftOut, files), ['vars.txt']);
+    const { isIgnored } = await openBuildSource(terminal as never, folder, undefined);
+    assert.deepEqual(
+      ['index.html', 'vars.txt', 'drafts'].filter((path) => !isIgnored?.(path)),
+      ['index.html'],
+    );
   });
 
   it('is built with a notice of what it lacks', async () => {
