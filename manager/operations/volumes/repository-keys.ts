@@ -1,4 +1,4 @@
-// Which key a node gets for the backups of a volume (docs/decisions/0063-keys-of-volumes.md).
+// Which key a node gets for the backups of a volume (docs/decisions/0051-keys-of-volumes.md).
 
 import { parseDestination } from '../../../lib/backups/destination.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
