@@ -118,7 +118,7 @@ function markedFrame({ facts, version }: IngressOptions, plan: IngressPlan): Mar
 function hasAllSections(loaded: IngressPlan | undefined, plan: IngressPlan): boolean {
   return (
     loaded !== undefined &&
-    loaded.hasScriptFilters === plan.hasScriptFilters &&
+    loaded.hasRates === plan.hasRates &&
     isSameData([loaded.rules, loaded.trustedProxies], [plan.rules, plan.trustedProxies]) &&
     [...plan.sections].every(([head, text]) => loaded.sections.get(head) === text)
   );

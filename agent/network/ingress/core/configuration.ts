@@ -1,6 +1,13 @@
 import { MAX_ADDED_HEADER_BYTES } from '../../../../lib/ingress/ingress.ts';
 import { addressAcls } from './access-steps.ts';
-import { BODY_WAIT_LINES, CUT_REQUEST_LINES, errorFile } from './cut-requests.ts';
+import {
+  BODY_WAIT_LINES,
+  CUT_REQUEST_LINES,
+  CUT_UPLOAD_LINES,
+  errorFile,
+  IF_UPLOADS_NEED_FILTER,
+  IS_UPLOAD,
+} from './cut-requests.ts';
 import { GRPC_LOG_FIELDS } from './grpc-status.ts';
 import type {
   IngressPlan,
@@ -13,7 +20,7 @@ import { LOGIN_FRONTEND_LINES, LOGIN_SOCKET } from './login-step.ts';
 import { NORMAL_PATH_LINES } from './paths.ts';
 import { LOOKUP_LINES, PARENT_DOMAIN } from './route-lookup.ts';
 import { SCRIPTS } from './scripts.ts';
-import { GRPC_SUFFIX, poolOf } from './service-sections.ts';
+import { GRPC_SUFFIX, poolOf, UPLOAD_SUFFIX } from './service-sections.ts';
 import { NOT_FOUND_LINE } from './step-lines.ts';
 import { isSet, section } from './syntax.ts';
 import { CURRENT_WORKER, RESUMING_FRONTEND_LINES, RESUMING_SOCKET } from './waiting.ts';
@@ -80,16 +87,28 @@ const WINDOW_LINES = [
   '.endif',
 ];
 
-/** Earlier versions start and end the filters of scripts without a lock, and hang under load. */
-const ONE_THREAD_LINES = ['.if version_before(3.0)', 'nbthread 1', '.endif'];
+/**
+ * Earlier versions start and end the filters of shared scripts without a lock, and hang under load. Nor can a request
+ * use both shared scripts and those of its thread. The counters of rates must exist only once.
+ */
+function scriptLines({ hasRates }: PlannedFrontends): readonly string[] {
+  const files = [...SCRIPTS.keys()];
+  return [
+    '.if version_atleast(3.0)',
+    ...files.map((file) => `lua-load ${file}`),
+    '.else',
+    ...(hasRates ? ['nbthread 1'] : []),
+    ...files.map((file) => `lua-load-per-thread ${file}`),
+    '.endif',
+  ];
+}
 
-function globalSection(facts: WebServerFacts, { hasScriptFilters }: PlannedFrontends): string {
+function globalSection(facts: WebServerFacts, plan: PlannedFrontends): string {
   return section('global', [
     `maxconn ${maxConnections(facts)}`,
     ...(facts.hasOwnUser ? ['user haproxy', 'group haproxy'] : []),
     `chroot ${EMPTY_FOLDER}`,
-    ...[...SCRIPTS.keys()].map((file) => `lua-load ${file}`),
-    ...(hasScriptFilters ? ONE_THREAD_LINES : []),
+    ...scriptLines(plan),
     // An old worker that still has connections, such as WebSockets, is stopped after this many reloads.
     `mworker-max-reloads ${MAX_RELOADS}`,
     // With SO_REUSEPORT, another program could listen on the same ports and get some of the connections.
@@ -292,6 +311,9 @@ const GRPC_LINES = [
 
 const BACKEND_LINES = [
   'use_backend %[var(txn.route)]:grpc if HTTP_2.0 grpc !grpc_web',
+  IF_UPLOADS_NEED_FILTER,
+  `use_backend %[var(txn.route)]${UPLOAD_SUFFIX} if ${IS_UPLOAD}`,
+  '.endif',
   'use_backend %[var(txn.route)]',
   'default_backend :unknown-host',
 ];
@@ -328,6 +350,7 @@ function handOverBackend(scheme: 'http' | 'https'): string {
     'timeout server 24d',
     ...BODY_WAIT_LINES,
     ...CUT_REQUEST_LINES,
+    ...CUT_UPLOAD_LINES,
     `server ${CURRENT_WORKER} unix@/${scheme}.sock send-proxy-v2`,
   ]);
 }
@@ -405,7 +428,8 @@ function serverLines(backend: string, servers: PlannedServers): string {
 export function configurationText(frame: string, plan: IngressPlan, mark: string): string {
   const services = [...plan.sections].map(([head, text]) => {
     const backend = head.replace(/^backend /, '');
-    return `${text}${serverLines(backend, plan.servers.get(poolOf(backend)) ?? new Map())}`;
+    const whole = `${text}${serverLines(backend, plan.servers.get(poolOf(backend)) ?? new Map())}`;
+    return backend.endsWith(UPLOAD_SUFFIX) ? `${IF_UPLOADS_NEED_FILTER}\n${whole}.endif\n` : whole;
   });
   return [section('global', [`description ${mark}`]), frame, ...services].join('\n');
 }

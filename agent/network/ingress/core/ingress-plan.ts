@@ -15,6 +15,7 @@ import { GRPC_STATUS_LINES } from './grpc-status.ts';
 import { loginBackend } from './login-step.ts';
 import { type Claim, planLookup, usableMatch } from './route-lookup.ts';
 import {
+  BACKEND_SUFFIXES,
   GRPC_SUFFIX,
   isProtectedRoute,
   isUsableTarget,
@@ -51,8 +52,8 @@ export interface PlannedFrontends {
   readonly hasSplits: boolean;
   /** True when a route asks another service about its requests. */
   readonly hasLogins: boolean;
-  /** True when a backend has a filter that is written in Lua. */
-  readonly hasScriptFilters: boolean;
+  /** True when a route limits the rate of requests. */
+  readonly hasRates: boolean;
   /** The lines for matches with conditions, and for the spellings of protected paths. */
   readonly rules: readonly string[];
   /** Those of the swarm. */
@@ -134,7 +135,7 @@ export function planIngress(state: IngressState, refusals: Refusals = new Map())
     ...{ sections: plan.sections, servers: plan.servers, maps, rules },
     hasSplits: state.balancers.some(({ split }) => split !== undefined),
     readyTasks: new Set([...tasks.values()].flat().map(({ name }) => name)),
-    hasScriptFilters: judged.length > 0 || steps.some(({ maxBodyBytes }) => maxBodyBytes !== undefined),
+    hasRates: steps.some(({ rate }) => rate !== undefined),
     hasLogins: logins.length > 0,
     trustedProxies: state.trustedProxies ?? [],
     certificates: certificates.map(plannedCertificate),
@@ -254,7 +255,8 @@ function planService(plan: MutablePlan, balancer: BalancerItem, tasks: readonly 
 }
 
 function planServers(plan: MutablePlan, pools: readonly string[], servers: PlannedServers): void {
-  for (const pool of pools) plan.servers.set(pool, servers).set(`${pool}${GRPC_SUFFIX}`, servers);
+  for (const pool of pools)
+    for (const suffix of BACKEND_SUFFIXES) plan.servers.set(`${pool}${suffix}`, servers);
 }
 
 /** Returns a match that claims at least the same requests. One for any host must not take those of all sites. */
@@ -270,8 +272,8 @@ function withoutPatterns(match: WebMatch): WebMatch {
 const SAFE_CONDITIONS = 20;
 
 function planLeftOut(plan: MutablePlan, balancer: BalancerItem, { hasBadConditions }: Refusal): void {
-  for (const name of [LEFT_OUT, `${LEFT_OUT}${GRPC_SUFFIX}`])
-    plan.sections.set(...namedSection(`backend ${name}`, []));
+  for (const suffix of BACKEND_SUFFIXES)
+    plan.sections.set(...namedSection(`backend ${LEFT_OUT}${suffix}`, []));
   const owner = { serviceId: balancer.id, createdAtMs: balancer.web?.createdAtMs ?? 0 };
   for (const route of routesOfBalancer(balancer)) {
     for (const usable of route.matches.flatMap(usableMatch)) {

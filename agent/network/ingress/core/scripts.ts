@@ -64,19 +64,25 @@ const MESSAGE_INTERVAL_SECONDS = 1;
  * The action `lua.wait_for_task SERVICE` holds a request while its backend has no server, and tells the agent which
  * service is needed. If there is still no server after the wait, the request gets the 503 page. A reload ends the wait.
  *
- * The script is not notified when a client disconnects, so waiting requests are recounted every second.
+ * The script is not notified when a client disconnects, so waiting requests are recounted every second. The counts
+ * are variables of the process, because each thread may have a copy of the script.
  */
-const WAITING_SCRIPT = String.raw`local second, before, waiting = 0, 0, 0
-local notifiedAt = {}
+const WAITING_SCRIPT = String.raw`local notifiedAt = {}
 
-local function count()
-  local now = core.now().sec
-  if now ~= second then
-    before = now == second + 1 and waiting or 0
-    second, waiting = now, 0
+local function count(txn)
+  local now, second = core.now().sec, txn:get_var('proc.waiting_second') or 0
+  -- The clock of a thread can lag behind that of another.
+  if now > second or now < second - 1 then
+    txn:set_var('proc.waiting_second', now)
+    txn:set_var('proc.waiting_before', now == second + 1 and txn:get_var('proc.waiting') or 0)
+    txn:set_var('proc.waiting', 0)
   end
-  waiting = waiting + 1
+  txn:set_var('proc.waiting', (txn:get_var('proc.waiting') or 0) + 1)
   return now
+end
+
+local function waiting(txn)
+  return math.max(txn:get_var('proc.waiting_before') or 0, txn:get_var('proc.waiting'))
 end
 
 local function notify(service, now)
@@ -90,13 +96,13 @@ end
 
 core.register_action('wait_for_task', { 'http-req' }, function(txn, service)
   local backend = txn.f:be_name()
-  local now = count()
-  if math.max(before, waiting) > ${MAX_WAITING} then return end
+  local now = count(txn)
+  if waiting(txn) > ${MAX_WAITING} then return end
   local last = now + ${MAX_WAIT_SECONDS}
   while txn.f:nbsrv(backend) == 0 and now <= last and txn.sf:stopping() ~= '1' do
     notify(service, now)
-    core.msleep(10 + math.max(before, waiting) // 10)
-    if core.now().sec ~= now then now = count() end
+    core.msleep(10 + waiting(txn) // 10)
+    if core.now().sec ~= now then now = count(txn) end
   end
 end, 1)
 `;

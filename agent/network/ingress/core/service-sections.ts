@@ -1,4 +1,4 @@
-// The backends of a service. Their names are `SERVICE:PORT:PROTOCOL-ID:steps-DIGEST[:new][:grpc]`.
+// The backends of a service. Their names are `SERVICE:PORT:PROTOCOL-ID:steps-DIGEST[:new][:grpc|:upload]`.
 
 import type { BalancerItem } from '../../../../lib/domain/assignment.ts';
 import type { WebMatch, WebRoute, WebStep, WebTarget } from '../../../../lib/domain/objects.ts';
@@ -6,7 +6,7 @@ import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
 import { isHttpToken } from '../../../../lib/ingress/domain.ts';
 import { DEFAULT_COOKIE } from '../../../../lib/ingress/traefik-labels.ts';
 import { namedSection, nameFor, type Section } from './access-steps.ts';
-import { BODY_WAIT_LINES, CUT_REQUEST_LINES } from './cut-requests.ts';
+import { BODY_WAIT_LINES, CUT_REQUEST_LINES, CUT_UPLOAD_LINES } from './cut-requests.ts';
 import { usableMatch } from './route-lookup.ts';
 import { NOT_FOUND_LINE, routeLines } from './step-lines.ts';
 import { quoted, wholeNumber } from './syntax.ts';
@@ -14,6 +14,10 @@ import { waitingLines } from './waiting.ts';
 
 /** Ends the name of the backend with the same tasks for gRPC, which needs HTTP/2. */
 export const GRPC_SUFFIX = ':grpc';
+/** For the backend with the same tasks for uploads, which only HAProxy before 3.0 loads. */
+export const UPLOAD_SUFFIX = ':upload';
+/** Each route has a backend with each of these. */
+export const BACKEND_SUFFIXES = ['', GRPC_SUFFIX, UPLOAD_SUFFIX];
 /** For the backend with the tasks of the new version. */
 export const NEW_SUFFIX = ':new';
 
@@ -102,13 +106,14 @@ function routeSections({ id, name, split, sleeps }: BalancerItem, route: WebRout
   const versions =
     split === undefined || target === undefined ? [backend] : [backend, `${backend}${NEW_SUFFIX}`];
   const sectionsOf = (head: string, rules: readonly string[]) =>
-    ['', GRPC_SUFFIX].map((suffix) =>
+    BACKEND_SUFFIXES.map((suffix) =>
       namedSection(`backend ${head}${suffix}`, [
-        ...timeoutLines(suffix === '' ? timeoutMs : (timeoutMs ?? LONGEST_STREAM_MS)),
+        ...timeoutLines(suffix === GRPC_SUFFIX ? (timeoutMs ?? LONGEST_STREAM_MS) : timeoutMs),
         ...(target === undefined ? [] : BODY_WAIT_LINES),
         ...rules,
         ...(target === undefined ? [] : CUT_REQUEST_LINES),
-        ...(waits ? waitingLines(id, `${resuming}${suffix}`, suffix !== '') : []),
+        ...(target === undefined || suffix === '' ? [] : CUT_UPLOAD_LINES),
+        ...(waits ? waitingLines(id, `${resuming}${suffix}`, suffix === GRPC_SUFFIX) : []),
       ]),
     );
   const sections = [

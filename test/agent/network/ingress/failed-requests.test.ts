@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type ChildProcess, execFileSync } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { extname, join } from 'node:path';
@@ -27,7 +27,10 @@ const SITES = routedState({
   ...site('left'),
   ...site('early'),
   ...site('reused'),
-  ...site('paced', {}, [{ rate: { perSecond: 2, burst: 1, counter: '' } }]),
+  ...site('upload'),
+  ...site('stalled', { responseTimeoutMs: 200 }),
+  ...site('sticky', { stickyCookie: 'task' }),
+  ...site('stream', { port: 8081 }),
   ...site('patient', { waitsForClient: true }),
   ...site('compressed', {}, [{ compress: true }]),
   ...site('unread', { port: 8081 }),
@@ -35,19 +38,21 @@ const SITES = routedState({
   ...site('grpc', { port: 8081 }),
   ...site('canary', { port: 8081 }),
 });
+const PACED = routedState(site('paced', {}, [{ rate: { perSecond: 2, burst: 1, counter: '' } }]));
 const STATE = { ...SITES, judgedGrpcServices: ['canary'] };
-
-/** HAProxy 2.6 lets no rule answer a request that it has not sent completely. */
-const answersCutUploads = () => !execFileSync('haproxy', ['-v'], { encoding: 'utf8' }).includes('version 2.');
 
 describe('a request that its task fails', { skip }, () => {
   const folder = makeFolder();
   const large = join(folder, 'large');
+  const huge = join(folder, 'huge');
+  /** More than the sockets to a task hold. curl may show no status if HAProxy cancels the rest after its answer. */
+  const hugeBody = ['-X', 'POST', '-T', huge];
   let host: IngressHost;
   let task: ChildProcess;
 
   before(async () => {
     writeFileSync(large, Buffer.alloc(900_000));
+    writeFileSync(huge, Buffer.alloc(30_000_000));
     host = startIngressHost(folder);
     await host.apply(SITES);
     assert.deepEqual([await host.apply(STATE), await host.problems()], [[], []]);
@@ -117,7 +122,10 @@ describe('a request that its task fails', { skip }, () => {
     assert.ok(new Set(ports).size < ports.length / 2, String(ports));
   });
 
-  it('is not one whose body arrives after a rate has delayed it', async () => {
+  it('is not one whose body arrives after a rate has delayed it', async (test) => {
+    // With a rate, HAProxy 2.6 has only one thread.
+    await host.apply(PACED);
+    test.after(() => host.apply(STATE));
     const common = [...options('paced'), '--http2', '-H', 'Expect: 100-continue', '-d', 'x'];
     const statuses = await curl(...common, '--rate', '3/s', '-w', '%{http_code} ', 'https://127.0.0.1/[1-4]');
     await received();
@@ -135,18 +143,24 @@ describe('a request that its task fails', { skip }, () => {
           assert.equal(await post(name, path, [protocol]), '502 1', `${name}${path}`);
     });
 
-    it(`is not repeated during its upload or its answer, with ${protocol}`, async () => {
-      for (const name of ['pay', 'filtered']) {
-        if (answersCutUploads())
-          assert.match(await post(name, '/unread', [protocol], ['--data-binary', `@${large}`]), / 1$/, name);
+    it(`is not repeated during its upload, with ${protocol}`, async () => {
+      for (const name of ['pay', 'filtered', 'sticky', 'h2c'])
+        for (const header of ['Expect:', 'Expect: 100-continue', 'Transfer-Encoding: chunked']) {
+          const result = await post(name, '/unread', [protocol], [...hugeBody, '-H', header]);
+          assert.match(result, / 1$/, `${name}, ${header}: ${result}`);
+        }
+    });
+
+    it(`is not repeated during its answer, with ${protocol}`, async () => {
+      for (const name of ['pay', 'filtered'])
         assert.match(await post(name, '/begun', [protocol]), / 1$/, name);
-      }
     });
 
     it(`is not repeated after an interim answer, with ${protocol}`, async () => {
       const expecting = ['-d', 'x', '-H', 'Expect: 100-continue', '--expect100-timeout', '600'];
       assert.equal(await post('pay', '/hints', [protocol]), '200 1');
       assert.equal(await post('pay', '/', [protocol], expecting), '200 1');
+      assert.equal(await post('pay', '/hints', [protocol], hugeBody), '200 1');
       const expected = protocol === '--http2' ? /^502 1$/ : / 1$/;
       assert.match(await post('pay', '/hints/close', [protocol]), expected);
       assert.match(await post('pay', '/close', [protocol], expecting), expected);
@@ -156,6 +170,25 @@ describe('a request that its task fails', { skip }, () => {
   it('is not repeated with gRPC, and counts as a failure', async () => {
     for (const path of ['/close', '/reset']) assert.equal(await post('grpc', path, GRPC), '502 1');
     assert.deepEqual(await counted('grpc', 2), { failures: 2, answer: 2 });
+  });
+
+  it('counts as a failure during an upload or a stream of gRPC', async () => {
+    assert.match(await post('upload', '/unread', ['--http2'], hugeBody), /^(?:502|000) 1$/);
+    assert.deepEqual(await counted('upload', 1), { failures: 1, answer: 1 });
+    assert.match(await post('stream', '/unread', GRPC, hugeBody), /^(?:502|000) 1$/);
+    assert.deepEqual(await counted('stream', 1), { failures: 1, answer: 1 });
+  });
+
+  it('gets the status 504 if the task stops reading its upload', async () => {
+    assert.match(await post('stalled', '/stalled', ['--http2'], hugeBody), /^(?:504|000) 1$/);
+    assert.deepEqual(await counted('stalled', 1), { failures: 1, timeout: 1 });
+  });
+
+  it('is not a whole upload, which gets the same cookie as other requests', async () => {
+    const request = [...options('sticky'), '-w', '%{http_code} %header{set-cookie}', 'https://127.0.0.1/%61'];
+    const answer = await curl(...request, '--data-binary', `@${large}`);
+    assert.deepEqual([answer, await received()], [await curl(...request), '1']);
+    assert.match(answer, /^200 task=/);
   });
 
   it('ends and is logged behind a filter', async () => {
@@ -174,6 +207,21 @@ describe('a request that its task fails', { skip }, () => {
       await curl(...options('filtered'), ...parallel, 'https://127.0.0.1/[1-4000]'),
       '200'.repeat(4_000),
     );
+  });
+
+  it('is not repeated if the task answers its upload early and closes', async () => {
+    const results: string[] = [];
+    for (let sent = 0; sent < 20; sent++)
+      results.push(await post('pay', '/refused', ['--http2'], ['--data-binary', `@${large}`]));
+    // The reset of the connection can overtake the answer.
+    for (const result of results) assert.match(result, /^(?:403|502|000) 1$/);
+    assert.ok(results.includes('403 1'), String(results));
+  });
+
+  it('is not repeated among many uploads', async () => {
+    const parallel = ['-Z', '--http1.1', '-m', '120', '-H', 'Transfer-Encoding: chunked', '-d', 'x'];
+    await curl(...options('pay'), ...parallel, 'https://127.0.0.1/{port,close}#[1-300]');
+    assert.equal(await received(), '600');
   });
 
   it('gets the status 504 after the timeout', async () => {
@@ -208,17 +256,22 @@ describe('a request that its task fails', { skip }, () => {
     assert.equal((await counted('canary', good.length + bad.length)).failures, bad.length);
   });
 
-  it('gets the status 502 from a worker before a reload', async () => {
-    const request = { scheme: 'https', host: 'pay', keepsConnection: true } as const;
-    const cut = { ...request, method: 'POST', path: '/close' };
-    const sleeping = { ...STATE, balancers: STATE.balancers.map((one) => ({ ...one, sleeps: true })) };
-    await host.ask(request);
-    await host.apply(sleeping);
-    assert.deepEqual([(await host.ask(cut)).status, await received()], [502, '1']);
-    await host.ask(request);
-    await host.apply({ ...sleeping, backends: [] });
-    const reloaded = { ...sleeping, trustedProxies: ['127.0.0.8/32'] };
-    const [, answer] = await host.wake(cut, { ...reloaded, backends: [] }, reloaded);
-    assert.deepEqual([answer?.status, await received()], [502, '1']);
-  });
+  for (const [name, value] of [
+    ['content-length', '0'],
+    ['transfer-encoding', 'chunked'],
+  ] as const)
+    it(`gets the status 502 from a worker before a reload, with ${name}`, async () => {
+      await host.apply(STATE);
+      const request = { scheme: 'https', host: 'pay', keepsConnection: true } as const;
+      const cut = { ...request, method: 'POST', path: '/close', headers: { [name]: value } };
+      const sleeping = { ...STATE, balancers: STATE.balancers.map((one) => ({ ...one, sleeps: true })) };
+      await host.ask(request);
+      await host.apply(sleeping);
+      assert.deepEqual([(await host.ask(cut)).status, await received()], [502, '1']);
+      await host.ask(request);
+      await host.apply({ ...sleeping, backends: [] });
+      const reloaded = { ...sleeping, trustedProxies: ['127.0.0.8/32'] };
+      const [, answer] = await host.wake(cut, { ...reloaded, backends: [] }, reloaded);
+      assert.deepEqual([answer?.status, await received()], [502, '1']);
+    });
 });

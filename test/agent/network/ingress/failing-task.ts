@@ -11,6 +11,8 @@ const plain = createServer((request, response) => {
   const { method, url = '', socket } = request;
   if (method === 'POST') posts += 1;
   if (url === '/unread') return void socket.resetAndDestroy();
+  if (url === '/stalled') return;
+  if (url === '/refused') return void response.writeHead(403, { connection: 'close' }).end('refused');
   if (url === '/early') return void response.writeHead(413).end('too large');
   if (url === '/port') return void request.resume().on('end', () => response.end(`${socket.remotePort} `));
   request.resume().on('end', () => {
@@ -31,6 +33,7 @@ const h2c = createH2cServer().on('stream', (stream, headers) => {
   const [, kind, code = '0', messages = '1'] = (headers[':path'] ?? '').split('/');
   const head = { ':status': 200, 'content-type': 'application/grpc' };
   stream.on('error', () => undefined).resume();
+  if (kind === 'unread') return stream.session?.destroy();
   stream.on('end', async () => {
     if (stream.destroyed) return;
     if (kind === 'close') return stream.session?.destroy();
