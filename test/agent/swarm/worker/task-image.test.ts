@@ -51,7 +51,8 @@ describe('a task whose image is not on the node', () => {
 
   it('requests the image with the options of its service, and then starts with it', async () => {
     const { request, deliver } = await startTask();
-    assert.deepEqual(request, { reference: REFERENCE, policy: 'pinned', taskId: 'task1' });
+    const startup = taskOf().spec.container;
+    assert.deepEqual(request, { reference: REFERENCE, policy: 'pinned', taskId: 'task1', startup });
     assert.deepEqual(node.heldImages, []);
     deliver(image());
     await until(() => node.started.length === 1);
