@@ -81,6 +81,8 @@ function processes({ name }: PlaygroundMarks): readonly string[] {
 async function network({ name, subnet }: PlaygroundMarks): Promise<readonly string[]> {
   const { switchName } = linkNames(name);
   const marks = [switchName, `172.30.${subnet}.`];
+  // Another playground can take the subnet as soon as it is free.
+  const isOfAnother = (line: string) => /\bspg[0-9a-f]{8}u\b/.test(line) && !line.includes(switchName);
   const looks = {
     'network namespace': 'ip netns list',
     link: 'ip -o link show',
@@ -99,7 +101,7 @@ async function network({ name, subnet }: PlaygroundMarks): Promise<readonly stri
       const what = line.slice(END_MARK.length);
       found.push(...linesWith(lines.join('\n'), marks).map((each) => `${what}: ${each}`));
       lines = [];
-    } else lines.push(line);
+    } else if (!isOfAnother(line)) lines.push(line);
   }
   return found;
 }
