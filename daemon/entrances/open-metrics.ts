@@ -20,13 +20,13 @@ import { describeError, failedPrecondition } from '../../lib/errors.ts';
 import { type HostPort, splitHostPort } from '../../lib/network/host-port.ts';
 import type { Log } from '../../lib/seams.ts';
 import { VERSION } from '../../lib/version.ts';
-import { nameOfCertificate } from '../../manager/api/core/certificate-rules.ts';
-import { serviceStatus } from '../../manager/api/core/service-status.ts';
 import { isServing } from '../../manager/dispatcher/core/traffic-shares.ts';
 import type { ManagerCounts } from '../../manager/manager-counts.ts';
 import { findProblems } from '../../manager/operations/alerts/core/problems.ts';
 import type { MemberStatus } from '../../manager/raft/member/thread-messages.ts';
 import { membersOf } from '../../manager/raft-quorum.ts';
+import { serviceStatus } from '../../manager/rules/services/service-status.ts';
+import { nameOfCertificate } from '../../manager/rules/web/certificate-rules.ts';
 import type { Store, StoreView } from '../../manager/store/store.ts';
 import {
   type ClusterFacts,

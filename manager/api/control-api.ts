@@ -20,11 +20,6 @@ import type {
 } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/method.ts';
 import type { controlMethods } from '../../proto/services.ts';
-import { requireFormat } from '../store/core/manager-formats.ts';
-import { requireCluster, type Store, type StoreView } from '../store/store.ts';
-import { authorityWarnings } from './core/certificate-rules.ts';
-import { showCluster, updateClusterRule } from './core/cluster-rules.ts';
-import { withWaitingReason } from './core/dependency-rules.ts';
 import {
   createFileRule,
   filesOf,
@@ -33,29 +28,39 @@ import {
   removeFileRule,
   showFile,
   updateFileRule,
-} from './core/file-rules.ts';
-import { createNetworkRule, networkUse, removeNetworkRule } from './core/network-rules.ts';
-import { listNodes, removeNodeRule, updateNodeRule } from './core/node-rules.ts';
-import { findNetwork, findNode, findService, findTask } from './core/references.ts';
-import { loginsOf, refreshLoginsRule, replacedLoginWarnings, withoutLogin } from './core/registry-logins.ts';
-import { abortServiceRule, promoteServiceRule } from './core/release-rules.ts';
-import { getRevision, listRevisions, rollBackServiceRule } from './core/revision-rules.ts';
-import { changesAccess, lateNodeWarnings, siteWarnings } from './core/route-warnings.ts';
-import { runServiceRule, suspendServiceRule } from './core/run-rules.ts';
-import { progressOfServices } from './core/service-progress.ts';
+} from '../rules/files/file-rules.ts';
+import { findNetwork, findNode, findService, findTask } from '../rules/find.ts';
+import {
+  loginsOf,
+  refreshLoginsRule,
+  replacedLoginWarnings,
+  withoutLogin,
+} from '../rules/images/registry-logins.ts';
+import { createNetworkRule, networkUse, removeNetworkRule } from '../rules/networks/network-rules.ts';
+import type { Outcome, Rule, RuleContext, SteppedOutcome, Steps } from '../rules/rule.ts';
+import { withWaitingReason } from '../rules/services/dependency-rules.ts';
+import { runServiceRule, suspendServiceRule } from '../rules/services/run-rules.ts';
 import {
   createServiceRule,
   type ImageAnswers,
   removeServiceRule,
   type ServiceExtras,
   updateServiceRule,
-} from './core/service-rules.ts';
-import { listServices } from './core/service-status.ts';
-import { listStacks } from './core/stack-list.ts';
-import { deployStackSteps, removeStackRule } from './core/stack-rules.ts';
-import type { StackAnswers } from './core/stack-services.ts';
-import { ingressSpecWarnings } from './core/swarm-ingress-rules.ts';
-import type { Outcome, Rule, RuleContext, SteppedOutcome, Steps } from './rule.ts';
+} from '../rules/services/service-rules.ts';
+import { listServices } from '../rules/services/service-status.ts';
+import { listStacks } from '../rules/stacks/stack-list.ts';
+import { deployStackSteps, removeStackRule } from '../rules/stacks/stack-rules.ts';
+import type { StackAnswers } from '../rules/stacks/stack-services.ts';
+import { showCluster, updateClusterRule } from '../rules/swarm/cluster-rules.ts';
+import { listNodes, removeNodeRule, updateNodeRule } from '../rules/swarm/node-rules.ts';
+import { abortServiceRule, promoteServiceRule } from '../rules/versions/release-rules.ts';
+import { getRevision, listRevisions, rollBackServiceRule } from '../rules/versions/revision-rules.ts';
+import { progressOfServices } from '../rules/versions/service-progress.ts';
+import { authorityWarnings } from '../rules/web/certificate-rules.ts';
+import { changesAccess, lateNodeWarnings, siteWarnings } from '../rules/web/route-warnings.ts';
+import { ingressSpecWarnings } from '../rules/web/swarm-ingress-rules.ts';
+import { requireFormat } from '../store/core/manager-formats.ts';
+import { requireCluster, type Store, type StoreView } from '../store/store.ts';
 
 export interface ControlApiDependencies {
   readonly store: Store;

@@ -18,7 +18,7 @@ import type {
 import type { Arrival } from '../../proto/method.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { certificateAuthorityMethods } from '../../proto/services.ts';
-import { requireEncryptingJoin } from '../store/core/encryption-admission.ts';
+import { requireEncryptingJoin } from '../rules/swarm/encryption-admission.ts';
 import { requireCluster, type StoreView } from '../store/store.ts';
 import { authenticatePeer, originalCall, requireNode } from './authenticate.ts';
 import { type FailureTable, isBlocked, recordFailure } from './core/failure-limit.ts';

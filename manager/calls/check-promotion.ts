@@ -4,7 +4,7 @@ import { failedPrecondition } from '../../lib/errors.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
 import { isAnswering } from '../../platform/try-ports.ts';
 import type { UpdateNodeRequest } from '../../proto/messages.ts';
-import { findNode } from '../api/core/references.ts';
+import { findNode } from '../rules/find.ts';
 import type { StoreView } from '../store/store.ts';
 
 /** Throws FAILED_PRECONDITION if the request promotes a connected worker whose manager port this manager cannot reach. */

@@ -8,9 +8,9 @@ import type { LogsMessage, LogsRequest, MethodRule } from '../../proto/messages.
 import { type Call, type CallSettings, DEFAULT_CALL_TIMEOUT_MS, type Handlers } from '../../proto/rpc.ts';
 import { controlMethods } from '../../proto/services.ts';
 import { ConnectionError } from '../../proto/wire-error.ts';
-import { completeRequest, replacesSpec } from '../api/core/earlier-clients.ts';
-import { requireKnownRequest } from '../api/core/earlier-leaders.ts';
 import { RESOLVE_TIMEOUT_MS } from '../operations/images/registry-answers.ts';
+import { completeRequest, replacesSpec } from '../rules/earlier-releases/earlier-clients.ts';
+import { requireKnownRequest } from '../rules/earlier-releases/earlier-leaders.ts';
 import { formatOfNode } from '../store/core/manager-formats.ts';
 import type { Replica } from '../store/replica.ts';
 import { callerHeaders } from './identify.ts';

@@ -35,10 +35,10 @@ import { needsProof } from '../access/core/images.ts';
 import { placeOfService } from '../access/core/owners.ts';
 import { requireLimitedRepository, shownRepository } from '../access/core/repositories.ts';
 import { ownsOrShares, visibleEvents, visibleView } from '../access/core/visible.ts';
-import { filesOf } from '../api/core/file-rules.ts';
-import { findCertificate, findFile, findNetwork, findService, findTask } from '../api/core/references.ts';
 import type { ImageResolver } from '../operations/images/registry-answers.ts';
 import { findTaskOfSlot } from '../plan/explain-task.ts';
+import { filesOf } from '../rules/files/file-rules.ts';
+import { findCertificate, findFile, findNetwork, findService, findTask } from '../rules/find.ts';
 import type { StoreView } from '../store/store.ts';
 
 type Control = Handlers<typeof controlMethods>;

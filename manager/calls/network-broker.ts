@@ -6,7 +6,7 @@ import { until } from '../../platform/until.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { networkBrokerMethods } from '../../proto/services.ts';
 import { commit } from '../api/control-api.ts';
-import { attachRule, detachRule, pruneAttachmentsRule } from '../api/core/fixed-addresses.ts';
+import { attachRule, detachRule, pruneAttachmentsRule } from '../rules/networks/fixed-addresses.ts';
 import type { Store } from '../store/store.ts';
 import type { ToLeader } from './to-leader.ts';
 import { requireSession } from './to-leader.ts';

@@ -23,7 +23,7 @@ import type {
 } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/method.ts';
 import type { dispatcherMethods } from '../../proto/services.ts';
-import { requireEncryptingSession } from '../store/core/encryption-admission.ts';
+import { requireEncryptingSession } from '../rules/swarm/encryption-admission.ts';
 import { type Bookmark, bookmark, changedSince } from '../store/core/journal.ts';
 import { commonFormat } from '../store/core/manager-formats.ts';
 import type { Store, StoreView } from '../store/store.ts';

@@ -6,8 +6,8 @@ import { isCommandJob } from '../../lib/services/deploy-commands.ts';
 import { hasWritableMount } from '../../lib/services/hidden-volumes.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { FOURTH_FORMAT } from '../../proto/log-format.ts';
+import { oneNodeVolumes, volumeElsewhere } from '../rules/volumes/volume-places.ts';
 import { commonFormat } from '../store/core/manager-formats.ts';
-import { oneNodeVolumes, volumeElsewhere } from '../store/core/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
 import { type ServicePass, wakeAt } from './pass.ts';
 

@@ -5,9 +5,9 @@ import type { LoadSample, LoadWindow } from '../../lib/services/load-windows.ts'
 import { replicasOf } from '../../lib/services/service-mode.ts';
 import { mainReservations } from '../../lib/services/sidecars.ts';
 import { NANO_PER_CPU } from '../../lib/text/units.ts';
+import { phaseOf } from '../rules/versions/phase.ts';
 import type { Decide } from '../store/store.ts';
 import { createPass, existingServices, put, toDecision, wakeAt } from './pass.ts';
-import { phaseOf } from './rollout/phase.ts';
 
 /** How often the load is compared with the targets. Samples are a second apart. */
 const CHECK_MS = 500;

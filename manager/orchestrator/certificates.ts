@@ -9,9 +9,9 @@ import {
 } from '../../lib/ingress/site-certificates.ts';
 import { DAY_MS } from '../../lib/text/units.ts';
 import { THIRD_FORMAT } from '../../proto/log-format.ts';
+import { areObjectsArriving } from '../rules/swarm/recovery.ts';
+import { whyLabelsUnservedIn } from '../rules/web/web-routes.ts';
 import { commonFormat } from '../store/core/manager-formats.ts';
-import { areObjectsArriving } from '../store/core/recovery.ts';
-import { whyLabelsUnservedIn } from '../store/core/web-routes.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { createPass, type Pass, put, remove, toDecision, wakeAt } from './pass.ts';
 

@@ -9,7 +9,7 @@ import {
 import { type StopBudget, stopBudget } from '../../lib/services/disruption-budget.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
-import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
+import { createPlacementCheck, type PlacementCheck } from '../rules/placement/placement-check.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
 import { mayKeepGlobalTask } from './global.ts';
 import { brokenConstraint, constraintReason, stoppedByManagers } from './leaving.ts';

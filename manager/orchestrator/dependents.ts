@@ -1,6 +1,6 @@
 import type { Service } from '../../lib/domain/objects.ts';
 import { unmetDependency } from '../../lib/services/dependencies.ts';
-import { oneNodeVolumes } from '../store/core/volume-places.ts';
+import { oneNodeVolumes } from '../rules/volumes/volume-places.ts';
 import type { Focus, StoreView } from '../store/store.ts';
 
 export interface DependencyCheck {

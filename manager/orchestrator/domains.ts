@@ -17,10 +17,10 @@ import { exposedPortsOf } from '../../lib/services/exposed-ports.ts';
 import { ownProxies } from '../../lib/services/own-proxies.ts';
 import { stackOf } from '../../lib/text/labels.ts';
 import { FIFTH_FORMAT } from '../../proto/log-format.ts';
+import { revisionChanges } from '../rules/versions/service-revisions.ts';
+import { isReadyForDomains } from '../rules/web/web-readiness.ts';
+import { proxyFactsOf } from '../rules/web/web-routes.ts';
 import { commonFormat } from '../store/core/manager-formats.ts';
-import { revisionChanges } from '../store/core/service-revisions.ts';
-import { isReadyForDomains } from '../store/core/web-readiness.ts';
-import { proxyFactsOf } from '../store/core/web-routes.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import {
   addChanges,

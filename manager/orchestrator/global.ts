@@ -2,8 +2,12 @@ import type { Node, Service } from '../../lib/domain/objects.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { stopBudget } from '../../lib/services/disruption-budget.ts';
 import { platformObstacle } from '../../lib/services/image-platforms.ts';
-import { createOutdatedCheck } from '../store/core/outdated.ts';
-import { createPlacementCheck, hasEmulated, type PlacementCheck } from '../store/core/placement-check.ts';
+import {
+  createPlacementCheck,
+  hasEmulated,
+  type PlacementCheck,
+} from '../rules/placement/placement-check.ts';
+import { createOutdatedCheck } from '../rules/versions/outdated.ts';
 import type { Decide } from '../store/store.ts';
 import { isGivenUp, outlastsNode } from './absent-nodes.ts';
 import { withDependents } from './dependents.ts';

@@ -1,7 +1,7 @@
 import { isWanted, type Service, type Task } from '../../lib/domain/objects.ts';
 import { activeJobVersions, openRuns } from '../../lib/schedules/runs.ts';
 import { jobOf, scheduleOf } from '../../lib/schedules/schedule.ts';
-import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
+import { createPlacementCheck, type PlacementCheck } from '../rules/placement/placement-check.ts';
 import type { Decide } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
 import { awaitsReturn, isOnWrongPlatform, mayKeepGlobalTask, needsGlobalTask } from './global.ts';

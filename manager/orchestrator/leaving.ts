@@ -11,9 +11,9 @@ import {
 import { budgetReason, type StopBudget, stopBudget } from '../../lib/services/disruption-budget.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
-import { differsBeyondConstraints } from '../store/core/outdated.ts';
-import type { PlacementCheck } from '../store/core/placement-check.ts';
-import { arrivingVolume, volumeElsewhere, volumeHere } from '../store/core/volume-places.ts';
+import type { PlacementCheck } from '../rules/placement/placement-check.ts';
+import { differsBeyondConstraints } from '../rules/versions/outdated.ts';
+import { arrivingVolume, volumeElsewhere, volumeHere } from '../rules/volumes/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
 import type { DependencyCheck } from './dependents.ts';
 import { type Pass, put, type ServicePass, waitsUntil } from './pass.ts';

@@ -1,7 +1,7 @@
 import { type ChangeBudget, emptyBudget, isBudgetSpent, putWithin } from '../../lib/cluster/change-budget.ts';
 import type { Change, Service, StoreObject } from '../../lib/domain/objects.ts';
+import { heldServices } from '../rules/volumes/volume-holds.ts';
 import { wholeFocus } from '../store/core/draft.ts';
-import { heldServices } from '../store/core/volume-holds.ts';
 import type { Decision, DecisionContext, Focus, StoreView } from '../store/store.ts';
 
 /** A sliced pass (`Focus.isSliced`) ends after about this many tasks, which takes one or two milliseconds. */

@@ -1,10 +1,10 @@
 import { isWanted, type Node, type Rebalancing, type Service, type Task } from '../../lib/domain/objects.ts';
+import { createPlacementCheck, type PlacementCheck } from '../rules/placement/placement-check.ts';
+import { phaseOf } from '../rules/versions/phase.ts';
 import { wholeFocus } from '../store/core/draft.ts';
-import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide, DecisionContext, Focus, StoreView } from '../store/store.ts';
 import { type Departure, departuresOf, isStartingSoon, MAX_DRAIN_WAIT_MS } from './leaving.ts';
 import { createPass, existingServices, type Pass, put, toDecision, waitsUntil, wakeAt } from './pass.ts';
-import { phaseOf } from './rollout/phase.ts';
 import { isRunning } from './slots.ts';
 
 /** The maximum number of concurrent moves when the service has no update parallelism. */

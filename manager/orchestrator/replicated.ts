@@ -1,8 +1,8 @@
 import type { Task } from '../../lib/domain/objects.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { stopBudget } from '../../lib/services/disruption-budget.ts';
-import { createOutdatedCheck } from '../store/core/outdated.ts';
-import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
+import { createPlacementCheck, type PlacementCheck } from '../rules/placement/placement-check.ts';
+import { createOutdatedCheck } from '../rules/versions/outdated.ts';
 import type { Decide } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
 import { departuresOf } from './leaving.ts';

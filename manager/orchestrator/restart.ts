@@ -10,9 +10,13 @@ import { jobOf, scheduleOf } from '../../lib/schedules/schedule.ts';
 import { mayRestart } from '../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
-import { createOutdatedCheck, differsBeyondConstraints, type OutdatedCheck } from '../store/core/outdated.ts';
-import { createPlacementCheck } from '../store/core/placement-check.ts';
-import { arrivingVolume, volumeElsewhere, volumeHere } from '../store/core/volume-places.ts';
+import { createPlacementCheck } from '../rules/placement/placement-check.ts';
+import {
+  createOutdatedCheck,
+  differsBeyondConstraints,
+  type OutdatedCheck,
+} from '../rules/versions/outdated.ts';
+import { arrivingVolume, volumeElsewhere, volumeHere } from '../rules/volumes/volume-places.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { isGivenUp, outlastsNode } from './absent-nodes.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from './dependents.ts';

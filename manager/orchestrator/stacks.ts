@@ -1,7 +1,7 @@
 import type { Stack } from '../../lib/domain/objects.ts';
 import { stackOf } from '../../lib/text/labels.ts';
-import { isUsedBy, newestFiles, versionsOf } from '../store/core/file-users.ts';
-import { networkUsers } from '../store/network-users.ts';
+import { isUsedBy, newestFiles, versionsOf } from '../rules/files/file-users.ts';
+import { networkUsers } from '../rules/networks/network-users.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { createPass, isFull, type Pass, put, remove, toDecision } from './pass.ts';
 

@@ -3,7 +3,7 @@ import { hasReached, isTerminal, isWanted, type Node, type Task } from '../../li
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { mayRestart } from '../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
-import { differsBeyondConstraints } from '../store/core/outdated.ts';
+import { differsBeyondConstraints } from '../rules/versions/outdated.ts';
 import type { Decide } from '../store/store.ts';
 import { isAbsent, isGivenUp, isReplacedEarly, mayHaveStandIn, outlastsNode } from './absent-nodes.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from './dependents.ts';

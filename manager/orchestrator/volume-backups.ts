@@ -8,8 +8,8 @@ import {
   isSwarmBackupRunning,
   lastGoodOf,
   recoveryOf,
-} from '../store/core/recovery.ts';
-import { whyLost } from '../store/core/volume-places.ts';
+} from '../rules/swarm/recovery.ts';
+import { whyLost } from '../rules/volumes/volume-places.ts';
 import type { Decide, DecisionContext, StoreView } from '../store/store.ts';
 import { addChanges, createPass, type Pass, put, toDecision, wakeAt } from './pass.ts';
 

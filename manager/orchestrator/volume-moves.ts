@@ -1,8 +1,8 @@
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import { type Change, isTerminal, isWanted, type Task, type Volume } from '../../lib/domain/objects.ts';
-import { isSwarmBackupRunning } from '../store/core/recovery.ts';
-import { jobUsingVolume, runOfBackup } from '../store/core/volume-holds.ts';
-import { oneNodeVolumes, servicesMounting, withFolder } from '../store/core/volume-places.ts';
+import { isSwarmBackupRunning } from '../rules/swarm/recovery.ts';
+import { jobUsingVolume, runOfBackup } from '../rules/volumes/volume-holds.ts';
+import { oneNodeVolumes, servicesMounting, withFolder } from '../rules/volumes/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
 
 /** A move fails if the tasks have not moved to the new node after this time. */

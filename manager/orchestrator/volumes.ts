@@ -2,7 +2,6 @@ import { isWanted, type Service, type Task, type Volume } from '../../lib/domain
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { copiesInUse, ownVolumeNames } from '../../lib/services/volume-mounts.ts';
 import { FOURTH_FORMAT } from '../../proto/log-format.ts';
-import { commonFormat } from '../store/core/manager-formats.ts';
 import {
   countsAsRemovedAtMs,
   holdersOf,
@@ -12,7 +11,8 @@ import {
   twinNodeOf,
   whyLost,
   withFolder,
-} from '../store/core/volume-places.ts';
+} from '../rules/volumes/volume-places.ts';
+import { commonFormat } from '../store/core/manager-formats.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
 import { stoppedByManagers } from './leaving.ts';
 import { createPass, put, remove, toDecision, wakeAt } from './pass.ts';

@@ -5,9 +5,9 @@ import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { findOneNamed } from '../../lib/text/same-name.ts';
 import { formatDuration } from '../../lib/text/units.ts';
 import type { TaskExplanation } from '../../proto/messages.ts';
-import { findTask } from '../api/core/references.ts';
 import { stoppingTasks } from '../orchestrator/promotion.ts';
 import { slotKeyOf } from '../orchestrator/slots.ts';
+import { findTask } from '../rules/find.ts';
 import { explainPlacement, type PlacementExplanation } from '../scheduler/explanation.ts';
 import type { StoreView } from '../store/store.ts';
 

@@ -10,8 +10,8 @@ import { assert } from '../../lib/errors.ts';
 import { isOfRelease, isReleasing } from '../../lib/services/release.ts';
 import type { TaskMove } from '../../proto/messages.ts';
 import { createAgenda } from '../agenda.ts';
-import type { Rule } from '../api/rule.ts';
 import type { Controller } from '../control-loop.ts';
+import type { Rule } from '../rules/rule.ts';
 import { objectsOf } from '../store/core/indexes.ts';
 import {
   applyTransaction,

@@ -16,9 +16,9 @@ import {
 import { containersOf, mainContainerOf } from '../../lib/services/sidecars.ts';
 import { counted } from '../../lib/text/units.ts';
 import { SECOND_FORMAT, THIRD_FORMAT } from '../../proto/log-format.ts';
+import { hasEmulated } from '../rules/placement/placement-check.ts';
 import { formatOfNode } from '../store/core/manager-formats.ts';
 import { hostPortKeys } from '../store/core/node-use.ts';
-import { hasEmulated } from '../store/core/placement-check.ts';
 import { missingGeneric } from './generic-resources.ts';
 import type { NodeRow } from './node-row.ts';
 import type { NodeRows } from './node-rows.ts';

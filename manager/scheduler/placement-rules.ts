@@ -11,7 +11,6 @@ import { type NodeProperty, nodeValue } from '../../lib/placement/node-value.ts'
 import { type Affinity, affinitiesOf, parseSpread, spreadOf } from '../../lib/placement/placement.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { folderVolumeNames } from '../../lib/services/volume-mounts.ts';
-import { usesResources } from '../store/core/node-use.ts';
 import {
   candidateNodes,
   holdersOf,
@@ -20,7 +19,8 @@ import {
   servicesMounting,
   targetNodeOfVolume,
   volumeObstacle,
-} from '../store/core/volume-places.ts';
+} from '../rules/volumes/volume-places.ts';
+import { usesResources } from '../store/core/node-use.ts';
 import type { StoreView } from '../store/store.ts';
 import type { NodeRow } from './node-row.ts';
 import type { NodeRows } from './node-rows.ts';

@@ -10,8 +10,8 @@ import {
   isBlockedByStartFirst,
   type SiblingsOf,
 } from '../../lib/services/sibling-tasks.ts';
+import { arrivingVolume } from '../rules/volumes/volume-places.ts';
 import { hostPortKeys } from '../store/core/node-use.ts';
-import { arrivingVolume } from '../store/core/volume-places.ts';
 import type { Decide, Decision, DecisionContext, Focus, StoreView } from '../store/store.ts';
 import { type Candidates, createCandidates, createCandidatesWithRules } from './candidates.ts';
 import { createDecidedTasks, type DecidedTasks } from './decided.ts';

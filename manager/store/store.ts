@@ -117,6 +117,11 @@ export interface Store {
   watch(listener: (changes: readonly Change[], index: number, proposedAtMs: number) => void): () => void;
 }
 
+/** Returns the IDs of all services, including removed ones that still have tasks or revisions. */
+export function allServiceIds(view: StoreView): ReadonlySet<string> {
+  return new Set([...view.services.keys(), ...view.servicesWithTasks(), ...view.servicesWithRevisions()]);
+}
+
 /** Throws UNAVAILABLE on a new manager that has not received the state yet. */
 export function requireCluster({ cluster }: Pick<StoreView, 'cluster'>): Cluster {
   if (cluster !== undefined) return cluster;

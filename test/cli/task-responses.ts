@@ -1,6 +1,6 @@
 import type { Node, Service, Task } from '../../lib/domain/objects.ts';
-import { assessProgress } from '../../manager/api/core/service-progress.ts';
-import { differsBeyondConstraints } from '../../manager/store/core/outdated.ts';
+import { differsBeyondConstraints } from '../../manager/rules/versions/outdated.ts';
+import { assessProgress } from '../../manager/rules/versions/service-progress.ts';
 import type { ListTasksRequest, ListTasksResponse } from '../../proto/messages.ts';
 
 /** Responds as managers do: with the tasks of a service, or with its progress. */

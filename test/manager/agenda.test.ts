@@ -12,10 +12,10 @@ import {
   type TaskState,
 } from '../../lib/domain/objects.ts';
 import { createAgenda } from '../../manager/agenda.ts';
+import { newVolume } from '../../manager/rules/volumes/volume-places.ts';
 import { decideScheduling } from '../../manager/scheduler/scheduling.ts';
 import { applyTransaction, stateFromObjects, viewOfState } from '../../manager/store/core/memory-state.ts';
 import { plainView } from '../../manager/store/core/plain-view.ts';
-import { newVolume } from '../../manager/store/core/volume-places.ts';
 import {
   cluster,
   counter,

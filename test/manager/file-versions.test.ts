@@ -2,16 +2,16 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type FileReference, isTerminal, type Service, type ServiceSpec } from '../../lib/domain/objects.ts';
 import { filesOfTask } from '../../lib/services/file-versions.ts';
+import { fileOfTask } from '../../manager/dispatcher/core/task-file.ts';
 import {
   createFileRule,
   getFile,
   removeFileRule,
   updateFileRule,
-} from '../../manager/api/core/file-rules.ts';
-import { createServiceRule, updateServiceRule } from '../../manager/api/core/service-rules.ts';
-import type { Outcome } from '../../manager/api/rule.ts';
-import { fileOfTask } from '../../manager/dispatcher/core/task-file.ts';
-import { MAX_REVISIONS } from '../../manager/store/core/service-revisions.ts';
+} from '../../manager/rules/files/file-rules.ts';
+import type { Outcome } from '../../manager/rules/rule.ts';
+import { createServiceRule, updateServiceRule } from '../../manager/rules/services/service-rules.ts';
+import { MAX_REVISIONS } from '../../manager/rules/versions/service-revisions.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import { PRESENT_CLUSTER } from './api/api-store.ts';
 import { counter, serviceSpec, taskSpec } from './api/cluster-samples.ts';

@@ -8,9 +8,9 @@ import {
   type ServiceSpec,
   type TaskSpec,
 } from '../../lib/domain/objects.ts';
-import { serviceStatus } from '../../manager/api/core/service-status.ts';
 import { networkItems } from '../../manager/dispatcher/core/assignment-set.ts';
 import { NODE_DOWN_BEFORE_ORPHANS_MS } from '../../manager/orchestrator/reaper.ts';
+import { serviceStatus } from '../../manager/rules/services/service-status.ts';
 import { THIRD_FORMAT } from '../../proto/log-format.ts';
 import { GIB, port, serviceSpec, taskSpec } from './api/cluster-samples.ts';
 import { createSwarm, host, NAMES } from './volume-swarm.ts';

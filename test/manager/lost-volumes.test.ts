@@ -3,18 +3,18 @@ import { describe, it } from 'node:test';
 import type { Node, ServiceSpec } from '../../lib/domain/objects.ts';
 import { mayMount } from '../../lib/services/volume-mounts.ts';
 import { planUpgrade } from '../../lib/upgrade/upgrade-plan.ts';
-import { withWaitingReason } from '../../manager/api/core/dependency-rules.ts';
-import { removeNodeRule, updateNodeRule } from '../../manager/api/core/node-rules.ts';
+import { startHolds } from '../../manager/operations/volumes/holds.ts';
+import { beginSwitch, moveDelayOf } from '../../manager/orchestrator/volume-moves.ts';
+import { withWaitingReason } from '../../manager/rules/services/dependency-rules.ts';
+import { removeNodeRule, updateNodeRule } from '../../manager/rules/swarm/node-rules.ts';
 import {
   claimVolumesRule,
   planRemoval,
   releaseVolumeRule,
   replaceFolderRule,
-} from '../../manager/api/core/volume-data-rules.ts';
-import { createVolumeRule, listClusterVolumes } from '../../manager/api/core/volume-rules.ts';
-import { startHolds } from '../../manager/operations/volumes/holds.ts';
-import { beginSwitch, moveDelayOf } from '../../manager/orchestrator/volume-moves.ts';
-import { beginHold, endHolds } from '../../manager/store/core/volume-holds.ts';
+} from '../../manager/rules/volumes/volume-data-rules.ts';
+import { beginHold, endHolds } from '../../manager/rules/volumes/volume-holds.ts';
+import { createVolumeRule, listClusterVolumes } from '../../manager/rules/volumes/volume-rules.ts';
 import type { Store } from '../../manager/store/store.ts';
 import { systemClock } from '../../platform/system-clock.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';

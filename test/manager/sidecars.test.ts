@@ -8,10 +8,10 @@ import { trackedImages } from '../../lib/services/image-tracking.ts';
 import { sidecarTask } from '../../lib/services/sidecar-task.ts';
 import { imagesOf, mainContainerOf } from '../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../lib/services/task-template.ts';
-import { trackImageRule } from '../../manager/api/core/image-pinning.ts';
 import { dueLookups, TRACKING_PERIOD_MS } from '../../manager/images/tracking.ts';
 import { answersForRequest, type ImageResolver } from '../../manager/operations/images/registry-answers.ts';
 import { MAX_STOP_WAIT_MS, stopDeadlineMs } from '../../manager/orchestrator/promotion.ts';
+import { trackImageRule } from '../../manager/rules/images/image-pinning.ts';
 import { decideScheduling } from '../../manager/scheduler/scheduling.ts';
 import { LOG_FORMAT, SECOND_FORMAT, THIRD_FORMAT } from '../../proto/log-format.ts';
 import { assertRefused, CLUSTER, openApi } from './api/api-store.ts';
@@ -28,7 +28,7 @@ import {
   WEB_1,
   WEB_2,
 } from './api/cluster-samples.ts';
-import { startTrial } from './rules/trial.ts';
+import { startTrial } from './scenarios/trial.ts';
 
 const sidecar = (changes: Partial<ContainerSpec> = {}, more: Partial<Sidecar> = {}): Sidecar => ({
   name: 'proxy',

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import type { Node, ServiceSpec, StoreObject, Task, Volume } from '../../lib/domain/objects.ts';
-import { createServiceRule, updateServiceRule } from '../../manager/api/core/service-rules.ts';
-import { moveVolumeRule } from '../../manager/api/core/volume-rules.ts';
 import {
   beginSwitch,
   endMove,
   nextMoveStep,
   volumesOfMove,
 } from '../../manager/orchestrator/volume-moves.ts';
+import { createServiceRule, updateServiceRule } from '../../manager/rules/services/service-rules.ts';
+import { moveVolumeRule } from '../../manager/rules/volumes/volume-rules.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import {
   cluster,

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { withWaitingReason } from '../../manager/api/core/dependency-rules.ts';
+import { endMove } from '../../manager/orchestrator/volume-moves.ts';
+import { withWaitingReason } from '../../manager/rules/services/dependency-rules.ts';
 import {
   createVolumeRule,
   listClusterVolumes,
   templateWarnings,
-} from '../../manager/api/core/volume-rules.ts';
-import { endMove } from '../../manager/orchestrator/volume-moves.ts';
+} from '../../manager/rules/volumes/volume-rules.ts';
 import { serviceSpec } from './api/cluster-samples.ts';
 import { createSwarm, host, mounting, NAMES } from './volume-swarm.ts';
 

@@ -1,19 +1,19 @@
 import { importsOf } from './imports.ts';
 import { problem, type Rule, typescriptOf } from './rule.ts';
 
-/** Folders in manager/ that can import other files than their own and those of the store. */
+/** Folders in manager/ that can import other files than their own, the rules and the store. */
 const MANAGER_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   // Files directly in manager/ connect all parts.
   '': ['manager/'],
+  // The store and its replication know no rules.
   store: ['manager/store/'],
+  etcd: ['manager/etcd/', 'manager/store/'],
   raft: ['manager/raft/', 'manager/store/'],
   // Both send requests to nodes over streams that the nodes opened.
   logbroker: ['manager/logbroker/', 'manager/node-streams/', 'manager/store/'],
   tunnel: ['manager/tunnel/', 'manager/node-streams/', 'manager/store/'],
-  // The rules for requests depend on the phase of a rollout.
-  api: ['manager/api/', 'manager/store/', 'manager/orchestrator/rollout/phase.ts'],
   // Accounts need the roots of certificates, and the hashes of passwords.
-  access: ['manager/access/', 'manager/store/', 'manager/ca/'],
+  access: ['manager/access/', 'manager/rules/', 'manager/store/', 'manager/ca/'],
   // Runs the controllers of the leader on a copy of the state.
   plan: ['manager/'],
   // The handlers of all calls, and their way to the leader.
@@ -51,7 +51,7 @@ function allowedImports(filePath: string): readonly string[] | undefined {
         return [
           ...SHARED,
           'manager/store/',
-          'manager/api/core/',
+          'manager/rules/',
           'manager/access/core/',
           'manager/operations/alerts/core/',
           'manager/ca/',
@@ -87,7 +87,10 @@ function allowedImports(filePath: string): readonly string[] | undefined {
       ];
     case 'manager': {
       const part = rest.length === 0 ? '' : second;
-      return [...SHARED, ...(MANAGER_IMPORTS[part] ?? [`manager/${part}/`, 'manager/store/'])];
+      return [
+        ...SHARED,
+        ...(MANAGER_IMPORTS[part] ?? [`manager/${part}/`, 'manager/rules/', 'manager/store/']),
+      ];
     }
     default:
       return undefined;

@@ -14,10 +14,10 @@ export const PURE_PATHS: readonly string[] = [
   'lib/',
   'manager/agenda.ts',
   'manager/allocator/',
-  'manager/api/rule.ts',
   'manager/images/',
   'manager/orchestrator/',
   'manager/plan/',
+  'manager/rules/',
   'manager/scheduler/',
   'manager/store/store.ts',
   'metrics/',
@@ -44,5 +44,5 @@ export const PURE_NODE_IMPORTS: readonly string[] = [
   'manager/backup/core/backup-format.ts node:zlib',
   'manager/etcd/core/records.ts node:zlib',
   'manager/raft/core/log-segment.ts node:zlib',
-  'manager/store/core/recovery.ts node:crypto',
+  'manager/rules/swarm/recovery.ts node:crypto',
 ];

@@ -58,6 +58,9 @@ describe('import rules', () => {
     assert.equal(countProblems('manager/store/a.ts', '../raft/b.ts'), 1);
     assert.equal(countProblems('manager/scheduler/a.ts', '../allocator/b.ts'), 1);
     assert.equal(countProblems('manager/api/a.ts', '../run.ts'), 1);
+    assert.equal(countProblems('manager/orchestrator/a.ts', '../rules/rule.ts'), 0);
+    assert.equal(countProblems('manager/store/a.ts', '../rules/rule.ts'), 1);
+    assert.equal(countProblems('manager/rules/a.ts', '../orchestrator/pass.ts'), 1);
     assert.equal(countProblems('cli/a.ts', '../daemon/b.ts'), 1);
     assert.equal(countProblems('daemon/cluster/a.ts', '../engine/b.ts'), 0);
     assert.equal(countProblems('daemon/engine/a.ts', '../cluster/b.ts'), 1);

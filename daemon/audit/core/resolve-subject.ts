@@ -5,13 +5,7 @@ import { taskName } from '../../../lib/identifiers.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { knownStacks, stackOfName } from '../../../manager/access/core/owners.ts';
-import {
-  findFile,
-  findNetwork,
-  findNode,
-  findRepository,
-  findService,
-} from '../../../manager/api/core/references.ts';
+import { findFile, findNetwork, findNode, findRepository, findService } from '../../../manager/rules/find.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { findTaskOfContainer } from '../../../manager/tunnel/core/find-task.ts';
 import type { Subject } from './subjects.ts';

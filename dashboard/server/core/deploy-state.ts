@@ -2,8 +2,8 @@ import { isWanted, type Service } from '../../../lib/domain/objects.ts';
 import { imageWithoutDigest } from '../../../lib/images/image-reference.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
-import { createOutdatedCheck } from '../../../manager/store/core/outdated.ts';
-import { createPlacementCheck } from '../../../manager/store/core/placement-check.ts';
+import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
+import { createOutdatedCheck } from '../../../manager/rules/versions/outdated.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import type { ServiceRow, Setback } from '../../protocol.ts';
 

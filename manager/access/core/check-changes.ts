@@ -26,7 +26,7 @@ import { isSameData } from '../../../lib/same-data.ts';
 import { mayMount } from '../../../lib/services/volume-mounts.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
-import { mayNeedFile, newestNamed } from '../../store/core/file-users.ts';
+import { mayNeedFile, newestNamed } from '../../rules/files/file-users.ts';
 import { findObject } from '../../store/core/indexes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { requireOwnImages } from './images.ts';

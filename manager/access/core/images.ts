@@ -6,7 +6,7 @@ import type { NodeImage, Service } from '../../../lib/domain/objects.ts';
 import type { SkepError } from '../../../lib/errors.ts';
 import { isDigest, parseReferenceOrNull, repositoryOf } from '../../../lib/images/image-reference.ts';
 import { containersOf, imagesOf } from '../../../lib/services/sidecars.ts';
-import { triedSpecs } from '../../store/core/service-revisions.ts';
+import { triedSpecs } from '../../rules/versions/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isSameStack, isShared, knownStacks, placeOfService, stackOfName } from './owners.ts';
 import { type Candidate, isOwn, needsShare } from './references.ts';

@@ -17,8 +17,8 @@ import { fileIdOf, filesOfSpec } from '../../../lib/services/file-versions.ts';
 import { containersOf, mountsOf } from '../../../lib/services/sidecars.ts';
 import { mayMount } from '../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
-import { swarmPortLookup } from '../../store/core/swarm-ports.ts';
-import { holdersOf, isOnStorage } from '../../store/core/volume-places.ts';
+import { swarmPortLookup } from '../../rules/networks/swarm-ports.ts';
+import { holdersOf, isOnStorage } from '../../rules/volumes/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isSameStack, isShared, placeOfService, stackOfName } from './owners.ts';
 

@@ -5,7 +5,7 @@ import { denied, type Holder, SWARM_OPERATOR } from '../../../lib/access/rights.
 import type { Repository, RepositorySpec } from '../../../lib/domain/objects.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
-import { newestNamed } from '../../store/core/file-users.ts';
+import { newestNamed } from '../../rules/files/file-users.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isSameStack } from './owners.ts';
 

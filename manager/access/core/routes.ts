@@ -8,7 +8,7 @@ import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { listOf, middlewaresOf, referenceOf, traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { ownProxies } from '../../../lib/services/own-proxies.ts';
-import { proxyFactsOf, routesOf } from '../../store/core/web-routes.ts';
+import { proxyFactsOf, routesOf } from '../../rules/web/web-routes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isShared } from './owners.ts';
 import { type Candidate, isOwn, needsShare } from './references.ts';

@@ -18,7 +18,7 @@ import { containersOf } from '../../../lib/services/sidecars.ts';
 import { mayMount } from '../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
-import { mayNeedFile } from '../../store/core/file-users.ts';
+import { mayNeedFile } from '../../rules/files/file-users.ts';
 import type { Tables } from '../../store/core/indexes.ts';
 import { createServiceIndex } from '../../store/core/indexes.ts';
 import { createJournal } from '../../store/core/journal.ts';

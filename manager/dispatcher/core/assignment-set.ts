@@ -38,9 +38,9 @@ import {
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
 import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
+import { servedRoutesOf } from '../../rules/web/web-routes.ts';
 import type { Changed } from '../../store/core/journal.ts';
 import { formatOfNode } from '../../store/core/manager-formats.ts';
-import { servedRoutesOf } from '../../store/core/web-routes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { createTrafficShares, splitOf, type TrafficShare } from './traffic-shares.ts';
 

@@ -6,6 +6,8 @@ import type { CertificateSummary } from '../../../proto/messages.ts';
 import type { Handlers } from '../../../proto/rpc.ts';
 import type { controlMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
+import { commonNameOf, readUploadedCertificate } from '../../ca/sites/uploaded-certificate.ts';
+import { findCertificate } from '../../rules/find.ts';
 import {
   addCertificateRule,
   nameOfCertificate,
@@ -13,9 +15,7 @@ import {
   removeCertificateRule,
   renewCertificateRule,
   showCertificate,
-} from '../../api/core/certificate-rules.ts';
-import { findCertificate } from '../../api/core/references.ts';
-import { commonNameOf, readUploadedCertificate } from '../../ca/sites/uploaded-certificate.ts';
+} from '../../rules/web/certificate-rules.ts';
 import type { Store } from '../../store/store.ts';
 
 export type CertificateControl = ReturnType<typeof certificateControl>;

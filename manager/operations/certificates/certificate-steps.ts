@@ -17,8 +17,8 @@ import {
 import { renewalIdOf, validityOf } from '../../ca/sites/issued-certificate.ts';
 import { beginOrder, type OrderOptions, removeRecords, runOrder } from '../../ca/sites/run-order.ts';
 import { SERVER_AUTHENTICATION } from '../../ca/x509.ts';
+import { isSuspended, recoveryOf } from '../../rules/swarm/recovery.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
-import { isSuspended, recoveryOf } from '../../store/core/recovery.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { startRunner } from '../runner.ts';
 

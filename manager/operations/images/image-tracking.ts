@@ -3,15 +3,15 @@ import type { Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { knownPlatforms } from '../../../lib/services/image-platforms.ts';
 import { containersOf } from '../../../lib/services/sidecars.ts';
 import { commit } from '../../api/control-api.ts';
-import { platformsIn, trackImageRule } from '../../api/core/image-pinning.ts';
+import { dueLookups, type TagLookup, TRACKING_PERIOD_MS } from '../../images/tracking.ts';
+import { platformsIn, trackImageRule } from '../../rules/images/image-pinning.ts';
 import {
   type FoundPlatforms,
   isFromRegistry,
   placesByPlatform,
   reportedPlatforms,
   withPlatforms,
-} from '../../api/core/platform-rules.ts';
-import { dueLookups, type TagLookup, TRACKING_PERIOD_MS } from '../../images/tracking.ts';
+} from '../../rules/images/platform-rules.ts';
 import type { StoreView } from '../../store/store.ts';
 import { type RunnerOptions, startRunner } from '../runner.ts';
 import type { ImageResolver } from './registry-answers.ts';

@@ -16,12 +16,12 @@ import type {
 } from '../../../proto/messages.ts';
 import { inspectImage } from '../../../registry/inspect-image.ts';
 import type { RegistryClient } from '../../../registry/registry-client.ts';
-import type { RegistryAnswer } from '../../api/core/image-pinning.ts';
-import { isOnAnyNode } from '../../api/core/image-pinning.ts';
-import { findService } from '../../api/core/references.ts';
-import { type ImageAnswers, imageToInspect, imageToLookUp } from '../../api/core/service-rules.ts';
-import { imagesToLookUp, type StackAnswers } from '../../api/core/stack-services.ts';
 import { lookupKey } from '../../images/tracking.ts';
+import { findService } from '../../rules/find.ts';
+import type { RegistryAnswer } from '../../rules/images/image-pinning.ts';
+import { isOnAnyNode } from '../../rules/images/image-pinning.ts';
+import { type ImageAnswers, imageToInspect, imageToLookUp } from '../../rules/services/service-rules.ts';
+import { imagesToLookUp, type StackAnswers } from '../../rules/stacks/stack-services.ts';
 import type { Store } from '../../store/store.ts';
 
 /** The longest time that a node takes to report a new image to the managers. */

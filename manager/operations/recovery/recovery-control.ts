@@ -20,7 +20,7 @@ import type {
 import type { Handlers } from '../../../proto/method.ts';
 import { type controlMethods, swarmCopiesMethods, volumeCopiesMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
-import { constraintWarnings } from '../../api/core/service-checks.ts';
+import { constraintWarnings } from '../../rules/services/service-checks.ts';
 import {
   changeRecovery,
   isRestoring,
@@ -29,8 +29,8 @@ import {
   recoveryOf,
   requireOwnStorage,
   withRecovery,
-} from '../../store/core/recovery.ts';
-import { oneNodeVolumes, whyLost } from '../../store/core/volume-places.ts';
+} from '../../rules/swarm/recovery.ts';
+import { oneNodeVolumes, whyLost } from '../../rules/volumes/volume-places.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { callNode, resultOf } from '../call-node.ts';
 import { failedOutcome } from '../volumes/backups.ts';

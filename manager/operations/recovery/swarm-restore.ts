@@ -15,8 +15,8 @@ import {
   recoveryOf,
   storageForNodes,
   withRecovery,
-} from '../../store/core/recovery.ts';
-import { identityOn } from '../../store/core/volume-places.ts';
+} from '../../rules/swarm/recovery.ts';
+import { identityOn } from '../../rules/volumes/volume-places.ts';
 import type { Store, StoreView } from '../../store/store.ts';
 import { callNode, type NodeCallOptions, resultOf, withRetries } from '../call-node.ts';
 import { startRunner, whileWanted } from '../runner.ts';

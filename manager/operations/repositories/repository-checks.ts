@@ -2,10 +2,10 @@ import type { Repository, RepositorySpec } from '../../../lib/domain/objects.ts'
 import { describeError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { createSlots } from '../../../platform/slots.ts';
-import { findFile } from '../../api/core/references.ts';
-import { failureOfOrigin } from '../../api/core/repository-deploy.ts';
-import { servicesOfStack } from '../../api/core/stack-services.ts';
-import { isUnderWay } from '../../orchestrator/rollout/phase.ts';
+import { findFile } from '../../rules/find.ts';
+import { failureOfOrigin } from '../../rules/stacks/repository-deploy.ts';
+import { servicesOfStack } from '../../rules/stacks/stack-services.ts';
+import { isUnderWay } from '../../rules/versions/phase.ts';
 import type { Store, StoreView } from '../../store/store.ts';
 import { type Job, type RunnerOptions, startRunner } from '../runner.ts';
 import {

@@ -9,7 +9,7 @@ import {
   removeRepositoryRule,
   suspendRepositoryRule,
   syncRepositoryRule,
-} from '../../api/core/repository-rules.ts';
+} from '../../rules/stacks/repository-rules.ts';
 import type { Store } from '../../store/store.ts';
 import type { RepositoryLoop } from './repository-checks.ts';
 

@@ -7,7 +7,7 @@ import {
   jobUsingVolume,
   requireRestartable,
   serviceUsingVolume,
-} from '../../store/core/volume-holds.ts';
+} from '../../rules/volumes/volume-holds.ts';
 import type { StoreView } from '../../store/store.ts';
 import { type RunnerOptions, startRunner } from '../runner.ts';
 

@@ -6,10 +6,10 @@ import { describeError, failedPrecondition, hasCode } from '../../../lib/errors.
 import type { PairKeysOrder, RepositoryFiles, Storage } from '../../../proto/backup-messages.ts';
 import { FIFTH_FORMAT } from '../../../proto/log-format.ts';
 import { volumeCopiesMethods } from '../../../proto/services.ts';
-import { backupsOf, isFolder } from '../../api/core/backup-access.ts';
-import { findNode } from '../../api/core/references.ts';
+import { findNode } from '../../rules/find.ts';
+import { keyForNodes, lastGoodOf } from '../../rules/swarm/recovery.ts';
+import { backupsOf, isFolder } from '../../rules/volumes/backup-access.ts';
 import { formatOfNode } from '../../store/core/manager-formats.ts';
-import { keyForNodes, lastGoodOf } from '../../store/core/recovery.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, callNode, resultOf } from '../call-node.ts';
 

@@ -6,10 +6,10 @@ import type { IdentifiedVolume, IdentifyVolumeRequest } from '../../../proto/mes
 import type { Call, Handlers } from '../../../proto/method.ts';
 import { type volumeBrokerMethods, volumeMovesMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
-import { claimVolumesRule, releaseVolumeRule } from '../../api/core/volume-data-rules.ts';
-import { createMountLookup } from '../../api/core/volume-rules.ts';
+import { claimVolumesRule, releaseVolumeRule } from '../../rules/volumes/volume-data-rules.ts';
+import { identityOn, withFolder } from '../../rules/volumes/volume-places.ts';
+import { createMountLookup } from '../../rules/volumes/volume-rules.ts';
 import { commonFormat } from '../../store/core/manager-formats.ts';
-import { identityOn, withFolder } from '../../store/core/volume-places.ts';
 import type { Replica } from '../../store/replica.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, type NodeCallOptions } from '../call-node.ts';

@@ -2,15 +2,15 @@ import { newId } from '../../../lib/identifiers.ts';
 import type { Handlers } from '../../../proto/rpc.ts';
 import { type controlMethods, holdingsMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
-import { moveWarnings } from '../../api/core/backup-rules.ts';
-import { planRemoval, releaseVolumeRule } from '../../api/core/volume-data-rules.ts';
+import { moveDelayOf } from '../../orchestrator/volume-moves.ts';
+import { moveWarnings } from '../../rules/volumes/backup-rules.ts';
+import { planRemoval, releaseVolumeRule } from '../../rules/volumes/volume-data-rules.ts';
 import {
   createVolumeRule,
   listClusterVolumes,
   moveVolumeRule,
   templateWarnings,
-} from '../../api/core/volume-rules.ts';
-import { moveDelayOf } from '../../orchestrator/volume-moves.ts';
+} from '../../rules/volumes/volume-rules.ts';
 import { askNode } from '../call-node.ts';
 import { untilIdentified } from './volume-broker.ts';
 import type { VolumeControlOptions } from './volume-operations.ts';

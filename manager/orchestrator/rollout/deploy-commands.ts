@@ -22,10 +22,10 @@ import {
 import { isLeftBehind } from '../../../lib/services/service-mode.ts';
 import { mainContainerOf, mapContainers } from '../../../lib/services/sidecars.ts';
 import { formatDuration } from '../../../lib/text/units.ts';
-import { commandTaskOf } from '../../store/core/deploy-course.ts';
-import { createOutdatedCheck } from '../../store/core/outdated.ts';
-import { createPlacementCheck } from '../../store/core/placement-check.ts';
-import { oneNodeVolumes } from '../../store/core/volume-places.ts';
+import { createPlacementCheck } from '../../rules/placement/placement-check.ts';
+import { commandTaskOf } from '../../rules/versions/deploy-course.ts';
+import { createOutdatedCheck } from '../../rules/versions/outdated.ts';
+import { oneNodeVolumes } from '../../rules/volumes/volume-places.ts';
 import type { Decide, StoreView } from '../../store/store.ts';
 import { mayReportLate } from '../absent-nodes.ts';
 import { withDependents } from '../dependents.ts';

@@ -25,10 +25,11 @@ import {
   staysPausedForContents,
 } from '../../../lib/services/previous-version.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
-import { hasVersions, isNamedBy, isVersionNeeded, newestFiles } from '../../store/core/file-users.ts';
-import { differsBeyondConstraints } from '../../store/core/outdated.ts';
-import { areObjectsArriving } from '../../store/core/recovery.ts';
-import { replaceSpec, revisionChanges } from '../../store/core/service-revisions.ts';
+import { hasVersions, isNamedBy, isVersionNeeded, newestFiles } from '../../rules/files/file-users.ts';
+import { areObjectsArriving } from '../../rules/swarm/recovery.ts';
+import { differsBeyondConstraints } from '../../rules/versions/outdated.ts';
+import { phaseOf } from '../../rules/versions/phase.ts';
+import { replaceSpec, revisionChanges } from '../../rules/versions/service-revisions.ts';
 import type { Decide, StoreView } from '../../store/store.ts';
 import {
   addChanges,
@@ -40,7 +41,6 @@ import {
   remove,
   toDecision,
 } from '../pass.ts';
-import { phaseOf } from './phase.ts';
 
 type Files = ReadonlyMap<string, Secret | Config>;
 

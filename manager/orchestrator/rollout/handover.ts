@@ -2,8 +2,8 @@ import { hasReached, isTerminal, type Service, type Task } from '../../../lib/do
 import type { StopBudget } from '../../../lib/services/disruption-budget.ts';
 import { hasPlatform, platformNeeds } from '../../../lib/services/image-platforms.ts';
 import { waitsForPredecessor } from '../../../lib/services/sibling-tasks.ts';
-import type { OutdatedCheck } from '../../store/core/outdated.ts';
-import { createPlacementCheck } from '../../store/core/placement-check.ts';
+import { createPlacementCheck } from '../../rules/placement/placement-check.ts';
+import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
 import type { StoreView } from '../../store/store.ts';
 import { holdBack, type Turns } from '../leaving.ts';
 import { type Pass, put, wakeAt } from '../pass.ts';

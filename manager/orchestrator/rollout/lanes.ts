@@ -2,8 +2,8 @@ import type { Service, Task } from '../../../lib/domain/objects.ts';
 import { hasReached, isWanted } from '../../../lib/domain/objects.ts';
 import { specBefore } from '../../../lib/services/previous-version.ts';
 import { isOfRelease, newTasksOf } from '../../../lib/services/release.ts';
+import { phaseOf } from '../../rules/versions/phase.ts';
 import type { StoreView } from '../../store/store.ts';
-import { phaseOf } from './phase.ts';
 
 /** A lane is one version of a service with its tasks. Controllers treat it like a separate service. */
 export interface Lane {

@@ -37,10 +37,11 @@ import {
 } from '../../../lib/services/release.ts';
 import { endedByItself, mayRestart } from '../../../lib/services/restart-rule.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
+import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
+import { phaseOf } from '../../rules/versions/phase.ts';
+import { outcomeOfVersion, revisionChanges } from '../../rules/versions/service-revisions.ts';
+import { exclusiveVolume } from '../../rules/volumes/volume-places.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
-import type { OutdatedCheck } from '../../store/core/outdated.ts';
-import { outcomeOfVersion, revisionChanges } from '../../store/core/service-revisions.ts';
-import { exclusiveVolume } from '../../store/core/volume-places.ts';
 import type { Decide, DecisionContext, StoreView } from '../../store/store.ts';
 import { stoppedByManagers } from '../leaving.ts';
 import {
@@ -55,7 +56,6 @@ import {
   wakeAt,
 } from '../pass.ts';
 import { endedWithin, isRunning, slotKeyOf } from '../slots.ts';
-import { phaseOf } from './phase.ts';
 import { describeFailure, listenWaitMs, monitorMs } from './update-progress.ts';
 
 /**

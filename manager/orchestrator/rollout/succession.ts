@@ -1,6 +1,6 @@
 import { hasReached, isTerminal, type Node, type Service, type Task } from '../../../lib/domain/objects.ts';
-import type { OutdatedCheck } from '../../store/core/outdated.ts';
-import { arrivingVolume, exclusiveVolume } from '../../store/core/volume-places.ts';
+import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
+import { arrivingVolume, exclusiveVolume } from '../../rules/volumes/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isRunning } from '../slots.ts';
 import { activePolicy } from './update-progress.ts';

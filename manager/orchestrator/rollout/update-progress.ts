@@ -10,7 +10,7 @@ import {
 import { taskPlace } from '../../../lib/identifiers.ts';
 import { endedByItself, mayRestart } from '../../../lib/services/restart-rule.ts';
 import { stopGraceMsOf } from '../../../lib/services/sidecars.ts';
-import type { OutdatedCheck } from '../../store/core/outdated.ts';
+import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
 import { createdAtMsOf, endedWithin, groupSlots, isRunning, type Slot, slotPhase } from '../slots.ts';
 
 /**

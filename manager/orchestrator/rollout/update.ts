@@ -13,11 +13,12 @@ import { stopBudget } from '../../../lib/services/disruption-budget.ts';
 import { canFallBack, specBefore, takeBack } from '../../../lib/services/previous-version.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../../lib/services/sibling-tasks.ts';
+import { createPlacementCheck, type PlacementCheck } from '../../rules/placement/placement-check.ts';
+import { createOutdatedCheck, type OutdatedCheck } from '../../rules/versions/outdated.ts';
+import { type ByPhase, phaseOf } from '../../rules/versions/phase.ts';
+import { revisionChanges } from '../../rules/versions/service-revisions.ts';
+import { routesOf } from '../../rules/web/web-routes.ts';
 import { hostPortKeys } from '../../store/core/node-use.ts';
-import { createOutdatedCheck, type OutdatedCheck } from '../../store/core/outdated.ts';
-import { createPlacementCheck, type PlacementCheck } from '../../store/core/placement-check.ts';
-import { revisionChanges } from '../../store/core/service-revisions.ts';
-import { routesOf } from '../../store/core/web-routes.ts';
 import type { Decide, StoreView } from '../../store/store.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from '../dependents.ts';
 import { acceptsGlobalTask, needsGlobalTask } from '../global.ts';
@@ -45,7 +46,6 @@ import {
   withListening,
 } from '../slots.ts';
 import { countLateStarts, replaceOldTasks } from './handover.ts';
-import { type ByPhase, phaseOf } from './phase.ts';
 import { beginRelease } from './releases.ts';
 import { startsBeside } from './succession.ts';
 import {

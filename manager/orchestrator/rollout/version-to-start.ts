@@ -2,9 +2,9 @@ import type { Service, Task } from '../../../lib/domain/objects.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { isSameTaskButForContents, withSecretsOf } from '../../../lib/services/file-versions.ts';
 import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
+import { phaseOf } from '../../rules/versions/phase.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { TaskVersion } from '../slots.ts';
-import { phaseOf } from './phase.ts';
 
 /**
  * Returns the version for a task that fills an empty slot. A version that has failed, or has yet to pass its command or

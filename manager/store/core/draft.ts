@@ -7,7 +7,7 @@ import type {
 } from '../../../lib/domain/objects.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
 import type { Focus, StoreView } from '../store.ts';
-import { allServiceIds } from './file-users.ts';
+import { allServiceIds } from '../store.ts';
 import { createServiceIndex } from './indexes.ts';
 import type { Changed } from './journal.ts';
 import { withoutUnwantedPorts } from './node-use.ts';

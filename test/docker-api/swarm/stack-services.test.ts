@@ -4,7 +4,7 @@ import { fieldsOf } from '../../../docker-api/json/fields.ts';
 import { parseService } from '../../../docker-api/swarm/service-request.ts';
 import type { FileReference, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { dataDifferences } from '../../../lib/same-data.ts';
-import { completeServiceSpec } from '../../../manager/api/core/service-completion.ts';
+import { completeServiceSpec } from '../../../manager/rules/services/service-completion.ts';
 import type { DesiredService } from '../../../stack/desired/objects.ts';
 import { readStack } from '../../../stack/read-stack.ts';
 import { answerWith, type DockerCase, dockerCases } from '../../stack/docker-cases.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { serverOfRepository } from '../../../lib/access/repositories.ts';
 import { visibleEvents } from '../../../manager/access/core/visible.ts';
-import { requireKnownRequest } from '../../../manager/api/core/earlier-leaders.ts';
+import { requireKnownRequest } from '../../../manager/rules/earlier-releases/earlier-leaders.ts';
 import { formatOfObjects } from '../../../manager/store/core/indexes.ts';
 import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { Caller } from '../../../proto/messages.ts';

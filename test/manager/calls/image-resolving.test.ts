@@ -4,7 +4,6 @@ import { setImmediate as turn } from 'node:timers/promises';
 import type { RegistryLogin } from '../../../lib/domain/image.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { formatReference, type ImageReference } from '../../../lib/images/image-reference.ts';
-import type { RegistryAnswer } from '../../../manager/api/core/image-pinning.ts';
 import { createRootControl } from '../../../manager/ca/rotate-root.ts';
 import { controlHandlers } from '../../../manager/calls/control-handlers.ts';
 import { TRACKING_PERIOD_MS } from '../../../manager/images/tracking.ts';
@@ -14,6 +13,7 @@ import {
   type ImageResolver,
   RESOLVE_TIMEOUT_MS,
 } from '../../../manager/operations/images/registry-answers.ts';
+import type { RegistryAnswer } from '../../../manager/rules/images/image-pinning.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
 import { steppedClock } from '../../harness/stepped-clock.ts';
 import { LOCAL_CALL } from '../../samples/call.ts';

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Service } from '../../../lib/domain/objects.ts';
-import { type RegistryAnswer, trackImageRule } from '../../../manager/api/core/image-pinning.ts';
 import { loginOfTask } from '../../../manager/images/task-login.ts';
 import { dueLookups, TRACKING_PERIOD_MS } from '../../../manager/images/tracking.ts';
 import { decideUpdate } from '../../../manager/orchestrator/rollout/update.ts';
+import { type RegistryAnswer, trackImageRule } from '../../../manager/rules/images/image-pinning.ts';
 import { CLUSTER, openApi } from '../api/api-store.ts';
 import { NOW_MS, service, task, taskSpec } from '../api/cluster-samples.ts';
 

@@ -10,10 +10,10 @@ import {
 import { scaleFromZero } from '../../../lib/services/autoscale.ts';
 import { newDeployment, withoutCommands } from '../../../lib/services/deploy-commands.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
-import { progressOfServices } from '../../../manager/api/core/service-progress.ts';
 import { decideJobs } from '../../../manager/orchestrator/jobs.ts';
 import { decideDeployCommands } from '../../../manager/orchestrator/rollout/deploy-commands.ts';
-import { replaceSpec } from '../../../manager/store/core/service-revisions.ts';
+import { progressOfServices } from '../../../manager/rules/versions/service-progress.ts';
+import { replaceSpec } from '../../../manager/rules/versions/service-revisions.ts';
 import {
   CONTROLLERS,
   type ModelStore,

@@ -9,7 +9,7 @@ import { decideOrphans, decideReaper } from '../../../manager/orchestrator/reape
 import { decideRestart } from '../../../manager/orchestrator/restart.ts';
 import { decideSchedules } from '../../../manager/orchestrator/schedules.ts';
 import { decideStandIns } from '../../../manager/orchestrator/stand-ins.ts';
-import { replaceSpec } from '../../../manager/store/core/service-revisions.ts';
+import { replaceSpec } from '../../../manager/rules/versions/service-revisions.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
 import {
   type ModelStore,

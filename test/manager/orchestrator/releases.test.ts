@@ -11,7 +11,7 @@ import {
 } from '../../../lib/domain/objects.ts';
 import { type LoadWindow, type LoadWindows, RESPONSE_BOUNDS_MS } from '../../../lib/services/load-windows.ts';
 import { decideReleases } from '../../../manager/orchestrator/rollout/releases.ts';
-import { replaceSpec } from '../../../manager/store/core/service-revisions.ts';
+import { replaceSpec } from '../../../manager/rules/versions/service-revisions.ts';
 import { nodeDescription } from '../../samples/node.ts';
 import {
   apply,

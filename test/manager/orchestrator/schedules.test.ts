@@ -14,7 +14,7 @@ import { decideReaper } from '../../../manager/orchestrator/reaper.ts';
 import { decideReplicated } from '../../../manager/orchestrator/replicated.ts';
 import { decideRestart } from '../../../manager/orchestrator/restart.ts';
 import { decideSchedules } from '../../../manager/orchestrator/schedules.ts';
-import { replaceSpec } from '../../../manager/store/core/service-revisions.ts';
+import { replaceSpec } from '../../../manager/rules/versions/service-revisions.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
 import {
   type ModelStore,

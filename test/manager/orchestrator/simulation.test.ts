@@ -17,7 +17,7 @@ import { getsTraffic, isReleasing } from '../../../lib/services/release.ts';
 import { needsGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { decideUpdate } from '../../../manager/orchestrator/rollout/update.ts';
 import { groupSlots, isRunning } from '../../../manager/orchestrator/slots.ts';
-import { createPlacementCheck } from '../../../manager/store/core/placement-check.ts';
+import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import {
   CONTROLLERS,

@@ -3,9 +3,6 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { ServiceMode, ServiceSpec, StoreObject } from '../../../lib/domain/objects.ts';
 import { initialNetworks } from '../../../manager/allocator/initial-networks.ts';
-import { updateNodeRule } from '../../../manager/api/core/node-rules.ts';
-import { createServiceRule, updateServiceRule } from '../../../manager/api/core/service-rules.ts';
-import type { Rule } from '../../../manager/api/rule.ts';
 import { CONTROLLERS } from '../../../manager/control-loop.ts';
 import {
   type Forecast,
@@ -14,6 +11,9 @@ import {
   placedTasks,
   taskMoves,
 } from '../../../manager/plan/forecast.ts';
+import type { Rule } from '../../../manager/rules/rule.ts';
+import { createServiceRule, updateServiceRule } from '../../../manager/rules/services/service-rules.ts';
+import { updateNodeRule } from '../../../manager/rules/swarm/node-rules.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { node, service, serviceSpec, taskSpec } from '../api/cluster-samples.ts';
 import { clusterObject, nextId } from '../dispatcher/cluster-fixture.ts';

@@ -3,7 +3,7 @@ import { KEEP_ALL } from '../../../lib/backups/retention.ts';
 import { DEFAULT_CLUSTER_SPEC, DEFAULT_UPDATE_POLICY } from '../../../lib/defaults.ts';
 import type { Change, Node, Service, StoreObject, Task } from '../../../lib/domain/objects.ts';
 import { blankTaskSpec } from '../../../lib/services/blank-service.ts';
-import { newStatus } from '../../../manager/api/core/repository-rules.ts';
+import { newStatus } from '../../../manager/rules/stacks/repository-rules.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
 import type { Transaction } from '../../../proto/messages.ts';

@@ -12,7 +12,7 @@ import { getsTraffic } from '../../../lib/services/release.ts';
 import { mayKeepGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { isPaced } from '../../../manager/orchestrator/leaving.ts';
 import { isRunning } from '../../../manager/orchestrator/slots.ts';
-import { createPlacementCheck } from '../../../manager/store/core/placement-check.ts';
+import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
 import { mayStart } from './dependencies.ts';
 import type { Moment } from './present.ts';
 

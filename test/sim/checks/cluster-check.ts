@@ -5,7 +5,7 @@ import { mayKeepGlobalTask, needsGlobalTask } from '../../../manager/orchestrato
 import { isPrepared } from '../../../manager/orchestrator/rollout/succession.ts';
 import { activePolicy } from '../../../manager/orchestrator/rollout/update-progress.ts';
 import { groupSlots, type Slot } from '../../../manager/orchestrator/slots.ts';
-import { createPlacementCheck } from '../../../manager/store/core/placement-check.ts';
+import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { CHANGE_RULES } from './change-rules.ts';
 import { createFreshStart } from './fresh-start.ts';

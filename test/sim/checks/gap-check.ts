@@ -19,10 +19,10 @@ import {
   slotKeyOf,
   slotPhase,
 } from '../../../manager/orchestrator/slots.ts';
+import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
+import { createOutdatedCheck } from '../../../manager/rules/versions/outdated.ts';
+import { oneNodeVolumes } from '../../../manager/rules/volumes/volume-places.ts';
 import { commonFormat } from '../../../manager/store/core/manager-formats.ts';
-import { createOutdatedCheck } from '../../../manager/store/core/outdated.ts';
-import { createPlacementCheck } from '../../../manager/store/core/placement-check.ts';
-import { oneNodeVolumes } from '../../../manager/store/core/volume-places.ts';
 import type { Store, StoreView } from '../../../manager/store/store.ts';
 import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 

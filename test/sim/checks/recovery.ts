@@ -5,7 +5,7 @@ import { isJob } from '../../../lib/services/service-mode.ts';
 import { needsGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { isUpdating } from '../../../manager/orchestrator/rollout/update-progress.ts';
 import { groupSlots, isRunning, type Slot } from '../../../manager/orchestrator/slots.ts';
-import { createPlacementCheck } from '../../../manager/store/core/placement-check.ts';
+import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import type { AgentMachine } from '../cluster/agent.ts';
 import type { ManagerMachine, RunningManager } from '../cluster/manager.ts';

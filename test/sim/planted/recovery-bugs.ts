@@ -42,7 +42,7 @@ export const RECOVERY_BUGS: readonly PlantedBug[] = [
     recoveryRule: 4,
     replacements: [
       {
-        module: 'manager/store/core/recovery',
+        module: 'manager/rules/swarm/recovery',
         from: '(rehearsal.isWhole ||',
         to: '((!isPlanted && rehearsal.isWhole) ||',
       },

@@ -38,7 +38,7 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
     releaseRule: 1,
     replacements: [
       {
-        module: 'manager/api/core/rollback-rules',
+        module: 'manager/rules/versions/rollback-rules',
         from: 'const outcome = previousOutcomeOf(service)',
         to: "const outcome = isPlanted ? 'ran' : previousOutcomeOf(service)",
       },

@@ -87,7 +87,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
     volumeRule: 3,
     replacements: [
       {
-        module: 'manager/api/core/volume-data-rules',
+        module: 'manager/rules/volumes/volume-data-rules',
         from: 'if (nodes.length < 2)',
         to: 'if (isPlanted && owner !== undefined) return owner; if (nodes.length < 2)',
       },

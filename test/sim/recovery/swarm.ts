@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { StoreObject, SwarmBackupSpec } from '../../../lib/domain/objects.ts';
 import { newId } from '../../../lib/identifiers.ts';
-import { whyLost } from '../../../manager/store/core/volume-places.ts';
+import { whyLost } from '../../../manager/rules/volumes/volume-places.ts';
 import { bootstrap } from '../cluster/cluster.ts';
 import type { Fault } from '../faults.ts';
 import type { NodeMachine } from '../volumes/machine.ts';

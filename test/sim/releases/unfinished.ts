@@ -1,7 +1,7 @@
 import { isWanted, type Service } from '../../../lib/domain/objects.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
-import { isUnderWay, phaseOf } from '../../../manager/orchestrator/rollout/phase.ts';
 import { isRunning } from '../../../manager/orchestrator/slots.ts';
+import { isUnderWay, phaseOf } from '../../../manager/rules/versions/phase.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { fingerprintOf } from './outside.ts';
 import type { Scene } from './user.ts';

@@ -1,5 +1,5 @@
 import { isWanted, type Service } from '../../../lib/domain/objects.ts';
-import { withWaitingReason } from '../../../manager/api/core/dependency-rules.ts';
+import { withWaitingReason } from '../../../manager/rules/services/dependency-rules.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import { listBackups, move } from './commands.ts';

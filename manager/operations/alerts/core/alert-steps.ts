@@ -4,7 +4,7 @@ import { isSilent } from '../../../../lib/cluster/nodes.ts';
 import type { Alert, AlertChannel, Change, Problem, Silence } from '../../../../lib/domain/objects.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
 import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
-import { isSuspended } from '../../../store/core/recovery.ts';
+import { isSuspended } from '../../../rules/swarm/recovery.ts';
 import type { StoreView } from '../../../store/store.ts';
 import { findProblems, MAX_ALERTS } from './problems.ts';
 

@@ -6,8 +6,8 @@ import { shortList } from '../../../../lib/lists.ts';
 import { volumeMounts } from '../../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { HOUR_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
-import { isRestoring, isStorageSuspended, recoveryOf } from '../../../store/core/recovery.ts';
-import { whyLost } from '../../../store/core/volume-places.ts';
+import { isRestoring, isStorageSuspended, recoveryOf } from '../../../rules/swarm/recovery.ts';
+import { whyLost } from '../../../rules/volumes/volume-places.ts';
 import type { StoreView } from '../../../store/store.ts';
 import type { Condition } from './service-problems.ts';
 

@@ -15,7 +15,7 @@ import { isSameName } from '../../../../lib/text/same-name.ts';
 import { DAY_MS, MS_PER_SECOND } from '../../../../lib/text/units.ts';
 import { FOURTH_FORMAT } from '../../../../proto/log-format.ts';
 import type { AddChannelRequest, AddSilenceRequest } from '../../../../proto/messages.ts';
-import { findNode, findService } from '../../../api/core/references.ts';
+import { findNode, findService } from '../../../rules/find.ts';
 import { requireFormat } from '../../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../../store/store.ts';
 

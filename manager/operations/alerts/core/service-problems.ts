@@ -31,8 +31,8 @@ import { stackOf } from '../../../../lib/text/labels.ts';
 import { counted, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { isServing } from '../../../dispatcher/core/traffic-shares.ts';
 import { isUpdating } from '../../../orchestrator/rollout/update-progress.ts';
-import { createPlacementCheck } from '../../../store/core/placement-check.ts';
-import { oneNodeVolumes, whyLost } from '../../../store/core/volume-places.ts';
+import { createPlacementCheck } from '../../../rules/placement/placement-check.ts';
+import { oneNodeVolumes, whyLost } from '../../../rules/volumes/volume-places.ts';
 import type { StoreView } from '../../../store/store.ts';
 
 /** A problem, with the times between which it is on the list if nothing changes. */

@@ -29,9 +29,9 @@ import {
 import { SNAPSHOT_LABEL } from '../../../../lib/text/labels.ts';
 import { formatAgo } from '../../../../lib/text/units.ts';
 import type { Omission, SwarmCoverage } from '../../../../proto/backup-messages.ts';
+import { lastGoodOf, recoveryOf } from '../../../rules/swarm/recovery.ts';
+import { isOnStorage } from '../../../rules/volumes/volume-places.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
-import { lastGoodOf, recoveryOf } from '../../../store/core/recovery.ts';
-import { isOnStorage } from '../../../store/core/volume-places.ts';
 import type { StoreView } from '../../../store/store.ts';
 
 /** A volume that services mount. */

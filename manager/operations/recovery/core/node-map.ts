@@ -8,7 +8,7 @@ import { nodeMatches, parseConstraints } from '../../../../lib/placement/placeme
 import { ownEntry } from '../../../../lib/same-data.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
 import { FOURTH_FORMAT } from '../../../../proto/log-format.ts';
-import { findNode } from '../../../api/core/references.ts';
+import { findNode } from '../../../rules/find.ts';
 import { formatOfNode } from '../../../store/core/manager-formats.ts';
 import type { StoreView } from '../../../store/store.ts';
 

@@ -5,13 +5,13 @@ import { failedPrecondition } from '../../../../lib/errors.ts';
 import { withSuspension } from '../../../../lib/schedules/runs.ts';
 import { counted } from '../../../../lib/text/units.ts';
 import { withNextTime } from '../../../orchestrator/volume-backups.ts';
-import type { ObjectTables } from '../../../store/core/indexes.ts';
 import {
   changeRecovery,
   isStorageSuspended,
   recoveryOf,
   withRecovery,
-} from '../../../store/core/recovery.ts';
+} from '../../../rules/swarm/recovery.ts';
+import type { ObjectTables } from '../../../store/core/indexes.ts';
 import { requireCluster, type StoreView } from '../../../store/store.ts';
 
 /** So many services always fit in one transaction. */

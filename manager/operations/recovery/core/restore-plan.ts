@@ -21,20 +21,20 @@ import { isSameData } from '../../../../lib/same-data.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import type { Omission, RestorePlan } from '../../../../proto/backup-messages.ts';
 import { transactionCodec } from '../../../../proto/messages.ts';
-import { setBackupKeyRule } from '../../../api/core/backup-access.ts';
-import { requireFreeDomains } from '../../../api/core/domain-claims.ts';
-import { requireOpenWebPorts } from '../../../api/core/ingress-rules.ts';
-import { labelWarnings } from '../../../api/core/route-warnings.ts';
 import {
   constraintWarnings,
   requireFreePorts,
   requireFreeServiceName,
-} from '../../../api/core/service-checks.ts';
+} from '../../../rules/services/service-checks.ts';
+import { isSuspended, recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
+import { setBackupKeyRule } from '../../../rules/volumes/backup-access.ts';
+import { whyLost } from '../../../rules/volumes/volume-places.ts';
+import { requireFreeDomains } from '../../../rules/web/domain-claims.ts';
+import { requireOpenWebPorts } from '../../../rules/web/ingress-rules.ts';
+import { labelWarnings } from '../../../rules/web/route-warnings.ts';
+import { proxyFactsOf, routesOf } from '../../../rules/web/web-routes.ts';
 import { findObject } from '../../../store/core/indexes.ts';
 import { MAX_CHANGES_PER_ENTRY, MAX_ENTRY_BYTES } from '../../../store/core/pending-entry.ts';
-import { isSuspended, recoveryOf, withRecovery } from '../../../store/core/recovery.ts';
-import { whyLost } from '../../../store/core/volume-places.ts';
-import { proxyFactsOf, routesOf } from '../../../store/core/web-routes.ts';
 import { type DecisionContext, requireCluster, type StoreView } from '../../../store/store.ts';
 import { nameOfImage, serviceOmissions, servicesOfUsers, unusedVolumes } from './coverage.ts';
 import { oldNodesOf, withLabelsOf } from './node-map.ts';

@@ -15,8 +15,8 @@ import { ownEntry } from '../../../../lib/same-data.ts';
 import { mountsOf } from '../../../../lib/services/sidecars.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import type { Omission } from '../../../../proto/backup-messages.ts';
+import { holdersOf, identityOn, newVolume, whyLost } from '../../../rules/volumes/volume-places.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
-import { holdersOf, identityOn, newVolume, whyLost } from '../../../store/core/volume-places.ts';
 import type { StoreView } from '../../../store/store.ts';
 import type { Contents, SavedImage, SavedVolume } from './contents.ts';
 import {

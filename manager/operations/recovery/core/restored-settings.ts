@@ -14,9 +14,9 @@ import { whyLabelsUnserved } from '../../../../lib/ingress/unserved-labels.ts';
 import { ownProxies as findOwnProxies, labelOwner } from '../../../../lib/services/own-proxies.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
 import type { Omission } from '../../../../proto/backup-messages.ts';
+import { recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
+import { proxyFactsOfTables, routesOf, whyLabelsUnservedIn } from '../../../rules/web/web-routes.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
-import { recoveryOf, withRecovery } from '../../../store/core/recovery.ts';
-import { proxyFactsOfTables, routesOf, whyLabelsUnservedIn } from '../../../store/core/web-routes.ts';
 import { requireCluster, type StoreView } from '../../../store/store.ts';
 
 export interface RestoredSettings {

@@ -19,10 +19,8 @@ import { nextTimeMs, requireSchedule, scheduleOfBackup } from '../../../../lib/s
 import { counted } from '../../../../lib/text/units.ts';
 import type { BackUpSwarmRequest, Storage, SwarmSource } from '../../../../proto/backup-messages.ts';
 import { FOURTH_FORMAT } from '../../../../proto/log-format.ts';
-import { credentialsIn } from '../../../api/core/backup-access.ts';
-import type { Outcome, RuleContext } from '../../../api/rule.ts';
 import { withResult } from '../../../orchestrator/volume-backups.ts';
-import { formatOfNode, requireFormat } from '../../../store/core/manager-formats.ts';
+import type { Outcome, RuleContext } from '../../../rules/rule.ts';
 import {
   changeRecovery,
   isRehearsed,
@@ -32,7 +30,9 @@ import {
   requireOwnStorage,
   withRecovery,
   withSwarmBackup,
-} from '../../../store/core/recovery.ts';
+} from '../../../rules/swarm/recovery.ts';
+import { credentialsIn } from '../../../rules/volumes/backup-access.ts';
+import { formatOfNode, requireFormat } from '../../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../../store/store.ts';
 import { mountedVolumes, servicesOfUsers } from './coverage.ts';
 

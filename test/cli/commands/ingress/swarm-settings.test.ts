@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { DEFAULT_CLUSTER_SPEC } from '../../../../lib/defaults.ts';
-import { showCluster } from '../../../../manager/api/core/cluster-rules.ts';
 import { itemsForNode, networkItems } from '../../../../manager/dispatcher/core/assignment-set.ts';
 import { createNetworkStates } from '../../../../manager/dispatcher/core/network-state.ts';
 import { decideCertificates } from '../../../../manager/orchestrator/certificates.ts';
+import { showCluster } from '../../../../manager/rules/swarm/cluster-rules.ts';
 import { THIRD_FORMAT } from '../../../../proto/log-format.ts';
 import { openApi } from '../../../manager/api/api-store.ts';
 import { cluster, counter, NOW_MS, node } from '../../../manager/api/cluster-samples.ts';

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Node } from '../../../../lib/domain/objects.ts';
 import { MINUTE_MS } from '../../../../lib/text/units.ts';
-import { type RegistryAnswer, trackImageRule } from '../../../../manager/api/core/image-pinning.ts';
 import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
+import { type RegistryAnswer, trackImageRule } from '../../../../manager/rules/images/image-pinning.ts';
 import { NOW_MS, service, taskSpec } from '../../api/cluster-samples.ts';
 import { openWatchedSwarm } from './watched-swarm.ts';
 

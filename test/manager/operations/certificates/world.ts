@@ -4,9 +4,9 @@ import type { AcmeSpec, SiteCertificate } from '../../../../lib/domain/objects.t
 import { failedPrecondition, SkepError } from '../../../../lib/errors.ts';
 import { AUTHORITIES } from '../../../../lib/ingress/site-certificates.ts';
 import { DAY_MS } from '../../../../lib/text/units.ts';
-import { renewCertificateRule } from '../../../../manager/api/core/certificate-rules.ts';
 import { createRootAuthority } from '../../../../manager/ca/root-authority.ts';
 import { startCertificateLoop } from '../../../../manager/operations/certificates/certificate-steps.ts';
+import { renewCertificateRule } from '../../../../manager/rules/web/certificate-rules.ts';
 import { createStore, type ReplicatedStore } from '../../../../manager/store/memory-store.ts';
 import { systemRandom } from '../../../../platform/system-clock.ts';
 import { LOG_FORMAT } from '../../../../proto/log-format.ts';

@@ -18,7 +18,7 @@ import {
   volumeParts,
 } from '../../../../manager/operations/recovery/core/coverage.ts';
 import { type Plan, planRestore } from '../../../../manager/operations/recovery/core/restore-plan.ts';
-import { newVolume } from '../../../../manager/store/core/volume-places.ts';
+import { newVolume } from '../../../../manager/rules/volumes/volume-places.ts';
 import { LOG_FORMAT } from '../../../../proto/log-format.ts';
 import {
   cluster,

@@ -10,8 +10,8 @@ import { batchesOf, type Plan } from '../../../../manager/operations/recovery/co
 import { servicesWithoutTasks } from '../../../../manager/operations/recovery/core/restored-services.ts';
 import { decideJobs } from '../../../../manager/orchestrator/jobs.ts';
 import { decideReplicated } from '../../../../manager/orchestrator/replicated.ts';
+import { whyLost } from '../../../../manager/rules/volumes/volume-places.ts';
 import { MAX_ENTRY_BYTES } from '../../../../manager/store/core/pending-entry.ts';
-import { whyLost } from '../../../../manager/store/core/volume-places.ts';
 import { transactionCodec } from '../../../../proto/messages.ts';
 import {
   NOW_MS,

@@ -4,15 +4,15 @@ import { grantsOf, usersOf } from '../../../../lib/access/accounts.ts';
 import type { Repository, SiteCertificate } from '../../../../lib/domain/objects.ts';
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
 import { DAY_MS } from '../../../../lib/text/units.ts';
-import { planBackup } from '../../../../manager/api/core/backup-rules.ts';
-import { newStatus } from '../../../../manager/api/core/repository-rules.ts';
 import { nextStep } from '../../../../manager/ca/sites/core/certificate-step.ts';
 import { activeChannels } from '../../../../manager/operations/alerts/core/alert-steps.ts';
 import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
 import { takeOverStep } from '../../../../manager/operations/recovery/core/rehearsal.ts';
 import { ownClusterIds } from '../../../../manager/operations/recovery/core/swarm-backup-rules.ts';
 import { decideBackups } from '../../../../manager/orchestrator/volume-backups.ts';
-import { recoveryOf, requireOwnStorage } from '../../../../manager/store/core/recovery.ts';
+import { newStatus } from '../../../../manager/rules/stacks/repository-rules.ts';
+import { recoveryOf, requireOwnStorage } from '../../../../manager/rules/swarm/recovery.ts';
+import { planBackup } from '../../../../manager/rules/volumes/backup-rules.ts';
 import { cluster, NOW_MS, settle, viewOf } from '../../api/cluster-samples.ts';
 import {
   after,

@@ -11,9 +11,6 @@ import {
 } from '../../../../lib/backups/snapshots.ts';
 import type { StoreObject, SwarmBackup } from '../../../../lib/domain/objects.ts';
 import { DAY_MS, HOUR_MS } from '../../../../lib/text/units.ts';
-import { setBackupKeyRule, storageOf } from '../../../../manager/api/core/backup-access.ts';
-import { backUpVolumeRule } from '../../../../manager/api/core/backup-rules.ts';
-import { removeFileRule } from '../../../../manager/api/core/file-rules.ts';
 import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
 import {
   decodeContents,
@@ -30,9 +27,12 @@ import {
   requireRemovable,
 } from '../../../../manager/operations/recovery/core/swarm-backup-rules.ts';
 import { decideBackups } from '../../../../manager/orchestrator/volume-backups.ts';
+import { removeFileRule } from '../../../../manager/rules/files/file-rules.ts';
+import { recoveryOf } from '../../../../manager/rules/swarm/recovery.ts';
+import { setBackupKeyRule, storageOf } from '../../../../manager/rules/volumes/backup-access.ts';
+import { backUpVolumeRule } from '../../../../manager/rules/volumes/backup-rules.ts';
+import { waysOut } from '../../../../manager/rules/volumes/volume-places.ts';
 import { formatOfObjects } from '../../../../manager/store/core/indexes.ts';
-import { recoveryOf } from '../../../../manager/store/core/recovery.ts';
-import { waysOut } from '../../../../manager/store/core/volume-places.ts';
 import {
   cluster,
   counter,

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { Repository, RepositorySpec, RepositoryStatus } from '../../../../lib/domain/objects.ts';
-import { newStatus } from '../../../../manager/api/core/repository-rules.ts';
 import {
   afterDeploy,
   type Comparison,
@@ -10,6 +9,7 @@ import {
   nextCheckMs,
   nextStep,
 } from '../../../../manager/operations/repositories/core/sync-step.ts';
+import { newStatus } from '../../../../manager/rules/stacks/repository-rules.ts';
 
 const [OLD, NEW] = ['a'.repeat(40), 'b'.repeat(40)];
 const NOW_MS = 1_000_000;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { replaceSpec } from '../../../../manager/store/core/service-revisions.ts';
+import { replaceSpec } from '../../../../manager/rules/versions/service-revisions.ts';
 import {
   type ModelStore,
   modelStore,

@@ -12,11 +12,11 @@ import {
 } from '../../../../lib/domain/objects.ts';
 import { blankServiceSpec } from '../../../../lib/services/blank-service.ts';
 import { filesOfTask } from '../../../../lib/services/file-versions.ts';
-import { createFileRule, updateFileRule } from '../../../../manager/api/core/file-rules.ts';
-import { findService } from '../../../../manager/api/core/references.ts';
-import { createServiceRule, updateServiceRule } from '../../../../manager/api/core/service-rules.ts';
-import type { Outcome, RuleContext } from '../../../../manager/api/rule.ts';
 import { CONTROLLERS } from '../../../../manager/control-loop.ts';
+import { createFileRule, updateFileRule } from '../../../../manager/rules/files/file-rules.ts';
+import { findService } from '../../../../manager/rules/find.ts';
+import type { Outcome, RuleContext } from '../../../../manager/rules/rule.ts';
+import { createServiceRule, updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
 import { applyTransaction } from '../../../../manager/store/core/memory-state.ts';
 import type { StoreView } from '../../../../manager/store/store.ts';
 import { describeNode, firstObjects } from '../../../sim/cluster/objects.ts';

@@ -1,0 +1,130 @@
+// Keeps the sites of a stack open while a deploy gives their domains to other services.
+
+import type { IngressRoute, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { claimOf } from '../../../lib/ingress/domain.ts';
+import { holds, mapRoutes, movingRoutes, servedRoute } from '../../../lib/ingress/domain-moves.ts';
+import { BLANK_INGRESS, claimedAddresses, ingressOf } from '../../../lib/ingress/ingress.ts';
+import { lostProtections } from '../../../lib/ingress/protection.ts';
+import { isSameData } from '../../../lib/same-data.ts';
+import { mountsOf } from '../../../lib/services/sidecars.ts';
+import type { StoreView } from '../../store/store.ts';
+import { canMoveDomains, servesRequests } from '../web/web-readiness.ts';
+import { routesOf } from '../web/web-routes.ts';
+
+/** The services of a stack, by their names in lowercase. */
+type Members = ReadonlyMap<string, Service>;
+
+function wantsTasks({ mode, autoscale }: ServiceSpec): boolean {
+  return mode.kind !== 'replicated' || mode.replicas > 0 || autoscale !== undefined;
+}
+
+/** Returns the ports and storage that only one service should use at a time. */
+function exclusiveParts({ endpoint, task }: ServiceSpec): readonly string[] {
+  return [
+    ...endpoint.ports.flatMap(({ publishedPort, protocol }) =>
+      publishedPort === 0 ? [] : `${publishedPort}/${protocol}`,
+    ),
+    ...mountsOf(task).flatMap((mount) =>
+      mount.kind === 'tmpfs' || mount.readOnly || mount.source === '' ? [] : mount.source,
+    ),
+  ];
+}
+
+/** Reports whether a pruned service has to run until the services that get its domains are ready, and can. */
+export function outlastsPrune(view: StoreView, service: Service, requested: readonly ServiceSpec[]): boolean {
+  const addresses = claimedAddresses(service.spec);
+  const successors = requested.filter((spec) =>
+    claimedAddresses(spec).some((one) => addresses.includes(one)),
+  );
+  if (successors.length === 0 || !successors.every(wantsTasks)) return false;
+  const needed = new Set(requested.flatMap(exclusiveParts));
+  return (
+    canMoveDomains(view) &&
+    servesRequests(view, service) &&
+    !exclusiveParts(service.spec).some((part) => needed.has(part))
+  );
+}
+
+/** Returns the requested specification with a route that it gives up; undefined if that would change its protection. */
+function withLeavingRoute(
+  stored: ServiceSpec,
+  spec: ServiceSpec,
+  route: IngressRoute,
+): ServiceSpec | undefined {
+  if (ingressOf(spec) === undefined)
+    return { ...spec, ingress: { ...stored.ingress, routes: [route], redirects: [] } };
+  const protectionOf = ({ ingress }: ServiceSpec) => {
+    const { users, allowed, login, middlewares } = { ...BLANK_INGRESS, ...ingress };
+    return [users, allowed, login ?? '', middlewares?.items ?? []];
+  };
+  const { ingress } = spec;
+  if (!ingress?.routes.length || !isSameData(protectionOf(stored), protectionOf(spec))) return undefined;
+  return { ...spec, ingress: { ...ingress, routes: [...ingress.routes, route] } };
+}
+
+/**
+ * Returns the specifications of a deploy in the same order. A domain that goes from one service of the stack to another
+ * stays with the first, and the second waits for it.
+ */
+export function withStackMoves(
+  view: StoreView,
+  members: Members,
+  requested: readonly ServiceSpec[],
+): readonly ServiceSpec[] {
+  if (!canMoveDomains(view)) return requested;
+  const specs = new Map(requested.map((spec) => [spec.name.toLowerCase(), spec]));
+  const holdsFor = (key: string, address: string): boolean => {
+    const holder = view.servicesBy
+      .onDomain(address)
+      .filter((other) => holds(other, address))
+      .find(({ spec }) => spec.name.toLowerCase() !== key && members.has(spec.name.toLowerCase()));
+    if (holder === undefined) return false;
+    const next = specs.get(holder.spec.name.toLowerCase());
+    if (next === undefined) return holder.prunedUntilMs !== undefined;
+    const route = servedRoute(holder.spec, address);
+    if (route === undefined || claimedAddresses(next).includes(address)) return false;
+    const held =
+      servesRequests(view, holder) && wantsTasks(next)
+        ? withLeavingRoute(holder.spec, next, route)
+        : undefined;
+    if (held !== undefined) specs.set(holder.spec.name.toLowerCase(), held);
+    return held !== undefined;
+  };
+  const moving = requested.map((spec) => {
+    const key = spec.name.toLowerCase();
+    const addresses = wantsTasks(spec) ? (spec.ingress?.routes.map(claimOf) ?? []) : [];
+    return addresses.filter((one) => !servedRoute(members.get(key)?.spec ?? {}, one) && holdsFor(key, one));
+  });
+  return [...specs.values()].map((spec, index) =>
+    mapRoutes(spec, (route) =>
+      moving[index]?.includes(claimOf(route)) ? { ...route, move: { fromServiceId: '', untilMs: 0 } } : route,
+    ),
+  );
+}
+
+/** Returns a warning for each domain that changes its service with a gap. */
+function gapWarnings(before: StoreView, members: Members, after: StoreView): readonly string[] {
+  return [...members.values()].flatMap((from) =>
+    [...new Set(claimedAddresses(from.spec))].flatMap((address) => {
+      const holders = after.servicesBy.onDomain(address);
+      const to = holders.find(({ id }) => !before.servicesBy.onDomain(address).some((one) => one.id === id));
+      if (to === undefined || movingRoutes(to.spec).some((route) => claimOf(route) === address)) return [];
+      if (holders.some(({ id }) => id === from.id)) return [];
+      if (!servesRequests(before, from) || servesRequests(after, to)) return [];
+      return `${to.spec.name}: ${address} leaves service "${from.spec.name}" at once, and does not answer until this one is ready`;
+    }),
+  );
+}
+
+/** Returns warnings about gaps, and about the protection that will end with the pruned services that still run. */
+export function stackMoveWarnings(before: StoreView, members: Members, after: StoreView): readonly string[] {
+  const pruned = [...members.values()].filter(
+    ({ id }) => after.services.get(id)?.prunedUntilMs !== undefined,
+  );
+  const removals = pruned.map(({ id }) => ({ kind: 'remove', objectKind: 'service', id }) as const);
+  return [
+    ...gapWarnings(before, members, after),
+    ...pruned.map(({ spec }) => `${spec.name} is removed when the services that get its domains are ready`),
+    ...(pruned.length === 0 ? [] : lostProtections(routesOf(after), routesOf(after, removals))),
+  ];
+}

@@ -1,0 +1,384 @@
+import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
+import type { RegistryLogin } from '../../../lib/domain/image.ts';
+import type { Config, Network, Secret, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { formatReference, parseReference } from '../../../lib/images/image-reference.ts';
+import { withMaintenanceOf } from '../../../lib/ingress/ingress.ts';
+import { isSameData } from '../../../lib/same-data.ts';
+import { withReplicasOf } from '../../../lib/services/autoscale.ts';
+import { fileIdOf, filesOfSpec } from '../../../lib/services/file-versions.ts';
+import {
+  containerNamed,
+  containerNamesOf,
+  mainContainerOf,
+  mapContainers,
+} from '../../../lib/services/sidecars.ts';
+import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
+import { requireShortList } from '../../../lib/text/requirements.ts';
+import { isSameName } from '../../../lib/text/same-name.ts';
+import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
+import type {
+  CreateServiceRequest,
+  DeployStackRequest,
+  ServiceResponse,
+  StackPart,
+} from '../../../proto/messages.ts';
+import type { Draft } from '../../store/core/draft.ts';
+import { commonFormat } from '../../store/core/manager-formats.ts';
+import type { StoreView } from '../../store/store.ts';
+import { deployFileRule, filesOf, removalOf } from '../files/file-rules.ts';
+import { mayNeedFile, newestFiles } from '../files/file-users.ts';
+import type { RegistryAnswer } from '../images/image-pinning.ts';
+import { decideAbout, type Outcome, type RuleContext, type Steps } from '../rule.ts';
+import { requireFreePorts } from '../services/service-checks.ts';
+import { completeServiceSpec } from '../services/service-completion.ts';
+import {
+  createServiceRule,
+  imageToInspect,
+  imageToLookUp,
+  updateServiceRule,
+} from '../services/service-rules.ts';
+import { requireFreeDomains } from '../web/domain-claims.ts';
+import { requireOpenWebPorts } from '../web/ingress-rules.ts';
+import { changesWithOrigin } from './repository-deploy.ts';
+import { withStackMoves } from './stack-domains.ts';
+
+/** The registries' responses for images, by {@link answerKey}. */
+export type StackAnswers = ReadonlyMap<string, RegistryAnswer>;
+
+/** Identifies the main container of a service, or one of its sidecars. */
+function answerKey(service: string, sidecar: string | undefined): string {
+  return sidecar === undefined ? service : `${service}/${sidecar}`;
+}
+
+function sidecarNames({ task }: ServiceSpec): readonly string[] {
+  return task?.sidecars?.items.map(({ name }) => name) ?? [];
+}
+
+type ResolveImage = DeployStackRequest['resolveImage'];
+
+export function servicesOfStack(view: StoreView, stack: string): ReadonlyMap<string, Service> {
+  const members = [...view.services.values()].filter((service) => stackOf(service) === stack);
+  return new Map(members.map((service) => [service.spec.name.toLowerCase(), service]));
+}
+
+function withoutDigest(image: string): string {
+  return image.includes('@') ? formatReference({ ...parseReference(image), digest: null }) : image;
+}
+
+/** Reports whether the file has the same image name as the stored service, whatever its tag refers to now. */
+function hasSameImageName({ spec }: Service, requested: ServiceSpec, sidecar: string | undefined): boolean {
+  const container = containerNamed(completeServiceSpec(requested).task, sidecar);
+  const before = containerNamed(spec.task, sidecar);
+  if (container === undefined || before === undefined) return false;
+  return (
+    before.imagePolicy === container.imagePolicy &&
+    (before.image === container.image || withoutDigest(before.image) === container.image)
+  );
+}
+
+const WITHOUT_KEYS = ['onPartition', 'minAvailable', 'priority', 'rebalance'] as const;
+
+/**
+ * Keeps what a file does not specify: the pinned images, the number of forced restarts, the maintenance page, the
+ * replicas of a service that scales itself, and settings for which files have no key.
+ */
+export function keepUnspecified(
+  before: Service,
+  requested: ServiceSpec,
+  resolveImage: ResolveImage,
+  answers?: StackAnswers,
+): ServiceSpec {
+  const withKeptImage = (container: ContainerSpec, sidecar?: string): ContainerSpec => {
+    const stored = containerNamed(before.spec.task, sidecar);
+    const answer = answers?.get(answerKey(requested.name, sidecar));
+    // A container with an image ID refers to an image that was built for this deploy, so the old image is not kept.
+    const keepsImage =
+      (resolveImage !== 'always' || (answer?.kind === 'failed' && answer.isLoginRefused !== true)) &&
+      hasSameImageName(before, requested, sidecar) &&
+      container.imageId === undefined;
+    if (stored === undefined || !keepsImage) return container;
+    const { image, imageId } = stored;
+    return { ...container, image, ...(imageId === undefined ? {} : { imageId }) };
+  };
+  const { forceUpdate } = before.spec.task;
+  const task = mapContainers(requested.task, (container, sidecar) => withKeptImage(container, sidecar?.name));
+  const scaled = withReplicasOf(before.spec, requested);
+  const next = requested.ingress?.maintenance === undefined ? withMaintenanceOf(before.spec, scaled) : scaled;
+  const kept = WITHOUT_KEYS.filter((key) => key in before.spec).map((key) => [key, before.spec[key]]);
+  return {
+    ...Object.fromEntries(kept),
+    ...next,
+    task: { ...task, forceUpdate },
+  };
+}
+
+/** A tag to look up in a registry before a stack is deployed. */
+export interface ImageQuestion {
+  /** The key of the response in {@link StackAnswers}. */
+  readonly key: string;
+  readonly reference: string;
+  readonly login: RegistryLogin | undefined;
+  /** True when the service already has the image, and its tag is only refreshed. */
+  readonly isRefresh: boolean;
+}
+
+/** Returns the tags to look up for a stack. Throws INVALID_ARGUMENT for an invalid image reference. */
+export function imagesToLookUp(
+  view: StoreView,
+  { name, services, resolveImage }: DeployStackRequest,
+): readonly ImageQuestion[] {
+  if (resolveImage === 'never') return [];
+  const existing = servicesOfStack(view, name);
+  return services.flatMap(({ spec, registryLogin }) => {
+    const before = existing.get(spec.name.toLowerCase());
+    const next = before === undefined ? spec : keepUnspecified(before, spec, resolveImage);
+    const login = registryLogin ?? before?.registryLogin;
+    return containerNamesOf(spec.task).flatMap((sidecar) => {
+      const reference =
+        imageToLookUp(view, next, before, sidecar) ?? imageToInspect(view, next, before, sidecar);
+      if (reference === null) return [];
+      const isRefresh = before !== undefined && hasSameImageName(before, spec, sidecar);
+      return [{ key: answerKey(spec.name, sidecar), reference, login, isRefresh }];
+    });
+  });
+}
+
+function sortByDependencies(services: readonly CreateServiceRequest[]): readonly CreateServiceRequest[] {
+  const byName = new Map(services.map((service) => [service.spec.name.toLowerCase(), service]));
+  const ordered = new Set<CreateServiceRequest>();
+  const visited = new Set<CreateServiceRequest>();
+  const stack = [...services].reverse();
+  for (let service = stack.at(-1); service !== undefined; service = stack.at(-1)) {
+    const items = visited.has(service) ? [] : (service.spec.dependsOn?.items ?? []);
+    visited.add(service);
+    const dependencies = items.flatMap((item) => byName.get(item.service.toLowerCase()) ?? []);
+    const missing = dependencies.filter((dependency) => !visited.has(dependency));
+    if (missing.length > 0) stack.push(...missing);
+    else {
+      ordered.add(service);
+      stack.pop();
+    }
+  }
+  return [...ordered];
+}
+
+/** Replaces names by IDs, which avoids a search through all networks, secrets and configs for each service. */
+type NameToIds = (spec: ServiceSpec) => ServiceSpec;
+
+function idsByName(parts: Iterable<Network | Secret | Config>): ReadonlyMap<string, string> {
+  return new Map([...parts].map(({ id, spec }) => [spec.name, id]));
+}
+
+/** Returns a function that replaces names by IDs. It leaves unknown names for the service rules to report. */
+function nameToIds({ networks, secrets, configs }: StoreView): NameToIds {
+  const networkIds = idsByName(networks.values());
+  const fileIds = { secrets: idsByName(secrets.values()), configs: idsByName(configs.values()) };
+  const withIds = (container: ContainerSpec, kind: 'secrets' | 'configs'): Partial<ContainerSpec> => {
+    const references = container[kind];
+    if (references === undefined) return {};
+    const items = references.items.map((item) => {
+      const id = fileIds[kind].get(item.name);
+      return id === undefined ? item : { ...item, id };
+    });
+    return { [kind]: { items } };
+  };
+  return (spec) => {
+    const container = mainContainerOf(spec.task);
+    const files = { ...withIds(container, 'secrets'), ...withIds(container, 'configs') };
+    const attachments = spec.task.networks.map((attachment) => ({
+      ...attachment,
+      target: networks.has(attachment.target)
+        ? attachment.target
+        : (networkIds.get(attachment.target) ?? attachment.target),
+    }));
+    return { ...spec, task: { ...spec.task, networks: attachments, container: { ...container, ...files } } };
+  };
+}
+
+interface ServiceDeployment {
+  readonly before: Service | undefined;
+  readonly answers: StackAnswers;
+  readonly resolveImage: ResolveImage;
+}
+
+/** Deploys one service of a stack on top of the previous decisions. */
+function deployService(
+  { view }: Draft,
+  context: RuleContext,
+  { spec, registryLogin }: CreateServiceRequest,
+  { before, answers, resolveImage }: ServiceDeployment,
+): Outcome<ServiceResponse> & { readonly outcome: StackPart['outcome'] } {
+  const sidecarAnswers = new Map(
+    sidecarNames(spec).map((name) => [name, answers.get(answerKey(spec.name, name))]),
+  );
+  const imageAnswers = { answer: answers.get(spec.name), sidecarAnswers };
+  if (before === undefined) {
+    const extras = { registryLogin, ...imageAnswers };
+    return { ...createServiceRule(view, context, spec, extras), outcome: 'created' };
+  }
+  const next = keepUnspecified(before, spec, resolveImage, answers);
+  const request = { reference: before.id, version: 0, spec: next, rollback: false };
+  const login = registryLogin === undefined ? {} : { registryLogin };
+  const { changes, result } = updateServiceRule(view, context, { ...request, ...login }, imageAnswers);
+  const warnings = [...result.warnings, ...keptImageWarnings(before, spec, answers)];
+  const { updateStatus } = before;
+  const isPaused = updateStatus?.state === 'paused' || updateStatus?.state === 'rollback_paused';
+  // A difference in `updateStatus` alone does not count as a change of the service.
+  const isSame = !isPaused && isSameData({ ...result.service, updateStatus }, before);
+  const isUnchanged = changes.length === 0 || isSame;
+  return {
+    changes: isUnchanged ? [] : changes,
+    result: { ...result, warnings },
+    outcome: isUnchanged ? 'unchanged' : 'updated',
+  };
+}
+
+/** Returns a warning for each existing image whose registry is not available. */
+function keptImageWarnings(
+  before: Service,
+  requested: ServiceSpec,
+  answers: StackAnswers,
+): readonly string[] {
+  return containerNamesOf(requested.task).flatMap((sidecar) => {
+    const answer = answers.get(answerKey(requested.name, sidecar));
+    if (answer?.kind !== 'failed' || !hasSameImageName(before, requested, sidecar)) return [];
+    const { reference, reason } = answer;
+    return [`cannot look up ${reference} in its registry (${reason}); keeping the current image`];
+  });
+}
+
+function usesFile({ task }: ServiceSpec, kind: StackPart['kind'], name: string): boolean {
+  if (kind !== 'secret' && kind !== 'config') return false;
+  return filesOfSpec(mainContainerOf(task), kind).some((reference) => reference.name === name);
+}
+
+/** The labels are no part of the specification, so a change of them alone replaces no task. */
+function storeVolumeLabels(draft: Draft, id: string, { volumeLabels }: CreateServiceRequest): void {
+  const service = draft.view.services.get(id);
+  if (service === undefined || volumeLabels === undefined || isSameData(service.volumeLabels, volumeLabels))
+    return;
+  requireShortList(`service "${service.spec.name}"`, 'labelled volumes', volumeLabels.items);
+  if (commonFormat(draft.view) >= FOURTH_FORMAT)
+    draft.add([{ kind: 'put', object: { ...service, volumeLabels } }]);
+}
+
+/** Deploys the services of a stack, one per step. Throws the first error. */
+export function* deployServices(
+  draft: Draft,
+  context: RuleContext,
+  { name, services: written, resolveImage, repository }: DeployStackRequest,
+  { answers, files }: { readonly answers: StackAnswers; readonly files: readonly StackPart[] },
+): Steps<{ readonly parts: readonly StackPart[]; readonly warnings: readonly string[] }> {
+  const existing = servicesOfStack(draft.view, name);
+  const specs = withStackMoves(
+    draft.view,
+    existing,
+    written.map(({ spec }) => spec),
+  );
+  const services = written.map((service, index) => ({ ...service, spec: specs[index] ?? service.spec }));
+  const withIds = nameToIds(draft.view);
+  const requested = new Set(services.map(({ spec }) => spec.name.toLowerCase()));
+  const hintFor = ({ spec }: Service): string | undefined => {
+    const key = spec.name.toLowerCase();
+    const isLeftover = existing.has(key) && !requested.has(key);
+    return isLeftover
+      ? `${spec.name} is no longer in the files: --prune or skep service rm removes it`
+      : undefined;
+  };
+  const changedFiles = files.filter(({ outcome }) => outcome !== 'unchanged');
+  const parts = new Map<string, StackPart>();
+  const warnings: string[] = [];
+  // Release changed ports and domains first, so that services can exchange them in any order.
+  for (const { spec } of services) {
+    const before = existing.get(spec.name.toLowerCase());
+    if (before !== undefined) draft.release(before, spec);
+  }
+  for (const service of sortByDependencies(services)) {
+    const labels = { ...service.spec.labels, [STACK_LABEL]: name };
+    const spec = withIds({ ...service.spec, labels });
+    const before = existing.get(spec.name.toLowerCase());
+    const deployment = { before, answers, resolveImage };
+    const { changes, result, outcome } = decideAbout(spec.name, () => {
+      requireFreePorts(draft.view, spec, before?.id, hintFor);
+      requireFreeDomains(draft.view, spec, before, hintFor);
+      return deployService(draft, { ...context, isInStack: true }, { ...service, spec }, deployment);
+    });
+    const { service: next } = result;
+    const hasNewContent = changedFiles.some(({ kind, name }) => usesFile(next.spec, kind, name));
+    const deployed = { before, service: next, isChanged: outcome !== 'unchanged', hasNewContent };
+    const stored =
+      repository === undefined
+        ? { changes, isSkipped: false }
+        : changesWithOrigin(draft.view, repository, deployed, changes);
+    draft.add(stored.changes);
+    if (!stored.isSkipped) storeVolumeLabels(draft, next.id, service);
+    const part = { kind: 'service', id: next.id, name: spec.name } as const;
+    const { revision } = result;
+    const asked = revision === undefined ? {} : { revision };
+    parts.set(
+      spec.name,
+      stored.isSkipped ? { ...part, outcome: 'unchanged' } : { ...part, outcome, ...asked },
+    );
+    warnings.push(...result.warnings.map((warning) => `${spec.name}: ${warning}`));
+    yield;
+  }
+  // A service on port 80 or 443 may have been deployed before the services with domains, so check its ports again.
+  for (const { spec } of services) {
+    const before = existing.get(spec.name.toLowerCase());
+    decideAbout(spec.name, () => requireOpenWebPorts(draft.view, spec, before));
+  }
+  return { parts: services.flatMap(({ spec }) => parts.get(spec.name) ?? []), warnings };
+}
+
+export function filesOfStack({ secrets, configs }: StoreView, stack: string): readonly (Secret | Config)[] {
+  return [secrets, configs].flatMap((files) =>
+    [...newestFiles(files).values()].filter((file) => stackOf(file) === stack),
+  );
+}
+
+/** Creates or updates the secrets and configs of a stack. Throws like {@link deployFileRule}. */
+export function deployFiles(
+  draft: Draft,
+  context: RuleContext,
+  { name, files }: DeployStackRequest,
+): readonly StackPart[] {
+  return files.map(({ kind, spec: requested, data }) => {
+    const spec = { ...requested, labels: { ...requested.labels, [STACK_LABEL]: name } };
+    const exists = [...filesOf(draft.view, kind).values()].some((file) =>
+      isSameName(file.spec.name, spec.name),
+    );
+    const { changes, result } = decideAbout(spec.name, () =>
+      deployFileRule(draft.view, context, { kind, spec, data }),
+    );
+    draft.add(changes);
+    const part = { kind, id: result.id, name: spec.name };
+    if (!exists) return { ...part, outcome: 'created' };
+    return { ...part, outcome: changes.length === 0 ? 'unchanged' : 'updated' };
+  });
+}
+
+/**
+ * Returns the secrets and configs that the request no longer contains. `prune` removes them, unless a service or a
+ * rollback needs them.
+ */
+export function leftoverFiles(
+  draft: Draft,
+  { name, files, prune }: DeployStackRequest,
+): readonly StackPart[] {
+  const requested = new Set(files.map(({ kind, spec }) => `${kind} ${spec.name.toLowerCase()}`));
+  // The key of a repository cannot be in its files.
+  for (const { spec } of draft.view.repositories.values())
+    requested.add(`secret ${spec.secret.toLowerCase()}`);
+  const remaining = filesOfStack(draft.view, name).filter(
+    ({ kind, spec }) => !requested.has(`${kind} ${spec.name.toLowerCase()}`),
+  );
+  const services = [...draft.view.services.values()];
+  return remaining.map((file) => {
+    const { kind, id, spec } = file;
+    const part = { kind, id: fileIdOf(id), name: spec.name };
+    if (!prune) return { ...part, outcome: 'left' };
+    if (services.some((service) => mayNeedFile(service, file))) return { ...part, outcome: 'unchanged' };
+    draft.add(removalOf(draft.view, file));
+    return { ...part, outcome: 'removed' };
+  });
+}

@@ -1,0 +1,134 @@
+import { isSilent, nodeName, refuseManagerLoss } from '../../../lib/cluster/nodes.ts';
+import type { Change, Node, NodeRole, NodeSpec } from '../../../lib/domain/objects.ts';
+import { failedPrecondition, invalidArgument, type SkepError } from '../../../lib/errors.ts';
+import { requireLabels } from '../../../lib/text/names.ts';
+import { invalid, requireDuration, requireOneOf } from '../../../lib/text/requirements.ts';
+import type { UpdateNodeRequest } from '../../../proto/messages.ts';
+import type { StoreView } from '../../store/store.ts';
+import { requireSupportedNodeSettings } from '../earlier-releases/supported-settings.ts';
+import { findNode, requireVersion } from '../find.ts';
+import type { Outcome } from '../rule.ts';
+import { onlyCopies } from '../volumes/volume-rules.ts';
+
+/** Throws when the role cannot be changed; a worker can always become a manager. */
+function checkRoleChange(view: StoreView, node: Node, role: NodeRole): void {
+  if (role === 'manager' || node.spec.role === role) return;
+  const refusal = managerLossError(view, node, 'demoted');
+  if (refusal !== undefined) throw refusal;
+}
+
+function managerLossError(
+  view: StoreView,
+  leaving: Node,
+  verb: 'demoted' | 'removed',
+): SkepError | undefined {
+  const managersVote = view.cluster === undefined || view.cluster.storeAddress === '';
+  return refuseManagerLoss({ leaving, nodes: view.nodes.values(), verb, managersVote });
+}
+
+/** Applies the specification. A changed drain deadline starts counting now; an unchanged one keeps its end time. */
+function withSpec(node: Node, spec: NodeSpec, nowMs: number): Node {
+  const { drainUntilMs, ...rest } = node;
+  const { drainDeadlineMs } = spec;
+  if (drainDeadlineMs === undefined) return { ...rest, spec };
+  const isSameDeadline = drainUntilMs !== undefined && drainDeadlineMs === node.spec.drainDeadlineMs;
+  return { ...rest, spec, drainUntilMs: isSameDeadline ? drainUntilMs : nowMs + drainDeadlineMs };
+}
+
+/** Stores a node's role, availability and labels. A new role takes effect once the leader updates the quorum. */
+export function updateNodeRule(view: StoreView, request: UpdateNodeRequest, nowMs: number): Outcome<Node> {
+  const node = findNode(view, request.reference);
+  const subject = `node "${nodeName(node)}"`;
+  requireVersion(subject, request.version, node.version);
+  if (!request.spec) throw invalidArgument(`${subject}: the new specification is missing`);
+  validateNodeSpec(request.spec, subject);
+  checkRoleChange(view, node, request.spec.role);
+  requireSupportedNodeSettings(view, request.spec);
+  const next = withSpec(node, request.spec, nowMs);
+  return { changes: [{ kind: 'put', object: next }], result: next };
+}
+
+/** Removes a node that is down. With `force`, also removes a worker that is up or a manager that does not respond. */
+export function removeNodeRule(
+  view: StoreView,
+  reference: string,
+  force: boolean,
+): Outcome<{ readonly node: Node; readonly lostVolumes: readonly string[] }> {
+  const node = findNode(view, reference);
+  if (node.spec.role === 'manager' || node.manager !== undefined) checkManagerRemoval(view, node, force);
+  if (!isSilent(node) && !force) {
+    throw failedPrecondition(
+      `node "${nodeName(node)}" is still up; only a node that is down can be removed`,
+      { help: 'run skep swarm leave on it first, or remove it with --force' },
+    );
+  }
+  const lostVolumes = [...(onlyCopies(view).get(node.id) ?? [])].sort();
+  if (lostVolumes.length > 0 && !force) {
+    const noun = lostVolumes.length === 1 ? 'volume' : 'volumes';
+    throw failedPrecondition(
+      `node "${nodeName(node)}" has the only copy of ${noun} ${lostVolumes.join(', ')}`,
+      {
+        help: 'start the node and move its volumes with skep volume move; if it is gone, give each other data with skep volume backup restore or skep volume adopt, or remove the node with --force',
+      },
+    );
+  }
+  // A volume without a node counts as lost too if its only folder is here, so that no task creates an empty one.
+  const abandoned = [...view.volumes.values()]
+    .filter(({ id, nodeId }) => nodeId === node.id || lostVolumes.includes(id))
+    .map(
+      (volume): Change => ({
+        kind: 'put',
+        object: { ...volume, nodeId: node.id, removedNodeName: nodeName(node) },
+      }),
+    );
+  return {
+    changes: [{ kind: 'remove', objectKind: 'node', id: node.id }, ...abandoned],
+    result: { node, lostVolumes },
+  };
+}
+
+function checkManagerRemoval(view: StoreView, node: Node, force: boolean): void {
+  const subject = `node "${nodeName(node)}"`;
+  if (node.spec.role !== 'manager' && !isUnreachable(node)) {
+    throw failedPrecondition(`${subject} is still a manager and cannot be removed yet`, {
+      help: 'it was demoted and will leave the quorum shortly: try again in a moment',
+    });
+  }
+  if (!force || !isUnreachable(node)) {
+    const demote = `skep node demote ${node.id}`;
+    throw failedPrecondition(`${subject} is a manager and cannot be removed`, {
+      help: isUnreachable(node)
+        ? `it does not respond: ${demote}, or remove it with --force`
+        : `demote it first: ${demote}`,
+    });
+  }
+  const refusal = managerLossError(view, node, 'removed');
+  if (refusal !== undefined) throw refusal;
+}
+
+/** Reports whether the other managers cannot reach this one. If that is unknown, reports whether it is down. */
+function isUnreachable({ manager, status }: Node): boolean {
+  if (manager === undefined) return isSilent({ status });
+  if (manager.leader || manager.reachability === 'reachable') return false;
+  return manager.reachability === 'unreachable' || isSilent({ status });
+}
+
+export function listNodes(view: StoreView): readonly Node[] {
+  const rank = (node: Node) => (node.spec.role === 'manager' ? 0 : 1);
+  return [...view.nodes.values()].sort(
+    (left, right) =>
+      rank(left) - rank(right) ||
+      nodeName(left).localeCompare(nodeName(right), 'en', { numeric: true }) ||
+      (left.id < right.id ? -1 : 1),
+  );
+}
+
+export function validateNodeSpec(spec: NodeSpec, subject = 'node'): void {
+  requireOneOf(subject, 'role', spec.role, ['worker', 'manager']);
+  requireOneOf(subject, 'availability', spec.availability, ['active', 'pause', 'drain']);
+  requireLabels(subject, 'labels', spec.labels);
+  if (spec.drainDeadlineMs === undefined) return;
+  requireDuration(subject, 'the drain deadline', spec.drainDeadlineMs);
+  if (spec.availability === 'drain') return;
+  throw invalid(subject, `a drain deadline needs availability drain, not ${spec.availability}`);
+}

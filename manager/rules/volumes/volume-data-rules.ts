@@ -1,0 +1,186 @@
+import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { type Change, isTerminal, isWanted, type Node, type Volume } from '../../../lib/domain/objects.ts';
+import { failedPrecondition, notFound } from '../../../lib/errors.ts';
+import { ownEntry } from '../../../lib/same-data.ts';
+import type {
+  ClaimVolumesRequest,
+  ReleaseVolumeRequest,
+  RemoveClusterVolumeRequest,
+} from '../../../proto/messages.ts';
+import type { StoreView } from '../../store/store.ts';
+import { findNode } from '../find.ts';
+import type { Outcome } from '../rule.ts';
+import {
+  holdersOf,
+  newVolume,
+  oneNodeVolumes,
+  servicesMounting,
+  waysOut,
+  whyLost,
+  withFolder,
+} from './volume-places.ts';
+import { tasksUsing } from './volume-rules.ts';
+
+/*
+ * Which folder is the data of a volume. The first task decides that, and afterwards only a user who names the volume.
+ */
+
+/** Returns why a task on this node must not use this folder as the volume; undefined if it may. */
+function claimRefusal(view: StoreView, volume: Volume, nodeId: string, identity: string): string | undefined {
+  const { id, move } = volume;
+  if (move?.phase === 'switching') return `volume ${id} is being moved to another node`;
+  if (volume.nodeId === '') return undefined;
+  if (volume.nodeId !== nodeId) {
+    const node = view.nodes.get(volume.nodeId);
+    return `volume ${id} is on ${node === undefined ? 'a node that was removed' : nodeName(node)}`;
+  }
+  if (volume.identity === undefined || volume.identity === identity) return undefined;
+  return `volume ${id} is lost, because the folder with its name is another volume: ${waysOut(view, volume)}`;
+}
+
+/**
+ * Decides whether a task may start with the folders of its node; the result is why it has to wait. A volume without
+ * data gets the folder. A task therefore never writes to a folder that the managers do not know.
+ */
+export function claimVolumesRule(
+  view: StoreView,
+  nodeId: string,
+  { taskId, identities }: Omit<ClaimVolumesRequest, 'sessionId'>,
+): Outcome<string | undefined> {
+  const task = view.tasks.get(taskId);
+  if (task?.nodeId !== nodeId || !isWanted(task)) return { changes: [], result: 'the task is being stopped' };
+  const changes = new Map<string, Change>();
+  for (const volume of oneNodeVolumes(view, task.spec)) {
+    const identity = ownEntry(identities, volume.id);
+    // A global service uses the folders of each node.
+    if (identity === undefined || (task.slot === 0 && volume.nodeId !== nodeId)) continue;
+    const refusal = claimRefusal(view, volume, nodeId, identity);
+    if (refusal !== undefined) return { changes: [], result: refusal };
+    if (volume.identity !== undefined) continue;
+    changes.set(volume.id, { kind: 'put', object: withFolder(volume, nodeId, identity) });
+  }
+  return { changes: [...changes.values()], result: undefined };
+}
+
+/**
+ * Forgets the data of a volume whose folder a user removed. If a service mounts it, its next task creates a new one.
+ * After a prune that did not know of the service yet, the volume is lost instead.
+ */
+export function releaseVolumeRule(
+  view: StoreView,
+  nowMs: number,
+  nodeId: string,
+  { name, identity, wasNamed }: Omit<ReleaseVolumeRequest, 'sessionId'>,
+): readonly Change[] {
+  const volume = view.volumes.get(name);
+  // The identity also counts on another node: the machine may have joined again under a new ID.
+  const isData = volume?.identity === undefined ? volume?.nodeId === nodeId : volume.identity === identity;
+  const isOwnerUp =
+    volume?.nodeId !== nodeId && view.nodes.get(volume?.nodeId ?? '')?.status.state === 'ready';
+  if (volume === undefined || !isData || isOwnerUp) return [];
+  if (servicesMounting(view, name).length === 0) return [{ kind: 'remove', objectKind: 'volume', id: name }];
+  if (!wasNamed) return [];
+  return [{ kind: 'put', object: newVolume(nowMs, { ...volume.spec, scope: 'one-node' }) }];
+}
+
+export interface VolumeRemoval {
+  /** The node that removes its folder; absent if none has one, or can be asked. */
+  readonly node?: Node;
+  /** The record that ends; absent if the folder is not its data. */
+  readonly volume?: Volume;
+}
+
+/** Returns the node whose folder the user means; undefined for a record without a folder. */
+function nodeToRemoveFrom(view: StoreView, name: string, reference: string | undefined): Node | undefined {
+  const volume = view.volumes.get(name);
+  const isLost = volume !== undefined && whyLost(view, volume) !== undefined;
+  const owner = isLost ? undefined : view.nodes.get(volume?.nodeId ?? '');
+  const nodes = [...new Set([...holdersOf(view, name), ...(owner === undefined ? [] : [owner])])];
+  const help = 'skep volume ls lists the volumes';
+  if (reference !== undefined) {
+    const node = findNode(view, reference);
+    if (nodes.includes(node)) return node;
+    throw notFound(`no such volume on ${nodeName(node)}: ${name}`, { help });
+  }
+  if (volume === undefined && nodes.length === 0) throw notFound(`no such volume: ${name}`, { help });
+  if (isLost) return undefined;
+  if (nodes.length < 2) return nodes[0];
+  throw failedPrecondition(`several nodes have a volume ${name}: ${nodes.map(nodeName).sort().join(', ')}`, {
+    help: 'choose one with --node NODE',
+  });
+}
+
+/** Returns what a removal has to do. Throws if the volume is in use, or the request could mean several folders. */
+export function planRemoval(
+  view: StoreView,
+  { reference: name, force, node: reference }: RemoveClusterVolumeRequest,
+): VolumeRemoval {
+  const node = nodeToRemoveFrom(view, name, reference);
+  const stored = view.volumes.get(name);
+  const isLost = stored !== undefined && whyLost(view, stored) !== undefined;
+  const isOfRecord = node === undefined || (node.id === stored?.nodeId && !isLost);
+  const volume = isOfRecord ? stored : undefined;
+  const users = node === undefined ? [] : tasksUsing(view, name, node.id);
+  if (users.length > 0) throw failedPrecondition(`remove ${name}: volume is in use - [${users.join(', ')}]`);
+  const work = stored?.move === undefined ? volume?.hold?.reason : 'it is being moved';
+  if (work !== undefined) {
+    throw failedPrecondition(`remove ${name}: volume is in use: ${work}`, {
+      help: 'try again when that has ended',
+    });
+  }
+  const waiting = servicesMounting(view, name).find(({ id }) =>
+    view.tasksOfService(id).some((task) => isWanted(task) && !isTerminal(task.status.state)),
+  );
+  if (
+    volume !== undefined &&
+    volume.nodeId !== '' &&
+    waiting !== undefined &&
+    node?.status.state !== 'ready'
+  ) {
+    throw failedPrecondition(`remove ${name}: service ${waiting.spec.name} waits for the volume`, {
+      help: waysOut(view, volume),
+    });
+  }
+  const record = volume === undefined ? {} : { volume };
+  if (node === undefined) return record;
+  if (node.status.state === 'ready') return { ...record, node };
+  if (force) return record;
+  throw failedPrecondition(`volume ${name} is on ${nodeName(node)}, which is ${node.status.state}`, {
+    help: 'to remove it only from the cluster, use --force; its content stays on that node',
+  });
+}
+
+/** Reports whether a volume's data is out of reach, so that users may give it other data on any node. */
+export function isOutOfReach(view: StoreView, volume: Volume): boolean {
+  return whyLost(view, volume) !== undefined || view.nodes.get(volume.nodeId)?.status.state === 'down';
+}
+
+/** Another folder that becomes the data of a volume. */
+export interface NewFolder {
+  readonly name: string;
+  readonly nodeId: string;
+  readonly identity: string | undefined;
+  /** True if the folder continues the earlier data, as after a restore. Its backups then count as earlier ones. */
+  readonly isSameData: boolean;
+  /** True if the user chose the folder although the volume's own data is available. */
+  readonly replacesData: boolean;
+  /** The hold that keeps the services stopped meanwhile. */
+  readonly holdId: string;
+}
+
+/** Makes a folder the data of a volume. Throws if the volume's own data has come back in the meantime. */
+export function replaceFolderRule(view: StoreView, folder: NewFolder): readonly Change[] {
+  const { name, nodeId, identity, isSameData, replacesData, holdId } = folder;
+  const volume = view.volumes.get(name);
+  if (volume?.hold?.id !== holdId) {
+    throw failedPrecondition(`volume ${name} was changed in the meantime`, { help: 'try again' });
+  }
+  const owner = view.nodes.get(volume.nodeId);
+  if (owner !== undefined && owner.id !== nodeId && !replacesData && !isOutOfReach(view, volume)) {
+    throw failedPrecondition(`volume ${name} was not replaced: ${nodeName(owner)} is back with its data`, {
+      help: `the services continue there; to use the new folder all the same: skep volume adopt ${name} --node NODE --stop`,
+    });
+  }
+  const { lineage: _, ...withoutLineage } = volume;
+  return [{ kind: 'put', object: withFolder(isSameData ? volume : withoutLineage, nodeId, identity) }];
+}

@@ -1,0 +1,315 @@
+import { nodeName } from '../../../lib/cluster/nodes.ts';
+import {
+  type Change,
+  isTerminal,
+  isWanted,
+  type Node,
+  type Service,
+  type Volume,
+  type VolumeMove,
+} from '../../../lib/domain/objects.ts';
+import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
+import { taskName } from '../../../lib/identifiers.ts';
+import { groupBy } from '../../../lib/lists.ts';
+import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
+import { platformObstacle } from '../../../lib/services/image-platforms.ts';
+import { isPerNode } from '../../../lib/services/service-mode.ts';
+import { hasVolumeTemplates, mayMount, volumeMounts } from '../../../lib/services/volume-mounts.ts';
+import { requireLabels, requireVolumeName } from '../../../lib/text/names.ts';
+import { THIRD_FORMAT } from '../../../proto/log-format.ts';
+import type {
+  ClusterVolume,
+  CreateClusterVolumeRequest,
+  MoveVolumeRequest,
+} from '../../../proto/messages.ts';
+import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
+import type { StoreView } from '../../store/store.ts';
+import { findNode } from '../find.ts';
+import type { Outcome, RuleContext } from '../rule.ts';
+import { requireNotLost, runOfBackup } from './volume-holds.ts';
+import {
+  countsAsRemovedAtMs,
+  holdersOf,
+  isOnStorage,
+  newVolume,
+  oneNodeVolumes,
+  servicesMounting,
+  twinNodeOf,
+  waysOut,
+  whyLost,
+} from './volume-places.ts';
+
+const SUBJECT = 'volume';
+
+export function tasksUsing(view: StoreView, name: string, nodeId?: string): readonly string[] {
+  return servicesMounting(view, name)
+    .flatMap(({ id }) => view.tasksOfService(id))
+    .filter((task) => task.nodeId !== '' && (nodeId === undefined || task.nodeId === nodeId))
+    .filter((task) => isWanted(task) && !isTerminal(task.status.state))
+    .map(taskName);
+}
+
+/** Returns what a user can do while the node of a volume is down. */
+export function downNodeAdvice(
+  view: Pick<StoreView, 'nodes' | 'backups' | 'cluster'>,
+  volume: Volume,
+): string {
+  const twin = twinNodeOf(view, volume);
+  return twin === undefined
+    ? `if the node is gone for good, ${waysOut(view, volume)}`
+    : `${nodeName(twin)} has joined again with this volume, so remove its old entry: skep node rm ${volume.nodeId}`;
+}
+
+/** Records that a volume belongs to a node. The node must have created the volume already. */
+export function createVolumeRule(
+  view: StoreView,
+  context: RuleContext,
+  { spec, node: reference }: CreateClusterVolumeRequest,
+): Outcome<Volume> {
+  if (spec === undefined) throw invalidArgument('the request contains no volume specification');
+  const { name, labels, scope } = spec;
+  requireVolumeName(SUBJECT, name);
+  requireLabels(SUBJECT, 'labels', labels);
+  requireFormat(view, 'volumes with a node', THIRD_FORMAT);
+  const node = scope === 'each-node' ? undefined : findNode(view, reference);
+  const before = view.volumes.get(name);
+  const isGone =
+    before !== undefined && (countsAsRemovedAtMs(view, before) ?? Number.POSITIVE_INFINITY) <= context.nowMs;
+  const isUndecided = before?.spec.scope === 'one-node' && before.nodeId === '';
+  if (before !== undefined && !isGone && !isUndecided) {
+    requireNotLost(view, before);
+    const holder = view.nodes.get(before.nodeId);
+    if (before.spec.scope === scope && holder?.id === node?.id) return { changes: [], result: before };
+    const location = holder === undefined ? 'already exists' : `is on ${nodeName(holder)}`;
+    throw new SkepError('ALREADY_EXISTS', `volume ${name} ${location}`, {
+      help:
+        holder?.status.state === 'down'
+          ? downNodeAdvice(view, before)
+          : `move it with skep volume move ${name} --to NODE, or remove it first`,
+    });
+  }
+  const others = node === undefined ? [] : [...view.nodes.values()].filter(({ id }) => id !== node.id);
+  const users = others.flatMap(({ id }) => tasksUsing(view, name, id));
+  if (users.length > 0) {
+    throw failedPrecondition(`volume ${name} is in use on another node, by ${users.join(', ')}`, {
+      help: 'create it on the node of that task; you can then move it with skep volume move',
+    });
+  }
+  const volume = newVolume(context.nowMs, spec, node?.id);
+  return { changes: [{ kind: 'put', object: volume }], result: volume };
+}
+
+/** Returns the volume with its current node. Throws if it is unknown, or if several nodes have such a volume. */
+function volumeToMove(view: StoreView, context: RuleContext, request: MoveVolumeRequest): Volume {
+  const { name, fromNode } = request;
+  const from = fromNode === '' ? undefined : findNode(view, fromNode);
+  const stored = view.volumes.get(name);
+  if (stored?.spec.scope === 'each-node') {
+    throw failedPrecondition(`volume ${name} cannot be moved: each node has its own volume with this name`);
+  }
+  if (stored !== undefined && stored.nodeId !== '') {
+    requireNotLost(view, stored);
+    if (from === undefined || from.id === stored.nodeId) return stored;
+    throw failedPrecondition(`volume ${name} is not on ${nodeName(from)}`, {
+      help: `to use the folder of that node instead of the current data: skep volume adopt ${name} --node ${nodeName(from)}`,
+    });
+  }
+  const holders = holdersOf(view, name);
+  const [holder] = from === undefined ? holders : holders.filter(({ id }) => id === from.id);
+  if (holder === undefined) {
+    throw notFound(`no such volume: ${name}`, { help: 'skep volume ls lists the volumes of all nodes' });
+  }
+  if (from === undefined && holders.length > 1) {
+    const names = holders.map(nodeName).join(', ');
+    throw failedPrecondition(`several nodes have a volume ${name}: ${names}`, {
+      help: 'choose one with --from NODE',
+    });
+  }
+  return {
+    ...(stored ?? newVolume(context.nowMs, { name, labels: {}, scope: 'one-node' })),
+    nodeId: holder.id,
+  };
+}
+
+/** Throws unless the node can send and receive volumes. */
+function requireTransferSupport(node: Node, name: string): void {
+  const subject = `volume ${name} cannot be moved: node ${nodeName(node)}`;
+  if (node.status.state !== 'ready') {
+    throw failedPrecondition(`${subject} is ${node.status.state}`);
+  }
+  if (formatOfNode(node) < THIRD_FORMAT) {
+    throw failedPrecondition(`${subject} has an earlier version of Skep`, { help: 'upgrade it first' });
+  }
+}
+
+/** Returns the volumes that must move together, because a task mounts several of them. */
+function volumesToMove(view: StoreView, first: Volume): readonly Volume[] {
+  const found = new Map([[first.id, first]]);
+  for (const { spec } of found.values()) {
+    for (const service of servicesMounting(view, spec.name)) {
+      for (const volume of oneNodeVolumes(view, service.spec.task)) {
+        if (!found.has(volume.id) && volume.nodeId !== '') found.set(volume.id, volume);
+      }
+    }
+  }
+  return [...found.values()];
+}
+
+/** Starts to move a volume, with the tasks that mount it and their other volumes. */
+export function moveVolumeRule(
+  view: StoreView,
+  context: RuleContext,
+  request: MoveVolumeRequest,
+): Outcome<Volume> {
+  requireFormat(view, 'moving volumes', THIRD_FORMAT);
+  const volume = volumeToMove(view, context, request);
+  const { name } = volume.spec;
+  const from = findNode(view, volume.nodeId);
+  const to = findNode(view, request.toNode);
+  const volumes = volumesToMove(view, volume);
+  const moving = volumes.find(({ move }) => move !== undefined);
+  if (moving !== undefined) {
+    if (moving.id === volume.id && volume.move?.toNodeId === to.id) return { changes: [], result: volume };
+    throw failedPrecondition(`volume ${moving.spec.name} is already being moved`, {
+      help: 'wait until that move is complete: skep volume ls shows its progress',
+    });
+  }
+  const held = volumes.find(
+    ({ id, hold }) => hold !== undefined && runOfBackup(view, id, hold.id) === undefined,
+  );
+  if (held?.hold !== undefined) {
+    throw failedPrecondition(`volume ${held.spec.name} is in use: ${held.hold.reason}`, {
+      help: 'try again when the volume is no longer in use',
+    });
+  }
+  if (from.id === to.id) {
+    throw failedPrecondition(`volume ${name} is already on ${nodeName(to)}`);
+  }
+  requireTransferSupport(from, name);
+  requireTransferSupport(to, name);
+  for (const { spec } of volumes) requireSuitableNode(view, spec.name, to);
+  const move: VolumeMove = {
+    id: context.newId(),
+    toNodeId: to.id,
+    phase: 'copying',
+    startedAtMs: context.nowMs,
+    phaseAtMs: context.nowMs,
+  };
+  const changes = volumes
+    .filter(({ nodeId }) => nodeId !== to.id)
+    .map((object): Change => ({ kind: 'put', object: { ...object, move } }));
+  return { changes, result: { ...volume, move } };
+}
+
+/** Throws when a service that mounts the volume cannot run on the node. */
+function requireSuitableNode(view: StoreView, name: string, to: Node): void {
+  const refuse = (service: string, reason: string, help: string): never => {
+    throw failedPrecondition(
+      `volume ${name} cannot be moved to ${nodeName(to)}: service "${service}" ${reason}`,
+      { help },
+    );
+  };
+  for (const service of servicesMounting(view, name)) {
+    const { spec } = service;
+    const { constraints } = spec.task.placement;
+    const obstacle = platformObstacle(service, to);
+    if (obstacle !== undefined) refuse(spec.name, `cannot run there: ${obstacle}`, 'choose another node');
+    if (isPerNode(spec.mode)) refuse(spec.name, 'uses it on every node', 'give that service another volume');
+    if (nodeMatches(parseConstraints(constraints), to)) continue;
+    refuse(spec.name, `has the constraint ${constraints.join(', ')}`, 'change the constraint first');
+  }
+  if (to.spec.availability !== 'active') {
+    throw failedPrecondition(`volume ${name} cannot be moved to ${nodeName(to)}, which accepts no tasks`, {
+      help: `skep node update --availability active ${nodeName(to)}`,
+    });
+  }
+}
+
+/** Returns a warning for each service whose tasks do not follow the volume when it moves. */
+export function templateWarnings(view: Pick<StoreView, 'services'>, name: string): readonly string[] {
+  const following = servicesMounting(view, name);
+  return createMountLookup(view)(name)
+    .filter((service) => !following.includes(service))
+    .map(
+      ({ spec }) =>
+        `the tasks of service ${spec.name} do not follow volume ${name}, because its name is from a template: on another node, they use that node's own folder`,
+    );
+}
+
+/** Returns a function that finds the services that mount a volume with a name, also through a template. */
+export function createMountLookup({
+  services,
+}: Pick<StoreView, 'services'>): (name: string) => readonly Service[] {
+  const all = [...services.values()];
+  const mounts = all.flatMap((service) =>
+    volumeMounts(service.spec.task).map(({ source }) => ({ source, service })),
+  );
+  const bySource = groupBy(mounts, ({ source }) => source);
+  const withTemplates = all.filter(({ spec }) => hasVolumeTemplates(spec.task));
+  return (name) => [
+    ...new Set([
+      ...(bySource.get(name) ?? []).map(({ service }) => service),
+      ...withTemplates.filter(({ spec }) => mayMount(spec, name)),
+    ]),
+  ];
+}
+
+/** Returns the volumes whose data would be lost with a node, by the ID of the node. */
+export function onlyCopies(
+  view: StoreView,
+  servicesOf = createMountLookup(view),
+): ReadonlyMap<string, ReadonlySet<string>> {
+  const found = new Map<string, Set<string>>();
+  const add = (nodeId: string, name: string) =>
+    found.set(nodeId, (found.get(nodeId) ?? new Set<string>()).add(name));
+  for (const volume of view.volumes.values()) {
+    const hasData = volume.nodeId !== '' && whyLost(view, volume) === undefined;
+    if (hasData && twinNodeOf(view, volume) === undefined) add(volume.nodeId, volume.id);
+  }
+  const folders = [...view.nodes.values()].flatMap((node) =>
+    (node.description?.volumes ?? []).map((name) => ({ node, name })),
+  );
+  for (const [name, [folder, ...others]] of groupBy(folders, (each) => each.name)) {
+    const volume = view.volumes.get(name);
+    const isDecided = volume !== undefined && (volume.nodeId !== '' || volume.spec.scope === 'each-node');
+    if (isDecided || folder === undefined || others.length > 0 || isOnStorage(folder.node, name)) continue;
+    if (servicesOf(name).some(({ spec }) => !isPerNode(spec.mode))) add(folder.node.id, name);
+  }
+  return found;
+}
+
+export function listClusterVolumes(view: StoreView): readonly ClusterVolume[] {
+  const rows: ClusterVolume[] = [];
+  const servicesOf = createMountLookup(view);
+  const endangered = onlyCopies(view, servicesOf);
+  const add = (name: string, node: Node | undefined): void => {
+    const volume = view.volumes.get(name);
+    const isOfRecord = volume !== undefined && (node === undefined || node.id === volume.nodeId);
+    const lostBecause = isOfRecord ? whyLost(view, volume) : undefined;
+    rows.push({
+      name,
+      nodeId: node?.id ?? '',
+      nodeName: node === undefined ? '' : nodeName(node),
+      ...(node === undefined ? {} : { nodeState: node.status.state }),
+      users: node === undefined ? [] : tasksUsing(view, name, node.id),
+      ...(volume === undefined ? {} : { volume }),
+      services: servicesOf(name).map(({ spec }) => spec.name),
+      ...(volume !== undefined && node !== undefined && twinNodeOf(view, volume) === node
+        ? { hasRejoined: true }
+        : {}),
+      ...(lostBecause === undefined ? {} : { lostBecause }),
+      ...(endangered.get(node?.id ?? '')?.has(name) === true ? { isOnlyCopy: true } : {}),
+    });
+  };
+  for (const node of view.nodes.values()) {
+    for (const name of node.description?.volumes ?? []) add(name, node);
+  }
+  for (const { spec, nodeId } of view.volumes.values()) {
+    const isListed = rows.some((row) => row.name === spec.name && (nodeId === '' || row.nodeId === nodeId));
+    if (!isListed) add(spec.name, view.nodes.get(nodeId));
+  }
+  return rows.sort(
+    (left, right) =>
+      left.name.localeCompare(right.name, 'en') || left.nodeName.localeCompare(right.nodeName, 'en'),
+  );
+}
