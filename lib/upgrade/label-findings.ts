@@ -1,3 +1,5 @@
+import type { Ability } from '../domain/abilities.ts';
+import { nodeHas } from '../domain/abilities.ts';
 import type { Node, Service, ServiceSpec } from '../domain/objects.ts';
 import { type Finding, warningFinding } from '../host-check/finding.ts';
 import { hasOwnDomains, urlsOf, webPortsOf } from '../ingress/ingress.ts';
@@ -8,15 +10,10 @@ import { shortList } from '../lists.ts';
 import { scheduleOf } from '../schedules/schedule.ts';
 import { labelOwner, PROXY_LABEL } from '../services/own-proxies.ts';
 
-/** Managers follow the labels of Traefik and swarm-cronjob from this format on (proto/log-format.ts). */
-const FORMAT_WITH_LABELS = 7;
-const FORMAT_WITH_ROUTES = 8;
-const FORMAT_WITH_OWN_PROXIES = 9;
-
-function hasManagerBefore(format: number, nodes: readonly Node[]): boolean {
+function hasManagerWithout(ability: Ability, nodes: readonly Node[]): boolean {
   return nodes.some(
     ({ spec, manager, description }) =>
-      (spec.role === 'manager' || manager !== undefined) && (description?.logFormat ?? 0) < format,
+      (spec.role === 'manager' || manager !== undefined) && !nodeHas({ description }, ability),
   );
 }
 
@@ -59,7 +56,7 @@ function proxyFindings(proxy: ServiceSpec, sites: readonly string[]): readonly F
 
 /** Warns of labels for other programs that the managers treat differently after the upgrade. */
 export function labelFindings(nodes: readonly Node[], services: readonly Service[]): readonly Finding[] {
-  if (!hasManagerBefore(FORMAT_WITH_OWN_PROXIES, nodes)) return [];
+  if (!hasManagerWithout('ownProxies', nodes)) return [];
   const specs = services.map(({ spec }) => spec);
   const sites = specs.filter(({ labels }) => urlsOf({ labels }).length > 0).map(({ name }) => name);
   const owner = labelOwner({
@@ -72,9 +69,9 @@ export function labelFindings(nodes: readonly Node[], services: readonly Service
     known: [],
   });
   const proxy = specs.find(({ name }) => name === owner?.name);
-  if (!hasManagerBefore(FORMAT_WITH_LABELS, nodes)) {
+  if (!hasManagerWithout('traefikAndCronLabels', nodes)) {
     if (proxy !== undefined) return proxyFindings(proxy, sites);
-    return hasManagerBefore(FORMAT_WITH_ROUTES, nodes) ? routerFindings(services) : [];
+    return hasManagerWithout('routeSettings', nodes) ? routerFindings(services) : [];
   }
   const jobs = specs.filter((spec) => scheduleOf(spec) !== undefined).map(({ name }) => name);
   const findings: Finding[] = [];

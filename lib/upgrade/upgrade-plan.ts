@@ -1,5 +1,6 @@
 import { hasFullDisk, nodeName, quorumOf } from '../cluster/nodes.ts';
 import { HEARTBEATS_BEFORE_SILENT } from '../defaults.ts';
+import { nodeHas } from '../domain/abilities.ts';
 import { isWanted, type Node, type Service, type Task, type Volume } from '../domain/objects.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from '../host-check/finding.ts';
 import { shortList } from '../lists.ts';
@@ -10,11 +11,6 @@ import { labelFindings } from './label-findings.ts';
 /** A daemon usually restarts within seconds, but a slow disk or an upgrade of other packages may take this long. */
 const LONG_RESTART_MS = 30_000;
 export const LONG_HEARTBEAT_MS = LONG_RESTART_MS / HEARTBEATS_BEFORE_SILENT;
-
-/** Nodes report their volumes from this format on (proto/log-format.ts). */
-const FORMAT_WITH_VOLUMES = 7;
-/** A leader with an earlier format replaces the tasks of a node as soon as it is silent. */
-const FORMAT_WITH_REPLACE_AFTER = 8;
 
 /** A version's name, and the newest format of stored state that it reads. */
 export interface Version {
@@ -131,9 +127,9 @@ function atRisk({ services, tasks }: UpgradeFacts, toUpgrade: readonly Node[]): 
 
 function restartFinding(facts: UpgradeFacts, toUpgrade: readonly Node[]): Finding {
   const silentMs = facts.heartbeatPeriodMs * HEARTBEATS_BEFORE_SILENT;
+  // An earlier leader replaces the tasks of a node as soon as it is silent.
   const hasEarlierManager = facts.nodes.some(
-    ({ manager, description }) =>
-      manager !== undefined && (description?.logFormat ?? 0) < FORMAT_WITH_REPLACE_AFTER,
+    ({ manager, description }) => manager !== undefined && !nodeHas({ description }, 'standIns'),
   );
   const allowedMs = hasEarlierManager ? silentMs : Math.max(silentMs, facts.replaceAfterMs);
   const effect = `a node counts as down when its daemon is away for ${formatDuration(allowedMs)}, and its tasks are replaced`;
@@ -172,8 +168,7 @@ function volumeFindings({ services, tasks, nodes, volumes }: UpgradeFacts): read
   return [...names].sort().flatMap((name) => {
     const { nodeIds, areRunning } = copiesInUse(name, tasks, nodes);
     // The first two releases do not report their volumes.
-    const mayBeAnywhere =
-      !areRunning && nodes.some((node) => versionOf(node).logFormat < FORMAT_WITH_VOLUMES);
+    const mayBeAnywhere = !areRunning && nodes.some((node) => !nodeHas(node, 'boundVolumes'));
     if (nodeIds.length < 2 && !mayBeAnywhere) return [];
     const holders = shortList(nodes.filter(({ id }) => nodeIds.includes(id)).map(nodeName));
     const doubt = nodeIds.length < 2 ? 'no task uses it now' : `${holders} each have one`;

@@ -10,14 +10,13 @@ import { may, rightsOf } from '../../lib/access/rights.ts';
 import type { Cluster, Token } from '../../lib/domain/objects.ts';
 import { invalidArgument } from '../../lib/errors.ts';
 import { invalid, MAX_DURATION_MS } from '../../lib/text/requirements.ts';
-import { FOURTH_FORMAT } from '../../proto/log-format.ts';
 import type { TokenSummary } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/method.ts';
 import type { controlMethods } from '../../proto/services.ts';
 import { hashPassword, newDashboardAccess, requirePassword } from '../ca/dashboard-users.ts';
 import { exportContext } from '../ca/docker-access.ts';
 import type { AuthorityDependencies } from '../ca/root-authority.ts';
-import { requireFormat } from '../store/core/manager-formats.ts';
+import { requireAbility } from '../store/core/manager-formats.ts';
 import { requireCluster } from '../store/store.ts';
 import { changeAccounts } from './change-accounts.ts';
 import {
@@ -139,7 +138,7 @@ export function accountControl(dependencies: AuthorityDependencies) {
         throw invalidArgument('a limited context needs a name and a role');
       const grantee = { kind: 'context', name: context.name } as const;
       return exportContext(dependencies, context, (cluster, view) => {
-        requireFormat(view, 'contexts with a role', FOURTH_FORMAT);
+        requireAbility(view, 'roles', 'contexts with a role');
         return withGrants(
           withoutGrant(cluster, { grantee, right: { role: 'admin' } }),
           grantee,

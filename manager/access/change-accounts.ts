@@ -1,6 +1,5 @@
 import type { Cluster } from '../../lib/domain/objects.ts';
-import { FOURTH_FORMAT } from '../../proto/log-format.ts';
-import { requireFormat } from '../store/core/manager-formats.ts';
+import { requireAbility } from '../store/core/manager-formats.ts';
 import { requireCluster, type Store, type StoreView } from '../store/store.ts';
 
 /** Stores a change of the accounts. Throws FAILED_PRECONDITION if a manager would not know them. */
@@ -12,7 +11,7 @@ export async function changeAccounts(
     const before = requireCluster(view);
     const cluster = change(before, view);
     if (cluster.access !== undefined && before.access === undefined)
-      requireFormat(view, 'users, tokens and grants', FOURTH_FORMAT);
+      requireAbility(view, 'roles', 'users, tokens and grants');
     return [{ kind: 'put', object: cluster }];
   });
   return {};

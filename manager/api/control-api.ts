@@ -59,7 +59,7 @@ import { progressOfServices } from '../rules/versions/service-progress.ts';
 import { authorityWarnings } from '../rules/web/certificate-rules.ts';
 import { changesAccess, lateNodeWarnings, siteWarnings } from '../rules/web/route-warnings.ts';
 import { ingressSpecWarnings } from '../rules/web/swarm-ingress-rules.ts';
-import { requireFormat } from '../store/core/manager-formats.ts';
+import { requireAbility } from '../store/core/manager-formats.ts';
 import { requireCluster, type Store, type StoreView } from '../store/store.ts';
 
 export interface ControlApiDependencies {
@@ -361,7 +361,7 @@ export function rebalanceServiceRule(
       help: 'update it again, or roll it back first',
     });
   }
-  requireFormat(view, 'rebalancing');
+  requireAbility(view, 'rebalancing', 'rebalancing');
   if (service.rebalancing?.state === 'moving') return { changes: [], result: service };
   const rebalancing = { state: 'moving', startedAtMs: nowMs, taskIds: [], moved: 0, message: '' } as const;
   const next: Service = { ...service, rebalancing };

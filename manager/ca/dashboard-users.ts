@@ -11,7 +11,7 @@ import type {
   ListDashboardUsersResponse,
   ObjectRequest,
 } from '../../proto/messages.ts';
-import { requireFormat } from '../store/core/manager-formats.ts';
+import { requireAbility } from '../store/core/manager-formats.ts';
 import { requireCluster } from '../store/store.ts';
 import { type AuthorityDependencies, createRootAuthority } from './root-authority.ts';
 
@@ -65,13 +65,13 @@ export function createDashboardUsers(dependencies: AuthorityDependencies) {
       validateDashboardUser(request);
       const { name, role, password } = request;
       // Hashing is slow, so check the request first. The state may change meanwhile, so the update repeats the checks.
-      requireFormat(store.view(), 'dashboard users');
+      requireAbility(store.view(), 'dashboardUsers', 'dashboard users');
       checkNewName(requireCluster(store.view()), name);
       const passwordHash = await hashPassword(password, random);
       const { authority: newAuthority } = await newDashboardAccess(dependencies);
       const user: DashboardUser = { name, role, passwordHash, createdAtMs: nowMs() };
       await store.update((view) => {
-        requireFormat(view, 'dashboard users');
+        requireAbility(view, 'dashboardUsers', 'dashboard users');
         const cluster = requireCluster(view);
         const users = dashboardUsersOf(cluster);
         checkNewName(cluster, name);

@@ -13,7 +13,7 @@ import type {
   ListContextsResponse,
   ObjectRequest,
 } from '../../proto/messages.ts';
-import { requireFormat } from '../store/core/manager-formats.ts';
+import { requireAbility } from '../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../store/store.ts';
 import { subjectOf } from './authenticate.ts';
 import { type AuthorityDependencies, createRootAuthority, signerOf } from './root-authority.ts';
@@ -88,7 +88,7 @@ export async function exportContext(
   const { fingerprint256: fingerprint } = new X509Certificate(certificatePem);
   const context: DockerContext = { name, address, fingerprint, createdAtMs: nowMs(), expiresAtMs };
   await store.update((view) => {
-    requireFormat(view, 'contexts');
+    requireAbility(view, 'contexts', 'contexts');
     const cluster = requireCluster(view);
     if (cluster.dockerAccess?.authority !== before.dockerAccess?.authority) {
       throw new SkepError('CONFLICT', 'another context was created at the same time', {

@@ -1,9 +1,10 @@
 // The way of a call of the service Control: to the manager of this node, and from there to its place.
 
 import { nodeName } from '../../lib/cluster/nodes.ts';
+import { nodeHas } from '../../lib/domain/abilities.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { handlersOf } from '../../proto/gate.ts';
-import { FOURTH_FORMAT, LOG_FORMAT } from '../../proto/log-format.ts';
+import { LOG_FORMAT } from '../../proto/log-format.ts';
 import type { LogsMessage, LogsRequest, MethodRule } from '../../proto/messages.ts';
 import { type Call, type CallSettings, DEFAULT_CALL_TIMEOUT_MS, type Handlers } from '../../proto/rpc.ts';
 import { controlMethods } from '../../proto/services.ts';
@@ -11,7 +12,6 @@ import { ConnectionError } from '../../proto/wire-error.ts';
 import { RESOLVE_TIMEOUT_MS } from '../operations/images/registry-answers.ts';
 import { completeRequest, replacesSpec } from '../rules/earlier-releases/earlier-clients.ts';
 import { requireKnownRequest } from '../rules/earlier-releases/earlier-leaders.ts';
-import { formatOfNode } from '../store/core/manager-formats.ts';
 import type { Replica } from '../store/replica.ts';
 import { callerHeaders } from './identify.ts';
 import type { ToLeader } from './to-leader.ts';
@@ -96,7 +96,7 @@ async function* withLeaderWarning(
   messages: AsyncIterable<LogsMessage>,
 ): AsyncGenerator<LogsMessage> {
   const leader = store.view().nodes.get(leadership().leaderId ?? '');
-  const isEarlier = leader !== undefined && formatOfNode(leader) < FOURTH_FORMAT;
+  const isEarlier = leader !== undefined && !nodeHas(leader, 'keptLogs');
   if (isEarlier && selector.serviceIds.length > 0 && options.tail !== 0) {
     const warning = `the leader ${nodeName(leader)} runs an earlier release: the logs that nodes keep of earlier tasks are left out until it is upgraded`;
     yield { lines: [], warning };

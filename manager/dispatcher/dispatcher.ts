@@ -8,7 +8,6 @@ import { scaleFromZero } from '../../lib/services/autoscale.ts';
 import type { LoadWindows } from '../../lib/services/load-windows.ts';
 import { createWakeup, type Wakeup } from '../../lib/time/timing.ts';
 import { pause } from '../../platform/system-clock.ts';
-import { THIRD_FORMAT } from '../../proto/log-format.ts';
 import type {
   ConfirmRequest,
   DescribeRequest,
@@ -25,7 +24,7 @@ import type { Handlers } from '../../proto/method.ts';
 import type { dispatcherMethods } from '../../proto/services.ts';
 import { requireEncryptingSession } from '../rules/swarm/encryption-admission.ts';
 import { type Bookmark, bookmark, changedSince } from '../store/core/journal.ts';
-import { commonFormat } from '../store/core/manager-formats.ts';
+import { commonFormat, managersHave } from '../store/core/manager-formats.ts';
 import type { Store, StoreView } from '../store/store.ts';
 import { createStreamRounds, streamAssignments } from './assignment-stream.ts';
 import { heartbeatPeriodMs, jitteredPeriodMs, unknownNodes } from './core/liveness.ts';
@@ -349,7 +348,7 @@ function describeCompletely(
   view: StoreView,
   { nodeId, description }: Pick<OpenSession, 'nodeId' | 'description'>,
 ): readonly Change[] {
-  if (commonFormat(view) < THIRD_FORMAT || !view.nodes.has(nodeId)) return [];
+  if (!managersHave(view, 'fullDescriptions') || !view.nodes.has(nodeId)) return [];
   return describeNode(view, nodeId, description);
 }
 

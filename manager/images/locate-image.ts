@@ -1,11 +1,10 @@
 import { hasWireGuard, stageOfSwarm } from '../../lib/cluster/encryption-progress.ts';
+import { nodeHas } from '../../lib/domain/abilities.ts';
 import type { Node, NodeDescription } from '../../lib/domain/objects.ts';
 import { formatReference, parseReference } from '../../lib/images/image-reference.ts';
 import { innerAddress, sendsEncrypted } from '../../lib/network/node-encryption.ts';
 import { platformsOfNode } from '../../lib/services/image-platforms.ts';
-import { FIFTH_FORMAT } from '../../proto/log-format.ts';
 import type { ImageSourceMessage } from '../../proto/messages.ts';
-import { formatOfNode } from '../store/core/manager-formats.ts';
 import type { StoreView } from '../store/store.ts';
 
 /** The maximum number of nodes in a response, which is enough to spread the load. Later responses list other nodes. */
@@ -58,10 +57,9 @@ function fitOf(source: Node, name: string, caller: Node | undefined): 'own' | 'p
   );
   if (likely.every((platform) => platform === runnable[0])) return 'own';
   // They also take whatever they are offered.
-  const isPossible =
-    formatOfNode(caller) < FIFTH_FORMAT
-      ? likely.every((platform) => runnable.includes(platform))
-      : copies.some(({ platform }) => platform === undefined || runnable.includes(platform));
+  const isPossible = !nodeHas(caller, 'imagePlatforms')
+    ? likely.every((platform) => runnable.includes(platform))
+    : copies.some(({ platform }) => platform === undefined || runnable.includes(platform));
   return isPossible ? 'possible' : 'useless';
 }
 

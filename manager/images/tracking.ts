@@ -2,8 +2,7 @@ import type { RegistryLogin } from '../../lib/domain/image.ts';
 import type { Service } from '../../lib/domain/objects.ts';
 import { digestOf } from '../../lib/images/digest.ts';
 import { lastLookupOf, trackedImages } from '../../lib/services/image-tracking.ts';
-import { FOURTH_FORMAT } from '../../proto/log-format.ts';
-import { commonFormat } from '../store/core/manager-formats.ts';
+import { managersHave } from '../store/core/manager-formats.ts';
 import type { StoreView } from '../store/store.ts';
 
 /** The interval between registry lookups for a service that follows its image tag. */
@@ -43,7 +42,7 @@ function dueAtMs(service: Service, sidecar: string | undefined): number {
 /** Returns the lookups that are due, oldest first. Services with the same tag and login share a lookup. */
 export function dueLookups(view: StoreView, nowMs: number): readonly TagLookup[] {
   // Managers with an earlier format cannot store the lookups of sidecars.
-  const tracksSidecars = commonFormat(view) >= FOURTH_FORMAT;
+  const tracksSidecars = managersHave(view, 'sidecarTracking');
   const due = [...view.services.values()]
     .flatMap((service) =>
       trackedImages(service.spec)

@@ -1,4 +1,5 @@
 import { isSilent } from '../../lib/cluster/nodes.ts';
+import { nodeHas } from '../../lib/domain/abilities.ts';
 import { hasReached, type Node, type Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { groupBy } from '../../lib/lists.ts';
@@ -6,7 +7,6 @@ import type { Clock, Log } from '../../lib/seams.ts';
 import { sidecarsOf } from '../../lib/services/sidecars.ts';
 import { compileLogPattern } from '../../lib/text/log-pattern.ts';
 import { createWakeup } from '../../lib/time/timing.ts';
-import { FOURTH_FORMAT } from '../../proto/log-format.ts';
 import type {
   Empty,
   LogLine,
@@ -285,7 +285,7 @@ function requestMissingLogs(state: BrokerState, query: LogQuery): void {
 }
 
 function keepsAndSearches(node: Node | undefined): boolean {
-  return (node?.description?.logFormat ?? 0) >= FOURTH_FORMAT;
+  return nodeHas(node, 'keptLogs');
 }
 
 /** Asks every node once, because the store does not know where forgotten tasks ran. */

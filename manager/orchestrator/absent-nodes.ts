@@ -5,9 +5,8 @@ import { jobOf } from '../../lib/schedules/schedule.ts';
 import { isCommandJob } from '../../lib/services/deploy-commands.ts';
 import { hasWritableMount } from '../../lib/services/hidden-volumes.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
-import { FOURTH_FORMAT } from '../../proto/log-format.ts';
 import { oneNodeVolumes, volumeElsewhere } from '../rules/volumes/volume-places.ts';
-import { commonFormat } from '../store/core/manager-formats.ts';
+import { managersHave } from '../store/core/manager-formats.ts';
 import type { StoreView } from '../store/store.ts';
 import { type ServicePass, wakeAt } from './pass.ts';
 
@@ -63,7 +62,7 @@ export function outlastsNode({ view, service }: ServicePass, task: Task, node: N
 /** A command of a deploy is never repeated. Earlier managers would take a stand-in for a surplus task. */
 export function mayHaveStandIn(view: StoreView, service: Service, task: Task): boolean {
   if (isCommandJob(service) || volumeElsewhere(view, service.spec.mode, task) !== undefined) return false;
-  return commonFormat(view) >= FOURTH_FORMAT;
+  return managersHave(view, 'standIns');
 }
 
 /** Reports whether clients wait for the task, and a second one can do no harm while it may still run. */

@@ -8,10 +8,9 @@ import {
   sourceFor,
 } from '../../lib/ingress/site-certificates.ts';
 import { DAY_MS } from '../../lib/text/units.ts';
-import { THIRD_FORMAT } from '../../proto/log-format.ts';
 import { areObjectsArriving } from '../rules/swarm/recovery.ts';
 import { whyLabelsUnservedIn } from '../rules/web/web-routes.ts';
-import { commonFormat } from '../store/core/manager-formats.ts';
+import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { createPass, type Pass, put, remove, toDecision, wakeAt } from './pass.ts';
 
@@ -29,7 +28,7 @@ const LAST_DAY_MS = DAY_MS;
 export const decideCertificates: Decide = (view, { nowMs, newId }) => {
   const pass = createPass();
   // Wait until all managers run a version of Skep that can store certificates.
-  if (commonFormat(view) < THIRD_FORMAT || areObjectsArriving(view)) return toDecision(pass);
+  if (!managersHave(view, 'certificates') || areObjectsArriving(view)) return toDecision(pass);
   const certificates = [...view.certificates.values()];
   const uploaded = certificates.filter(({ source }) => source === 'own');
   const uploadedNames = uploaded.flatMap(({ names, notBeforeMs }) => (notBeforeMs <= nowMs ? names : []));

@@ -16,11 +16,10 @@ import { isSameData } from '../../lib/same-data.ts';
 import { exposedPortsOf } from '../../lib/services/exposed-ports.ts';
 import { ownProxies } from '../../lib/services/own-proxies.ts';
 import { stackOf } from '../../lib/text/labels.ts';
-import { FIFTH_FORMAT } from '../../proto/log-format.ts';
 import { revisionChanges } from '../rules/versions/service-revisions.ts';
 import { isReadyForDomains } from '../rules/web/web-readiness.ts';
 import { proxyFactsOf } from '../rules/web/web-routes.ts';
-import { commonFormat } from '../store/core/manager-formats.ts';
+import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import {
   addChanges,
@@ -180,7 +179,7 @@ export const decideOwnProxies: Decide = (view) => {
   const items = ownProxies(facts);
   if (view.cluster === undefined || isSameData(items, facts.known)) return { changes: [] };
   const { ownProxies: stored, ...cluster } = view.cluster;
-  if (stored === undefined && commonFormat(view) < FIFTH_FORMAT) return { changes: [] };
+  if (stored === undefined && !managersHave(view, 'ownProxies')) return { changes: [] };
   return {
     changes: [{ kind: 'put', object: items.length === 0 ? cluster : { ...cluster, ownProxies: { items } } }],
   };

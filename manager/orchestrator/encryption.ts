@@ -1,6 +1,5 @@
 import { encryptionObstacles, nextStage } from '../../lib/cluster/encryption-progress.ts';
-import { FOURTH_FORMAT } from '../../proto/log-format.ts';
-import { commonFormat } from '../store/core/manager-formats.ts';
+import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide } from '../store/store.ts';
 
 /** Moves the swarm one stage towards `spec.encrypt`, when no node would then send what another one drops. */
@@ -10,7 +9,7 @@ export const decideEncryption: Decide = (view) => {
   if (cluster === undefined || next === undefined) return { changes: [] };
   const { encryptionStage, ...others } = cluster;
   // The store would leave out the first stage while a new manager has not reported its format.
-  if (encryptionStage === undefined && commonFormat(view) < FOURTH_FORMAT) return { changes: [] };
+  if (encryptionStage === undefined && !managersHave(view, 'swarmEncryption')) return { changes: [] };
   const nodes = [...view.nodes.values()];
   const { awaited, unreached } = encryptionObstacles(cluster, nodes);
   const isConfirmed = nodes.some(({ status }) => status.state === 'ready');

@@ -18,9 +18,8 @@ import { type ServiceSchedule, scheduleOf } from '../../lib/schedules/schedule.t
 import { platformObstacle } from '../../lib/services/image-platforms.ts';
 import { isJob, type Job } from '../../lib/services/service-mode.ts';
 import { MINUTE_MS } from '../../lib/text/units.ts';
-import { THIRD_FORMAT } from '../../proto/log-format.ts';
 import { createPlacementCheck, type PlacementCheck } from '../rules/placement/placement-check.ts';
-import { commonFormat } from '../store/core/manager-formats.ts';
+import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { isGivenUp, mayReportLate } from './absent-nodes.ts';
 import { withDependents } from './dependents.ts';
@@ -60,7 +59,7 @@ export const decideSchedules: Decide = (view, context, focus) => {
       if (next !== service) put(pass, next);
       continue;
     }
-    if (commonFormat(view) < THIRD_FORMAT) {
+    if (!managersHave(view, 'schedules')) {
       wakeAt(pass, nowMs + FORMAT_CHECK_MS);
       continue;
     }

@@ -1,7 +1,6 @@
 import { isWanted, type Service, type Task, type Volume } from '../../lib/domain/objects.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { copiesInUse, ownVolumeNames } from '../../lib/services/volume-mounts.ts';
-import { FOURTH_FORMAT } from '../../proto/log-format.ts';
 import {
   countsAsRemovedAtMs,
   holdersOf,
@@ -12,7 +11,7 @@ import {
   whyLost,
   withFolder,
 } from '../rules/volumes/volume-places.ts';
-import { commonFormat } from '../store/core/manager-formats.ts';
+import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
 import { stoppedByManagers } from './leaving.ts';
 import { createPass, put, remove, toDecision, wakeAt } from './pass.ts';
@@ -57,7 +56,7 @@ function untrackedNames(view: StoreView, focus: Focus | undefined): ReadonlySet<
       if (!view.volumes.has(name)) names.add(name);
     }
   }
-  return names.size > 0 && commonFormat(view) < FOURTH_FORMAT ? new Set() : names;
+  return names.size > 0 && !managersHave(view, 'volumeIdentities') ? new Set() : names;
 }
 
 /** Returns the record for a volume that an earlier version did not track. It has a node if only one can be meant. */

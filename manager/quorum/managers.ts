@@ -1,10 +1,10 @@
 import { nodeName, refuseManagerLoss } from '../../lib/cluster/nodes.ts';
+import { formatHas } from '../../lib/domain/abilities.ts';
 import type { ManagerStatus, Node } from '../../lib/domain/objects.ts';
 import { describeError, failedPrecondition, hasCode, invalidArgument, SkepError } from '../../lib/errors.ts';
 import { highestRaftId } from '../../lib/identifiers.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
-import { FOURTH_FORMAT } from '../../proto/log-format.ts';
 import type { JoinManagersResponse, ManagerEndpoints } from '../../proto/messages.ts';
 import { formatOfObjects } from '../store/core/indexes.ts';
 import { commonFormat, formatOfNode } from '../store/core/manager-formats.ts';
@@ -123,7 +123,7 @@ function requireCompatibleVersion(view: StoreView, nodeId: string): void {
 
 /** As the leader, a manager of 0.3.0 would read private ports without their restrictions, and open them on all nodes. */
 function requirePrivatePortsKnown({ services }: StoreView, logFormat = 0): void {
-  if (logFormat >= FOURTH_FORMAT) return;
+  if (formatHas(logFormat, 'privatePorts')) return;
   const service = [...services.values()].find(({ spec }) => spec.endpoint.ports.some(({ access }) => access));
   if (service === undefined) return;
   throw failedPrecondition(
@@ -135,7 +135,7 @@ function requirePrivatePortsKnown({ services }: StoreView, logFormat = 0): void 
 /** As the leader, a manager of 0.3.0 would deploy the commits of a deployer with all rights. */
 function requireRepositoryRolesKnown({ repositories }: StoreView, logFormat = 0): void {
   const limited = [...repositories.values()].find(({ spec }) => spec.role !== undefined);
-  if (logFormat >= FOURTH_FORMAT || limited === undefined) return;
+  if (formatHas(logFormat, 'roles') || limited === undefined) return;
   throw failedPrecondition(
     `this node runs an earlier version of Skep, which would give all rights to the repository of stack "${limited.spec.name}"`,
     { help: 'upgrade it first; it then joins automatically' },

@@ -1,5 +1,7 @@
 import { hasWireGuard, stageOfSwarm } from '../../lib/cluster/encryption-progress.ts';
 import { changesSecurityModules } from '../../lib/containers/security-modules.ts';
+import type { Ability } from '../../lib/domain/abilities.ts';
+import { nodeHas } from '../../lib/domain/abilities.ts';
 import type { ContainerSpec } from '../../lib/domain/container-spec.ts';
 import type { GenericResource, Node, Resources, Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
@@ -15,9 +17,7 @@ import {
 } from '../../lib/services/image-platforms.ts';
 import { containersOf, mainContainerOf } from '../../lib/services/sidecars.ts';
 import { counted } from '../../lib/text/units.ts';
-import { SECOND_FORMAT, THIRD_FORMAT } from '../../proto/log-format.ts';
 import { hasEmulated } from '../rules/placement/placement-check.ts';
-import { formatOfNode } from '../store/core/manager-formats.ts';
 import { hostPortKeys } from '../store/core/node-use.ts';
 import { missingGeneric } from './generic-resources.ts';
 import type { NodeRow } from './node-row.ts';
@@ -194,21 +194,22 @@ const encryption: Filter = {
   refusalOf: (_demand, { node }) => (hasWireGuard(node) ? undefined : '{count} without WireGuard'),
 };
 
-/** Refuses nodes with a version of Skep before `format`, which would start the task without `feature`. */
-function versionFilter(concerns: Filter['concerns'], feature: string, format = SECOND_FORMAT): Filter {
+/** Refuses nodes without the ability, which would start the task without `feature`. */
+function versionFilter(concerns: Filter['concerns'], feature: string, ability: Ability): Filter {
   const refusal = `{count} with an earlier version of Skep, without ${feature}`;
   return {
     concerns,
-    refusalOf: (_demand, { node }) => (formatOfNode(node) >= format ? undefined : refusal),
+    refusalOf: (_demand, { node }) => (nodeHas(node, ability) ? undefined : refusal),
   };
 }
 
-const files = versionFilter(({ hasFiles }) => hasFiles, 'secrets and configs');
+const files = versionFilter(({ hasFiles }) => hasFiles, 'secrets and configs', 'secretsAndConfigs');
 const securityModules = versionFilter(
   (demand) => demand.needsSecurityModules,
   'AppArmor profiles and SELinux labels',
+  'securityModules',
 );
-const sidecars = versionFilter(({ hasSidecars }) => hasSidecars, 'sidecars', THIRD_FORMAT);
+const sidecars = versionFilter(({ hasSidecars }) => hasSidecars, 'sidecars', 'sidecars');
 
 function ruleFilter(name: PlacementRule['filter']): Filter {
   const applies = ({ filter, isHard }: PlacementRule): boolean => isHard && filter === name;

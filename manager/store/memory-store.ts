@@ -1,8 +1,9 @@
 import { MAX_CLOCK_SKEW_MS } from '../../lib/defaults.ts';
+import { ABILITIES } from '../../lib/domain/abilities.ts';
 import type { Change } from '../../lib/domain/objects.ts';
 import { assert, describeError, ensureError, SkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
-import { formatOfKind, LOG_FORMAT, SECOND_FORMAT } from '../../proto/log-format.ts';
+import { formatOfKind, LOG_FORMAT } from '../../proto/log-format.ts';
 import { loggedTransactionCodec, type Transaction } from '../../proto/messages.ts';
 import { objectsOf } from './core/indexes.ts';
 import { asReadFromLog, type PreviousState, readEntry, withEdits } from './core/logged-changes.ts';
@@ -131,7 +132,7 @@ export function createStore(options: StoreOptions): ReplicatedStore {
       isFirstEntry || isReadableByAll(LOG_FORMAT)
         ? decided
         : decided.map((change) => withoutLaterFields(pending.view, change, readableFormat()));
-    const { changes, bytes } = asReadFromLog(readable, pending.view, isReadableByAll(SECOND_FORMAT));
+    const { changes, bytes } = asReadFromLog(readable, pending.view, isReadableByAll(ABILITIES.taskEdits));
     if (bytes > MAX_ENTRY_BYTES) throw tooManyBytes(bytes, changes.length);
     const entry = entryWithSpace(changes.length, bytes, pending.view.index + 1);
     entry.estimatedBytes += bytes;
@@ -159,7 +160,7 @@ export function createStore(options: StoreOptions): ReplicatedStore {
   };
 
   const encodeEntry = ({ changes, previousTasks, proposedAtMs }: PendingEntry): Uint8Array => {
-    const logged = isReadableByAll(SECOND_FORMAT) ? withEdits(changes, previousTasks) : changes;
+    const logged = isReadableByAll(ABILITIES.taskEdits) ? withEdits(changes, previousTasks) : changes;
     return loggedTransactionCodec.encode({ changes: logged, proposedAtMs });
   };
 

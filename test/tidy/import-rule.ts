@@ -1,5 +1,5 @@
 import { importsOf } from './imports.ts';
-import { problem, type Rule, typescriptOf } from './rule.ts';
+import { isUnder, PRODUCT_FOLDERS, problem, type Rule, typescriptOf } from './rule.ts';
 
 /** Folders in manager/ that can import other files than their own, the rules and the store. */
 const MANAGER_IMPORTS: Readonly<Record<string, readonly string[]>> = {
@@ -136,3 +136,16 @@ export const cycleRule: Rule = (files) => {
   for (const file of sources) visit(file.path, []);
   return problems;
 };
+
+/** The code that reads and writes formats, or translates for earlier releases. */
+const KNOWS_FORMATS = ['proto/', 'manager/store/', 'manager/rules/earlier-releases/'];
+
+/** Finds code that asks for the format of a release instead of an ability. */
+export const abilityRule: Rule = (files) =>
+  typescriptOf(files)
+    .filter(({ path }) => isUnder(path, PRODUCT_FOLDERS) && !isUnder(path, KNOWS_FORMATS))
+    .flatMap((file) =>
+      file.code
+        .filter(({ text }) => /^(?:(?:SECOND|THIRD|[A-Z]+TH)_FORMAT|requireFormat)$/.test(text))
+        .map(({ text, line }) => problem(file, line, `uses ${text} instead of lib/domain/abilities.ts`)),
+    );

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { ERROR_CODES } from '../../lib/errors.ts';
 import { errorPageProblems, machinePathRule, titleRule } from './document-rule.ts';
 import { gateRule } from './gate-rule.ts';
-import { cycleRule, importRule } from './import-rule.ts';
+import { abilityRule, cycleRule, importRule } from './import-rule.ts';
 import { keeperHeaderRule, keeperNumbersRule } from './keeper-rule.ts';
 import { brokenLinks, missingSources, namedPageRule, strayPages } from './link-rule.ts';
 import { libOrderRule } from './order-rule.ts';
@@ -30,6 +30,7 @@ function requireNone(problems: readonly string[]): void {
 const RULES: readonly (readonly [string, Rule])[] = [
   ['imports follow the architecture', importRule],
   ['only entrances make calls, and they only reach handlers through the gate', gateRule],
+  ['code asks for abilities, not for formats', abilityRule],
   ['there are no import cycles', cycleRule],
   ['the folders about services in lib/ import only earlier ones', libOrderRule],
   ['pure files do not use clocks, files and so on', purityRule],

@@ -1,12 +1,12 @@
 import { Readable } from 'node:stream';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { CONTEXT_LEASE_MS } from '../../../lib/defaults.ts';
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { DockerContext, Right } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { formatAgo } from '../../../lib/text/units.ts';
 import { encodeHeader, paddingFor, TAR_END } from '../../../platform/archive/core/tar-codec.ts';
-import { FIFTH_FORMAT } from '../../../proto/log-format.ts';
 import type { ExportedContext, ListContextsResponse } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, durationFlag, type Flags, textFlag } from '../../flag-values.ts';
@@ -112,7 +112,7 @@ async function remove({ control, terminal }: Context, reference: string): Promis
   await control().removeContext({ reference });
   const away = nodes.filter(({ manager }) => manager !== undefined && manager.reachability !== 'reachable');
   if (away.length === 0) return;
-  const end = away.every(({ description }) => (description?.logFormat ?? 0) >= FIFTH_FORMAT)
+  const end = away.every((node) => nodeHas(node, 'contextLeases'))
     ? `for up to ${CONTEXT_LEASE_MS / 1_000} more seconds`
     : 'until that manager returns or is stopped';
   terminal.writeError(

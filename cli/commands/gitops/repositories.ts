@@ -1,8 +1,8 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Repository } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
-import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, durationFlag, type Flags, textFlag, wordFlag } from '../../flag-values.ts';
 import { filterRows, formatList, isTable } from '../../format/list.ts';
@@ -72,7 +72,7 @@ async function awaitSync(context: Context, { spec, syncRequests }: Repository): 
 async function requireRolesKnown(context: Context): Promise<void> {
   const { nodes } = await context.control().listNodes({});
   const earlier = nodes.find(
-    ({ spec, description }) => spec.role === 'manager' && (description?.logFormat ?? 0) < FOURTH_FORMAT,
+    ({ spec, description }) => spec.role === 'manager' && !nodeHas({ description }, 'roles'),
   );
   if (earlier === undefined) return;
   throw new SkepError(

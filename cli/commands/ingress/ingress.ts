@@ -1,11 +1,11 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Node } from '../../../lib/domain/objects.ts';
 import { type ListedRoute, listRoutes, unreachableServices } from '../../../lib/ingress/route-list.ts';
 import { isNameFor } from '../../../lib/ingress/site-certificates.ts';
 import { absentNodeWarnings } from '../../../lib/ingress/swarm-settings.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { mayBeOwnProxy } from '../../../lib/services/own-proxies.ts';
-import { FIFTH_FORMAT, FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { CertificateSummary } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Column, type FilterTests, filterRows, formatList, isTable } from '../../format/list.ts';
@@ -75,12 +75,10 @@ const FILTERS: FilterTests<Row> = {
   state: ({ state }, value) => state === value.toLowerCase().replace(' ', '-'),
 };
 
-const formatOf = ({ description }: Node): number => description?.logFormat ?? 0;
-
 function versionWarnings(nodes: readonly Node[]): readonly string[] {
   const earlier = nodes
     .filter(({ spec, description }) => spec.role === 'manager' || description?.webServer !== undefined)
-    .filter((node) => node.description !== undefined && formatOf(node) < FOURTH_FORMAT);
+    .filter((node) => node.description !== undefined && !nodeHas(node, 'routeSettings'));
   if (earlier.length === 0) return [];
   return [
     `an earlier version of Skep on ${shortList(earlier.map(nodeName))} serves fewer routes, and some differently: this list applies once all nodes are upgraded`,
@@ -88,7 +86,7 @@ function versionWarnings(nodes: readonly Node[]): readonly string[] {
 }
 
 function earlierLeaderWarnings(nodes: readonly Node[]): readonly string[] {
-  const earlier = nodes.filter((node) => node.manager !== undefined && formatOf(node) < FIFTH_FORMAT);
+  const earlier = nodes.filter((node) => node.manager !== undefined && !nodeHas(node, 'ownProxies'));
   if (earlier.length === 0) return [];
   return [
     `while an earlier version of Skep leads, nodes serve Traefik's labels past your own proxy: upgrade ${shortList(earlier.map(nodeName))}`,
@@ -105,7 +103,7 @@ async function list(context: Context, options: ListOptions): Promise<void> {
     control.listTasks({ serviceReferences: [], nodeReferences: [], desiredRunning: true }),
   ]);
   const hasCertificates = nodes.every(
-    (node) => node.spec.role !== 'manager' || formatOf(node) >= THIRD_FORMAT,
+    (node) => node.spec.role !== 'manager' || nodeHas(node, 'certificates'),
   );
   const { certificates } = hasCertificates ? await control.listCertificates({}) : { certificates: [] };
   const unreachable = unreachableServices(tasks, networks);

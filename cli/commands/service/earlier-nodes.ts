@@ -1,10 +1,10 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { ABILITIES, nodeHas } from '../../../lib/domain/abilities.ts';
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
 import { addsRestriction, PRIVATE_PORTS, restrictsPorts } from '../../../lib/services/port-restrictions.ts';
 import { DOMAINS } from '../../../lib/settings/domains.ts';
 import { flagNameOf, itemsIn, type Setting } from '../../../lib/settings/setting.ts';
-import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { Context } from '../../context.ts';
 
 const OF_ROUTES = 'ingress.routes.';
@@ -20,7 +20,10 @@ function isUsedBy(spec: ServiceSpec, setting: Setting): boolean {
  */
 export async function requireKnownDomains(context: Context, specs: readonly ServiceSpec[]): Promise<void> {
   const setting = DOMAINS.find(
-    (row) => row.since === FOURTH_FORMAT && row.feature !== null && specs.some((spec) => isUsedBy(spec, row)),
+    (row) =>
+      row.since === ABILITIES.routeSettings &&
+      row.feature !== null &&
+      specs.some((spec) => isUsedBy(spec, row)),
   );
   if (setting === undefined) return;
   await requireNewestNodes(
@@ -41,9 +44,7 @@ export async function requireKnownPorts(context: Context, specs: readonly Servic
 
 async function requireNewestNodes(context: Context, feature: string): Promise<void> {
   const { nodes } = await context.control().listNodes({});
-  const earlier = nodes.find(
-    ({ description }) => description && (description.logFormat ?? 0) < FOURTH_FORMAT,
-  );
+  const earlier = nodes.find(({ description }) => description && !nodeHas({ description }, 'routeSettings'));
   if (earlier === undefined) return;
   throw failedPrecondition(
     `node "${nodeName(earlier)}" runs an earlier version of Skep without support for ${feature}`,

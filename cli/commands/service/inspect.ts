@@ -1,5 +1,6 @@
 import { serviceJson } from '../../../docker-api/swarm/service-json.ts';
 import { isSilent, nodeName } from '../../../lib/cluster/nodes.ts';
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Service } from '../../../lib/domain/objects.ts';
 import type { TemplateObject } from '../../../lib/go-template/values.ts';
 import { scheduleSentence } from '../../../lib/schedules/run-text.ts';
@@ -7,7 +8,6 @@ import { withCurrentAccess } from '../../../lib/services/port-restrictions.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
 import { formatScaling } from '../../../lib/specification/autoscale-text.ts';
 import { formatAgo } from '../../../lib/text/units.ts';
-import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { Context } from '../../context.ts';
 import { inspected } from '../../format/inspection/docker-objects.ts';
 import { filterRows, formatInspection, formatList, isTable } from '../../format/list.ts';
@@ -47,7 +47,7 @@ export async function printTasks(
   const endpoints = new Map(services.map(({ id, endpoint }) => [id, endpoint]));
   const earlier = new Set(
     nodes.flatMap(({ id, description }) =>
-      description && (description.logFormat ?? 0) < FOURTH_FORMAT ? [id] : [],
+      description && !nodeHas({ description }, 'privatePorts') ? [id] : [],
     ),
   );
   const rows = arrangeTasks(

@@ -1,5 +1,5 @@
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import { THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { ClusterVolume, RemoveNodeResponse } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 
@@ -8,7 +8,7 @@ export async function volumesOfCluster(context: Context): Promise<readonly Clust
   const control = context.control();
   const { nodes } = await control.listNodes({});
   const leader = nodes.find(({ manager }) => manager?.leader === true);
-  if (leader !== undefined && (leader.description?.logFormat ?? 0) < THIRD_FORMAT) return [];
+  if (leader !== undefined && !nodeHas(leader, 'boundVolumes')) return [];
   return (await control.listClusterVolumes({})).volumes;
 }
 

@@ -1,4 +1,5 @@
 import { isDangling, volumeJson } from '../../../docker-api/endpoints/volume-routes.ts';
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Node } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { withoutTaskId } from '../../../lib/identifiers.ts';
@@ -6,7 +7,6 @@ import { matchesLabel, negatedLabelTest } from '../../../lib/text/labels.ts';
 import { parseBoolean } from '../../../lib/text/units.ts';
 import { LOCAL_DRIVER } from '../../../lib/validation/volume-driver.ts';
 import type { VolumeSnapshot } from '../../../proto/backup-messages.ts';
-import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { ClusterVolume, PruneVolumesResponse, VolumeMessage } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, listFlag, parseLabels, textFlag } from '../../flag-values.ts';
@@ -160,7 +160,7 @@ async function removeVolume(context: Context, reference: string, flags: Flags): 
 
 function requireFormatOfLeader(nodes: readonly Node[], flag: string): void {
   const leader = nodes.find(({ manager }) => manager?.leader === true);
-  if ((leader?.description?.logFormat ?? 0) >= FOURTH_FORMAT) return;
+  if (nodeHas(leader, 'volumesOfOtherNodes')) return;
   throw new SkepError('FAILED_PRECONDITION', `${flag} needs a newer version of Skep on the leader`, {
     help: 'upgrade all managers, or run the command on that node',
   });

@@ -1,9 +1,8 @@
 import { type AccountKey, accessOf, rightsOfAccount } from '../../../lib/access/accounts.ts';
 import { describeHolder, includesRights, isLimited, swarmRoleOf } from '../../../lib/access/rights.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { Caller } from '../../../proto/messages.ts';
-import { requireFormat } from '../../store/core/manager-formats.ts';
+import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 
 type View = Pick<StoreView, 'cluster' | 'nodes'>;
@@ -55,7 +54,7 @@ export function requireCurrentRights(view: View, caller: Caller, nowMs: number):
   if (rights === undefined) return;
   // Earlier releases know the viewers of the dashboard, and limit them in the same way.
   const isEarlierViewer = view.cluster?.access === undefined && account?.kind === 'user';
-  if (isLimited(caller) && !isEarlierViewer) requireFormat(view, 'limited users', FOURTH_FORMAT);
+  if (isLimited(caller) && !isEarlierViewer) requireAbility(view, 'roles', 'limited users');
   if (account === undefined) return;
   const current = rightsOfAccount(view.cluster, account, nowMs);
   if (current !== undefined && includesRights(current, rights.items)) return;

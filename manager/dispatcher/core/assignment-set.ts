@@ -1,5 +1,6 @@
 import { seenAddressOf } from '../../../lib/cluster/encryption-progress.ts';
 import { isSilent } from '../../../lib/cluster/nodes.ts';
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type {
   AssignmentItem,
   AssignmentKey,
@@ -37,10 +38,8 @@ import {
 } from '../../../lib/services/sibling-tasks.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
-import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import { servedRoutesOf } from '../../rules/web/web-routes.ts';
 import type { Changed } from '../../store/core/journal.ts';
-import { formatOfNode } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { createTrafficShares, splitOf, type TrafficShare } from './traffic-shares.ts';
 
@@ -57,7 +56,7 @@ export function itemsForNode<Item extends AssignmentKey>(
 ): readonly Item[] {
   if (node?.description?.webServer === undefined)
     return items.filter(({ kind }) => kind !== 'certificate' && kind !== 'challenge' && kind !== 'ingress');
-  return formatOfNode(node) < FOURTH_FORMAT ? items.filter(({ kind }) => kind !== 'ingress') : items;
+  return !nodeHas(node, 'ingressSettings') ? items.filter(({ kind }) => kind !== 'ingress') : items;
 }
 
 export function itemKey(item: { readonly kind: string; readonly id: string }): string {

@@ -1,9 +1,9 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Backup } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, SkepError } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import type { BackupReference, BackupState } from '../../../proto/backup-messages.ts';
-import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { Handlers } from '../../../proto/method.ts';
 import { type controlMethods, volumeCopiesMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
@@ -11,7 +11,6 @@ import { endBackupRun } from '../../orchestrator/volume-backups.ts';
 import { isRehearsed, isStorageSuspended } from '../../rules/swarm/recovery.ts';
 import { readerOf, setBackupKeyRule, storageOf } from '../../rules/volumes/backup-access.ts';
 import { backUpVolumeRule, findRunningBackup, removeBackupRule } from '../../rules/volumes/backup-rules.ts';
-import { formatOfNode } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { callNode } from '../call-node.ts';
 import { failedOutcome } from './backups.ts';
@@ -74,7 +73,7 @@ export function backupControl(options: VolumeControlOptions) {
     },
     async *listStoredBackups(reference, { signal }) {
       const { storage, node } = accessOf(store.view(), reference);
-      if (reference.volume === '' && formatOfNode(node) < FOURTH_FORMAT) {
+      if (reference.volume === '' && !nodeHas(node, 'storageListing')) {
         throw failedPrecondition(
           `node ${nodeName(node)} runs an earlier version of Skep, which cannot list the volumes in a storage`,
           { help: 'upgrade it, or choose another one with --node' },

@@ -2,14 +2,13 @@
 
 import { parseDestination } from '../../../lib/backups/destination.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import { describeError, failedPrecondition, hasCode } from '../../../lib/errors.ts';
 import type { PairKeysOrder, RepositoryFiles, Storage } from '../../../proto/backup-messages.ts';
-import { FIFTH_FORMAT } from '../../../proto/log-format.ts';
 import { volumeCopiesMethods } from '../../../proto/services.ts';
 import { findNode } from '../../rules/find.ts';
 import { keyForNodes, lastGoodOf } from '../../rules/swarm/recovery.ts';
 import { backupsOf, isFolder } from '../../rules/volumes/backup-access.ts';
-import { formatOfNode } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, callNode, resultOf } from '../call-node.ts';
 
@@ -54,7 +53,7 @@ export function hasKeyOfSwarm({
 async function pairOnManager(opening: Opening, order: PairKeysOrder): Promise<RepositoryFiles> {
   let failure: unknown = failedPrecondition('no manager is ready to make a key');
   for (const node of opening.view.nodes.values()) {
-    if (node.spec.role !== 'manager' || node.status.state !== 'ready' || formatOfNode(node) < FIFTH_FORMAT)
+    if (node.spec.role !== 'manager' || node.status.state !== 'ready' || !nodeHas(node, 'repositoryKeys'))
       continue;
     try {
       return await askNode({ ...opening, nodeId: node.id }, volumeCopiesMethods.pairKeys, order);
@@ -73,7 +72,7 @@ async function makeMissingKey(opening: Opening): Promise<Storage> {
   const own = withOwnKey(storage);
   const order = { storage, nodeKey: own.key };
   const { kind } = parseDestination(storage.to);
-  if (kind !== 's3' && formatOfNode(node) >= FIFTH_FORMAT) {
+  if (kind !== 's3' && nodeHas(node, 'repositoryKeys')) {
     const copy = await askNode(opening, volumeCopiesMethods.readKeyFiles, own);
     const addedKeys = await pairOnManager(opening, { ...order, copy });
     return addedKeys.items.length === 0 ? own : { ...own, addedKeys };
@@ -104,7 +103,7 @@ export function firstAccess(opening: Opening): Storage {
 async function shareKey(opening: Opening, reason: string): Promise<NodeAccess> {
   const { view, nodeId, storage, signal } = opening;
   const node = findNode(view, nodeId);
-  if (formatOfNode(node) >= FIFTH_FORMAT) {
+  if (nodeHas(node, 'repositoryKeys')) {
     const order = { storage, nodeKey: withOwnKey(storage).key };
     await askNode(opening, volumeCopiesMethods.pairKeys, order).catch(() => signal.throwIfAborted());
   }

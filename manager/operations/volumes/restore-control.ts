@@ -1,11 +1,11 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Node, Volume } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { requireVolumeName } from '../../../lib/text/names.ts';
 import { timeStamp } from '../../../lib/time/stamp.ts';
 import type { NodeProgress, RestoreOrder, VolumeProgress } from '../../../proto/backup-messages.ts';
-import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { ReplaceVolumeRequest } from '../../../proto/messages.ts';
 import type { Handlers, ServerStreamMethod } from '../../../proto/method.ts';
 import { type controlMethods, volumeCopiesMethods } from '../../../proto/services.ts';
@@ -14,7 +14,7 @@ import { readerOf, storageOf } from '../../rules/volumes/backup-access.ts';
 import { isOutOfReach, type NewFolder, replaceFolderRule } from '../../rules/volumes/volume-data-rules.ts';
 import { jobUsingVolume, requireNodeOfVolume, serviceUsingVolume } from '../../rules/volumes/volume-holds.ts';
 import { holdersOf, isOnStorage } from '../../rules/volumes/volume-places.ts';
-import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
+import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, callNode } from '../call-node.ts';
 import { newerBackupWarning } from '../recovery/core/coverage.ts';
@@ -94,10 +94,9 @@ async function useFolder(
   const { name } = folder;
   const nodeId = node.id;
   const request = { name, empty, renews: !folder.isSameData };
-  const { identity, former = '' } =
-    formatOfNode(node) < FOURTH_FORMAT
-      ? {}
-      : await identifyFolder(options, { ...leading(), nodeId, signal }, request);
+  const { identity, former = '' } = !nodeHas(node, 'volumeIdentities')
+    ? {}
+    : await identifyFolder(options, { ...leading(), nodeId, signal }, request);
   await store.update((view) => replaceFolderRule(view, { ...folder, nodeId, identity }));
   log('info', 'A volume got another folder.', { name, nodeId });
   return former;
@@ -200,8 +199,8 @@ function requireReplaceable(
     });
   }
   requireReady(node);
-  requireFormat(view, 'replacing volumes', FOURTH_FORMAT);
-  if (formatOfNode(node) < FOURTH_FORMAT) {
+  requireAbility(view, 'volumeIdentities', 'replacing volumes');
+  if (!nodeHas(node, 'volumeIdentities')) {
     throw new SkepError('FAILED_PRECONDITION', `node ${nodeName(node)} has an earlier version of Skep`, {
       help: 'upgrade it first',
     });

@@ -1,7 +1,6 @@
 import type { Volume } from '../../../lib/domain/objects.ts';
 import type { Clock } from '../../../lib/seams.ts';
 import { until } from '../../../platform/until.ts';
-import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { IdentifiedVolume, IdentifyVolumeRequest } from '../../../proto/messages.ts';
 import type { Call, Handlers } from '../../../proto/method.ts';
 import { type volumeBrokerMethods, volumeMovesMethods } from '../../../proto/services.ts';
@@ -9,7 +8,7 @@ import { commit } from '../../api/control-api.ts';
 import { claimVolumesRule, releaseVolumeRule } from '../../rules/volumes/volume-data-rules.ts';
 import { identityOn, withFolder } from '../../rules/volumes/volume-places.ts';
 import { createMountLookup } from '../../rules/volumes/volume-rules.ts';
-import { commonFormat } from '../../store/core/manager-formats.ts';
+import { managersHave } from '../../store/core/manager-formats.ts';
 import type { Replica } from '../../store/replica.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, type NodeCallOptions } from '../call-node.ts';
@@ -68,7 +67,7 @@ export async function identifyFolder(
   const isReported = (): boolean => {
     const view = store.view();
     const node = view.nodes.get(nodeId);
-    if (node === undefined || commonFormat(view) < FOURTH_FORMAT) return true;
+    if (node === undefined || !managersHave(view, 'volumeIdentities')) return true;
     return identityOn(node, request.name) === answer.identity;
   };
   await until(clock, isReported, { watch: store.watch, timeoutMs: IDENTIFY_TIMEOUT_MS, signal });
@@ -82,7 +81,7 @@ function unidentified(view: StoreView): readonly Volume[] {
     const { volumes = [], volumeDetails } = node?.description ?? {};
     return node?.status.state === 'ready' && volumeDetails !== undefined && volumes.includes(id);
   });
-  return found.length > 0 && commonFormat(view) < FOURTH_FORMAT ? [] : found;
+  return found.length > 0 && !managersHave(view, 'volumeIdentities') ? [] : found;
 }
 
 /**

@@ -1,11 +1,11 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { ABILITIES } from '../../../lib/domain/abilities.ts';
 import type { NodeSpec, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
 import { addsRestriction, PRIVATE_PORTS, restrictsPorts } from '../../../lib/services/port-restrictions.ts';
 import { flagNameOf } from '../../../lib/settings/setting.ts';
 import { SETTINGS } from '../../../lib/settings/table.ts';
-import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
-import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
+import { formatOfNode, requireAbility, requireFormat } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { hasField } from './later-settings.ts';
 
@@ -35,8 +35,8 @@ export function requireSupportedSettings(
 ): void {
   // A worker that has returned to an earlier version serves no private port, and must not prevent other changes.
   if (restrictsPorts(spec)) {
-    if (addsRestriction(spec, stored)) requireOnAllNodes(view, PRIVATE_PORTS, FOURTH_FORMAT);
-    requireFormat(view, PRIVATE_PORTS, FOURTH_FORMAT);
+    if (addsRestriction(spec, stored)) requireOnAllNodes(view, PRIVATE_PORTS, ABILITIES.privatePorts);
+    requireAbility(view, 'privatePorts', PRIVATE_PORTS);
   }
   for (const setting of CHECKED) {
     const { path, since, feature } = setting;
@@ -52,6 +52,6 @@ export function requireSupportedNodeSettings(
   view: Pick<StoreView, 'nodes'>,
   { name, drainDeadlineMs }: NodeSpec,
 ): void {
-  if (drainDeadlineMs !== undefined) requireFormat(view, 'drain deadlines');
-  if (name !== undefined) requireFormat(view, 'node names', THIRD_FORMAT);
+  if (drainDeadlineMs !== undefined) requireAbility(view, 'drainDeadlines', 'drain deadlines');
+  if (name !== undefined) requireAbility(view, 'nodeNames', 'node names');
 }

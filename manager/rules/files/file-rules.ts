@@ -29,7 +29,7 @@ import type {
   UpdateFileRequest,
   UpdateFileResponse,
 } from '../../../proto/messages.ts';
-import { requireFormat } from '../../store/core/manager-formats.ts';
+import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { allServiceIds } from '../../store/store.ts';
 import { findFile, requireVersion } from '../find.ts';
@@ -85,7 +85,7 @@ export function createFileRule(
   { kind, spec, data }: CreateFileRequest,
 ): Outcome<StoredFile> {
   validateStoredFile(kind, spec, data);
-  requireFormat(view, `${kind}s`);
+  requireAbility(view, 'secretsAndConfigs', `${kind}s`);
   for (const { id, spec: existing } of filesOf(view, kind).values()) {
     if (!isSameName(existing.name, spec.name)) continue;
     const hint = spellingHint(existing.name, spec.name);

@@ -1,6 +1,7 @@
 // Records the platforms of a service's images, from registries, nodes and Docker's clients.
 
 import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import { isWanted, type Node, type NodeDescription, type Service } from '../../../lib/domain/objects.ts';
 import { isDigest } from '../../../lib/images/image-reference.ts';
@@ -18,8 +19,7 @@ import {
   platformsOfNode,
 } from '../../../lib/services/image-platforms.ts';
 import { containersOf } from '../../../lib/services/sidecars.ts';
-import { FIFTH_FORMAT } from '../../../proto/log-format.ts';
-import { commonFormat, formatOfNode } from '../../store/core/manager-formats.ts';
+import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { createPlacementCheck } from '../placement/placement-check.ts';
 
@@ -46,7 +46,7 @@ export function reportedPlatforms(
 
 /** Reports whether a registry is worth a request only for platforms. Where all nodes are alike, there is no choice. */
 export function placesByPlatform(view: StoreView): boolean {
-  return hasMixedPlatforms(view.nodes.values()) && commonFormat(view) >= FIFTH_FORMAT;
+  return hasMixedPlatforms(view.nodes.values()) && managersHave(view, 'imagePlatforms');
 }
 
 export function isFromRegistry({ image, imageId }: ContainerSpec): boolean {
@@ -91,7 +91,7 @@ function withRealPlatforms(
     .flatMap(({ programPlatform }) => programPlatform ?? []);
   const ofTasks = view.tasksOfService(service.id).flatMap(({ nodeId, spec, runningSinceMs }) => {
     const node = runningSinceMs === undefined ? undefined : view.nodes.get(nodeId);
-    if (node === undefined || formatOfNode(node) < FIFTH_FORMAT || hasPlatform(node, declared)) return [];
+    if (node === undefined || !nodeHas(node, 'imagePlatforms') || hasPlatform(node, declared)) return [];
     return containersOf(spec).map(pinnedImageOf).includes(image) ? platformsOfNode(node).slice(0, 1) : [];
   });
   return [...new Set([...declared, ...ofPrograms, ...ofTasks])];
@@ -100,7 +100,7 @@ function withRealPlatforms(
 /** Earlier versions would stop the old task without looking at the image. An index is taken at its word. */
 function needsTrial(nodes: readonly Node[], platforms: readonly string[]): boolean {
   if (nodes.length === 0 || platforms.length !== 1) return false;
-  return nodes.every((node) => !hasPlatform(node, platforms) && formatOfNode(node) >= FIFTH_FORMAT);
+  return nodes.every((node) => !hasPlatform(node, platforms) && nodeHas(node, 'imagePlatforms'));
 }
 
 /** Adds what is known now, and forgets old images that nothing uses. Returns the same object if it can. */
@@ -120,7 +120,7 @@ export function withPlatforms(view: StoreView, service: Service, found: FoundPla
     byImage.set(image, { image, platforms, ...(isOnTrial && { isOnTrial }) });
   }
   const items = [...byImage.values()];
-  if (isSameData(items, service.imagePlatforms?.items ?? []) || commonFormat(view) < FIFTH_FORMAT)
+  if (isSameData(items, service.imagePlatforms?.items ?? []) || !managersHave(view, 'imagePlatforms'))
     return service;
   const specs = [service.spec, service.previousSpec];
   const tasks = view.tasksOfService(service.id).filter(isWanted);

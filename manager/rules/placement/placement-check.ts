@@ -1,10 +1,9 @@
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Node, TaskSpec } from '../../../lib/domain/objects.ts';
 import { type Constraint, nodeMatches, parseConstraint } from '../../../lib/placement/placement.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { pinnedImageOf } from '../../../lib/services/image-platforms.ts';
 import { containersOf } from '../../../lib/services/sidecars.ts';
-import { FIFTH_FORMAT } from '../../../proto/log-format.ts';
-import { formatOfNode } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 
 /** Returns the first constraint that the node does not satisfy; undefined when it satisfies all. */
@@ -49,7 +48,7 @@ function tryParse(text: string): Constraint | undefined {
 
 /** Earlier versions do not report their emulators, so such a node may run the images that it has run before. */
 export function hasEmulated(view: StoreView, node: Node, spec: TaskSpec): boolean {
-  if (formatOfNode(node) >= FIFTH_FORMAT) return false;
+  if (nodeHas(node, 'imagePlatforms')) return false;
   const imagesOf = (task: TaskSpec) => containersOf(task).map(pinnedImageOf);
   return view
     .tasksOfNode(node.id)

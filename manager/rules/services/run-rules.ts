@@ -4,8 +4,7 @@ import { beginRun, openRuns, withSuspension } from '../../../lib/schedules/runs.
 import { type ServiceSchedule, scheduleOf } from '../../../lib/schedules/schedule.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { formatDuration } from '../../../lib/text/units.ts';
-import { THIRD_FORMAT } from '../../../proto/log-format.ts';
-import { requireFormat } from '../../store/core/manager-formats.ts';
+import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { findService } from '../find.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
@@ -20,7 +19,7 @@ function requireScheduled(view: StoreView, service: Service): ServiceSchedule {
         : 'only jobs can have a schedule: create a new service with --schedule',
     });
   }
-  requireFormat(view, 'schedules', THIRD_FORMAT);
+  requireAbility(view, 'schedules', 'schedules');
   return schedule;
 }
 

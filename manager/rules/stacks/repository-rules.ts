@@ -5,8 +5,7 @@ import { failedPrecondition, invalidArgument, SkepError } from '../../../lib/err
 import { requireName } from '../../../lib/text/names.ts';
 import { MAX_DURATION_MS, requireText } from '../../../lib/text/requirements.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
-import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
-import { requireFormat } from '../../store/core/manager-formats.ts';
+import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { findFile, findRepository } from '../find.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
@@ -59,7 +58,7 @@ function requireRepository(view: StoreView, spec: RepositorySpec): void {
 
 /** Throws FAILED_PRECONDITION while a manager would deploy the commits of a limited repository with all rights. */
 export function requireKnownRole(view: StoreView, spec: RepositorySpec): void {
-  if (isLimitedRepository(spec)) requireFormat(view, 'repositories with a role', FOURTH_FORMAT);
+  if (isLimitedRepository(spec)) requireAbility(view, 'roles', 'repositories with a role');
 }
 
 /** Returns the settings to store. Only a request that names the role admin lifts a limit. */
@@ -100,7 +99,7 @@ export function followRepositoryRule(
   { nowMs, newId }: RuleContext,
   request: RepositorySpec,
 ): Outcome<Repository> {
-  requireFormat(view, 'stacks that follow a repository', THIRD_FORMAT);
+  requireAbility(view, 'repositories', 'stacks that follow a repository');
   requireRepository(view, request);
   const before = [...view.repositories.values()].find((other) => isSameName(other.spec.name, request.name));
   const spec = withRole(view, request, before);

@@ -17,7 +17,7 @@ import { requireName } from '../../../lib/text/names.ts';
 import { findOneNamed, isSameName } from '../../../lib/text/same-name.ts';
 import type { DeployStackRequest, StackPart, StackResponse } from '../../../proto/messages.ts';
 import { createDraft, type Draft } from '../../store/core/draft.ts';
-import { requireFormat } from '../../store/core/manager-formats.ts';
+import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { createNetworkRule } from '../networks/network-rules.ts';
 import { decideAbout, type Outcome, type RuleContext, type SteppedOutcome, type Steps } from '../rule.ts';
@@ -201,7 +201,7 @@ export function* deployStackSteps(
   request: DeployStackRequest,
   answers: StackAnswers,
 ): Steps<SteppedOutcome<StackResponse>> {
-  requireFormat(view, 'stacks');
+  requireAbility(view, 'stacks', 'stacks');
   requireUniqueNames(request);
   requireExternalNetworks(view, request);
   const before = findStack(view, request.name);
@@ -267,7 +267,7 @@ export function removeStackRule(view: StoreView, context: RuleContext, name: str
   if (before === undefined && services.length + others.length === 0) {
     throw notFound(`Nothing found in stack: ${name}`, { help: 'skep stack ls lists the stacks' });
   }
-  requireFormat(view, 'stacks');
+  requireAbility(view, 'stacks', 'stacks');
   const next = {
     name: stackName,
     removing: true,

@@ -15,7 +15,6 @@ import {
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { requireShortList } from '../../../lib/text/requirements.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
-import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type {
   CreateServiceRequest,
   DeployStackRequest,
@@ -23,7 +22,7 @@ import type {
   StackPart,
 } from '../../../proto/messages.ts';
 import type { Draft } from '../../store/core/draft.ts';
-import { commonFormat } from '../../store/core/manager-formats.ts';
+import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { deployFileRule, filesOf, removalOf } from '../files/file-rules.ts';
 import { mayNeedFile, newestFiles } from '../files/file-users.ts';
@@ -258,7 +257,7 @@ function storeVolumeLabels(draft: Draft, id: string, { volumeLabels }: CreateSer
   if (service === undefined || volumeLabels === undefined || isSameData(service.volumeLabels, volumeLabels))
     return;
   requireShortList(`service "${service.spec.name}"`, 'labelled volumes', volumeLabels.items);
-  if (commonFormat(draft.view) >= FOURTH_FORMAT)
+  if (managersHave(draft.view, 'volumeLabels'))
     draft.add([{ kind: 'put', object: { ...service, volumeLabels } }]);
 }
 

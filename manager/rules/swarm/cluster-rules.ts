@@ -3,9 +3,8 @@ import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { labelOwner } from '../../../lib/services/own-proxies.ts';
 import { validateClusterSpec } from '../../../lib/validation/cluster-spec.ts';
-import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { AcmeBinding, ClusterResponse, UpdateClusterRequest } from '../../../proto/messages.ts';
-import { requireFormat } from '../../store/core/manager-formats.ts';
+import { requireAbility } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { requireVersion } from '../find.ts';
 import type { Outcome } from '../rule.ts';
@@ -75,8 +74,8 @@ export function updateClusterRule(
     });
   }
   if (!isSameData(spec.acme, cluster.spec.acme))
-    requireFormat(view, 'certificates of web sites', THIRD_FORMAT);
-  if (spec.replaceAfterMs !== replaceAfterMs) requireFormat(view, '--replace-after', FOURTH_FORMAT);
+    requireAbility(view, 'certificates', 'certificates of web sites');
+  if (spec.replaceAfterMs !== replaceAfterMs) requireAbility(view, 'standIns', '--replace-after');
   requirePossibleIngress(view, spec.ingress);
   requirePossibleEncryption(view, spec);
   const { certificatePem } = cluster.rootAuthority;

@@ -1,6 +1,6 @@
 import { usesEncryption } from '../../../lib/cluster/encryption-progress.ts';
+import { formatHas } from '../../../lib/domain/abilities.ts';
 import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
-import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { IssueCertificateRequest } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 
@@ -22,6 +22,6 @@ export function requireEncryptingJoin(
 
 /** Throws for a downgraded node, which would send plain packets. Its `skep info` shows a PERMISSION_DENIED. */
 export function requireEncryptingSession({ cluster }: Pick<StoreView, 'cluster'>, logFormat = 0): void {
-  if (usesEncryption(cluster) && logFormat < FOURTH_FORMAT)
+  if (usesEncryption(cluster) && !formatHas(logFormat, 'swarmEncryption'))
     throw new SkepError('PERMISSION_DENIED', EARLIER_VERSION, UPGRADE);
 }

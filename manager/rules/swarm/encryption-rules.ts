@@ -1,10 +1,9 @@
 import { hasWireGuard } from '../../../lib/cluster/encryption-progress.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { ClusterSpec, Node } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
 import { groupBy, shortList } from '../../../lib/lists.ts';
-import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
-import { formatOfNode } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 
 /** Returns `requested` with the stored setting if it has none. `false` is not stored, so earlier versions can return. */
@@ -21,7 +20,7 @@ const REMEDIES = {
 
 function obstacleOf(node: Node): keyof typeof REMEDIES | undefined {
   if (node.description === undefined) return 'no report yet from';
-  if (formatOfNode(node) < FOURTH_FORMAT) return 'an earlier version of Skep on';
+  if (!nodeHas(node, 'swarmEncryption')) return 'an earlier version of Skep on';
   return hasWireGuard(node) ? undefined : 'no WireGuard in the kernel of';
 }
 

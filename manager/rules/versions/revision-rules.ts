@@ -4,7 +4,7 @@ import { isSameData } from '../../../lib/same-data.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import type { RollBackServiceRequest, ServiceResponse, ServiceRevision } from '../../../proto/messages.ts';
 import { unpackSpec } from '../../../proto/packed-spec.ts';
-import { requireFormat } from '../../store/core/manager-formats.ts';
+import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { findService, requireServiceVersion } from '../find.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
@@ -14,7 +14,7 @@ import { rollBackTo } from './rollback-rules.ts';
 import { outcomeOf, outcomeOfVersion, revisionsOf } from './service-revisions.ts';
 
 function requireRevisions(view: StoreView, service: Service): readonly Revision[] {
-  requireFormat(view, 'service revisions');
+  requireAbility(view, 'revisions', 'service revisions');
   return revisionsOf(view, service);
 }
 

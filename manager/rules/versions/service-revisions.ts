@@ -21,9 +21,8 @@ import {
 } from '../../../lib/services/previous-version.ts';
 import { hasAllTraffic, isReleasing, isReleasingCurrent } from '../../../lib/services/release.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
-import { SECOND_FORMAT } from '../../../proto/log-format.ts';
 import { packSpec, unpackSpec } from '../../../proto/packed-spec.ts';
-import { commonFormat } from '../../store/core/manager-formats.ts';
+import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { endedCourseOf } from './deploy-course.ts';
 
@@ -152,7 +151,7 @@ export function revisionChanges(
   outcome?: RevisionOutcome,
 ): readonly Change[] {
   if (before !== undefined && isSameButForReplicas(before.spec, after.spec)) return [];
-  if (commonFormat(view) < SECOND_FORMAT) return [];
+  if (!managersHave(view, 'revisions')) return [];
   const former = before === undefined ? [] : revisionsOf(view, before);
   const next = revisionOf(after, (former.at(-1)?.number ?? 0) + 1, authorship);
   const formerOutcome = before === undefined ? undefined : (outcome ?? outcomeOf(view, before));

@@ -8,8 +8,7 @@ import type { Backup, Node, SwarmBackup } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, notFound, tryOr } from '../../../lib/errors.ts';
 import { requireVolumeName } from '../../../lib/text/names.ts';
 import type { Storage } from '../../../proto/backup-messages.ts';
-import { THIRD_FORMAT } from '../../../proto/log-format.ts';
-import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
+import { formatOfNode, requireAbility } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { findFile, findNode } from '../find.ts';
 import type { Outcome } from '../rule.ts';
@@ -49,7 +48,7 @@ export function findBackup(view: Pick<StoreView, 'backups'>, volume: string, to:
 
 /** Replaces the backup key of the cluster, for example with that of an earlier cluster to restore its backups. */
 export function setBackupKeyRule(view: StoreView, key: string): Outcome<string> {
-  requireFormat(view, 'backups of volumes', THIRD_FORMAT);
+  requireAbility(view, 'volumeBackups', 'backups of volumes');
   const cluster = requireCluster(view);
   if (!/^[\x21-\x7e]{8,200}$/.test(key)) {
     throw invalidArgument(

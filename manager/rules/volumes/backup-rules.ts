@@ -2,6 +2,7 @@ import { requireBeforeTimeout } from '../../../lib/backups/before-command.ts';
 import { formatDestination, parseDestination } from '../../../lib/backups/destination.ts';
 import { REHEARSAL_TAG, requireOutsideSwarmBackups } from '../../../lib/backups/snapshots.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import { newObject } from '../../../lib/domain/new-object.ts';
 import type { Backup, BackupRun, BackupSpec, Change, Node } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
@@ -14,8 +15,7 @@ import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { requireVolumeName } from '../../../lib/text/names.ts';
 import type { BackUpVolumeRequest, CopyOrder, Storage } from '../../../proto/backup-messages.ts';
-import { FIFTH_FORMAT, FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
-import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
+import { requireAbility } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { isRehearsed, lastGoodOf, requireOwnStorage } from '../swarm/recovery.ts';
@@ -90,14 +90,14 @@ export function requireSupportedBackup(
   request: Pick<BackUpVolumeRequest, 'spec' | 'allowsEmpty' | 'allowsNewStorage'>,
 ): void {
   const feature = laterFeatureOf(request.spec, request);
-  if (feature !== undefined) requireFormat(view, feature, FOURTH_FORMAT);
+  if (feature !== undefined) requireAbility(view, 'backupOptions', feature);
 }
 
 /** Returns the node that makes a backup now. Throws if none can. */
 function requireMaker(view: StoreView, spec: BackupSpec): Node {
   const node = requireNodeOfVolume(view, spec.volume);
   const feature = laterFeatureOf(spec);
-  if (feature === undefined || formatOfNode(node) >= FOURTH_FORMAT) return node;
+  if (feature === undefined || nodeHas(node, 'backupOptions')) return node;
   throw failedPrecondition(
     `volume ${spec.volume} is on ${nodeName(node)}, which runs an earlier version of Skep without support for ${feature}`,
     { help: 'upgrade the node first, or do not use this setting until then' },
@@ -143,9 +143,9 @@ export function backUpVolumeRule(
   { nowMs, newId }: RuleContext,
   request: BackUpVolumeRequest,
 ): Outcome<{ readonly backup: Backup; readonly newKey?: string }> {
-  requireFormat(view, 'backups of volumes', THIRD_FORMAT);
+  requireAbility(view, 'volumeBackups', 'backups of volumes');
   requireSupportedBackup(view, request);
-  if (request.sharesKey === true) requireFormat(view, 'new backups with --share-key', FIFTH_FORMAT);
+  if (request.sharesKey === true) requireAbility(view, 'repositoryKeys', 'new backups with --share-key');
   const { environment, now } = request;
   if (request.spec === undefined) throw invalidArgument('the request does not say which volume to back up');
   const spec = checkedSpec(view, request.spec, nowMs);
@@ -208,7 +208,7 @@ function whyFailing(view: StoreView, spec: BackupSpec): string | undefined {
     return 'no service mounts it, in which the pre-backup command could run';
   const node = view.nodes.get(volume?.nodeId ?? '');
   const feature = laterFeatureOf(spec);
-  if (node === undefined || feature === undefined || formatOfNode(node) >= FOURTH_FORMAT) return undefined;
+  if (node === undefined || feature === undefined || nodeHas(node, 'backupOptions')) return undefined;
   return `its node ${nodeName(node)} runs an earlier version of Skep without support for ${feature}; upgrade it`;
 }
 
@@ -319,7 +319,7 @@ export function planBackup(view: StoreView, backup: Backup, run: BackupRun): Bac
     ...(run.allowsEmpty === true ? { allowsEmpty: true } : {}),
     ...(isRehearsed(view, volume) ? { tags: [REHEARSAL_TAG] } : {}),
   };
-  const isCapable = formatOfNode(node) >= FOURTH_FORMAT || (storage.lineage ?? good?.lineage) === undefined;
+  const isCapable = nodeHas(node, 'volumeIdentities') || (storage.lineage ?? good?.lineage) === undefined;
   // Another address may lead to a storage of the old swarm too.
   const removesExpired = isCapable && !isRehearsed(view, volume);
   const keptUntil = isCapable ? 'skep swarm take-over' : `node ${nodeName(node)} is upgraded`;

@@ -14,8 +14,7 @@ import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
 import { folderVolumeNames, hasOneTask, volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
-import { THIRD_FORMAT } from '../../../proto/log-format.ts';
-import { commonFormat } from '../../store/core/manager-formats.ts';
+import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { RuleContext } from '../rule.ts';
 import {
@@ -48,7 +47,7 @@ export function volumesOfNewMounts(
   spec: ServiceSpec,
   before?: ServiceSpec,
 ): readonly Volume[] {
-  if (!hasOneTask(spec) || commonFormat(view) < THIRD_FORMAT) return [];
+  if (!hasOneTask(spec) || !managersHave(view, 'boundVolumes')) return [];
   const stored = new Set(before === undefined ? [] : volumeMounts(before.task).map(({ source }) => source));
   // The record outlasts the stack, and then still says whose data it is.
   const stack = stackOf({ spec });

@@ -1,4 +1,5 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import {
   type Change,
   isTerminal,
@@ -16,13 +17,12 @@ import { platformObstacle } from '../../../lib/services/image-platforms.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
 import { hasVolumeTemplates, mayMount, volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import { requireLabels, requireVolumeName } from '../../../lib/text/names.ts';
-import { THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type {
   ClusterVolume,
   CreateClusterVolumeRequest,
   MoveVolumeRequest,
 } from '../../../proto/messages.ts';
-import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
+import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { findNode } from '../find.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
@@ -70,7 +70,7 @@ export function createVolumeRule(
   const { name, labels, scope } = spec;
   requireVolumeName(SUBJECT, name);
   requireLabels(SUBJECT, 'labels', labels);
-  requireFormat(view, 'volumes with a node', THIRD_FORMAT);
+  requireAbility(view, 'boundVolumes', 'volumes with a node');
   const node = scope === 'each-node' ? undefined : findNode(view, reference);
   const before = view.volumes.get(name);
   const isGone =
@@ -137,7 +137,7 @@ function requireTransferSupport(node: Node, name: string): void {
   if (node.status.state !== 'ready') {
     throw failedPrecondition(`${subject} is ${node.status.state}`);
   }
-  if (formatOfNode(node) < THIRD_FORMAT) {
+  if (!nodeHas(node, 'volumeMoves')) {
     throw failedPrecondition(`${subject} has an earlier version of Skep`, { help: 'upgrade it first' });
   }
 }
@@ -161,7 +161,7 @@ export function moveVolumeRule(
   context: RuleContext,
   request: MoveVolumeRequest,
 ): Outcome<Volume> {
-  requireFormat(view, 'moving volumes', THIRD_FORMAT);
+  requireAbility(view, 'volumeMoves', 'moving volumes');
   const volume = volumeToMove(view, context, request);
   const { name } = volume.spec;
   const from = findNode(view, volume.nodeId);

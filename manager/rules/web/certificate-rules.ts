@@ -11,9 +11,8 @@ import {
 import { shortList } from '../../../lib/lists.ts';
 import { isHostname } from '../../../lib/text/names.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
-import { THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { CertificateSummary } from '../../../proto/messages.ts';
-import { hasWebServer, requireFormat } from '../../store/core/manager-formats.ts';
+import { hasWebServer, requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { findCertificate } from '../find.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
@@ -126,7 +125,7 @@ export function addCertificateRule(
   name: string,
   uploaded: UploadedCertificate,
 ): Outcome<{ readonly certificate: SiteCertificate; readonly created: boolean }> {
-  requireFormat(view, 'certificates of web sites', THIRD_FORMAT);
+  requireAbility(view, 'certificates', 'certificates of web sites');
   if (!isHostname(name)) {
     throw invalidArgument(`the certificate name "${name}" is not allowed`, {
       help: 'use letters, digits, ".", "-" and "_", such as shop or shop.example.com',

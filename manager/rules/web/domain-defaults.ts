@@ -3,8 +3,7 @@ import { chosenPortText, unexposedPortWarnings, withExposedPort } from '../../..
 import { claimOf, DEFAULT_PORT } from '../../../lib/ingress/domain.ts';
 import { mapRoutes } from '../../../lib/ingress/domain-moves.ts';
 import { exposedPortsOf } from '../../../lib/services/exposed-ports.ts';
-import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
-import { commonFormat } from '../../store/core/manager-formats.ts';
+import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 
 /** Removes the fields that only mean something beside another one, or that an earlier manager would drop. */
@@ -12,7 +11,7 @@ export function withoutIdleFields(view: StoreView, spec: ServiceSpec): ServiceSp
   if (spec.ingress === undefined) return spec;
   const { ratePeriodMs, keepsLabels, ...rest } = spec.ingress;
   const hasPeriod =
-    ratePeriodMs !== undefined && rest.rateLimit !== undefined && commonFormat(view) >= FOURTH_FORMAT;
+    ratePeriodMs !== undefined && rest.rateLimit !== undefined && managersHave(view, 'routeSettings');
   const ingress: Ingress = {
     ...rest,
     ...(hasPeriod && { ratePeriodMs }),
@@ -31,7 +30,7 @@ export function withDefaultPorts(
   before: ServiceSpec | undefined,
 ): { readonly spec: ServiceSpec; readonly warnings: readonly string[] } {
   if (!spec.ingress?.routes.some(({ portSource }) => portSource !== undefined)) return { spec, warnings: [] };
-  const isKnown = commonFormat(view) >= FOURTH_FORMAT;
+  const isKnown = managersHave(view, 'routeSettings');
   const exposed = exposedPortsOf(view.nodes.values(), spec.task);
   const stored = new Map(before?.ingress?.routes.map((route) => [claimOf(route), route]));
   const warnings: string[] = [];

@@ -1,5 +1,6 @@
 import { accessOf, usersOf } from '../../../lib/access/accounts.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { ClusterSpec, IngressSpec, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
 import { tableChangeWarnings } from '../../../lib/ingress/protection.ts';
@@ -14,8 +15,7 @@ import { middlewareProblems } from '../../../lib/ingress/traefik-middlewares.ts'
 import { shortList } from '../../../lib/lists.ts';
 import { parseSubnet, subnetsOverlap } from '../../../lib/network/ip-address.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { FIFTH_FORMAT, FOURTH_FORMAT } from '../../../proto/log-format.ts';
-import { formatOfNode, hasWebServer, requireFormat } from '../../store/core/manager-formats.ts';
+import { hasWebServer, requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { labelWarnings } from './route-warnings.ts';
 import { proxyFactsOf } from './web-routes.ts';
@@ -30,9 +30,9 @@ export function completeIngressSpec(stored: ClusterSpec, requested: ClusterSpec)
 
 /** An earlier worker would ignore the settings, and so serve the same site differently. */
 function requireKnownToAll(view: StoreView): void {
-  requireFormat(view, FEATURE, FOURTH_FORMAT);
+  requireAbility(view, 'ingressSettings', FEATURE);
   const earlier = [...view.nodes.values()].find(
-    (node) => node.description?.webServer !== undefined && formatOfNode(node) < FOURTH_FORMAT,
+    (node) => node.description?.webServer !== undefined && !nodeHas(node, 'ingressSettings'),
   );
   if (earlier === undefined) return;
   throw failedPrecondition(
@@ -66,7 +66,7 @@ export function requirePossibleIngress(view: StoreView, after: IngressSpec | und
   const before = view.cluster?.spec.ingress;
   if (after === undefined || isSameData(before, after)) return;
   requireKnownToAll(view);
-  if (after.traefikLabels !== before?.traefikLabels) requireFormat(view, '--traefik-labels', FIFTH_FORMAT);
+  if (after.traefikLabels !== before?.traefikLabels) requireAbility(view, 'ownProxies', '--traefik-labels');
   const domain = after.dashboardDomain;
   if (domain !== undefined && domain !== before?.dashboardDomain) requireDashboardFor(view, domain);
 }

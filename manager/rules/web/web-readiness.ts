@@ -1,7 +1,7 @@
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Service, Task } from '../../../lib/domain/objects.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
-import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
-import { commonFormat, formatOfNode } from '../../store/core/manager-formats.ts';
+import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { createPlacementCheck } from '../placement/placement-check.ts';
 import { createOutdatedCheck } from '../versions/outdated.ts';
@@ -35,7 +35,7 @@ export function isReadyForDomains(view: StoreView, service: Service): boolean {
 /** Reports whether all nodes know routes that wait for their domain. */
 export function canMoveDomains(view: StoreView): boolean {
   const isKnown = [...view.nodes.values()].every(
-    (node) => node.description === undefined || formatOfNode(node) >= FOURTH_FORMAT,
+    (node) => node.description === undefined || nodeHas(node, 'domainMoves'),
   );
-  return isKnown && commonFormat(view) >= FOURTH_FORMAT;
+  return isKnown && managersHave(view, 'domainMoves');
 }

@@ -1,4 +1,6 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
+import type { Ability } from '../../../lib/domain/abilities.ts';
+import { ABILITIES, formatHas } from '../../../lib/domain/abilities.ts';
 import type { Backup, Change, Node, StoreObject, StoreObjectKind } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { FIFTH_FORMAT, FOURTH_FORMAT, SECOND_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
@@ -38,6 +40,15 @@ export function requireFormat(view: Nodes, feature: string, format = SECOND_FORM
     `manager "${nodeName(earlier)}" runs an earlier version of Skep without support for ${feature}`,
     { help: 'upgrade all managers first, or do not use this feature until then' },
   );
+}
+
+export function managersHave(view: Nodes, ability: Ability): boolean {
+  return formatHas(commonFormat(view), ability);
+}
+
+/** Throws FAILED_PRECONDITION when a manager lacks the ability. `feature` is what the user asked for. */
+export function requireAbility(view: Nodes, ability: Ability, feature: string): void {
+  requireFormat(view, feature, ABILITIES[ability]);
 }
 
 /** The paths of fields, by kind of object. A path through a list applies to each item. */

@@ -13,10 +13,9 @@ import { requireName } from '../../../../lib/text/names.ts';
 import { invalid, listOr, quote, requireOneOf } from '../../../../lib/text/requirements.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
 import { DAY_MS, MS_PER_SECOND } from '../../../../lib/text/units.ts';
-import { FOURTH_FORMAT } from '../../../../proto/log-format.ts';
 import type { AddChannelRequest, AddSilenceRequest } from '../../../../proto/messages.ts';
 import { findNode, findService } from '../../../rules/find.ts';
-import { requireFormat } from '../../../store/core/manager-formats.ts';
+import { requireAbility } from '../../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../../store/store.ts';
 
 const CHANNEL_KINDS = ['webhook', 'slack', 'discord', 'telegram', 'ntfy', 'mail', 'heartbeat'];
@@ -51,7 +50,7 @@ function changeAlerting(view: StoreView, changed: Partial<Alerting>): readonly C
   const { alerting: before, ...cluster } = requireCluster(view);
   const alerting = { ...alertingOf(view), ...changed };
   const isEmpty = alerting.channels.length + alerting.silences.length === 0;
-  if (before === undefined) requireFormat(view, 'alerts', FOURTH_FORMAT);
+  if (before === undefined) requireAbility(view, 'alerts', 'alerts');
   return [{ kind: 'put', object: isEmpty ? cluster : { ...cluster, alerting } }];
 }
 

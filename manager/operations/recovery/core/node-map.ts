@@ -1,15 +1,14 @@
 // Which new node takes the place of which old one, and what that changes in constraints.
 
 import { nodeName } from '../../../../lib/cluster/nodes.ts';
+import { nodeHas } from '../../../../lib/domain/abilities.ts';
 import type { Labels, Node } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound } from '../../../../lib/errors.ts';
 import { shortList } from '../../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../../lib/placement/placement.ts';
 import { ownEntry } from '../../../../lib/same-data.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
-import { FOURTH_FORMAT } from '../../../../proto/log-format.ts';
 import { findNode } from '../../../rules/find.ts';
-import { formatOfNode } from '../../../store/core/manager-formats.ts';
 import type { StoreView } from '../../../store/store.ts';
 
 /** The new node of each old one. */
@@ -23,7 +22,7 @@ export interface OldNode {
 }
 
 function isUsable(node: Node): boolean {
-  return node.status.state === 'ready' && formatOfNode(node) >= FOURTH_FORMAT;
+  return node.status.state === 'ready' && nodeHas(node, 'swarmBackups');
 }
 
 function chosenNodes(view: StoreView, olds: readonly OldNode[], chosen: Labels): Map<Node, Node> {

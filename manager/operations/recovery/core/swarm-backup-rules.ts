@@ -5,6 +5,7 @@ import {
   type SwarmSnapshot,
 } from '../../../../lib/backups/snapshots.ts';
 import { nodeName } from '../../../../lib/cluster/nodes.ts';
+import { nodeHas } from '../../../../lib/domain/abilities.ts';
 import type {
   BackupResult,
   BackupRun,
@@ -18,7 +19,6 @@ import { ownEntry } from '../../../../lib/same-data.ts';
 import { nextTimeMs, requireSchedule, scheduleOfBackup } from '../../../../lib/schedules/cron.ts';
 import { counted } from '../../../../lib/text/units.ts';
 import type { BackUpSwarmRequest, Storage, SwarmSource } from '../../../../proto/backup-messages.ts';
-import { FOURTH_FORMAT } from '../../../../proto/log-format.ts';
 import { withResult } from '../../../orchestrator/volume-backups.ts';
 import type { Outcome, RuleContext } from '../../../rules/rule.ts';
 import {
@@ -32,14 +32,14 @@ import {
   withSwarmBackup,
 } from '../../../rules/swarm/recovery.ts';
 import { credentialsIn } from '../../../rules/volumes/backup-access.ts';
-import { formatOfNode, requireFormat } from '../../../store/core/manager-formats.ts';
+import { requireAbility } from '../../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../../store/store.ts';
 import { mountedVolumes, servicesOfUsers } from './coverage.ts';
 
 const VOLUME_SETTINGS = ['exclude', 'run', 'pause', 'stop'];
 
 export function requireRecovery(view: StoreView): void {
-  requireFormat(view, 'backups of the swarm', FOURTH_FORMAT);
+  requireAbility(view, 'swarmBackups', 'backups of the swarm');
 }
 
 function backupTo(view: StoreView, to: string): SwarmBackup | undefined {
@@ -105,7 +105,7 @@ export function requireAbleNode(view: StoreView, nodeId: string, name: string): 
   if (node === undefined) throw failedPrecondition(`node ${name} was removed`);
   if (node.status.state !== 'ready')
     throw failedPrecondition(`node ${nodeName(node)} is ${node.status.state}`);
-  if (formatOfNode(node) >= FOURTH_FORMAT) return;
+  if (nodeHas(node, 'swarmBackups')) return;
   throw failedPrecondition(`node ${nodeName(node)} runs an earlier version of Skep`, { help: 'upgrade it' });
 }
 
