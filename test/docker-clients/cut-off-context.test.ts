@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { CONTEXT_LEASE_MS } from '../../lib/defaults.ts';
 import { cutHost, healHost, killHost, startHost } from '../../playground/playground.ts';
 import { bringUp, eventually } from '../cluster/test-cluster.ts';
 import { runLine, whyNoDocker } from './docker-cli.ts';
@@ -9,8 +10,10 @@ describe('a context without a role on a manager that is cut off', { skip: whyNoD
     const daemonOptions = ['--docker-tcp', '0.0.0.0:2376'];
     const cluster = await bringUp('cut-context', { managers: 3, workers: 0, daemonOptions });
     test.after(cluster.close);
+    // One command has to outlast the lease.
+    const timeoutMs = 4 * CONTEXT_LEASE_MS;
     const run = async (line: string, host = 'h3') =>
-      (await runLine(cluster, host, `export DOCKER_CONFIG=$PWD/docker; ${line}`)).output;
+      (await runLine(cluster, host, `export DOCKER_CONFIG=$PWD/docker; ${line}`, { timeoutMs })).output;
     const answerFor = (name: string) => run(`docker --context ${name} run --rm hello-web:1 echo inside`);
     const awaitAnswer = (name: string, wanted: RegExp) =>
       eventually(`${name} gets ${wanted}`, async () => {

@@ -45,6 +45,7 @@ export interface Ended {
 export interface RunLineOptions {
   readonly client?: DockerClient;
   readonly environment?: Readonly<Record<string, string>>;
+  readonly timeoutMs?: number;
 }
 
 /** Returns the reason to skip tests of Docker's current clients, or false. */
@@ -76,13 +77,10 @@ export async function runLine(
   { name, folder }: TestCluster,
   host: string,
   line: string,
-  { client, environment = {} }: RunLineOptions = {},
+  { client, environment = {}, timeoutMs = 60_000 }: RunLineOptions = {},
 ): Promise<Ended> {
   const path = client === undefined || client.folder === '' ? '' : `PATH="${client.folder}:$PATH"; `;
   const words = ['sh', '-c', `${path}cd ${folder} && ${line}`];
-  const { exitCode, stdout, stderr } = await execInHost(name, host, words, {
-    timeoutMs: 60_000,
-    environment,
-  });
+  const { exitCode, stdout, stderr } = await execInHost(name, host, words, { timeoutMs, environment });
   return { code: exitCode, output: `${stdout}${stderr}`.trim() };
 }
