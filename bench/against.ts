@@ -25,7 +25,7 @@ export async function buildCommit(revision: string): Promise<Release> {
     });
   }
   console.error(`building ${stdout.trim()}, unless it is in the cache`);
-  return buildRelease(stdout.trim());
+  return buildRelease(stdout.trim(), 'whole');
 }
 
 function runOnce(name: string, subject: Subject, build: Release): string {

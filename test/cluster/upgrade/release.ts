@@ -1,4 +1,4 @@
-import { mkdir, rename, rm, symlink } from 'node:fs/promises';
+import { mkdir, rm, symlink } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { pathExists } from '../../../platform/files.ts';
@@ -12,9 +12,16 @@ export const THIRD_RELEASE = '7c07d153';
 export const FOURTH_RELEASE = '3d8b41f8';
 const BUILD_TIMEOUT_MS = 600_000;
 /** The folders of the native programs differ between releases. */
-const BUILD_SCRIPT = `cd "$1"
+const BUILD_SCRIPT = `project=$1 commit=$2 root=$3 extent=$4
+[ ! -e "$root" ] || exit 0
+rm -rf "$root.new"
+git clone --quiet --no-checkout "$project" "$root.new"
+cd "$root.new"
+git checkout --quiet "$commit"
+ln -s "$project/node_modules" node_modules
 for file in $(git ls-files 'agent/*/Makefile' 'platform/*/Makefile'); do make -s -C "$(dirname "$file")"; done
-sh scripts/build.sh`;
+sh scripts/build.sh "$extent"
+mv "$root.new" "$root"`;
 
 /** A build of Skep in the folder that contains `bin/`. */
 export interface Release {
@@ -35,23 +42,18 @@ function cacheFolder(): string {
   return join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'skep', 'releases');
 }
 
-/** Builds a commit, unless it is already in the user's cache folder. */
-export async function buildRelease(commit: string): Promise<Release> {
-  const root = join(cacheFolder(), commit);
+/** Builds a commit, unless it is already in the user's cache folder. Only a `whole` build has tests and benchmarks. */
+export async function buildRelease(
+  commit: string,
+  extent: 'package' | 'whole' = 'package',
+): Promise<Release> {
+  const root = join(cacheFolder(), extent === 'whole' ? commit : `${commit}-package`);
   const modules = join(root, 'node_modules');
   if (!(await pathExists(root))) {
-    const aside = `${root}.${process.pid}`;
     await mkdir(dirname(root), { recursive: true });
-    try {
-      await requireCommand(['git', 'clone', '--quiet', '--no-checkout', projectRoot(), aside]);
-      await requireCommand(['git', '-C', aside, 'checkout', '--quiet', commit]);
-      await symlink(join(projectRoot(), 'node_modules'), join(aside, 'node_modules'));
-      await requireCommand(['sh', '-ec', BUILD_SCRIPT, 'sh', aside], { timeoutMs: BUILD_TIMEOUT_MS });
-      // Another process may have created the same build.
-      await rename(aside, root).catch(() => undefined);
-    } finally {
-      await rm(aside, { recursive: true, force: true });
-    }
+    // Tests that need the same release wait for one build.
+    const build = ['sh', '-ec', BUILD_SCRIPT, 'sh', projectRoot(), commit, root, extent];
+    await requireCommand(['flock', `${root}.lock`, ...build], { timeoutMs: BUILD_TIMEOUT_MS });
   }
   // The cached build may refer to modules of a removed checkout. The modules of this checkout are compatible.
   if (!(await pathExists(join(modules, '.package-lock.json')))) {
