@@ -13,6 +13,7 @@ import { ResultWriter } from './runner/results.ts';
 import { runJobs } from './runner/run-jobs.ts';
 import { makeTemporaryFolder } from './runner/temporary-files.ts';
 import { readTimes, writeTimes } from './runner/times.ts';
+import { writeSmallestCases } from './trials/smallest.ts';
 
 /** Part of the source, so that the order is known in a new clone. */
 const KNOWN_TIMES = join(projectRoot(), 'test', 'runner', 'times.tsv');
@@ -69,9 +70,11 @@ const { positionals: filters, values } = parseArgs({
   options: { long: { type: 'boolean', default: false } },
 });
 const times = await readTimes(KNOWN_TIMES);
-const isLong = (file: string): boolean => (times.get(file) ?? 0) > LONG_SECONDS;
+const isLong = (file: string): boolean =>
+  file.startsWith('trials/cases/') || (times.get(file) ?? 0) > LONG_SECONDS;
 const isWanted = (file: string): boolean =>
   filters.length === 0 ? isLong(file) === values.long : filters.some((filter) => file.includes(filter));
+await writeSmallestCases();
 const allFiles = await testFiles();
 const files = allFiles.filter(isWanted);
 const temporary = await makeTemporaryFolder(tmpdir());

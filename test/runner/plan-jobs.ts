@@ -11,7 +11,7 @@ const UNKNOWN_SECONDS = 1;
 const UNKNOWN_SHARED_SECONDS = 0.2;
 
 /** Folders with tests that start clusters, except for `package/`, which briefly starts one host. */
-const CLUSTER_FOLDERS = ['cluster/', 'playground/', 'vm/'];
+const CLUSTER_FOLDERS = ['cluster/', 'playground/', 'trials/cases/', 'vm/'];
 
 /**
  * Folders whose tests share processes although they use sockets and files. They run command lines with a simulated

@@ -1,14 +1,16 @@
-// usage: beside-run.js PATH_OF_TRAEFIK
+// usage: beside-run.js [--setups 3]
 // Runs a real Traefik with a login on its entry points, and checks that no node serves its site past it.
 
 import assert from 'node:assert/strict';
 import { resolve } from 'node:path';
+import { parseArgs } from 'node:util';
 import { CLIENT_HOST } from '../../playground/core/names.ts';
 import { execInHost, killHost, startHost } from '../../playground/playground.ts';
 import { bringUp, eventually, requireSkep } from '../cluster/test-cluster.ts';
+import { traefikProgram } from './real-traefik.ts';
 
-const [program] = process.argv.slice(2);
-assert.ok(program, 'usage: beside-run.js PATH_OF_TRAEFIK');
+const program = traefikProgram();
+const { setups } = parseArgs({ options: { setups: { type: 'string', default: '3' } } }).values;
 
 const SETUPS = [
   {
@@ -61,7 +63,7 @@ async function awaitStatus(what: string, wanted: string, ask: () => Promise<stri
 
 try {
   await skep('network create -d overlay web');
-  for (const [index, { ports, entrance, statuses }] of SETUPS.entries()) {
+  for (const [index, { ports, entrance, statuses }] of SETUPS.slice(0, Number(setups)).entries()) {
     console.log(`Traefik with ${ports}`);
     const create = 'service create --name edge --network web --constraint node.role==manager';
     await skep(create, ports, ...BINDS, 'hello-web:1 /proxy', ...OPTIONS);

@@ -1,5 +1,5 @@
 // Sends the same requests to Traefik 3 and to Skep's ingress, which serve the same labels with the same tasks.
-// Usage, as root: node dist/test/traefik/main.js TRAEFIK [STACK_FILE...]. A shape is a service with routers.
+// Usage, as root: node dist/test/traefik/main.js [STACK_FILE...]. A shape is a service with routers.
 
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -15,7 +15,7 @@ import { BLANK_INGRESS_SPEC } from '../../lib/ingress/swarm-settings.ts';
 import { projectRoot } from '../../platform/project.ts';
 import { systemClock } from '../../platform/system-clock.ts';
 import { certificateFor, task } from '../agent/network/ingress/sites.ts';
-import { type RouterLog, startTraefik, TRAEFIK_PORTS } from './real-traefik.ts';
+import { type RouterLog, startTraefik, TRAEFIK_PORTS, traefikProgram } from './real-traefik.ts';
 import { type Answer, ask, type Question, questionsFor, startTasks } from './requests.ts';
 import {
   entryPointsOf,
@@ -27,7 +27,8 @@ import {
   valuesOf,
 } from './stacks.ts';
 
-const [program = '', ...files] = process.argv.slice(2);
+const program = traefikProgram();
+const files = process.argv.slice(2);
 const SKEP_PORTS = { http: 80, https: 443 };
 const REQUIRED_SHARE = 0.95;
 

@@ -6,6 +6,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { condaProgram } from '../harness/conda.ts';
 import { ask } from './requests.ts';
 import { entryPointsOf, type LabelledService, type LabelledStack, valuesOf } from './stacks.ts';
 
@@ -113,4 +114,9 @@ export async function startTraefik(program: string, stack: LabelledStack): Promi
   }
   await stop();
   throw new Error(`Traefik did not read the labels of ${stack.name}`);
+}
+
+/** Returns the path of Traefik: `SKEP_TEST_TRAEFIK`, or that of conda-forge. */
+export function traefikProgram(): string {
+  return process.env.SKEP_TEST_TRAEFIK ?? condaProgram('traefik', 'traefik=3.7.1');
 }

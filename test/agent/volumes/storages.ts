@@ -1,8 +1,9 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { projectRoot } from '../../../platform/project.ts';
+import { condaProgram } from '../../harness/conda.ts';
 import { closeInAnyCase } from '../../harness/ended-early.ts';
 import { eventually } from '../../harness/eventually.ts';
 import { freePort } from '../../harness/free-port.ts';
@@ -111,11 +112,7 @@ export async function s3Storage(folder: string, host = THIS_MACHINE): Promise<Te
 
 /** Like `s3Storage`, with MinIO from conda-forge, which is fast enough for gigabytes. */
 export async function minioStorage(folder: string, host: ServerHost): Promise<TestStorage> {
-  const prefix = join(projectRoot(), 'build', 'minio');
-  const program = join(prefix, 'bin', 'minio');
-  const channel = ['--no-deps', '--override-channels', '--channel', 'conda-forge'];
-  if (!existsSync(program))
-    execFileSync('micromamba', ['create', '--quiet', '--yes', ...channel, '--prefix', prefix, MINIO_PACKAGE]);
+  const program = condaProgram('minio', MINIO_PACKAGE);
   const address = `${host.address}:${await freePort()}`;
   const { cert } = writeCertificate(folder, host);
   const [user, password] = ['backups', 'password-of-backups'];

@@ -1,0 +1,181 @@
+// The tests that take too long for every commit. Each program describes its options at its top.
+
+/** What `.ci/run` runs of a trial, so that it does not decay. */
+export type SmallestCase =
+  /** The program of the trial with other arguments. */
+  | { readonly kind: 'arguments'; readonly args: readonly string[] }
+  /** Those tests of the program whose names match. */
+  | { readonly kind: 'pattern'; readonly pattern: string }
+  /** A test file that runs the code of the trial. */
+  | { readonly kind: 'test'; readonly file: string }
+  | { readonly kind: 'none'; readonly reason: string };
+
+export interface Trial {
+  readonly name: string;
+  readonly purpose: string;
+  /** The usual duration on two processors. */
+  readonly minutes: number;
+  /** Below `dist/test/`. */
+  readonly program: string;
+  readonly args?: readonly string[];
+  readonly environment?: Readonly<Record<string, string>>;
+  /** A command that installs what `scripts/setup.sh test` does not. */
+  readonly setup?: readonly string[];
+  readonly needsConda?: boolean;
+  readonly smallest: SmallestCase;
+}
+
+/** The short ones first, so that a run that is cut off has tried the most. */
+export const TRIALS: readonly Trial[] = [
+  {
+    name: 'canary',
+    purpose: 'canary updates under load, with the leader killed during each',
+    minutes: 1,
+    program: 'cluster/canary-run.js',
+    smallest: { kind: 'pattern', pattern: 'is withdrawn' },
+  },
+  {
+    name: 'private-ports',
+    purpose: 'a refused client during updates, reboots, a flush of nftables and a downgrade',
+    minutes: 1,
+    program: 'cluster/private-ports-run.js',
+    smallest: { kind: 'pattern', pattern: 'gets through|is shut out' },
+  },
+  {
+    name: 'traefik-labels',
+    purpose: 'the same requests to Traefik 3 and to the ingress, for the labels in ../shared/stacks',
+    minutes: 1,
+    program: 'traefik/main.js',
+    needsConda: true,
+    smallest: { kind: 'arguments', args: ['test/traefik/shop.yml'] },
+  },
+  {
+    name: 'traefik-beside',
+    purpose: 'no node serves a site past a real Traefik with a login',
+    minutes: 2,
+    program: 'traefik/beside-run.js',
+    needsConda: true,
+    smallest: { kind: 'arguments', args: ['--setups', '1'] },
+  },
+  {
+    name: 'failed-requests',
+    purpose: 'POSTs that an update, a crash or a lost node cuts reach a task once; canaries of gRPC',
+    minutes: 3,
+    program: 'cluster/failed-requests-run.js',
+    smallest: { kind: 'pattern', pattern: 'after a crash' },
+  },
+  {
+    name: 'renewals',
+    purpose: 'no certificate expires, with each fault at each step, and in 48 random years',
+    minutes: 3,
+    program: 'manager/operations/certificates/renewals-run.js',
+    smallest: { kind: 'test', file: 'manager/operations/certificates/renewals.test.js' },
+  },
+  {
+    name: 'clients',
+    purpose: "all versions of docker, buildx, Compose, and other clients of Docker's API",
+    minutes: 5,
+    program: 'run.js',
+    args: ['docker-clients'],
+    environment: { SKEP_ALL_CLIENTS: '1' },
+    setup: ['sh', 'scripts/current-clients.sh'],
+    needsConda: true,
+    smallest: { kind: 'test', file: 'docker-clients/command-lines.test.js' },
+  },
+  {
+    name: 'gaps',
+    purpose: 'gaps of up to 10 s on a worker, a follower and the leader restart no container',
+    minutes: 6,
+    program: 'cluster/gaps-run.js',
+    smallest: { kind: 'test', file: 'cluster/gaps.test.js' },
+  },
+  {
+    name: 'upgrade',
+    purpose: 'five hosts under load go from 0.1.0 to this version, and back',
+    minutes: 6,
+    program: 'cluster/upgrade/five-hosts.js',
+    smallest: { kind: 'test', file: 'cluster/upgrade/rolling.test.js' },
+  },
+  {
+    name: 'first-steps',
+    purpose: "the README's commands on three empty servers, from a clone and from a published client",
+    minutes: 6,
+    program: 'package/first-steps-run.js',
+    smallest: { kind: 'test', file: 'package/servers.test.js' },
+  },
+  {
+    name: 'machine-upgrade',
+    purpose: '`machine upgrade` of four servers with edited settings, and back',
+    minutes: 10,
+    program: 'package/upgrade-run.js',
+    smallest: { kind: 'none', reason: 'even one case builds two packages and boots four servers' },
+  },
+  {
+    name: 'stack-kills',
+    purpose: 'a manager is killed during each of 50 changes of stacks',
+    minutes: 10,
+    program: 'cluster/stack-kills-run.js',
+    smallest: { kind: 'arguments', args: ['--rounds', '1', '--seed', '1'] },
+  },
+  {
+    name: 'protection',
+    purpose: 'random flags, labels, deploys and rollbacks open no protected address',
+    minutes: 15,
+    program: 'cluster/protection/protection-run.js',
+    smallest: { kind: 'test', file: 'cluster/protection/protection.test.js' },
+  },
+  {
+    name: 'same-answers',
+    purpose: 'a node and Docker Engine answer 2,000 random requests alike',
+    minutes: 15,
+    program: 'docker-clients/same-answers/main.js',
+    args: ['--seed', '1'],
+    smallest: { kind: 'test', file: 'docker-clients/same-answers/same-answers.test.js' },
+  },
+  {
+    name: 'simulation',
+    purpose: '1,000 seeds of the simulation',
+    minutes: 25,
+    program: 'sim/run.js',
+    smallest: { kind: 'test', file: 'sim/simulation.test.js' },
+  },
+  {
+    name: 'service-changes',
+    purpose: 'random commands of skep and docker have the result of a single command',
+    minutes: 25,
+    program: 'cluster/service-changes/service-changes-run.js',
+    args: ['--seed', '1'],
+    smallest: { kind: 'test', file: 'cluster/service-changes/service-changes.test.js' },
+  },
+  {
+    name: 'database',
+    purpose: 'PostgreSQL loses no row by a fault at any step of a move, a backup or a restore',
+    minutes: 25,
+    program: 'cluster/database/main.js',
+    smallest: { kind: 'arguments', args: ['--only', 'move/copying/kill-target'] },
+  },
+  {
+    name: 'total-loss',
+    purpose: 'three hosts with PostgreSQL are backed up to MinIO, destroyed, and restored on others',
+    minutes: 25,
+    program: 'cluster/total-loss-run.js',
+    needsConda: true,
+    smallest: { kind: 'test', file: 'cluster/total-loss/total-loss.test.js' },
+  },
+  {
+    name: 'soak',
+    purpose: 'five hosts under faults and load lose no write, request or run, and do not grow',
+    minutes: 65,
+    program: 'cluster/soak/run.js',
+    environment: { SKEP_TEST_PATIENCE: '8' },
+    smallest: { kind: 'arguments', args: ['--minutes', '1', '--size', '0.1', '--seed', '1'] },
+  },
+  {
+    name: 'emulator',
+    purpose: 'Debian with its own kernel: control groups 2, AppArmor, SELinux, systemd and WireGuard',
+    minutes: 140,
+    program: 'vm/run.js',
+    setup: ['sh', 'scripts/setup.sh', 'vm'],
+    smallest: { kind: 'none', reason: 'the emulator needs minutes to boot' },
+  },
+];
