@@ -106,6 +106,14 @@ export function isInAny(service: Service, networks: ReadonlySet<string>): boolea
   return networksOf(service).some((id) => networks.has(id));
 }
 
+/** Reports whether the specification shows that a Traefik serves the sites as their labels say. */
+function isPlainTraefik({ task }: ServiceSpec): boolean {
+  const readers = containersOf(task).filter(readsLabels);
+  const isPlain = (reader: ContainerSpec) =>
+    areOptionsKnown(reader) && !optionsOf(reader).some((name) => GUARDING_OPTION.test(name));
+  return readers.length > 0 && readers.every(isPlain);
+}
+
 /**
  * Returns whether a proxy may protect sites in ways that their labels do not show; undefined for other services.
  * `reachesApi` tells whether the service has Docker's socket, or a neighbour that could pass it on.
@@ -118,10 +126,7 @@ function kindOf(
   const declared = declaredAsProxy(spec);
   if (declared !== undefined) return declared ? 'guarding' : undefined;
   const containers = containersOf(spec.task);
-  const readers = containers.filter(readsLabels);
-  const isPlain = (reader: ContainerSpec) =>
-    areOptionsKnown(reader) && !optionsOf(reader).some((name) => GUARDING_OPTION.test(name));
-  if (readers.length > 0) return readers.every(isPlain) ? 'plain' : 'guarding';
+  if (containers.some(readsLabels)) return isPlainTraefik(spec) ? 'plain' : 'guarding';
 
   const isTraefik = containers.some(
     (container) => !areOptionsKnown(container) && (runsTraefik(container) || hasConfigurationFile(container)),
@@ -181,7 +186,10 @@ export interface ProxyFacts {
 }
 
 function roleOf(facts: ProxyFacts, service: Service, isPlain: boolean): OwnProxy['role'] {
-  const { spec } = service;
+  const { spec, previousSpec } = service;
+  const role = facts.known.find(({ name }) => name === spec.name)?.role;
+  // The signs of a guard can vanish while it stays, for example with a neighbour.
+  if (role === 'guarding' && !isPlainTraefik(spec)) return role;
   if (hasPublicWebPorts(spec)) return isPlain && !hasOtherEntryPoint(spec) ? 'open' : 'guarding';
   const getsRequests =
     spec.task.networks.some(({ target }) => facts.networks.get(target)?.spec.driver === 'host') ||
@@ -190,9 +198,9 @@ function roleOf(facts: ProxyFacts, service: Service, isPlain: boolean): OwnProxy
         protocol === 'tcp' && (targetPort !== TRAEFIK_API_PORT || access !== undefined),
     );
   if (getsRequests || declaredAsProxy(spec) === true) return 'guarding';
-  const role = facts.known.find(({ name }) => name === spec.name)?.role;
-  if (role !== undefined)
-    return role === 'replaced' || (role === 'open' && isPlain) ? 'replaced' : 'guarding';
+  if (role === 'replaced')
+    return !isPlain && previousSpec !== undefined && isPlainTraefik(previousSpec) ? 'guarding' : role;
+  if (role !== undefined) return role === 'open' && isPlain ? 'replaced' : 'guarding';
   // Up to 0.4.0, which stored no roles, users replaced any Traefik by unpublishing its ports and choosing an authority.
   const isMeant = isPlain || facts.hasAuthority || isScaledToZero(spec);
   return isMeant && facts.earlierSpecsOf(service).some(hasPublicWebPorts) ? 'replaced' : 'guarding';

@@ -1,4 +1,4 @@
-import type { IngressRoute, Service, ServiceSpec } from '../../lib/domain/objects.ts';
+import type { IngressRoute, OwnProxy, Service, ServiceSpec } from '../../lib/domain/objects.ts';
 import { withExposedPort } from '../../lib/ingress/default-port.ts';
 import { claimOf } from '../../lib/ingress/domain.ts';
 import {
@@ -16,6 +16,7 @@ import { isSameData } from '../../lib/same-data.ts';
 import { exposedPortsOf } from '../../lib/services/exposed-ports.ts';
 import { ownProxies } from '../../lib/services/own-proxies.ts';
 import { stackOf } from '../../lib/text/labels.ts';
+import { areObjectsArriving } from '../rules/swarm/recovery.ts';
 import { revisionChanges } from '../rules/versions/service-revisions.ts';
 import { isReadyForDomains } from '../rules/web/web-readiness.ts';
 import { proxyFactsOf } from '../rules/web/web-routes.ts';
@@ -176,7 +177,10 @@ function decidePruned(servicePass: ServicePass, untilMs: number): void {
 /** Stores the roles of the swarm's own proxies, which decide about Traefik's labels once a proxy changes or is gone. */
 export const decideOwnProxies: Decide = (view) => {
   const facts = proxyFactsOf(view);
-  const items = ownProxies(facts);
+  const found = ownProxies(facts);
+  const isAwaited = ({ name }: OwnProxy) =>
+    areObjectsArriving(view) && found.every((one) => one.name !== name);
+  const items = [...found, ...facts.known.filter(isAwaited)];
   if (view.cluster === undefined || isSameData(items, facts.known)) return { changes: [] };
   const { ownProxies: stored, ...cluster } = view.cluster;
   if (stored === undefined && !managersHave(view, 'ownProxies')) return { changes: [] };

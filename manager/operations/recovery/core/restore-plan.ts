@@ -195,16 +195,17 @@ function placementWarnings(
   ];
 }
 
-/** Returns the cluster with the settings of the backup and the rehearsal. A single stack only brings the key. */
+/** Returns the cluster with the settings of the backup and the rehearsal. A single stack only brings the key and its proxies. */
 function planSettings({ view, saved, restore }: Restoring, added: Omit<Rehearsal, 'isWhole'>) {
-  const [current, old] = [requireCluster(view), requireCluster(saved)];
+  const old = requireCluster(saved);
+  const current = withOwnProxies(requireCluster(view), saved, restore.choices.stack);
   const isWhole = restore.choices.stack === '';
   if (!restore.choices.allowsUnprotected) requireProtection(current, old);
   if (isWhole && old.backupKey !== undefined) setBackupKeyRule(view, old.backupKey);
   const key = added.volumes.length > 0 && old.backupKey !== undefined ? { backupKey: old.backupKey } : {};
   const { cluster, channelIds, omissions } =
     isWhole && !restore.hasSettings
-      ? restoredSettings(current, withOwnProxies(saved), restore)
+      ? restoredSettings(current, old, restore)
       : { cluster: { ...key, ...current }, channelIds: [], omissions: [] };
   const rehearsal = { ...added, isWhole, ids: [...added.ids, ...channelIds] };
   return {

@@ -12,12 +12,13 @@ import type { Change, Cluster, Grantee, SwarmBackup, SwarmRestore } from '../../
 import { failedPrecondition } from '../../../../lib/errors.ts';
 import { whyLabelsUnserved } from '../../../../lib/ingress/unserved-labels.ts';
 import { ownProxies as findOwnProxies, labelOwner } from '../../../../lib/services/own-proxies.ts';
+import { stackOf } from '../../../../lib/text/labels.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
 import type { Omission } from '../../../../proto/backup-messages.ts';
 import { recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
 import { proxyFactsOfTables, routesOf, whyLabelsUnservedIn } from '../../../rules/web/web-routes.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
-import { requireCluster, type StoreView } from '../../../store/store.ts';
+import type { StoreView } from '../../../store/store.ts';
 
 export interface RestoredSettings {
   readonly cluster: Cluster;
@@ -55,10 +56,14 @@ export function requireUnservedLabels(
   );
 }
 
-/** Returns the old swarm with its proxies, which may arrive after their sites. Backups of 0.4.0 do not list them. */
-export function withOwnProxies(saved: ObjectTables): Cluster {
-  const items = findOwnProxies(proxyFactsOfTables(saved));
-  return { ...requireCluster(saved), ...(items.length > 0 && { ownProxies: { items } }) };
+/** Adds the roles of the proxies of one old stack, or of all. Backups of 0.4.0 do not list them. */
+export function withOwnProxies(cluster: Cluster, saved: ObjectTables, stack: string): Cluster {
+  const ofStack = [...saved.services.values()].filter((service) => stackOf(service) === stack);
+  const added = findOwnProxies(proxyFactsOfTables(saved)).filter(
+    ({ name }) => stack === '' || ofStack.some(({ spec }) => spec.name === name),
+  );
+  const kept = cluster.ownProxies?.items.filter(({ name }) => added.every((one) => one.name !== name)) ?? [];
+  return added.length === 0 ? cluster : { ...cluster, ownProxies: { items: [...kept, ...added] } };
 }
 
 function accountsOf(cluster: Cluster): readonly Grantee[] {
@@ -136,7 +141,7 @@ export function restoredSettings(current: Cluster, saved: Cluster, restore: Swar
     ...rest
   } = saved.spec;
   const { dataPathPort: _port, autolockManagers: _autolock, encrypt: _encrypt, ...settings } = rest;
-  const { acmeAccounts, dashboardProxyKey, backupKey, ownProxies } = saved;
+  const { acmeAccounts, dashboardProxyKey, backupKey } = saved;
   const own = cluster.alerting ?? { channels: [], silences: [] };
   const isTaken = (name: string): boolean => own.channels.some((channel) => isSameName(channel.name, name));
   const oldChannels = saved.alerting?.channels ?? [];
@@ -152,7 +157,6 @@ export function restoredSettings(current: Cluster, saved: Cluster, restore: Swar
     spec: { ...cluster.spec, ...settings },
     ...(acmeAccounts && { acmeAccounts }),
     ...(dashboardProxyKey && { dashboardProxyKey }),
-    ...(ownProxies && { ownProxies }),
     ...(backupKey && { backupKey }),
     ...(channels.length > 0 && { alerting: { ...own, channels: [...own.channels, ...channels] } }),
   };

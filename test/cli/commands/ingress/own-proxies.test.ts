@@ -157,6 +157,26 @@ describe("Traefik's labels", () => {
       assert.equal(await isServed(swarm), true);
     }));
 
+  it('stay closed if the neighbour with the socket is removed before a proxy with unknown options', () =>
+    withShop(async (swarm) => {
+      await command(swarm, 'network create -d overlay api');
+      await command(swarm, `service create -d --name socket --network api ${SOCKET} web:1`);
+      await createEdge(swarm, `--network api ${PORTS} web:1`);
+      await command(swarm, 'service rm socket');
+      await command(swarm, 'service rm edge');
+      assert.equal(await isServed(swarm), false);
+    }));
+
+  it('return to a Traefik without ports that gets a login', () =>
+    withShop(async (swarm) => {
+      await createEdge(swarm, `${PORTS} ${PLAIN}`);
+      await command(swarm, UNPUBLISH);
+      const login = 'service update -d --env-add TRAEFIK_ENTRYPOINTS_WEB_HTTP_MIDDLEWARES=login edge';
+      assert.match(await command(swarm, login), /does not serve/);
+      await command(swarm, 'service update -d --env-add A=b edge');
+      assert.equal(await isServed(swarm), false);
+    }));
+
   for (const [step, isReplaced] of [
     ['service scale -d edge=0', true],
     ['swarm update --acme-server https://ca.test/directory --acme-email a@shop.test', true],

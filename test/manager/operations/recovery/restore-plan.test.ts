@@ -8,6 +8,7 @@ import {
 } from '../../../../manager/operations/recovery/core/node-map.ts';
 import { batchesOf, type Plan } from '../../../../manager/operations/recovery/core/restore-plan.ts';
 import { servicesWithoutTasks } from '../../../../manager/operations/recovery/core/restored-services.ts';
+import { decideOwnProxies } from '../../../../manager/orchestrator/domains.ts';
 import { decideJobs } from '../../../../manager/orchestrator/jobs.ts';
 import { decideReplicated } from '../../../../manager/orchestrator/replicated.ts';
 import { whyLost } from '../../../../manager/rules/volumes/volume-places.ts';
@@ -475,6 +476,22 @@ describe('the restore of sites behind a proxy', () => {
 
   it('knows the proxy before any service arrives', () => {
     const { ownProxies } = plan(old, ONE_NEW).settings[0];
+    assert.deepEqual(ownProxies?.items, [{ name: 'edge', role: 'guarding', isGone: false }]);
+  });
+
+  it('keeps the role of a replaced proxy until its service has arrived', () => {
+    const [settings] = plan(old, ONE_NEW).settings;
+    const ownProxies = { items: [{ name: 'edge', role: 'replaced', isGone: false }] };
+    const changesIn = (phase: string) => {
+      const cluster = { ...settings, ownProxies, recovery: { ...settings.recovery, restore: { phase } } };
+      return decideOwnProxies(viewOf(cluster as never), { nowMs: NOW_MS, newId: () => '' }).changes.length;
+    };
+    assert.deepEqual(['objects', 'done'].map(changesIn), [0, 1]);
+  });
+
+  it('brings the role of a proxy with its stack', () => {
+    const inStack = app('edge', [], { labels: { ...SHOP, 'skep.proxy': 'true' } });
+    const { ownProxies } = plan(oldWith({}, inStack), ONE_NEW, { stack: 'shop' }).settings[0];
     assert.deepEqual(ownProxies?.items, [{ name: 'edge', role: 'guarding', isGone: false }]);
   });
 });
