@@ -7,6 +7,8 @@ import type { ContainerImage, Startup } from './image-store.ts';
 
 const HEADER_BYTES = 4_096;
 const MAX_INTERPRETERS = 5;
+/** The words of a command that may name programs. */
+const MAX_WORDS = 8;
 const MAX_PATH_FOLDERS = 32;
 /** The parts of a path, including those of its links. */
 const MAX_PATH_STEPS = 64;
@@ -107,22 +109,31 @@ async function platformOfFile(
     : undefined;
 }
 
-/** Returns the platform on which the first program of a container starts; undefined if the image does not show it. */
+/**
+ * Returns the platform on which the command of a container runs; undefined if the image does not show it. The first
+ * program may be a wrapper such as tini, so those that later words name have to agree.
+ */
 export async function programPlatform(
   { image: { config }, layerFolders }: ContainerImage,
   { command = [], args = [], env = [], workdir = config.workingDir }: Startup = {},
 ): Promise<string | undefined> {
-  const program = command[0] ?? config.entrypoint[0] ?? args[0] ?? config.cmd[0];
-  if (program === undefined) return undefined;
+  const words =
+    command.length > 0
+      ? [...command, ...args]
+      : [...config.entrypoint, ...(args.length > 0 ? args : config.cmd)];
   const variable = [...config.env, ...env].findLast((line) => line.startsWith('PATH=')) ?? DEFAULT_PATH;
-  const folders = program.includes('/') ? [''] : variable.slice('PATH='.length).split(':', MAX_PATH_FOLDERS);
-  const paths = folders.map((folder) => resolve('/', workdir, folder, program));
   const layers = layerFolders.toReversed();
+  const platformOfWord = async (word: string): Promise<string | undefined> => {
+    const folders = word.includes('/') ? [''] : variable.slice('PATH='.length).split(':', MAX_PATH_FOLDERS);
+    for (const path of folders.map((folder) => resolve('/', workdir, folder, word)))
+      if ((await findFile(layers, path)) !== undefined) return platformOfFile(layers, path);
+    return undefined;
+  };
   try {
-    for (const path of paths)
-      if ((await findFile(layers, path)) !== undefined) return await platformOfFile(layers, path);
+    const [first, ...later] = await Promise.all(words.slice(0, MAX_WORDS).map(platformOfWord));
+    return later.every((platform) => platform === undefined || platform === first) ? first : undefined;
   } catch {
     // The headers are damaged, or the image was removed meanwhile.
+    return undefined;
   }
-  return undefined;
 }

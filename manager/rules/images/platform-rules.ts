@@ -71,7 +71,7 @@ function mislabelledImages({ description }: Node): NodeDescription['images'] {
   return images;
 }
 
-/** Adds the platforms that an image does not declare: that of its program, and those on which it has run unemulated. */
+/** Adds the platforms that an image does not declare: that of its program, and those on which it runs unemulated. */
 function withRealPlatforms(
   view: StoreView,
   service: Service,
@@ -89,8 +89,9 @@ function withRealPlatforms(
         digests.some((name) => name.endsWith(`@${digest}`)),
     )
     .flatMap(({ programPlatform }) => programPlatform ?? []);
-  const ofTasks = view.tasksOfService(service.id).flatMap(({ nodeId, spec, runningSinceMs }) => {
-    const node = runningSinceMs === undefined ? undefined : view.nodes.get(nodeId);
+  const ofTasks = view.tasksOfService(service.id).flatMap(({ nodeId, spec, status }) => {
+    // An ended task may have had an emulator that its node has lost since.
+    const node = status.state === 'RUNNING' ? view.nodes.get(nodeId) : undefined;
     if (node === undefined || !nodeHas(node, 'imagePlatforms') || hasPlatform(node, declared)) return [];
     return containersOf(spec).map(pinnedImageOf).includes(image) ? platformsOfNode(node).slice(0, 1) : [];
   });

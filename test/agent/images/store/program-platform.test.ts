@@ -46,6 +46,12 @@ describe('the platform of the program of an image', () => {
     assert.equal(await platformOf([base, { 'usr/bin/app': Buffer.from('#! /bin/sh -e\n') }]), 'linux/arm64');
   });
 
+  it('is unknown if a wrapper starts a program for another processor', async () => {
+    const layers = [{ 'bin/init': AMD, 'bin/app': ARM, 'bin/own': AMD }];
+    assert.equal(await platformOf(layers, { command: ['init', '--'], args: ['app'] }), undefined);
+    assert.equal(await platformOf(layers, { command: ['init', '--', 'own'] }), 'linux/amd64');
+  });
+
   it('needs a loader for the same processor', async () => {
     const app = { 'bin/app': elfProgram('amd64', '/lib/ld.so') };
     assert.equal(await platformOf([{ 'lib/ld.so': AMD }, app]), 'linux/amd64');

@@ -4,6 +4,7 @@ import type { Node } from '../../../../lib/domain/objects.ts';
 import { MINUTE_MS } from '../../../../lib/text/units.ts';
 import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
 import { type RegistryAnswer, trackImageRule } from '../../../../manager/rules/images/image-pinning.ts';
+import { withPlatforms } from '../../../../manager/rules/images/platform-rules.ts';
 import { NOW_MS, service, taskSpec } from '../../api/cluster-samples.ts';
 import { openWatchedSwarm } from './watched-swarm.ts';
 
@@ -51,4 +52,20 @@ it('a global service whose sidecar no node can run is a problem, until one has a
       .map(({ nodeId, status }) => [nodeId, status.state]),
     [['w1', 'RUNNING']],
   );
+});
+
+it('only a task that runs shows that its image suits a platform that it does not declare', async () => {
+  const swarm = await openWatchedSwarm(service('web'));
+  await swarm.pass(5);
+  const view = swarm.store.view();
+  const [task] = view.tasksOfService('web');
+  assert.ok(task?.runningSinceMs !== undefined);
+  const found = new Map([[task.spec.container.image, ['linux/s390x']]]);
+  const platformsWith = (state: 'RUNNING' | 'FAILED') => {
+    const tasksOfService = () => [{ ...task, status: { ...task.status, state } }];
+    return withPlatforms({ ...view, tasksOfService }, service('web'), found).imagePlatforms?.items[0]
+      ?.platforms;
+  };
+  assert.deepEqual(platformsWith('RUNNING'), ['linux/s390x', 'linux/amd64']);
+  assert.deepEqual(platformsWith('FAILED'), ['linux/s390x']);
 });
