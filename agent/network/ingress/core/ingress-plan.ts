@@ -115,7 +115,7 @@ export function planIngress(state: IngressState, refusals: Refusals = new Map())
       .map((address) => ({ name: address, address, weight: FULL_WEIGHT, isNew: false }));
     planService(plan, dashboardBalancer(state.dashboard), managers);
   }
-  const steps = state.balancers.flatMap(({ web }) => web?.routes ?? []).flatMap((route) => route.steps);
+  const steps = state.balancers.flatMap(routesOfBalancer).flatMap((route) => route.steps);
   const logins = steps.flatMap(({ login, errorPage }) => login ?? errorPage ?? []);
   for (const login of logins.filter(({ target }) => isUsableTarget(target))) {
     const { port, protocol } = login.target;

@@ -13,21 +13,26 @@ export function normalPath(path: string): string {
     .replaceAll(/\/+/g, '/');
 }
 
-/** Returns a normal path as the most lenient servers read it: without parameters, and with all separators decoded. */
+/**
+ * Returns a normal path as the most lenient servers read it: decoded twice, without parameters, without spaces and
+ * control characters at the end of a name, and with all separators decoded.
+ */
 export function decodedPath(path: string): string {
   return path
+    .replaceAll(/%25([0-9a-f]{2})/gi, (_, digits: string) => normalPath(`%${digits}`))
     .replaceAll(/;[^/]*/g, '')
     .replaceAll(/%([0-9A-F]{2})/g, (text, digits: string) => {
       const character = String.fromCharCode(Number.parseInt(digits, 16)).replace('\\', '/');
       return /[/!$&'()*+,=:@[\]]/.test(character) ? character : text;
     })
+    .replaceAll(/(?:%[01][0-9A-F]|%20)+([^/]?)/g, (text, next: string) => (next === '' ? '' : text))
     .replaceAll(/\/\.(?=\/|$)/g, '/')
     .replaceAll(/\/+/g, '/');
 }
 
 /** Sets `txn.decoded` if `decodedPath` may change the path. Refuses a `..` that only the task would resolve. */
 export const DECODED_PATH_LINES = [
-  `http-request set-var(txn.decoded) path,lua.decoded_path if { path -m reg ${quoted(';|%(?:2[146-9A-CF]|3[ABD]|40|5[B-D])')} }`,
+  `http-request set-var(txn.decoded) path,lua.decoded_path if { path -m reg ${quoted(';|%(?:2[14-9A-CF]|3[ABD]|40|5[B-D]|(?:[01].|20)(?:/|$))')} }`,
   'http-request deny deny_status 400 if { var(txn.decoded) -m str invalid }',
 ];
 
@@ -75,11 +80,19 @@ local function unescape(digits)
   return string.char(tonumber(digits, 16))
 end
 
+local function normal_escape(digits)
+  return unescape(digits):match('[%w_.~-]') or '%' .. digits:upper()
+end
+
+local function trim_name(name)
+  local last = #name
+  while last >= 3 and (name:find('^%%[01]', last - 2) or name:find('^%%20', last - 2)) do last = last - 3 end
+  return name:sub(1, last)
+end
+
 core.register_converters('normal_path', function(path, slashes)
   if path:gsub('%%%x%x', ''):find('%', 1, true) then return 'invalid' end
-  path = path:gsub('%%(%x%x)', function(digits)
-    return unescape(digits):match('[%w_.~-]') or '%' .. digits:upper()
-  end):gsub("[^%w_/.~!$&'()*+,;=:@%[%]%%-]", escape)
+  path = path:gsub('%%(%x%x)', normal_escape):gsub("[^%w_/.~!$&'()*+,;=:@%[%]%%-]", escape)
   local segments = {}
   for segment in path:gsub('/$', ''):gmatch(slashes == 'kept' and '/([^/]*)' or '[^/]+') do
     if segment == '..' then segments[math.max(1, #segments)] = nil
@@ -89,11 +102,13 @@ core.register_converters('normal_path', function(path, slashes)
 end)
 
 core.register_converters('decoded_path', function(path)
-  if (path:gsub('%%2F', '/'):gsub('%%5C', '/'):gsub('%%3B', ';') .. '/'):find('/%.%.[/;]') then return 'invalid' end
+  path = path:gsub('%%25(%x%x)', normal_escape)
+  local separated = path:gsub('%%2F', '/'):gsub('%%5C', '/'):gsub('%%3B', ';'):gsub('[^/;]+', trim_name)
+  if (separated .. '/'):find('/%.%.[/;]') then return 'invalid' end
   path = path:gsub(';[^/]*', ''):gsub('%%5C', '/'):gsub('%%(%x%x)', function(digits)
     return unescape(digits):match("[/!$&'()*+,=:@%[%]]")
   end)
-  return (path:gsub('/%.%f[/\0]', '/'):gsub('/+', '/'))
+  return (path:gsub('[^/]+', trim_name):gsub('/%.%f[/\0]', '/'):gsub('/+', '/'))
 end)
 
 local function decode(text)

@@ -11,8 +11,23 @@ const SPELLINGS = [
   ...['/admin/users', '/%61dmin/users', '//admin//users', '/x/../admin/./users', '/x/%2e%2e/admin/users'],
   ...['/ADMIN/users', '/%41dmin/Users', '/admin%2fusers', '/admin\\users', '/admin%5cusers', '/admin/users/'],
   ...['/admin;a/users', '/admin/users;a=b', '/;a/admin/users', '/x/..;/admin/users', '/.%2FAdmin;a/users%2F'],
+  ...[
+    '/%2561dmin/users',
+    '/admin%252fusers',
+    '/x/%252e%252E/admin/users',
+    '/admin%20/users%09',
+    '/admin/users%00',
+  ],
 ];
-const OTHERS = ['/', '/Shop/', '/projects/a%2Fb', '/cart;id=1', '/x/admin/users', `/${'Ab/'.repeat(2_000)}`];
+const OTHERS = [
+  '/',
+  '/Shop/',
+  '/projects/a%2Fb',
+  '/cart;id=1',
+  '/100%25/a%252Fb%20',
+  '/x/admin/users',
+  `/${'Ab/'.repeat(2_000)}`,
+];
 
 const pattern = (text: string) => condition('path', 'pattern', text);
 const not = (one: WebCondition) => ({ ...one, isNegated: true });
