@@ -91,12 +91,20 @@ function desiredServices(scope: Scope): readonly DesiredService[] {
 }
 
 /** Returns the builds sorted by dependency. */
-function desiredBuilds(scope: Scope, contents: Contents): readonly DesiredBuild[] {
+function desiredBuilds(scope: Scope, request: ComposeRequest, contents: Contents): readonly DesiredBuild[] {
   const services = entriesOf(valueAt(scope.content, 'services'));
   const builds = services.flatMap(([key, service]) =>
     service.kind === 'mapping' ? (desiredBuild(scope, key, service) ?? []) : [],
   );
-  return inOrderOfBuilds(builds, scope).map((build) => ({ ...build, stackFiles: [...contents.keys()] }));
+  const stackFiles = [...contents.keys()];
+  const environmentFiles = request.environmentFiles?.map((name) =>
+    resolveFrom(request.folder, request.home, name),
+  );
+  return inOrderOfBuilds(builds, scope).map((build) => ({
+    ...build,
+    stackFiles,
+    ...(environmentFiles && { environmentFiles }),
+  }));
 }
 
 /** Reads the files of a stack as the objects of a cluster. */
@@ -114,7 +122,7 @@ export function readStack(
     return {
       name,
       services: desiredServices(scope),
-      builds: desiredBuilds(scope, contents),
+      builds: desiredBuilds(scope, request, contents),
       ...desiredNetworks(scope),
       secrets: desiredFiles(scope, 'secrets'),
       configs: desiredFiles(scope, 'configs'),
@@ -130,7 +138,7 @@ export function readStack(
 export function readChecked(request: ComposeRequest, contents: Contents): StackAnswer<ComposedStack> {
   return readScope('stack', request, contents, (scope) => {
     desiredServices(scope);
-    desiredBuilds(scope, contents);
+    desiredBuilds(scope, request, contents);
     desiredNetworks(scope);
     desiredBackups(scope);
     return { content: scope.content, project: scope.project };
@@ -145,7 +153,7 @@ export function readProject(
 ): StackAnswer<DesiredProject> {
   return readScope(name, { ...request, isOneNode: true }, contents, (scope) => {
     const nodeScope: Scope = { ...scope, isOneNode: true };
-    return { ...desiredProject(nodeScope), builds: desiredBuilds(nodeScope, contents) };
+    return { ...desiredProject(nodeScope), builds: desiredBuilds(nodeScope, request, contents) };
   });
 }
 

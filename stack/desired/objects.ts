@@ -80,6 +80,8 @@ export interface DesiredBuild {
   readonly contexts: readonly NamedContext[];
   /** The paths of all files that the stack was read from, with its variables, secrets and configs. */
   readonly stackFiles?: readonly string[];
+  /** Those of them that `--env-file` names. */
+  readonly environmentFiles?: readonly string[];
   readonly place: Position;
 }
 

@@ -31,6 +31,8 @@ export interface BuildSource {
   readonly content: AsyncIterable<Uint8Array>;
   /** Reports whether `.dockerignore` excludes a path; absent if the context is not a folder. */
   readonly isIgnored?: ContextFilter['isIgnored'];
+  /** The ignore file that applies, or that would if it existed. */
+  readonly ignorePath?: string;
   /** The paths of the context that stay out of a static site. */
   readonly leftOut?: readonly string[];
   /** Removes temporary files of the build. */
@@ -64,18 +66,20 @@ function withLowerCaseFallbacks(paths: readonly string[]): readonly string[] {
 }
 
 /** Reads the ignore file of the Dockerfile (`Dockerfile.dockerignore`), or else the `.dockerignore` of the context. */
-async function ignoreTextOf(
+async function ignoreFileOf(
   folder: string,
   dockerfilePath: string | undefined,
   read: ReadFile,
-): Promise<string> {
+): Promise<{ readonly ignorePath: string; readonly ignoreText: string }> {
   // As in Docker, `Dockerfile.dockerignore` also applies to a lowercase `dockerfile`.
   const dockerfiles = dockerfilePath === undefined ? [] : [dockerfilePath];
   if (dockerfiles[0]?.endsWith('/dockerfile')) dockerfiles.push(join(dirname(dockerfiles[0]), 'Dockerfile'));
-  let text: string | undefined;
-  for (const path of [...dockerfiles, `${folder}/`])
-    text ??= await read(`${path}.dockerignore`, '.dockerignore');
-  return withLineFeeds(text ?? '');
+  const ofContext = join(folder, '.dockerignore');
+  for (const ignorePath of [...dockerfiles.map((path) => `${path}.dockerignore`), ofContext]) {
+    const text = await read(ignorePath, '.dockerignore');
+    if (text !== undefined) return { ignorePath, ignoreText: withLineFeeds(text) };
+  }
+  return { ignorePath: ofContext, ignoreText: '' };
 }
 
 function filterOf(ignoreText: string): ContextFilter {
@@ -135,7 +139,7 @@ async function folderSource(
 ): Promise<BuildSource> {
   const folder = await realpath(contextPath);
   const { text, name, path } = await findDockerfile(folder);
-  const ignoreText = await ignoreTextOf(folder, path, read);
+  const { ignorePath, ignoreText } = await ignoreFileOf(folder, path, read);
   const filter = filterOf(ignoreText);
   const root = toByteString(folder);
   const key = contextKey(root, filter, skipWarning(terminal), Date.now());
@@ -149,6 +153,7 @@ async function folderSource(
     contextKey: key,
     content,
     isIgnored: filter.isIgnored,
+    ignorePath,
     discard: NO_DISCARD,
   };
 }

@@ -2,9 +2,10 @@
 // --init` writes such files, and earlier releases wrote them without a `.dockerignore`, so each build takes care itself.
 
 import { readdir, realpath, writeFile } from 'node:fs/promises';
-import { join, posix, relative, resolve } from 'node:path';
+import { basename, join, posix, relative, resolve } from 'node:path';
 import { tryOr } from '../../../lib/errors.ts';
 import { ignorePatterns, isIgnored, parseIgnoreFile } from '../../../lib/text/path-pattern.ts';
+import type { Context } from '../../context.ts';
 import { readFileIfThere } from '../../user-file.ts';
 
 const SITE_ROOT = '/usr/share/nginx/html/';
@@ -141,22 +142,25 @@ export async function withoutPrivateFiles(
 }
 
 /**
- * Adds to `.dockerignore` those of `files` that are only left out because this command names them, since the next one
- * need not. Returns their paths.
+ * Adds to the ignore file those of `files` that are only left out because this command names them, since the next one
+ * need not. The checkout of a commit is always deployed by the same command.
  */
 export async function keepLeftOut(
+  { terminal, checkout }: Pick<Context, 'terminal' | 'checkout'>,
   folder: string,
-  leftOut: readonly string[],
+  { leftOut = [], ignorePath }: { readonly leftOut?: readonly string[]; readonly ignorePath?: string },
   files: readonly string[],
-): Promise<readonly string[]> {
+): Promise<void> {
+  if (ignorePath === undefined || checkout !== undefined) return;
   const [root = '', ...real] = await Promise.all(
     [folder, ...files].map((path) => realpath(path).catch(() => path)),
   );
   const always = ignorePatterns(PRIVATE_SITE_FILES);
   const paths = leftOut.filter((path) => real.includes(join(root, path)) && !isIgnored(always, path));
-  if (paths.length === 0) return [];
-  const file = join(folder, '.dockerignore');
-  const existing = await readFileIfThere(file, '.dockerignore');
-  await writeFile(file, [existing?.trimEnd() ?? [], paths.map(patternOf), ''].flat().join('\n'));
-  return paths;
+  if (paths.length === 0) return;
+  const name = basename(ignorePath);
+  const existing = await readFileIfThere(ignorePath, name);
+  await writeFile(ignorePath, [existing?.trimEnd() ?? [], paths.map(patternOf), ''].flat().join('\n'));
+  for (const path of paths)
+    terminal.writeError(`Added ${path} to ${name}, so that later deploys do not publish it\n`);
 }

@@ -147,8 +147,7 @@ async function buildFolder(
         `Warning: the ${DOCKERFILE} copies ${VARIABLES_FILE}, so everybody with the image can read it (add it to .dockerignore)\n`,
       );
     }
-    for (const path of await keepLeftOut(folder, source.leftOut ?? [], environmentFiles))
-      terminal.writeError(`Added ${path} to ${IGNORE_FILE}, so that later deploys do not publish it\n`);
+    await keepLeftOut(context, folder, source, environmentFiles);
     await runBuild(context, choices, source, []);
   } finally {
     await source.discard();

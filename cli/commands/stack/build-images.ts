@@ -11,6 +11,7 @@ import { localPlatform } from '../../local-platform.ts';
 import { type BuildSource, openBuildSource } from '../builder/build-context.ts';
 import { type BuildSettings, parseBuildFlags } from '../builder/core/build-flags.ts';
 import { runBuild } from '../builder/run-build.ts';
+import { keepLeftOut } from '../builder/static-site.ts';
 
 /** A Dockerfile that turns a directory into an image, for builds that copy from it by name. */
 const FOLDER_AS_IMAGE = 'FROM scratch\nCOPY . /\n';
@@ -97,6 +98,7 @@ async function buildOne(
   const { images, temporary } = await contextImages(context, build.contexts, built, options);
   const source = await sourceOf(context, build);
   try {
+    await keepLeftOut(context, build.context, source, build.environmentFiles ?? []);
     const dockerfile = withNamedContexts(source.dockerfile, images);
     return (await runBuild(context, choices, { ...source, dockerfile }, build.secrets)).imageId;
   } finally {

@@ -61,21 +61,22 @@ describe('the image of a static site', { skip: skipReason }, () => {
     assert.deepEqual(await served(files, 'deploy/password'), PUBLIC);
   });
 
-  it('lacks a file of variables also when the next deploy does not name it', async () => {
-    const folder = folderWith({
-      ...empty('index.html', 'vars.txt', '.env'),
-      Dockerfile: DOCKERFILE,
-      '.dockerignore': 'drafts',
+  for (const ignoreFile of ['.dockerignore', 'Dockerfile.dockerignore'])
+    it(`lacks a file of variables also when the next deploy does not name it, with ${ignoreFile}`, async () => {
+      const folder = folderWith({
+        ...empty('index.html', 'vars.txt', '.env'),
+        Dockerfile: DOCKERFILE,
+        [ignoreFile]: 'drafts',
+      });
+      const files = ['vars.txt', '.env'].map((name) => join(folder, name));
+      const source = await openBuildSource(terminal as never, folder, undefined, undefined, files);
+      await keepLeftOut({ terminal } as never, folder, source, files);
+      const { isIgnored } = await openBuildSource(terminal as never, folder, undefined);
+      assert.deepEqual(
+        ['index.html', 'vars.txt', 'drafts'].filter((path) => !isIgnored?.(path)),
+        ['index.html'],
+      );
     });
-    const files = ['vars.txt', '.env'].map((name) => join(folder, name));
-    const { leftOut = [] } = await openBuildSource(terminal as never, folder, undefined, undefined, files);
-    assert.deepEqual(await keepLeftOut(folder, leftOut, files), ['vars.txt']);
-    const { isIgnored } = await openBuildSource(terminal as never, folder, undefined);
-    assert.deepEqual(
-      ['index.html', 'vars.txt', 'drafts'].filter((path) => !isIgnored?.(path)),
-      ['index.html'],
-    );
-  });
 
   it('is built with a notice of what it lacks', async () => {
     await served({ '.htpasswd': '', '.dockerignore': '**/.git\n.well-known/.env' });
@@ -110,6 +111,10 @@ describe('the build of a stack', () => {
     const contents = new Map(Object.entries(files).map(([path, text]) => [path, Buffer.from(text)]));
     const { result } = readStack('site', { files: ['a.yml'], folder: '/site', environment: {} }, contents);
     assert.deepEqual(result?.builds[0]?.stackFiles, Object.keys(files));
+    const request = { files: ['a.yml'], folder: '/site', environment: {}, environmentFiles: ['.env'] };
+    assert.deepEqual(readStack('site', request, contents).result?.builds[0]?.environmentFiles, [
+      '/site/.env',
+    ]);
   });
 });
 
