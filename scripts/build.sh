@@ -18,7 +18,7 @@ rm dist/cli/start.js
 node bin/skep service ls --help >/dev/null
 # The daemon and its threads are one file each (docs/decisions/0017-daemon-in-few-files.md). The files are two folders below
 # the root, because some modules search for it relative to their own path. Modules that few nodes need are not bundled.
-bundle main=dist/daemon/main.js thread=dist/manager/raft/member/thread.js usage-thread=dist/agent/containers/standalone/usage-thread.js \
+bundle main=dist/daemon/main.js thread=dist/manager/raft/member/thread.js usage-thread=dist/agent/standalone/usage-thread.js \
   grep-thread=dist/agent/containers/logs/grep-thread.js --outdir=dist/skepd --out-extension:.js=.cjs \
   --minify-syntax --minify-whitespace --line-limit=160 --external:undici --external:etcd3 --external:nodemailer --external:openid-client --external:yaml --supported:dynamic-import=false \
   --define:import.meta.url=programUrl --define:import.meta.dirname=programFolder \

@@ -8,11 +8,11 @@ import { createMessageQueue } from '../../platform/message-queue.ts';
 import { createSerialQueue } from '../../platform/slots.ts';
 import type { BuildHeader, BuildInput, BuildMessage, BuildQuestion } from '../../proto/messages.ts';
 import type { RegistrySettings } from '../../registry/registry-client.ts';
+import type { BuildClient } from '../builder/build-inputs.ts';
+import type { BuildBounds, SupplyOptions } from '../builder/build-session.ts';
+import { type Builder, createBuilder } from '../builder/builder.ts';
+import type { Emit } from '../builder/step-reporter.ts';
 import type { Engine } from '../engine.ts';
-import type { BuildClient } from '../images/build/build-inputs.ts';
-import type { BuildBounds, SupplyOptions } from '../images/build/build-session.ts';
-import { type Builder, createBuilder } from '../images/build/builder.ts';
-import type { Emit } from '../images/build/step-reporter.ts';
 import { machinePlatform } from '../images/pull/machine-platform.ts';
 import type { Image } from '../images/store/image-store.ts';
 

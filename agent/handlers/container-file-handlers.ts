@@ -2,33 +2,24 @@ import type { Labels } from '../../lib/domain/objects.ts';
 import type { FileChange } from '../../proto/messages.ts';
 import type { Cancellable, Handlers } from '../../proto/method.ts';
 import type { containerMethods } from '../../proto/services.ts';
-import { commitContainer } from '../containers/standalone/commit.ts';
+import type { Engine } from '../engine.ts';
+import { commitContainer } from '../standalone/commit.ts';
 import {
   copyFromContainer,
   copyToContainer,
   readCopyHeader,
   statContainerPath,
-} from '../containers/standalone/container-files.ts';
-import type { ContainerOnNode } from '../containers/standalone/container-on-node.ts';
-import { readChanges } from '../containers/standalone/core/changes.ts';
-import { changesArguments, mountPointsOf } from '../containers/standalone/core/unpack-arguments.ts';
-import { containerOnNode } from '../containers/standalone/describe-container.ts';
-import {
-  callWithRetry,
-  prepareFileAccess,
-  readWithRetry,
-  whileStopped,
-} from '../containers/standalone/file-access.ts';
-import { findOnNode } from '../containers/standalone/find-container.ts';
-import { type LocalContext, reportAction } from '../containers/standalone/local-context.ts';
-import { listProcesses } from '../containers/standalone/process-list.ts';
-import {
-  createFileHelper,
-  type FileHelper,
-  prepareWritable,
-} from '../containers/standalone/unpack-process.ts';
-import { containerStats, findMeasured, runningContainers } from '../containers/standalone/usage-reader.ts';
-import type { Engine } from '../engine.ts';
+} from '../standalone/container-files.ts';
+import type { ContainerOnNode } from '../standalone/container-on-node.ts';
+import { readChanges } from '../standalone/core/changes.ts';
+import { changesArguments, mountPointsOf } from '../standalone/core/unpack-arguments.ts';
+import { containerOnNode } from '../standalone/describe-container.ts';
+import { callWithRetry, prepareFileAccess, readWithRetry, whileStopped } from '../standalone/file-access.ts';
+import { findOnNode } from '../standalone/find-container.ts';
+import { type LocalContext, reportAction } from '../standalone/local-context.ts';
+import { listProcesses } from '../standalone/process-list.ts';
+import { createFileHelper, type FileHelper, prepareWritable } from '../standalone/unpack-process.ts';
+import { containerStats, findMeasured, runningContainers } from '../standalone/usage-reader.ts';
 
 async function diff(
   fileHelper: FileHelper,

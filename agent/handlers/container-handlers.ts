@@ -2,6 +2,7 @@ import type { Empty, StopContainerRequest } from '../../proto/messages.ts';
 import type { Cancellable } from '../../proto/method.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { containerMethods } from '../../proto/services.ts';
+import type { Engine } from '../engine.ts';
 import {
   killContainer,
   pauseContainer,
@@ -11,23 +12,22 @@ import {
   startContainer,
   stopContainer,
   unpauseContainer,
-} from '../containers/standalone/container-actions.ts';
-import { containerLogs } from '../containers/standalone/container-logs.ts';
-import { attachContainer, execInContainer } from '../containers/standalone/container-streams.ts';
-import { untilTrue, waitCondition } from '../containers/standalone/container-wait.ts';
-import { createContainer } from '../containers/standalone/create-container.ts';
-import { inspectContainer, listContainers } from '../containers/standalone/describe-container.ts';
-import { type FoundContainer, findOnNode } from '../containers/standalone/find-container.ts';
-import type { LocalContext, LocalRecord } from '../containers/standalone/local-context.ts';
+} from '../standalone/container-actions.ts';
+import { containerLogs } from '../standalone/container-logs.ts';
+import { attachContainer, execInContainer } from '../standalone/container-streams.ts';
+import { untilTrue, waitCondition } from '../standalone/container-wait.ts';
+import { createContainer } from '../standalone/create-container.ts';
+import { inspectContainer, listContainers } from '../standalone/describe-container.ts';
+import { type FoundContainer, findOnNode } from '../standalone/find-container.ts';
+import type { LocalContext, LocalRecord } from '../standalone/local-context.ts';
 import {
   endedWithin,
   killTask,
   requireTaskRunning,
   serviceTaskError,
   stopTask,
-} from '../containers/standalone/task-actions.ts';
-import { updateContainer } from '../containers/standalone/update-container.ts';
-import type { Engine } from '../engine.ts';
+} from '../standalone/task-actions.ts';
+import { updateContainer } from '../standalone/update-container.ts';
 import type { TaskContainer } from '../swarm/worker/worker.ts';
 import { containerFileHandlers } from './container-file-handlers.ts';
 

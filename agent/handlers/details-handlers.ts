@@ -7,8 +7,8 @@ import type { controlMethods, detailsMethods } from '../../proto/services.ts';
 import { OCI_CONFIG } from '../../registry/core/manifest.ts';
 import { inspectImage } from '../../registry/inspect-image.ts';
 import type { RegistryCall, RegistryClient } from '../../registry/registry-client.ts';
+import type { Builder } from '../builder/builder.ts';
 import type { Engine, SwarmLink } from '../engine.ts';
-import type { Builder } from '../images/build/builder.ts';
 
 type Details = Handlers<typeof detailsMethods>;
 type NamedImage = Pick<NodeImage, 'imageId' | 'localReferences' | 'localNamedAtMs'>;

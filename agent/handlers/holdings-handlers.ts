@@ -22,8 +22,8 @@ import type {
   localMethods,
   nodeNetworksMethods,
 } from '../../proto/services.ts';
+import type { LoadHistory } from '../history/load-history.ts';
 import { diskSpaceOf } from '../images/store/upkeep.ts';
-import type { LoadHistory } from '../swarm/history/load-history.ts';
 
 /** The dashboard lists at most this many containers, volumes or networks of a node. The command line lists all. */
 export const MAX_ENTRIES = 500;

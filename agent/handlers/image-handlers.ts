@@ -3,12 +3,12 @@ import type { ImageChunk, PruneImagesRequest } from '../../proto/messages.ts';
 import type { Cancellable } from '../../proto/method.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { imageMethods } from '../../proto/services.ts';
+import type { Builder } from '../builder/builder.ts';
 import { totalBytes } from '../containers/logs/kept/core/retention.ts';
-import type { LocalContainers } from '../containers/standalone/local-containers.ts';
 import { type Engine, requireUsageKnown, type SwarmLink } from '../engine.ts';
-import type { Builder } from '../images/build/builder.ts';
-import { imageKeepersOf, type ServiceTasks } from '../images/image-use.ts';
+import { imageKeepersOf, type ServiceTasks } from '../image-use.ts';
 import type { PrunedImages } from '../images/store/image-store.ts';
+import type { LocalContainers } from '../standalone/local-containers.ts';
 import { build } from './build-handlers.ts';
 import { type PullHandlerDependencies, pullHandlers } from './pull-handlers.ts';
 

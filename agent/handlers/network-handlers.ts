@@ -8,16 +8,16 @@ import type { NetworkMember, NodeNetworkMessage } from '../../proto/messages.ts'
 import type { Cancellable } from '../../proto/method.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { controlMethods, nodeNetworksMethods } from '../../proto/services.ts';
-import { connectContainer, disconnectContainer } from '../containers/standalone/connect-container.ts';
-import type { StoredContainer } from '../containers/standalone/core/container-record.ts';
-import { isOnBridge } from '../containers/standalone/core/joined-networks.ts';
-import { findOnNode } from '../containers/standalone/find-container.ts';
-import type { LocalContext, LocalRecord } from '../containers/standalone/local-context.ts';
 import type { Engine } from '../engine.ts';
 import { LOCAL_POOL, taskLinkName, taskMac } from '../network/core/names.ts';
 import { builtInNetworks } from '../network/local/core/built-in.ts';
 import { overlappedNetworks } from '../network/local/core/merge-network-state.ts';
-import type { NodeNetworks } from '../network/local/node-networks.ts';
+import type { NodeNetworks } from '../node-networks.ts';
+import { connectContainer, disconnectContainer } from '../standalone/connect-container.ts';
+import type { StoredContainer } from '../standalone/core/container-record.ts';
+import { isOnBridge } from '../standalone/core/joined-networks.ts';
+import { findOnNode } from '../standalone/find-container.ts';
+import type { LocalContext, LocalRecord } from '../standalone/local-context.ts';
 
 export interface NetworkHandlersOptions {
   readonly engine: Pick<Engine, 'network'>;

@@ -5,19 +5,19 @@ import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { createEventLog, messagesOf } from '../../platform/event-log.ts';
 import type { EventsMessage, EventsRequest } from '../../proto/messages.ts';
 import type { Call } from '../../proto/rpc.ts';
-import { displayState } from '../containers/standalone/core/container-record.ts';
-import { isOnBridge } from '../containers/standalone/core/joined-networks.ts';
+import type { Engine, SwarmLink } from '../engine.ts';
+import { LOCAL_POOL } from '../network/core/names.ts';
+import { builtInNetworks } from '../network/local/core/built-in.ts';
+import type { NodeNetworks } from '../node-networks.ts';
+import { displayState } from '../standalone/core/container-record.ts';
+import { isOnBridge } from '../standalone/core/joined-networks.ts';
 import {
   type ContainerAction,
   hasRunningProcess,
   type LocalContext,
   type LocalRecord,
   volumesOf,
-} from '../containers/standalone/local-context.ts';
-import type { Engine, SwarmLink } from '../engine.ts';
-import { LOCAL_POOL } from '../network/core/names.ts';
-import { builtInNetworks } from '../network/local/core/built-in.ts';
-import type { NodeNetworks } from '../network/local/node-networks.ts';
+} from '../standalone/local-context.ts';
 
 export interface NodeEventsDependencies {
   readonly engine: Pick<Engine, 'images' | 'volumes'>;

@@ -1,4 +1,5 @@
 import { SkepError } from '../../lib/errors.ts';
+import type { NetlinkMessage } from '../../lib/network/netlink-message.ts';
 import { pathExists } from '../../platform/files.ts';
 import type { NetlinkAnswer } from '../containers/executor/executor.ts';
 import {
@@ -18,7 +19,6 @@ import {
   parseRoutes,
   parseRules,
 } from './netlink/core/netlink-parser.ts';
-import type { NetlinkMessage } from './netlink/netlink-message.ts';
 
 /**
  * Sends netlink messages in order, in the network namespace of the node or of a running container, and returns one

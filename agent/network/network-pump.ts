@@ -1,5 +1,6 @@
 import type { BackendItem, NetworkState } from '../../lib/domain/assignment.ts';
 import { describeError } from '../../lib/errors.ts';
+import type { NetlinkMessage } from '../../lib/network/netlink-message.ts';
 import type { EncryptionStage } from '../../lib/network/node-encryption.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses, runPeriodically } from '../../lib/time/timing.ts';
@@ -33,7 +34,6 @@ import {
 } from './mesh/mesh-pump.ts';
 import { type Guard, needsGuard } from './mesh/mesh-table.ts';
 import type { RunNft } from './mesh/nft-command.ts';
-import type { NetlinkMessage } from './netlink/netlink-message.ts';
 import { hasDrifted, QUICK_CHECK_MS } from './quick-check.ts';
 
 const FULL_COMPARE_MS = 60_000;

@@ -5,7 +5,6 @@ import { describeError, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
 import type { ContainerNetwork, Executor } from '../containers/executor/executor.ts';
-import type { LocalNetwork } from '../containers/standalone/local-context.ts';
 import type { LinkMembership } from './container-links.ts';
 import { type ContainerResolvers, createContainerResolvers } from './container-resolvers.ts';
 import type { LocalPort } from './core/address.ts';
@@ -18,6 +17,27 @@ import { type LocalPart, mergeNetworkState } from './local/core/merge-network-st
 import { movesQueries } from './mesh/mesh-table.ts';
 import { createNetwork, type Network } from './network.ts';
 import { createPortRelays } from './port-relay.ts';
+
+export interface NetworkLink {
+  /** The container's address on the default bridge; empty if it has none. */
+  readonly address: string;
+  readonly network: ContainerNetwork;
+}
+
+export interface LocalNetwork {
+  /** Returns the network interface for a container that is only on the default bridge. */
+  link(containerId: string): Promise<NetworkLink>;
+  memberLink(containerId: string, membership: LinkMembership): Promise<NetworkLink>;
+  change(
+    containerId: string,
+    before: LinkMembership,
+    after: LinkMembership,
+  ): Promise<{ readonly localAddress: string }>;
+  /** Takes over a running container after the start of the daemon. */
+  adopt(containerId: string): void;
+  release(containerId: string): void;
+  publish(ports: readonly LocalPort[]): Promise<void>;
+}
 
 /** The address of the node for all its containers: gateway and name server. */
 export const RESOLVER_ADDRESS = GATEWAY_ADDRESS;

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { findOnNode } from '../../agent/containers/standalone/find-container.ts';
+import { findOnNode } from '../../agent/standalone/find-container.ts';
 import { notFound } from '../../lib/errors.ts';
 import type { Seams } from '../../lib/seams.ts';
 import type { StoreView } from '../../manager/store/store.ts';

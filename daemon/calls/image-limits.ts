@@ -1,8 +1,8 @@
 // How a node builds, names and shows images for a limited caller.
 
+import type { BuildBounds } from '../../agent/builder/build-session.ts';
+import type { Builder } from '../../agent/builder/builder.ts';
 import { build } from '../../agent/handlers/build-handlers.ts';
-import type { BuildBounds } from '../../agent/images/build/build-session.ts';
-import type { Builder } from '../../agent/images/build/builder.ts';
 import type { Image, ImageStore } from '../../agent/images/store/image-store.ts';
 import { denied, SWARM_OPERATOR } from '../../lib/access/rights.ts';
 import { formatReference, parseReferenceOrNull } from '../../lib/images/image-reference.ts';

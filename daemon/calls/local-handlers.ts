@@ -1,8 +1,8 @@
-import type { LocalContainers } from '../../agent/containers/standalone/local-containers.ts';
 import { type Engine, requireUsageKnown } from '../../agent/engine.ts';
 import type { NodeEvents } from '../../agent/handlers/node-events.ts';
 import { volumeHandlers } from '../../agent/handlers/volume-handlers.ts';
-import { imageUsersOf } from '../../agent/images/image-use.ts';
+import { imageUsersOf } from '../../agent/image-use.ts';
+import type { LocalContainers } from '../../agent/standalone/local-containers.ts';
 import type { Dashboard } from '../../dashboard/server/dashboard.ts';
 import { DEFAULT_DASHBOARD_PORT } from '../../dashboard/server/tls-server.ts';
 import { SkepError } from '../../lib/errors.ts';

@@ -1,4 +1,4 @@
-import type { LocalContainers } from '../../agent/containers/standalone/local-containers.ts';
+import type { Builder } from '../../agent/builder/builder.ts';
 import type { Engine } from '../../agent/engine.ts';
 import { containerHandlers } from '../../agent/handlers/container-handlers.ts';
 import { detailsHandlers } from '../../agent/handlers/details-handlers.ts';
@@ -7,9 +7,9 @@ import { imageHandlers } from '../../agent/handlers/image-handlers.ts';
 import { networkHandlers, refuseLocalNetworkNames } from '../../agent/handlers/network-handlers.ts';
 import { followNode } from '../../agent/handlers/node-events.ts';
 import { volumeHandlers } from '../../agent/handlers/volume-handlers.ts';
-import type { Builder } from '../../agent/images/build/builder.ts';
-import type { ServiceTasks } from '../../agent/images/image-use.ts';
-import type { NodeNetworks } from '../../agent/network/local/node-networks.ts';
+import type { ServiceTasks } from '../../agent/image-use.ts';
+import type { NodeNetworks } from '../../agent/node-networks.ts';
+import type { LocalContainers } from '../../agent/standalone/local-containers.ts';
 import type { Dashboard } from '../../dashboard/server/dashboard.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { controlOnNode } from '../../manager/calls/control-routes.ts';

@@ -3,21 +3,21 @@ import type { ContainerNetwork } from '../../agent/containers/executor/executor.
 import { taskLogSources } from '../../agent/containers/logs/forward/log-sources.ts';
 import { openKeptLogs } from '../../agent/containers/logs/kept/kept-logs.ts';
 import { publishLogs } from '../../agent/containers/logs/log-publisher.ts';
-import {
-  createContentOf,
-  createTaskSecrets,
-  type TaskSecrets,
-} from '../../agent/containers/secrets/task-secrets.ts';
 import type { SwarmAgent } from '../../agent/engine.ts';
+import { type LoadHistory, openLoadHistory } from '../../agent/history/load-history.ts';
+import { readTaskCounters } from '../../agent/history/read-tasks.ts';
 import { machinePlatform } from '../../agent/images/pull/machine-platform.ts';
 import { type Emulators, findEmulators } from '../../agent/images/supply/emulators.ts';
 import type { ImageSupply } from '../../agent/images/supply/image-supply.ts';
 import { createImageSupply } from '../../agent/images/supply/image-supply.ts';
 import { createLoginOf } from '../../agent/images/supply/task-login.ts';
+import {
+  createContentOf,
+  createTaskSecrets,
+  type TaskSecrets,
+} from '../../agent/launch/secrets/task-secrets.ts';
 import { createNetworkBrokerClient } from '../../agent/network/local/network-broker-client.ts';
 import type { NodeNetwork } from '../../agent/network/node-network.ts';
-import { type LoadHistory, openLoadHistory } from '../../agent/swarm/history/load-history.ts';
-import { readTaskCounters } from '../../agent/swarm/history/read-tasks.ts';
 import { openSession, type Session } from '../../agent/swarm/session/session.ts';
 import { createStatusReporter } from '../../agent/swarm/session/status-reporter.ts';
 import { serveTunnels } from '../../agent/swarm/tunnel/serve-tunnels.ts';

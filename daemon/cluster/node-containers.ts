@@ -1,13 +1,10 @@
 import { join } from 'node:path';
 import { logSources } from '../../agent/containers/logs/forward/log-sources.ts';
-import { localLogs } from '../../agent/containers/standalone/container-logs.ts';
-import { swarmPorts } from '../../agent/containers/standalone/core/host-ports.ts';
-import {
-  createLocalContainers,
-  type LocalContainers,
-} from '../../agent/containers/standalone/local-containers.ts';
 import { kernelHasIpv6 } from '../../agent/network/kernel-port.ts';
-import type { NodeNetworks } from '../../agent/network/local/node-networks.ts';
+import type { NodeNetworks } from '../../agent/node-networks.ts';
+import { localLogs } from '../../agent/standalone/container-logs.ts';
+import { swarmPorts } from '../../agent/standalone/core/host-ports.ts';
+import { createLocalContainers, type LocalContainers } from '../../agent/standalone/local-containers.ts';
 import { taskLogPath } from '../../agent/swarm/worker/worker-context.ts';
 import { type NodeSeams, stateFolder, writableFolder } from '../engine/engine.ts';
 import { workerFolder } from './agent-role.ts';

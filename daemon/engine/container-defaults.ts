@@ -6,7 +6,7 @@ import {
   rootIdMap,
 } from '../../agent/containers/executor/core/subordinate-ids.ts';
 import { checkIdMap } from '../../agent/containers/executor/core/user-namespace-plan.ts';
-import type { ContainerDefaults } from '../../agent/containers/request/node-options.ts';
+import type { ContainerDefaults } from '../../agent/launch/request/node-options.ts';
 import { parseSeccompProfile, UNCONFINED } from '../../lib/containers/seccomp-profile.ts';
 import { ensureError, SkepError } from '../../lib/errors.ts';
 import { createByteGatherer, decodeUserText } from '../../lib/text/user-text.ts';

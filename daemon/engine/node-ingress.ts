@@ -1,8 +1,8 @@
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
+import type { NamedRequests } from '../../agent/history/core/differences.ts';
 import { type AccessLog, followAccessLog } from '../../agent/network/ingress/access-log.ts';
 import { createIngress, type Ingress } from '../../agent/network/ingress/ingress.ts';
-import type { NamedRequests } from '../../agent/swarm/history/core/differences.ts';
 import type { IngressState } from '../../lib/domain/assignment.ts';
 import type { WebProblem } from '../../lib/domain/objects.ts';
 import { isUsableHaproxy } from '../../lib/host-check/check-host.ts';

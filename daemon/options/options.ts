@@ -1,7 +1,7 @@
 import { hostname } from 'node:os';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import type { KeepSettings } from '../../agent/containers/logs/kept/core/retention.ts';
-import type { GenericDevices } from '../../agent/containers/request/node-options.ts';
+import type { GenericDevices } from '../../agent/launch/request/node-options.ts';
 import type { DashboardSettings } from '../../dashboard/server/tls-server.ts';
 import { isNamedDevice } from '../../lib/containers/device.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';

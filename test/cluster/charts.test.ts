@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { serialize } from 'node:v8';
-import { addSample, emptyRings } from '../../agent/swarm/history/core/rings.ts';
+import { addSample, emptyRings } from '../../agent/history/core/rings.ts';
 import { DAY_MS, MINUTE_MS } from '../../lib/text/units.ts';
 import { findInit } from '../../playground/boot.ts';
 import { readHierarchies } from '../../playground/cgroup.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { basename, dirname, join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import { type ContainerToRead, createUsageReader } from '../../agent/containers/standalone/usage-reader.ts';
+import { type ContainerToRead, createUsageReader } from '../../agent/standalone/usage-reader.ts';
 import { NANOSECONDS_PER_MS } from '../../lib/text/units.ts';
 import { systemClock } from '../../platform/system-clock.ts';
 import { requireCommand, runCommand } from '../../playground/command.ts';

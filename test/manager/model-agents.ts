@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { versionsWanted } from '../../agent/containers/secrets/wanted-files.ts';
+import { versionsWanted } from '../../agent/launch/secrets/wanted-files.ts';
 import { beginStop } from '../../agent/swarm/worker/core/drain-step.ts';
 import { newRecord, observe, type TaskRecord } from '../../agent/swarm/worker/core/task-record.ts';
 import { nextStep, type TaskStep } from '../../agent/swarm/worker/core/task-step.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { nodeOptions } from '../../agent/containers/request/node-options.ts';
+import { nodeOptions } from '../../agent/launch/request/node-options.ts';
 import { withImages } from '../../cli/commands/stack/build-images.ts';
 import { formatServicePretty } from '../../cli/format/service-pretty.ts';
 import { sidecarsOf } from '../../lib/services/sidecars.ts';

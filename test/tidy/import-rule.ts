@@ -30,6 +30,14 @@ function daemonRoomsFor(room: string): readonly string[] {
   return DAEMON_ROOMS.slice(0, DAEMON_ROOMS.indexOf(room) + 1).map((name) => `daemon/${name}/`);
 }
 
+/** The same for agent/. The files directly in it connect these folders, and only the handlers may import them. */
+const AGENT_ROOMS = 'containers images volumes network launch swarm standalone history builder'.split(' ');
+
+function agentRoomsFor(room: string): readonly string[] {
+  if (room === '' || room === 'handlers') return ['agent/'];
+  return AGENT_ROOMS.slice(0, AGENT_ROOMS.indexOf(room) + 1).map((name) => `agent/${name}/`);
+}
+
 const SHARED = ['lib/', 'platform/', 'proto/'];
 
 /** Returns undefined for folders without restrictions, such as test/ and bench/. */
@@ -62,7 +70,7 @@ function allowedImports(filePath: string): readonly string[] | undefined {
     case 'docker-api':
       return [...SHARED, 'docker-api/'];
     case 'agent':
-      return [...SHARED, 'registry/', 'agent/'];
+      return [...SHARED, 'registry/', ...agentRoomsFor(rest.length === 0 ? '' : second)];
     case 'registry':
       return ['lib/', 'platform/', 'registry/'];
     case 'runtime':

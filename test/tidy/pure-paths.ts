@@ -5,7 +5,7 @@
 export const PURE_PATHS: readonly string[] = [
   'agent/images/dockerfile/',
   'agent/containers/executor/seccomp/',
-  'agent/containers/request/',
+  'agent/launch/request/',
   'cli/format/',
   'cli/specification/',
   'dashboard/page/state/',
@@ -35,7 +35,7 @@ export const PURE_EXCEPTIONS: readonly string[] = [
 
 /** Modules of Node.js that a pure file uses only for computations: `file module`. */
 export const PURE_NODE_IMPORTS: readonly string[] = [
-  'agent/images/build/core/file-name.ts node:buffer',
+  'agent/builder/core/file-name.ts node:buffer',
   'agent/images/dockerfile/cache-key.ts node:crypto',
   'lib/images/digest.ts node:crypto',
   'lib/ingress/password-hash.ts node:crypto',

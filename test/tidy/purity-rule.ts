@@ -71,8 +71,8 @@ export const pureListRule: Rule = (files) =>
 const DAEMON_PATHS = ['daemon/', 'manager/', 'agent/', 'platform/', 'dashboard/server/'];
 /** Code that runs in separate threads, before the daemon starts, or only in other programs. */
 const NOT_BLOCKING = [
-  'agent/containers/standalone/open-file-cache.ts',
-  'agent/containers/standalone/usage-thread.ts',
+  'agent/standalone/open-file-cache.ts',
+  'agent/standalone/usage-thread.ts',
   'platform/project.ts',
 ];
 const SYNC_CALLS = new Set(

@@ -22,7 +22,7 @@ const DEFAULT_FILTERS = [
   ...'connections encryption firewall link mesh narrow netlink overlay path-mtu reconcile same-client sctp service usable'
     .split(' ')
     .map((name) => `agent/network/${name}`),
-  'agent/containers/standalone',
+  'agent/standalone',
   'agent/containers/logs',
   'runtime/bundles',
   'vm/',

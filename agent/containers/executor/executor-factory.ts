@@ -2,9 +2,9 @@ import { mkdir, readFile } from 'node:fs/promises';
 import { release } from 'node:os';
 import { dirname } from 'node:path';
 import { SkepError } from '../../../lib/errors.ts';
+import type { NetlinkMessage } from '../../../lib/network/netlink-message.ts';
 import type { Log } from '../../../lib/seams.ts';
 import { textOrNull } from '../../../platform/host-facts/text-or-null.ts';
-import type { NetlinkMessage } from '../../network/netlink/netlink-message.ts';
 import { checkBinds } from './bind-sources.ts';
 import {
   changeLimits,

@@ -4,7 +4,7 @@ import type {
   DeviceMapping,
   MountPropagation,
 } from '../../../lib/domain/container-spec.ts';
-import type { NetlinkMessage } from '../../network/netlink/netlink-message.ts';
+import type { NetlinkMessage } from '../../../lib/network/netlink-message.ts';
 
 export type ContainerNetwork =
   | { readonly kind: 'host' }

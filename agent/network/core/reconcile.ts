@@ -1,4 +1,5 @@
 import { HOST_GATEWAY } from '../../../lib/defaults.ts';
+import type { NetlinkMessage } from '../../../lib/network/netlink-message.ts';
 import { ENCRYPTED_LINK_PREFIX } from '../encryption/core/encryption-names.ts';
 import { linkGateway6, loopbackRoute6, taskRoute } from '../link/core/task-link.ts';
 import {
@@ -19,7 +20,6 @@ import {
   setLinkUp,
   setVxlanSource,
 } from '../netlink/core/netlink-codec.ts';
-import type { NetlinkMessage } from '../netlink/netlink-message.ts';
 import { familyOf } from './address.ts';
 import type {
   KernelAddress,

@@ -4,6 +4,7 @@ import type { NetworkState } from '../../../lib/domain/assignment.ts';
 import type { EncryptionKey, NodeEncryption } from '../../../lib/domain/objects.ts';
 import { describeError } from '../../../lib/errors.ts';
 import { createListeners, type Listeners } from '../../../lib/listeners.ts';
+import type { NetlinkMessage } from '../../../lib/network/netlink-message.ts';
 import { type EncryptionStage, sendsEncrypted } from '../../../lib/network/node-encryption.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses } from '../../../lib/time/timing.ts';
@@ -13,7 +14,6 @@ import { type SendNetlink, sendAll } from '../kernel-port.ts';
 import { nftProgram, type RunNft } from '../mesh/nft-command.ts';
 import { deleteLink, dumpMessage, findLink } from '../netlink/core/netlink-codec.ts';
 import { parseAddresses } from '../netlink/core/netlink-parser.ts';
-import type { NetlinkMessage } from '../netlink/netlink-message.ts';
 import { ATTEMPT_MS } from './core/encrypted-peers.ts';
 import { DEVICE_IDS, encryptedLink, hasEncryptedPorts, keyDelayMs } from './core/encryption-names.ts';
 import {

@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import type { NetworkState } from '../../../lib/domain/assignment.ts';
 import { describeError, SkepError } from '../../../lib/errors.ts';
+import type { NetlinkMessage } from '../../../lib/network/netlink-message.ts';
 import { INNER_SUBNET } from '../../../lib/network/node-encryption.ts';
 import { encryptedPort } from '../../../lib/network/ports.ts';
 import type { Log } from '../../../lib/seams.ts';
@@ -19,7 +20,6 @@ import {
   parseMessage,
 } from '../netlink/core/netlink-attributes.ts';
 import { text } from '../netlink/core/netlink-parser.ts';
-import type { NetlinkMessage } from '../netlink/netlink-message.ts';
 
 /** Prevents the rules of iptables, ufw and Docker from dropping Skep's packets. */
 export interface Firewall {

@@ -1,4 +1,5 @@
 import { ENOENT } from '../../../lib/errno.ts';
+import type { NetlinkMessage } from '../../../lib/network/netlink-message.ts';
 import {
   type Attribute,
   be32Attribute,
@@ -14,7 +15,6 @@ import {
   textAttribute,
 } from '../netlink/core/netlink-attributes.ts';
 import { text } from '../netlink/core/netlink-parser.ts';
-import type { NetlinkMessage } from '../netlink/netlink-message.ts';
 import { FAMILY_NUMBERS, type MeshFamily } from './core/mesh-family.ts';
 import { MESH_TABLE } from './core/mesh-ruleset.ts';
 

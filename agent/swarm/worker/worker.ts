@@ -2,13 +2,12 @@ import { join } from 'node:path';
 import { compareTaskStates, isTerminal, type Task, type TaskStatus } from '../../../lib/domain/objects.ts';
 import { describeError, tryOr } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { isBuildContainerId, isLocalContainerId } from '../../containers/core/container-ids.ts';
 import type { ContainerState } from '../../containers/executor/executor.ts';
-import { isLocalContainerId } from '../../containers/standalone/core/container-record.ts';
-import type { Health } from '../../containers/supervisor/core/health.ts';
-import { configOf } from '../../containers/supervisor/core/image-defaults.ts';
-import type { HealthProbe } from '../../containers/supervisor/health-pump.ts';
-import { createSupervisor, type Supervisor } from '../../containers/supervisor/supervisor.ts';
-import { isBuildContainerId } from '../../images/build/core/build-id.ts';
+import type { Health } from '../../launch/supervisor/core/health.ts';
+import { configOf } from '../../launch/supervisor/core/image-defaults.ts';
+import type { HealthProbe } from '../../launch/supervisor/health-pump.ts';
+import { createSupervisor, type Supervisor } from '../../launch/supervisor/supervisor.ts';
 import type { AssignedTasks } from '../session/session.ts';
 import {
   imageOf,

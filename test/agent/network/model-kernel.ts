@@ -1,7 +1,7 @@
 import type { KernelState } from '../../../agent/network/core/kernel-state.ts';
 import { readU16, u16Bytes } from '../../../agent/network/netlink/core/netlink-attributes.ts';
 import * as parser from '../../../agent/network/netlink/core/netlink-parser.ts';
-import type { NetlinkMessage } from '../../../agent/network/netlink/netlink-message.ts';
+import type { NetlinkMessage } from '../../../lib/network/netlink-message.ts';
 
 const AF_BRIDGE = 7;
 const FLAG_UP = 1;

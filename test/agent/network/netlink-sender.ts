@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import type { NetlinkAnswer } from '../../../agent/containers/executor/executor.ts';
 import type { SendNetlink } from '../../../agent/network/kernel-port.ts';
-import type { NetlinkMessage } from '../../../agent/network/netlink/netlink-message.ts';
+import type { NetlinkMessage } from '../../../lib/network/netlink-message.ts';
 
 /** Encodes messages for the input of the sender. */
 export function sendFrames(messages: readonly NetlinkMessage[]): Uint8Array {

@@ -6,11 +6,11 @@ import type { NetlinkAnswer } from '../../../agent/containers/executor/executor.
 import { iptablesPrograms } from '../../../agent/network/firewall/firewall.ts';
 import type { SendNetlink } from '../../../agent/network/kernel-port.ts';
 import { nftProgram } from '../../../agent/network/mesh/nft-command.ts';
-import type { NetlinkMessage } from '../../../agent/network/netlink/netlink-message.ts';
 import { createNetwork, type Network } from '../../../agent/network/network.ts';
 import type { BackendItem, BalancerItem, NetworkItem, NetworkState } from '../../../lib/domain/assignment.ts';
 import type { PortConfig } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
+import type { NetlinkMessage } from '../../../lib/network/netlink-message.ts';
 import { projectRoot } from '../../../platform/project.ts';
 import { systemClock } from '../../../platform/system-clock.ts';
 import { closeInAnyCase } from '../../harness/ended-early.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { parseNetworkBytes, usageFolders } from '../../../agent/containers/standalone/core/usage.ts';
+import { parseNetworkBytes, usageFolders } from '../../../agent/standalone/core/usage.ts';
 import type { CommitContainerRequest, ContainerStatsMessage } from '../../../proto/messages.ts';
 import { skipReason } from '../../agent/containers/executor/test-node.ts';
 import { duringSuite } from '../../harness/during-suite.ts';

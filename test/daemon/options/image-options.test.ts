@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { imageUsers } from '../../../agent/images/image-use.ts';
+import { imageUsers } from '../../../agent/image-use.ts';
 import { parseDaemonOptions } from '../../../daemon/options/options.ts';
 import { SkepError } from '../../../lib/errors.ts';
 

@@ -8,7 +8,7 @@ import { after, before, describe, it } from 'node:test';
 import { promisify } from 'node:util';
 import { projectRoot } from '../../../platform/project.ts';
 import type { BuildHeader } from '../../../proto/messages.ts';
-import { type BuildNode, startBuildNode } from '../../agent/images/build/build-node.ts';
+import { type BuildNode, startBuildNode } from '../../agent/builder/build-node.ts';
 import { currentClients, whyNoCurrentClients } from '../docker-cli.ts';
 
 const run = promisify(execFile);
@@ -23,7 +23,7 @@ interface Recorded extends Omit<BuildHeader, 'secrets'> {
 async function recordBuilds(file: string): Promise<readonly Recorded[]> {
   const { NODE_TEST_CONTEXT: _, ...environment } = process.env;
   for (const name of TESTS) {
-    const test = join(projectRoot(), 'dist/test/agent/images/build', `${name}.test.js`);
+    const test = join(projectRoot(), 'dist/test/agent/builder', `${name}.test.js`);
     await run(process.execPath, [test], { env: { ...environment, SKEP_RECORD_BUILDS: file } });
   }
   const lines = new Set(readFileSync(file, 'utf8').trim().split('\n'));

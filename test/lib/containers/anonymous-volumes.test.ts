@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { containerVolumes } from '../../../agent/containers/request/container-request.ts';
+import { containerVolumes } from '../../../agent/launch/request/container-request.ts';
 import { isContainerVolumeName } from '../../../lib/containers/anonymous-volumes.ts';
 
 describe('isContainerVolumeName', () => {

@@ -1,4 +1,4 @@
-import { versionsWanted } from '../../../agent/containers/secrets/wanted-files.ts';
+import { versionsWanted } from '../../../agent/launch/secrets/wanted-files.ts';
 import { type AssignedTasks, openSession, type Session } from '../../../agent/swarm/session/session.ts';
 import { createStatusReporter, type StatusReporter } from '../../../agent/swarm/session/status-reporter.ts';
 import { beginStop } from '../../../agent/swarm/worker/core/drain-step.ts';

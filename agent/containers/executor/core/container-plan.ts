@@ -1,5 +1,5 @@
 import { SkepError, tryOr } from '../../../../lib/errors.ts';
-import type { NetlinkMessage } from '../../../network/netlink/netlink-message.ts';
+import type { NetlinkMessage } from '../../../../lib/network/netlink-message.ts';
 import type { ContainerBind, ContainerRequest, ProcessSettings, StreamedExec } from '../executor.ts';
 import {
   labelMounts,

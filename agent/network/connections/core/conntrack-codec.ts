@@ -1,4 +1,5 @@
 import { ENOENT } from '../../../../lib/errno.ts';
+import type { NetlinkMessage } from '../../../../lib/network/netlink-message.ts';
 import { addressBytes, familyOf, formatAddressBytes } from '../../core/address.ts';
 import { FAMILY_NUMBERS, type MeshFamily } from '../../mesh/core/mesh-family.ts';
 import {
@@ -16,7 +17,6 @@ import {
   u8Attribute,
   u32Bytes,
 } from '../../netlink/core/netlink-attributes.ts';
-import type { NetlinkMessage } from '../../netlink/netlink-message.ts';
 
 // Numbers from linux/netfilter/nfnetlink_conntrack.h and errno(3).
 const SUBSYSTEM_CTNETLINK = 1 << 8;

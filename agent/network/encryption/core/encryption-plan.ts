@@ -1,4 +1,5 @@
 import type { EncryptionKey } from '../../../../lib/domain/objects.ts';
+import type { NetlinkMessage } from '../../../../lib/network/netlink-message.ts';
 import { isInnerAddress } from '../../../../lib/network/node-encryption.ts';
 import type { KernelAddress } from '../../core/kernel-state.ts';
 import { LOOPBACK_INDEX } from '../../core/names.ts';
@@ -10,7 +11,6 @@ import {
   setLinkAddressing,
   setLinkUp,
 } from '../../netlink/core/netlink-codec.ts';
-import type { NetlinkMessage } from '../../netlink/netlink-message.ts';
 import { contactsOf, lacksHandshake, type PeerInput, planPeers } from './encrypted-peers.ts';
 import {
   DEVICE_IDS,

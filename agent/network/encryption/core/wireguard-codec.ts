@@ -1,4 +1,5 @@
 import { ENOENT } from '../../../../lib/errno.ts';
+import type { NetlinkMessage } from '../../../../lib/network/netlink-message.ts';
 import { joinBytes } from '../../../../lib/text/units.ts';
 import { AF_INET, AF_INET6, familyOf, formatAddressBytes, tryAddressBytes } from '../../core/address.ts';
 import { type KernelRoute, PLAIN_ROUTE } from '../../core/kernel-state.ts';
@@ -29,7 +30,6 @@ import {
   replaceRoute,
 } from '../../netlink/core/netlink-codec.ts';
 import { LINK_HEAD_BYTES, parseRoutes, text } from '../../netlink/core/netlink-parser.ts';
-import type { NetlinkMessage } from '../../netlink/netlink-message.ts';
 import { ENCRYPTED_ROUTE_PROTOCOL } from './encryption-names.ts';
 
 /** Constants of linux/wireguard.h and linux/genetlink.h. */

@@ -8,6 +8,7 @@
  * and the container does not need `route_localnet`, which would let its link reach what listens on 127.0.0.1.
  */
 import { EEXIST } from '../../../../lib/errno.ts';
+import type { NetlinkMessage } from '../../../../lib/network/netlink-message.ts';
 import { AF_INET, hostBlock, ipv4Bytes } from '../../core/address.ts';
 import { type KernelRoute, PLAIN_ROUTE } from '../../core/kernel-state.ts';
 import {
@@ -28,7 +29,6 @@ import {
   value,
 } from '../../mesh/core/rule-codec.ts';
 import { type Attribute, NETLINK_NETFILTER } from '../../netlink/core/netlink-attributes.ts';
-import type { NetlinkMessage } from '../../netlink/netlink-message.ts';
 
 const TABLE = { family: AF_INET, name: 'skep_dns' };
 

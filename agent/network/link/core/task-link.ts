@@ -10,6 +10,7 @@ import {
   parseBlock6,
   requireAddress,
 } from '../../../../lib/network/ip-address.ts';
+import type { NetlinkMessage } from '../../../../lib/network/netlink-message.ts';
 import type { ContainerNetwork } from '../../../containers/executor/executor.ts';
 import { canonicalAddress6, defaultBlock, familyOf, hostBlock } from '../../core/address.ts';
 import {
@@ -47,7 +48,6 @@ import {
   setLinkAddressing,
   setLinkUp,
 } from '../../netlink/core/netlink-codec.ts';
-import type { NetlinkMessage } from '../../netlink/netlink-message.ts';
 import { RESOLVER_TABLE, resolverRoute } from './docker-resolver.ts';
 
 export interface TaskLink {

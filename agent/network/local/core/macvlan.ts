@@ -2,6 +2,7 @@ import type { Network } from '../../../../lib/domain/objects.ts';
 import { EEXIST } from '../../../../lib/errno.ts';
 import { failedPrecondition, SkepError } from '../../../../lib/errors.ts';
 import { parseAddress, parseBlock } from '../../../../lib/network/ip-address.ts';
+import type { NetlinkMessage } from '../../../../lib/network/netlink-message.ts';
 import type { ContainerNetwork } from '../../../containers/executor/executor.ts';
 import { macBytes, overlayMac } from '../../core/address.ts';
 import { type KernelLink, PLAIN_ROUTE } from '../../core/kernel-state.ts';
@@ -20,7 +21,6 @@ import {
   replaceRoute,
   setLinkUp,
 } from '../../netlink/core/netlink-codec.ts';
-import type { NetlinkMessage } from '../../netlink/netlink-message.ts';
 
 /** Numbers from linux/rtnetlink.h and if_link.h. */
 const RTPROT_BOOT = 3;

@@ -10,6 +10,7 @@
  * Only the owner's socket can create the table, so it is encoded here and not by the nft program.
  */
 import { ENOENT } from '../../../../lib/errno.ts';
+import type { NetlinkMessage } from '../../../../lib/network/netlink-message.ts';
 import { OVERLAY_LINK, TASK_LINK_PREFIX } from '../../core/names.ts';
 import { ENCRYPTED_LINK_PREFIX } from '../../encryption/core/encryption-names.ts';
 import {
@@ -19,7 +20,6 @@ import {
   nestedAttribute,
   u32Bytes,
 } from '../../netlink/core/netlink-attributes.ts';
-import type { NetlinkMessage } from '../../netlink/netlink-message.ts';
 import { CHECKED_PRIORITY } from './mesh-ruleset.ts';
 import {
   compare,

@@ -1,3 +1,4 @@
+import type { NetlinkMessage } from '../../../../lib/network/netlink-message.ts';
 import { joinBytes } from '../../../../lib/text/units.ts';
 import { addressBytes, macBytes } from '../../core/address.ts';
 import {
@@ -11,7 +12,6 @@ import {
   textAttribute,
   u32Bytes,
 } from '../../netlink/core/netlink-attributes.ts';
-import type { NetlinkMessage } from '../../netlink/netlink-message.ts';
 import { counterChange } from '../counter-codec.ts';
 import { FAMILY_NUMBERS, type MeshFamily } from './mesh-family.ts';
 import type { ElementName } from './mesh-plan.ts';

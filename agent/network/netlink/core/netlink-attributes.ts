@@ -1,4 +1,4 @@
-import type { NetlinkMessage } from '../netlink-message.ts';
+import type { NetlinkMessage } from '../../../../lib/network/netlink-message.ts';
 
 /** NETLINK_ROUTE and NETLINK_NETFILTER of linux/netlink.h. */
 export const NETLINK_ROUTE = 0;

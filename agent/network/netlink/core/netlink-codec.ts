@@ -1,4 +1,5 @@
 import { EADDRNOTAVAIL, EAFNOSUPPORT, EEXIST, ENODEV, ENOENT, ESRCH } from '../../../../lib/errno.ts';
+import type { NetlinkMessage } from '../../../../lib/network/netlink-message.ts';
 import { joinBytes } from '../../../../lib/text/units.ts';
 import {
   AF_INET,
@@ -17,7 +18,6 @@ import type {
   KernelRule,
   KernelVxlan,
 } from '../../core/kernel-state.ts';
-import type { NetlinkMessage } from '../netlink-message.ts';
 import {
   type Attribute,
   be16Attribute,

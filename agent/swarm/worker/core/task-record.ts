@@ -9,13 +9,10 @@ import {
 import { taskName } from '../../../../lib/identifiers.ts';
 import { mainContainerOf } from '../../../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../../../lib/services/task-template.ts';
-import { containerVolumes } from '../../../containers/request/container-request.ts';
-import { changedFiles, versionsWanted } from '../../../containers/secrets/wanted-files.ts';
-import { taskHealthOf } from '../../../containers/supervisor/core/health.ts';
-import {
-  type SupervisedRecord,
-  supervisionOf,
-} from '../../../containers/supervisor/core/supervised-record.ts';
+import { containerVolumes } from '../../../launch/request/container-request.ts';
+import { changedFiles, versionsWanted } from '../../../launch/secrets/wanted-files.ts';
+import { taskHealthOf } from '../../../launch/supervisor/core/health.ts';
+import { type SupervisedRecord, supervisionOf } from '../../../launch/supervisor/core/supervised-record.ts';
 import type { VolumeUser, VolumeWait, WantedVolume } from '../../../volumes/core/wanted-volume.ts';
 import type { StopProgress } from './drain-step.ts';
 import type { PortsCheck } from './listen-step.ts';

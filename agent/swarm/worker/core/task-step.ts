@@ -9,8 +9,8 @@ import {
 } from '../../../../lib/domain/objects.ts';
 import { mainContainerOf } from '../../../../lib/services/sidecars.ts';
 import type { ContainerState } from '../../../containers/executor/executor.ts';
-import type { HealthStatus } from '../../../containers/supervisor/core/health.ts';
-import { nextStopStep, type StopStep } from '../../../containers/supervisor/core/stop-step.ts';
+import type { HealthStatus } from '../../../launch/supervisor/core/health.ts';
+import { nextStopStep, type StopStep } from '../../../launch/supervisor/core/stop-step.ts';
 import type { VolumeWait } from '../../../volumes/core/wanted-volume.ts';
 import { type DrainStep, nextDrainStep, type StopProgress } from './drain-step.ts';
 import { describeClosedPorts, nextListenStep, type PortsCheck, RECHECK_MS } from './listen-step.ts';

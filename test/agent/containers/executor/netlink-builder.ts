@@ -1,4 +1,4 @@
-import type { NetlinkMessage } from '../../../../agent/network/netlink/netlink-message.ts';
+import type { NetlinkMessage } from '../../../../lib/network/netlink-message.ts';
 
 /** Creates simple rtnetlink(7) messages. */
 

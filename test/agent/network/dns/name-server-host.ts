@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { extname, join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { resolvConfText } from '../../../../agent/containers/request/container-request.ts';
+import { resolvConfText } from '../../../../agent/launch/request/container-request.ts';
 import type { NetworkState } from '../../../../lib/domain/assignment.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 import type { NameServerSetting } from './name-server-process.ts';

@@ -23,7 +23,7 @@ import {
   readU32,
 } from '../../../../agent/network/netlink/core/netlink-attributes.ts';
 import { parseAddresses } from '../../../../agent/network/netlink/core/netlink-parser.ts';
-import type { NetlinkMessage } from '../../../../agent/network/netlink/netlink-message.ts';
+import type { NetlinkMessage } from '../../../../lib/network/netlink-message.ts';
 
 /** A kernel without devices and routes. */
 export const BARE: EncryptionState = {

@@ -6,8 +6,8 @@ import { openBuildSource } from '../../../../cli/commands/builder/build-context.
 import { keepLeftOut } from '../../../../cli/commands/builder/static-site.ts';
 import { initFolder } from '../../../../cli/commands/deploy/deploy.ts';
 import { readStack } from '../../../../stack/read-stack.ts';
+import { startBuildNode } from '../../../agent/builder/build-node.ts';
 import { skipReason } from '../../../agent/containers/executor/test-node.ts';
-import { startBuildNode } from '../../../agent/images/build/build-node.ts';
 import { duringSuite } from '../../../harness/during-suite.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 
