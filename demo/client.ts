@@ -15,10 +15,11 @@ const MAX_REQUESTS = 100_000;
 const MAX_BODY_LENGTH = 4_096;
 
 /**
- * Keeps HTTPS connections, as browsers do: a handshake for each request would take more processor time than Skep. Plain
- * requests get a connection each, because published ports balance connections.
+ * Keeps a few HTTPS connections to each host, as browsers do. Without a limit, a client that lags once starts a handshake
+ * for each request, and never catches up. Plain requests get a connection each, because published ports balance
+ * connections.
  */
-const KEPT_CONNECTIONS = new Agent({ keepAlive: true });
+const KEPT_CONNECTIONS = new Agent({ keepAlive: true, maxSockets: 6 });
 
 function open(target: string, onResponse: (response: IncomingMessage) => void): ClientRequest {
   const [domain = '', address] = target.split('=');
