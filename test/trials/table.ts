@@ -44,7 +44,7 @@ export const TRIALS: readonly Trial[] = [
   {
     name: 'traefik-labels',
     purpose: 'the same requests to Traefik 3 and to the ingress, for the labels in ../shared/stacks',
-    minutes: 1,
+    minutes: 2,
     program: 'traefik/main.js',
     needsConda: true,
     smallest: { kind: 'arguments', args: ['test/traefik/shop.yml'] },

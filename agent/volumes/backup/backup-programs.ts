@@ -39,8 +39,8 @@ export interface Repository {
   create(): Promise<void>;
   /** Throws DATA_LOSS if a file of the repository is missing, or its lists are damaged. Does not read the data. */
   check(): Promise<void>;
-  /** Lets another key open the repository too. */
-  addKey(key: string): Promise<void>;
+  /** Lets another key open the repository too, or instead of the present one. */
+  addKey(key: string, how?: 'too' | 'instead'): Promise<void>;
   /** With `ofVolume`, only those that were made of a volume with this name. */
   snapshots(ofVolume?: string): Promise<readonly Snapshot[]>;
   sizeOf(id: string): Promise<BackupSize>;

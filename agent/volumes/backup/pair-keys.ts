@@ -21,6 +21,7 @@ import { noBackupError } from './make-backup.ts';
 
 /** The first byte of a snapshot, which is compressed. The content of a saved file never begins with it. */
 const SNAPSHOT_ENCODING = 2;
+const INTERIM_KEY_BYTES = 32;
 
 /**
  * Throws unless a snapshot shows that this is the repository of the volume. A worker can write to the storage, and
@@ -54,9 +55,16 @@ export async function pairKeys(
   const [ofNodes, ofSwarm] = await Promise.all([tryKey(nodeKey), tryKey(storage.key)]);
   if (ofNodes === 'refused') {
     if (ofSwarm !== 'opens') throw refusedKeyError(storage.to);
-    return withKey(storage.key, async (repository) => {
+    // The files can change between two runs of restic. Unlike the key of the swarm, this one opens a single repository.
+    const interimKey = randomBytes(INTERIM_KEY_BYTES).toString('hex');
+    await withKey(storage.key, async (repository) => {
       requireOwnSnapshot(await repository.snapshots(storage.volume), storage);
-      await repository.addKey(nodeKey);
+      await repository.addKey(interimKey);
+    });
+    return withKey(interimKey, async (repository) => {
+      requireOwnSnapshot(await repository.snapshots(storage.volume), storage);
+      // A replacement needs the right to delete, and the repository for itself.
+      await repository.addKey(nodeKey, 'instead').catch(() => repository.addKey(nodeKey));
     });
   }
   if (ofSwarm === 'opens') return;

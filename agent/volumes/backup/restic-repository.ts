@@ -206,10 +206,11 @@ export function resticRepository(
     create: () => runRestic(access, ['init'], opening),
     // With a lock, that of a failed node would stop all backups for half an hour.
     check: () => runRestic(access, ['check', '--no-lock'], { signal }),
-    addKey: (key) =>
+    addKey: (key, how = 'too') =>
       withPrivateFolder(memory, async (folder) => {
         await writeFile(join(folder, 'key'), key, { mode: 0o600 });
-        await runRestic(access, ['key', 'add', '--new-password-file', join(folder, 'key')], opening);
+        const verb = how === 'too' ? 'add' : 'passwd';
+        await runRestic(access, ['key', verb, '--new-password-file', join(folder, 'key')], opening);
       }),
     snapshots: (ofVolume) => listSnapshots(access, signal, ofVolume),
     saveFiles: (pieces, tags) =>

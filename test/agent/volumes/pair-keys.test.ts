@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { cpSync, mkdirSync } from 'node:fs';
+import { cpSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import { pairKeys, pairKeysOfVolume } from '../../../agent/volumes/backup/pair-keys.ts';
@@ -63,6 +63,30 @@ describe('the key for nodes', { skip: reasonToSkip() }, () => {
     cpSync(join(kept, 'data'), join(kept, path), { recursive: true });
     for (const place of [storage, { ...storage, path }])
       await assert.rejects(pairKeys(programs, { storage: place, nodeKey }, signal), /has no key for nodes/);
+  });
+
+  it('is not added to a copy of the state that takes the place of a volume after the check', async (test) => {
+    const { kept, programs, backUp } = await open(test);
+    const storage = { volume: 'data', to: kept, environment: {}, key };
+    await backUp(storage, ['skep']);
+    await backUp({ ...storage, volume: 'state' }, ['skep-swarm', 'cluster=one']);
+    const withRepository: typeof programs.withRepository = (place, signal, work) =>
+      programs.withRepository(place, signal, (repository) => {
+        const addKey = (added: string) => {
+          rmSync(join(kept, 'data'), { recursive: true });
+          cpSync(join(kept, 'state'), join(kept, 'data'), { recursive: true });
+          return repository.addKey(added);
+        };
+        return work({ ...repository, addKey });
+      });
+    await assert.rejects(
+      pairKeys({ ...programs, withRepository }, { storage, nodeKey }, signal),
+      /has no key for nodes/,
+    );
+    await assert.rejects(
+      programs.withRepository({ ...storage, key: nodeKey }, signal, ({ exists }) => exists()),
+      { code: 'PERMISSION_DENIED' },
+    );
   });
 
   it('is made only for the master key that encrypts a snapshot of the volume', async (test) => {
