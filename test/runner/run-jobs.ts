@@ -6,8 +6,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { PATIENCE } from '../harness/patience.ts';
 import { type Job, nextJob } from './schedule.ts';
 
-/** Six times the duration of the slowest file on an idle machine, because other files run at the same time. */
-const JOB_TIMEOUT_MS = 1_200_000 * PATIENCE;
+/** The slowest file can take a quarter of an hour while others run beside it. */
+const JOB_TIMEOUT_MS = 2_400_000 * PATIENCE;
 /** Shorter after a failure, because a failed test often leaves something running. */
 const QUIET_AFTER_FAILURE_MS = 240_000 * PATIENCE;
 /** Long enough to measure the load of a new process. */
