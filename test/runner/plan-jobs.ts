@@ -25,7 +25,11 @@ const SHORT_SECONDS = 3;
 const SHARED_PROCESS_SECONDS = 60;
 
 /** Tests that other processes would disturb. Each needs a reason. */
-const ALONE: ReadonlySet<string> = new Set([]);
+const ALONE: ReadonlySet<string> = new Set([
+  // These count failed requests, and a host without processor time looks like a lost one.
+  'trials/cases/canary.test.js',
+  'trials/cases/soak.test.js',
+]);
 
 function sharedSeconds(times: Times, file: string): number {
   return times.get(file) ?? UNKNOWN_SHARED_SECONDS;
