@@ -10,6 +10,7 @@ import type { LocalManager } from '../dashboard/server/page-connections.ts';
 import { describeError } from '../lib/errors.ts';
 import { explainStartFailure, requireSupportedMachine } from '../lib/host-check/start-refusal.ts';
 import type { Log } from '../lib/seams.ts';
+import { specsInUse } from '../lib/services/references.ts';
 import type { Replica } from '../manager/store/replica.ts';
 import { readDiskFacts } from '../platform/host-facts/disk-facts.ts';
 import { readNftVersion } from '../platform/host-facts/read-host-facts.ts';
@@ -75,7 +76,9 @@ async function serveNode(
   const containers = await openNodeContainers({ options, engine, membership, networks, ...seams });
   cleanups.push(async () => containers.close());
   const serviceTasks = () =>
-    [...(localManagerOf(membership)?.store.view().services.values() ?? [])].map(({ spec }) => spec.task);
+    [...(localManagerOf(membership)?.store.view().services.values() ?? [])]
+      .flatMap(specsInUse)
+      .map(({ task }) => task);
   const parts = { options, engine, membership, networks, containers, serviceTasks, ...seams };
   handlers = createNodeHandlers({
     ...parts,

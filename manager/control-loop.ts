@@ -25,6 +25,7 @@ import { decideStacks } from './orchestrator/stacks.ts';
 import { decideStandIns } from './orchestrator/stand-ins.ts';
 import { decideBackups } from './orchestrator/volume-backups.ts';
 import { decideHolds, decideVolumes } from './orchestrator/volumes.ts';
+import { withCheckedChanges } from './rules/check/refused-decisions.ts';
 import { planRebalance } from './scheduler/rebalance-plan.ts';
 import { decideScheduling } from './scheduler/scheduling.ts';
 import { plainView } from './store/core/plain-view.ts';
@@ -74,7 +75,7 @@ export const CONTROLLERS: readonly Controller[] = [
   { name: 'own-proxies', decide: decideOwnProxies },
   { name: 'allocation', decide: decideAllocation },
   { name: 'scheduling', decide: decideScheduling },
-];
+].map(({ name, decide }) => ({ name, decide: withCheckedChanges(decide) }));
 
 export interface ControlLoopDependencies {
   readonly store: Store;

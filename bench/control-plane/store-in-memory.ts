@@ -1,9 +1,11 @@
+import { guardWrite } from '../../manager/rules/check/check-write.ts';
 import { createStore, type ReplicatedStore } from '../../manager/store/memory-store.ts';
 
 /** Creates the store of a leader without a log on disk. */
 export function createReplicaStore(): ReplicatedStore {
   let index = 0;
   const store: ReplicatedStore = createStore({
+    guard: guardWrite,
     proposer: {
       propose: (entry) =>
         new Promise((resolve) => {

@@ -38,6 +38,7 @@ import type { DataKeys, MemberStatus } from '../../manager/raft/member/thread-me
 import type { MemberTls } from '../../manager/raft/member/transport-settings.ts';
 import { startRaftReplica } from '../../manager/raft/replica.ts';
 import { membersInStore, membersOf, quorumControlOf } from '../../manager/raft-quorum.ts';
+import { guardWrite } from '../../manager/rules/check/check-write.ts';
 import { commonFormat } from '../../manager/store/core/manager-formats.ts';
 import type { Replica } from '../../manager/store/replica.ts';
 import { mayAffect } from '../../manager/store/store.ts';
@@ -152,7 +153,16 @@ async function openEtcdReplica(dependencies: ManagerDependencies): Promise<OpenR
   const access = await readEtcdAccess(dependencies.etcd);
   const isFirst = first !== null;
   return {
-    replica: await createEtcdReplica({ endpoints, access, nodeId, isFirst, clock, random, log }),
+    replica: await createEtcdReplica({
+      endpoints,
+      access,
+      nodeId,
+      guard: guardWrite,
+      isFirst,
+      clock,
+      random,
+      log,
+    }),
     member: null,
   };
 }
@@ -164,6 +174,7 @@ async function openRaftReplica(dependencies: ManagerDependencies): Promise<OpenR
     { address: peer.raftAddress, commonName: peer.nodeId },
   ]);
   const replica = await startRaftReplica({
+    guard: guardWrite,
     folder: raftFolder(dependencies.dataRoot),
     key: dataKeysOf(dependencies.secrets),
     raftId,

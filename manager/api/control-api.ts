@@ -57,7 +57,7 @@ import { abortServiceRule, promoteServiceRule } from '../rules/versions/release-
 import { getRevision, listRevisions, rollBackServiceRule } from '../rules/versions/revision-rules.ts';
 import { progressOfServices } from '../rules/versions/service-progress.ts';
 import { authorityWarnings } from '../rules/web/certificate-rules.ts';
-import { changesAccess, lateNodeWarnings, siteWarnings } from '../rules/web/route-warnings.ts';
+import { changesAccess, lateNodeWarnings } from '../rules/web/route-warnings.ts';
 import { ingressSpecWarnings } from '../rules/web/swarm-ingress-rules.ts';
 import { requireAbility } from '../store/core/manager-formats.ts';
 import { requireCluster, type Store, type StoreView } from '../store/store.ts';
@@ -143,6 +143,28 @@ function taskCalls(
   } satisfies Partial<Handlers<typeof controlMethods>>;
 }
 
+function networkCalls({ store, log }: ControlApiDependencies, context: () => RuleContext) {
+  return {
+    createNetwork: async ({ spec }) => {
+      const network = await commit(store, (view) => createNetworkRule(view, context(), spec));
+      log('info', 'Created a network.', { networkId: network.id, name: network.spec.name });
+      return store.view().networks.get(network.id) ?? network;
+    },
+    listNetworks: async () => ({
+      networks: [...store.view().networks.values()].sort((left, right) =>
+        left.spec.name < right.spec.name ? -1 : 1,
+      ),
+    }),
+    getNetwork: async ({ reference }) => findNetwork(store.view(), reference),
+    networkUse: async ({ reference }) => networkUse(store.view(), findNetwork(store.view(), reference)),
+    removeNetwork: async ({ reference }) => {
+      const network = await commit(store, (view) => removeNetworkRule(view, reference));
+      log('info', 'Removed a network.', { networkId: network.id, name: network.spec.name });
+      return {};
+    },
+  } satisfies Partial<Handlers<typeof controlMethods>>;
+}
+
 function fileCalls({ store, log }: ControlApiDependencies, context: () => RuleContext) {
   return {
     createFile: async (request) => {
@@ -211,12 +233,12 @@ function apiCalls(dependencies: ControlApiDependencies) {
 
   const calls = {
     ...taskCalls(dependencies, context, asStored),
+    ...networkCalls(dependencies, context),
     ...fileCalls(dependencies, context),
     removeService: async ({ reference }) => {
-      const { service, warnings } = await commit(store, (view) => {
-        const { changes, result } = removeServiceRule(view, reference);
-        return { changes, result: { service: result, warnings: siteWarnings(view, changes) } };
-      });
+      const { service, warnings } = await commitEverywhere(dependencies, (watched) =>
+        commit(watched, (view) => removeServiceRule(view, reference)),
+      );
       log('info', 'Removed a service.', { serviceId: service.id, name: service.spec.name });
       // Docker's API has no place for these.
       for (const warning of warnings) log('warn', 'The removal of a service changed a site.', { warning });
@@ -243,26 +265,11 @@ function apiCalls(dependencies: ControlApiDependencies) {
       log('warn', 'Volumes were lost with a node.', { nodeId: node.id, volumes: lostVolumes.join(', ') });
       return { lostVolumes };
     },
-    createNetwork: async ({ spec }) => {
-      const network = await commit(store, (view) => createNetworkRule(view, context(), spec));
-      log('info', 'Created a network.', { networkId: network.id, name: network.spec.name });
-      return store.view().networks.get(network.id) ?? network;
-    },
-    listNetworks: async () => ({
-      networks: [...store.view().networks.values()].sort((left, right) =>
-        left.spec.name < right.spec.name ? -1 : 1,
-      ),
-    }),
-    getNetwork: async ({ reference }) => findNetwork(store.view(), reference),
-    networkUse: async ({ reference }) => networkUse(store.view(), findNetwork(store.view(), reference)),
-    removeNetwork: async ({ reference }) => {
-      const network = await commit(store, (view) => removeNetworkRule(view, reference));
-      log('info', 'Removed a network.', { networkId: network.id, name: network.spec.name });
-      return {};
-    },
     listStacks: async ({ withEmpty = false } = {}) => ({ stacks: listStacks(store.view(), withEmpty) }),
     removeStack: async ({ reference: name }) => {
-      const response = await commit(store, (view) => removeStackRule(view, context(), name));
+      const response = await commitEverywhere(dependencies, (watched) =>
+        commit(watched, (view) => removeStackRule(view, context(), name)),
+      );
       log('info', 'Removing a stack.', { name });
       return response;
     },

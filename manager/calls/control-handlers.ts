@@ -29,15 +29,14 @@ import type { RepositoryControl } from '../operations/repositories/repository-co
 import type { VolumeCalls } from '../operations/volumes/volume-calls.ts';
 import { explainTask, findTaskOfSlot } from '../plan/explain-task.ts';
 import { forecastChange, taskMoves } from '../plan/forecast.ts';
+import { isSoonUnused } from '../rules/check/users.ts';
 import { findNetwork, findService } from '../rules/find.ts';
 import { withoutLogin } from '../rules/images/registry-logins.ts';
-import { isSoonUnused } from '../rules/networks/network-users.ts';
 import type { Outcome } from '../rules/rule.ts';
 import { createServiceRule, removeServiceRule, updateServiceRule } from '../rules/services/service-rules.ts';
 import { updateNodeRule } from '../rules/swarm/node-rules.ts';
 import { authorOf } from '../rules/versions/authors.ts';
 import { rollBackServiceRule } from '../rules/versions/revision-rules.ts';
-import { siteWarnings } from '../rules/web/route-warnings.ts';
 import type { DecisionContext, Store, StoreView } from '../store/store.ts';
 import { storeOfCall } from './call-store.ts';
 import { checkPromotion } from './check-promotion.ts';
@@ -305,7 +304,7 @@ async function ruleOf(
 
 function planRemoval(view: StoreView, reference: string): PlanResponse {
   return {
-    warnings: siteWarnings(view, removeServiceRule(view, reference).changes),
+    warnings: removeServiceRule(view, reference).result.warnings,
     moves: [],
     cutShort: false,
   };

@@ -3,6 +3,7 @@ import type { Seams } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
 import { createStore } from '../store/memory-store.ts';
 import { leaderReplaced, type Replica } from '../store/replica.ts';
+import type { WriteGuard } from '../store/store.ts';
 import { type Audit, startAudit } from './audit.ts';
 import type { EtcdContext } from './context.ts';
 import { stopping, tooMany } from './core/etcd-request.ts';
@@ -33,6 +34,7 @@ export interface EtcdReplicaOptions extends Seams {
   /** Absent when etcd needs no authentication. */
   readonly access?: EtcdAccess;
   readonly nodeId: string;
+  readonly guard: WriteGuard;
   /** True on the first manager of a new cluster, for which etcd must be empty; otherwise it must contain the log. */
   readonly isFirst: boolean;
   /** Opens the connection; default: createEtcdClient. */
@@ -57,7 +59,7 @@ export async function createEtcdReplica(options: EtcdReplicaOptions): Promise<Re
   const { endpoints, access, clock, log } = options;
   const keys = createKeyLayout(options.prefix ?? DEFAULT_PREFIX);
   const client = await (options.connect ?? createEtcdClient)({ endpoints, ...access });
-  const store = createStore({ nowMs: clock.nowMs, log });
+  const store = createStore({ guard: options.guard, nowMs: clock.nowMs, log });
   const journal = createJournal(store, clock);
   const controller = new AbortController();
   const { signal } = controller;

@@ -16,7 +16,10 @@ import { isSameData } from '../../lib/same-data.ts';
 import { exposedPortsOf } from '../../lib/services/exposed-ports.ts';
 import { ownProxies } from '../../lib/services/own-proxies.ts';
 import { stackOf } from '../../lib/text/labels.ts';
+import { withoutRefused } from '../rules/check/refused-decisions.ts';
+
 import { areObjectsArriving } from '../rules/swarm/recovery.ts';
+
 import { revisionChanges } from '../rules/versions/service-revisions.ts';
 import { isReadyForDomains } from '../rules/web/web-readiness.ts';
 import { proxyFactsOf } from '../rules/web/web-routes.ts';
@@ -39,6 +42,7 @@ import {
  */
 export const decideDomains: Decide = (view, context, focus) => {
   const pass = createPass();
+  let hasChange = false;
   for (const service of view.services.values()) {
     const hasDefaultPort = service.spec.ingress?.routes.some(({ portSource }) => portSource === 'default');
     const isMoving =
@@ -49,8 +53,9 @@ export const decideDomains: Decide = (view, context, focus) => {
       !(hasDefaultPort === true && (focus?.isWide !== false || focus.services.has(service.id)))
     )
       continue;
-    // Two moves can concern the same service, so a pass ends with its first change.
-    if (pass.budget.changes.length > 0 || isFull(pass)) {
+    // Two moves can concern the same service, so a pass ends with its first change that will be stored.
+    hasChange ||= withoutRefused(view, pass.budget.changes, context.nowMs).length > 0;
+    if (hasChange || isFull(pass)) {
       pass.unfinished.push(service.id);
       continue;
     }

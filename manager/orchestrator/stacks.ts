@@ -1,7 +1,7 @@
 import type { Stack } from '../../lib/domain/objects.ts';
 import { stackOf } from '../../lib/text/labels.ts';
-import { isUsedBy, newestFiles, versionsOf } from '../rules/files/file-users.ts';
-import { networkUsers } from '../rules/networks/network-users.ts';
+import { usersOfObject } from '../rules/check/users.ts';
+import { newestFiles, versionsOf } from '../rules/files/file-users.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { createPass, isFull, type Pass, put, remove, toDecision } from './pass.ts';
 
@@ -21,7 +21,7 @@ function removeUnused(pass: Pass, view: StoreView, stack: Stack): void {
   for (const id of stack.leavingNetworks) {
     const network = view.networks.get(id);
     if (network === undefined) continue;
-    if (networkUsers(view, network).next().done !== true) usedNetworks.push(id);
+    if (usersOfObject(view, network).length > 0) usedNetworks.push(id);
     else remove(pass, network);
   }
   const hasEnded = stack.leavingServices.every((id) => view.tasksOfService(id).length === 0);
@@ -31,16 +31,20 @@ function removeUnused(pass: Pass, view: StoreView, stack: Stack): void {
     put(pass, { ...stack, leavingNetworks: usedNetworks });
 }
 
-/** Removes all versions of a removed stack's secrets and configs. Returns true when none is left. */
+/**
+ * Removes all versions of a removed stack's secrets and configs. Returns false while a service uses one. The
+ * credentials of backups and repositories outlast the stack.
+ */
 function removeFiles(pass: Pass, view: StoreView, { name, removing }: Stack): boolean {
   if (!removing) return false;
-  const services = [...view.services.values()];
   let isComplete = true;
   for (const files of [view.secrets, view.configs]) {
     const stackFiles = [...newestFiles(files).values()].filter((file) => stackOf(file) === name);
-    const unused = stackFiles.filter((file) => !services.some((service) => isUsedBy(service, file)));
-    if (unused.length < stackFiles.length) isComplete = false;
-    for (const version of unused.flatMap(({ id }) => versionsOf(files, id))) remove(pass, version);
+    for (const file of stackFiles) {
+      const users = usersOfObject(view, file);
+      if (users.some((user) => 'service' in user)) isComplete = false;
+      if (users.length === 0) for (const version of versionsOf(files, file.id)) remove(pass, version);
+    }
   }
   return isComplete;
 }

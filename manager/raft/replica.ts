@@ -3,7 +3,7 @@ import { createListeners } from '../../lib/listeners.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { createStore } from '../store/memory-store.ts';
 import type { Replica, ReplicaLeadership } from '../store/replica.ts';
-import type { Store } from '../store/store.ts';
+import type { Store, WriteGuard } from '../store/store.ts';
 import type { MemberId } from './core/entry.ts';
 import { type Leadership, type Member, type MemberOptions, startMember } from './member/member.ts';
 import type { MemberTls } from './member/transport-settings.ts';
@@ -16,6 +16,7 @@ export interface RaftReplicaOptions {
   readonly key: MemberOptions['key'];
   readonly raftId: MemberId;
   readonly nodeId: string;
+  readonly guard: WriteGuard;
   /** The members known in advance, including this one, by raft id. */
   readonly peers: Readonly<Record<string, MemberAddress>>;
   /** True on the first manager of a new cluster, whose folder is empty. */
@@ -37,7 +38,7 @@ export interface RaftReplica extends Replica {
 /** Starts this manager's Raft member and store. Resolves once the state on disk is restored. */
 export async function startRaftReplica(options: RaftReplicaOptions): Promise<RaftReplica> {
   const { folder, key, raftId, peers, isFirst, listen, tls, onFailure, clock, log } = options;
-  const store = createStore({ nowMs: clock.nowMs, log });
+  const store = createStore({ guard: options.guard, nowMs: clock.nowMs, log });
   const listeners = createListeners<[leadership: ReplicaLeadership]>();
   const toReplicaLeadership = (leadership: Leadership): ReplicaLeadership => ({
     isLeader: leadership.isLeader,

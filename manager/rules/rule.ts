@@ -28,7 +28,7 @@ export interface RuleContext {
   readonly commit?: string | undefined;
   /** Returns the build that the client made for the service with this name. */
   readonly buildOf?: (name: string) => BuildRecord | undefined;
-  /** True for one of the services of a stack, whose sites are compared after the last one. */
+  /** True for one of the services of a stack, which is checked after the last one. */
   readonly isInStack?: boolean;
 }
 

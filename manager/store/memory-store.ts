@@ -29,6 +29,7 @@ import {
   type Waiter,
 } from './core/pending-entry.ts';
 import { decodePart, encodeParts, notLeading, type Restoration } from './replica.ts';
+import type { WriteGuard } from './store.ts';
 import { mayAffect, type Proposer, type Store, type StoreView } from './store.ts';
 
 /** The maximum number of proposed log entries that are not applied yet. More entries would only wait for the disk. */
@@ -39,6 +40,8 @@ const MAX_ENTRIES_WAITING = 64;
 export interface StoreOptions {
   /** Absent if {@link ReplicatedStore.connect} provides it later. */
   readonly proposer?: Proposer;
+  /** Sees every update before it is proposed, and no entry that is replayed. */
+  readonly guard?: WriteGuard;
   readonly nowMs: () => number;
   readonly log: Log;
   /** Runs the callback after the current turn of the event loop; default: `setImmediate`. */
@@ -269,6 +272,7 @@ export function createStore(options: StoreOptions): ReplicatedStore {
         checkChanges(changes, pendingView);
         checkKinds(changes);
         if (changes.length > 0) {
+          options.guard?.(pendingView, changes);
           enqueue(changes, { resolve, reject });
           return;
         }

@@ -101,6 +101,9 @@ export interface Proposer {
   isLeader(): boolean;
 }
 
+/** Throws if the changes may not be stored. */
+export type WriteGuard = (view: StoreView, changes: readonly Change[]) => void;
+
 export interface Store {
   /** The view changes with each applied entry, so do not keep it across an `await`. */
   view(): StoreView;

@@ -3,7 +3,7 @@ import { SkepError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { scheduleSentence } from '../../../lib/schedules/run-text.ts';
 import { forcedUpdateWarnings } from '../../../lib/schedules/schedule.ts';
-import { isReleasing, releaseText } from '../../../lib/services/release.ts';
+import { hasAllTraffic, isReleasing, releaseText } from '../../../lib/services/release.ts';
 import { shownDifferences } from '../../../lib/services/shown-differences.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { withMaintenance } from '../../../lib/settings/domains.ts';
@@ -281,20 +281,35 @@ export function addRebalance(parent: SkepCommand, context: Context): void {
   command.action((reference: string, flags: Flags) => rebalance(context, reference, flags));
 }
 
-/** Returns the progress of the current step of a canary or blue-green update. */
-function releaseLine(service: Service): OperationState {
+/** Returns the progress of the current step of a canary or blue-green update. Throws if it was given up. */
+function releaseLine(service: Service, promoted: Service): OperationState {
   const { updateStatus, release } = service;
+  const isReplaced = release?.newVersion !== promoted.release?.newVersion;
+  if (
+    isReplaced ? !hasAllTraffic(promoted) : release?.state === 'withdrawing' || release?.state === 'withdrawn'
+  ) {
+    const reason = (isReplaced ? undefined : updateStatus?.reason) ?? 'a later version replaces it';
+    const { name } = service.spec;
+    throw new SkepError(
+      'FAILED_PRECONDITION',
+      `the new version of service "${name}" was withdrawn: ${reason}`,
+      {
+        help: `skep service ps ${name} shows its tasks`,
+      },
+    );
+  }
+  if (isReplaced) return { line: 'update completed', isDone: true };
   if (!isReleasing(service)) return { line: updateStatus?.message ?? 'update completed', isDone: true };
   const isMoving = release?.state === 'starting' || release?.state === 'finishing';
-  return { line: releaseText(service), isDone: !isMoving && release?.state !== 'withdrawing' };
+  return { line: releaseText(service), isDone: !isMoving };
 }
 
 async function promote(context: Context, reference: string, flags: Flags): Promise<void> {
   const control = context.control();
-  const { id } = await control.promoteService({ reference, full: flags.full === true });
+  const promoted = await control.promoteService({ reference, full: flags.full === true });
   context.terminal.writeOut(`${reference}\n`);
   if (flags.detach === true) return;
-  const check = async () => releaseLine(await control.getService({ reference: id }));
+  const check = async () => releaseLine(await control.getService({ reference: promoted.id }), promoted);
   await awaitDone(context, { name: 'update', check });
 }
 

@@ -23,7 +23,7 @@ import { startRunner, whileWanted } from '../runner.ts';
 import type { SavedImage, SavedVolume } from './core/contents.ts';
 import { nameOfImage } from './core/coverage.ts';
 import { takeOverStep } from './core/rehearsal.ts';
-import { batchesOf, isMissing, type Plan, planRestore, requireNoRival } from './core/restore-plan.ts';
+import { batchesOf, isMissing, type Plan, planRestore, restoringChanges } from './core/restore-plan.ts';
 import type { PlacedImage, PlacedVolume } from './core/restored-data.ts';
 import { requireAbleNode } from './core/swarm-backup-rules.ts';
 import {
@@ -141,8 +141,7 @@ async function storeObjects({ store }: StorageContext, id: string, { groups }: P
     await store.update((view) => {
       changeRestore(view, id, {});
       const missing = batch.filter(([first]) => first !== undefined && isMissing(view, first));
-      for (const [first] of missing) if (first?.kind === 'service') requireNoRival(view, first, serviceIds);
-      return missing.flat().map((object) => ({ kind: 'put', object }));
+      return restoringChanges(view, missing.flat(), serviceIds);
     });
   }
 }

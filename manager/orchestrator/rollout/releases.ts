@@ -37,6 +37,7 @@ import {
 } from '../../../lib/services/release.ts';
 import { endedByItself, mayRestart } from '../../../lib/services/restart-rule.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
+import { withoutTakenClaims } from '../../rules/versions/held-claims.ts';
 import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
 import { phaseOf } from '../../rules/versions/phase.ts';
 import { outcomeOfVersion, revisionChanges } from '../../rules/versions/service-revisions.ts';
@@ -230,7 +231,8 @@ function isOverdue({ pass, context, service, release }: ReleasePass, tasks: read
 /** Returns to the old version, whose tasks still run. */
 function withdraw({ pass, view, context, service }: ReleasePass, { failure, text }: Failure): Service {
   const { nowMs } = context;
-  const next = withdrawRelease(service, { failure, reason: `update rolled back: ${text}` }, nowMs);
+  const withdrawn = withdrawRelease(service, { failure, reason: `update rolled back: ${text}` }, nowMs);
+  const next = withoutTakenClaims(view, service, withdrawn);
   const authorship = { nowMs, author: 'automatic rollback' };
   addChanges(pass, revisionChanges(view, service, next, authorship, 'failed'));
   return next;

@@ -14,6 +14,7 @@ import { canFallBack, specBefore, takeBack } from '../../../lib/services/previou
 import { replicasOf } from '../../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../../lib/services/sibling-tasks.ts';
 import { createPlacementCheck, type PlacementCheck } from '../../rules/placement/placement-check.ts';
+import { withoutTakenClaims } from '../../rules/versions/held-claims.ts';
 import { createOutdatedCheck, type OutdatedCheck } from '../../rules/versions/outdated.ts';
 import { type ByPhase, phaseOf } from '../../rules/versions/phase.ts';
 import { revisionChanges } from '../../rules/versions/service-revisions.ts';
@@ -243,7 +244,7 @@ function stopOnFailures(
   } else {
     const restored = routesOf(view, [{ kind: 'put', object: { ...service, spec: specBefore(service) } }]);
     const reasons = [`update rolled back: ${cause}`, ...lostProtections(routesOf(view), restored)];
-    const next = takeBack(service, reasons.join('; '), context.nowMs);
+    const next = withoutTakenClaims(view, service, takeBack(service, reasons.join('; '), context.nowMs));
     put(pass, next);
     const authorship = { nowMs: context.nowMs, author: 'automatic rollback' };
     addChanges(pass, revisionChanges(view, service, next, authorship, 'failed'));

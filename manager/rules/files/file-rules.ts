@@ -10,8 +10,7 @@ import type {
   Secret,
   Service,
 } from '../../../lib/domain/objects.ts';
-import { failedPrecondition, notFound, SkepError } from '../../../lib/errors.ts';
-import { shortList } from '../../../lib/lists.ts';
+import { notFound, SkepError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { fileIdOf, filesOfSpec, versionId, versionOf } from '../../../lib/services/file-versions.ts';
@@ -32,11 +31,11 @@ import type {
 import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { allServiceIds } from '../../store/store.ts';
+import { checkedChanges } from '../check/check-write.ts';
 import { findFile, requireVersion } from '../find.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
-import { recoveryOf } from '../swarm/recovery.ts';
-import { keepsUnjudged } from '../versions/release-rules.ts';
-import { isNamedBy, isUsedBy, newestFiles, newestNamed, useOfVersion, versionsOf } from './file-users.ts';
+import { keepsUnjudged } from '../versions/release-checks.ts';
+import { newestFiles, newestNamed, useOfVersion, versionsOf } from './file-users.ts';
 
 type Files = ReadonlyMap<string, Secret | Config>;
 
@@ -110,40 +109,7 @@ export function removalOf(view: StoreView, { kind, id }: Secret | Config): reado
 /** Removes an unused secret or config. Throws FAILED_PRECONDITION with the services that use it. */
 export function removeFileRule(view: StoreView, { kind, reference }: FileRequest): Outcome<StoredFile> {
   const file = findFile(filesOf(view, kind), kind, reference);
-  const services = [...view.services.values()].filter((service) => isUsedBy(service, file));
-  const users = services.map(({ spec }) => spec.name);
-  if (users.length > 0) {
-    const isNamed = services.some(({ spec }) => isNamedBy(mainContainerOf(spec.task), file));
-    throw failedPrecondition(
-      `${kind} "${file.spec.name}" is in use by ${users.length === 1 ? 'service' : 'services'} ${shortList(users)}`,
-      {
-        help: isNamed
-          ? `first remove it from each service: skep service update --${kind}-rm ${file.spec.name} ${users.length === 1 ? users[0] : 'SERVICE'}`
-          : 'wait until their update has replaced the tasks that still use it',
-      },
-    );
-  }
-  const backup = recoveryOf(view).backups.find(
-    ({ spec }) => kind === 'secret' && isSameName(spec.secret ?? '', file.spec.name),
-  );
-  if (backup !== undefined) {
-    throw failedPrecondition(`secret "${file.spec.name}" has the credentials for the backups of the swarm`, {
-      help: 'first give them others with skep swarm backup --secret NAME, or end them with skep swarm backup rm',
-    });
-  }
-  const repository = [...view.repositories.values()].find(
-    ({ spec }) => kind === 'secret' && isSameName(spec.secret ?? '', file.spec.name),
-  );
-  if (repository !== undefined) {
-    const { name } = repository.spec;
-    throw failedPrecondition(
-      `secret "${file.spec.name}" has the credentials for the repository of the stack ${name}`,
-      {
-        help: `first give it others with skep gitops add --secret NAME, or remove it with skep gitops rm ${name}`,
-      },
-    );
-  }
-  return { changes: removalOf(view, file), result: showFile(file) };
+  return { changes: checkedChanges(view, removalOf(view, file)), result: showFile(file) };
 }
 
 /** Finds a version by its number. Throws NOT_FOUND with a list of the available versions. */

@@ -10,8 +10,6 @@ import {
   type Task,
 } from '../../../lib/domain/objects.ts';
 import { fileIdOf, filesOfSpec, filesOfTask, versionOf } from '../../../lib/services/file-versions.ts';
-import { mayStartPrevious } from '../../../lib/services/previous-version.ts';
-import { isReleasing } from '../../../lib/services/release.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { unpackSpec } from '../../../proto/packed-spec.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -26,21 +24,6 @@ import { allServiceIds } from '../../store/store.ts';
 export function isNamedBy(container: ContainerSpec, { kind, id }: Secret | Config): boolean {
   const fileId = fileIdOf(id);
   return filesOfSpec(container, kind).some((reference) => fileIdOf(reference.id ?? '') === fileId);
-}
-
-/**
- * Reports whether the service uses any version of the file. During an update, the previous specification also counts:
- * some tasks still start with it, and a rollback may return to it.
- */
-export function isUsedBy(service: Service, file: Secret | Config): boolean {
-  const { spec, previousSpec, updateStatus } = service;
-  if (isNamedBy(mainContainerOf(spec.task), file)) return true;
-  // `updateStatus` is not enough: it shows a blue-green update as completed while the old tasks are still kept.
-  const isUpdating =
-    isReleasing(service) ||
-    mayStartPrevious(service) ||
-    (updateStatus !== undefined && !updateStatus.state.endsWith('completed'));
-  return isUpdating && previousSpec !== undefined && isNamedBy(mainContainerOf(previousSpec.task), file);
 }
 
 /** Reports whether the service uses any version of the file, or would after a rollback at any time. */

@@ -25,7 +25,6 @@ import type { NetworkServiceUse, NetworkUse, NetworkUser } from '../../../proto/
 import type { StoreView } from '../../store/store.ts';
 import { findNetwork } from '../find.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
-import { describeUsers, isSoonUnused, networkUsers } from './network-users.ts';
 
 /** Throws FAILED_PRECONDITION when a requested subnet overlaps another, or none is available. */
 function requireSubnets(view: StoreView, subject: string, spec: NetworkSpec): void {
@@ -84,21 +83,8 @@ export function createNetworkRule(
   return { changes: [{ kind: 'put', object: network }], result: network };
 }
 
-/** Removes a network. Throws FAILED_PRECONDITION if it is predefined or in use. */
 export function removeNetworkRule(view: StoreView, reference: string): Outcome<Network> {
   const network = findNetwork(view, reference);
-  const { name } = network.spec;
-  if (network.spec.driver === 'host') {
-    throw failedPrecondition(`network "${name}" is predefined and cannot be removed`);
-  }
-  const users = describeUsers(networkUsers(view, network));
-  if (users !== '') {
-    throw failedPrecondition(`network "${name}" is in use by ${users}`, {
-      help: isSoonUnused(view, network)
-        ? 'its last tasks are stopping; skep service ps shows them'
-        : 'first remove them, or disconnect them from the network',
-    });
-  }
   return { changes: [{ kind: 'remove', objectKind: 'network', id: network.id }], result: network };
 }
 

@@ -1,9 +1,13 @@
 import { seenAddressOf } from '../../../lib/cluster/encryption-progress.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { NetworkAttachmentSpec, PortConfig, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
-import { failedPrecondition, invalidArgument, SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { canonicalRange, isLoopback, rangeContains, rangesIn } from '../../../lib/network/port-access.ts';
 import { nodeMatches, parseConstraint } from '../../../lib/placement/placement.ts';
+import { filesOfSpec } from '../../../lib/services/file-versions.ts';
+import { accessWarnings, narrowsPorts } from '../../../lib/services/port-restrictions.ts';
+import { portReference, REFERENCES } from '../../../lib/services/references.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { formatPublish } from '../../../lib/specification/service-port.ts';
 import { isSameName, spellingHint } from '../../../lib/text/same-name.ts';
@@ -26,42 +30,52 @@ export function requireFreeServiceName(view: StoreView, name: string): void {
   });
 }
 
+export function portsCollide(one: PortConfig, other: PortConfig): boolean {
+  const isShared = one.publishMode !== 'ingress' && other.publishMode !== 'ingress';
+  return one.publishedPort === other.publishedPort && one.protocol === other.protocol && !isShared;
+}
+
 function publishedPorts(service: Service): readonly PortConfig[] {
   return [...service.spec.endpoint.ports, ...(service.endpoint?.ports ?? [])];
 }
 
+/** Returns another service that publishes the port, unless the service had the port `before`. */
+export function rivalForPort(
+  view: StoreView,
+  port: PortConfig,
+  before: Service | undefined,
+): Service | undefined {
+  const isKept = (had: PortConfig) =>
+    portReference(had) === portReference(port) && had.publishMode === port.publishMode;
+  if (port.publishedPort === 0 || before?.spec.endpoint.ports.some(isKept)) return undefined;
+  return view.servicesBy
+    .onPort(port)
+    .find((other) => other.id !== before?.id && publishedPorts(other).some((one) => portsCollide(port, one)));
+}
+
 /**
- * Throws FAILED_PRECONDITION when another service publishes one of the ports. Host-mode ports can be shared, because
+ * Throws FAILED_PRECONDITION when another service publishes a new port. Host-mode ports can be shared, because
  * each task uses its own node; ingress ports exist on every node. `hintFor` may return a hint about the service that
  * has the port; by default, the error suggests another port.
  */
 export function requireFreePorts(
   view: StoreView,
   spec: ServiceSpec,
-  serviceId?: string,
+  before?: Service,
   hintFor?: (holder: Service) => string | undefined,
 ): void {
   for (const port of spec.endpoint.ports) {
-    if (port.publishedPort === 0) continue;
-    for (const other of view.servicesBy.onPort(port)) {
-      if (other.id === serviceId) continue;
-      const taken = publishedPorts(other).some(
-        (otherPort) =>
-          otherPort.publishedPort === port.publishedPort &&
-          otherPort.protocol === port.protocol &&
-          (otherPort.publishMode === 'ingress' || port.publishMode === 'ingress'),
-      );
-      if (!taken) continue;
-      const portText = `${port.publishedPort}/${port.protocol}`;
-      const isBound = [port, ...publishedPorts(other)].some(({ access }) => access?.addresses.length);
-      const help = isBound
-        ? 'services cannot share a number, even on different host addresses: publish another port'
-        : 'publish another port, or omit the published port to get a free one';
-      throw failedPrecondition(
-        `service "${spec.name}": port ${portText} is already published by service "${other.spec.name}"`,
-        { help: hintFor?.(other) ?? help },
-      );
-    }
+    const other = rivalForPort(view, port, before);
+    if (other === undefined) continue;
+    const portText = `${port.publishedPort}/${port.protocol}`;
+    const isBound = [port, ...publishedPorts(other)].some(({ access }) => access?.addresses.length);
+    const help = isBound
+      ? 'services cannot share a number, even on different host addresses: publish another port'
+      : 'publish another port, or omit the published port to get a free one';
+    throw failedPrecondition(
+      `service "${spec.name}": port ${portText} is already published by service "${other.spec.name}"`,
+      { help: hintFor?.(other) ?? help },
+    );
   }
 }
 
@@ -258,4 +272,51 @@ export function aliasWarnings({ servicesBy }: StoreView, spec: ServiceSpec): rea
       ({ holder, named }) =>
         `the alias "${named.name}" of service "${holder.name}" resolves to the service "${named.name}", which is in the same network`,
     );
+}
+
+export function requireSameIdentity(service: Service, spec: ServiceSpec): void {
+  const { name, mode } = service.spec;
+  if (spec.name !== name) {
+    throw invalidArgument(`service "${name}" cannot be renamed to "${spec.name}"`, {
+      help: 'create a service with the new name and remove this one',
+    });
+  }
+  if (spec.mode.kind !== mode.kind) {
+    throw invalidArgument(
+      `service "${name}": the mode cannot be changed from ${mode.kind} to ${spec.mode.kind}`,
+      { help: 'create another service with that mode and remove this one' },
+    );
+  }
+}
+
+/** Returns warnings about changed access to ports, and about the nodes that cannot learn of it now. */
+export function portAccessWarnings(
+  { nodes }: StoreView,
+  before: ServiceSpec,
+  after: ServiceSpec,
+): readonly string[] {
+  const warnings = accessWarnings(before, after);
+  if (!narrowsPorts(before, after)) return warnings;
+  const absent = [...nodes.values()].filter(({ status }) => ['down', 'disconnected'].includes(status.state));
+  if (absent.length === 0) return warnings;
+  return [
+    ...warnings,
+    `service "${after.name}": the ports may stay open as before on ${shortList(absent.map(nodeName))}, which the managers do not reach now`,
+  ];
+}
+
+/** Throws NOT_FOUND if the specification has gained a network, secret or config that does not exist. */
+export function requireReferences(view: StoreView, spec: ServiceSpec, before: ServiceSpec | undefined): void {
+  const missingIn = (version: ServiceSpec) => {
+    const container = mainContainerOf(version.task);
+    const files = (kind: 'secret' | 'config', stored: ReadonlyMap<string, unknown>) =>
+      filesOfSpec(container, kind).flatMap(({ id = '', name }) => (stored.has(id) ? [] : `${kind}: ${name}`));
+    return [
+      ...REFERENCES.network(version).flatMap((id) => (view.networks.has(id) ? [] : `network: ${id}`)),
+      ...files('secret', view.secrets),
+      ...files('config', view.configs),
+    ];
+  };
+  const missing = missingIn(spec).find((one) => before === undefined || !missingIn(before).includes(one));
+  if (missing !== undefined) throw notFound(`service "${spec.name}": No such ${missing}`);
 }

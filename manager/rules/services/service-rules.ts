@@ -1,6 +1,7 @@
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type { RegistryLogin } from '../../../lib/domain/image.ts';
 import { newObject } from '../../../lib/domain/new-object.ts';
+import type { Change } from '../../../lib/domain/objects.ts';
 import {
   isWanted,
   type Scaling,
@@ -11,29 +12,19 @@ import {
 import { invalidArgument } from '../../../lib/errors.ts';
 import { makeUpName } from '../../../lib/made-up-name.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { scheduleWarnings } from '../../../lib/schedules/schedule.ts';
 import { withReplicasOf } from '../../../lib/services/autoscale.ts';
 import { newDeployment, withDeployment } from '../../../lib/services/deploy-commands.ts';
 import { withCurrentContents } from '../../../lib/services/file-versions.ts';
-import { requireRealPasswords } from '../../../lib/services/hidden-passwords.ts';
-import { hiddenVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
 import { knownPlatforms } from '../../../lib/services/image-platforms.ts';
 import { withoutStaleLookups } from '../../../lib/services/image-tracking.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
-import {
-  containerNamed,
-  containersOf,
-  mainContainerOf,
-  mapContainers,
-} from '../../../lib/services/sidecars.ts';
-import { version1Warnings } from '../../../lib/services/version-1-settings.ts';
+import { containerNamed, mainContainerOf, mapContainers } from '../../../lib/services/sidecars.ts';
 import { formatChoice } from '../../../lib/specification/autoscale-text.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
-import { validateTemplates } from '../../../lib/validation/templates.ts';
 import type { ServiceResponse, UpdateServiceRequest } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
-import { requireSupportedSettings } from '../earlier-releases/supported-settings.ts';
+import { checkWrite, warningsOf } from '../check/check-write.ts';
 import { resolveFiles } from '../files/file-rules.ts';
 import { findService, requireServiceVersion } from '../find.ts';
 import {
@@ -42,48 +33,20 @@ import {
   type RegistryAnswer,
   referenceToResolve,
 } from '../images/image-pinning.ts';
-import {
-  isFromRegistry,
-  placesByPlatform,
-  platformWarnings,
-  withPlatforms,
-} from '../images/platform-rules.ts';
+import { isFromRegistry, placesByPlatform, withPlatforms } from '../images/platform-rules.ts';
 import { withLogin } from '../images/registry-logins.ts';
-import { encryptionWarnings } from '../networks/network-rules.ts';
 import { withPortLabels } from '../networks/port-labels.ts';
-import { checkSwarmPorts } from '../networks/swarm-ports.ts';
-import { affinityWarnings, budgetWarnings, strategyWarnings } from '../placement/placement-warnings.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { withEndedSlots } from '../versions/ended-slots.ts';
 import { rollBack } from '../versions/rollback-rules.ts';
 import { replaceSpec, triedSpecs } from '../versions/service-revisions.ts';
-import { sharedDomainWarnings } from '../web/domain-claims.ts';
 import { withDefaultPorts, withoutIdleFields } from '../web/domain-defaults.ts';
-import { moveWarnings, withMoves } from '../web/domain-moves.ts';
-import {
-  completeIngress,
-  ingressWarnings,
-  requireEffectiveBarriers,
-  requirePossibleDomains,
-} from '../web/ingress-rules.ts';
-import { siteWarnings } from '../web/route-warnings.ts';
-import { dependencyWarnings, requireAcyclicDependencies } from './dependency-rules.ts';
-import {
-  aliasWarnings,
-  constraintWarnings,
-  genericWarnings,
-  hostBitWarnings,
-  ipv6PortWarnings,
-  natPortWarnings,
-  requireFreePorts,
-  requireFreeServiceName,
-  requireNoOpenTwin,
-  requirePossibleReservation,
-  resolveNetworks,
-} from './service-checks.ts';
+import { withMoves } from '../web/domain-moves.ts';
+import { completeIngress } from '../web/ingress-rules.ts';
+import { resolveNetworks } from './service-checks.ts';
 import { completeServiceSpec, withOrderOf } from './service-completion.ts';
-import { lostFileWarnings, requirePossibleSidecars } from './sidecar-checks.ts';
-import { revisionAfter, storeService } from './store-service.ts';
+import { lostFileWarnings } from './sidecar-checks.ts';
+import { checkedService, revisionAfter, storeService } from './store-service.ts';
 
 /** Generated service names take their randomness from this many base-36 digits of a new ID. */
 const FRACTION_DIGITS = 8;
@@ -196,7 +159,7 @@ function pinImages(
   return { task, warnings: [...warnings] };
 }
 
-/** Validates a specification against the cluster and returns the version to store. */
+/** Returns the version to store, with defaults and IDs. Throws if the request is malformed or names what is missing. */
 function resolveSpec(
   view: StoreView,
   { nowMs }: RuleContext,
@@ -208,15 +171,7 @@ function resolveSpec(
   validateServiceSpec(written);
   const completed = withPortLabels(written, before?.spec);
   if (completed !== written) validateServiceSpec(completed);
-  validateTemplates(completed, before?.spec);
-  requireRealPasswords(completed, before?.spec);
-  if (before !== undefined) requireSameIdentity(before, completed);
-  else requireFreeServiceName(view, completed.name);
   const networks = resolveNetworks(view, completed);
-  requirePossibleSidecars(view, completed, before?.spec);
-  requireFreePorts(view, completed, before?.id);
-  if (before !== undefined) requireNoOpenTwin(before, completed);
-  requireAcyclicDependencies(view, completed);
   const pinned = pinImages(view, completed, answers, before);
   const container = resolveFiles(view, `service "${completed.name}"`, mainContainerOf(pinned.task));
   const ported = withDefaultPorts(
@@ -226,50 +181,7 @@ function resolveSpec(
   );
   const resolved = withMoves(view, ported.spec, before, nowMs);
   const spec = before === undefined ? resolved : withOrderOf(before.spec, resolved);
-  requirePossibleReservation(view, spec);
-  requirePossibleDomains(view, spec, before);
-  requireEffectiveBarriers(view, spec, before);
-  requireSupportedSettings(view, spec, before?.spec);
-  return {
-    spec,
-    warnings: [
-      ...pinned.warnings,
-      ...constraintWarnings(view, spec),
-      ...affinityWarnings(view, spec),
-      ...strategyWarnings(spec),
-      ...genericWarnings(view, spec),
-      ...encryptionWarnings(view, spec),
-      ...aliasWarnings(view, spec),
-      ...ipv6PortWarnings(view, spec),
-      ...natPortWarnings(view, spec),
-      ...checkSwarmPorts(view, spec, before?.spec),
-      ...hostBitWarnings(spec, before?.spec),
-      ...budgetWarnings(view, spec),
-      ...dependencyWarnings(view, spec),
-      ...ingressWarnings(view, spec, before?.spec),
-      ...ported.warnings,
-      ...sharedDomainWarnings(view, spec, before),
-      ...moveWarnings(view, spec, before),
-      ...scheduleWarnings(spec),
-      ...new Set(containersOf(spec.task).flatMap(version1Warnings)),
-      ...hiddenVolumeWarnings(view.nodes.values(), spec.task),
-    ],
-  };
-}
-
-function requireSameIdentity(service: Service, spec: ServiceSpec): void {
-  const { name, mode } = service.spec;
-  if (spec.name !== name) {
-    throw invalidArgument(`service "${name}" cannot be renamed to "${spec.name}"`, {
-      help: 'create a service with the new name and remove this one',
-    });
-  }
-  if (spec.mode.kind !== mode.kind) {
-    throw invalidArgument(
-      `service "${name}": the mode cannot be changed from ${mode.kind} to ${spec.mode.kind}`,
-      { help: 'create another service with that mode and remove this one' },
-    );
-  }
+  return { spec, warnings: [...pinned.warnings, ...ported.warnings] };
 }
 
 function freeServiceName(view: StoreView, newId: () => string): string {
@@ -344,16 +256,8 @@ function changeService(
       answers.statedPlatforms === undefined ? service : withAnsweredPlatforms(view, service, answers);
     const next = withClearedStatus(view, stated, writtenForm !== undefined);
     if (next === service && isSameForm) {
-      const ofSites = context.isInStack ? [] : siteWarnings(view, [], [service]);
       const revision = revisionAfter(view, service, []);
-      return {
-        changes: [],
-        result: {
-          service,
-          revision,
-          warnings: [...ofSites, ...warnings, ...platformWarnings(view, service)],
-        },
-      };
+      return checkedService(view, context, { changes: [], result: { service, revision, warnings } });
     }
     return storeService(view, context, service, { service: next, warnings });
   }
@@ -393,9 +297,15 @@ function withClearedStatus(view: StoreView, service: Service, isFromDocker: bool
 }
 
 /** Removes a service; the orchestrator stops and removes its tasks. */
-export function removeServiceRule(view: StoreView, reference: string): Outcome<Service> {
+export function removeServiceRule(view: StoreView, reference: string): Outcome<ServiceResponse> {
   const service = findService(view, reference);
-  return { changes: [{ kind: 'remove', objectKind: 'service', id: service.id }], result: service };
+  const changes = [serviceRemoval(service)];
+  const warnings = warningsOf(checkWrite(view, changes, { writer: 'user', sent: [] }));
+  return { changes, result: { service, warnings } };
+}
+
+export function serviceRemoval({ id }: Service): Change {
+  return { kind: 'remove', objectKind: 'service', id };
 }
 
 /** A specification with the number of replicas that a user chose for a service that scales itself. */

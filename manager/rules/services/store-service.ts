@@ -1,27 +1,10 @@
-import { nodeName } from '../../../lib/cluster/nodes.ts';
-import type { Change, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
-import { shortList } from '../../../lib/lists.ts';
-import { accessWarnings, narrowsPorts } from '../../../lib/services/port-restrictions.ts';
+import type { Change, Service } from '../../../lib/domain/objects.ts';
 import type { ServiceResponse } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
-import { platformWarnings } from '../images/platform-rules.ts';
+import { checkWrite, warningsOf } from '../check/check-write.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
-import { keepWarnings, requirePossibleRelease, trialWarnings } from '../versions/release-rules.ts';
 import { revisionChanges, revisionsOf } from '../versions/service-revisions.ts';
 import { volumesOfNewMounts, volumeWarnings, withSeparateVolumes } from '../volumes/mount-rules.ts';
-import { siteWarnings } from '../web/route-warnings.ts';
-
-/** Returns warnings about changed access to ports, and about the nodes that cannot learn of it now. */
-function portWarnings({ nodes }: StoreView, before: ServiceSpec, after: ServiceSpec): readonly string[] {
-  const warnings = accessWarnings(before, after);
-  if (!narrowsPorts(before, after)) return warnings;
-  const absent = [...nodes.values()].filter(({ status }) => ['down', 'disconnected'].includes(status.state));
-  if (absent.length === 0) return warnings;
-  return [
-    ...warnings,
-    `service "${after.name}": the ports may stay open as before on ${shortList(absent.map(nodeName))}, which the managers do not reach now`,
-  ];
-}
 
 /** Returns the number of the revision that the service has after the changes. */
 export function revisionAfter(view: StoreView, service: Service, changes: readonly Change[]): number {
@@ -49,22 +32,24 @@ export function storeService(
     commit,
     build: buildOf?.(service.spec.name),
   });
-  requirePossibleRelease(withVolumes, service.spec);
   const put: Change = { kind: 'put', object: service };
-  return {
+  return checkedService(view, context, {
     changes: [put, ...revisions, ...volumes.map((object): Change => ({ kind: 'put', object }))],
     result: {
       service,
       revision: revisionAfter(view, service, revisions),
-      warnings: [
-        ...(before === undefined ? [] : portWarnings(view, before.spec, service.spec)),
-        ...(context.isInStack ? [] : siteWarnings(view, [put], [service])),
-        ...warnings,
-        ...platformWarnings(view, service),
-        ...trialWarnings(service),
-        ...keepWarnings(before, service),
-        ...volumeWarnings(withVolumes, service, before, volumes),
-      ],
+      warnings: [...warnings, ...volumeWarnings(withVolumes, service, before, volumes)],
     },
-  };
+  });
+}
+
+/** Adds the warnings of the check, or throws its refusal. A stack is checked as a whole, after its last service. */
+export function checkedService(
+  view: StoreView,
+  { isInStack }: RuleContext,
+  { changes, result }: Outcome<ServiceResponse>,
+): Outcome<ServiceResponse> {
+  if (isInStack === true) return { changes, result };
+  const findings = checkWrite(view, changes, { writer: 'user', sent: [result.service] });
+  return { changes, result: { ...result, warnings: warningsOf(findings, result.warnings) } };
 }

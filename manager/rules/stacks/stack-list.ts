@@ -1,10 +1,10 @@
 import type { Repository, Stack } from '../../../lib/domain/objects.ts';
+import { fileIdOf } from '../../../lib/services/file-versions.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { counted } from '../../../lib/text/units.ts';
 import type { StackRepository, StackSummary } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
-import { isUsedBy } from '../files/file-users.ts';
-import { describeUsers, networkUsers } from '../networks/network-users.ts';
+import { describeUsers, servicesUsing, usersOfObject } from '../check/users.ts';
 import { filesOfStack } from './stack-services.ts';
 
 /** The messages of git may repeat the address. */
@@ -42,13 +42,12 @@ function removalObstacle(
   }
   for (const id of leavingNetworks) {
     const network = view.networks.get(id);
-    const users = network === undefined ? '' : describeUsers(networkUsers(view, network));
+    const users = network === undefined ? '' : describeUsers(usersOfObject(view, network));
     if (users !== '') return `the network "${network?.spec.name}" is in use by ${users}`;
   }
   for (const file of filesOfStack(view, name)) {
-    const user = [...view.services.values()].find((service) => isUsedBy(service, file));
-    if (user !== undefined)
-      return `the ${file.kind} "${file.spec.name}" is in use by service "${user.spec.name}"`;
+    const [user] = servicesUsing(view, file.kind, fileIdOf(file.id));
+    if (user !== undefined) return `the ${file.kind} "${file.spec.name}" is in use by service "${user.name}"`;
   }
   return '';
 }

@@ -19,11 +19,11 @@ import type { DeployStackRequest, StackPart, StackResponse } from '../../../prot
 import { createDraft, type Draft } from '../../store/core/draft.ts';
 import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
+import { checkInSteps, checkWrite, warningsOf } from '../check/check-write.ts';
 import { createNetworkRule } from '../networks/network-rules.ts';
 import { decideAbout, type Outcome, type RuleContext, type SteppedOutcome, type Steps } from '../rule.ts';
-import { removeServiceRule } from '../services/service-rules.ts';
+import { serviceRemoval } from '../services/service-rules.ts';
 import { stackBackupsRule } from '../volumes/backup-rules.ts';
-import { siteWarnings } from '../web/route-warnings.ts';
 import { outlastsPrune, stackMoveWarnings } from './stack-domains.ts';
 import {
   deployFiles,
@@ -148,9 +148,14 @@ function leftoverParts(
       draft.add([
         { kind: 'put', object: { ...service, prunedUntilMs: renewedLimitMs(prunedUntilMs, nowMs) } },
       ]);
-    } else if (prune) draft.add(removeServiceRule(view, service.id).changes);
+    } else if (prune) draft.add([serviceRemoval(service)]);
   }
   return remaining.map((part) => partOf(part, outcome));
+}
+
+function leftoverHint(leftovers: readonly StackPart[], { id, spec }: Service): string | undefined {
+  if (!leftovers.some((part) => part.id === id)) return undefined;
+  return `${spec.name} is no longer in the files: --prune or skep service rm removes it`;
 }
 
 type StackState = Pick<Stack, 'name' | 'removing' | 'leavingServices' | 'leavingNetworks'>;
@@ -240,14 +245,19 @@ export function* deployStackSteps(
   };
   draft.add(stackChanges(before, context, next));
   const deployed = parts.flatMap(({ id }) => draft.view.services.get(id) ?? []);
-  const ofSites = siteWarnings(view, draft.changes, deployed, ({ spec }, text) => `${spec.name}: ${text}`);
+  const changes = fitInOneEntry(draft.changes);
+  const findings = yield* checkInSteps(view, changes, {
+    writer: 'user',
+    sent: deployed,
+    namesServices: true,
+    hintFor: (holder) => leftoverHint(remaining, holder),
+  });
   return {
-    changes: fitInOneEntry(draft.changes),
+    changes,
     result: {
       parts: [...networks, ...files, ...parts, ...remaining, ...remainingFiles],
       warnings: [
-        ...ofSites,
-        ...warnings,
+        ...warningsOf(findings, warnings),
         ...stackMoveWarnings(view, servicesOfStack(view, name), draft.view),
         ...backups.result.warnings,
         ...keyWarnings,
@@ -276,13 +286,13 @@ export function removeStackRule(view: StoreView, context: RuleContext, name: str
   };
   const backups = stackBackupsRule(view, context, stackName, []);
   const changes = [
-    ...services.flatMap(({ id }) => removeServiceRule(view, id).changes),
+    ...services.map(serviceRemoval),
     ...backups.changes,
     ...stackChanges(before, context, next),
   ];
   const parts = [...services, ...others].map((part) => partOf(part, 'removed'));
   const warnings = [
-    ...siteWarnings(view, changes),
+    ...warningsOf(checkWrite(view, changes, { writer: 'user', sent: [] })),
     ...backups.result.warnings,
     ...repositoryWarnings(view, stackName),
   ];

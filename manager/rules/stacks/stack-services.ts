@@ -24,11 +24,11 @@ import type {
 import type { Draft } from '../../store/core/draft.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
+import { usersOfObject } from '../check/users.ts';
 import { deployFileRule, filesOf, removalOf } from '../files/file-rules.ts';
-import { mayNeedFile, newestFiles } from '../files/file-users.ts';
+import { newestFiles } from '../files/file-users.ts';
 import type { RegistryAnswer } from '../images/image-pinning.ts';
 import { decideAbout, type Outcome, type RuleContext, type Steps } from '../rule.ts';
-import { requireFreePorts } from '../services/service-checks.ts';
 import { completeServiceSpec } from '../services/service-completion.ts';
 import {
   createServiceRule,
@@ -36,8 +36,6 @@ import {
   imageToLookUp,
   updateServiceRule,
 } from '../services/service-rules.ts';
-import { requireFreeDomains } from '../web/domain-claims.ts';
-import { requireOpenWebPorts } from '../web/ingress-rules.ts';
 import { changesWithOrigin } from './repository-deploy.ts';
 import { withStackMoves } from './stack-domains.ts';
 
@@ -276,14 +274,6 @@ export function* deployServices(
   );
   const services = written.map((service, index) => ({ ...service, spec: specs[index] ?? service.spec }));
   const withIds = nameToIds(draft.view);
-  const requested = new Set(services.map(({ spec }) => spec.name.toLowerCase()));
-  const hintFor = ({ spec }: Service): string | undefined => {
-    const key = spec.name.toLowerCase();
-    const isLeftover = existing.has(key) && !requested.has(key);
-    return isLeftover
-      ? `${spec.name} is no longer in the files: --prune or skep service rm removes it`
-      : undefined;
-  };
   const changedFiles = files.filter(({ outcome }) => outcome !== 'unchanged');
   const parts = new Map<string, StackPart>();
   const warnings: string[] = [];
@@ -297,11 +287,9 @@ export function* deployServices(
     const spec = withIds({ ...service.spec, labels });
     const before = existing.get(spec.name.toLowerCase());
     const deployment = { before, answers, resolveImage };
-    const { changes, result, outcome } = decideAbout(spec.name, () => {
-      requireFreePorts(draft.view, spec, before?.id, hintFor);
-      requireFreeDomains(draft.view, spec, before, hintFor);
-      return deployService(draft, { ...context, isInStack: true }, { ...service, spec }, deployment);
-    });
+    const { changes, result, outcome } = decideAbout(spec.name, () =>
+      deployService(draft, { ...context, isInStack: true }, { ...service, spec }, deployment),
+    );
     const { service: next } = result;
     const hasNewContent = changedFiles.some(({ kind, name }) => usesFile(next.spec, kind, name));
     const deployed = { before, service: next, isChanged: outcome !== 'unchanged', hasNewContent };
@@ -320,11 +308,6 @@ export function* deployServices(
     );
     warnings.push(...result.warnings.map((warning) => `${spec.name}: ${warning}`));
     yield;
-  }
-  // A service on port 80 or 443 may have been deployed before the services with domains, so check its ports again.
-  for (const { spec } of services) {
-    const before = existing.get(spec.name.toLowerCase());
-    decideAbout(spec.name, () => requireOpenWebPorts(draft.view, spec, before));
   }
   return { parts: services.flatMap(({ spec }) => parts.get(spec.name) ?? []), warnings };
 }
@@ -357,8 +340,8 @@ export function deployFiles(
 }
 
 /**
- * Returns the secrets and configs that the request no longer contains. `prune` removes them, unless a service or a
- * rollback needs them.
+ * Returns the secrets and configs that the request no longer contains. `prune` removes them, unless they are in use
+ * or a rollback by hand needs them.
  */
 export function leftoverFiles(
   draft: Draft,
@@ -371,12 +354,12 @@ export function leftoverFiles(
   const remaining = filesOfStack(draft.view, name).filter(
     ({ kind, spec }) => !requested.has(`${kind} ${spec.name.toLowerCase()}`),
   );
-  const services = [...draft.view.services.values()];
   return remaining.map((file) => {
     const { kind, id, spec } = file;
     const part = { kind, id: fileIdOf(id), name: spec.name };
     if (!prune) return { ...part, outcome: 'left' };
-    if (services.some((service) => mayNeedFile(service, file))) return { ...part, outcome: 'unchanged' };
+    const users = [...draft.view.servicesBy.referringTo(kind, part.id), ...usersOfObject(draft.view, file)];
+    if (users.length > 0) return { ...part, outcome: 'unchanged' };
     draft.add(removalOf(draft.view, file));
     return { ...part, outcome: 'removed' };
   });

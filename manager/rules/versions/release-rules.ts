@@ -1,35 +1,17 @@
-import type { Release, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
-import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
-import { ingressOf } from '../../../lib/ingress/ingress.ts';
+import type { Change, Release, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { failedPrecondition } from '../../../lib/errors.ts';
 import { olderSecrets } from '../../../lib/services/file-versions.ts';
 import { rollbackPortWarnings } from '../../../lib/services/port-restrictions.ts';
-import { awaitsTrial } from '../../../lib/services/previous-version.ts';
-import {
-  isReleasing,
-  judgeNumbers,
-  releaseText,
-  withdrawRelease,
-  withNextStep,
-} from '../../../lib/services/release.ts';
-import { replicasOf } from '../../../lib/services/service-mode.ts';
+import { isReleasing, releaseText, withdrawRelease, withNextStep } from '../../../lib/services/release.ts';
 import type { PromoteServiceRequest, ServiceResponse } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
+import { checkWrite, warningsOf } from '../check/check-write.ts';
+import { pausedInsteadOf } from '../check/refused-decisions.ts';
 import { findService } from '../find.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
-import { exclusiveVolume } from '../volumes/volume-places.ts';
-import { siteWarnings } from '../web/route-warnings.ts';
+import { withoutTakenClaims } from './held-claims.ts';
 import { phaseOf } from './phase.ts';
 import { isUnproven, revisionChanges } from './service-revisions.ts';
-
-/** Throws INVALID_ARGUMENT if a canary or blue-green update is impossible, because only one task may use a volume. */
-export function requirePossibleRelease(view: Pick<StoreView, 'volumes'>, spec: ServiceSpec): void {
-  const volume = spec.release === undefined ? undefined : exclusiveVolume(view, spec);
-  if (volume === undefined) return;
-  throw invalidArgument(
-    `service "${spec.name}": ${spec.release?.kind} updates run two versions at the same time, but only one task can write to the volume ${volume.spec.name}`,
-    { help: `mount the volume read-only, or update the service without --${spec.release?.kind}` },
-  );
-}
 
 /** Reports whether the old version still runs, so that the service can return to it at once. */
 export function canAbort(service: Service): boolean {
@@ -37,30 +19,6 @@ export function canAbort(service: Service): boolean {
   return (
     phase.kind === 'releasing' && phase.release.state !== 'finishing' && phase.release.state !== 'withdrawing'
   );
-}
-
-/** Warns that a stopped service will start with its previous version. */
-export function trialWarnings(service: Service): readonly string[] {
-  const { name, mode, release, autoscale } = service.spec;
-  const isStopped = replicasOf(mode) === 0 && autoscale?.minReplicas !== 0;
-  if (release === undefined || !isStopped || !awaitsTrial(service)) return [];
-  return [
-    `service "${name}" has no replicas, so its new version is not tried yet: it will start with the previous version and a ${release.kind} update`,
-  ];
-}
-
-/** Reports whether a blue-green update keeps its old tasks, and its new version has not been judged good. */
-export function keepsUnjudged({ release, spec, specVersion }: Service): boolean {
-  if (release?.state !== 'keeping' || release.policy.kind !== 'blue-green') return false;
-  if (specVersion !== release.newVersion || ingressOf(spec) === undefined) return false;
-  return judgeNumbers(release.policy, release.numbers).verdict !== 'good';
-}
-
-export function keepWarnings(before: Service | undefined, { spec, specVersion }: Service): readonly string[] {
-  if (before === undefined || specVersion === before.specVersion || !keepsUnjudged(before)) return [];
-  return [
-    `service "${spec.name}": the kept tasks of the last blue-green update stop now, although the running version has had too few requests to be judged; skep service history ${spec.name} shows the way back for rollback --to`,
-  ];
 }
 
 function requireRelease(service: Service): Release {
@@ -118,23 +76,27 @@ export function abortRelease(
 ): Outcome<ServiceResponse> {
   const { nowMs, author = '' } = context;
   const reason = 'update rolled back: aborted by a user';
+  const withdrawn = withdrawRelease(service, { failure: { cause: 'aborted' }, reason }, nowMs);
   const next: Service = {
-    ...withdrawRelease(service, { failure: { cause: 'aborted' }, reason }, nowMs),
+    ...withoutTakenClaims(view, service, withdrawn),
     previousSpec: service.spec,
     ...(hasFailed ? { unproven: 'previousSpec', previousOutcome: 'failed' } : {}),
   };
   const revisions = revisionChanges(view, service, next, { nowMs, author }, hasFailed ? 'failed' : undefined);
-  return {
-    changes: [{ kind: 'put', object: next }, ...revisions],
-    result: {
-      service: next,
-      warnings: [
-        ...siteWarnings(view, [{ kind: 'put', object: next }]),
-        ...contentWarnings(service.spec, next.spec),
-        ...rollbackPortWarnings(service.spec, service.previousSpec ?? next.spec, next.spec),
-      ],
-    },
-  };
+  const changes: Change[] = [{ kind: 'put', object: next }, ...revisions];
+  // An abort is the rollback that the leader would make, and must take the traffic away in any case.
+  const findings = checkWrite(view, changes, { writer: 'leader', sent: [] });
+  const refusal = findings.find((finding) => finding.class === 'invalid');
+  if (refusal !== undefined) {
+    const paused = pausedInsteadOf(service, next, refusal.message, nowMs);
+    const warnings = [`the new version is withdrawn, but its settings stay: ${refusal.message}`];
+    return { changes: [{ kind: 'put', object: paused }], result: { service: paused, warnings } };
+  }
+  const warnings = warningsOf(findings, [
+    ...contentWarnings(service.spec, next.spec),
+    ...rollbackPortWarnings(service.spec, service.previousSpec ?? next.spec, next.spec),
+  ]);
+  return { changes, result: { service: next, warnings } };
 }
 
 /** Aborts a canary or blue-green update. Throws FAILED_PRECONDITION if none is in progress. */

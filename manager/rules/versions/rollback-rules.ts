@@ -24,22 +24,14 @@ import { isJob } from '../../../lib/services/service-mode.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
-import { validateTemplates } from '../../../lib/validation/templates.ts';
 import type { ServiceResponse, UndoneFiles } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
-import { requireSupportedSettings } from '../earlier-releases/supported-settings.ts';
 import { resolveFiles } from '../files/file-rules.ts';
 import { newestFiles } from '../files/file-users.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
-import {
-  constraintWarnings,
-  requireFreePorts,
-  requirePossibleReservation,
-  resolveNetworks,
-} from '../services/service-checks.ts';
+import { resolveNetworks } from '../services/service-checks.ts';
 import { storeService } from '../services/store-service.ts';
 import { holdersOf } from '../volumes/volume-places.ts';
-import { requirePossibleDomains } from '../web/ingress-rules.ts';
 import { abortRelease, canAbort, contentWarnings } from './release-rules.ts';
 import { isUnproven, outcomeOf, type RevisionOutcome, replaceSpec } from './service-revisions.ts';
 
@@ -112,12 +104,7 @@ function restoredSpec(
 ): ServiceSpec {
   const spec = withStateOf(service.spec, earlier);
   validateServiceSpec(spec);
-  validateTemplates(spec, undefined);
   resolveNetworks(view, spec);
-  requireFreePorts(view, spec, service.id);
-  requirePossibleReservation(view, spec);
-  requirePossibleDomains(view, spec, service);
-  requireSupportedSettings(view, spec, service.spec);
   const task =
     undoneFiles === undefined
       ? withWorkingSecrets(view, service, spec.task)
@@ -181,7 +168,6 @@ export function rollBackTo(
   const reason = pauseReasonOf(current) ?? 'update rolled back by a user';
   const service = isUnproven(current) ? withFailedOrigin(current, reason) : current;
   const warnings = [
-    ...constraintWarnings(view, spec),
     ...contentWarnings(service.spec, spec),
     ...rollbackPortWarnings(service.spec, earlier, spec),
     ...stoppedCommandWarnings(service),

@@ -8,6 +8,8 @@ import type {
   RemoveClusterVolumeRequest,
 } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
+import { HELD_HELP } from '../check/removals.ts';
+import { describeUsers, servicesUsing } from '../check/users.ts';
 import { findNode } from '../find.ts';
 import type { Outcome } from '../rule.ts';
 import {
@@ -78,7 +80,8 @@ export function releaseVolumeRule(
   const isOwnerUp =
     volume?.nodeId !== nodeId && view.nodes.get(volume?.nodeId ?? '')?.status.state === 'ready';
   if (volume === undefined || !isData || isOwnerUp) return [];
-  if (servicesMounting(view, name).length === 0) return [{ kind: 'remove', objectKind: 'volume', id: name }];
+  if (servicesUsing(view, 'volume', name).length === 0)
+    return [{ kind: 'remove', objectKind: 'volume', id: name }];
   if (!wasNamed) return [];
   return [{ kind: 'put', object: newVolume(nowMs, { ...volume.spec, scope: 'one-node' }) }];
 }
@@ -122,6 +125,11 @@ export function planRemoval(
   const volume = isOfRecord ? stored : undefined;
   const users = node === undefined ? [] : tasksUsing(view, name, node.id);
   if (users.length > 0) throw failedPrecondition(`remove ${name}: volume is in use - [${users.join(', ')}]`);
+  const held = servicesUsing(view, 'volume', name).filter(({ kind }) => kind === 'earlier-version');
+  if (held.length > 0 && !force && (isOfRecord || stored === undefined))
+    throw failedPrecondition(`remove ${name}: volume is in use by ${describeUsers(held)}`, {
+      help: HELD_HELP,
+    });
   const work = stored?.move === undefined ? volume?.hold?.reason : 'it is being moved';
   if (work !== undefined) {
     throw failedPrecondition(`remove ${name}: volume is in use: ${work}`, {

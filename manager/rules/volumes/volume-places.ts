@@ -8,6 +8,7 @@ import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import type { StoreView } from '../../store/store.ts';
+import { servicesUsing } from '../check/users.ts';
 import { recoveryOf } from '../swarm/recovery.ts';
 
 type Volumes = Pick<StoreView, 'volumes'>;
@@ -168,14 +169,14 @@ const MAX_UNREPORTED_MS = 60_000;
  * or cannot be asked, and while a service mounts it. A volume with an identity only ends when a user removes it.
  */
 export function countsAsRemovedAtMs(
-  view: Pick<StoreView, 'nodes' | 'services'>,
+  view: Pick<StoreView, 'nodes' | 'servicesBy'>,
   { spec, nodeId, move, identity, updatedAtMs }: Volume,
 ): number | undefined {
   if (spec.scope !== 'one-node' || move !== undefined || identity !== undefined) return undefined;
   const node = view.nodes.get(nodeId);
   const isUnreachable = nodeId !== '' && (node?.status.state !== 'ready' || node.description === undefined);
   if (isUnreachable || node?.description?.volumes?.includes(spec.name) === true) return undefined;
-  return servicesMounting(view, spec.name).length > 0 ? undefined : updatedAtMs + MAX_UNREPORTED_MS;
+  return servicesUsing(view, 'volume', spec.name).length > 0 ? undefined : updatedAtMs + MAX_UNREPORTED_MS;
 }
 
 /** Returns the record of a volume that has no data yet. */

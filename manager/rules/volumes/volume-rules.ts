@@ -14,8 +14,9 @@ import { taskName } from '../../../lib/identifiers.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { platformObstacle } from '../../../lib/services/image-platforms.ts';
+import { REFERENCES, specsInUse } from '../../../lib/services/references.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
-import { hasVolumeTemplates, mayMount, volumeMounts } from '../../../lib/services/volume-mounts.ts';
+import { hasVolumeTemplates, mayMount } from '../../../lib/services/volume-mounts.ts';
 import { requireLabels, requireVolumeName } from '../../../lib/text/names.ts';
 import type {
   ClusterVolume,
@@ -229,27 +230,29 @@ function requireSuitableNode(view: StoreView, name: string, to: Node): void {
 export function templateWarnings(view: Pick<StoreView, 'services'>, name: string): readonly string[] {
   const following = servicesMounting(view, name);
   return createMountLookup(view)(name)
-    .filter((service) => !following.includes(service))
+    .filter((service) => !following.includes(service) && mayMount(service.spec, name))
     .map(
       ({ spec }) =>
         `the tasks of service ${spec.name} do not follow volume ${name}, because its name is from a template: on another node, they use that node's own folder`,
     );
 }
 
-/** Returns a function that finds the services that mount a volume with a name, also through a template. */
+/** Returns a function that finds the services whose tasks may mount a volume, also through a template. */
 export function createMountLookup({
   services,
 }: Pick<StoreView, 'services'>): (name: string) => readonly Service[] {
-  const all = [...services.values()];
-  const mounts = all.flatMap((service) =>
-    volumeMounts(service.spec.task).map(({ source }) => ({ source, service })),
+  const all = [...services.values()].flatMap((service) =>
+    specsInUse(service).map((spec) => ({ service, spec })),
+  );
+  const mounts = all.flatMap(({ service, spec }) =>
+    REFERENCES.volume(spec).map((source) => ({ source, service })),
   );
   const bySource = groupBy(mounts, ({ source }) => source);
   const withTemplates = all.filter(({ spec }) => hasVolumeTemplates(spec.task));
   return (name) => [
     ...new Set([
       ...(bySource.get(name) ?? []).map(({ service }) => service),
-      ...withTemplates.filter(({ spec }) => mayMount(spec, name)),
+      ...withTemplates.filter(({ spec }) => mayMount(spec, name)).map(({ service }) => service),
     ]),
   ];
 }

@@ -78,7 +78,7 @@ function leadOf(view: StoreView, address: string, one: WebService, other: WebSer
   return priorityOf(one) - priorityOf(other);
 }
 
-function canShare(view: StoreView, address: string, one: WebService, other: WebService): boolean {
+export function canShare(view: StoreView, address: string, one: WebService, other: WebService): boolean {
   const specs = [one.spec, other.spec];
   if (specs.every((spec) => sourceOf(spec, address) === 'label')) return true;
   return specs.some((spec) => hasPriority(spec, address)) && leadOf(view, address, one, other) !== 0;

@@ -19,8 +19,6 @@ import { counted } from '../../../lib/text/units.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { certificateWarnings } from './certificate-rules.ts';
-import { requireFreeDomains } from './domain-claims.ts';
-import { requireNoDashboardDomain } from './swarm-ingress-rules.ts';
 import { routesOf, whyLabelsUnservedIn } from './web-routes.ts';
 
 /**
@@ -42,7 +40,7 @@ function isOnHostNetwork({ networks }: StoreView, { task }: ServiceSpec): boolea
 }
 
 /** Throws INVALID_ARGUMENT for domains of a service on the host network. */
-function requireReachable(view: StoreView, spec: ServiceSpec): void {
+export function requireReachable(view: StoreView, spec: ServiceSpec): void {
   const { name, ingress } = spec;
   if (ingress === undefined || !isOnHostNetwork(view, spec)) return;
   throw invalidArgument(
@@ -75,7 +73,11 @@ export function requireOpenWebPorts({ servicesBy }: StoreView, spec: ServiceSpec
 }
 
 /** Throws FAILED_PRECONDITION if a domain that is added to those of the labels cannot get their protection. */
-function requireProtectedAdditions(view: StoreView, spec: ServiceSpec, before: Service | undefined): void {
+export function requireProtectedAdditions(
+  view: StoreView,
+  spec: ServiceSpec,
+  before: Service | undefined,
+): void {
   if (spec.ingress?.keepsLabels !== true || before === undefined) return;
   const known = new Set(before.spec.ingress?.routes.map(claimOf));
   const added = new Set(spec.ingress.routes.map(claimOf).filter((claim) => !known.has(claim)));
@@ -111,15 +113,6 @@ export function requireEffectiveBarriers(
   throw failedPrecondition(`service "${spec.name}": ${added} of Skep would have no effect: ${reason}`, {
     help: 'use a middleware in the labels instead',
   });
-}
-
-/** Throws if the domains or web ports of a service conflict with the cluster. `spec` must contain network IDs. */
-export function requirePossibleDomains(view: StoreView, spec: ServiceSpec, before?: Service): void {
-  requireReachable(view, spec);
-  requireNoDashboardDomain(view, spec);
-  requireFreeDomains(view, spec, before);
-  requireProtectedAdditions(view, spec, before);
-  requireOpenWebPorts(view, spec, before);
 }
 
 /** Domains apply to both versions of an update at once. */

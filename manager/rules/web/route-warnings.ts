@@ -154,10 +154,14 @@ function addsProtectingService(view: StoreView, changes: readonly Change[]): boo
   return addsWebService && lostProtections(routesOf(view, changes), routesOf(view)).length > 0;
 }
 
+function isOpenToClients(service: Service | undefined): boolean {
+  return service !== undefined && (service.spec.endpoint.ports.length > 0 || isWebService(service.spec));
+}
+
 /** Reports whether the changes may affect who can open an existing site or port. */
 export function changesAccess(view: StoreView, changes: readonly Change[]): boolean {
   const changesSettings = changes.some((change) => {
-    if (change.kind !== 'put') return false;
+    if (change.kind === 'remove') return isOpenToClients(view.services.get(change.id));
     const { object } = change;
     if (object.kind === 'cluster') return !isSameData(object.spec.ingress, view.cluster?.spec.ingress);
     if (object.kind !== 'service') return false;

@@ -10,6 +10,8 @@ import {
 } from '../../../lib/domain/objects.ts';
 import { claimedAddresses, hasOwnDomains, isWebService } from '../../../lib/ingress/ingress.ts';
 import { mattersForProxies } from '../../../lib/services/own-proxies.ts';
+import type { ReferenceKind } from '../../../lib/services/references.ts';
+import { REFERENCE_KINDS, REFERENCES } from '../../../lib/services/references.ts';
 import { FIFTH_FORMAT, FOURTH_FORMAT, formatOfKind, SECOND_FORMAT } from '../../../proto/log-format.ts';
 
 /** The table of each kind of object, in the order of snapshots and backups. The cluster is stored separately. */
@@ -157,6 +159,8 @@ export interface ServiceLookup {
   onWeb(): readonly Service[];
   /** Returns the services that decide for whom Traefik's labels are meant. */
   ownProxies(): readonly Service[];
+  /** Returns the services whose current or previous specification has this key of `REFERENCES`. */
+  referringTo(kind: ReferenceKind, key: string): readonly Service[];
 }
 
 export interface ServiceIndex extends ServiceLookup {
@@ -169,11 +173,12 @@ const aliasKey = (alias: string): string => `alias ${alias.toLowerCase()}`;
 const portKey = ({ publishedPort, protocol }: Pick<PortConfig, 'publishedPort' | 'protocol'>): string =>
   `port ${publishedPort}/${protocol}`;
 const domainKey = (address: string): string => `domain ${address}`;
+const referenceKey = (kind: ReferenceKind, key: string): string => `refers ${kind} ${key}`;
 const ANY_DOMAIN = 'domains';
 const ON_WEB = 'web';
 const OWN_PROXY = 'proxy';
 
-function keysOf({ spec, endpoint }: Service): ReadonlySet<string> {
+function keysOf({ spec, previousSpec, endpoint }: Service): ReadonlySet<string> {
   const keys = new Set([nameKey(spec.name)]);
   for (const port of spec.endpoint.ports) keys.add(portKey(port));
   for (const port of endpoint?.ports ?? []) keys.add(portKey(port));
@@ -182,6 +187,9 @@ function keysOf({ spec, endpoint }: Service): ReadonlySet<string> {
   if (hasOwnDomains(spec)) keys.add(ANY_DOMAIN);
   if (isWebService(spec)) keys.add(ON_WEB);
   if (mattersForProxies(spec)) keys.add(OWN_PROXY);
+  for (const version of previousSpec === undefined ? [spec] : [spec, previousSpec])
+    for (const kind of REFERENCE_KINDS)
+      for (const key of REFERENCES[kind](version)) keys.add(referenceKey(kind, key));
   return keys;
 }
 
@@ -212,6 +220,7 @@ export function createServiceIndex(services: ReadonlyMap<string, Service>): Serv
     withDomains: () => find(ANY_DOMAIN),
     onWeb: () => find(ON_WEB),
     ownProxies: () => find(OWN_PROXY),
+    referringTo: (kind, key) => find(referenceKey(kind, key)),
     update(previous, next) {
       if (previous !== undefined) drop(previous);
       if (next !== undefined) add(next);

@@ -131,6 +131,23 @@ describe('skep service promote and abort', () => {
     assert.deepEqual(asked, [{ reference: 'web', full: true }]);
   });
 
+  it('fail if the version is withdrawn or replaced meanwhile', async () => {
+    const reason = 'update rolled back: web.1 failed';
+    const updateStatus = { state: 'rollback_completed', startedAtMs: 0, message: reason, reason };
+    for (const [change, expected] of [
+      [{ state: 'withdrawn' }, /was withdrawn: .*web.1 failed/],
+      [{ newVersion: 3 }, /was withdrawn: a later version/],
+    ] as const) {
+      const later = { ...watching, updateStatus, release: { ...watching.release, ...change } } as Service;
+      const control = { promoteService: async () => watching, getService: async () => later };
+      await withDaemon({ control }, async ({ run }) => {
+        const { exitCode, stderr } = await run(['service', 'promote', 'web']);
+        assert.equal(exitCode, 1);
+        assert.match(stderr, expected);
+      });
+    }
+  });
+
   it('are suggested by service ps while the update waits', async () => {
     const policy = { kind: 'canary', steps: [10, 50], promote: 'manual' } as const;
     const waiting = { ...watching, release: watching.release && { ...watching.release, policy } } as Service;

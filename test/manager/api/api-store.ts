@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import type { Service, StoreObject } from '../../../lib/domain/objects.ts';
 import { type ErrorCode, SkepError } from '../../../lib/errors.ts';
 import { type ControlApi, createControlApi } from '../../../manager/api/control-api.ts';
+import { guardWrite } from '../../../manager/rules/check/check-write.ts';
 import { createStore, type ReplicatedStore } from '../../../manager/store/memory-store.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
 import {
@@ -52,6 +53,8 @@ export async function openApi(
 ): Promise<{ readonly api: ControlApi; readonly store: ReplicatedStore }> {
   let index = 0;
   const store: ReplicatedStore = createStore({
+    // The first entry stands for stored data.
+    guard: (view, changes) => index > 0 && guardWrite(view, changes),
     proposer: {
       propose: (entry) => {
         index += 1;
@@ -118,4 +121,11 @@ export async function withService(...others: readonly StoreObject[]): Promise<{
   const { api, store } = await openApi(...CLUSTER, ...others);
   const { service: web } = await api.createService(serviceSpec());
   return { api, store, web };
+}
+
+/** Lets the current versions of all services count as having run. */
+export function completeUpdates(store: ReplicatedStore): Promise<number> {
+  return store.update((view) =>
+    [...view.services.values()].map(({ unproven: _, ...object }) => ({ kind: 'put', object })),
+  );
 }

@@ -75,6 +75,7 @@ export async function withReplicas(
       };
     };
     const replica = await createEtcdReplica({
+      guard: () => undefined,
       endpoints: [server.endpoint],
       nodeId,
       isFirst: !hasStarted,

@@ -7,6 +7,7 @@ import { CONTROLLERS, type Controller, MISSED_DECISION_MESSAGE } from '../../../
 import { followLeadership, type LeadershipWatcher, type Leading } from '../../../manager/leading.ts';
 import { type Leadership, type Member, startMember } from '../../../manager/raft/member/member.ts';
 import type { MemberAddress } from '../../../manager/raft/snapshot-envelope.ts';
+import { guardWrite } from '../../../manager/rules/check/check-write.ts';
 import { createStore, type ReplicatedStore } from '../../../manager/store/memory-store.ts';
 import type { Replica, ReplicaLeadership } from '../../../manager/store/replica.ts';
 import type { Decision } from '../../../manager/store/store.ts';
@@ -91,7 +92,7 @@ async function boot(
   facts: StartFacts,
   inputs: Inputs,
 ): Promise<void> {
-  const store = createStore({ nowMs: inputs.clock.nowMs, log: () => undefined });
+  const store = createStore({ guard: guardWrite, nowMs: inputs.clock.nowMs, log: () => undefined });
   const listeners = createListeners<[ReplicaLeadership]>();
   let watcher: LeadershipWatcher | undefined;
   const running: RunningManager = {

@@ -3,6 +3,7 @@
 import { nodeName } from '../../../../lib/cluster/nodes.ts';
 import type {
   Backup,
+  Change,
   Cluster,
   Node,
   Rehearsal,
@@ -21,16 +22,11 @@ import { isSameData } from '../../../../lib/same-data.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import type { Omission, RestorePlan } from '../../../../proto/backup-messages.ts';
 import { transactionCodec } from '../../../../proto/messages.ts';
-import {
-  constraintWarnings,
-  requireFreePorts,
-  requireFreeServiceName,
-} from '../../../rules/services/service-checks.ts';
+import { checkedChanges } from '../../../rules/check/check-write.ts';
+import { constraintWarnings } from '../../../rules/services/service-checks.ts';
 import { isSuspended, recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
 import { setBackupKeyRule } from '../../../rules/volumes/backup-access.ts';
 import { whyLost } from '../../../rules/volumes/volume-places.ts';
-import { requireFreeDomains } from '../../../rules/web/domain-claims.ts';
-import { requireOpenWebPorts } from '../../../rules/web/ingress-rules.ts';
 import { labelWarnings } from '../../../rules/web/route-warnings.ts';
 import { proxyFactsOf, routesOf } from '../../../rules/web/web-routes.ts';
 import { findObject } from '../../../store/core/indexes.ts';
@@ -87,24 +83,15 @@ function requireRoom({ view, saved, restore }: Restoring): void {
   );
 }
 
-/** Throws if a service of the swarm has the name, a port or a domain of a restored one. `restoredIds` may share them. */
-export function requireNoRival(view: StoreView, { spec }: Service, restoredIds: ReadonlySet<string>): void {
-  requireFreeServiceName(view, spec.name);
-  const others = (services: readonly Service[]) => services.filter(({ id }) => !restoredIds.has(id));
-  const { servicesBy } = view;
-  const withOthers: StoreView = {
-    ...view,
-    servicesBy: {
-      ...servicesBy,
-      onPort: (port) => others(servicesBy.onPort(port)),
-      onDomain: (address) => others(servicesBy.onDomain(address)),
-      withDomains: () => others(servicesBy.withDomains()),
-    },
-  };
-  const hint = () => 'remove that service, or take the port or domain away from it';
-  requireFreePorts(withOthers, spec, undefined, hint);
-  requireFreeDomains(withOthers, spec, undefined, hint);
-  requireOpenWebPorts(withOthers, spec);
+/** Returns the changes that store objects of a backup, whose services are `restoredIds`. Throws if they are refused. */
+export function restoringChanges(
+  view: StoreView,
+  objects: readonly StoreObject[],
+  restoredIds: ReadonlySet<string>,
+): readonly Change[] {
+  const changes = objects.map((object): Change => ({ kind: 'put', object }));
+  const hintFor = () => 'remove that service, or take the port or domain away from it';
+  return checkedChanges(view, changes, { writer: 'backup', restoredIds, hintFor });
 }
 
 /** Returns the data with nodes that have the labels of their old ones. A single stack changes no node. */
@@ -271,7 +258,8 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
   const planned = planServices(restoring, data, secretNames, context);
   const services = planned.services.map(({ service }) => service);
   const ids = new Set(services.map(({ id }) => id));
-  for (const service of services) if (!view.services.has(service.id)) requireNoRival(view, service, ids);
+  const missing = services.filter(({ id }) => !view.services.has(id));
+  restoringChanges(view, missing, ids);
   const puts = services.map((object) => ({ kind: 'put', object }) as const);
   if (!isWhole && !restore.choices.allowsUnprotected) requireUnservedLabels(view, saved, puts);
   const storages = [...backups, ...(isWhole ? recoveryOf(saved).backups : [])].map(({ spec }) => spec.to);

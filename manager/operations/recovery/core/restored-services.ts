@@ -22,10 +22,11 @@ import { jobOf, scheduleOf } from '../../../../lib/schedules/schedule.ts';
 import { isHeldBack } from '../../../../lib/services/deploy-commands.ts';
 import { fileIdOf, filesOfSpec, versionOf } from '../../../../lib/services/file-versions.ts';
 import { canFallBack, takeBack } from '../../../../lib/services/previous-version.ts';
+import { REFERENCES } from '../../../../lib/services/references.ts';
 import { hasAllTraffic, isReleasing } from '../../../../lib/services/release.ts';
 import { mayRestart } from '../../../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../../../lib/services/service-mode.ts';
-import { containersOf, mapContainers } from '../../../../lib/services/sidecars.ts';
+import { mapContainers } from '../../../../lib/services/sidecars.ts';
 import { mayMount } from '../../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
@@ -88,9 +89,7 @@ function planNetworks(
   context: DecisionContext,
 ) {
   const { stack } = restore.choices;
-  const used = new Set(
-    services.flatMap(specsOf).flatMap(({ task }) => task.networks.map(({ target }) => target)),
-  );
+  const used = new Set(services.flatMap(specsOf).flatMap(REFERENCES.network));
   const replaced = new Map<string, string>();
   const added: Network[] = [];
   for (const network of saved.networks.values()) {
@@ -134,10 +133,7 @@ function planFiles(
   const { stack } = restore.choices;
   const [ofBackup, ofSwarm] =
     kind === 'secret' ? [saved.secrets, view.secrets] : [saved.configs, view.configs];
-  const references = services
-    .flatMap(specsOf)
-    .flatMap(({ task }) => containersOf(task).flatMap((one) => filesOfSpec(one, kind)));
-  const used = new Set(references.map(({ id = '' }) => fileIdOf(id)));
+  const used = new Set(services.flatMap(specsOf).flatMap(REFERENCES[kind]));
   const versions = groupBy<StoredFile, string>(ofBackup.values(), ({ id }) => fileIdOf(id));
   const replaced = new Map<string, StoredFile>();
   const added: StoredFile[] = [];

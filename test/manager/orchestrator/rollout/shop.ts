@@ -133,6 +133,9 @@ export function openShop() {
       store.nowMs += byMs;
     },
     ask,
+    /** Like `ask`, but no controller runs. */
+    store: (rule: (view: StoreView, context: RuleContext) => Outcome<unknown>) =>
+      commit(rule(view, context()).changes),
     service,
     change,
     create: (spec: ServiceSpec) => ask((view, context) => createServiceRule(view, context, spec)),

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NetworkSpec, StoreObject, Task } from '../../../../lib/domain/objects.ts';
 import { SkepError } from '../../../../lib/errors.ts';
+import { isSoonUnused } from '../../../../manager/rules/check/users.ts';
 import {
   attachRule,
   detachRule,
   pruneAttachmentsRule,
 } from '../../../../manager/rules/networks/fixed-addresses.ts';
-import { isSoonUnused } from '../../../../manager/rules/networks/network-users.ts';
 import type { StoreView } from '../../../../manager/store/store.ts';
 import { attachment, CLUSTER_6, network6, on } from '../../allocator/network-samples.ts';
 import { assertRefused, CLUSTER, openApi } from '../../api/api-store.ts';

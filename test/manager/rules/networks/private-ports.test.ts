@@ -15,7 +15,7 @@ import { checkSwarmPorts } from '../../../../manager/rules/networks/swarm-ports.
 import { requireNoOpenTwin } from '../../../../manager/rules/services/service-checks.ts';
 import { storeService } from '../../../../manager/rules/services/store-service.ts';
 import { rollBack } from '../../../../manager/rules/versions/rollback-rules.ts';
-import { THIRD_FORMAT } from '../../../../proto/log-format.ts';
+import { LOG_FORMAT, THIRD_FORMAT } from '../../../../proto/log-format.ts';
 import type { UpdateServiceRequest } from '../../../../proto/messages.ts';
 import { type WebSwarm, withWebSwarm } from '../../../cli/commands/ingress/web-swarm.ts';
 import { desired, findingsOf, projectServices } from '../../../stack/reading.ts';
@@ -155,7 +155,10 @@ describe('a private port', () => {
 
   it('is not called private without naming the nodes that are cut off', () => {
     const [before, after] = [serviceWith('81:80'), serviceWith('127.0.0.1:81:80')];
-    const absent = node('w9', { status: { state: 'down', message: '', address: '' } });
+    const absent = node('w9', {
+      description: { logFormat: LOG_FORMAT },
+      status: { state: 'down', message: '', address: '' },
+    });
     const warningsOf = (from: Service, to: Service) =>
       storeService(viewOf(from, absent), CONTEXT, from, { service: to, warnings: [] }).result.warnings.join();
     assert.match(warningsOf(before, after), /may stay open as before on .*w9/);

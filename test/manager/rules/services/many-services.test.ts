@@ -1,7 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Service, ServiceSpec } from '../../../../lib/domain/objects.ts';
-import { createServiceRule, updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
+import { checkedChanges } from '../../../../manager/rules/check/check-write.ts';
+import { removeNetworkRule } from '../../../../manager/rules/networks/network-rules.ts';
+import {
+  createServiceRule,
+  removeServiceRule,
+  updateServiceRule,
+} from '../../../../manager/rules/services/service-rules.ts';
 import type { StoreView } from '../../../../manager/store/store.ts';
 import { PRESENT_CLUSTER } from '../../api/api-store.ts';
 import { counter, NOW_MS, port, service, serviceSpec, taskSpec, viewOf } from '../../api/cluster-samples.ts';
@@ -55,6 +61,8 @@ describe('the validation of a service', () => {
     assert.deepEqual(result.warnings, []);
     const spec = serviceSpec({ ...fullSpec(299), mode: { kind: 'replicated', replicas: 3 } });
     updateServiceRule(view, context, { reference: 'id299', version: 0, spec, rollback: false });
+    removeServiceRule(view, 'id7');
+    assert.throws(() => checkedChanges(view, removeNetworkRule(view, 'net').changes), /is in use/);
     assert.equal(table.visited, 0);
   });
 

@@ -71,11 +71,11 @@ describe('the name of a service', () => {
   });
 
   it('is unique regardless of case, and references ignore case', async () => {
-    const { api, store } = await openApi(...CLUSTER, service('id1', { name: 'Shop' }));
+    const { api, store } = await openApi(...CLUSTER, service('stored', { name: 'Shop' }));
     const reason = /a service named "Shop" already exists/;
     await assertRefused(store, () => api.createService(named('shop')), 'ALREADY_EXISTS', reason);
     for (const name of ['Shop', 'shop', 'SHOP'])
-      assert.equal((await api.getService({ reference: name })).id, 'id1');
+      assert.equal((await api.getService({ reference: name })).id, 'stored');
   });
 
   it('can differ from another name only in case if an earlier version stored both', async () => {

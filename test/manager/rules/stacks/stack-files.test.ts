@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
 import { decideStacks } from '../../../../manager/orchestrator/stacks.ts';
 import type { CreateFileRequest, DeployStackRequest } from '../../../../proto/messages.ts';
-import { assertRefused, openApi, PRESENT_CLUSTER } from '../../api/api-store.ts';
+import { assertRefused, completeUpdates, openApi, PRESENT_CLUSTER } from '../../api/api-store.ts';
 import { counter, NOW_MS, serviceSpec } from '../../api/cluster-samples.ts';
 
 function secret(name: string, content: string): CreateFileRequest {
@@ -119,6 +119,7 @@ describe('the secrets and configs of a stack', () => {
       spec: withSecret('other'),
       rollback: false,
     });
+    await completeUpdates(store);
     await decide();
     await decide();
     assert.deepEqual([store.view().secrets.size, store.view().stacks.size], [0, 0]);

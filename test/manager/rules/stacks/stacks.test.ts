@@ -8,7 +8,14 @@ import type { ReplicatedStore } from '../../../../manager/store/memory-store.ts'
 import type { DeployStackRequest } from '../../../../proto/messages.ts';
 import { controlMethods } from '../../../../proto/services.ts';
 import { networkSpec } from '../../../samples/network.ts';
-import { assertRefused, CLUSTER, contentOf, openApi, PRESENT_CLUSTER } from '../../api/api-store.ts';
+import {
+  assertRefused,
+  CLUSTER,
+  completeUpdates,
+  contentOf,
+  openApi,
+  PRESENT_CLUSTER,
+} from '../../api/api-store.ts';
 import {
   counter,
   NOW_MS,
@@ -256,6 +263,7 @@ describe('deployStack', () => {
     assert.deepEqual(outcomes, ['shop_web updated', 'shop_old left', 'shop_default left']);
     const pruned = await deploy(shop([withoutNetwork], { networks: [], prune: true }));
     assert.deepEqual(pruned.outcomes, ['shop_web unchanged', 'shop_old removed', 'shop_default removed']);
+    await completeUpdates(store);
     await decide(store);
     assert.deepEqual(namesOf(store), { services: ['shop_web'], networks: [], stacks: ['shop'] });
   });

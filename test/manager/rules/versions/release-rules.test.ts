@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Release, Service, ServiceSpec } from '../../../../lib/domain/objects.ts';
+import { checkedChanges } from '../../../../manager/rules/check/check-write.ts';
 import { removeFileRule } from '../../../../manager/rules/files/file-rules.ts';
 import { findNetwork } from '../../../../manager/rules/find.ts';
 import { removeNetworkRule } from '../../../../manager/rules/networks/network-rules.ts';
@@ -88,7 +89,7 @@ describe('a canary release', () => {
       await store.update(() => [{ kind: 'put', object }]);
       for (const remove of [
         () => removeFileRule(store.view(), { kind: 'secret', reference: 'old' }),
-        () => removeNetworkRule(store.view(), 'net'),
+        () => checkedChanges(store.view(), removeNetworkRule(store.view(), 'net').changes),
       ]) {
         if (state === 'keeping') assert.throws(remove, /in use by service "?web/);
         else assert.doesNotThrow(remove);

@@ -1,0 +1,102 @@
+// The ports and domains that an update has dropped, and that its automatic rollback would need again.
+
+import type { Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { failedPrecondition } from '../../../lib/errors.ts';
+import { claimOf } from '../../../lib/ingress/domain.ts';
+import { heldAddresses, holds, withoutDomain } from '../../../lib/ingress/domain-moves.ts';
+import { shortList } from '../../../lib/lists.ts';
+import { isPortLabel } from '../../../lib/services/port-restrictions.ts';
+import { specBefore } from '../../../lib/services/previous-version.ts';
+import { mayRollBack, portReference, REFERENCES } from '../../../lib/services/references.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
+import type { StoreView } from '../../store/store.ts';
+import { portsCollide, rivalForPort } from '../services/service-checks.ts';
+import { asWebService, canShare, othersOn } from '../web/domain-claims.ts';
+
+interface HeldClaim {
+  /** `port 80/tcp`, or an address. */
+  readonly what: string;
+  readonly holder: Service;
+  /** True for a domain that both services may have. */
+  readonly isShared: boolean;
+}
+
+function* heldClaims(
+  view: StoreView,
+  spec: ServiceSpec,
+  before: Service | undefined,
+): Generator<HeldClaim, void> {
+  const holdersFor = (kind: 'port' | 'domain', key: string) =>
+    view.servicesBy
+      .referringTo(kind, key)
+      .filter((other) => other.id !== before?.id && mayRollBack(other))
+      .filter((other) => [other, before].every((one) => !one || !REFERENCES[kind](one.spec).includes(key)));
+  for (const port of spec.endpoint.ports) {
+    for (const holder of port.publishedPort === 0 ? [] : holdersFor('port', portReference(port))) {
+      if (specBefore(holder).endpoint.ports.some((held) => portsCollide(port, held)))
+        yield { what: `port ${portReference(port)}`, holder, isShared: false };
+    }
+  }
+  for (const address of new Set(heldAddresses(spec))) {
+    for (const holder of holdersFor('domain', address)) {
+      const restored = { ...holder, spec: specBefore(holder) };
+      if (holds(restored, address))
+        yield {
+          what: address,
+          holder,
+          isShared: canShare(view, address, asWebService(spec, before), restored),
+        };
+    }
+  }
+}
+
+/**
+ * Throws FAILED_PRECONDITION if the service takes what another one holds. The services of a stack may hand over to each
+ * other, because a deploy cannot wait in between.
+ */
+export function requireNotHeld(view: StoreView, spec: ServiceSpec, before: Service | undefined): void {
+  const stack = stackOf({ spec });
+  for (const { what, holder, isShared } of heldClaims(view, spec, before)) {
+    if (isShared || (stack !== undefined && stack === stackOf(holder))) continue;
+    const { name } = holder.spec;
+    throw failedPrecondition(
+      `service "${spec.name}": ${what} returns to service "${name}" if its update is rolled back`,
+      { help: `wait until that update has completed: skep service ps ${name}` },
+    );
+  }
+}
+
+export function heldClaimWarnings(
+  view: StoreView,
+  spec: ServiceSpec,
+  before: Service | undefined,
+): readonly string[] {
+  return [...heldClaims(view, spec, before)].map(({ what, holder, isShared }) => {
+    const result = isShared ? `its rollback brings ${what} back there too` : `it cannot get ${what} back`;
+    return `if the update of service "${holder.spec.name}" fails, ${result}`;
+  });
+}
+
+/**
+ * Returns a service that is being rolled back without the ports and domains that others have by now, so that its tasks
+ * can still return. What labels define cannot be left out, and the check refuses it.
+ */
+export function withoutTakenClaims(view: StoreView, stored: Service, restored: Service): Service {
+  const { spec, updateStatus } = restored;
+  const addresses = (spec.ingress?.routes.map(claimOf) ?? [])
+    .filter((address) => !REFERENCES.domain(stored.spec).includes(address))
+    .filter((address) =>
+      othersOn(view, address, stored).some((other) => !canShare(view, address, restored, other)),
+    );
+  const hasPortLabels = Object.keys(spec.labels).some(isPortLabel);
+  const ports = hasPortLabels ? [] : spec.endpoint.ports.filter((port) => rivalForPort(view, port, stored));
+  if (addresses.length + ports.length === 0 || updateStatus === undefined) return restored;
+  const taken = [...addresses, ...ports.map((port) => `port ${portReference(port)}`)];
+  const reason = `${updateStatus.message}; another service keeps ${shortList(taken)}`;
+  const endpoint = { ...spec.endpoint, ports: spec.endpoint.ports.filter((port) => !ports.includes(port)) };
+  return {
+    ...restored,
+    spec: addresses.reduce<ServiceSpec>(withoutDomain, { ...spec, endpoint }),
+    updateStatus: { ...updateStatus, message: reason, reason },
+  };
+}
