@@ -13,6 +13,13 @@ import type { LocalContainers } from '../../agent/standalone/local-containers.ts
 import type { Dashboard } from '../../dashboard/server/dashboard.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { controlOnNode } from '../../manager/calls/control-routes.ts';
+import { type Limits, limitCallers } from '../../manager/calls/limit-callers.ts';
+import {
+  CONTAINER_LIMITS,
+  DETAILS_LIMITS,
+  HOLDINGS_LIMITS,
+  NETWORK_LIMITS,
+} from '../../manager/calls/node-limits.ts';
 import { RESOLVE_TIMEOUT_MS } from '../../manager/operations/images/registry-answers.ts';
 import { guard, recorded } from '../../proto/gate.ts';
 import type { Handlers, MethodTable } from '../../proto/method.ts';
@@ -36,9 +43,7 @@ import { type AskNodeDependencies, type Holdings, routeHoldings } from './ask-no
 import { checkPaths } from './check-peers.ts';
 import { remoteContainersOf, routeContainers } from './container-router.ts';
 import { createImageLimits } from './image-limits.ts';
-import { type Limits, limitCallers } from './limit-callers.ts';
 import { localHandlers } from './local-handlers.ts';
-import { CONTAINER_LIMITS, DETAILS_LIMITS, HOLDINGS_LIMITS, NETWORK_LIMITS } from './node-limits.ts';
 import { auditHandlers } from './read-audit.ts';
 import { type ReadHistoryOptions, readHistory } from './read-history.ts';
 import { reportImagesAfter } from './report-images.ts';

@@ -17,7 +17,7 @@ const MANAGER_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   // Runs the controllers of the leader on a copy of the state.
   plan: ['manager/'],
   // The handlers of all calls, and their way to the leader.
-  calls: ['manager/'],
+  calls: ['manager/', 'registry/core/'],
   // The leader's work with side effects, which needs rules, controllers and connections to nodes.
   operations: ['manager/', 'registry/'],
 };

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { createImageLimits } from '../../../daemon/calls/image-limits.ts';
-import * as limits from '../../../daemon/calls/node-limits.ts';
 import { ROUTE_PERMISSIONS } from '../../../docker-api/route-permissions.ts';
 import { ROUTES } from '../../../docker-api/routes.ts';
 import type { AccountKey } from '../../../lib/access/accounts.ts';
 import { callerOfAccount } from '../../../manager/access/core/callers.ts';
 import { findToken } from '../../../manager/access/tokens.ts';
 import { limitedControl } from '../../../manager/calls/limited-control.ts';
+import * as limits from '../../../manager/calls/node-limits.ts';
 import type { Call, MethodTable } from '../../../proto/method.ts';
 import * as services from '../../../proto/services.ts';
 import { ADMINISTRATOR, callBy, tokenCaller } from '../../samples/call.ts';

@@ -4,14 +4,6 @@ import { denied, SWARM_OPERATOR, seesEverything } from '../../lib/access/rights.
 import { invalidArgument, notFound } from '../../lib/errors.ts';
 import { mayMount } from '../../lib/services/volume-mounts.ts';
 import { findNetwork } from '../../lib/text/same-name.ts';
-import { requireUsableImage } from '../../manager/access/core/images.ts';
-import { wayToHost } from '../../manager/access/core/ordinary-fields.ts';
-import { placeOfService } from '../../manager/access/core/owners.ts';
-import { seesTask, visibleEvents, visibleView } from '../../manager/access/core/visible.ts';
-import { findVisible, requireAbility } from '../../manager/calls/limited-control.ts';
-import { findService } from '../../manager/rules/find.ts';
-import type { StoreView } from '../../manager/store/store.ts';
-import { allSidecars, findTaskOfContainer } from '../../manager/tunnel/core/find-task.ts';
 import type { Caller, NodeNetworkMessage, ObjectRequest, VolumeMessage } from '../../proto/messages.ts';
 import type { Call } from '../../proto/method.ts';
 import type {
@@ -22,7 +14,16 @@ import type {
   nodeNetworksMethods,
 } from '../../proto/services.ts';
 import { OCI_CONFIG } from '../../registry/core/manifest.ts';
+import { requireUsableImage } from '../access/core/images.ts';
+import { wayToHost } from '../access/core/ordinary-fields.ts';
+import { placeOfService } from '../access/core/owners.ts';
+import { seesTask, visibleEvents, visibleView } from '../access/core/visible.ts';
+import type { Message } from '../operations/alerts/core/messages.ts';
+import { findService } from '../rules/find.ts';
+import type { StoreView } from '../store/store.ts';
+import { allSidecars, findTaskOfContainer } from '../tunnel/core/find-task.ts';
 import type { Limits } from './limit-callers.ts';
+import { findVisible, requireAbility } from './limited-control.ts';
 
 function requireTask(view: StoreView, reference: string) {
   const task = findTaskOfContainer(view, reference);

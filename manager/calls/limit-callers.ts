@@ -3,16 +3,17 @@
 
 import { isLimited, SWARM_OPERATOR } from '../../lib/access/rights.ts';
 import { SkepError } from '../../lib/errors.ts';
+import type { Table } from '../../lib/go-template/values.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
-import { requireCurrentRights } from '../../manager/access/core/callers.ts';
-import { masked } from '../../manager/calls/limited-control.ts';
-import type { Replica } from '../../manager/store/replica.ts';
-import { mayAffect, type StoreView } from '../../manager/store/store.ts';
 import { handlersOf, refusalOf } from '../../proto/gate.ts';
 import type { Caller } from '../../proto/messages.ts';
 import type { Call, Handlers, Method, MethodTable } from '../../proto/method.ts';
 import { endSource } from '../../proto/send-requests.ts';
+import { requireCurrentRights } from '../access/core/callers.ts';
+import type { Replica } from '../store/replica.ts';
+import { mayAffect, type StoreView } from '../store/store.ts';
+import { masked } from './limited-control.ts';
 
 /** Tokens expire, and managers stop, without a change of the store. */
 const CHECK_PERIOD_MS = 1_000;
