@@ -13,6 +13,7 @@ import { createDispatcher, type Dispatcher } from './dispatcher/dispatcher.ts';
 import { createLogBroker, type LogBroker } from './logbroker/log-broker.ts';
 import { startAlertLoop } from './operations/alerts/alert-loop.ts';
 import type { SendMessage } from './operations/alerts/send-message.ts';
+import type { Tunnels } from './operations/call-node.ts';
 import { startCertificateLoop } from './operations/certificates/certificate-steps.ts';
 import { startRotationLoop } from './operations/certificates/root-rotation.ts';
 import { startImageTracking } from './operations/images/image-tracking.ts';
@@ -35,7 +36,7 @@ const RESTART_MS = 1_000;
 export interface Leading {
   readonly dispatcher: Dispatcher;
   readonly logBroker: LogBroker;
-  readonly tunnels: TunnelBroker;
+  readonly tunnels: TunnelBroker & Tunnels;
   readonly volumes: VolumeOperations;
   readonly repositories: Pick<RepositoryLoop, 'check'>;
   readonly managers: Managers;
@@ -111,7 +112,7 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
     roots: cacheRoots(store),
   });
   const logBroker = createLogBroker({ store, clock, newId: nextId, log });
-  const tunnels = createTunnelBroker({ store, clock, newId: nextId });
+  const tunnels = { ...createTunnelBroker({ store, clock, newId: nextId }), view: () => store.view() };
   const volumes = startVolumeOperations({ store, tunnels, clock, log, newId: nextId });
   const loop = startControlLoop({
     store: ownStore,
