@@ -43,6 +43,7 @@ export const ABILITIES = {
   volumeLabels: 8,
   volumesOfOtherNodes: 8,
 
+  closedPaths: 9,
   contextLeases: 9,
   imagePlatforms: 9,
   ownProxies: 9,

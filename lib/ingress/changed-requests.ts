@@ -2,6 +2,8 @@
 
 import { RE2JS } from 're2js';
 import type { WebCondition, WebMatch, WebRoute } from '../domain/objects.ts';
+import { admitsMore } from './guards.ts';
+import { isSameAddress } from './matches.ts';
 import { byPrecedence, hostsCovering, type ServiceMatch } from './priorities.ts';
 import type { RouteTable, ServiceRoutes } from './route-table.ts';
 
@@ -18,7 +20,11 @@ export interface Handover extends Pick<WebMatch, 'host' | 'path'> {
 
 type CandidatesByHost = ReadonlyMap<string, readonly Candidate[]>;
 
-function candidatesOf(table: RouteTable): CandidatesByHost {
+const indexes = new WeakMap<RouteTable, CandidatesByHost>();
+
+export function candidatesOf(table: RouteTable): CandidatesByHost {
+  const known = indexes.get(table);
+  if (known !== undefined) return known;
   const byHost = new Map<string, Candidate[]>();
   for (const [serviceId, service] of table) {
     for (const route of service.web.routes) {
@@ -29,6 +35,7 @@ function candidatesOf(table: RouteTable): CandidatesByHost {
       }
     }
   }
+  indexes.set(table, byHost);
   return byHost;
 }
 
@@ -74,7 +81,7 @@ function keyOf({ subject, name, test, value, isNegated }: WebCondition): string 
 }
 
 /** Reports whether all plain requests go to HTTPS, before any check can refuse them. */
-function onlyRedirects({ steps }: WebRoute): boolean {
+export function onlyRedirects({ steps }: WebRoute): boolean {
   const first = steps.find(
     ({ https, allow, password, login }) => https?.needsCertificate === false || (allow ?? password ?? login),
   );
@@ -146,7 +153,7 @@ const MAX_PAIRS = 100_000;
  * Returns the handovers on the hosts of `changed`, also from a route to itself. `isWhole` is false if there are too
  * many routes to compare.
  */
-export function handoversOf(
+function handoversOf(
   before: RouteTable,
   after: RouteTable,
   changed: readonly WebMatch[],
@@ -175,4 +182,38 @@ export function handoversOf(
     }
   }
   return { handovers, isWhole: true };
+}
+
+export function changedIds(before: RouteTable, after: RouteTable): readonly string[] {
+  return [...new Set([...before.keys(), ...after.keys()])].filter(
+    (id) => before.get(id)?.web !== after.get(id)?.web,
+  );
+}
+
+/** Returns the handovers on all hosts of the services whose routes differ. */
+export function changedHandovers(before: RouteTable, after: RouteTable): ReturnType<typeof handoversOf> {
+  const changed = changedIds(before, after).flatMap((id) =>
+    [before, after].flatMap((table) => table.get(id)?.web.routes.flatMap(({ matches }) => matches) ?? []),
+  );
+  return handoversOf(before, after, changed);
+}
+
+/** A service whose sites change their names has no request in common with before, but still has the same pages. */
+export function renamedHandovers(before: RouteTable, after: RouteTable): readonly Handover[] {
+  return changedIds(before, after).flatMap((id) => {
+    const servedIn = (table: RouteTable) =>
+      [...candidatesOf(new Map([...table].filter(([other]) => other === id))).values()]
+        .flat()
+        .filter(({ route, match }) => route.target !== undefined && match.scheme === 'https');
+    const [earlier, later] = [servedIn(before), servedIn(after)];
+    const without = (all: readonly Candidate[], others: readonly Candidate[]) =>
+      all.filter(({ match }) => others.every((other) => other.match.host !== match.host));
+    const ended = without(earlier, later);
+    return without(later, earlier).flatMap((to) => {
+      const { host, path } = to.match;
+      const [from, ...others] = ended.filter(({ match }) => isSameAddress({ ...match, host }, to.match));
+      const isClear = from !== undefined && others.every(({ route }) => !admitsMore(from.route, route));
+      return isClear ? { host, path, before: from, after: to } : [];
+    });
+  });
 }

@@ -114,7 +114,10 @@ function hasOnlyFlatParts({ matches, steps, target, refusal }: WebRoute): boolea
  * service shows the maintenance page there, so that its requests reach no other service.
  */
 export function earlierRouting(routes: readonly WebRoute[]): Ingress | undefined {
-  const relevant = routes.filter(({ matches }) => matches.some(({ host }) => host !== ''));
+  // These nodes cannot close one path of a service, and the others must stay up.
+  const relevant = routes.filter(
+    ({ matches, isClosed }) => isClosed !== true && matches.some(({ host }) => host !== ''),
+  );
   const guardsOf = (route: WebRoute) => [settingsOf(route).users, settingsOf(route).allowed];
   const model = relevant.find((route) => route.target !== undefined && hasOnlyFlatParts(route));
   const isFlat = (route: WebRoute) =>

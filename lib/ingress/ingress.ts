@@ -45,6 +45,12 @@ export function isWebService(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): boo
   return hasOwnDomains(spec) || traefikLabelsOf(spec.labels) !== undefined;
 }
 
+/** Returns the parts of a specification from which its routes come. */
+export function webSettingsOf({ ingress, labels }: ServiceSpec) {
+  const entries = Object.entries(labels).filter(([label]) => /^traefik\./i.test(label));
+  return { ingress, labels: Object.fromEntries(entries) };
+}
+
 /** Reports whether the settings for domains belong to something, even to routers that are switched off. */
 export function keepsDomainSettings(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): boolean {
   return isWebService(spec) || Object.keys(spec.labels).some((label) => /^traefik\.http\./i.test(label));

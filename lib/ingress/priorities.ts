@@ -2,6 +2,7 @@
 // longer path.
 
 import type { WebMatch, WebRoute } from '../domain/objects.ts';
+import { isGuard } from './guards.ts';
 import { isHostOf } from './traefik-rule.ts';
 
 export interface RankedMatch extends WebMatch {
@@ -37,7 +38,7 @@ const YIELDING = -(2 ** 36);
 
 /** Reports whether the route keeps some clients out. */
 function isGuarded({ steps, refusal }: WebRoute): boolean {
-  return refusal !== undefined || steps.some(({ password, allow, login }) => password ?? allow ?? login);
+  return refusal !== undefined || steps.some(isGuard);
 }
 
 /** Reports whether some request is for both hosts; an empty one stands for all. */

@@ -1,10 +1,11 @@
-// Compares the routes before and after a change. A protection only ends with a warning that names the site.
+// Compares the routes before and after a change. A protection that a user ends gets a warning that names the site.
 
 import type { ServiceSpec, WebMatch, WebRoute } from '../domain/objects.ts';
 import { shortList } from '../lists.ts';
 import { limitsClients } from './access.ts';
-import { type Handover, handoversOf } from './changed-requests.ts';
+import { changedHandovers, changedIds, type Handover } from './changed-requests.ts';
 import { ingressOf, keepsDomainSettings, usesLabels } from './ingress.ts';
+import { siteOf } from './matches.ts';
 import type { RouteTable, ServiceRoutes } from './route-table.ts';
 import type { IgnoredLabels } from './traefik-labels.ts';
 
@@ -17,10 +18,6 @@ function protectionsOf({ steps }: WebRoute, match?: WebMatch): readonly string[]
     ...(steps.some(({ allow }) => limitsClients(allow)) || hasClientCondition ? ['allow list'] : []),
     ...(steps.some(({ login }) => login) ? ['login'] : []),
   ];
-}
-
-function siteOf({ host, path }: Pick<WebMatch, 'host' | 'path'>): string {
-  return `${host || '*'}${path.replace(/\/$/, '')}`;
 }
 
 /** Reports whether the same address of a login leads to another service. */
@@ -40,7 +37,7 @@ function lossOf({ before, after }: Handover): string | undefined {
   const isOther = before.service.name !== after.service.name;
   if (before.route.refusal !== undefined) {
     const isSameRoute = !isOther && before.route.name === after.route.name;
-    return isSameRoute && kept.length > 0
+    return (isSameRoute || before.route.isClosed === true) && kept.length > 0
       ? undefined
       : `service "${after.service.name}" now gets requests that were refused: ${who}`;
   }
@@ -70,20 +67,11 @@ function renamedLoss(
   return lost.length === 0 ? [] : sites.filter((site) => !known.has(site)).map((site) => [loss, site]);
 }
 
-function changedIds(before: RouteTable, after: RouteTable): readonly string[] {
-  return [...new Set([...before.keys(), ...after.keys()])].filter(
-    (id) => before.get(id)?.web !== after.get(id)?.web,
-  );
-}
-
 /** Returns a warning for each protection that some requests no longer have. */
 export function lostProtections(before: RouteTable, after: RouteTable): readonly string[] {
   const ids = changedIds(before, after);
   if (ids.length === 0) return [];
-  const changed = ids.flatMap((id) =>
-    [before, after].flatMap((table) => table.get(id)?.web.routes.flatMap(({ matches }) => matches) ?? []),
-  );
-  const { handovers, isWhole } = handoversOf(before, after, changed);
+  const { handovers, isWhole } = changedHandovers(before, after);
   const sites = new Map<string, Set<string>>();
   const add = (loss: string | undefined, site: string) =>
     loss && sites.set(loss, (sites.get(loss) ?? new Set()).add(site));
@@ -116,7 +104,9 @@ function ignoredText({ labels, reason }: IgnoredLabels): string {
 /** Returns warnings about the routes of a service that are not served, and its labels without effect. */
 export function routeWarnings(service: ServiceRoutes | undefined): readonly string[] {
   if (service === undefined) return [];
-  const refused = service.web.routes.filter(({ refusal }) => refusal !== undefined);
+  const refused = service.web.routes.filter(
+    ({ refusal, isClosed }) => refusal !== undefined && isClosed !== true,
+  );
   const more =
     refused.length > MAX_SHOWN
       ? [`${refused.length - MAX_SHOWN} more routes will not be served: see skep ingress ls`]
@@ -128,8 +118,8 @@ export function routeWarnings(service: ServiceRoutes | undefined): readonly stri
   ];
 }
 
-/** Returns warnings about the sites that lose a protection, or are no longer served. `exceptIds` only get the former. */
-export function tableChangeWarnings(
+/** Returns warnings about the sites that are no longer served, except for those of `exceptIds`. */
+export function stoppedRouteWarnings(
   before: RouteTable,
   after: RouteTable,
   exceptIds: ReadonlySet<string> = new Set(),
@@ -147,7 +137,12 @@ export function tableChangeWarnings(
     stopped.length > MAX_SHOWN
       ? [`${stopped.length - MAX_SHOWN} more routes will not be served: see skep ingress ls`]
       : [];
-  return [...lostProtections(before, after), ...stopped.slice(0, MAX_SHOWN), ...more];
+  return [...stopped.slice(0, MAX_SHOWN), ...more];
+}
+
+/** Returns warnings about the sites that lose a protection, or are no longer served. */
+export function tableChangeWarnings(before: RouteTable, after: RouteTable): readonly string[] {
+  return [...lostProtections(before, after), ...stoppedRouteWarnings(before, after)];
 }
 
 type Routed = Pick<ServiceSpec, 'ingress' | 'labels'>;

@@ -2,6 +2,7 @@
 
 import { nodeName } from '../cluster/nodes.ts';
 import type {
+  ClosedPath,
   IngressSpec,
   Network,
   Node,
@@ -15,14 +16,16 @@ import type {
 import { groupBy, shortList } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
 import { limitsClients } from './access.ts';
+import { releaseCommand } from './closed-paths.ts';
 import { claimOf } from './domain.ts';
 import { GIVEN_UP } from './domain-moves.ts';
+import { isProtected } from './guards.ts';
 import { webPortsOf } from './ingress.ts';
+import { covers } from './matches.ts';
 import { hostsCovering } from './priorities.ts';
 import { routeTable, type WebService } from './route-table.ts';
-import { isNameFor } from './site-certificates.ts';
 import { dashboardServer } from './swarm-settings.ts';
-import { keepsRequests, SERVE_COMMAND, whyLabelsUnserved } from './unserved-labels.ts';
+import { SERVE_COMMAND, whyLabelsUnserved } from './unserved-labels.ts';
 
 export interface ListedRoute {
   /** `https` if plain HTTP is redirected or gets no answer, `http(s)` if both are served. */
@@ -36,8 +39,8 @@ export interface ListedRoute {
   /** The name of the router or domain; empty for the dashboard. */
   readonly route: string;
   readonly protection: readonly string[];
-  /** `waiting`: nothing is wrong with the route, but no node serves it yet. */
-  readonly state: 'served' | 'waiting' | 'not-served';
+  /** `waiting`: nothing is wrong with the route, but no node serves it yet. `closed`: it was removed. */
+  readonly state: 'served' | 'waiting' | 'not-served' | 'closed';
   readonly reason: string;
   /** What the route does other than passing requests to tasks, such as a redirect. */
   readonly note: string;
@@ -56,6 +59,7 @@ export interface RouteList {
 
 export interface RouteFacts {
   readonly services: readonly WebService[];
+  readonly closedPaths?: readonly ClosedPath[] | undefined;
   readonly settings: IngressSpec | undefined;
   readonly labelOwner?: OwnProxy | undefined;
   readonly nodes: readonly Node[];
@@ -70,24 +74,6 @@ interface Claim {
   readonly route: WebRoute;
   readonly match: WebMatch;
   readonly isFromLabels: boolean;
-}
-
-function coversPath(wide: WebMatch, narrow: WebMatch): boolean {
-  if (wide.path === '' || (wide.path === '/' && wide.pathKind !== 'exact')) return true;
-  if (wide.pathKind === 'prefix') return narrow.path.startsWith(wide.path);
-  if (wide.pathKind === 'exact') return narrow.pathKind === 'exact' && narrow.path === wide.path;
-  const isSame = narrow.path === wide.path && narrow.pathKind !== 'prefix';
-  return isSame || narrow.path.startsWith(`${wide.path}/`);
-}
-
-/** Reports whether `wide` fits all requests that `narrow` fits. Conditions only count if both have them. */
-function covers(wide: WebMatch, narrow: WebMatch): boolean {
-  return (
-    wide.scheme === narrow.scheme &&
-    (wide.host === '' || isNameFor(wide.host, narrow.host)) &&
-    coversPath(wide, narrow) &&
-    wide.conditions.every((condition) => narrow.conditions.some((other) => isSameData(condition, other)))
-  );
 }
 
 /** Returns, for each claim that gets no request, the one that takes them. */
@@ -119,9 +105,7 @@ function winnersOnNodes(
 ): ReadonlyMap<Claim, Claim> {
   const all = findWinners(claims);
   if (whyLabelsUnserved(settings, labelOwner) === undefined) return all;
-  const actual = findWinners(
-    claims.filter(({ isFromLabels, route }) => !isFromLabels || keepsRequests(route)),
-  );
+  const actual = findWinners(claims.filter(({ isFromLabels, route }) => !isFromLabels || isProtected(route)));
   return new Map([...actual, ...[...all].filter(([claim]) => claim.isFromLabels)]);
 }
 
@@ -226,7 +210,7 @@ export function unreachableServices(
   return new Set([...running].flatMap(([serviceId, all]) => (all.some(isReachable) ? [] : [serviceId])));
 }
 
-type Line = Omit<ListedRoute, 'state'> & { readonly isMoving?: true };
+type Line = Omit<ListedRoute, 'state'> & { readonly isMoving?: true; readonly isClosed?: true };
 
 /** Describes a domain that gets no requests because of its move; undefined for others. */
 function moveReason({ service, route }: Claim, winner: Claim | undefined): string | undefined {
@@ -301,12 +285,31 @@ function dashboardLines({ settings, nodes }: RouteFacts): readonly Line[] {
   return [{ scheme: 'https', host, address: host, ...names, reason, note: '', hasRequests: true }];
 }
 
+function closedLines(path: ClosedPath): readonly Line[] {
+  return joinSchemes(
+    path.matches.map((match) => ({
+      scheme: match.scheme,
+      host: match.host,
+      address: addressOf(match),
+      service: path.service || '(hidden)',
+      route: '',
+      protection: [],
+      reason: `its protected route was removed; ${releaseCommand(path)} opens it`,
+      note: '',
+      hasRequests: true,
+      isFromLabels: false,
+      isClosed: true,
+    })),
+  );
+}
+
 function withStates(facts: RouteFacts, lines: readonly Line[]): readonly ListedRoute[] {
   const unserved = whyLabelsUnserved(facts.settings, facts.labelOwner);
   const obstacles = new Map(
     (['http', 'https', 'http(s)'] as const).map((each) => [each, obstacleFor(facts, each)]),
   );
-  return lines.map(({ isMoving, ...line }): ListedRoute => {
+  return lines.map(({ isMoving, isClosed, ...line }): ListedRoute => {
+    if (isClosed) return { ...line, state: 'closed' };
     if (line.reason !== '') return { ...line, state: isMoving ? 'waiting' : 'not-served' };
     if (line.isFromLabels && unserved !== undefined) return { ...line, reason: unserved, state: 'waiting' };
     const obstacle = obstacles.get(line.scheme);
@@ -320,8 +323,7 @@ function withStates(facts: RouteFacts, lines: readonly Line[]): readonly ListedR
   });
 }
 
-export function listRoutes(facts: RouteFacts): RouteList {
-  const table = routeTable(facts.services, facts.settings);
+export function listRoutes(facts: RouteFacts, table = routeTable(facts.services, facts.settings)): RouteList {
   const claims: Claim[] = [];
   const unmatched: Line[] = [];
   const warnings: string[] = [];
@@ -362,9 +364,11 @@ export function listRoutes(facts: RouteFacts): RouteList {
   const joined = [...groupBy(lines, ({ service, address }) => `${service} ${address}`).values()].flatMap(
     joinSchemes,
   );
-  const sorted = [...joined, ...dashboardLines(facts)].sort(
-    (left, right) => left.host.localeCompare(right.host) || left.address.localeCompare(right.address),
-  );
+  const sorted = [
+    ...joined,
+    ...dashboardLines(facts),
+    ...(facts.closedPaths ?? []).flatMap(closedLines),
+  ].sort((left, right) => left.host.localeCompare(right.host) || left.address.localeCompare(right.address));
   const routes = withStates(facts, [...sorted, ...unmatched]);
   if (facts.labelOwner !== undefined && routes.some(({ isFromLabels }) => isFromLabels))
     warnings.push(`no node serves Traefik's labels until you run ${SERVE_COMMAND}`);

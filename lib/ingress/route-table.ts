@@ -1,9 +1,10 @@
 // The routes of all services. They depend on each other, because a router can use the middlewares of another service.
 
-import type { IngressSpec, ServiceSpec, WebMatch, WebRoute, WebRoutes, WebStep } from '../domain/objects.ts';
+import type { IngressSpec, ServiceSpec, WebMatch, WebRoute, WebRoutes } from '../domain/objects.ts';
 import { shortList } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
 import { claimOf } from './domain.ts';
+import { GUARDS, withGuardsOf } from './guards.ts';
 import { hasOwnDomains, isWebService, usesLabels } from './ingress.ts';
 import { ownRoutes, redirectRoutes, type StepResolver, withOwnSettings } from './own-routes.ts';
 import { type RankedRoute, rankAmong } from './priorities.ts';
@@ -54,12 +55,6 @@ function withFlags(route: DraftRoute, spec: ServiceSpec, context: RouterContext)
   return { ...others, ...withOwnSettings(route, name, ingress, resolverOf(spec, context)) };
 }
 
-const GUARDS = ['allow', 'password', 'login'] as const;
-
-function guardsOf({ steps }: WebRoute): readonly WebStep[] {
-  return steps.filter((step) => GUARDS.some((kind) => step[kind] !== undefined));
-}
-
 /** Gives a domain that was added to those of the labels their protection, because it leads to the same pages. */
 function guardedLike(labelled: readonly DraftRoute[], route: DraftRoute): DraftRoute {
   if (route.target === undefined) return route;
@@ -70,7 +65,7 @@ function guardedLike(labelled: readonly DraftRoute[], route: DraftRoute): DraftR
   const lacked = GUARDS.filter((kind) => route.steps.every((step) => step[kind] === undefined));
   const served = labelled.filter(({ target }) => target !== undefined);
   const [first = [], ...others] = served.map((other) =>
-    guardsOf(other).filter((step) => lacked.some((kind) => step[kind] !== undefined)),
+    other.steps.filter((step) => lacked.some((kind) => step[kind] !== undefined)),
   );
   if (others.some((guards) => !isSameData(guards, first)))
     return refuse(
@@ -79,11 +74,7 @@ function guardedLike(labelled: readonly DraftRoute[], route: DraftRoute): DraftR
   const https = first.some(({ allow }) => allow === undefined)
     ? [{ https: { status: 308, needsCertificate: false } }]
     : [];
-  // The page of some logins is an error page.
-  const pages = first.some(({ login }) => login)
-    ? (served[0]?.steps.filter(({ errorPage }) => errorPage) ?? [])
-    : [];
-  return { ...route, steps: [...https, ...pages, ...first, ...route.steps] };
+  return { ...route, steps: [...https, ...withGuardsOf(served[0] ?? route, lacked, route).steps] };
 }
 
 function ownDrafts(spec: ServiceSpec, context: RouterContext): readonly DraftRoute[] {

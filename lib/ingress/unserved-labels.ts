@@ -1,6 +1,7 @@
 // The routes of a swarm whose nodes do not serve Traefik's labels. lib/services/own-proxies.ts decides that.
 
 import type { IngressSpec, OwnProxy, WebRoute } from '../domain/objects.ts';
+import { isProtected } from './guards.ts';
 import { hostsCovering } from './priorities.ts';
 import type { RouteTable, ServiceRoutes } from './route-table.ts';
 
@@ -17,12 +18,6 @@ export function whyLabelsUnserved(
   return owner.isGone
     ? `the labels were for ${proxy}, which is gone and may have protected the sites`
     : `the labels are for ${proxy}`;
-}
-
-/** Reports whether a router keeps its requests from Skep's own domains, which may lack its protection. */
-export function keepsRequests({ target, steps }: WebRoute): boolean {
-  if (steps.some(({ allow, password, login }) => (allow ?? password ?? login) !== undefined)) return true;
-  return target === undefined && steps.every(({ https, redirect }) => (https ?? redirect) === undefined);
 }
 
 /** A cache, because the leader needs the routes after each change, and compares them by identity. */
@@ -44,7 +39,7 @@ export function withoutLabelRoutes(table: RouteTable): RouteTable {
     const routes = entry.web.routes.flatMap((route): readonly WebRoute[] => {
       if (!entry.rules.has(route.name)) return [route];
       const matches = route.matches.filter(({ host }) => isShared(host));
-      if (matches.length === 0 || !keepsRequests(route)) return [];
+      if (matches.length === 0 || !isProtected(route)) return [];
       return [{ name: route.name, matches, steps: [], refusal: "Skep does not serve Traefik's labels" }];
     });
     return { ...entry, web: { ...entry.web, routes }, ignored: [] };

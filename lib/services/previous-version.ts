@@ -1,4 +1,6 @@
 import type { Service, ServiceSpec } from '../domain/objects.ts';
+import type { AccessKeeper } from '../ingress/kept-access.ts';
+import { keptAccess } from '../ingress/kept-access.ts';
 import { withoutConstraints } from '../placement/placement.ts';
 import { isSameData } from '../same-data.ts';
 import { isRecord } from '../text/json-fields.ts';
@@ -110,12 +112,13 @@ export function withFailedOrigin(service: Service, failure: string): Service {
 }
 
 /** Begins to roll back a version that failed. The service then has no previous version, so this happens only once. */
-export function takeBack(service: Service, cause: string, nowMs: number): Service {
-  const spec = specBefore(service);
+export function takeBack(service: Service, cause: string, nowMs: number, keepAccess: AccessKeeper): Service {
+  const spec = keepAccess(specBefore(service));
   const reason = [
     cause,
     ...olderSecrets(service.spec.task, spec.task).map((secret) => `back at ${secret}`),
     ...keptProtections(service.previousSpec ?? spec, spec),
+    ...keptAccess(specBefore(service), spec),
   ].join('; ');
   const failed = withFailedOrigin(withoutCommands(service), reason);
   const { previousSpec: _restored, previousOutcome: _ran, unproven: _left, ...others } = failed;

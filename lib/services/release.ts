@@ -6,8 +6,9 @@ import type {
   Service,
   Task,
 } from '../domain/objects.ts';
+import type { AccessKeeper } from '../ingress/kept-access.ts';
 import { formatDuration } from '../text/units.ts';
-import { takeBack } from './previous-version.ts';
+import { canFallBack, takeBack } from './previous-version.ts';
 
 export const DEFAULT_PAUSE_MS = 5 * 60_000;
 export const DEFAULT_KEEP_MS = 5 * 60_000;
@@ -83,8 +84,9 @@ export function withdrawRelease(
   service: Service,
   { failure, reason }: { readonly failure: ReleaseFailure; readonly reason: string },
   nowMs: number,
+  keepAccess: AccessKeeper,
 ): Service {
-  const { release, spec, ...others } = takeBack(service, reason, nowMs);
+  const { release, spec, ...others } = takeBack(service, reason, nowMs, keepAccess);
   return {
     ...others,
     spec: { ...spec, mode: service.spec.mode },
@@ -190,4 +192,10 @@ function numbersText(policy: ReleasePolicy, numbers: ReleaseNumbers): string {
   if (judgement.verdict === 'close')
     return `${failureText(judgement.failure)}, but this may be due to chance`;
   return `${successRateOf(numbers)} % of ${requests} requests succeeded`;
+}
+
+/** Reports whether tasks of the previous version may answer requests, because the current one has not proven itself. */
+export function mayServePrevious(service: Service): boolean {
+  if (service.unproven !== 'spec' || !canFallBack(service)) return false;
+  return !(hasAllTraffic(service) && isReleasingCurrent(service));
 }

@@ -57,6 +57,7 @@ import { abortServiceRule, promoteServiceRule } from '../rules/versions/release-
 import { getRevision, listRevisions, rollBackServiceRule } from '../rules/versions/revision-rules.ts';
 import { progressOfServices } from '../rules/versions/service-progress.ts';
 import { authorityWarnings } from '../rules/web/certificate-rules.ts';
+import { releasePathRule, withBoundedClosures } from '../rules/web/closed-path-rules.ts';
 import { changesAccess, lateNodeWarnings } from '../rules/web/route-warnings.ts';
 import { ingressSpecWarnings } from '../rules/web/swarm-ingress-rules.ts';
 import { requireAbility } from '../store/core/manager-formats.ts';
@@ -84,7 +85,7 @@ export async function commit<T>(store: Store, rule: Rule<T>): Promise<T> {
   let outcome: Outcome<T> | undefined;
   await store.update((view) => {
     outcome = rule(view);
-    return outcome.changes;
+    return withBoundedClosures(view, outcome.changes);
   });
   if (outcome === undefined) throw new SkepError('INTERNAL', 'the store did not execute the request');
   return outcome.result;
@@ -272,6 +273,11 @@ function apiCalls(dependencies: ControlApiDependencies) {
       );
       log('info', 'Removing a stack.', { name });
       return response;
+    },
+    releasePath: async ({ reference: address }) => {
+      await commit(store, (view) => releasePathRule(view, address));
+      log('info', 'Released a closed path.', { address });
+      return {};
     },
     getCluster: async () => showCluster(store.view()),
     updateCluster: async (request) => {

@@ -34,11 +34,14 @@ import { requireDeployer } from '../access/core/check-changes.ts';
 import { needsProof } from '../access/core/images.ts';
 import { placeOfService } from '../access/core/owners.ts';
 import { requireLimitedRepository, shownRepository } from '../access/core/repositories.ts';
+import { visiblePaths } from '../access/core/routes.ts';
 import { ownsOrShares, visibleEvents, visibleView } from '../access/core/visible.ts';
 import type { ImageResolver } from '../operations/images/registry-answers.ts';
 import { findTaskOfSlot } from '../plan/explain-task.ts';
 import { filesOf } from '../rules/files/file-rules.ts';
 import { findCertificate, findFile, findNetwork, findService, findTask } from '../rules/find.ts';
+import { findClosedPaths } from '../rules/web/closed-path-rules.ts';
+import { closedPathsOf } from '../rules/web/web-routes.ts';
 import type { StoreView } from '../store/store.ts';
 
 type Control = Handlers<typeof controlMethods>;
@@ -184,9 +187,11 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
       };
     },
     getCluster: async (request, call) => {
-      const { labelOwner: _, ...cluster } = await visible().getCluster(request, call);
+      const { labelOwner: _, ...own } = await visible().getCluster(request, call);
       // The proxy of another stack also decides about the caller's sites.
-      const { labelOwner: owner } = await checked().getCluster(request, call);
+      const { labelOwner: owner, closedPaths } = await checked().getCluster(request, call);
+      const items = visiblePaths(view(), caller, closedPaths?.items ?? []);
+      const cluster = items.length === 0 ? own : { ...own, closedPaths: { items } };
       if (owner === undefined) return cluster;
       return { ...cluster, labelOwner: seesEverything(caller) ? owner : { ...owner, name: '' } };
     },
@@ -294,6 +299,10 @@ function limitedServiceChanges({ caller, view, checked, proveImages }: LimitedCa
       return checked().updateService(unmasked(own), call);
     },
     removeService: (request, call) => checked().removeService(find.ownService(request), call),
+    releasePath: (request, call) => {
+      findClosedPaths(visiblePaths(view(), caller, closedPathsOf(view())), request.reference);
+      return checked().releasePath(request, call);
+    },
     rebalanceService: (request, call) => checked().rebalanceService(find.ownService(request), call),
     runService: (request, call) => checked().runService(find.ownService(request), call),
     suspendService: (request, call) => checked().suspendService(find.ownService(request), call),

@@ -210,7 +210,7 @@ describe('the dashboard in a browser', { skip }, () => {
     });
   });
 
-  it('names the site that the removal of a service opens', async () => {
+  it('names the site that the removal of a service closes', async () => {
     const site = (...flags: readonly string[]) => [...flags, '--replicas', '0', 'hello-web:1'];
     const create = (name: string, ...flags: readonly string[]) =>
       requireSkep(cluster, 'h1', 'service', 'create', '--detach', '--name', name, ...site(...flags));
@@ -219,7 +219,7 @@ describe('the dashboard in a browser', { skip }, () => {
       await create('admin', '--domain', 'a.test/admin:8080', '--domain-allow', '10.0.0.0/8');
       await open('#/services/admin');
       await button('Remove …').click();
-      await shows('everybody can open a.test/admin');
+      await shows('requests for a.test/admin get the status 404');
     } finally {
       await requireSkep(cluster, 'h1', 'service', 'rm', 'site', 'admin');
     }

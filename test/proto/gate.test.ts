@@ -59,7 +59,7 @@ const FOR_DEPLOYERS = [
     'Control',
     `PlanChange CreateService UpdateService RollBackService RebalanceService RunService SuspendService PromoteService
     AbortService RemoveService CreateNetwork RemoveNetwork CreateFile UpdateFile RemoveFile
-    DeployStack PlanStack RemoveStack
+    DeployStack PlanStack RemoveStack ReleasePath
     FollowRepository ListRepositories RemoveRepository SuspendRepository SyncRepository`,
   ),
   ...named('Details', 'InspectDistribution FindLocalImage'),

@@ -2,14 +2,17 @@ import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Node } from '../../../lib/domain/objects.ts';
 import { type ListedRoute, listRoutes, unreachableServices } from '../../../lib/ingress/route-list.ts';
+import { routeTable } from '../../../lib/ingress/route-table.ts';
 import { isNameFor } from '../../../lib/ingress/site-certificates.ts';
 import { absentNodeWarnings } from '../../../lib/ingress/swarm-settings.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { mayBeOwnProxy } from '../../../lib/services/own-proxies.ts';
+import { withServingGuards } from '../../../lib/services/serving-guards.ts';
 import type { CertificateSummary } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Column, type FilterTests, filterRows, formatList, isTable } from '../../format/list.ts';
 import type { SkepCommand } from '../../usage.ts';
+import { actOnEach } from '../each.ts';
 import { addListCommand, type ListOptions } from '../options.ts';
 import { addMiddleware } from './middlewares.ts';
 
@@ -38,11 +41,13 @@ function urlOf({ scheme, address, hasRequests }: Row): string {
 }
 
 function protectionText({ protection, state, failsOnNodes }: Row): string {
+  if (state === 'closed') return '';
   return protection.join(', ') || (state === 'not-served' && !failsOnNodes ? '' : 'none');
 }
 
 function statusText({ state, reason, note }: Row): string {
   if (state === 'served') return note === '' ? state : `${state}: ${note}`;
+  if (state === 'closed') return `CLOSED: ${reason}`;
   return state === 'waiting' ? `waiting: ${reason}${note && `; then ${note}`}` : `NOT SERVED: ${reason}`;
 }
 
@@ -95,26 +100,30 @@ function earlierLeaderWarnings(nodes: readonly Node[]): readonly string[] {
 
 async function list(context: Context, options: ListOptions): Promise<void> {
   const control = context.control();
-  const [{ services }, { nodes }, { networks }, { spec, labelOwner }, { tasks }] = await Promise.all([
-    control.listServices({}),
-    control.listNodes({}),
-    control.listNetworks({}),
-    control.getCluster({ withoutTokens: true }),
-    control.listTasks({ serviceReferences: [], nodeReferences: [], desiredRunning: true }),
-  ]);
+  const [{ services }, { nodes }, { networks }, { spec, labelOwner, closedPaths }, { tasks }] =
+    await Promise.all([
+      control.listServices({}),
+      control.listNodes({}),
+      control.listNetworks({}),
+      control.getCluster({ withoutTokens: true }),
+      control.listTasks({ serviceReferences: [], nodeReferences: [], desiredRunning: true }),
+    ]);
   const hasCertificates = nodes.every(
     (node) => node.spec.role !== 'manager' || nodeHas(node, 'certificates'),
   );
   const { certificates } = hasCertificates ? await control.listCertificates({}) : { certificates: [] };
   const unreachable = unreachableServices(tasks, networks);
-  const { routes, warnings } = listRoutes({
+  const facts = {
     services,
     nodes,
     networks,
     unreachable,
     settings: spec.ingress,
     labelOwner,
-  });
+    closedPaths: closedPaths?.items,
+  };
+  const table = withServingGuards(routeTable(services, spec.ingress), services, spec.ingress);
+  const { routes, warnings } = listRoutes(facts, table);
   const all = routes.map((route) => ({ ...route, certificate: certificateOf(certificates, route) }));
   const rows = filterRows(all, options.filter ?? [], FILTERS);
   context.terminal.writeOut(formatList(isTable(options) ? COLUMNS : FIELDS, rows, options, urlOf));
@@ -135,5 +144,10 @@ export function addIngress(program: SkepCommand, context: Context): void {
     'List the hosts and paths of all services, also those that are not served',
     (options) => list(context, options),
   );
+  const release = parent
+    .command('release')
+    .description('Give the requests of a removed protected path to the remaining routes')
+    .argument('<address...>');
+  actOnEach(release, context, (reference) => context.control().releasePath({ reference }));
   addMiddleware(parent, context);
 }

@@ -34,7 +34,7 @@ import { serviceWayToHost, specialSettingOf, specialSettingOfNetwork, wayToHost 
 import { isSameStack, knownStacks, placeOfService, stackOfName } from './owners.ts';
 import { type Candidate, requireOwnReferences } from './references.ts';
 import { requireLimitedRepository, requireOwnRepository } from './repositories.ts';
-import { requireOwnRoutes, requireSameLabelUse } from './routes.ts';
+import { changesOnlyPaths, requireOwnReleases, requireOwnRoutes, requireSameLabelUse } from './routes.ts';
 
 interface Check extends Pick<Candidate, 'view' | 'caller' | 'stacks' | 'find' | 'provenImages'> {
   /** The services that the transaction stores, by ID. */
@@ -183,6 +183,10 @@ function checkStored(check: Check, object: StoreObject): void {
       if (isMounted && !view.volumes.has(object.id)) return;
       break;
     }
+    case 'cluster':
+      if (!changesOnlyPaths(view, object)) break;
+      requireOwnReleases(view, caller, object);
+      return;
     case 'backup':
       throw denied(
         caller,

@@ -1,16 +1,27 @@
 // What a limited caller may do with web requests. The checks read the finished table of routes, so they apply to
 // domains and to the labels of Traefik alike.
 
-import { denied, type Holder, SWARM_OPERATOR } from '../../../lib/access/rights.ts';
-import type { Change, ServiceSpec, WebMatch, WebRoute } from '../../../lib/domain/objects.ts';
+import { denied, type Holder, may, type Place, SWARM_OPERATOR } from '../../../lib/access/rights.ts';
+import type {
+  Change,
+  ClosedPath,
+  Cluster,
+  Service,
+  ServiceSpec,
+  WebMatch,
+  WebRoute,
+} from '../../../lib/domain/objects.ts';
+import { addressOfClosed, releaseCommand } from '../../../lib/ingress/closed-paths.ts';
 import { movingRoutes } from '../../../lib/ingress/domain-moves.ts';
 import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { listOf, middlewaresOf, referenceOf, traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { ownProxies } from '../../../lib/services/own-proxies.ts';
-import { proxyFactsOf, routesOf } from '../../rules/web/web-routes.ts';
+import { heirServices } from '../../rules/web/closed-path-rules.ts';
+import { closedPathsOf, proxyFactsOf, routesOf } from '../../rules/web/web-routes.ts';
 import type { StoreView } from '../../store/store.ts';
-import { isShared } from './owners.ts';
+import { requireCluster } from '../../store/store.ts';
+import { isShared, placeOfService } from './owners.ts';
 import { type Candidate, isOwn, needsShare } from './references.ts';
 
 interface RouteCheck {
@@ -221,4 +232,47 @@ export function requireSameLabelUse(
     SWARM_OPERATOR,
     'an admin can first decide about them with skep swarm update --traefik-labels serve, or ignore',
   );
+}
+
+function placeOfPath({ stack, service }: ClosedPath): Place {
+  return { stack: stack || undefined, service };
+}
+
+/** Returns the closed paths that were the caller's, or that keep requests from a service of the caller. */
+export function visiblePaths(
+  view: StoreView,
+  caller: Holder,
+  paths: readonly ClosedPath[],
+): readonly ClosedPath[] {
+  return paths.flatMap((path) => {
+    if (may(caller, 'view', placeOfPath(path))) return { ...path, spared: [] };
+    const isHeir = heirServices(view, path).some((heir) => may(caller, 'view', placeOfService(view, heir)));
+    return isHeir ? { matches: path.matches, spared: [], service: '', stack: '' } : [];
+  });
+}
+
+export function changesOnlyPaths(view: StoreView, { closedPaths: after, ...others }: Cluster): boolean {
+  const { closedPaths: before, ...stored } = requireCluster(view);
+  return before !== after && isSameData(stored, others);
+}
+
+/** Throws PERMISSION_DENIED unless each path that ends was the caller's, or only opens services of the caller. */
+export function requireOwnReleases(view: StoreView, caller: Holder, cluster: Cluster): void {
+  const kept = new Set(closedPathsOf({ cluster }));
+  const isOwnHeir = (heir: Service) => may(caller, 'deploy', placeOfService(view, heir));
+  for (const path of closedPathsOf(view)) {
+    if (
+      kept.has(path) ||
+      may(caller, 'deploy', placeOfPath(path)) ||
+      heirServices(view, path).every(isOwnHeir)
+    )
+      continue;
+    const help = `who deploys that stack can run ${releaseCommand(path)}`;
+    throw denied(
+      caller,
+      `open ${addressOfClosed(path)}, which another stack has protected`,
+      SWARM_OPERATOR,
+      help,
+    );
+  }
 }

@@ -7,10 +7,9 @@ import {
   type UpdateStatus,
 } from '../../../lib/domain/objects.ts';
 import { taskPlace } from '../../../lib/identifiers.ts';
-import { lostProtections } from '../../../lib/ingress/protection.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { stopBudget } from '../../../lib/services/disruption-budget.ts';
-import { canFallBack, specBefore, takeBack } from '../../../lib/services/previous-version.ts';
+import { canFallBack, takeBack } from '../../../lib/services/previous-version.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../../lib/services/sibling-tasks.ts';
 import { createPlacementCheck, type PlacementCheck } from '../../rules/placement/placement-check.ts';
@@ -18,7 +17,7 @@ import { withoutTakenClaims } from '../../rules/versions/held-claims.ts';
 import { createOutdatedCheck, type OutdatedCheck } from '../../rules/versions/outdated.ts';
 import { type ByPhase, phaseOf } from '../../rules/versions/phase.ts';
 import { revisionChanges } from '../../rules/versions/service-revisions.ts';
-import { routesOf } from '../../rules/web/web-routes.ts';
+import { accessKeeperOf } from '../../rules/web/rollback-access.ts';
 import { hostPortKeys } from '../../store/core/node-use.ts';
 import type { Decide, StoreView } from '../../store/store.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from '../dependents.ts';
@@ -242,9 +241,9 @@ function stopOnFailures(
     const problem = 'no earlier version of the service ran, so it cannot roll back';
     pause(pass, service, `update paused: ${cause}; ${problem}`);
   } else {
-    const restored = routesOf(view, [{ kind: 'put', object: { ...service, spec: specBefore(service) } }]);
-    const reasons = [`update rolled back: ${cause}`, ...lostProtections(routesOf(view), restored)];
-    const next = withoutTakenClaims(view, service, takeBack(service, reasons.join('; '), context.nowMs));
+    const reason = `update rolled back: ${cause}`;
+    const restored = takeBack(service, reason, context.nowMs, accessKeeperOf(view, service));
+    const next = withoutTakenClaims(view, service, restored);
     put(pass, next);
     const authorship = { nowMs: context.nowMs, author: 'automatic rollback' };
     addChanges(pass, revisionChanges(view, service, next, authorship, 'failed'));

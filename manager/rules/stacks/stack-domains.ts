@@ -8,8 +8,9 @@ import { lostProtections } from '../../../lib/ingress/protection.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { mountsOf } from '../../../lib/services/sidecars.ts';
 import type { StoreView } from '../../store/store.ts';
+import { closedPathsAfter, closedRoutesOf } from '../web/closed-path-rules.ts';
+import { closedWarnings } from '../web/route-warnings.ts';
 import { canMoveDomains, servesRequests } from '../web/web-readiness.ts';
-import { routesOf } from '../web/web-routes.ts';
 
 /** The services of a stack, by their names in lowercase. */
 type Members = ReadonlyMap<string, Service>;
@@ -125,6 +126,12 @@ export function stackMoveWarnings(before: StoreView, members: Members, after: St
   return [
     ...gapWarnings(before, members, after),
     ...pruned.map(({ spec }) => `${spec.name} is removed when the services that get its domains are ready`),
-    ...(pruned.length === 0 ? [] : lostProtections(routesOf(after), routesOf(after, removals))),
+    ...closedWarnings(
+      after,
+      closedPathsAfter(after, removals).filter((path) =>
+        pruned.some(({ spec }) => spec.name === path.service),
+      ),
+    ),
+    ...(pruned.length === 0 ? [] : lostProtections(closedRoutesOf(after), closedRoutesOf(after, removals))),
   ];
 }

@@ -8,6 +8,7 @@ import { requireAbility } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { requireVersion } from '../find.ts';
 import type { Outcome } from '../rule.ts';
+import { pathsInEffect } from '../web/closed-path-rules.ts';
 import { completeIngressSpec, requirePossibleIngress } from '../web/swarm-ingress-rules.ts';
 import { proxyFactsOf } from '../web/web-routes.ts';
 import { completeEncryption, requirePossibleEncryption } from './encryption-rules.ts';
@@ -23,6 +24,7 @@ const FIXED_FIELDS = [
 /** Returns the cluster as users see it: without its private key and unlock key. */
 export function showCluster(view: StoreView, cluster = requireCluster(view)): ClusterResponse {
   const owner = labelOwner(proxyFactsOf(view));
+  const closed = pathsInEffect(view);
   const { id, version, createdAtMs, updatedAtMs, spec, joinTokens, rootAuthority, encryptionStage } = cluster;
   return {
     id,
@@ -34,6 +36,7 @@ export function showCluster(view: StoreView, cluster = requireCluster(view)): Cl
     rootCertificatePem: rootAuthority.certificatePem,
     ...(encryptionStage === undefined ? {} : { encryptionStage }),
     ...(owner === undefined ? {} : { labelOwner: owner }),
+    ...(closed.length === 0 ? {} : { closedPaths: { items: closed } }),
   };
 }
 

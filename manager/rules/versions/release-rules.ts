@@ -9,6 +9,7 @@ import { checkWrite, warningsOf } from '../check/check-write.ts';
 import { pausedInsteadOf } from '../check/refused-decisions.ts';
 import { findService } from '../find.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
+import { accessKeeperOf, keptAccessWarnings } from '../web/rollback-access.ts';
 import { withoutTakenClaims } from './held-claims.ts';
 import { phaseOf } from './phase.ts';
 import { isUnproven, revisionChanges } from './service-revisions.ts';
@@ -76,7 +77,12 @@ export function abortRelease(
 ): Outcome<ServiceResponse> {
   const { nowMs, author = '' } = context;
   const reason = 'update rolled back: aborted by a user';
-  const withdrawn = withdrawRelease(service, { failure: { cause: 'aborted' }, reason }, nowMs);
+  const withdrawn = withdrawRelease(
+    service,
+    { failure: { cause: 'aborted' }, reason },
+    nowMs,
+    accessKeeperOf(view, service),
+  );
   const next: Service = {
     ...withoutTakenClaims(view, service, withdrawn),
     previousSpec: service.spec,
@@ -94,6 +100,7 @@ export function abortRelease(
   }
   const warnings = warningsOf(findings, [
     ...contentWarnings(service.spec, next.spec),
+    ...keptAccessWarnings(service.previousSpec ?? withdrawn.spec, withdrawn.spec),
     ...rollbackPortWarnings(service.spec, service.previousSpec ?? next.spec, next.spec),
   ]);
   return { changes, result: { service: next, warnings } };

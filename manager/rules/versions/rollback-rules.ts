@@ -32,6 +32,7 @@ import type { Outcome, RuleContext } from '../rule.ts';
 import { resolveNetworks } from '../services/service-checks.ts';
 import { storeService } from '../services/store-service.ts';
 import { holdersOf } from '../volumes/volume-places.ts';
+import { accessKeeperOf, keptAccessWarnings } from '../web/rollback-access.ts';
 import { abortRelease, canAbort, contentWarnings } from './release-rules.ts';
 import { isUnproven, outcomeOf, type RevisionOutcome, replaceSpec } from './service-revisions.ts';
 
@@ -162,7 +163,7 @@ export function rollBackTo(
   const spec = restoredSpec(
     view,
     current,
-    withProtectionOf(current.spec, earlier, { keepsClosed }),
+    accessKeeperOf(view, current)(withProtectionOf(current.spec, earlier, { keepsClosed })),
     undoneFiles,
   );
   const reason = pauseReasonOf(current) ?? 'update rolled back by a user';
@@ -170,6 +171,7 @@ export function rollBackTo(
   const warnings = [
     ...contentWarnings(service.spec, spec),
     ...rollbackPortWarnings(service.spec, earlier, spec),
+    ...keptAccessWarnings(earlier, spec),
     ...stoppedCommandWarnings(service),
     ...endedDomainWarnings(service.spec, spec),
     ...removedVolumeWarnings(view, service.spec, spec),

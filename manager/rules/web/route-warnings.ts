@@ -1,11 +1,18 @@
 // What a change of services means for web sites, also for those of other services.
 
 import { nodeName } from '../../../lib/cluster/nodes.ts';
-import type { Change, Node, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { nodeHas } from '../../../lib/domain/abilities.ts';
+import type { Change, ClosedPath, Node, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import {
+  addressOfClosed,
+  heirsOf,
+  releaseCommand,
+  withClosedPaths,
+} from '../../../lib/ingress/closed-paths.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
 import { mapRoutes, movingRoutes, withoutDomain, withoutMove } from '../../../lib/ingress/domain-moves.ts';
 import { isWebService, webPortsOf } from '../../../lib/ingress/ingress.ts';
-import { lostProtections, routeWarnings, tableChangeWarnings } from '../../../lib/ingress/protection.ts';
+import { lostProtections, routeWarnings, stoppedRouteWarnings } from '../../../lib/ingress/protection.ts';
 import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { absentNodeWarnings } from '../../../lib/ingress/swarm-settings.ts';
 import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
@@ -17,24 +24,16 @@ import {
 import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { labelOwner, mattersForProxies, type ProxyFacts } from '../../../lib/services/own-proxies.ts';
-import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
 import type { StoreView } from '../../store/store.ts';
-import { proxyFactsOf, routesOf, webServicesAfter, whyLabelsUnservedIn } from './web-routes.ts';
-
-/** Nobody may be watching when an update fails, so its user hears now what the rollback would take away. */
-function rollbackWarnings(view: StoreView, changes: readonly Change[], service: Service): readonly string[] {
-  const { spec } = service;
-  const mayRollBack = spec.update.failureAction === 'rollback' || spec.release !== undefined;
-  const stored = view.services.get(service.id);
-  if (!mayRollBack || !canFallBack(service) || stored === undefined || isSameData(stored.spec, spec))
-    return [];
-  const earlier = specBefore(service);
-  if (isSameData(earlier.task, spec.task)) return [];
-  const rolledBack = routesOf(view, [...changes, { kind: 'put', object: { ...service, spec: earlier } }]);
-  return lostProtections(routesOf(view, changes), rolledBack).map(
-    (warning) => `if this update fails and is rolled back, ${warning}`,
-  );
-}
+import { closedPathsAfter, closedRoutesOf } from './closed-path-rules.ts';
+import {
+  closedPathsOf,
+  proxyFactsOf,
+  routesOf,
+  servingRoutesOf,
+  webServicesAfter,
+  whyLabelsUnservedIn,
+} from './web-routes.ts';
 
 /** Browsers remember these redirects, and a domain that is removed and added again becomes the last one. */
 function redirectWarnings(
@@ -75,7 +74,22 @@ function lossesOfMoves(view: StoreView, changes: readonly Change[]): readonly st
       ends.push({ kind: 'remove', objectKind: 'service', id });
   return ends.length === 0
     ? []
-    : lostProtections(routesOf(view, changes), routesOf(view, [...changes, ...ends]));
+    : lostProtections(closedRoutesOf(view, changes), closedRoutesOf(view, [...changes, ...ends]));
+}
+
+export function closedWarnings({ nodes }: StoreView, paths: readonly ClosedPath[]): readonly string[] {
+  const [first] = paths;
+  if (first === undefined) return [];
+  const sites = shortList([...new Set(paths.map(addressOfClosed))]);
+  const earlier = [...nodes.values()].filter(
+    (node) => node.description?.webServer !== undefined && !nodeHas(node, 'routeSettings'),
+  );
+  return [
+    `requests for ${sites} get the status 404, because their protected route was removed; to give them to the remaining routes, run ${releaseCommand(first)}`,
+    ...(earlier.length === 0
+      ? []
+      : [`until you upgrade ${shortList(earlier.map(nodeName))}, more clients can open ${sites} there`]),
+  ];
 }
 
 function handsLabelsOver(view: StoreView, changes: readonly Change[]): boolean {
@@ -121,18 +135,31 @@ export function siteWarnings(
   if (!isOnWeb && !handsLabelsOver(view, changes)) return [];
   const servesLabels = whyLabelsUnservedIn(view, changes) === undefined;
   const served = (table: RouteTable) => (servesLabels ? table : withoutLabelRoutes(table));
-  const [before, after] = [served(routesOf(view)), served(routesOf(view, changes))];
+  const [earlier, later] = [served(routesOf(view)), served(routesOf(view, changes))];
+  const closed = closedPathsAfter(view, changes);
+  const [before, after] = [withClosedPaths(earlier, closedPathsOf(view)), withClosedPaths(later, closed)];
+  const wasClosed = (path: ClosedPath) =>
+    closedPathsOf(view).includes(path) && heirsOf(earlier, path).length > 0;
+  const atOnce = (made: readonly Change[], paths: readonly ClosedPath[]) =>
+    withClosedPaths(served(servingRoutesOf(view, made)), paths);
+  const lostNow = lostProtections(atOnce([], closedPathsOf(view)), atOnce(changes, closed));
+  const lostLater = lostProtections(before, after).filter((warning) => !lostNow.includes(warning));
   const absent = absentNodeWarnings(view.nodes.values());
   const announced = lossesOfMoves(view, []);
   const coming = lossesOfMoves(view, changes).filter((warning) => !announced.includes(warning));
   return [
     ...labelWarnings(view, proxyFactsOf(view, changes), routesOf(view, changes)),
-    ...tableChangeWarnings(before, after, new Set(services.map(({ id }) => id))),
+    ...closedWarnings(
+      view,
+      closed.filter((path) => heirsOf(later, path).length > 0 && !wasClosed(path)),
+    ),
+    ...lostNow,
+    ...lostLater.map((warning) => `when the new version serves, ${warning}`),
+    ...stoppedRouteWarnings(before, after, new Set(services.map(({ id }) => id))),
     ...(absent.length > 0 && lostProtections(after, before).length > 0 ? absent : []),
     ...coming.map((warning) => `when the move of its domain ends, ${warning}`),
     ...services.flatMap((service) => [
       ...routeWarnings(after.get(service.id)).map((warning) => about(service, warning)),
-      ...rollbackWarnings(view, changes, service),
       ...redirectWarnings(view.services.get(service.id)?.spec, service.spec),
     ]),
   ];

@@ -3,6 +3,7 @@ import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { ClusterSpec, IngressSpec, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
+import { withClosedPaths } from '../../../lib/ingress/closed-paths.ts';
 import { tableChangeWarnings } from '../../../lib/ingress/protection.ts';
 import { routeTable } from '../../../lib/ingress/route-table.ts';
 import { adviceFor, hostsOf, isNameFor } from '../../../lib/ingress/site-certificates.ts';
@@ -17,8 +18,10 @@ import { parseSubnet, subnetsOverlap } from '../../../lib/network/ip-address.ts'
 import { isSameData } from '../../../lib/same-data.ts';
 import { hasWebServer, requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
-import { labelWarnings } from './route-warnings.ts';
-import { proxyFactsOf } from './web-routes.ts';
+import { requireCluster } from '../../store/store.ts';
+import { closedPathsAfter } from './closed-path-rules.ts';
+import { closedWarnings, labelWarnings } from './route-warnings.ts';
+import { closedPathsOf, proxyFactsOf } from './web-routes.ts';
 
 const FEATURE = 'the ingress settings of the swarm';
 
@@ -155,10 +158,18 @@ export function ingressSpecWarnings(view: StoreView, spec: ClusterSpec): readonl
   if (isSameData(before, after)) return [];
   const domain = after.dashboardDomain;
   const tableWith = (settings: IngressSpec) => routeTable(view.services.values(), settings);
+  const closed = closedPathsAfter(view, [{ kind: 'put', object: { ...requireCluster(view), spec } }]);
   return [
+    ...closedWarnings(
+      view,
+      closed.filter((path) => !closedPathsOf(view).includes(path)),
+    ),
     ...labelWarnings(view, { ...proxyFactsOf(view), settings: after }, tableWith(after)),
     ...middlewareWarnings(before, after),
-    ...tableChangeWarnings(tableWith(before), tableWith(after)),
+    ...tableChangeWarnings(
+      withClosedPaths(tableWith(before), closedPathsOf(view)),
+      withClosedPaths(tableWith(after), closed),
+    ),
     ...proxyWarnings(view, before, after),
     ...(domain === undefined || domain === before.dashboardDomain
       ? []

@@ -1,4 +1,5 @@
-import type { Change, Service } from '../../../lib/domain/objects.ts';
+import type { Change, ClosedPath, Service } from '../../../lib/domain/objects.ts';
+import { withClosedPaths } from '../../../lib/ingress/closed-paths.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
 import { holds, mapRoutes, movingRoutes, withoutMove } from '../../../lib/ingress/domain-moves.ts';
 import { LOWEST_PRIORITY } from '../../../lib/ingress/own-routes.ts';
@@ -11,6 +12,7 @@ import {
   type ProxyFacts,
   socketNetworks,
 } from '../../../lib/services/own-proxies.ts';
+import { withServingGuards } from '../../../lib/services/serving-guards.ts';
 import { unpackSpec } from '../../../proto/packed-spec.ts';
 import type { ObjectTables } from '../../store/core/indexes.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -120,7 +122,25 @@ export function whyLabelsUnservedIn(view: StoreView, changes: readonly Change[] 
   return whyLabelsUnserved(view.cluster?.spec.ingress, labelOwner(proxyFactsOf(view, changes)));
 }
 
+const NO_PATHS: readonly ClosedPath[] = [];
+
+export function closedPathsOf({ cluster }: Pick<StoreView, 'cluster'>): readonly ClosedPath[] {
+  return cluster?.closedPaths?.items ?? NO_PATHS;
+}
+
+/** Like {@link routesOf}, with the guards of the versions that may still answer. */
+export function servingRoutesOf(view: StoreView, changes: readonly Change[] = []): RouteTable {
+  const services = [...webServicesAfter(view, changes).values()];
+  return withServingGuards(routesOf(view, changes), services, view.cluster?.spec.ingress);
+}
+
+/** Returns the routes that nodes get, before paths are closed. */
+export function guardedRoutesOf(view: StoreView): RouteTable {
+  const table = servingRoutesOf(view);
+  return whyLabelsUnservedIn(view) === undefined ? table : withoutLabelRoutes(table);
+}
+
 /** Returns the routes that nodes get. */
 export function servedRoutesOf(view: StoreView): RouteTable {
-  return whyLabelsUnservedIn(view) === undefined ? routesOf(view) : withoutLabelRoutes(routesOf(view));
+  return withClosedPaths(guardedRoutesOf(view), closedPathsOf(view));
 }

@@ -127,7 +127,7 @@ const FOURTH_FIELDS: FieldPaths = {
 };
 
 const FIFTH_FIELDS: FieldPaths = {
-  cluster: [['spec', 'ingress', 'traefikLabels'], ['ownProxies']],
+  cluster: [['spec', 'ingress', 'traefikLabels'], ['ownProxies'], ['closedPaths']],
   node: [
     ['description', 'images', 'runsTraefik'],
     ['description', 'emulatedPlatforms'],

@@ -6,6 +6,7 @@ export const TASK_PORT = 8080;
 export const LOGIN_PORT = 9091;
 
 const USER = 'admin:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=';
+const GUEST = USER.replace('admin', 'guest');
 const OFFICE = '192.0.2.0/24';
 const LOGIN = `http://sso:${LOGIN_PORT}/verify`;
 const STACK = 'st';
@@ -18,6 +19,11 @@ export interface Command {
   readonly input?: string;
   /** The service from which the command takes a protection by its name. */
   readonly opens?: string;
+  /** The closed path that it opens. */
+  readonly releases?: string;
+  /** It is a rollback, or ends with one. */
+  readonly isRollback?: boolean;
+  readonly isNewVersion?: boolean;
 }
 
 interface Dice {
@@ -35,7 +41,7 @@ function diceOf(random: () => number): Dice {
 
 function option({ pick }: Dice): string {
   const guards = [
-    `basicauth.users=${USER}`,
+    `basicauth.users=${pick(USER, `${USER},${GUEST}`)}`,
     `ipallowlist.sourcerange=${OFFICE}`,
     `forwardauth.address=${LOGIN}`,
   ];
@@ -110,7 +116,7 @@ const each = (flag: string, values: readonly string[]) => values.flatMap((value)
 function create(dice: Dice, name: string): Command {
   const { pick, maybe } = dice;
   const guard = pick(
-    ['--domain-auth', USER],
+    ['--domain-auth', USER, '--domain-auth', GUEST],
     ['--domain-allow', OFFICE],
     ['--domain-login', LOGIN],
     ['--domain-middleware', 'shared'],
@@ -135,6 +141,7 @@ function update(dice: Dice, name: string, labels: readonly string[]): Command {
   const router = `${HTTP}.routers.${name}-${pick('r', 'r', 's')}`;
   const opening = [
     ['--domain-auth-rm', 'admin'],
+    ['--domain-auth-rm', 'guest'],
     ['--domain-allow-rm', OFFICE],
     ['--domain-login', 'none'],
     ['--domain-middleware-rm', 'shared'],
@@ -159,8 +166,11 @@ function update(dice: Dice, name: string, labels: readonly string[]): Command {
     ['--label-add', pick(...labelsOf(dice, name), 'traefik.enable=false')],
     each('--label-add', routerLabels(dice, name, pick('r', 's'))),
   );
+  const version = pick([], [], ['--force'], ['--env-add', 'CRASH=1', '--update-failure-action', 'rollback']);
   return {
-    words: ['service', 'update', '--detach', ...flags, name],
+    words: ['service', 'update', '--detach', ...flags, ...version, name],
+    isNewVersion: version.length > 0,
+    isRollback: version.includes('rollback'),
     ...(opening.some((same) => same === flags) ? { opens: name } : {}),
   };
 }
@@ -217,7 +227,12 @@ export function randomCommand(
     () => swarmChange(dice),
     () => swarmChange(dice),
     () => swarmChange(dice),
-    () => ({ words: ['service', 'rollback', '--detach', name] }),
+    () => ({ words: ['service', 'rollback', '--detach', name], isRollback: true }),
+    () => ({ words: ['service', 'rollback', '--detach', '--to', pick('1', '2'), name], isRollback: true }),
+    () => {
+      const releases = address(dice);
+      return { words: ['ingress', 'release', releases], releases };
+    },
     () => ({
       words:
         name.startsWith(STACK) && random() < 0.5

@@ -18,6 +18,7 @@ import { isNameFor } from '../../../lib/ingress/site-certificates.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { CONTROLLERS } from '../../../manager/control-loop.ts';
 import { networkItems } from '../../../manager/dispatcher/core/assignment-set.ts';
+import { withClosures } from '../../../manager/rules/web/closed-path-rules.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { type IngressHost, startIngressHost } from '../../agent/network/ingress/ingress-namespace.ts';
 import { type WebSwarm, withWebSwarm } from '../../cli/commands/ingress/web-swarm.ts';
@@ -67,23 +68,38 @@ export async function startWebHost(folder: string): Promise<IngressHost> {
   throw new Error('cannot start the tasks');
 }
 
-/** Starts and stops tasks as their nodes would. */
+/** Starts and stops tasks as their nodes would, as if long ago. Those with the variable CRASH fail. */
 function reportsOfNodes({ tasks }: StoreView): readonly Change[] {
   return [...tasks.values()].flatMap((task): readonly Change[] => {
     const { status, desiredState } = task;
     if (!hasReached(status.state, 'ASSIGNED') || isTerminal(status.state)) return [];
     const state = isTerminal(desiredState) || desiredState === 'REMOVE' ? 'SHUTDOWN' : desiredState;
     if (hasReached(status.state, state)) return [];
-    return [{ kind: 'put', object: { ...task, status: { ...status, state }, runningSinceMs: NOW_MS } }];
+    if (state === 'RUNNING' && JSON.stringify(task.spec).includes('CRASH'))
+      return [{ kind: 'put', object: { ...task, status: { ...status, state: 'FAILED' } } }];
+    return [
+      {
+        kind: 'put',
+        object: {
+          ...task,
+          status: { ...status, state },
+          ...(state === 'RUNNING' && { runningSinceMs: NOW_MS - 600_000 }),
+        },
+      },
+    ];
   });
 }
 
-async function runControllers({ store }: WebSwarm, newId: () => string, withNodes: boolean): Promise<void> {
+export async function runControllers(
+  { store }: WebSwarm,
+  newId: () => string,
+  withNodes: boolean,
+): Promise<void> {
   for (let passes = 0, index = -1; index !== store.view().index; passes++) {
     assert.ok(passes < 100, 'the controllers do not stop making changes');
     index = store.view().index;
     for (const { decide } of CONTROLLERS)
-      await store.update((view) => decide(view, { nowMs: NOW_MS, newId }).changes);
+      await store.update((view) => withClosures(view, decide(view, { nowMs: NOW_MS, newId }).changes));
     if (withNodes) await store.update(reportsOfNodes);
   }
 }
@@ -115,12 +131,20 @@ function fits({ scheme, host, path, pathKind, conditions }: WebMatch, address: A
 }
 
 /** Returns the route that the requests belong to according to proto/web.proto. */
-function ownerOf({ balancers }: IngressState, address: Address) {
+export function ownerOf({ balancers }: IngressState, address: Address) {
   const candidates = balancers.flatMap(({ id, name, web }) =>
-    (web?.routes ?? []).flatMap(({ matches, refusal }) =>
-      matches
+    (web?.routes ?? []).flatMap((route) =>
+      route.matches
         .filter((match) => fits(match, address))
-        .map(({ priority }) => ({ id, name, refusal, priority, age: web?.createdAtMs ?? 0 })),
+        .map((match) => ({
+          id,
+          name,
+          route,
+          match,
+          refusal: route.refusal,
+          priority: match.priority,
+          age: web?.createdAtMs ?? 0,
+        })),
     ),
   );
   return candidates.sort(
@@ -164,6 +188,8 @@ export interface Tally {
   refused: number;
   /** The addresses that became public with a warning or on request. */
   opened: number;
+  /** The requests for removed protected paths. */
+  closed: number;
 }
 
 export const newTally = (): Tally => ({
@@ -172,6 +198,7 @@ export const newTally = (): Tally => ({
   requests: 0,
   refused: 0,
   opened: 0,
+  closed: 0,
 });
 
 interface Trial {
@@ -179,15 +206,58 @@ interface Trial {
   readonly swarm: WebSwarm;
   readonly tally: Tally;
   /** The addresses that keep strangers out, with their service. They stay while their route is refused or has no task. */
-  readonly guarded: Map<Address, string>;
+  readonly guarded: Map<Address, Owner>;
+  /** The addresses that refuse the password of the guest, with the ID of their service. */
+  readonly refusingGuest: Map<Address, string>;
   applied?: IngressState;
   /** The warnings about moves, which can end some commands later. */
   ofMoves: string;
 }
 
+type Owner = NonNullable<ReturnType<typeof ownerOf>>;
+
+const pathOf = ({ path }: WebMatch) => path.replace(/\/$/, '');
+
+/** Returns why not even a warning allows `now` to let everybody in where `before` did not; undefined if one does. */
+function whyInexcusable(
+  { applied, swarm }: Trial,
+  command: Command,
+  before: Owner,
+  now: Owner,
+): string | undefined {
+  if (before.id === now.id && command.isRollback) return 'by a rollback';
+  const service = swarm.store.view().services.get(now.id);
+  if (before.id === now.id && command.isNewVersion && service?.unproven === 'spec')
+    return 'before its version served';
+  const isNamed = applied?.balancers
+    .flatMap(({ web }) => web?.routes ?? [])
+    .flatMap(({ matches, isClosed }) => (isClosed ? [] : matches))
+    .some((match) => match.host === before.match.host && pathOf(match) === pathOf(before.match));
+  const isWider =
+    now.match.host === before.match.host && pathOf(now.match).length < pathOf(before.match).length;
+  return isWider && !isNamed ? 'by the removal of its route' : undefined;
+}
+
+async function visitAsGuest(
+  { host, refusingGuest }: Trial,
+  { isRollback }: Command,
+  address: Address,
+  id = '',
+) {
+  const authorization = `Basic ${btoa('guest:password')}`;
+  const { status } = await host.ask({ ...address, headers: { authorization } });
+  const isBack = status === 200 && isRollback === true && refusingGuest.get(address) === id;
+  if (status === 401) refusingGuest.set(address, id);
+  else refusingGuest.delete(address);
+  return isBack ? [`a rollback let a removed user into ${address.host}${address.path}`] : [];
+}
+
 /** Sends a stranger's request to each address, and returns the faults. */
-async function visitAll(trial: Trial, { opens }: Command, warnings: string): Promise<readonly string[]> {
+async function visitAll(trial: Trial, command: Command, warnings: string): Promise<readonly string[]> {
   const { host, swarm, tally, guarded } = trial;
+  const { opens, releases } = command;
+  for (const address of ADDRESSES)
+    if (releases !== undefined && namesAddress(releases, address)) guarded.delete(address);
   const isMoving = [...swarm.store.view().services.values()].some(
     ({ spec }) => movingRoutes(spec).length > 0,
   );
@@ -208,13 +278,17 @@ async function visitAll(trial: Trial, { opens }: Command, warnings: string): Pro
       faults.push(`${url} answers with ${status}, but its route is refused: ${owner.refusal}`);
     if (status === 200 && !isListedAsOpen(swarm.store.view(), address))
       faults.push(`${url} is public, which skep ingress ls does not show`);
-    const isRequested =
-      (opens !== undefined && guarded.get(address) === opens) || isAnnounced(announced, address);
-    if (status === 200 && guarded.has(address)) {
-      if (isRequested) tally.opened++;
-      else faults.push(`${url} of ${guarded.get(address)} became public at ${owner?.name} without a warning`);
+    const before = guarded.get(address);
+    const isRequested = (opens !== undefined && before?.name === opens) || isAnnounced(announced, address);
+    if (status === 200 && before !== undefined && owner !== undefined) {
+      const fault =
+        whyInexcusable(trial, command, before, owner) ?? (isRequested ? undefined : 'without a warning');
+      if (fault === undefined) tally.opened++;
+      else faults.push(`${url} of ${before.name} became public at ${owner.name} ${fault}`);
     }
-    if (status === 401 || status === 403) guarded.set(address, owner?.name ?? '');
+    if (owner?.route.isClosed) tally.closed++;
+    if (address.scheme === 'https') faults.push(...(await visitAsGuest(trial, command, address, owner?.id)));
+    if ((status === 401 || status === 403) && owner !== undefined) guarded.set(address, owner);
     else if (status === 200 || owner === undefined || hasMoved || isRequested) guarded.delete(address);
   }
   return faults;
@@ -232,7 +306,7 @@ export async function trySequence(
   const log: string[] = [];
   let faults: readonly string[] = [];
   await withWebSwarm({}, async (swarm) => {
-    const trial: Trial = { host, swarm, tally, guarded: new Map(), ofMoves: '' };
+    const trial: Trial = { host, swarm, tally, guarded: new Map(), refusingGuest: new Map(), ofMoves: '' };
     for (const { words } of FIRST_COMMANDS) await swarm.skep(...words);
     await runControllers(swarm, newId, true);
     for (let step = 0, accepted = 0; accepted < length && step < 3 * length && faults.length === 0; step++) {
@@ -256,7 +330,10 @@ export async function trySequence(
       // First while new tasks are still starting, then after they are ready.
       for (const withNodes of [false, true]) {
         await runControllers(swarm, newId, withNodes);
-        faults = [...faults, ...(await visitAll(trial, command, exitCode === 0 ? stderr : ''))];
+        faults = [
+          ...faults,
+          ...(await visitAll(trial, exitCode === 0 ? command : { words }, exitCode === 0 ? stderr : '')),
+        ];
       }
     }
   });

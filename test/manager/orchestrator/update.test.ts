@@ -288,17 +288,15 @@ describe('an update with a failed task', () => {
     assert.deepEqual(status(store), ['completed', 'update completed']);
   });
 
-  it('names the site whose protection the rollback takes back', () => {
+  it('keeps the protection that came with the failed version', () => {
     const store = updated({ failureAction: 'rollback' });
     const web = webOf(store);
     const open = { routes: [{ host: 'a.test', path: '', port: 80 }], redirects: [] };
     const spec = { ...web.spec, ingress: { ...open, allowed: ['10.0.0.0/8'] } };
     setObject(store, { ...web, spec, previousSpec: { ...(web.previousSpec ?? spec), ingress: open } });
     report(store, newest(store, 1), 'FAILED', 'exit 1');
-    assert.match(
-      status(store)[1] ?? '',
-      /exit 1; service "web" loses its allow list: everybody can open a\.test$/,
-    );
+    assert.match(status(store)[1] ?? '', /exit 1; its domains keep their newer protection/);
+    assert.deepEqual(webOf(store).spec.ingress?.allowed, ['10.0.0.0/8']);
   });
 
   it('returns to the previous specification with failure action "rollback"', () => {

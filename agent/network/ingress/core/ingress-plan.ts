@@ -8,6 +8,7 @@ import type {
 import type { WebMatch, WebStep, WebTarget } from '../../../../lib/domain/objects.ts';
 import { digestOf } from '../../../../lib/images/digest.ts';
 import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
+import { SAFE_CONDITIONS } from '../../../../lib/ingress/matches.ts';
 import { namedSection } from './access-steps.ts';
 import { isAddressBlock, needsPattern } from './conditions.ts';
 import { dashboardBalancer } from './dashboard-route.ts';
@@ -16,8 +17,8 @@ import { loginBackend } from './login-step.ts';
 import { type Claim, planLookup, usableMatch } from './route-lookup.ts';
 import {
   BACKEND_SUFFIXES,
+  claimsAllSpellings,
   GRPC_SUFFIX,
-  isProtectedRoute,
   isUsableTarget,
   NEW_SUFFIX,
   poolOf,
@@ -268,9 +269,6 @@ function withoutPatterns(match: WebMatch): WebMatch {
   return { ...match, conditions, priority: isUnbounded ? -Infinity : match.priority };
 }
 
-/** So many conditions fit into a line of the configuration. */
-const SAFE_CONDITIONS = 20;
-
 function planLeftOut(plan: MutablePlan, balancer: BalancerItem, { hasBadConditions }: Refusal): void {
   for (const suffix of BACKEND_SUFFIXES)
     plan.sections.set(...namedSection(`backend ${LEFT_OUT}${suffix}`, []));
@@ -283,7 +281,7 @@ function planLeftOut(plan: MutablePlan, balancer: BalancerItem, { hasBadConditio
         match,
         backend: LEFT_OUT,
         value: LEFT_OUT,
-        isProtected: isProtectedRoute(route),
+        isProtected: claimsAllSpellings(route),
       });
     }
   }

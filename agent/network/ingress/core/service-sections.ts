@@ -4,6 +4,7 @@ import type { BalancerItem } from '../../../../lib/domain/assignment.ts';
 import type { WebMatch, WebRoute, WebStep, WebTarget } from '../../../../lib/domain/objects.ts';
 import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
 import { isHttpToken } from '../../../../lib/ingress/domain.ts';
+import { isGuard, isProtected } from '../../../../lib/ingress/guards.ts';
 import { DEFAULT_COOKIE } from '../../../../lib/ingress/traefik-labels.ts';
 import { namedSection, nameFor, type Section } from './access-steps.ts';
 import { BODY_WAIT_LINES, CUT_REQUEST_LINES, CUT_UPLOAD_LINES } from './cut-requests.ts';
@@ -53,18 +54,13 @@ export function isUsableTarget({ port, protocol }: WebTarget): boolean {
   return port > 0 && port <= MAX_PORT && ['http', 'https', 'h2c'].includes(protocol);
 }
 
-function isGuard({ allow, password, login, rate }: WebStep): boolean {
-  return (allow ?? password ?? login ?? rate) !== undefined;
+function isCheck(step: WebStep): boolean {
+  return isGuard(step) || step.rate !== undefined;
 }
 
-/** A route with neither a target nor a redirect protects its paths with the status 404. */
-export function isProtectedRoute({ refusal, steps, target, matches }: WebRoute): boolean {
-  const isPlain = matches.every(({ scheme }) => scheme === 'http');
-  const redirects = steps.some(
-    ({ redirect, otherHost, https }) =>
-      (redirect ?? otherHost) !== undefined || (isPlain && https !== undefined),
-  );
-  return refusal !== undefined || steps.some(isGuard) || (target === undefined && !redirects);
+/** No other spelling of a path may lead past its protection, or past its rate. */
+export function claimsAllSpellings(route: WebRoute): boolean {
+  return route.refusal !== undefined || isProtected(route) || route.steps.some(isCheck);
 }
 
 /** The item of an unchanged service is the same object in every state. */
@@ -125,8 +121,8 @@ function routeSections({ id, name, split, sleeps }: BalancerItem, route: WebRout
       name: backend,
       matches: route.matches.flatMap(usableMatch),
       target,
-      isProtected: isProtectedRoute(route),
-      guards: route.steps.filter(isGuard),
+      isProtected: claimsAllSpellings(route),
+      guards: route.steps.filter(isCheck),
     },
     sections: [...steps.sections, ...sections],
   };

@@ -3,6 +3,7 @@
 import { accessOf, contextsOf } from '../../../../lib/access/accounts.ts';
 import { downSinceMs, isSilent, nodeName, quorumOf } from '../../../../lib/cluster/nodes.ts';
 import type { Node, Problem, Repository, SiteCertificate, Volume } from '../../../../lib/domain/objects.ts';
+import { addressOfClosed, releaseCommand } from '../../../../lib/ingress/closed-paths.ts';
 import { listRoutes, obstacleFor, unreachableServices } from '../../../../lib/ingress/route-list.ts';
 import { whyLabelsUnserved } from '../../../../lib/ingress/unserved-labels.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
@@ -12,7 +13,8 @@ import { stackOf } from '../../../../lib/text/labels.ts';
 import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { waysOut, whyLost } from '../../../rules/volumes/volume-places.ts';
 import { nameOfCertificate } from '../../../rules/web/certificate-rules.ts';
-import { proxyFactsOf } from '../../../rules/web/web-routes.ts';
+import { heirServices } from '../../../rules/web/closed-path-rules.ts';
+import { closedPathsOf, proxyFactsOf } from '../../../rules/web/web-routes.ts';
 import type { StoreView } from '../../../store/store.ts';
 import { backupConditions } from './backup-problems.ts';
 import { aboutService, type Condition, serviceConditions } from './service-problems.ts';
@@ -153,6 +155,24 @@ function routeConditions(view: StoreView): readonly Condition[] {
   );
 }
 
+function closedPathConditions(view: StoreView): readonly Condition[] {
+  const heirs = closedPathsOf(view).flatMap((path) =>
+    heirServices(view, path).map((service) => ({ service, path })),
+  );
+  return [...groupBy(heirs, ({ service }) => service.id).values()].flatMap((all) =>
+    all.slice(0, 1).map(({ service, path }) => ({
+      ...aboutService(service, 'closed-paths'),
+      kind: 'path-closed',
+      severity: 'hint',
+      summary: `service ${service.spec.name} gets no requests for ${shortList(all.map((one) => addressOfClosed(one.path)))}`,
+      cause: 'their protected route was removed',
+      help: releaseCommand(path),
+      sinceMs: service.updatedAtMs,
+      dueAtMs: service.updatedAtMs,
+    })),
+  );
+}
+
 /** Returns what is or will be wrong, in the order of time. */
 function certificateConditions(certificate: SiteCertificate): readonly Condition[] {
   const { source, server, problem, notAfterMs, createdAtMs, unusedSinceMs } = certificate;
@@ -250,6 +270,7 @@ function conditionsOf(view: StoreView, nowMs: number): readonly Condition[] {
     ...backupConditions(view),
     ...[...view.repositories.values()].map(repositoryCondition),
     ...routeConditions(view),
+    ...closedPathConditions(view),
     ...[...view.certificates.values()].flatMap(certificateConditions),
     ...accessConditions(view),
     ...channelConditions(view),

@@ -27,6 +27,7 @@ import { constraintWarnings } from '../../../rules/services/service-checks.ts';
 import { isSuspended, recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
 import { setBackupKeyRule } from '../../../rules/volumes/backup-access.ts';
 import { whyLost } from '../../../rules/volumes/volume-places.ts';
+import { withSavedPaths } from '../../../rules/web/closed-path-rules.ts';
 import { labelWarnings } from '../../../rules/web/route-warnings.ts';
 import { proxyFactsOf, routesOf } from '../../../rules/web/web-routes.ts';
 import { findObject } from '../../../store/core/indexes.ts';
@@ -196,7 +197,10 @@ function planSettings({ view, saved, restore }: Restoring, added: Omit<Rehearsal
       : { cluster: { ...key, ...current }, channelIds: [], omissions: [] };
   const rehearsal = { ...added, isWhole, ids: [...added.ids, ...channelIds] };
   return {
-    cluster: withRecovery(cluster, withRehearsal(recoveryOf({ cluster }), rehearsal)),
+    cluster: withRecovery(
+      withSavedPaths(cluster, saved, restore.choices.stack),
+      withRehearsal(recoveryOf({ cluster }), rehearsal),
+    ),
     rehearsal,
     omissions,
   };

@@ -39,6 +39,7 @@ import { serviceStatus } from '../../../rules/services/service-status.ts';
 import { isSuspended } from '../../../rules/swarm/recovery.ts';
 import { differsBeyondConstraints } from '../../../rules/versions/outdated.ts';
 import { phaseOf } from '../../../rules/versions/phase.ts';
+import { savedAccessKeeperOf } from '../../../rules/web/rollback-access.ts';
 import type { DecisionContext, StoreView } from '../../../store/store.ts';
 import { servicesOfUsers } from './coverage.ts';
 import { type NodeMap, renamedConstraint } from './node-map.ts';
@@ -199,9 +200,11 @@ function isUndecided(service: Service): boolean {
 }
 
 /** Returns the service without what belongs to the tasks, the nodes and the addresses of the old swarm. */
-function withoutOldTasks({ view }: Restoring, saved: Service, nowMs: number): Service {
+function withoutOldTasks({ view, saved: tables }: Restoring, saved: Service, nowMs: number): Service {
   const cause = 'its update had not ended when the backup was made';
-  const settled = isUndecided(saved) ? takeBack(saved, cause, nowMs) : saved;
+  const settled = isUndecided(saved)
+    ? takeBack(saved, cause, nowMs, savedAccessKeeperOf(tables, saved))
+    : saved;
   const { endpoint, release, unmeasured: _unmeasured, rebalancing: _rebalancing, ...service } = settled;
   // The ports that the old swarm chose stay if they are free.
   const isFree = endpoint?.ports.every((port) => view.servicesBy.onPort(port).length === 0) === true;

@@ -134,7 +134,7 @@ describe('a private port', () => {
   ] as const) {
     it(`is [${restored}] when an update from [${before}] to [${after}] is taken back`, () => {
       const updated = { ...serviceWith(...after), previousSpec: specWith(...before) };
-      const { spec, updateStatus } = takeBack(updated, 'it failed', 0);
+      const { spec, updateStatus } = takeBack(updated, 'it failed', 0, (spec) => spec);
       assert.deepEqual(texts(spec.endpoint.ports), restored);
       assert.match(updateStatus?.message ?? '', said);
     });

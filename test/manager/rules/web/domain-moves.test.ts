@@ -170,11 +170,11 @@ describe('a deploy', () => {
     });
   }
 
-  it('says which path loses its password when a pruned service ends', async () => {
+  it('says which path is closed when a pruned service ends', async () => {
     const { deploy, start } = await open();
     await deploy({ a: { domain: ['m.test:8080', `m.test/admin:8080,auth=${USER}`] } });
     await start('a');
-    assert.match(await deploy({ b: SITE }), /without its password: everybody can open m\.test\/admin/);
+    assert.match(await deploy({ b: SITE }), /m\.test\/admin get the status 404/);
   });
 
   it('keeps a pruned service that returns to the file', async () => {

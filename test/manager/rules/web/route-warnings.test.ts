@@ -38,26 +38,11 @@ describe('a site that stops answering', () => {
 });
 
 describe('a site that becomes public', () => {
-  it('is named by a rollback', () =>
+  it('is named in advance by the version that drops its password', () =>
     withWebSwarm({}, async (swarm) => {
-      await swarm.create('web', '--domain', 'a.test');
-      assert.equal(await update(swarm, '--domain-auth-add', USER), '');
-      const warnings = await swarm.skep('service', 'rollback', '--detach', 'web');
-      assert.match(warnings, /service "web" loses its password: everybody can open a\.test\n/);
-    }));
-
-  it('is named in advance if an update may roll back by itself', () =>
-    withWebSwarm({}, async (swarm) => {
-      await swarm.create('web', '--domain', 'a.test', '--update-failure-action', 'rollback');
-      const warnings = await update(swarm, '--domain-auth-add', USER, '--env-add', 'A=1');
-      assert.match(warnings, /if this update fails and is rolled back, .*: everybody can open a\.test\n/);
-    }));
-
-  it('is named by the removal of the service that protected it', () =>
-    withWebSwarm({}, async (swarm) => {
-      await swarm.create('web', ...SITE);
-      await swarm.create('admin', ...labelFlags('enable=true', PORT), ...ADMIN);
-      assert.match(await swarm.skep('service', 'rm', 'admin'), /everybody can open a\.test\/admin\n/);
+      await swarm.create('web', '--domain', 'a.test', '--domain-auth', USER);
+      const warnings = await update(swarm, '--domain-auth-rm', 'admin', '--env-add', 'A=1');
+      assert.match(warnings, /when the new version serves, .*: everybody can open a\.test\n/);
     }));
 
   it('is named if it gets a protection while its domain is moving away', () =>
