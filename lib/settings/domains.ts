@@ -12,6 +12,9 @@ import {
   listField,
   withoutEmpty,
 } from '../specification/field.ts';
+import { boolean, duration, type Kind, wrapped } from './kinds.ts';
+import { formatRoute, readAddress, readRoute, withProtectionOf } from './route-text.ts';
+import { type Description, list, repeated, type Setting, settingsOf, shown, value } from './setting.ts';
 import {
   clients,
   cookie,
@@ -23,10 +26,7 @@ import {
   rate,
   readUser,
   type UserInput,
-} from './domain-kinds.ts';
-import { boolean, duration, type Kind, wrapped } from './kinds.ts';
-import { formatRoute, readAddress, readRoute, withProtectionOf } from './route-text.ts';
-import { type Description, list, repeated, type Setting, settingsOf, shown, value } from './setting.ts';
+} from './web-requests.ts';
 
 const ofIngress = lensesOf<Ingress>();
 

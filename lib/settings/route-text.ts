@@ -7,8 +7,8 @@ import { isSameData } from '../same-data.ts';
 import type { Refuse } from '../specification/field.ts';
 import type { Inputs } from '../specification/inputs.ts';
 import { invalid, quote } from '../text/requirements.ts';
-import { clients, cookie, header, login, name, protocol, rate, readUser } from './domain-kinds.ts';
 import { boolean, duration, type Kind } from './kinds.ts';
+import { clients, cookie, header, login, name, protocol, rate, readUser } from './web-requests.ts';
 
 const NO_SETTINGS: RouteSettings = { users: [], allowed: [], headers: [] };
 
