@@ -3,12 +3,15 @@
 import type { IngressRoute, RouteSettings } from '../domain/objects.ts';
 import { looksHashed } from '../ingress/access.ts';
 import { addressOf, formatDomain, namesPort, parseDomain, parsePath } from '../ingress/domain.ts';
+import { BLANK_INGRESS } from '../ingress/ingress.ts';
 import { isSameData } from '../same-data.ts';
+import { blankServiceSpec } from '../services/blank-service.ts';
 import type { Refuse } from '../specification/field.ts';
 import type { Inputs } from '../specification/inputs.ts';
+import { isRecord } from '../text/json-fields.ts';
 import { invalid, quote } from '../text/requirements.ts';
-import { boolean, duration, type Kind } from './kinds.ts';
-import { clients, cookie, header, login, name, protocol, rate, readUser } from './web-requests.ts';
+import { flagNameOf, itemsIn, type Setting } from './setting.ts';
+import { fieldNameOf, readUser, WEB_REQUESTS } from './web-requests.ts';
 
 const NO_SETTINGS: RouteSettings = { users: [], allowed: [], headers: [] };
 
@@ -24,35 +27,41 @@ function withSettings(route: IngressRoute, changed: Partial<RouteSettings>): Ing
   return isSameData(settings, NO_SETTINGS) ? route : { ...route, settings };
 }
 
-function several<Item>(
-  kind: Kind<Item>,
-  get: (settings: RouteSettings) => readonly Item[] | undefined,
-  put: (items: readonly Item[]) => Partial<RouteSettings>,
-): RouteField {
-  return {
-    apply: (route, texts, refuse, inputs) =>
-      withSettings(route, put(texts.flatMap((text) => kind.read(text, refuse, inputs) ?? []))),
-    format: ({ settings = NO_SETTINGS }) => (get(settings) ?? []).map(kind.format),
-  };
-}
-
 function only(texts: readonly string[], refuse: Refuse): string {
   if (texts.length > 1) throw refuse('it is given twice');
   return texts[0] ?? '';
 }
 
-function single<Key extends keyof RouteSettings>(
-  key: Key,
-  kind: Kind<NonNullable<RouteSettings[Key]>>,
-): RouteField {
+const BLANK_SPEC = blankServiceSpec('', { kind: 'global' }, '');
+
+/** Unlike a service, a domain also stores a default such as `http=false`, because it overrides that of the service. */
+function fieldOfRow(row: Setting): RouteField {
+  const { input, holds, format } = row;
+  const key = fieldNameOf(row);
   return {
     apply: (route, texts, refuse, inputs) => {
-      const value = kind.read(only(texts, refuse), refuse, inputs);
-      return value === undefined || value === 0 ? route : withSettings(route, { [key]: value });
+      if (input?.type === 'list') {
+        const items = texts.flatMap((text) => input.field.read(text, refuse, inputs));
+        return withSettings(route, { [key]: holds?.startsWith('items') ? { items } : items });
+      }
+      const value = input?.field.read(only(texts, refuse), refuse, inputs);
+      if (value === undefined || value === 0) return route;
+      return withSettings(route, isRecord(value) ? value : { [key]: value });
     },
-    format: ({ settings }) => (settings?.[key] === undefined ? [] : [kind.format(settings[key])]),
+    format: ({ settings }) => {
+      const spec = { ...BLANK_SPEC, ingress: { ...BLANK_INGRESS, ...settings } };
+      const items = settings?.[key] === false ? [false] : itemsIn(spec, row);
+      return items.map((item) => format(item, new Map()));
+    },
   };
 }
+
+const ROWS = new Map(
+  WEB_REQUESTS.filter(({ flag }) => flag !== undefined).map((row) => [
+    flagNameOf(row).slice('domain-'.length),
+    row,
+  ]),
+);
 
 const FIELDS: Readonly<Record<string, RouteField>> = {
   rewrite: {
@@ -71,6 +80,8 @@ const FIELDS: Readonly<Record<string, RouteField>> = {
     },
     format: ({ priority }) => (priority === undefined ? [] : [String(priority)]),
   },
+  ...Object.fromEntries([...ROWS].map(([name, row]) => [name, fieldOfRow(row)])),
+  // The salt of a password depends on its domain.
   auth: {
     apply: (route, texts, _refuse, inputs) => {
       const users = texts.map((text) => {
@@ -82,48 +93,11 @@ const FIELDS: Readonly<Record<string, RouteField>> = {
     },
     format: ({ settings }) => settings?.users.map((user) => `${user.name}:${user.passwordHash}`) ?? [],
   },
-  allow: several(
-    clients,
-    ({ allowed }) => allowed,
-    (allowed) => ({ allowed }),
-  ),
-  login: single('login', login),
-  'login-header': several(
-    name,
-    ({ loginHeaders }) => loginHeaders?.items,
-    (items) => ({ loginHeaders: { items } }),
-  ),
-  middleware: several(
-    name,
-    ({ middlewares }) => middlewares?.items,
-    (items) => ({ middlewares: { items } }),
-  ),
-  rate: {
-    apply: (route, texts, refuse, inputs) =>
-      withSettings(route, rate.read(only(texts, refuse), refuse, inputs) ?? {}),
-    format: ({ settings }) =>
-      settings?.rateLimit === undefined ? [] : [rate.format({ ...settings, rateLimit: settings.rateLimit })],
-  },
-  header: several(
-    header,
-    ({ headers }) => headers,
-    (headers) => ({ headers }),
-  ),
-  'request-header': several(
-    header,
-    ({ requestHeaders }) => requestHeaders?.items,
-    (items) => ({ requestHeaders: { items } }),
-  ),
-  http: single('plainHttp', boolean),
-  sticky: single('stickyCookie', cookie),
-  timeout: single('responseTimeoutMs', duration),
-  compress: single('compress', boolean),
-  protocol: single('protocol', protocol),
 };
 
 const ADDRESS_FIELDS = ['host', 'path', 'port', 'strip-path'];
 /** Without a value, these fields are true. */
-const SWITCHES = ['http', 'sticky', 'compress'];
+const SWITCHES = [...ROWS].flatMap(([name, { flag }]) => (flag?.includes('<') ? [] : name));
 const FIELD_HELP = `use ${[...ADDRESS_FIELDS, ...Object.keys(FIELDS)].join(', ')}`;
 const COMMA_HELP =
   'put a field that contains a comma in double quotes: "header=Cache-Control: private, no-store"';

@@ -10,6 +10,7 @@ import { libOrderRule } from './order-rule.ts';
 import { pureListRule, purityRule, synchronousCallRule } from './purity-rule.ts';
 import { listFiles, readSources, repositoryRoot } from './repository.ts';
 import type { Rule } from './rule.ts';
+import { settingSpreadRule } from './settings-rule.ts';
 import {
   closureSizeRule,
   FUNCTION_LINES,
@@ -31,6 +32,7 @@ const RULES: readonly (readonly [string, Rule])[] = [
   ['imports follow the architecture', importRule],
   ['only entrances make calls, and they only reach handlers through the gate', gateRule],
   ['code asks for abilities, not for formats', abilityRule],
+  ['at most five files know a setting for web requests', settingSpreadRule],
   ['there are no import cycles', cycleRule],
   ['the folders about services in lib/ import only earlier ones', libOrderRule],
   ['pure files do not use clocks, files and so on', purityRule],

@@ -9,8 +9,10 @@ import {
   type ServiceSpec,
   type TaskSpec,
 } from '../../../lib/domain/objects.ts';
+import { groupBy } from '../../../lib/lists.ts';
 import { ownEntry } from '../../../lib/same-data.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
+import { WEB_REQUEST_FIELDS } from '../../../lib/settings/web-requests.ts';
 import type { StoreView } from '../../store/store.ts';
 
 /** Returns what the value asks for if that is not ordinary. */
@@ -142,15 +144,16 @@ const TASK: FieldTable = {
   },
 };
 
-const HEADER = free('name value');
-const ROUTE_SETTINGS: FieldTable = {
-  ...free('allowed plainHttp rateLimit ratePeriodMs stickyCookie responseTimeoutMs login compress protocol'),
-  users: free('name passwordHash'),
-  headers: HEADER,
-  requestHeaders: { items: HEADER },
-  loginHeaders: free('items'),
-  middlewares: free('items'),
-};
+/** Allows any value at each of the paths. */
+function freePaths(paths: readonly (readonly string[])[]): FieldTable {
+  const entries = [...groupBy(paths, ([field = '']) => field)].map(([field, own]) => {
+    const below = own.map((path) => path.slice(1)).filter(({ length }) => length > 0);
+    return [field, below.length === 0 || freePaths(below)];
+  });
+  return Object.fromEntries(entries);
+}
+
+const ROUTE_SETTINGS = freePaths(WEB_REQUEST_FIELDS.map((path) => path.split('.')));
 const UPDATE = free('parallelism delayMs failureAction monitorMs maxFailureRatio order deadlineMs');
 const COMMAND = free('command timeoutMs');
 
