@@ -44,7 +44,8 @@ type Sample = Pick<WebMatch, 'scheme' | 'host' | 'path'>;
 
 function hasPath({ path, pathKind }: WebMatch, asked: string): boolean {
   if (pathKind === 'exact') return asked === path;
-  return pathKind === 'prefix' ? asked.startsWith(path) : `${asked}/`.startsWith(`${path}/`);
+  const endsThere = pathKind === 'prefix' || asked.length === path.length || asked[path.length] === '/';
+  return endsThere && asked.slice(0, path.length) === path;
 }
 
 const compiled = new WeakMap<WebCondition, RE2JS>();
@@ -91,9 +92,9 @@ export function onlyRedirects({ steps }: WebRoute): boolean {
 /** A route that always redirects to HTTPS is replaced by those that answer there. */
 function answerersOf(candidates: CandidatesByHost, sample: Sample): readonly Answerer[] {
   const indexOf = ({ service, route }: Candidate) => service.web.routes.indexOf(route);
+  const fits = ({ match }: Candidate) => match.scheme === sample.scheme && hasPath(match, sample.path);
   const ranked = hostsCovering(sample.host)
-    .flatMap((outer) => candidates.get(outer) ?? [])
-    .filter(({ match }) => match.scheme === sample.scheme && hasPath(match, sample.path))
+    .flatMap((outer) => candidates.get(outer)?.filter(fits) ?? [])
     .filter(({ match }) => match.conditions.every((one) => resultOf(one, sample) !== one.isNegated))
     .sort((one, other) => byPrecedence(one, other) || indexOf(one) - indexOf(other));
   const answerers: Answerer[] = [];

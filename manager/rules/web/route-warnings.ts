@@ -24,6 +24,7 @@ import {
 import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { labelOwner, mattersForProxies, type ProxyFacts } from '../../../lib/services/own-proxies.ts';
+import { mayServePrevious } from '../../../lib/services/release.ts';
 import type { StoreView } from '../../store/store.ts';
 import { closedPathsAfter, closedRoutesOf } from './closed-path-rules.ts';
 import {
@@ -142,8 +143,14 @@ export function siteWarnings(
     closedPathsOf(view).includes(path) && heirsOf(earlier, path).length > 0;
   const atOnce = (made: readonly Change[], paths: readonly ClosedPath[]) =>
     withClosedPaths(served(servingRoutesOf(view, made)), paths);
-  const lostNow = lostProtections(atOnce([], closedPathsOf(view)), atOnce(changes, closed));
-  const lostLater = lostProtections(before, after).filter((warning) => !lostNow.includes(warning));
+  const lost = lostProtections(before, after);
+  const isUpdating = [...view.servicesBy.onWeb(), ...webServicesAfter(view, changes).values()].some(
+    mayServePrevious,
+  );
+  const lostNow = isUpdating
+    ? lostProtections(atOnce([], closedPathsOf(view)), atOnce(changes, closed))
+    : lost;
+  const lostLater = lost.filter((warning) => !lostNow.includes(warning));
   const absent = absentNodeWarnings(view.nodes.values());
   const announced = lossesOfMoves(view, []);
   const coming = lossesOfMoves(view, changes).filter((warning) => !announced.includes(warning));

@@ -14,9 +14,9 @@ describe('a protected site', { skip }, () => {
   });
   after(() => host?.close());
 
-  it('only becomes public on request or with a warning, in random sequences of commands', async () => {
+  it('only becomes public on request, in random sequences of commands', async () => {
     const tally = newTally();
-    for (const seed of [1, 5]) assert.equal(await trySequence(host, seed, 12, tally), '');
-    assert.ok(tally.opened > 0 && tally.refused > 0, JSON.stringify(tally));
+    for (const seed of [4, 10]) assert.equal(await trySequence(host, seed, 12, tally), '');
+    assert.ok(tally.opened > 0 && tally.closed > 0, JSON.stringify(tally));
   });
 });

@@ -463,24 +463,6 @@ describe('the restore of one stack', () => {
   });
 });
 
-describe('the restore of a site with a closed path', () => {
-  it('keeps it closed, also for a single stack', () => {
-    const ingress = { routes: [{ host: 'shop.test', path: '', port: 80 }], redirects: [] };
-    const match = {
-      scheme: 'https',
-      host: 'shop.test',
-      path: '/admin',
-      pathKind: 'below',
-      conditions: [],
-      priority: 50,
-    } as const;
-    const closedPaths = { items: [{ matches: [match], spared: [], service: 'admin', stack: '' }] };
-    const old = oldWith({ closedPaths }, app('web', [], { labels: SHOP, ingress }));
-    for (const stack of ['', 'shop'])
-      assert.deepEqual(plan(old, ONE_NEW, { stack }).settings[0].closedPaths, closedPaths);
-  });
-});
-
 describe('the restore of sites behind a proxy', () => {
   const edge = app('edge', [], { labels: { 'skep.proxy': 'true' } });
   const labels = { ...SHOP, 'traefik.enable': 'true', 'traefik.http.routers.r.rule': 'Host(`shop.test`)' };

@@ -28,14 +28,15 @@ describe('a canary', () => {
     assert.match(warnings.join(), /docker may report success before the canary update/);
   });
 
-  it('names the protection that its abort removes', () => {
+  it('keeps its protection when it is aborted', () => {
     const { ingress } = FROM_ZERO;
     const shop = shopWith({ ...CANARY, ingress });
     shop.change((spec) => ({
       ...withImage(spec, 'app:2'),
       ingress: { ...ingress, allowed: ['10.0.0.0/8'] },
     }));
-    assert.match(abort(shop).warnings.join(), /shop\.test/);
+    assert.match(abort(shop).warnings.join(), /keep their newer protection/);
+    assert.deepEqual(shop.service().spec.ingress?.allowed, ['10.0.0.0/8']);
   });
 });
 
