@@ -3,7 +3,6 @@
 
 import { isLimited, SWARM_OPERATOR } from '../../lib/access/rights.ts';
 import { SkepError } from '../../lib/errors.ts';
-import type { Table } from '../../lib/go-template/values.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { handlersOf, refusalOf } from '../../proto/gate.ts';

@@ -18,7 +18,6 @@ import { requireUsableImage } from '../access/core/images.ts';
 import { wayToHost } from '../access/core/ordinary-fields.ts';
 import { placeOfService } from '../access/core/owners.ts';
 import { seesTask, visibleEvents, visibleView } from '../access/core/visible.ts';
-import type { Message } from '../operations/alerts/core/messages.ts';
 import { findService } from '../rules/find.ts';
 import type { StoreView } from '../store/store.ts';
 import { allSidecars, findTaskOfContainer } from '../tunnel/core/find-task.ts';

@@ -5,7 +5,7 @@ import type { NodeImage } from '../../../lib/domain/objects.ts';
 import { formatReference, parseReferenceOrNull } from '../../../lib/images/image-reference.ts';
 import { blankTaskSpec } from '../../../lib/services/blank-service.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
-import type { BuildHeader, Caller, Image } from '../../../proto/messages.ts';
+import type { BuildHeader, Caller } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 import { createNameFilter, deployedStacks, requireOwnImageName } from './built-images.ts';
 import { refusalOfImage, requireUsableImage } from './images.ts';
