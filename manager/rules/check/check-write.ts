@@ -10,7 +10,7 @@ import { createOverlay } from '../../store/core/overlay.ts';
 import type { StoreView, WriteGuard } from '../../store/store.ts';
 import type { Steps } from '../rule.ts';
 import { siteWarnings } from '../web/route-warnings.ts';
-import { removalRefusal } from './removals.ts';
+import { proxyRefusal, removalRefusal } from './removals.ts';
 import type { Requirement, ServiceWrite, Warn, Writer } from './service-table.ts';
 import { ADVICE, HARMS, REQUIREMENTS } from './service-table.ts';
 
@@ -19,7 +19,7 @@ export type WriteFinding = {
 } & (
   | {
       readonly class: 'invalid';
-      readonly code: keyof typeof REQUIREMENTS | 'in-use';
+      readonly code: keyof typeof REQUIREMENTS | 'in-use' | 'forgotten-proxy';
       /** The object whose change is refused. */
       readonly object: StoreObject;
       readonly error: SkepError;
@@ -103,6 +103,16 @@ function hasNewSpec(view: StoreView, service: Service | undefined): service is S
   return !isSameData(view.services.get(service.id)?.spec, service.spec);
 }
 
+function forgottenProxies(view: StoreView, changes: readonly Change[]): readonly WriteFinding[] {
+  return changes.flatMap((change) => {
+    const object = change.kind === 'remove' ? view.services.get(change.id) : undefined;
+    const error = object && proxyRefusal(view, changes, object);
+    return object && error
+      ? { class: 'invalid', code: 'forgotten-proxy', message: error.message, object, error }
+      : [];
+  });
+}
+
 /** Like {@link checkWrite}, with one step for each service. */
 export function* checkInSteps(
   view: StoreView,
@@ -152,6 +162,7 @@ export function* checkInSteps(
     if (error !== undefined)
       refusals.push({ class: 'invalid', code: 'in-use', message: error.message, object, error });
   }
+  if (options.writer === 'user') refusals.push(...forgottenProxies(view, changes));
   if (refusals.length > 0) return refusals;
   passed.add(changes);
   const ofSites = sent === undefined ? [] : siteWarnings(view, changes, sent, about);

@@ -1,13 +1,24 @@
 // Why an object may not be removed. `after` is the state with the whole write.
 
-import type { Config, Network, Secret, StoreObject, Volume } from '../../../lib/domain/objects.ts';
+import type {
+  Change,
+  Config,
+  Network,
+  Secret,
+  Service,
+  StoreObject,
+  Volume,
+} from '../../../lib/domain/objects.ts';
 import { failedPrecondition, type SkepError } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { filesOfSpec } from '../../../lib/services/file-versions.ts';
+import { labelOwner, PROXY_LABEL } from '../../../lib/services/own-proxies.ts';
 import { specsInUse } from '../../../lib/services/references.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
+import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { versionsOf } from '../files/file-users.ts';
+import { proxyFactsOf, routesOf } from '../web/web-routes.ts';
 import type { ObjectUser } from './users.ts';
 import { describeUsers, isSoonUnused, usersOfObject } from './users.ts';
 
@@ -73,4 +84,21 @@ export function removalRefusal(after: StoreView, object: StoreObject): SkepError
     default:
       return undefined;
   }
+}
+
+/** Until all managers can store that a guarding proxy is gone, nodes would serve its sites without it. */
+export function proxyRefusal(
+  view: StoreView,
+  changes: readonly Change[],
+  { spec }: Service,
+): SkepError | undefined {
+  if (managersHave(view, 'ownProxies')) return undefined;
+  const after = proxyFactsOf(view, changes);
+  if (!after.known.some(({ name, role }) => name === spec.name && role === 'guarding')) return undefined;
+  if (labelOwner({ ...after, known: [] }) !== undefined) return undefined;
+  if ([...routesOf(view, changes).values()].every(({ rules }) => rules.size === 0)) return undefined;
+  return failedPrecondition(
+    `cannot remove service ${spec.name} during the upgrade: nodes would serve Traefik's labels without its protection`,
+    { help: `first upgrade all managers, or accept that with the label ${PROXY_LABEL}=false on the service` },
+  );
 }

@@ -254,6 +254,21 @@ describe("Traefik's labels", () => {
       assert.deepEqual([...new Set(routes)].sort(), ['blog.test served', 'blog.test/admin refused']);
     }));
 
+  it('keep a guarding proxy from being removed while a manager could not remember it', () =>
+    withShop(
+      async (swarm) => {
+        await createEdge(swarm, `${PORTS} ${LOGIN}`);
+        assert.match(await swarm.refused('service', 'rm', 'edge'), /upgrade all managers.*skep.proxy=false/s);
+        assert.equal(await isServed(swarm), false);
+        await command(swarm, 'service update -d --label-add skep.proxy=false edge');
+        await command(swarm, 'service rm edge');
+        await createEdge(swarm, `${PORTS} ${LOGIN}`);
+        await command(swarm, 'service rm shop');
+        await command(swarm, 'service rm edge');
+      },
+      { m1: { logFormat: FOURTH_FORMAT } },
+    ));
+
   it('are left to the proxy while a manager has format 8, unless it has handed its ports over', () =>
     withShop(
       async (swarm) => {
