@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { TaskRecord } from '../../agent/swarm/worker/core/task-record.ts';
 import { newId } from '../../lib/identifiers.ts';
 import { SHORT_GAP_MS } from './checks/gap-check.ts';
-import { findUnfinished } from './checks/recovery.ts';
+import { findUnfinished } from './checks/unfinished.ts';
 import {
   type AgentFacts,
   type AgentMachine,
@@ -10,7 +10,6 @@ import {
   startAgent,
   stopAgent,
 } from './cluster/agent.ts';
-import { type Clients, startClients } from './cluster/clients.ts';
 import {
   awaitRecovery,
   bootstrap,
@@ -22,12 +21,13 @@ import {
   start,
   step,
 } from './cluster/cluster.ts';
-import { startEncryption } from './cluster/encryption.ts';
+import { FAULTS, type Faults, LONG_GAP_MS, makeGap, startFaults, type Targets } from './cluster/faults.ts';
 import { stopManager } from './cluster/manager.ts';
 import { firstObjects } from './cluster/objects.ts';
-import { type Operator, startOperator } from './cluster/operator.ts';
-import { startUser, type User } from './cluster/user.ts';
-import { FAULTS, type Faults, LONG_GAP_MS, makeGap, startFaults, type Targets } from './faults.ts';
+import { type Clients, startClients } from './features/consensus/clients.ts';
+import { type Operator, startOperator } from './features/consensus/operator.ts';
+import { startEncryption } from './features/encryption.ts';
+import { startUser, type User } from './features/scheduling/scheduling.ts';
 import { simulateRecovery } from './recovery/simulate-recovery.ts';
 import { simulateReleases } from './releases/simulate-releases.ts';
 import { simulateVolumes } from './volumes/simulate-volumes.ts';

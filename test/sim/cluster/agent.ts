@@ -6,12 +6,12 @@ import { newRecord, observe, type TaskRecord } from '../../../agent/swarm/worker
 import { nextStep, type TaskStep } from '../../../agent/swarm/worker/core/task-step.ts';
 import type { Task, TaskState, TaskStatus } from '../../../lib/domain/objects.ts';
 import type { ServiceLoad } from '../../../proto/messages.ts';
+import type { SimulatedEncryption } from '../features/encryption.ts';
+import { workMs } from '../features/scheduling/services.ts';
 import { createProcess, isAlive, type SimProcess, WORLD } from '../world/schedule.ts';
 import { connectionTo, type ManagerFacts, NO_INGRESS, NO_KERNEL } from './connection.ts';
-import type { SimulatedEncryption } from './encryption.ts';
 import type { Inputs } from './inputs.ts';
 import { describeNode, MEMORY_BYTES } from './objects.ts';
-import { workMs } from './services.ts';
 
 const STOP_SIGNAL = 15;
 /** More consecutive steps for one task mean that it is in an endless loop. */

@@ -5,7 +5,7 @@ import { createChance } from '../../manager/raft/core/simulation/chance.ts';
 import { createClusterCheck } from '../checks/cluster-check.ts';
 import { createConsensusCheck } from '../checks/consensus-check.ts';
 import { createGapCheck } from '../checks/gap-check.ts';
-import type { FaultCounts } from '../faults.ts';
+import { addressesOf } from '../features/consensus/operator.ts';
 import type { SimDisk } from '../world/disk.ts';
 import type { Machine } from '../world/file-calls.ts';
 import { createNetwork } from '../world/network.ts';
@@ -13,9 +13,9 @@ import { createRpc } from '../world/rpc.ts';
 import { EPOCH_MS, installRuntime } from '../world/runtime.ts';
 import { createSchedule, hostOf, type Schedule, WORLD } from '../world/schedule.ts';
 import type { ManagerFacts } from './connection.ts';
+import type { FaultCounts } from './faults.ts';
 import type { Inputs, Scale } from './inputs.ts';
 import { createManagerMachine, type ManagerMachine, startManager, stopManager } from './manager.ts';
-import { addressesOf } from './operator.ts';
 import { createRaftThreads, type RaftThreads } from './raft-thread.ts';
 
 /** The result of a simulation. */

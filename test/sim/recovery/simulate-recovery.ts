@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { STATE_PATH } from '../../../lib/backups/snapshots.ts';
 import { inVirtualTime, type SimulationReport } from '../cluster/cluster.ts';
+import type { SavedRows, VolumeWorld } from '../cluster/world.ts';
+import { contentsOf, findSnapshot } from '../features/recovery/backup-oracle.ts';
+import { createCounts } from '../features/recovery/counts.ts';
+import { readWanted, runNewSwarm } from '../features/recovery/new-swarm.ts';
+import { runOldSwarm } from '../features/recovery/recovery.ts';
 import { createVolumeWorld, type VolumeScenario } from '../volumes/simulate-volumes.ts';
-import type { SavedRows, VolumeWorld } from '../volumes/world.ts';
-import { contentsOf, findSnapshot } from './backup-oracle.ts';
-import { createCounts } from './counts.ts';
-import { readWanted, runNewSwarm } from './new-swarm.ts';
-import { runOldSwarm } from './old-swarm.ts';
 
 const DEFAULT_MINUTES = 1;
 /** Gives the new swarm other random numbers than any old one. */

@@ -12,14 +12,14 @@ import {
   start,
   step,
 } from '../cluster/cluster.ts';
+import { FAULTS, type Fault, leader, startFaults } from '../cluster/faults.ts';
 import { stopManager } from '../cluster/manager.ts';
 import { firstObjects } from '../cluster/objects.ts';
-import { FAULTS, type Fault, leader, startFaults } from '../faults.ts';
-import { createOracle } from './oracle.ts';
-import { type Outside, serversOf } from './outside.ts';
-import { findUnfinished } from './unfinished.ts';
-import { createUser, type Scene } from './user.ts';
-import { drawSpec, FOLLOWED, NAMES, TRACKED, withVersion } from './versions.ts';
+import { drawSpec, FOLLOWED, NAMES, TRACKED, withVersion } from '../cluster/versions.ts';
+import { createUser, type Scene } from '../features/releases/commands.ts';
+import { createOracle } from '../features/releases/oracle.ts';
+import { type Outside, serversOf } from '../features/releases/outside.ts';
+import { findUnfinished } from '../features/releases/releases.ts';
 
 /** A fault every six seconds. Audits are rare, because they would be most of the work. */
 const SCALE = { size: 1, userPause: 10, faultPause: 10, beat: 3 } as const;

@@ -1,9 +1,9 @@
-import { crash, cut, type Fault, leader, type Targets, type Undo } from '../faults.ts';
+import { crash, cut, type Fault, leader, type Targets, type Undo } from '../cluster/faults.ts';
+import type { VolumeWorld } from '../cluster/world.ts';
+import { members, NODE_COUNT } from '../features/volumes/node-commands.ts';
+import type { NodeMachine } from '../node/machine.ts';
+import { killDaemon } from '../node/node.ts';
 import { WORLD } from '../world/schedule.ts';
-import type { NodeMachine } from './machine.ts';
-import { killDaemon } from './node.ts';
-import { members, NODE_COUNT } from './node-commands.ts';
-import type { VolumeWorld } from './world.ts';
 
 /** Long enough for the managers to mark a node as down. */
 const MAX_AWAY_MS = 20_000;

@@ -2,6 +2,10 @@ import type { StoreObject, Volume } from '../../../lib/domain/objects.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { createListeners } from '../../../lib/listeners.ts';
 import { pause } from '../../../platform/system-clock.ts';
+import { createBackupOracle } from '../checks/backup-oracle.ts';
+import { createCounts } from '../checks/volume-cases.ts';
+import { createOracle } from '../checks/volume-oracle.ts';
+import { watchStore } from '../checks/watch-store.ts';
 import {
   awaitRecovery,
   bootstrap,
@@ -12,20 +16,16 @@ import {
   start,
   step,
 } from '../cluster/cluster.ts';
+import { type Fault, type Faults, startFaults } from '../cluster/faults.ts';
 import { stopManager } from '../cluster/manager.ts';
 import { describeNode, firstObjects } from '../cluster/objects.ts';
-import { type Fault, type Faults, startFaults } from '../faults.ts';
-import { createBackupOracle } from './backup-oracle.ts';
-import { createCounts } from './counts.ts';
+import type { SavedRows, VolumeWorld } from '../cluster/world.ts';
+import { NODE_COUNT } from '../features/volumes/node-commands.ts';
+import { findUnfinished, listAllBackups, repairNodes, takeWaysOut } from '../features/volumes/repair.ts';
+import { type RunningUser, startUser } from '../features/volumes/volumes.ts';
+import type { Container, NodeMachine } from '../node/machine.ts';
+import { addMachine, killDaemon, startDaemon } from '../node/node.ts';
 import { faultsOf } from './faults.ts';
-import type { Container, NodeMachine } from './machine.ts';
-import { addMachine, killDaemon, startDaemon } from './node.ts';
-import { NODE_COUNT } from './node-commands.ts';
-import { createOracle } from './oracle.ts';
-import { findUnfinished, listAllBackups, repairNodes, takeWaysOut } from './recovery.ts';
-import { type RunningUser, startUser } from './user.ts';
-import { watchStore } from './watch-store.ts';
-import type { SavedRows, VolumeWorld } from './world.ts';
 
 /** A fault every six seconds. Heartbeats and audits are rare, because they would be most of the work. */
 const SCALE = { size: 1, userPause: 10, faultPause: 10, beat: 3 } as const;

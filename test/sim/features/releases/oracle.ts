@@ -1,0 +1,217 @@
+import assert from 'node:assert/strict';
+import { type Change, isWanted, type Service, type Task } from '../../../../lib/domain/objects.ts';
+import type { StoreView } from '../../../../manager/store/store.ts';
+import type { Inputs } from '../../cluster/inputs.ts';
+import { contentOf, type Flaw, isMigration, NAMES, versionOf } from '../../cluster/versions.ts';
+
+/** The cases that the scenario has to reach. */
+const CASES = [
+  'versions that ran',
+  'failed migrations',
+  'paused updates',
+  'withdrawn releases',
+  'failed commits',
+  'healed drifts',
+  'tracked images',
+  'failed versions tried on request',
+  'refused rollbacks',
+  'images taken back after a rotation',
+  'updates of sleeping services',
+  'scheduled runs',
+] as const;
+
+export type Counts = Record<(typeof CASES)[number], number>;
+
+const MIGRATION_MS = 1_500;
+const CRASH_MS = 400;
+
+interface Version {
+  readonly flaw: Flaw;
+  /** The content of the secret when a service first got the version. */
+  firstContent?: number;
+  /** The virtual time at which its migration first succeeds. */
+  migratedAtMs?: number;
+  /** `ran` is final: it has passed its update or its canary. */
+  state: 'new' | 'failed' | 'ran';
+  /** How often users have asked for it, without the comebacks that this has explained. */
+  orders: number;
+}
+
+const isStopped = ({ updateStatus }: Service): boolean => updateStatus?.state === 'paused';
+const isBeside = ({ release }: Service): boolean =>
+  ['starting', 'watching', 'keeping'].includes(release?.state ?? '');
+
+/**
+ * Checks two rules, with what it knows of the programs and of the user's orders. Rule 1: a version that failed does not
+ * come back by itself, and none starts without its migration or its canary. Rule 2: taking back an image does not take
+ * back a secret.
+ */
+export function createOracle({ schedule, fail, log }: Inputs) {
+  const counts = Object.fromEntries(CASES.map((name) => [name, 0])) as Counts;
+  const versions: Version[] = [];
+  const services = new Map<string, Service>();
+  /** The version that each slot had last, by service and slot. */
+  const slots = new Map<string, Set<number>>();
+  /** The content of the last rotation that reached each service by itself, not together with an image. */
+  const keptContents = new Map<string, number>();
+  const seenTasks = new Set<string>();
+  const runs = new Set<number>();
+  let checkedIndex = 0;
+  const known = (number: number): Version => versions[number] ?? assert.fail(`there is no version ${number}`);
+  const guarded = (check: () => void): void => {
+    try {
+      check();
+    } catch (thrown) {
+      fail(thrown as Error);
+    }
+  };
+
+  function comeBack(name: string, number: number, how: string): void {
+    const version = known(number);
+    if (version.state !== 'failed') return;
+    assert.ok(
+      version.orders > 0,
+      `rule 1: ${name} ${how} the failed version ${number}, and nobody asked for it`,
+    );
+    version.orders -= 1;
+    version.state = 'new';
+    counts['failed versions tried on request'] += 1;
+  }
+
+  function noteFailure(number: number, kind: keyof Counts): void {
+    const version = known(number);
+    if (version.state !== 'new') return;
+    version.state = 'failed';
+    counts[kind] += 1;
+  }
+
+  function checkService(before: Service | undefined, service: Service): void {
+    const { spec, updateStatus, release, deployment } = service;
+    const [number, content] = [versionOf(spec.task), contentOf(spec.task)];
+    const version = known(number);
+    const earlier = before === undefined ? undefined : versionOf(before.spec.task);
+    if (before !== undefined && earlier !== undefined && earlier !== number) {
+      const had = keptContents.get(service.id) ?? 1;
+      assert.ok(content >= had, `rule 2: ${spec.name} goes from content ${had} of its secret to ${content}`);
+      if (content > (version.firstContent ?? content)) counts['images taken back after a rotation'] += 1;
+      if (isBeside(before) && updateStatus?.reason?.startsWith('update rolled back') === true) {
+        noteFailure(earlier, 'withdrawn releases');
+      } else if (updateStatus?.state === 'rollback_started' && updateStatus.reason !== undefined) {
+        noteFailure(earlier, 'paused updates');
+      }
+      if ('replicas' in before.spec.mode && before.spec.mode.replicas === 0)
+        counts['updates of sleeping services'] += 1;
+    }
+    version.firstContent ??= content;
+    if (before !== undefined && earlier === number && content !== contentOf(before.spec.task))
+      keptContents.set(service.id, content);
+    // The rotation itself has failed.
+    if (isStopped(service) && version.state === 'ran') keptContents.delete(service.id);
+    // A service that was created anew has no history.
+    if (before === undefined && version.state === 'failed') version.state = 'new';
+    if (earlier !== number) comeBack(spec.name, number, 'returns to');
+    else if (!isStopped(service)) comeBack(spec.name, number, 'continues with');
+    if (isStopped(service))
+      noteFailure(number, deployment?.phase === 'failed' ? 'failed migrations' : 'paused updates');
+    const hasAllTraffic = release?.state === 'keeping' && release.newVersion === service.specVersion;
+    const isSettled = service.unproven !== 'spec' && !['before', 'failed'].includes(deployment?.phase ?? '');
+    if (version.state === 'new' && (hasAllTraffic || isSettled)) {
+      version.state = 'ran';
+      counts['versions that ran'] += 1;
+    }
+  }
+
+  function checkNewTask(task: Task, states: readonly Service[]): void {
+    const number = versionOf(task.spec);
+    const key = `${task.serviceId} ${task.slot}`;
+    const isRestart = slots.get(key)?.has(number) === true;
+    slots.set(key, (slots.get(key) ?? new Set<number>()).add(number));
+    const { state } = known(number);
+    const [service] = states;
+    if (service === undefined || state === 'ran' || !isWanted(task)) return;
+    // One entry can create a task and then pause its update.
+    const wasStopped = states.every(isStopped);
+    assert.ok(
+      state !== 'failed' || isRestart || !wasStopped,
+      `rule 1: ${task.serviceName} fills slot ${task.slot} with the failed version ${number}`,
+    );
+    assert.ok(
+      service.spec.release === undefined || states.some(isBeside),
+      `rule 1: ${task.serviceName} starts version ${number} without its ${service.spec.release?.kind} update`,
+    );
+  }
+
+  function check(view: StoreView, changes: readonly Change[]): void {
+    const before = new Map(services);
+    for (const change of changes) {
+      if (change.kind !== 'put' || change.object.kind !== 'service') continue;
+      const service = change.object;
+      for (const { plannedAtMs } of service.runs?.items ?? []) runs.add(plannedAtMs);
+      counts['scheduled runs'] = runs.size;
+      if (!NAMES.some((name) => name === service.spec.name)) continue;
+      const { spec, updateStatus, release, deployment, unproven } = service;
+      log('debug', `${spec.name} has version ${versionOf(spec.task)}`, {
+        state: [
+          contentOf(spec.task),
+          JSON.stringify(spec.mode),
+          unproven,
+          deployment?.phase,
+          release?.state,
+          updateStatus?.message,
+        ].join(),
+      });
+      checkService(services.get(service.id), service);
+      services.set(service.id, service);
+    }
+    for (const change of changes) {
+      if (change.kind !== 'put' || change.object.kind !== 'task' || seenTasks.has(change.object.id)) continue;
+      const task = change.object;
+      seenTasks.add(task.id);
+      const states = [view.services.get(task.serviceId), before.get(task.serviceId)];
+      if (services.has(task.serviceId))
+        checkNewTask(
+          task,
+          states.filter((state) => state !== undefined),
+        );
+    }
+  }
+
+  return {
+    counts,
+    /** Returns the number of a new version. */
+    addVersion: (flaw: Flaw): number => versions.push({ flaw, state: 'new', orders: 0 }) - 1,
+    hasFailed: (number: number): boolean => known(number).state === 'failed',
+    /** Notes that a user has explicitly asked for this version. */
+    order(number: number): void {
+      known(number).orders += 1;
+    },
+    noteApplied(view: StoreView, changes: readonly Change[], index: number): void {
+      if (index <= checkedIndex) return;
+      checkedIndex = index;
+      guarded(() => check(view, changes));
+    },
+    /** Runs the program of a container. */
+    program({ spec, serviceId, serviceName }: Task) {
+      const number = versionOf(spec);
+      if (Number.isNaN(number)) return undefined;
+      const version = known(number);
+      const nowMs = schedule.nowMs();
+      if (isMigration(spec)) {
+        const isGood = version.flaw !== 'unmigratable';
+        if (isGood) version.migratedAtMs ??= nowMs + MIGRATION_MS;
+        return { afterMs: MIGRATION_MS, exitCode: isGood ? 0 : 1 };
+      }
+      const needsMigration = services.get(serviceId)?.spec.deployCommands !== undefined;
+      const isMigrated = (version.migratedAtMs ?? Number.POSITIVE_INFINITY) <= nowMs;
+      guarded(() =>
+        assert.ok(
+          !needsMigration || isMigrated,
+          `rule 1: ${serviceName} starts version ${number} without its migration`,
+        ),
+      );
+      return version.flaw === 'crashes' ? { afterMs: CRASH_MS, exitCode: 1 } : undefined;
+    },
+  };
+}
+
+export type Oracle = ReturnType<typeof createOracle>;
