@@ -1,24 +1,25 @@
 // Simulates one seed with a complete report, or many seeds: `npm run sim -- [--seed S] [--seeds N] [--steps N |
-// --minutes N] [--nodes N] [--volumes | --recovery | --releases | --encryption] [--threads N] [--trace]`.
+// --minutes N] [--nodes N] [--FEATURE …] [--only] [--strict] [--threads N] [--trace]`.
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
-import { describeFailure, describeSeeds, runSeeds } from './seeds.ts';
-import { DEFAULT_STEPS, type SimulationScope, simulate } from './simulate.ts';
+import type { SimulationScope } from './features/features.ts';
+import { FEATURES } from './features/features.ts';
+import { describeFailure, describeSeeds, missingPairs, runSeeds } from './seeds.ts';
+import { simulate } from './simulate.ts';
 
 const DEFAULT_SEEDS = 1_000;
 
 const { values } = parseArgs({
   options: {
+    ...Object.fromEntries(FEATURES.map(({ name }) => [name, { type: 'boolean' } as const])),
     seed: { type: 'string' },
     seeds: { type: 'string' },
     steps: { type: 'string' },
     minutes: { type: 'string' },
     nodes: { type: 'string' },
     threads: { type: 'string' },
-    volumes: { type: 'boolean', default: false },
-    encryption: { type: 'boolean', default: false },
-    releases: { type: 'boolean', default: false },
-    recovery: { type: 'boolean', default: false },
+    only: { type: 'boolean', default: false },
+    strict: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
   },
 });
@@ -33,16 +34,15 @@ const numberOf = (name: keyof typeof values, fallback: number): number => {
 
 /** The options for the size of the simulation. */
 const SCOPE = ['steps', 'minutes', 'nodes'] as const;
-const SCENARIOS = ['volumes', 'recovery', 'releases', 'encryption'] as const;
+const features = FEATURES.map(({ name }) => name).filter((name) => name in values);
+if (values.only && features.length === 0) throw new Error('--only needs a feature, such as --volumes');
 
 function scopeOf(): SimulationScope {
   const given = SCOPE.flatMap((name) => (values[name] === undefined ? [] : [[name, numberOf(name, 1)]]));
   return {
-    steps: DEFAULT_STEPS,
-    volumes: values.volumes,
-    recovery: values.recovery,
-    releases: values.releases,
-    encryption: values.encryption,
+    features,
+    only: values.only,
+    isStrict: values.strict,
     ...Object.fromEntries(given),
   };
 }
@@ -50,8 +50,8 @@ function scopeOf(): SimulationScope {
 /** Returns the command that repeats a seed. */
 function commandFor(seed: number): string {
   const scope = SCOPE.flatMap((name) => (values[name] === undefined ? [] : [` --${name} ${values[name]}`]));
-  const scenario = SCENARIOS.flatMap((name) => (values[name] ? [` --${name}`] : []));
-  return `npm run sim --${scenario.join('')} --seed ${seed}${scope.join('')}`;
+  const flags = [...features, ...(['only', 'strict'] as const).filter((name) => values[name])];
+  return `npm run sim --${flags.map((name) => ` --${name}`).join('')} --seed ${seed}${scope.join('')}`;
 }
 
 async function replay(seed: number): Promise<void> {
@@ -74,7 +74,9 @@ async function runMany(first: number, count: number): Promise<void> {
   });
   console.log(`seeds ${first} to ${last} in ${Math.round((Date.now() - startedAtMs) / 1_000)} s`);
   console.log(describeSeeds(report));
-  if (report.failures.length > 0) process.exitCode = 1;
+  const missing = values.only ? [] : missingPairs(report);
+  for (const pair of missing) console.log(`these features have not met: ${pair}`);
+  if (report.failures.length > 0 || missing.length > 0) process.exitCode = 1;
 }
 
 const isReplay = values.seed !== undefined && values.seeds === undefined;

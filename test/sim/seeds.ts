@@ -1,21 +1,20 @@
 import { Worker } from 'node:worker_threads';
-import type { SimulationReport } from './cluster/cluster.ts';
-import type { SimulationScope } from './simulate.ts';
+import type { SimulationScope } from './features/features.ts';
+import { FEATURES, pairName, pairsOf } from './features/features.ts';
+import { KNOWN_FAULTS } from './known-faults.ts';
+import type { SimulationReport, Totals } from './simulate.ts';
+import { sumUp } from './simulate.ts';
 
-/** The tests simulate the seeds from 1 to this number. Together they include every type of event. */
-export const SEEDS_OF_EACH_RUN = 32;
+/** So many consecutive seeds must bring each pair of features together. */
+const SEEDS_FOR_ALL_PAIRS = 100;
 
 /** Node.js keeps the abort signals that crashed processes waited for, and with them about 5 MB of each seed. */
 const MAX_SEEDS_PER_THREAD = 100;
 
 /** The combined results of all seeds. */
-export interface SeedsReport {
+export interface SeedsReport extends Totals {
   readonly passed: number;
   readonly failures: readonly string[];
-  readonly steps: number;
-  readonly virtualMs: number;
-  readonly faults: Readonly<Record<string, number>>;
-  readonly counts: Readonly<Record<string, number>>;
 }
 
 /** The result of a seed, sent by a thread. */
@@ -40,7 +39,10 @@ export async function runSeeds(
   const outcomes: SeedOutcome[] = [];
   const runThread = (task: SeedsTask) =>
     new Promise<void>((resolve, reject) => {
-      const worker = new Worker(new URL('./seeds-thread.js', import.meta.url), { workerData: task });
+      const worker = new Worker(new URL('./seeds-thread.js', import.meta.url), {
+        workerData: task,
+        resourceLimits: { maxYoungGenerationSizeMb: 192 },
+      });
       worker.on('message', (outcome: SeedOutcome) => {
         outcomes.push(outcome);
         onOutcome(outcome);
@@ -54,30 +56,21 @@ export async function runSeeds(
       await runThread({ first: start, last: Math.min(last, start + span - 1), stride: threads, scope });
   };
   await Promise.all(Array.from({ length: threads }, (_, place) => runThreadsInTurn(place)));
-  return sumUp(outcomes);
+  return reportOf(outcomes);
 }
 
-function sumUp(outcomes: readonly SeedOutcome[]): SeedsReport {
+function reportOf(outcomes: readonly SeedOutcome[]): SeedsReport {
   const reports = outcomes.flatMap((outcome) => (outcome.kind === 'passed' ? [outcome.report] : []));
   const failures = outcomes.flatMap((outcome) => (outcome.kind === 'failed' ? [outcome.message] : []));
-  const faults: Record<string, number> = {};
-  const counts: Record<string, number> = {};
-  for (const report of reports) {
-    addTo(faults, report.faults);
-    addTo(counts, report.counts);
-  }
-  return {
-    passed: reports.length,
-    failures,
-    steps: reports.reduce((sum, { steps }) => sum + steps, 0),
-    virtualMs: reports.reduce((sum, { virtualMs }) => sum + virtualMs, 0),
-    faults,
-    counts,
-  };
+  return { passed: reports.length, failures, ...sumUp(reports) };
 }
 
-function addTo(sums: Record<string, number>, more: Readonly<Record<string, number>>): void {
-  for (const [name, count] of Object.entries(more)) sums[name] = (sums[name] ?? 0) + count;
+/** Returns the pairs of features that have not met, although there were enough seeds. */
+export function missingPairs({ passed, pairs }: Pick<SeedsReport, 'passed' | 'pairs'>): readonly string[] {
+  if (passed < SEEDS_FOR_ALL_PAIRS) return [];
+  return pairsOf(FEATURES)
+    .map(pairName)
+    .filter((name) => pairs[name] === undefined);
 }
 
 /** Returns a summary of the results. */
@@ -87,10 +80,13 @@ export function describeSeeds(report: SeedsReport): string {
       .map(([name, count]) => `${count} ${name}`)
       .join(', ');
   const faults = Object.values(report.faults).reduce((sum, count) => sum + count, 0);
+  const pairs = Object.entries(report.pairs).sort(([, left], [, right]) => left - right);
   return [
     `${report.passed} seeds passed, ${report.failures.length} failed: ${report.steps} steps, ${faults} faults, ${Math.round(report.virtualMs / 1_000)} s of virtual time`,
     `faults: ${list(report.faults)}`,
     `seen: ${list(report.counts)}`,
+    `pairs of features: ${pairs.length} of ${pairsOf(FEATURES).length}; the rarest: ${list(Object.fromEntries(pairs.slice(0, 3)))}`,
+    ...KNOWN_FAULTS.map((name) => `known fault, ${report.violations[name] ?? 0} violations: ${name}`),
   ].join('\n');
 }
 

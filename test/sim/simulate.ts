@@ -1,54 +1,26 @@
-import assert from 'node:assert/strict';
-import type { TaskRecord } from '../../agent/swarm/worker/core/task-record.ts';
+import type { StoreObject, Volume } from '../../lib/domain/objects.ts';
 import { newId } from '../../lib/identifiers.ts';
+import { createListeners } from '../../lib/listeners.ts';
+import { createBackupOracle } from './checks/backup-oracle.ts';
 import { SHORT_GAP_MS } from './checks/gap-check.ts';
 import { findUnfinished } from './checks/unfinished.ts';
-import {
-  type AgentFacts,
-  type AgentMachine,
-  createAgentMachine,
-  startAgent,
-  stopAgent,
-} from './cluster/agent.ts';
-import {
-  awaitRecovery,
-  bootstrap,
-  type Cluster,
-  createCluster,
-  inVirtualTime,
-  LIVENESS_MS,
-  type SimulationReport,
-  start,
-  step,
-} from './cluster/cluster.ts';
-import { FAULTS, type Faults, LONG_GAP_MS, makeGap, startFaults, type Targets } from './cluster/faults.ts';
-import { stopManager } from './cluster/manager.ts';
+import { createCounts } from './checks/volume-cases.ts';
+import { createOracle } from './checks/volume-oracle.ts';
+import { watchStore } from './checks/watch-store.ts';
+import { awaitRecovery, bootstrap, createCluster, inVirtualTime, runFor, step } from './cluster/cluster.ts';
+import { LONG_GAP_MS, makeGap, startFaults } from './cluster/faults.ts';
+import { checkRule } from './cluster/inputs.ts';
 import { firstObjects } from './cluster/objects.ts';
-import { type Clients, startClients } from './features/consensus/clients.ts';
-import { type Operator, startOperator } from './features/consensus/operator.ts';
-import { startEncryption } from './features/encryption.ts';
-import { startUser, type User } from './features/scheduling/scheduling.ts';
-import { simulateRecovery } from './recovery/simulate-recovery.ts';
-import { simulateReleases } from './releases/simulate-releases.ts';
-import { simulateVolumes } from './volumes/simulate-volumes.ts';
-
-/** The size and duration of a simulation. */
-export interface SimulationScope {
-  /** The number of events while there are faults. */
-  readonly steps: number;
-  /** Minutes of virtual time with faults, instead of `steps`. Changes and faults are less frequent then. */
-  readonly minutes?: number;
-  /** The smallest cluster by default. */
-  readonly nodes?: number;
-  /** Whether this is the scenario with volumes, which has a fixed size. */
-  readonly volumes?: boolean;
-  /** Whether this is the scenario with releases, which has a fixed size. */
-  readonly releases?: boolean;
-  /** Whether this is the scenario in which a swarm is backed up, lost and restored. */
-  readonly recovery?: boolean;
-  /** Whether a user also switches the encryption between nodes on and off. */
-  readonly encryption?: boolean;
-}
+import { openShell } from './cluster/shell.ts';
+import { activateNodes, repairUntil, runCommands, startUsers } from './cluster/users.ts';
+import { createVersions } from './cluster/versions.ts';
+import type { Part, SwarmPlan, World } from './cluster/world.ts';
+import { members, servicesOf } from './cluster/world.ts';
+import type { SimulationScope } from './features/features.ts';
+import { planSwarm, watchPairs } from './features/features.ts';
+import type { Container, NodeMachine } from './node/machine.ts';
+import { runningContainers } from './node/machine.ts';
+import { addMachine, startDaemon } from './node/node.ts';
 
 export interface SimulationOptions extends SimulationScope {
   readonly seed: number;
@@ -58,152 +30,213 @@ export interface SimulationOptions extends SimulationScope {
   readonly trace?: (line: string) => void;
 }
 
-/** With this number, a thousand seeds take a few minutes. */
-export const DEFAULT_STEPS = 6_000;
+type Tally = Readonly<Record<string, number>>;
 
-const LEAST_NODES = 20;
-const SHORT = { userPause: 1, faultPause: 1, beat: 1 } as const;
-/** A change every ten seconds and a fault every minute, so that a virtual hour takes minutes. */
-const LONG = { userPause: 60, faultPause: 100, beat: 5 } as const;
-const CLIENT_COUNT = 5;
-/** Time to start the first services. */
-const CALM_MS = 700;
-/** Time for changes by users after the last fault. */
-const BUSY_MS = 4_000;
+/** What has happened in one or many swarms. */
+export interface Totals {
+  readonly steps: number;
+  readonly virtualMs: number;
+  readonly faults: Tally;
+  readonly counts: Tally;
+  /** The number of swarms in which two features have met. */
+  readonly pairs: Tally;
+  /** The number of violations by known fault. */
+  readonly violations: Tally;
+}
+
+export interface SimulationReport extends Totals {
+  readonly seed: number;
+  readonly features: readonly string[];
+  /** A checksum of all events in order, which is equal for the same seed, options and code. */
+  readonly digest: string;
+}
+
+/** Time for commands before the first fault. */
+const CALM_MS = 1_000;
+/** Time for commands after the last fault, when most of them complete and affect each other. */
+const BUSY_MS = 2_000;
 /** The share of seeds that end with a gap alone, which no other fault makes longer. */
-const LAST_GAP_RATE = 0.4;
+const LAST_GAP_RATE = 0.2;
+/** So many nodes have no manager, if the swarm is large enough. */
+const PLAIN_WORKERS = 3;
 
-interface World extends Cluster {
-  readonly options: SimulationOptions;
-  readonly agents: readonly AgentMachine[];
-  readonly agentFacts: AgentFacts;
+export function sumUp(all: readonly Totals[]): Totals {
+  const sumOf = (kind: 'faults' | 'counts' | 'pairs' | 'violations'): Tally => {
+    const sums: Record<string, number> = {};
+    for (const [name, count] of all.flatMap((one) => Object.entries(one[kind])))
+      sums[name] = (sums[name] ?? 0) + count;
+    return sums;
+  };
+  return {
+    steps: all.reduce((sum, { steps }) => sum + steps, 0),
+    virtualMs: all.reduce((sum, { virtualMs }) => sum + virtualMs, 0),
+    faults: sumOf('faults'),
+    counts: sumOf('counts'),
+    pairs: sumOf('pairs'),
+    violations: sumOf('violations'),
+  };
 }
 
 /**
- * Simulates a whole cluster in virtual time: first with faults, while each step is checked, and then without faults,
- * until everything is running. Throws a SimulationFailure if a check fails. Only one simulation can run in a thread.
+ * Simulates a swarm in virtual time: first with faults, while each step is checked, and then without faults, until
+ * everything is running. Throws a SimulationFailure if a rule is broken. Only one simulation can run in a thread.
  */
-export function simulate(options: SimulationOptions): Promise<SimulationReport> {
-  if (options.volumes === true) return simulateVolumes(options);
-  if (options.recovery === true) return simulateRecovery(options);
-  if (options.releases === true) return simulateReleases(options);
-  const { seed, nodes = LEAST_NODES, minutes } = options;
-  const scale = { size: Math.ceil(nodes / LEAST_NODES), ...(minutes === undefined ? SHORT : LONG) };
-  const cluster = createCluster({ ...options, scale, managerCounts: [3, 5] });
-  const { inputs, machines, managerOf } = cluster;
-  for (const { disk } of machines) disk.isLying = options.hasLyingDisks === true;
-  inputs.watchers.push(inputs.clusterCheck.noteApplied);
-  inputs.nodeOfManager = (raftId) => `n${raftId}`;
-  const world: World = Object.assign(cluster, {
-    options,
-    agents: Array.from({ length: nodes }, (_, place) => createAgentMachine(`n${place + 1}`)),
-    agentFacts: { inputs, managerOf, rates: { failureRate: 0.05, rejectionRate: 0.02 } },
-  });
-  return inVirtualTime(world, seed, () => run(world));
+export async function simulate(options: SimulationOptions): Promise<SimulationReport> {
+  const { seed } = options;
+  let plan: SwarmPlan | undefined = planSwarm(seed, options);
+  const features = plan.features.map(({ name }) => name);
+  const swarms: Totals[] = [];
+  let digest = '';
+  while (plan !== undefined) {
+    const world = createWorld(plan, options);
+    const pairs = watchPairs(world);
+    const faults = await inVirtualTime(world, `seed ${seed} (${features.join(', ')})`, () => run(world));
+    plan = await lossOf(world)?.nextSwarm();
+    swarms.push(totalsOf(world, faults, pairs()));
+    digest += world.schedule.digest().toString(16).padStart(8, '0');
+  }
+  return { seed, features, digest, ...sumUp(swarms) };
 }
 
-async function run(world: World): Promise<SimulationReport> {
-  const { inputs, machines, agents, options } = world;
-  const names = agents.map(({ name }) => name);
-  await bootstrap(world, () =>
-    firstObjects(names, { newId: () => newId(inputs.random), beat: inputs.scale.beat }),
-  );
-  const present = () => machines.filter(({ isRetired }) => !isRetired);
-  if (options.encryption === true) world.agentFacts.encryption = startEncryption(inputs, names, present);
-  for (const agent of agents) startAgent(agent, world.agentFacts);
-  const clients = startClients(CLIENT_COUNT, inputs, present);
-  const user = startUser(inputs, names, present);
-  const operator = startOperator(inputs, machines, world.initialCount);
-  const calmUntilMs = world.schedule.nowMs() + CALM_MS;
-  while (world.schedule.nowMs() < calmUntilMs) await step(world);
-  const targets: Targets<AgentMachine> = {
-    inputs,
-    managers: present,
-    agents,
-    kill: (machine, isPowerCut) => stopManager(machine, isPowerCut, inputs),
-    start: (machine) => start(world, machine),
-    killAgent: (agent, isReboot) => stopAgent(agent, isReboot, inputs),
-    startAgent: (agent) => startAgent(agent, world.agentFacts),
-    replayOld: world.threads.replayOld,
-  };
-  const faults = startFaults(FAULTS, targets);
-  const lastStep = world.steps + options.steps;
-  const untilMs = world.schedule.nowMs() + (options.minutes ?? 0) * 60_000;
-  const isOver = (): boolean =>
-    options.minutes === undefined ? world.steps >= lastStep : world.schedule.nowMs() >= untilMs;
-  while (!isOver()) await step(world);
+function lossOf({ parts }: World): Part['loss'] {
+  return parts.find(({ loss }) => loss !== undefined)?.loss;
+}
+
+function createWorld(plan: SwarmPlan, options: SimulationOptions): World {
+  const cluster = createCluster({ ...options, ...plan });
+  const { inputs } = cluster;
+  const nodes: NodeMachine[] = [];
+  const counts = createCounts();
+  const oracle = createOracle({ inputs, nodes, counts });
+  const world: World = Object.assign(cluster, {
+    plan,
+    parts: [],
+    shell: openShell(cluster),
+    nodes,
+    counts,
+    oracle,
+    backupOracle: createBackupOracle(inputs, oracle, counts),
+    devices: new Map(),
+    view: undefined,
+    volumeChanges: createListeners<[Volume]>(),
+    containerStarts: createListeners<[NodeMachine, Container]>(),
+    ...(plan.inherited ?? { repositories: new Map(), versions: createVersions(), lastRow: 0 }),
+  });
+  for (const { disk } of world.machines) disk.isLying = options.hasLyingDisks === true;
+  const managerCount = Math.max(1, Math.min(world.initialCount, plan.nodeNames.length - PLAIN_WORKERS));
+  for (const [place, name] of plan.nodeNames.entries())
+    addMachine(world, name).hasManager = place < managerCount;
+  inputs.nodeOfManager = (raftId) => (raftId <= managerCount ? plan.nodeNames[raftId - 1] : undefined);
+  inputs.watchers.push(watchStore(world), inputs.clusterCheck.noteApplied);
+  world.containerStarts.add((machine, container) => {
+    inputs.clusterCheck.noteStarted(container.task.id, machine.nodeId);
+    oracle.noteStart(machine, container);
+    for (const part of world.parts) checkRule(inputs, () => part.onStart?.(machine, container));
+  });
+  world.parts.push(...plan.features.map((feature) => feature.join(world)));
+  return world;
+}
+
+function firstObjectsOf({ inputs, plan, parts }: World): readonly StoreObject[] {
+  const manager = {
+    raftId: 1,
+    address: '',
+    raftAddress: '',
+    leader: true,
+    reachability: 'reachable',
+  } as const;
+  const objects = firstObjects(plan.nodeNames, {
+    newId: () => newId(inputs.random),
+    beat: plan.scale.nodeBeat,
+  });
+  return objects.map((object) => {
+    if (object.kind === 'node' && object.spec.role === 'manager') return { ...object, manager };
+    if (object.kind !== 'cluster') return object;
+    const spec = Object.assign({}, object.spec, ...parts.map(({ settings }) => settings));
+    return { ...object, id: newId(inputs.random), spec };
+  });
+}
+
+async function setUp(world: World): Promise<void> {
+  await bootstrap(world, () => firstObjectsOf(world));
+  for (const machine of world.nodes) startDaemon(world, machine);
+  const isReady = ({ nodeId }: NodeMachine) => world.view?.nodes.get(nodeId)?.status.state === 'ready';
+  await awaitRecovery(world, () => (world.nodes.every(isReady) ? undefined : 'the nodes do not connect'));
+  await runCommands(world, async () => {
+    for (const part of world.parts) await part.setUp?.();
+  });
+  await awaitRecovery(world, () => findUnfinished(world));
+}
+
+/** Returns the number of faults of each type. */
+async function run(world: World): Promise<Tally> {
+  const { plan, parts, inputs } = world;
+  await setUp(world);
+  const users = startUsers(world);
+  await runFor(world, CALM_MS);
+  const faults = startFaults(world);
+  if ('durationMs' in plan.length) await runFor(world, plan.length.durationMs);
+  else for (let count = 0; count < plan.length.steps; count++) await step(world);
+  if (lossOf(world)?.isSudden() === true) return faults.counts;
+
   faults.heal();
-  world.isHealed = true;
-  // Without faults, most changes by users complete, and affect each other.
-  const busyUntilMs = world.schedule.nowMs() + BUSY_MS;
-  while (world.schedule.nowMs() < busyUntilMs) await step(world);
-  user.rest();
-  operator.rest();
-  clients.rest();
-  world.agentFacts.encryption?.rest();
-  Object.assign(world.agentFacts.rates, { failureRate: 0, rejectionRate: 0 });
-  const recover = () =>
-    awaitRecovery(world, () =>
-      inputs.network.cut.size > 0
-        ? 'a gap lasts'
-        : (findUnfinished(machines, agents) ?? world.agentFacts.encryption?.unfinished()),
-    );
-  await recover();
+  await runFor(world, BUSY_MS);
+  users.rest();
+  for (const part of parts) part.rest?.();
+  await awaitRecovery(world, () => (users.isWaiting() ? 'a command does not end' : undefined));
+  await repair(world);
   if (inputs.chance.happens(LAST_GAP_RATE)) {
     const isShort = inputs.chance.happens(0.6);
-    if (isShort) inputs.gapCheck.expectNoLoss();
-    makeGap(targets, isShort ? SHORT_GAP_MS : LONG_GAP_MS);
-    await recover();
+    if (isShort && world.view?.cluster?.spec.replaceAfterMs === undefined) inputs.gapCheck.expectNoLoss();
+    makeGap(world, isShort ? SHORT_GAP_MS : LONG_GAP_MS);
+    await repair(world);
   }
-  await endServices(world, user);
-  clients.checkHistories();
-  return reportOf(world, { clients, user, operator, faults });
+  for (const part of parts) await part.finish?.();
+  if (lossOf(world) === undefined) await endServices(world);
+  return faults.counts;
+}
+
+function repair(world: World): Promise<void> {
+  const repairAll = async (): Promise<void> => {
+    await activateNodes(world);
+    for (const part of world.parts) await part.repair?.();
+  };
+  return repairUntil(world, repairAll, () => findUnfinished(world));
 }
 
 /** Removes all services, and waits until their tasks have ended in the correct order. */
-async function endServices(world: World, user: User): Promise<void> {
+function endServices(world: World): Promise<void> {
   world.inputs.clusterCheck.expectCalm();
-  user.removeServices();
-  const untilMs = world.schedule.nowMs() + LIVENESS_MS;
-  const isRunning = ({ container }: TaskRecord): boolean =>
-    container !== undefined && container.exit === null;
-  while (world.agents.some(({ records }) => [...records.values()].some(isRunning))) {
-    assert.ok(world.schedule.nowMs() < untilMs, 'the tasks of removed services end');
-    await step(world);
-  }
+  const removeAll = async (): Promise<void> => {
+    for (const { id, spec } of servicesOf(world))
+      await world.shell.onLeader(`service rm ${spec.name}`, ({ api }) =>
+        api.removeService({ reference: id }),
+      );
+  };
+  const isBusy = ({ keeper }: NodeMachine) => runningContainers(keeper).length > 0;
+  return repairUntil(world, removeAll, () =>
+    members(world).some(isBusy) ? 'the tasks of removed services do not end' : undefined,
+  );
 }
 
-interface Participants {
-  readonly clients: Clients;
-  readonly user: User;
-  readonly operator: Operator;
-  readonly faults: Faults;
-}
-
-function reportOf(world: World, { clients, user, operator, faults }: Participants): SimulationReport {
-  const { schedule, inputs, machines, threads } = world;
-  const { network, consensusCheck, clusterCheck } = inputs;
-  const digest = schedule.digest().toString(16).padStart(8, '0');
+function totalsOf(
+  { inputs, parts, steps, schedule, violations }: World,
+  faults: Tally,
+  pairs: readonly string[],
+): Totals {
+  const { network, consensusCheck, clusterCheck, gapCheck } = inputs;
   return {
-    seed: world.options.seed,
-    managers: world.initialCount,
-    steps: world.steps,
+    steps,
     virtualMs: Math.round(schedule.nowMs()),
-    digest,
-    faults: faults.counts(),
-    counts: {
-      leaders: consensusCheck.leaderCount(),
-      committed: consensusCheck.highestCommit(),
-      ...network.counts,
-      'torn writes': machines.reduce((sum, { disk }) => sum + disk.tornWrites(), 0),
-      snapshots: threads.snapshotsDelivered(),
-      'membership changes': operator.changes(),
-      transfers: operator.transfers(),
-      requests: user.requests(),
-      ...clusterCheck.counts(),
-      ...inputs.gapCheck.counts(),
-      ...clients.counts(),
-      ...world.agentFacts.encryption?.counts(),
-    },
+    faults,
+    violations,
+    pairs: Object.fromEntries(pairs.map((name) => [name, 1])),
+    counts: Object.assign(
+      { leaders: consensusCheck.leaderCount(), committed: consensusCheck.highestCommit() },
+      network.counts,
+      clusterCheck.counts(),
+      gapCheck.counts(),
+      ...parts.map((part) => part.counts?.()),
+    ),
   };
 }

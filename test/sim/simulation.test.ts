@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { before, describe, it } from 'node:test';
-import { describeSeeds, runSeeds, SEEDS_OF_EACH_RUN, type SeedsReport } from './seeds.ts';
-import { DEFAULT_STEPS } from './simulate.ts';
+import { describeSeeds, runSeeds, type SeedsReport } from './seeds.ts';
 
+const SEEDS = 56;
 const THREADS = 2;
 /** Events that only occur in simulations with `--minutes`. */
 const RARE = new Set(['scheduled runs', 'missed runs', 'deploy commands']);
@@ -14,7 +14,7 @@ async function simulateSeeds(
   threads: number,
 ): Promise<{ readonly report: SeedsReport; readonly digests: ReadonlyMap<number, string> }> {
   const digests = new Map<number, string>();
-  const report = await runSeeds({ first, last, scope: { steps: DEFAULT_STEPS } }, threads, (outcome) => {
+  const report = await runSeeds({ first, last, scope: {} }, threads, (outcome) => {
     if (outcome.kind === 'passed') digests.set(outcome.report.seed, outcome.report.digest);
   });
   return { report, digests };
@@ -23,14 +23,14 @@ async function simulateSeeds(
 describe('a simulated cluster of managers, agents and clients', () => {
   let all: Awaited<ReturnType<typeof simulateSeeds>>;
   before(async () => {
-    all = await simulateSeeds(1, SEEDS_OF_EACH_RUN, THREADS);
+    all = await simulateSeeds(1, SEEDS, THREADS);
   });
 
   it('keeps its guarantees during faults, and recovers after them', (t) => {
     const { report } = all;
     t.diagnostic(describeSeeds(report));
     assert.deepEqual(report.failures, []);
-    assert.equal(report.passed, SEEDS_OF_EACH_RUN);
+    assert.equal(report.passed, SEEDS);
     for (const [name, count] of Object.entries({ ...report.faults, ...report.counts })) {
       assert.ok(count > 0 || RARE.has(name), `the seeds include ${name}`);
     }

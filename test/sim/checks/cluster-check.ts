@@ -23,10 +23,11 @@ export interface ClusterCheck {
   noteStarted(taskId: string, nodeId: string): void;
   /** Called when all machines lose power. */
   noteAllDown(): void;
-  /** Called when an agent stops a task. Confirmed means that the managers know that no node sends it connections. */
-  noteDeparture(isConfirmed: boolean): void;
+  /** Called when an agent stops a task, although the managers have not confirmed that no node sends it connections. */
+  noteUnconfirmedStop(): void;
   /** Called after the last fault. From then on, every stop must be confirmed. */
   expectCalm(): void;
+  noteWrongClock(): void;
   counts(): ClusterCounts;
 }
 
@@ -36,8 +37,6 @@ export interface ClusterCounts {
   readonly tasks: number;
   readonly replaced: number;
   readonly containers: number;
-  /** Stops after the managers confirmed that no node sends connections to the task. */
-  readonly departures: number;
   /** Tasks that were stopped for others with a higher priority. */
   readonly evictions: number;
   /** Tasks that had to wait because of a disruption budget. */
@@ -74,7 +73,6 @@ export function createClusterCheck(fail: (error: Error) => void): ClusterCheck {
   const releases = new Map<string, string>();
   const ended = { promoted: 0, withdrawn: 0 };
   const seenOf = { evictions: 0, 'held back': 0, 'ordered starts': 0 };
-  let departures = 0;
   let hasNoProblems = false;
 
   const noteRelease = ({ id, release }: Service): void => {
@@ -148,15 +146,10 @@ export function createClusterCheck(fail: (error: Error) => void): ClusterCheck {
       });
       containers.set(taskId, nodeId);
     },
+    noteWrongClock: runCheck.noteWrongClock,
     noteAllDown: () => freshStart.noteAllDown(present),
-    noteDeparture: (isConfirmed) => {
-      if (isConfirmed) departures++;
-      guarded(() =>
-        assert.ok(
-          isConfirmed || !hasNoProblems,
-          'a task is stopped before all nodes stopped sending it connections',
-        ),
-      );
+    noteUnconfirmedStop: () => {
+      if (hasNoProblems) fail(new Error('a task is stopped before all nodes stopped sending it connections'));
     },
     expectCalm: () => {
       hasNoProblems = true;
@@ -165,7 +158,6 @@ export function createClusterCheck(fail: (error: Error) => void): ClusterCheck {
       ...seenOf,
       ...ended,
       ...runCheck.counts(),
-      departures,
       entries,
       tasks: seen.size,
       replaced: madeByUpdate.size,

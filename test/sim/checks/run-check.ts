@@ -10,6 +10,8 @@ export interface RunCheck {
   noteStored(service: Service): void;
   /** Called when a container starts. Throws if it repeats a command of a deploy. */
   noteStarted(service: Service | undefined, task: Task | undefined): void;
+  /** Called when the clock of a leader jumps. The minutes between two runs then say nothing. */
+  noteWrongClock(): void;
   /** Returns how many runs started, and how many were missed without a leader. */
   counts(): Readonly<Record<'scheduled runs' | 'missed runs' | 'deploy commands', number>>;
 }
@@ -21,13 +23,14 @@ export function createRunCheck(): RunCheck {
   /** The task ID of each command. */
   const commands = new Map<string, string>();
   const seen = { 'scheduled runs': 0, 'missed runs': 0 };
+  let isClockRight = true;
   const noteNew = ({ id, spec }: Service, { plannedAtMs, manual, missed = 0 }: ServiceRun): void => {
     if (manual === true) return;
     const before = latest.get(id);
     latest.set(id, plannedAtMs);
     seen['scheduled runs'] += 1;
     seen['missed runs'] += missed;
-    if (before === undefined) return;
+    if (before === undefined || !isClockRight) return;
     const planned = (plannedAtMs - before) / MINUTE_MS;
     assert.equal(planned, 1 + missed, `${spec.name} has ${1 + missed} runs in ${planned} minutes`);
   };
@@ -47,6 +50,9 @@ export function createRunCheck(): RunCheck {
       const key = `${service.id} ${task.specVersion}`;
       assert.equal(commands.get(key) ?? task.id, task.id, `${service.spec.name} repeats a command`);
       commands.set(key, task.id);
+    },
+    noteWrongClock() {
+      isClockRight = false;
     },
     counts: () => ({ ...seen, 'deploy commands': commands.size }),
   };

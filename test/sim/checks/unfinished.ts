@@ -1,22 +1,23 @@
 import { isWanted, type Service, type Task } from '../../../lib/domain/objects.ts';
 import { activeJobVersions } from '../../../lib/schedules/runs.ts';
-import { isReleasing } from '../../../lib/services/release.ts';
-import { isJob } from '../../../lib/services/service-mode.ts';
+import { isJob, replicasOf } from '../../../lib/services/service-mode.ts';
 import { needsGlobalTask } from '../../../manager/orchestrator/global.ts';
-import { isUpdating } from '../../../manager/orchestrator/rollout/update-progress.ts';
 import { groupSlots, isRunning, type Slot } from '../../../manager/orchestrator/slots.ts';
 import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
+import { withWaitingReason } from '../../../manager/rules/services/dependency-rules.ts';
+import { isUnderWay, phaseOf } from '../../../manager/rules/versions/phase.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
-import type { AgentMachine } from '../cluster/agent.ts';
+import { presentManagers } from '../cluster/cluster.ts';
 import type { ManagerMachine, RunningManager } from '../cluster/manager.ts';
+import type { World } from '../cluster/world.ts';
+import { members } from '../cluster/world.ts';
+import { runningContainers } from '../node/machine.ts';
 import { hasValidReason } from './waiting-reasons.ts';
 
 /** Describes the first thing that a cluster still has to do after the faults. Undefined if nothing is left. */
-export function findUnfinished(
-  machines: readonly ManagerMachine[],
-  agents: readonly AgentMachine[],
-): string | undefined {
-  const present = machines.filter(({ isRetired }) => !isRetired);
+export function findUnfinished(world: World): string | undefined {
+  if (world.inputs.network.cut.size > 0) return 'a gap lasts';
+  const present = presentManagers(world);
   const leaders = present.filter(({ running }) => running?.leading !== undefined);
   const leader = leaders[0]?.running;
   if (leader === undefined || leaders.length > 1) return `${leaders.length} managers are leaders`;
@@ -31,12 +32,19 @@ export function findUnfinished(
   }
   const standIn = [...view.tasks.values()].find(({ standsInFor }) => standsInFor !== undefined);
   if (standIn !== undefined) return `gaps: the stand-in ${standIn.id} is still there`;
+  for (const part of world.parts) {
+    const unfinished = part.unfinished?.(view);
+    if (unfinished !== undefined) return unfinished;
+  }
   for (const service of view.services.values()) {
-    const unfinished = unfinishedService(view, service);
+    if (waitsForUser(service) || world.parts.some((part) => part.excuses?.(view, service))) continue;
+    const unfinished = crashes(world, view, service)
+      ? unfinishedUpdate(service)
+      : unfinishedService(view, service);
     if (unfinished !== undefined) return unfinished;
   }
   // Comes last, because serializing every state is much slower than the other checks.
-  return wrongContainer(view, agents) ?? findDifference(present, leader);
+  return wrongContainer(world, view) ?? findDifference(present, leader);
 }
 
 function findDifference(present: readonly ManagerMachine[], leader: RunningManager): string | undefined {
@@ -51,6 +59,29 @@ function stateOf({ store }: RunningManager): Buffer {
   return Buffer.concat([...store.snapshot()]);
 }
 
+function waitsForUser(service: Service): boolean {
+  const phase = phaseOf(service);
+  const { mode, autoscale } = service.spec;
+  if (phase.kind === 'awaiting-trial') return replicasOf(mode) === 0 && autoscale === undefined;
+  return (
+    phase.kind === 'releasing' &&
+    phase.release.state === 'watching' &&
+    phase.release.policy.promote === 'manual'
+  );
+}
+
+/** After a user has continued a paused update, a version that crashes can be in all slots. */
+function crashes({ versions }: World, view: StoreView, { id }: Service): boolean {
+  return view.tasksOfService(id).some((task) => isWanted(task) && versions.flawOf(task.spec) === 'crashes');
+}
+
+function unfinishedUpdate(service: Service): string | undefined {
+  const { spec, updateStatus } = service;
+  return isUnderWay(service)
+    ? `${spec.name} is ${phaseOf(service).kind}: ${updateStatus?.message}`
+    : undefined;
+}
+
 function unfinishedService(view: StoreView, service: Service): string | undefined {
   const { name, mode, autoscale } = service.spec;
   const replicas = mode.kind === 'replicated' ? mode.replicas : 0;
@@ -62,8 +93,7 @@ function unfinishedService(view: StoreView, service: Service): string | undefine
   if (phase === 'job' || phase === 'failed') return undefined;
   const isStopped = phase === 'rolling' && state === 'paused';
   if (phase !== 'done' && !isStopped) return `${name} still has to run a command: ${phase}`;
-  if (isUpdating(service) || isReleasing(service))
-    return `${name} is ${state}: ${service.updateStatus?.message}`;
+  if (isUnderWay(service)) return unfinishedUpdate(service);
   if (service.spec.schedule !== undefined) return unfinishedSchedule(view, service);
   const slots = [...groupSlots(view.tasksOfService(service.id)).values()];
   const isDone = ({ tasks, wanted }: Slot): boolean =>
@@ -82,7 +112,9 @@ function unfinishedService(view: StoreView, service: Service): string | undefine
     mode.kind === 'replicated-job' ? Math.min(missing, mode.maxConcurrent ?? missing) : missing;
   if (unsettled.length === 0 && (present === expected || (isJob(mode) && missing <= 0))) return undefined;
   const why = unsettled.flatMap(({ wanted }) =>
-    wanted.map(({ status }) => `${status.state} ${status.message}`),
+    wanted
+      .map(withWaitingReason(view))
+      .map(({ status }) => `${status.state} ${status.error ?? status.message}`),
   );
   return `${name} has ${present} of ${expected} tasks, and ${done} completed (${state}; ${why.join('; ')})`;
 }
@@ -108,19 +140,19 @@ function countNodes(view: StoreView, service: Service): number {
 }
 
 /** Checks that the running containers are exactly those of the running tasks on each node. */
-function wrongContainer(view: StoreView, agents: readonly AgentMachine[]): string | undefined {
-  for (const { name, records } of agents) {
-    for (const { task, container } of records.values()) {
-      if (container === undefined || container.exit !== null) continue;
+function wrongContainer(world: World, view: StoreView): string | undefined {
+  // A program that crashes again and again is never at rest.
+  const lasts = ({ spec }: Task): boolean => world.versions.flawOf(spec) !== 'crashes';
+  for (const { name, nodeId, keeper } of members(world)) {
+    for (const { task, state } of runningContainers(keeper)) {
+      if (state.paused === true) return `${name} has paused task ${task.id}`;
       const stored = view.tasks.get(task.id);
-      if (stored === undefined || !isRunning(stored)) return `${name} still runs task ${task.id}`;
+      if (lasts(task) && (stored === undefined || !isRunning(stored)))
+        return `${name} still runs task ${task.id}`;
     }
-  }
-  for (const task of view.tasks.values()) {
-    if (!isRunning(task)) continue;
-    const container = agents.find(({ name }) => name === task.nodeId)?.records.get(task.id)?.container;
-    if (container === undefined || container.exit !== null)
-      return `${task.nodeId} does not run task ${task.id}`;
+    for (const { id } of view.tasksOfNode(nodeId).filter(isRunning).filter(lasts)) {
+      if (keeper.containers.get(id)?.state.exit !== null) return `${name} does not run task ${id}`;
+    }
   }
   return undefined;
 }

@@ -1,4 +1,4 @@
-/** The cases that the scenario has to reach. */
+/** The cases that many seeds have to reach. */
 const CASES = [
   'rows',
   'starts on data',

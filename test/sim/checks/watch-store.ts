@@ -1,11 +1,14 @@
 import type { Backup, Change, Volume } from '../../../lib/domain/objects.ts';
+import { replicasOf } from '../../../lib/services/service-mode.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
-import { MOUNTS, ON_STORAGE } from '../cluster/mounts.ts';
-import type { VolumeWorld } from '../cluster/world.ts';
+import { checkRule } from '../cluster/inputs.ts';
+import { mountedIn, ON_STORAGE } from '../cluster/mounts.ts';
+import { versionOf } from '../cluster/versions.ts';
+import type { World } from '../cluster/world.ts';
 
 /** Returns a function for each applied entry. It tells the oracles what users can list, and counts the results. */
 export function watchStore(
-  world: VolumeWorld,
+  world: World,
 ): (view: StoreView, changes: readonly Change[], index: number) => void {
   const { counts, oracle, backupOracle, inputs } = world;
   const volumes = new Map<string, Volume>();
@@ -49,17 +52,31 @@ export function watchStore(
     if (index <= lastIndex) return;
     lastIndex = index;
     world.view = view;
-    oracle.noteMounted(new Set([...view.services.values()].flatMap(({ spec }) => MOUNTS[spec.name] ?? [])));
+    oracle.noteMounted(new Set(mountedIn(view)));
     for (const change of changes) {
       if (change.kind !== 'put')
         inputs.log('debug', 'An object is removed.', { kind: change.objectKind, id: change.id });
       else if (change.object.kind === 'volume') noteVolume(change.object);
       else if (change.object.kind === 'backup') noteBackup(change.object);
-      else if (change.object.kind === 'task') {
-        const { id, serviceName, nodeId, desiredState, status } = change.object;
+      else if (change.object.kind === 'service') {
+        const { spec, specVersion, unproven, deployment, release, updateStatus } = change.object;
+        inputs.log('debug', 'A service is stored.', {
+          name: spec.name,
+          specVersion,
+          version: versionOf(spec.task),
+          replicas: replicasOf(spec.mode),
+          unproven,
+          command: deployment?.phase,
+          release: release?.state,
+          update: updateStatus?.message,
+        });
+      } else if (change.object.kind === 'task') {
+        const { id, serviceName, slot, specVersion, nodeId, desiredState, status } = change.object;
         inputs.log('debug', 'A task is stored.', {
           id,
           serviceName,
+          slot,
+          specVersion,
           nodeId,
           desiredState,
           state: status.state,
@@ -74,5 +91,6 @@ export function watchStore(
         });
       }
     }
+    for (const part of world.parts) checkRule(inputs, () => part.onEntry?.(view, changes));
   };
 }

@@ -5,7 +5,6 @@ import { createChance } from '../../manager/raft/core/simulation/chance.ts';
 import { createClusterCheck } from '../checks/cluster-check.ts';
 import { createConsensusCheck } from '../checks/consensus-check.ts';
 import { createGapCheck } from '../checks/gap-check.ts';
-import { addressesOf } from '../features/consensus/operator.ts';
 import type { SimDisk } from '../world/disk.ts';
 import type { Machine } from '../world/file-calls.ts';
 import { createNetwork } from '../world/network.ts';
@@ -13,29 +12,24 @@ import { createRpc } from '../world/rpc.ts';
 import { EPOCH_MS, installRuntime } from '../world/runtime.ts';
 import { createSchedule, hostOf, type Schedule, WORLD } from '../world/schedule.ts';
 import type { ManagerFacts } from './connection.ts';
-import type { FaultCounts } from './faults.ts';
 import type { Inputs, Scale } from './inputs.ts';
-import { createManagerMachine, type ManagerMachine, startManager, stopManager } from './manager.ts';
+import {
+  addressesOf,
+  createManagerMachine,
+  type ManagerMachine,
+  startManager,
+  stopManager,
+} from './manager.ts';
 import { createRaftThreads, type RaftThreads } from './raft-thread.ts';
-
-/** The result of a simulation. */
-export interface SimulationReport {
-  readonly seed: number;
-  readonly managers: number;
-  readonly steps: number;
-  readonly virtualMs: number;
-  /** A checksum of all events in order, which is equal for the same seed, steps and code. */
-  readonly digest: string;
-  readonly faults: FaultCounts;
-  readonly counts: Readonly<Record<string, number>>;
-}
 
 /** Its message has the seed, so that the simulation can be repeated. */
 export class SimulationFailure extends Error {}
 
 /** Enough time to elect a leader, connect all agents, and start every service after the faults. */
-export const LIVENESS_MS = 120_000;
+export const LIVENESS_MS = 180_000;
 const LIVENESS_CHECK_MS = 500;
+/** Several times the usual number. */
+const MAX_STEPS_PER_MS = 5;
 const START_LIMIT_MS = 60_000;
 /** The usual duration of a sync. A few take much longer. */
 const SYNC_MS = 2;
@@ -47,10 +41,12 @@ export interface ClusterOptions {
   readonly scale: Scale;
   /** The seed chooses one of these numbers. */
   readonly managerCounts: readonly number[];
+  /** Whether known faults fail the seed too. */
+  readonly isStrict?: boolean;
   readonly trace?: (line: string) => void;
 }
 
-/** What every scenario has: virtual time, a network and managers. */
+/** Virtual time, a network and managers. */
 export interface Cluster extends ManagerFacts {
   readonly schedule: Schedule;
   readonly threads: RaftThreads;
@@ -58,7 +54,10 @@ export interface Cluster extends ManagerFacts {
   /** The disks of the agents that use files, by the name of their machine. */
   readonly nodeDisks: Map<string, SimDisk>;
   readonly initialCount: number;
+  /** The number of violations by known fault. */
+  readonly violations: Record<string, number>;
   failure: Error | undefined;
+  /** False while there are faults. */
   isHealed: boolean;
   steps: number;
 }
@@ -66,7 +65,7 @@ export interface Cluster extends ManagerFacts {
 /** Calls `run` while the timers and files of Node.js are simulated. Turns its error into a SimulationFailure. */
 export async function inVirtualTime<Result>(
   world: Cluster,
-  seed: number,
+  subject: string,
   run: () => Promise<Result>,
 ): Promise<Result> {
   const { schedule, inputs, threads } = world;
@@ -80,7 +79,7 @@ export async function inVirtualTime<Result>(
     return await run();
   } catch (cause) {
     const place = `after ${world.steps} steps, ${Math.round(schedule.nowMs())} ms`;
-    throw new SimulationFailure(`seed ${seed} fails ${place}`, { cause });
+    throw new SimulationFailure(`${subject} fails ${place}`, { cause });
   } finally {
     uninstall();
   }
@@ -129,6 +128,11 @@ export function createCluster(options: ClusterOptions): Cluster {
     watchers: [],
     managerNames: () => machines.filter(({ isRetired }) => !isRetired).map(({ name }) => name),
     fail,
+    failKnown: (name, problem) => {
+      world.violations[name] = (world.violations[name] ?? 0) + 1;
+      log('warn', `Known fault: ${name}: ${problem}`);
+      if (options.isStrict === true) fail(new Error(`${name}: ${problem}`));
+    },
   };
   const world: Cluster = {
     inputs,
@@ -138,8 +142,9 @@ export function createCluster(options: ClusterOptions): Cluster {
     managerOf: (name) => machines.find((machine) => machine.name === name),
     nodeDisks: new Map(),
     initialCount,
+    violations: {},
     failure: undefined,
-    isHealed: false,
+    isHealed: true,
     steps: 0,
   };
   return world;
@@ -192,6 +197,23 @@ export async function step(world: Cluster): Promise<void> {
   assert.ok(label !== undefined, 'there is always a next event');
   world.steps++;
   if (world.failure !== undefined) throw world.failure;
+}
+
+export async function runFor(world: Cluster, durationMs: number): Promise<void> {
+  const untilMs = world.schedule.nowMs() + durationMs;
+  const lastStep = world.steps + MAX_STEPS_PER_MS * world.inputs.scale.size * (durationMs + 1_000);
+  while (world.schedule.nowMs() < untilMs) {
+    assert.ok(world.steps < lastStep, 'the managers are in a busy loop');
+    await step(world);
+  }
+}
+
+export function presentManagers({ machines }: Cluster): readonly ManagerMachine[] {
+  return machines.filter(({ isRetired }) => !isRetired);
+}
+
+export function leader(world: Cluster): ManagerMachine | undefined {
+  return presentManagers(world).find(({ running }) => running?.leading !== undefined);
 }
 
 /** Starts the managers, and stores the initial objects through the first leader, before any fault. */

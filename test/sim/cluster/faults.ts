@@ -1,273 +1,193 @@
 import { SHORT_GAP_MS } from '../checks/gap-check.ts';
+import type { NodeMachine } from '../node/machine.ts';
+import { runningContainers } from '../node/machine.ts';
+import { killDaemon, startDaemon } from '../node/node.ts';
+import type { SimProcess } from '../world/schedule.ts';
 import { WORLD } from '../world/schedule.ts';
-import type { AgentMachine } from './agent.ts';
-import type { Inputs } from './inputs.ts';
+import { leader, presentManagers, start } from './cluster.ts';
 import type { ManagerMachine } from './manager.ts';
+import { stopManager } from './manager.ts';
+import { pickByWeight } from './users.ts';
+import type { Fault, Undo, World } from './world.ts';
+import { members } from './world.ts';
 
 /** The mean time between two faults. */
 const PAUSE_MS = 600;
 const MAX_DOWN_MS = 5_000;
-const MAX_PAUSE_MS = 4_000;
-const MAX_CUT_MS = 6_000;
+export const MAX_CUT_MS = 6_000;
 /** Long enough for a node to be down. */
 export const LONG_GAP_MS = 22_000;
 const MAX_STORM_MS = 4_000;
 const MAX_CLOCK_OFFSET_MS = 500;
 
-interface NamedAgent {
-  readonly name: string;
-}
-
-/** The machines, and what can be done to them. */
-export interface Targets<Agent extends NamedAgent = NamedAgent> {
-  readonly inputs: Inputs;
-  readonly managers: () => readonly ManagerMachine[];
-  readonly agents: readonly Agent[];
-  readonly kill: (machine: ManagerMachine, isPowerCut: boolean) => void;
-  readonly start: (machine: ManagerMachine) => void;
-  killAgent(machine: Agent, isReboot: boolean): void;
-  startAgent(machine: Agent): void;
-  readonly replayOld: () => void;
-}
-
-/** The number of faults of each type. */
-export type FaultCounts = Readonly<Record<string, number>>;
-
 export interface Faults {
-  counts(): FaultCounts;
+  /** The number of faults of each type. */
+  readonly counts: Readonly<Record<string, number>>;
   /** Ends all faults, and starts all machines again. */
   heal(): void;
 }
 
-export type Fault<Agent extends NamedAgent> = readonly [
-  weight: number,
-  name: string,
-  happen: (targets: Targets<Agent>, undo: Undo) => void,
-];
-/** Ends a fault after a random time, or when all faults end. */
-export type Undo = (maxMs: number, end: () => void) => void;
-
-function liveManager({ inputs, managers }: Targets): ManagerMachine | undefined {
-  const live = managers().filter(({ running, isRetired }) => running !== undefined && !isRetired);
-  return live.length === 0 ? undefined : inputs.chance.pick(live);
+export function liveManager(world: World): ManagerMachine | undefined {
+  const live = presentManagers(world).filter(({ running }) => running !== undefined);
+  return live.length === 0 ? undefined : world.inputs.chance.pick(live);
 }
 
-export function leader({ managers }: Targets): ManagerMachine | undefined {
-  return managers().find(({ running }) => running?.leading !== undefined);
+/** Mostly returns one of the preferred nodes: by default, one that has something to lose. */
+export function liveNode(
+  world: World,
+  isPreferred = ({ volumes, keeper }: NodeMachine) => volumes.folders.size + keeper.containers.size > 0,
+): NodeMachine | undefined {
+  const { chance } = world.inputs;
+  const live = members(world).filter(({ daemon }) => daemon !== undefined);
+  const preferred = live.filter(isPreferred);
+  const candidates = preferred.length > 0 && chance.happens(0.8) ? preferred : live;
+  return candidates.length === 0 ? undefined : chance.pick(candidates);
+}
+
+function machineNames(world: World): readonly string[] {
+  return [...presentManagers(world), ...world.nodes].map(({ name }) => name);
 }
 
 export function crash(
-  targets: Targets,
+  world: World,
   undo: Undo,
   machine: ManagerMachine | undefined,
   isPowerCut: boolean,
 ): void {
-  if (machine === undefined) return;
+  if (machine?.running === undefined) return;
   // Most power failures happen during a write.
-  if (isPowerCut && targets.inputs.chance.happens(0.7)) machine.isDoomed = true;
-  else targets.kill(machine, isPowerCut);
+  if (isPowerCut && world.inputs.chance.happens(0.7)) machine.isDoomed = true;
+  else stopManager(machine, isPowerCut, world.inputs);
   undo(MAX_DOWN_MS, () => {
     machine.isDoomed = false;
     machine.isCutDue = false;
-    targets.start(machine);
+    start(world, machine);
   });
 }
 
-function stopForAWhile(
-  targets: Targets<AgentMachine>,
-  undo: Undo,
-  machine: AgentMachine,
-  isReboot: boolean,
-): void {
-  const isRunning = machine.running !== undefined;
-  targets.killAgent(machine, isReboot);
-  if (!isRunning) return;
-  undo(MAX_DOWN_MS, () => targets.startAgent(machine));
+export function stopForAWhile(world: World, undo: Undo, machine: NodeMachine, isReboot: boolean): void {
+  const { chance, scale } = world.inputs;
+  killDaemon(world, machine, isReboot);
+  undo(chance.pick([1_000, scale.maxAwayMs]), () => startDaemon(world, machine));
 }
 
-/** Cuts all links between one group of machines and the others, in one or both directions. */
-export function cut(targets: Targets, undo: Undo, side: ReadonlySet<string>): void {
-  const { network, chance } = targets.inputs;
-  const names = [...targets.managers(), ...targets.agents].map(({ name }) => name);
-  const isOneWay = chance.happens(0.35);
-  const links: string[] = [];
-  for (const from of names) {
-    for (const to of names) {
-      if (side.has(from) && !side.has(to)) {
-        links.push(`${from}>${to}`);
-        if (!isOneWay) links.push(`${to}>${from}`);
-      }
-    }
-  }
-  for (const link of links) network.cut.add(link);
-  undo(MAX_CUT_MS, () => {
-    for (const link of links) network.cut.delete(link);
-  });
-}
-
-/**
- * Cuts off a machine completely for this time, even beyond the end of the other faults: the leader's with its node, or
- * that of a node with running replicas.
- */
-export function makeGap(targets: Targets<AgentMachine>, durationMs: number): void {
-  const { network, chance, schedule, nodeOfManager } = targets.inputs;
-  const laden = targets.agents.flatMap((agent) =>
-    [...agent.records.values()].flatMap(({ task, container }) =>
-      container?.exit === null && task.slot > 0 ? agent : [],
+/** Cuts the links from a group of machines to the others. Returns a function that repairs them. */
+function cutLinks(world: World, side: readonly string[], isOneWay: boolean): () => void {
+  const { network, log } = world.inputs;
+  const others = machineNames(world).filter((name) => !side.includes(name));
+  const links = side.flatMap((inner) =>
+    others.flatMap((outer) =>
+      isOneWay ? [`${inner}>${outer}`] : [`${inner}>${outer}`, `${outer}>${inner}`],
     ),
   );
-  const manager = chance.happens(0.3) ? leader(targets) : undefined;
+  log('info', 'Machines are cut off.', { side: side.join(), isOneWay });
+  for (const link of links) network.cut.add(link);
+  return () => {
+    for (const link of links) network.cut.delete(link);
+  };
+}
+
+export function cut(world: World, undo: Undo, side: readonly string[]): void {
+  const { chance, scale } = world.inputs;
+  undo(scale.maxAwayMs, cutLinks(world, side, chance.happens(0.35)));
+}
+
+/** Cuts off a node, or the leader with its node, for this time, even beyond the end of the other faults. */
+export function makeGap(world: World, durationMs: number): void {
+  const { chance, schedule, nodeOfManager } = world.inputs;
+  const manager = chance.happens(0.3) ? leader(world) : undefined;
+  const hasReplicas = ({ keeper }: NodeMachine) =>
+    runningContainers(keeper).some(({ task }) => task.slot > 0);
   const side =
     manager === undefined
-      ? [chance.pick(laden.length > 0 ? laden : targets.agents).name]
-      : [manager.name, nodeOfManager?.(manager.raftId) ?? ''];
-  const others = [...targets.managers(), ...targets.agents]
-    .map(({ name }) => name)
-    .filter((name) => !side.includes(name));
-  const links = side.flatMap((inner) =>
-    others.flatMap((outer) => [`${inner}>${outer}`, `${outer}>${inner}`]),
+      ? [liveNode(world, hasReplicas)?.name]
+      : [manager.name, nodeOfManager?.(manager.raftId)];
+  schedule.after(
+    WORLD,
+    durationMs,
+    'gap ends',
+    cutLinks(
+      world,
+      side.filter((name) => name !== undefined),
+      false,
+    ),
   );
-  for (const link of links) network.cut.add(link);
-  schedule.after(WORLD, durationMs, 'gap ends', () => {
-    for (const link of links) network.cut.delete(link);
-  });
 }
 
-function slowDown({ inputs }: Targets, undo: Undo, machine: ManagerMachine | undefined): void {
-  const process = machine?.running?.process;
+function pauseProcess({ schedule, inputs }: World, process: SimProcess | undefined, maxMs: number): void {
+  if (process !== undefined) process.pausedUntilMs = schedule.nowMs() + inputs.chance.below(maxMs);
+}
+
+function cutAllPower(world: World, undo: Undo): void {
+  for (const machine of presentManagers(world)) crash(world, undo, machine, true);
+  for (const machine of members(world)) stopForAWhile(world, undo, machine, true);
+  world.inputs.clusterCheck.noteAllDown();
+}
+
+function partition(world: World, undo: Undo): void {
+  const { chance } = world.inputs;
+  const side = machineNames(world).filter(() => chance.happens(0.4));
+  undo(MAX_CUT_MS, cutLinks(world, side, chance.happens(0.35)));
+}
+
+function storm({ inputs: { network, chance } }: World, undo: Undo): void {
+  network.faults.lossRate = chance.fraction() * 0.4;
+  network.faults.duplicateRate = chance.fraction() * 0.3;
+  network.faults.lateRate = chance.fraction() * 0.2;
+  undo(MAX_STORM_MS, () => Object.assign(network.faults, { lossRate: 0, duplicateRate: 0, lateRate: 0 }));
+}
+
+function jumpClock(world: World): void {
+  const process = liveManager(world)?.running?.process;
   if (process === undefined) return;
-  process.slowness = 2 + inputs.chance.below(8);
-  undo(MAX_CUT_MS, () => {
-    process.slowness = 1;
-  });
+  process.clockOffsetMs = Math.round((world.inputs.chance.fraction() - 0.5) * 2 * MAX_CLOCK_OFFSET_MS);
 }
 
-export const FAULTS: readonly Fault<AgentMachine>[] = [
-  [3, 'crashes', (targets, undo) => crash(targets, undo, liveManager(targets), false)],
-  [6, 'power cuts', (targets, undo) => crash(targets, undo, liveManager(targets), true)],
-  [4, 'power cuts of the leader', (targets, undo) => crash(targets, undo, leader(targets), true)],
-  [
-    1,
-    'power cuts of all',
-    (targets, undo) => {
-      for (const machine of targets.managers()) {
-        if (machine.running !== undefined && !machine.isRetired) crash(targets, undo, machine, true);
-      }
-    },
-  ],
-  [
-    1,
-    'power cuts of everything',
-    (targets, undo) => {
-      for (const machine of targets.managers()) {
-        if (machine.running !== undefined && !machine.isRetired) crash(targets, undo, machine, true);
-      }
-      for (const machine of targets.agents) stopForAWhile(targets, undo, machine, true);
-      targets.inputs.clusterCheck.noteAllDown();
-    },
-  ],
-  [
-    4,
-    'pauses',
-    (targets) => {
-      const process = liveManager(targets)?.running?.process;
-      const { schedule, chance } = targets.inputs;
-      if (process !== undefined) process.pausedUntilMs = schedule.nowMs() + chance.fraction() * MAX_PAUSE_MS;
-    },
-  ],
-  [3, 'slow spells', (targets, undo) => slowDown(targets, undo, liveManager(targets))],
-  [
-    5,
-    'slow leaders cut off',
-    (targets, undo) => {
-      // A slow leader notices late that the others have elected another one.
-      const machine = leader(targets);
-      if (machine === undefined) return;
-      slowDown(targets, undo, machine);
-      cut(targets, undo, new Set([machine.name]));
-    },
-  ],
-  [
-    7,
-    'partitions',
-    (targets, undo) => {
-      const { chance } = targets.inputs;
-      const names = [...targets.managers(), ...targets.agents].map(({ name }) => name);
-      cut(targets, undo, new Set(names.filter(() => chance.happens(0.4))));
-    },
-  ],
-  [
-    5,
-    'leaders cut off',
-    (targets, undo) => {
-      const machine = leader(targets);
-      if (machine !== undefined) cut(targets, undo, new Set([machine.name]));
-    },
-  ],
-  [
-    4,
-    'storms',
-    ({ inputs: { network, chance } }, undo) => {
-      network.faults.lossRate = chance.fraction() * 0.4;
-      network.faults.duplicateRate = chance.fraction() * 0.3;
-      network.faults.lateRate = chance.fraction() * 0.2;
-      undo(MAX_STORM_MS, () => {
-        network.faults.lossRate = 0;
-        network.faults.duplicateRate = 0;
-        network.faults.lateRate = 0;
-      });
-    },
-  ],
-  [6, 'short gaps', (targets) => makeGap(targets, targets.inputs.chance.fraction() * SHORT_GAP_MS)],
-  [1, 'long gaps', (targets) => makeGap(targets, LONG_GAP_MS)],
-  [2, 'old messages again', ({ replayOld }) => replayOld()],
-  [
-    2,
-    'clock jumps',
-    (targets) => {
-      const process = liveManager(targets)?.running?.process;
-      if (process !== undefined) {
-        process.clockOffsetMs = Math.round(
-          (targets.inputs.chance.fraction() - 0.5) * 2 * MAX_CLOCK_OFFSET_MS,
-        );
-      }
-    },
-  ],
-  [
-    4,
-    'agent crashes',
-    (targets, undo) => {
-      const live = targets.agents.filter(({ running }) => running !== undefined);
-      if (live.length === 0) return;
-      const machine = targets.inputs.chance.pick(live);
-      stopForAWhile(targets, undo, machine, targets.inputs.chance.happens(0.4));
-    },
-  ],
-  [
-    2,
-    'nodes with less memory',
-    (targets, undo) => {
-      const laden = targets.agents.filter(
-        ({ running, records }) => running !== undefined && records.size > 1,
-      );
-      if (laden.length === 0) return;
-      const machine = targets.inputs.chance.pick(laden);
-      machine.memoryBytes = (1 + targets.inputs.chance.below(6)) * 2 ** 30;
-      stopForAWhile(targets, undo, machine, false);
-    },
-  ],
+export function cutOffLeader(world: World, undo: Undo): void {
+  const machine = leader(world);
+  if (machine !== undefined) cut(world, undo, [machine.name]);
+}
+
+/** Returns the faults that hit the leader, or the node that `choose` returns. */
+export function faultsOfOneMachine(choose: (world: World) => NodeMachine | undefined): readonly Fault[] {
+  const ofNode =
+    (happen: (world: World, undo: Undo, machine: NodeMachine) => void): Fault[2] =>
+    (world, undo) => {
+      const machine = choose(world);
+      if (machine !== undefined) happen(world, undo, machine);
+    };
+  return [
+    [5, 'killed daemons', ofNode((world, undo, machine) => stopForAWhile(world, undo, machine, false))],
+    [2, 'reboots', ofNode((world, undo, machine) => stopForAWhile(world, undo, machine, true))],
+    [3, 'nodes cut off', ofNode((world, undo, { name }) => cut(world, undo, [name]))],
+    [2, 'paused daemons', ofNode((world, _undo, { daemon }) => pauseProcess(world, daemon?.process, 8_000))],
+    [
+      4,
+      'killed leaders',
+      (world, undo) => crash(world, undo, leader(world), world.inputs.chance.happens(0.3)),
+    ],
+    [4, 'leaders cut off', cutOffLeader],
+  ];
+}
+
+/** The faults of every swarm. */
+const FAULTS: readonly Fault[] = [
+  ...faultsOfOneMachine(liveNode),
+  [1, 'power cuts of everything', cutAllPower],
+  [3, 'paused managers', (world) => pauseProcess(world, liveManager(world)?.running?.process, 4_000)],
+  [5, 'partitions', partition],
+  [3, 'storms', storm],
+  [4, 'short gaps', (world) => makeGap(world, world.inputs.chance.fraction() * SHORT_GAP_MS)],
+  [1, 'long gaps', (world) => makeGap(world, LONG_GAP_MS)],
+  [1, 'clock jumps', jumpClock],
 ];
 
-/** Starts random faults until `heal` is called. */
-export function startFaults<Agent extends NamedAgent>(
-  faults: readonly Fault<Agent>[],
-  targets: Targets<Agent>,
-): Faults {
-  const totalWeight = faults.reduce((sum, [weight]) => sum + weight, 0);
-  const { schedule, chance } = targets.inputs;
+/** Starts the faults of every swarm and those of the features, until `heal` is called. */
+export function startFaults(world: World): Faults {
+  const faults = [...FAULTS, ...world.parts.flatMap((part) => part.faults ?? [])];
+  const { schedule, chance, scale, log } = world.inputs;
   const counts: Record<string, number> = Object.fromEntries(faults.map(([, name]) => [name, 0]));
   const lasting = new Set<() => void>();
-  let isHealed = false;
 
   const undo: Undo = (maxMs, end) => {
     const endOnce = (): void => {
@@ -277,32 +197,25 @@ export function startFaults<Agent extends NamedAgent>(
     schedule.after(WORLD, chance.fraction() * maxMs, 'fault ends', endOnce);
   };
   const scheduleNext = (): void => {
-    const delayMs = -Math.log(1 - chance.fraction()) * PAUSE_MS * targets.inputs.scale.faultPause;
+    const delayMs = -Math.log(1 - chance.fraction()) * PAUSE_MS * scale.faultPause;
     schedule.after(WORLD, delayMs, 'fault', () => {
-      if (isHealed) return;
-      let draw = chance.below(totalWeight);
-      const fault = faults.find(([weight]) => {
-        draw -= weight;
-        return draw < 0;
-      });
-      if (fault !== undefined) {
-        const [, name, happen] = fault;
-        counts[name] = (counts[name] ?? 0) + 1;
-        targets.inputs.log('info', `Fault: ${name}.`);
-        happen(targets, undo);
-      }
+      if (world.isHealed) return;
+      const [, name, happen] = pickByWeight(chance, faults);
+      counts[name] = (counts[name] ?? 0) + 1;
+      log('info', `Fault: ${name}.`);
+      happen(world, undo);
       scheduleNext();
     });
   };
+  world.isHealed = false;
   scheduleNext();
   return {
-    counts: () => counts,
+    counts,
     heal: () => {
-      isHealed = true;
+      log('info', 'The faults end.');
+      world.isHealed = true;
       for (const end of [...lasting]) end();
-      for (const { running } of targets.managers()) {
-        if (running !== undefined) running.process.pausedUntilMs = 0;
-      }
+      for (const machine of [...world.machines, ...world.nodes]) pauseProcess(world, machine.process(), 0);
     },
   };
 }

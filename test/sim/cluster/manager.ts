@@ -229,3 +229,8 @@ function observed(report: (changes: Decision['changes']) => void, { name, decide
     },
   };
 }
+
+/** Returns the addresses of members by ID. */
+export function addressesOf(machines: readonly ManagerMachine[]): Record<string, MemberAddress> {
+  return Object.fromEntries(machines.map(({ raftId, name }) => [String(raftId), { address: name }]));
+}

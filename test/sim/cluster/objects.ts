@@ -58,9 +58,9 @@ export function nodeOf(name: string, place: number): Node {
   };
 }
 
-/** Returns labels for three zones, fast disks in two thirds of the nodes, and a small rack with every fifth node. */
+/** Returns labels for three zones, fast disks in two thirds of the nodes, and a small rack with every fourth node. */
 function labelsOf(place: number): Readonly<Record<string, string>> {
-  const rack = place % 5 === 4 ? 'small' : 'large';
+  const rack = place % 4 === 1 ? 'small' : 'large';
   return { zone: `z${place % 3}`, disk: DISKS[Math.floor(place / 3) % DISKS.length] ?? '', rack };
 }
 

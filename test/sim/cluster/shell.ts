@@ -1,12 +1,13 @@
 import { describeError, SkepError } from '../../../lib/errors.ts';
 import { type VolumeCalls, volumeCalls } from '../../../manager/operations/volumes/volume-calls.ts';
 import type { Call } from '../../../proto/method.ts';
+import { ADMINISTRATOR, callBy } from '../../samples/call.ts';
 import type { DaemonParts, NodeMachine } from '../node/machine.ts';
-import { callOf } from '../node/node-calls.ts';
 import type { Endpoint } from '../world/rpc.ts';
+import type { SimProcess } from '../world/schedule.ts';
 import { createProcess } from '../world/schedule.ts';
+import type { Cluster } from './cluster.ts';
 import { type Leader, requireLeading } from './manager.ts';
-import type { VolumeWorld } from './world.ts';
 
 const TIMEOUT_MS = 60_000;
 /** The share of commands that the user interrupts, and the latest time of that. */
@@ -21,6 +22,8 @@ export interface Control extends Pick<Leader, 'api' | 'store'> {
 
 /** Runs the commands of the user. Both functions resolve with false if a command fails or gets no answer. */
 export interface Shell {
+  /** The process of all users. */
+  readonly process: SimProcess;
   /** `text` is the command for the log. */
   onLeader(text: string, act: (control: Control) => Promise<unknown>): Promise<boolean>;
   onNode(text: string, machine: NodeMachine, act: (parts: DaemonParts) => Promise<unknown>): Promise<boolean>;
@@ -28,7 +31,12 @@ export interface Shell {
 
 export const USER = 'user';
 
-export function openShell(world: VolumeWorld, process = createProcess(USER)): Shell {
+export function callOf(signal: AbortSignal): Call {
+  return callBy(ADMINISTRATOR, { signal });
+}
+
+export function openShell(world: Cluster): Shell {
+  const process = createProcess(USER);
   const { rpc, log, clock, random, chance, fail } = world.inputs;
   const run = async (text: string, endpoint: Endpoint, act: () => Promise<unknown>): Promise<boolean> => {
     log('info', `$ ${text}`);
@@ -44,6 +52,7 @@ export function openShell(world: VolumeWorld, process = createProcess(USER)): Sh
     }
   };
   return {
+    process,
     async onLeader(text, act) {
       const leaders = world.machines.filter(({ running }) => running?.leading !== undefined);
       if (leaders.length === 0) return false;

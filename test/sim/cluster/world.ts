@@ -1,5 +1,13 @@
 import type { Snapshot } from '../../../lib/backups/snapshots.ts';
-import type { Volume } from '../../../lib/domain/objects.ts';
+import type { NetworkState } from '../../../lib/domain/assignment.ts';
+import type {
+  Change,
+  ClusterSpec,
+  NodeDescription,
+  Service,
+  ServiceSpec,
+  Volume,
+} from '../../../lib/domain/objects.ts';
 import type { Listeners } from '../../../lib/listeners.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import type { BackupOracle } from '../checks/backup-oracle.ts';
@@ -7,7 +15,9 @@ import type { Counts } from '../checks/volume-cases.ts';
 import type { Oracle } from '../checks/volume-oracle.ts';
 import type { Content } from '../node/folders.ts';
 import type { Container, NodeMachine } from '../node/machine.ts';
-import type { Cluster } from './cluster.ts';
+import type { Cluster, ClusterOptions } from './cluster.ts';
+import type { Shell } from './shell.ts';
+import type { Versions } from './versions.ts';
 
 /** A snapshot in the storage of backups. */
 export interface SavedRows extends Snapshot {
@@ -24,8 +34,13 @@ export interface RepositoryWatcher {
   noteSavedFiles?(snapshot: SavedRows): void;
 }
 
-/** A cluster whose nodes have volumes. */
-export interface VolumeWorld extends Cluster {
+/** A swarm with its machines and its users. */
+export interface World extends Cluster {
+  readonly plan: SwarmPlan;
+  /** What the features of the plan contribute, in their order. */
+  readonly parts: Part[];
+  readonly shell: Shell;
+  readonly versions: Versions;
   /** Includes machines that are lost. */
   readonly nodes: NodeMachine[];
   /** Other storage, by the option `device`. */
@@ -34,8 +49,9 @@ export interface VolumeWorld extends Cluster {
   readonly repositories: Map<string, SavedRows[]>;
   readonly oracle: Oracle;
   readonly backupOracle: BackupOracle;
-  /** For the repositories of backups of the swarm; absent = the scenario makes none. */
+  /** For the repositories of backups of the swarm; absent = nobody makes any. */
   swarmOracle?: RepositoryWatcher;
+  /** The cases of the rules of volumes. Features count their other cases themselves. */
   readonly counts: Counts;
   /** The newest state that any manager has applied. */
   view: StoreView | undefined;
@@ -44,4 +60,91 @@ export interface VolumeWorld extends Cluster {
   /** Called before a container starts. */
   readonly containerStarts: Listeners<[NodeMachine, Container]>;
   lastRow: number;
+}
+
+/** Everything that is decided before a swarm starts. */
+export interface SwarmPlan extends Pick<ClusterOptions, 'seed' | 'scale' | 'managerCounts'> {
+  readonly features: readonly Feature[];
+  readonly nodeNames: readonly string[];
+  /** How long there are commands and faults. */
+  readonly length: { readonly steps: number } | { readonly durationMs: number };
+  /** What outlives an earlier swarm. */
+  readonly inherited?: Pick<World, 'repositories' | 'versions' | 'lastRow'>;
+}
+
+/** Something that users do with a swarm. Each has a row in `features/features.ts`. */
+export interface Feature {
+  readonly name: string;
+  /** The features without which it cannot run. */
+  readonly needs?: readonly Feature[];
+  /** Whether its commands take less than seconds. A swarm with only such features has many more faults. */
+  readonly isBrisk?: boolean;
+  /** The seed chooses one of these numbers. */
+  readonly managerCounts?: readonly number[];
+  readonly nodeCounts?: readonly number[];
+  /** Called before any machine starts. */
+  join(world: World): Part;
+}
+
+export type Command = readonly [weight: number, run: () => Promise<unknown>];
+export type Fault = readonly [weight: number, name: string, happen: (world: World, undo: Undo) => void];
+/** Ends a fault after a random time, or when all faults end. */
+export type Undo = (maxMs: number, end: () => void) => void;
+
+export interface SimulatedUser {
+  readonly commands: readonly Command[];
+  readonly meanPauseMs: number;
+  /** Whether the user gives the next command without waiting for the last one. */
+  readonly isImpatient?: boolean;
+}
+
+/** What a feature contributes to one swarm. A rule throws when it is broken. */
+export interface Part {
+  /** Settings with which the swarm is formed. */
+  readonly settings?: Partial<ClusterSpec>;
+  /** Adds the feature to an application, whichever feature deploys it. */
+  shape?(spec: ServiceSpec): ServiceSpec;
+  /** Reports whether a service has the feature. Two features with this function only meet in one service. */
+  concerns?(spec: ServiceSpec): boolean;
+  /** The first commands. Their services run before any fault. */
+  setUp?(): Promise<unknown>;
+  readonly users?: readonly SimulatedUser[];
+  readonly faults?: readonly Fault[];
+
+  /** Adds to the description that a node sends. */
+  describe?(machine: NodeMachine): Partial<NodeDescription>;
+  /** Called in the daemon with each network state. */
+  onNetwork?(machine: NodeMachine, state: NetworkState): void;
+  /** The rule for each entry of the log. */
+  onEntry?(view: StoreView, changes: readonly Change[]): void;
+  /** The rule for each container that starts. */
+  onStart?(machine: NodeMachine, container: Container): void;
+
+  /** Called when the faults and commands have ended. */
+  rest?(): void;
+  /** The commands with which a user repairs the swarm. They are repeated until nothing is unfinished. */
+  repair?(): Promise<unknown>;
+  /** Describes the first thing that still has to happen after the faults. */
+  unfinished?(view: StoreView): string | undefined;
+  /** Reports whether a service may stay without its tasks. */
+  excuses?(view: StoreView, service: Service): boolean;
+  /** The last rules, in a swarm that has recovered. */
+  finish?(): Promise<void>;
+  /** For a feature that ends the swarm: whether this happens in the middle of the faults, and what follows. */
+  readonly loss?: { isSudden(): boolean; nextSwarm(): Promise<SwarmPlan> };
+  /** The cases that many seeds have to reach. */
+  counts?(): Readonly<Record<string, number>>;
+}
+
+/** Returns the machines that belong to the swarm. */
+export function members({ nodes }: World): readonly NodeMachine[] {
+  return nodes.filter(({ membership }) => membership === 'member');
+}
+
+export function servicesOf({ view }: World): readonly Service[] {
+  return [...(view?.services.values() ?? [])];
+}
+
+export function serviceNamed(world: World, name: string): Service | undefined {
+  return servicesOf(world).find(({ spec }) => spec.name === name);
 }

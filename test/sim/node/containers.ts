@@ -1,23 +1,68 @@
+import assert from 'node:assert/strict';
 import type {
   ContainerRequest,
   ContainerState,
   Executor,
 } from '../../../agent/containers/executor/executor.ts';
+import type { Task } from '../../../lib/domain/objects.ts';
 import { notFound, SkepError } from '../../../lib/errors.ts';
 import { createListeners } from '../../../lib/listeners.ts';
 import { pause } from '../../../platform/system-clock.ts';
-import { GRACE_MS } from '../cluster/mounts.ts';
-import type { VolumeWorld } from '../cluster/world.ts';
+import type { ServiceLoad } from '../../../proto/messages.ts';
+import type { World } from '../cluster/world.ts';
+import { createFile } from '../world/disk.ts';
 import { type SimProcess, WORLD } from '../world/schedule.ts';
 import { contentAt, volumeOfPath } from './folders.ts';
 import type { Container, Keeper, NodeMachine } from './machine.ts';
+import { runningContainers } from './machine.ts';
 
 const MAX_ROW_PAUSE_MS = 4_000;
 const MAX_START_MS = 100;
-/** The chance that a program fails instead of writing a row, while there are faults. */
-const FAILURE_RATE = 0.005;
+const MAX_LISTEN_MS = 300;
+/** The share of programs that fail soon after their start, while there are faults. */
+const FAILURE_RATE = 0.04;
+const MAX_FAILURE_MS = 3_000;
+/** The period of the load. */
+const WAVE_MS = 20_000;
+/** Rows of /proc/net/tcp for port 80. */
+const LISTENING = '0: 00000000:0050 00000000:0000 0A 0:0';
+const CONNECTED = '1: 0200000A:0050 0300000A:9000 01 0:0';
 
-function write(world: VolumeWorld, { mounts, state }: Container): void {
+/** Returns the total processor time of a program whose usage oscillates between 0 and one processor. */
+function cpuTimeMs(startedAtMs: number, nowMs: number): number {
+  const integral = (atMs: number) =>
+    atMs / 2 - (WAVE_MS / (4 * Math.PI)) * Math.cos((2 * Math.PI * atMs) / WAVE_MS);
+  return integral(nowMs) - integral(startedAtMs);
+}
+
+/** Returns the load of a service on the machine. Its tasks are busy at the same times. */
+export function loadOf({ keeper }: NodeMachine, serviceId: string, nowMs: number): ServiceLoad {
+  const tasks = runningContainers(keeper)
+    .filter(({ task }) => task.serviceId === serviceId)
+    .map(({ state }) => ({
+      taskId: state.id,
+      usage: { cpuTimeMs: cpuTimeMs(state.startedAtMs, nowMs), memoryBytes: 0 },
+    }));
+  return { serviceId, tasks };
+}
+
+/** Writes the files in which the worker finds the sockets of a program. Half of the programs have a client. */
+function listen({ nodeDisks, inputs }: World, { name }: NodeMachine, pid: number): void {
+  const disk = nodeDisks.get(name);
+  const sockets = inputs.chance.pick([[LISTENING], [LISTENING, CONNECTED]]);
+  const texts = {
+    sockstat: 'TCP: inuse 1\n',
+    sockstat6: 'TCP6: inuse 0\n',
+    tcp: ['sl', ...sockets].join('\n'),
+  };
+  for (const [table, text] of Object.entries(texts)) {
+    const file = createFile();
+    disk?.setName(`/proc/${pid}/net/${table}`, file);
+    disk?.write(file, 0, Buffer.from(text));
+  }
+}
+
+function write(world: World, { mounts, state }: Container): void {
   if (state.paused === true) return;
   for (const content of mounts.values()) {
     const row = ++world.lastRow;
@@ -27,12 +72,7 @@ function write(world: VolumeWorld, { mounts, state }: Container): void {
   }
 }
 
-function end(
-  { inputs, schedule }: VolumeWorld,
-  keeper: Keeper,
-  container: Container,
-  exitCode: number,
-): void {
+function end({ inputs, schedule }: World, keeper: Keeper, container: Container, exitCode: number): void {
   const exit = { exitCode, signal: null, oomKilled: false, finishedAtMs: inputs.clock.nowMs() };
   container.state = { ...container.state, exit };
   inputs.log('info', 'A container ends.', { id: container.state.id, exitCode });
@@ -40,8 +80,13 @@ function end(
   if (link !== undefined) schedule.after(link.process, 1, 'exit', () => link.exits.call(container.state));
 }
 
-/** Models the executor for the daemon with this process. */
-export function connectToKeeper(world: VolumeWorld, machine: NodeMachine, process: SimProcess): Executor {
+/** Models the executor for the daemon with this process. `starting` has the tasks that the worker is about to start. */
+export function connectToKeeper(
+  world: World,
+  machine: NodeMachine,
+  process: SimProcess,
+  starting: Map<string, Task>,
+): Executor {
   const { chance, clock } = world.inputs;
   const { keeper } = machine;
   const exits = createListeners<[ContainerState]>();
@@ -52,7 +97,6 @@ export function connectToKeeper(world: VolumeWorld, machine: NodeMachine, proces
     });
   const keepWriting = (container: Container, delayMs: number): void =>
     whileRunning(container, delayMs, () => {
-      if (!world.isHealed && chance.happens(FAILURE_RATE)) return end(world, keeper, container, 1);
       write(world, container);
       keepWriting(container, chance.below(MAX_ROW_PAUSE_MS));
     });
@@ -66,13 +110,24 @@ export function connectToKeeper(world: VolumeWorld, machine: NodeMachine, proces
     const mounts = new Map(
       binds.map(({ source }) => [volumeOfPath(source), contentAt(machine.volumes, source)]),
     );
-    const state = { id, pid: 1, startedAtMs: clock.nowMs(), exit: null };
-    const container: Container = { state, mounts, isToldToStop: false };
-    world.inputs.log('info', 'A container starts.', { id, volumes: [...mounts.keys()].join() });
-    world.oracle.noteStart(machine, container);
+    const task = starting.get(id) ?? assert.fail(`container ${id} has no task`);
+    starting.delete(id);
+    const state = { id, pid: 2 + chance.below(2 ** 22), startedAtMs: clock.nowMs(), exit: null };
+    const container: Container = { task, state, mounts, isToldToStop: false };
+    world.inputs.log('info', 'A container starts.', {
+      id,
+      service: task.serviceName,
+      volumes: [...mounts.keys()].join(),
+    });
     world.containerStarts.call(machine, container);
     keeper.containers.set(id, container);
-    keepWriting(container, MAX_START_MS + 1);
+    if (mounts.size > 0) keepWriting(container, MAX_START_MS + 1);
+    whileRunning(container, chance.below(MAX_LISTEN_MS), () => listen(world, machine, state.pid));
+    const ending = world.versions.endOf(task.spec);
+    if (ending !== undefined)
+      whileRunning(container, ending.afterMs, () => end(world, keeper, container, ending.exitCode));
+    if (!world.isHealed && chance.happens(FAILURE_RATE))
+      whileRunning(container, chance.below(MAX_FAILURE_MS), () => end(world, keeper, container, 1));
     await pause(clock, chance.below(MAX_START_MS));
     return container.state;
   };
@@ -87,10 +142,14 @@ export function connectToKeeper(world: VolumeWorld, machine: NodeMachine, proces
       const container = find(id);
       container.isToldToStop = true;
       // Some programs take longer than they may.
-      whileRunning(container, chance.fraction() ** 2 * 1.2 * GRACE_MS, () => {
-        write(world, container);
-        if (container.state.paused !== true) end(world, keeper, container, 0);
-      });
+      whileRunning(
+        container,
+        chance.fraction() ** 2 * 1.2 * container.task.spec.container.stopGracePeriodMs,
+        () => {
+          write(world, container);
+          if (container.state.paused !== true) end(world, keeper, container, 0);
+        },
+      );
     },
     kill: async (id) => {
       const container = find(id);
@@ -106,7 +165,7 @@ export function connectToKeeper(world: VolumeWorld, machine: NodeMachine, proces
     attach: unused,
     execStream: unused,
     limit: unused,
-    replaceFiles: unused,
+    replaceFiles: async () => undefined,
     netlink: unused,
   };
 }

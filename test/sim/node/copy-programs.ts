@@ -3,7 +3,7 @@ import type { VolumeCopy } from '../../../agent/volumes/volume-copy.ts';
 import type { CopyPrograms } from '../../../agent/volumes/volume-moves.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { pause } from '../../../platform/system-clock.ts';
-import type { VolumeWorld } from '../cluster/world.ts';
+import type { World } from '../cluster/world.ts';
 import type { Caller } from '../world/rpc.ts';
 import { type Content, contentAt, volumeOfPath } from './folders.ts';
 import type { NodeMachine } from './machine.ts';
@@ -19,7 +19,7 @@ interface Transfer {
 }
 
 /** Models tar and rsync. A copy has the rows of the time at which it began, and can be interrupted halfway. */
-export function copyPrograms(world: VolumeWorld, machine: NodeMachine, caller: Caller): CopyPrograms {
+export function copyPrograms(world: World, machine: NodeMachine, caller: Caller): CopyPrograms {
   const { clock, chance, rpc } = world.inputs;
   const interrupted = (cause?: unknown) =>
     new SkepError('UNAVAILABLE', 'the copy was interrupted', { cause });

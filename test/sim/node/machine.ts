@@ -4,18 +4,22 @@ import type { Worker } from '../../../agent/swarm/worker/worker.ts';
 import type { VolumeClaims } from '../../../agent/volumes/volume-claims.ts';
 import type { VolumeMoves } from '../../../agent/volumes/volume-moves.ts';
 import type { VolumeStore } from '../../../agent/volumes/volume-store.ts';
-import type { NodeImage } from '../../../lib/domain/objects.ts';
+import type { NodeImage, Task } from '../../../lib/domain/objects.ts';
 import type { Listeners } from '../../../lib/listeners.ts';
 import type { Endpoint } from '../world/rpc.ts';
 import type { SimProcess } from '../world/schedule.ts';
 import type { Content, VolumeDisk } from './folders.ts';
 
-/** A machine with volumes. Its containers continue when its daemon ends. */
+/** The machine of a node. Its containers continue when its daemon ends. */
 export interface NodeMachine extends Endpoint {
   /** Changes when the machine joins again. */
   nodeId: string;
   readonly volumes: VolumeDisk;
   images: readonly NodeImage[];
+  /** The memory that the daemon finds when it starts. */
+  memoryBytes: number;
+  /** The node of a manager never leaves the swarm. */
+  hasManager: boolean;
   keeper: Keeper;
   daemon: Daemon | undefined;
   /** A lost machine never starts again. One that has left may join under a new ID. */
@@ -38,6 +42,7 @@ export interface DaemonParts {
 
 /** A container of a task. It writes rows into its volumes, also while it stops and while no daemon is running. */
 export interface Container {
+  readonly task: Task;
   state: ContainerState;
   /** By the name of the volume. */
   readonly mounts: ReadonlyMap<string, Content>;

@@ -7,10 +7,10 @@ import { guard } from '../../../proto/gate.ts';
 import type { Call, CallSettings, Handlers, RpcClient } from '../../../proto/method.ts';
 import { holdingsMethods, type volumeBrokerMethods, volumeMovesMethods } from '../../../proto/services.ts';
 import type { tunnelAgentMethods } from '../../../proto/tunnel-services.ts';
-import { ADMINISTRATOR, callBy } from '../../samples/call.ts';
 import type { CallingAgent } from '../cluster/connection.ts';
 import { type ManagerMachine, requireLeading } from '../cluster/manager.ts';
-import type { VolumeWorld } from '../cluster/world.ts';
+import { callOf } from '../cluster/shell.ts';
+import type { World } from '../cluster/world.ts';
 import type { DaemonParts } from './machine.ts';
 
 const { createNodeVolume, removeNodeVolume } = holdingsMethods;
@@ -23,12 +23,8 @@ interface OpenSession {
   readonly signal: AbortSignal;
 }
 
-export function callOf(signal: AbortSignal): Call {
-  return callBy(ADMINISTRATOR, { signal });
-}
-
 function tunnelClient(
-  { inputs: { rpc } }: VolumeWorld,
+  { inputs: { rpc } }: World,
   caller: CallingAgent,
   manager: ManagerMachine,
 ): RpcClient<typeof tunnelAgentMethods> {
@@ -57,7 +53,7 @@ function tunnelClient(
 }
 
 function brokerClient(
-  { inputs }: VolumeWorld,
+  { inputs }: World,
   { caller, signal }: OpenSession,
   manager: ManagerMachine,
 ): RpcClient<typeof volumeBrokerMethods> {
@@ -92,7 +88,7 @@ function brokerClient(
 
 /** While a session is open, the node answers the calls of the leader, and asks it about volumes. */
 export async function serveLeader(
-  world: VolumeWorld,
+  world: World,
   session: OpenSession,
   parts: Pick<DaemonParts, 'volumes' | 'claims' | 'moves'> & { readonly copies: VolumeCopies },
 ): Promise<void> {

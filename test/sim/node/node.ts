@@ -8,18 +8,20 @@ import type { ContainerCalls } from '../../../agent/volumes/backup/volume-users.
 import { createVolumeClaims, describeVolumes } from '../../../agent/volumes/volume-claims.ts';
 import { createVolumeMoves } from '../../../agent/volumes/volume-moves.ts';
 import { loadVolumeStore, type VolumeStore } from '../../../agent/volumes/volume-store.ts';
+import type { Task } from '../../../lib/domain/objects.ts';
 import { hasReached } from '../../../lib/domain/objects.ts';
 import { notFound } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { DEFAULT_TRANSFER_PORT } from '../../../lib/network/ports.ts';
+import type { Log } from '../../../lib/seams.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import { NO_IMAGES } from '../../samples/no-images.ts';
 import { type CallingAgent, connectionTo, NO_INGRESS, NO_KERNEL } from '../cluster/connection.ts';
-import { describeNode, IMAGES } from '../cluster/objects.ts';
-import type { VolumeWorld } from '../cluster/world.ts';
+import { describeNode, IMAGES, MEMORY_BYTES } from '../cluster/objects.ts';
+import type { World } from '../cluster/world.ts';
 import { createDisk } from '../world/disk.ts';
 import { createProcess, type SimProcess } from '../world/schedule.ts';
-import { connectToKeeper } from './containers.ts';
+import { connectToKeeper, loadOf } from './containers.ts';
 import { copyPrograms } from './copy-programs.ts';
 import { createContent, cutPower, openFolders, storageOn } from './folders.ts';
 import {
@@ -33,32 +35,31 @@ import { serveLeader } from './node-calls.ts';
 import { backupPrograms, imageCopies } from './restic.ts';
 
 const MAX_PULL_MS = 400;
+/** The share of pulls that fail, while there are faults. */
+const REJECTION_RATE = 0.02;
+const UNCONFIRMED_STOP = 'A task is stopped although other nodes may still send it new connections.';
 const LEAVE_POLL_MS = 200;
 
-/** Creates a machine that neither the user nor the faults of volumes know. */
-export function createMachine(world: VolumeWorld, name: string): NodeMachine {
+export function addMachine(world: World, name = `n${world.nodes.length + 1}`): NodeMachine {
   const machine: NodeMachine = {
     name,
     nodeId: name,
     volumes: { folders: new Map(), temporaries: new Map() },
     images: IMAGES,
+    memoryBytes: MEMORY_BYTES,
+    hasManager: false,
     keeper: createKeeper(newId(world.inputs.random)),
     daemon: undefined,
     membership: 'member',
     process: () => machine.daemon?.process,
   };
   world.nodeDisks.set(name, createDisk());
-  return machine;
-}
-
-export function addMachine(world: VolumeWorld, name = `n${world.nodes.length + 1}`): NodeMachine {
-  const machine = createMachine(world, name);
   world.nodes.push(machine);
   return machine;
 }
 
 /** Starts the daemon, unless it is running or the machine is not in the cluster. */
-export function startDaemon(world: VolumeWorld, machine: NodeMachine): void {
+export function startDaemon(world: World, machine: NodeMachine): void {
   if (machine.daemon !== undefined || machine.membership !== 'member') return;
   const daemon: Daemon = { process: createProcess(machine.name), parts: undefined };
   machine.daemon = daemon;
@@ -73,7 +74,7 @@ export function startDaemon(world: VolumeWorld, machine: NodeMachine): void {
 }
 
 /** Kills the daemon. A reboot also ends the containers and the mounts. */
-export function killDaemon({ inputs }: VolumeWorld, machine: NodeMachine, isReboot: boolean): void {
+export function killDaemon({ inputs }: World, machine: NodeMachine, isReboot: boolean): void {
   inputs.log('info', 'A daemon is killed.', { machine: machine.name, isReboot });
   if (isReboot) {
     machine.keeper = createKeeper(newId(inputs.random));
@@ -88,7 +89,7 @@ export function killDaemon({ inputs }: VolumeWorld, machine: NodeMachine, isRebo
 
 /** Does what `skep swarm leave` does, in the process of the daemon. */
 export async function leave(
-  world: VolumeWorld,
+  world: World,
   machine: NodeMachine,
   { session, worker }: DaemonParts,
 ): Promise<void> {
@@ -99,12 +100,7 @@ export async function leave(
   killDaemon(world, machine, false);
 }
 
-function assign(
-  { counts }: VolumeWorld,
-  { keeper }: NodeMachine,
-  worker: Worker,
-  assigned: AssignedTasks,
-): void {
+function assign({ counts }: World, { keeper }: NodeMachine, worker: Worker, assigned: AssignedTasks): void {
   const known = new Map(worker.tasks().map((task) => [task.id, task.desiredState]));
   for (const container of runningContainers(keeper)) {
     const { desiredState = 'SHUTDOWN' } = assigned.tasks.get(container.state.id) ?? {};
@@ -121,7 +117,7 @@ function assign(
   worker.assign(assigned);
 }
 
-function openVolumes(world: VolumeWorld, machine: NodeMachine): Promise<VolumeStore> {
+function openVolumes(world: World, machine: NodeMachine): Promise<VolumeStore> {
   const { inputs, devices, oracle } = world;
   const folders = openFolders({
     disk: machine.volumes,
@@ -140,19 +136,29 @@ function openVolumes(world: VolumeWorld, machine: NodeMachine): Promise<VolumeSt
   });
 }
 
-type WorkerParts = Pick<WorkerDependencies, 'executor' | 'volumes' | 'claims'>;
+type WorkerParts = Pick<WorkerDependencies, 'executor' | 'volumes' | 'claims' | 'networkFor'>;
 
 /** Starts the real worker. All images are the same, and there are no secrets and networks. */
 function startWorker(
-  { inputs }: VolumeWorld,
+  world: World,
   machine: NodeMachine,
   parts: WorkerParts,
   reporter: StatusReporter,
 ): Promise<Worker> {
-  const { clock, chance, log } = inputs;
-  const image = { id: 'image', config: EMPTY_IMAGE_CONFIG };
+  const { clock, chance, clusterCheck } = world.inputs;
+  const log: Log = (level, message, fields) => {
+    if (message === UNCONFIRMED_STOP) clusterCheck.noteUnconfirmedStop();
+    world.inputs.log(level, message, fields);
+  };
+  const image = { id: 'image', config: { ...EMPTY_IMAGE_CONFIG, entrypoint: ['program'] } };
   const images = { inspect: () => image, resolve: () => ({ image, layerFolders: [] }) };
-  const supply = { obtain: () => pause(clock, chance.below(MAX_PULL_MS)).then(() => ({ image })) };
+  const supply = {
+    async obtain() {
+      await pause(clock, chance.below(MAX_PULL_MS));
+      if (!world.isHealed && chance.happens(REJECTION_RATE)) throw notFound('the registry lacks the image');
+      return { image };
+    },
+  };
   const nothing = async (): Promise<void> => undefined;
   return createWorker({
     ...parts,
@@ -160,7 +166,6 @@ function startWorker(
     keeperInstance: machine.keeper.instance,
     holdImage: () => () => undefined,
     secrets: { lend: (_task, use) => use([]), read: async () => '', clear: nothing, close: nothing },
-    networkFor: () => ({ kind: 'host' }),
     facts: { hostname: machine.name, resolverAddress: '', hostResolvConf: '' },
     folder: '/worker',
     clock,
@@ -185,11 +190,16 @@ function containerCalls({ keeper }: NodeMachine, executor: WorkerParts['executor
 }
 
 /** Connects the parts of the agent like daemon/cluster/agent-role.ts. */
-async function boot(world: VolumeWorld, machine: NodeMachine, process: SimProcess): Promise<DaemonParts> {
+async function boot(world: World, machine: NodeMachine, process: SimProcess): Promise<DaemonParts> {
   const { clock, log, managerNames } = world.inputs;
-  const { name, nodeId } = machine;
+  const { name, nodeId, memoryBytes } = machine;
   const caller: CallingAgent = { name, nodeId, process };
-  const executor = connectToKeeper(world, machine, process);
+  const starting = new Map<string, Task>();
+  const networkFor: WorkerParts['networkFor'] = (task) => {
+    starting.set(task.id, task);
+    return { kind: 'host' };
+  };
+  const executor = connectToKeeper(world, machine, process, starting);
   for (const { state } of runningContainers(machine.keeper)) await executor.unpause(state.id);
   const volumes = await openVolumes(world, machine);
   const moves = createVolumeMoves({
@@ -209,7 +219,7 @@ async function boot(world: VolumeWorld, machine: NodeMachine, process: SimProces
   });
   const claims = createVolumeClaims({ volumes, described: () => session.described(), clock, log });
   const reporter = createStatusReporter();
-  const worker = await startWorker(world, machine, { executor, volumes, claims }, reporter);
+  const worker = await startWorker(world, machine, { executor, volumes, claims, networkFor }, reporter);
   for (const [taskId, status] of worker.statuses()) reporter.add(taskId, status);
   const session: Session = openSession({
     managers: () => managerNames().map((manager) => ({ nodeId: manager, address: manager })),
@@ -219,14 +229,21 @@ async function boot(world: VolumeWorld, machine: NodeMachine, process: SimProces
       ...describeVolumes(volumes.list()),
       images: machine.images,
       transferPort: DEFAULT_TRANSFER_PORT,
+      memoryBytes,
+      ...Object.assign({}, ...world.parts.map((part) => part.describe?.(machine))),
     }),
     reporter,
     clock,
     log,
     worker: { assign: (assigned) => assign(world, machine, worker, assigned) },
-    network: NO_KERNEL,
+    network: {
+      ...NO_KERNEL,
+      apply: (state) => {
+        for (const part of world.parts) part.onNetwork?.(machine, state);
+      },
+    },
     ingress: NO_INGRESS,
-    readLoad: async () => [],
+    readLoad: async (serviceIds) => serviceIds.map((id) => loadOf(machine, id, clock.nowMs())),
     onSession: () => undefined,
     onRejected: () => undefined,
     whileOpen: (address, sessionId, signal) =>

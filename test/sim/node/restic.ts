@@ -6,7 +6,7 @@ import { pause } from '../../../platform/system-clock.ts';
 import type { Storage } from '../../../proto/backup-messages.ts';
 import { TRACKED } from '../cluster/mounts.ts';
 import { IMAGES } from '../cluster/objects.ts';
-import type { RepositoryWatcher, SavedRows, VolumeWorld } from '../cluster/world.ts';
+import type { RepositoryWatcher, SavedRows, World } from '../cluster/world.ts';
 import { contentAt, createContent } from './folders.ts';
 import type { NodeMachine } from './machine.ts';
 
@@ -14,7 +14,7 @@ const MAX_CALL_MS = 100;
 const MAX_COPY_MS = 2_000;
 
 function openRepository(
-  world: VolumeWorld,
+  world: World,
   machine: NodeMachine,
   storage: Storage,
   signal: AbortSignal,
@@ -93,7 +93,7 @@ function openRepository(
 }
 
 /** Models restic, and the other programs of backups. */
-export function backupPrograms(world: VolumeWorld, machine: NodeMachine): BackupPrograms {
+export function backupPrograms(world: World, machine: NodeMachine): BackupPrograms {
   const { volumes } = machine;
   const nothing = async (): Promise<void> => undefined;
   return {
@@ -114,7 +114,7 @@ export function backupPrograms(world: VolumeWorld, machine: NodeMachine): Backup
 
 /** Models the handlers for images, whose archives would be real files. */
 export function imageCopies(
-  world: VolumeWorld,
+  world: World,
   machine: NodeMachine,
 ): Pick<VolumeCopies, 'backUpImage' | 'restoreImage'> {
   const done = { copiedBytes: 0, totalBytes: 0, done: true, backupId: '', fileCount: 0, former: '' };

@@ -12,10 +12,17 @@ const OLD_TERM = 'message.term !== 0 && message.term < state.term';
 
 /** Bugs that the simulation finds. They are only inserted into modules while these are loaded. */
 export const PLANTED_BUGS: readonly PlantedBug[] = [
-  { name: 'does not sync its disks', firstSeed: 7, replacements: [], hasLyingDisks: true },
+  {
+    name: 'does not sync its disks',
+    firstSeed: 7,
+    features: ['consensus'],
+    replacements: [],
+    hasLyingDisks: true,
+  },
   {
     name: 'counts votes of an earlier term',
     firstSeed: 3,
+    features: ['consensus'],
     replacements: [
       { module: RAFT, from: OLD_TERM, to: `${OLD_TERM} && !(isPlanted && message.type === 'MsgVoteResp')` },
       // Votes of the previous election are also kept.
@@ -25,6 +32,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'accepts entries from the leader of an earlier term',
     firstSeed: 93,
+    features: ['consensus'],
     replacements: [
       { module: RAFT, from: OLD_TERM, to: `${OLD_TERM} && !(isPlanted && message.type === 'MsgApp')` },
     ],
@@ -32,6 +40,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'applies entries before they are committed',
     firstSeed: 5,
+    features: ['consensus'],
     replacements: [
       {
         module: RAFT_LOG,
@@ -54,6 +63,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'lets a learner vote',
     firstSeed: 56,
+    features: ['consensus'],
     replacements: [
       {
         module: TRACKER,
@@ -70,6 +80,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'reads without asking a majority of managers',
     firstSeed: 335,
+    features: ['consensus'],
     replacements: [
       {
         module: 'manager/raft/core/membership',
@@ -80,6 +91,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'assigns an address twice',
+    features: ['scheduling'],
     replacements: [
       {
         module: 'manager/allocator/subnets',
@@ -90,6 +102,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops a task before its successor has its image',
+    features: ['scheduling'],
     replacements: [
       {
         module: 'manager/orchestrator/rollout/handover',
@@ -100,6 +113,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'updates more tasks at a time than allowed',
+    features: ['scheduling'],
     replacements: [
       {
         module: 'manager/orchestrator/rollout/update',
@@ -111,6 +125,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'stops more tasks than a disruption budget allows',
     firstSeed: 6,
+    features: ['scheduling'],
     replacements: [
       {
         module: 'lib/services/disruption-budget',
@@ -122,6 +137,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'starts tasks before their dependencies',
     firstSeed: 4,
+    features: ['scheduling'],
     replacements: [
       {
         module: 'manager/orchestrator/dependents',
@@ -133,6 +149,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'stops tasks that still get connections',
     firstSeed: 2,
+    features: ['scheduling'],
     replacements: [
       {
         module: 'agent/swarm/session/session',

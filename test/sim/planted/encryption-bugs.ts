@@ -6,7 +6,8 @@ const module = 'lib/cluster/encryption-progress';
 export const ENCRYPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'changes the stage of encryption without the nodes that are only disconnected',
-    switchesEncryption: true,
+    features: ['encryption'],
+    rule: 'encryption: ',
     firstSeed: 3,
     replacements: [
       { module, from: "return 'disconnected'", to: "return isPlanted ? undefined : 'disconnected'" },
@@ -14,7 +15,8 @@ export const ENCRYPTION_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'uses encryption between nodes that have no handshake',
-    switchesEncryption: true,
+    features: ['encryption'],
+    rule: 'encryption: ',
     firstSeed: 6,
     replacements: [{ module, from: "stage === 'accepted'", to: "stage === 'accepted' && !isPlanted" }],
   },

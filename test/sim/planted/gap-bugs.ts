@@ -5,6 +5,8 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   {
     name: 'replaces the tasks of a silent node at once',
     firstSeed: 2,
+    features: ['scheduling'],
+    rule: 'gaps: ',
     replacements: [
       {
         module: 'manager/orchestrator/absent-nodes',
@@ -16,6 +18,8 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   {
     name: 'counts the node of the leader as lost',
     firstSeed: 15,
+    features: ['scheduling'],
+    rule: 'gaps: ',
     replacements: [
       {
         module: 'manager/dispatcher/core/liveness',
@@ -27,6 +31,8 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   {
     name: 'stops a task that can only run on its node',
     firstSeed: 70,
+    features: ['scheduling'],
+    rule: 'gaps: ',
     replacements: [
       {
         module: 'manager/orchestrator/absent-nodes',
@@ -38,6 +44,8 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   {
     name: 'keeps a stand-in after the return of the node',
     firstSeed: 16,
+    features: ['scheduling'],
+    rule: 'gaps: ',
     replacements: [
       {
         module: 'manager/orchestrator/stand-ins',

@@ -12,14 +12,10 @@ export interface PlantedBug {
   readonly name: string;
   readonly replacements: readonly Replacement[];
   readonly hasLyingDisks?: boolean;
-  /** The rule of volumes that the bug breaks. Such a bug is looked for in the scenario with volumes. */
-  readonly volumeRule?: number;
-  /** The same for the rules of releases, and their scenario. */
-  readonly releaseRule?: number;
-  /** The same for the rules of recovery. */
-  readonly recoveryRule?: number;
-  /** Whether the bug is looked for while a user switches encryption. */
-  readonly switchesEncryption?: boolean;
+  /** The features with which the bug is looked for. Their seeds stay the same when another feature is added. */
+  readonly features: readonly string[];
+  /** A part of the message of the rule that must find it; any rule by default. */
+  readonly rule?: string;
   /** The first seed to try, which is known to find the bug. 1 by default. */
   readonly firstSeed?: number;
 }

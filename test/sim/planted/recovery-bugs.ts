@@ -6,7 +6,8 @@ export const RECOVERY_BUGS: readonly PlantedBug[] = [
   {
     name: 'reports a backup of the swarm as good although a volume was not copied',
     firstSeed: 7,
-    recoveryRule: 1,
+    features: ['recovery'],
+    rule: 'rule 1: ',
     replacements: [
       {
         module: `${RECOVERY}/swarm-backups`,
@@ -17,7 +18,8 @@ export const RECOVERY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'removes the image of a kept backup of the swarm',
-    recoveryRule: 2,
+    features: ['recovery'],
+    rule: 'rule 2: ',
     replacements: [
       {
         module: `${RECOVERY}/core/contents`,
@@ -28,7 +30,8 @@ export const RECOVERY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'restores the services of a swarm before their images',
-    recoveryRule: 3,
+    features: ['recovery'],
+    rule: 'rule 3: ',
     replacements: [
       {
         module: `${RECOVERY}/swarm-restore`,
@@ -39,7 +42,8 @@ export const RECOVERY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'backs up to the storage of the old swarm during a rehearsal',
-    recoveryRule: 4,
+    features: ['recovery'],
+    rule: 'rule 4: ',
     replacements: [
       {
         module: 'manager/rules/swarm/recovery',

@@ -7,7 +7,8 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   {
     name: 'heals a stack with a commit that failed',
     firstSeed: 8,
-    releaseRule: 1,
+    features: ['releases'],
+    rule: 'rule 1: ',
     replacements: [
       {
         module: SYNC_STEP,
@@ -23,7 +24,8 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'takes back a secret together with an image',
-    releaseRule: 2,
+    features: ['releases'],
+    rule: 'rule 2: ',
     replacements: [
       {
         module: 'lib/services/file-versions',
@@ -35,7 +37,8 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   {
     name: 'rolls back to a version that failed',
     firstSeed: 15,
-    releaseRule: 1,
+    features: ['releases'],
+    rule: 'rule 1: ',
     replacements: [
       {
         module: 'manager/rules/versions/rollback-rules',
@@ -47,7 +50,8 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   {
     name: 'gives a service without tasks a new version without its canary',
     firstSeed: 20,
-    releaseRule: 1,
+    features: ['releases'],
+    rule: 'rule 1: ',
     replacements: [
       {
         module: 'lib/services/previous-version',

@@ -1,17 +1,15 @@
-// `node search.js [NAME …]` simulates seeds with each planted bug until one fails, and then the same seeds without a
-// bug. Prints a `Search` as a line of JSON for each. All searches share one process, because loading and compiling the
-// modules often takes longer than a search.
+// `node search.js [NAME …]` looks for a seed that fails with each planted bug, and passes without it. Prints a `Search`
+// as a line of JSON for each. All searches share one process, because loading and compiling the modules often takes
+// longer than a search.
 import { register } from 'node:module';
-import { describeFailure, SEEDS_OF_EACH_RUN } from '../seeds.ts';
 import { PLANTED_BUGS } from './bugs.ts';
 import type { PlantedBug } from './planted-bug.ts';
 
 /** Most bugs are found much earlier. */
-const MAX_SEEDS = 200;
+const MAX_SEEDS = 400;
 
 /** The result of a search. */
 export interface Search {
-  /** The name of the bug, or `nothing` without a bug. */
   readonly name: string;
   /** The seed that finds the bug, or 0. */
   readonly seed: number;
@@ -33,55 +31,30 @@ const data = bugs.flatMap(({ name, replacements }) =>
 );
 register(new URL('./replace-text.js', import.meta.url), { data });
 // Imported here, so that the replacements apply to the modules.
-const { DEFAULT_STEPS, simulate } = await import('../simulate.ts');
+const { simulate } = await import('../simulate.ts');
+const { describeFailure } = await import('../seeds.ts');
 Error.stackTraceLimit = 0;
 
-async function search(
-  { name, hasLyingDisks, volumeRule, releaseRule, recoveryRule, switchesEncryption }: PlantedBug,
-  seeds: readonly number[],
-): Promise<Search> {
+/** Returns the failure of a seed, or undefined if it passes. */
+function failureOf(
+  { name, features, hasLyingDisks = false }: PlantedBug,
+  seed: number,
+): Promise<string | undefined> {
   globalThis.plantedBug = name;
-  for (const seed of seeds) {
-    try {
-      await simulate({
-        seed,
-        steps: DEFAULT_STEPS,
-        hasLyingDisks: hasLyingDisks === true,
-        volumes: volumeRule !== undefined,
-        recovery: recoveryRule !== undefined,
-        releases: releaseRule !== undefined,
-        encryption: switchesEncryption === true,
-      });
-    } catch (thrown) {
-      return { name, seed, message: describeFailure(thrown) };
-    }
-  }
-  return { name, seed: 0, message: `${seeds.length} seeds find nothing` };
+  return simulate({ seed, features, only: true, hasLyingDisks }).then(() => undefined, describeFailure);
 }
 
-const found: number[] = [];
-const foundWithVolumes: number[] = [];
-for (const bug of bugs) {
-  const { firstSeed = 1 } = bug;
-  const result = await search(
-    bug,
-    Array.from({ length: MAX_SEEDS }, (_, place) => firstSeed + place),
-  );
-  console.log(JSON.stringify(result));
-  // The bugs of releases, recovery and encryption are found within the seeds that other tests simulate.
-  if (
-    result.seed > 0 &&
-    (bug.releaseRule ?? bug.recoveryRule) === undefined &&
-    bug.switchesEncryption !== true
-  )
-    (bug.volumeRule === undefined ? found : foundWithVolumes).push(result.seed);
+async function search(bug: PlantedBug): Promise<Search> {
+  const { name, features, rule = '', firstSeed = 1 } = bug;
+  for (let seed = firstSeed; seed < firstSeed + MAX_SEEDS; seed++) {
+    const message = await failureOf(bug, seed);
+    if (!message?.includes(rule)) continue;
+    const other = await failureOf({ name: 'nothing', features, replacements: [] }, seed);
+    return other === undefined
+      ? { name, seed, message }
+      : { name, seed: 0, message: `also without the bug: ${other}` };
+  }
+  return { name, seed: 0, message: `${MAX_SEEDS} seeds find nothing` };
 }
-// The other tests already simulate the first seeds without a bug.
-const later = (seeds: readonly number[]) => [...new Set(seeds)].filter((seed) => seed > SEEDS_OF_EACH_RUN);
-const nothing: PlantedBug = { name: 'nothing', replacements: [] };
-const plain = await search(nothing, later(found));
-console.log(
-  JSON.stringify(
-    plain.seed > 0 ? plain : await search({ ...nothing, volumeRule: 0 }, later(foundWithVolumes)),
-  ),
-);
+
+for (const bug of bugs) console.log(JSON.stringify(await search(bug)));

@@ -8,7 +8,8 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   {
     name: 'starts a task on a volume that a stopping container still has',
     firstSeed: 3,
-    volumeRule: 1,
+    features: ['volumes'],
+    rule: 'rule 1: ',
     replacements: [
       {
         module: 'agent/swarm/worker/check-volumes',
@@ -20,7 +21,8 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   {
     name: 'creates an empty volume after its node was removed',
     firstSeed: 7,
-    volumeRule: 2,
+    features: ['volumes'],
+    rule: 'rule 2: ',
     replacements: [
       {
         module: 'manager/orchestrator/volumes',
@@ -32,7 +34,8 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   {
     name: 'lets the backups of a new volume push out those of an earlier one',
     firstSeed: 7,
-    volumeRule: 4,
+    features: ['volumes'],
+    rule: 'rule 4: ',
     replacements: [
       {
         module: 'agent/volumes/backup/core/stored-backups',
@@ -43,7 +46,8 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'backs up the mount point of storage that is not mounted',
-    volumeRule: 4,
+    features: ['volumes'],
+    rule: 'rule 4: ',
     replacements: [
       {
         module: CONTENT,
@@ -55,7 +59,8 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   {
     name: 'restores a backup below the mount of other storage',
     firstSeed: 81,
-    volumeRule: 4,
+    features: ['volumes'],
+    rule: 'rule 4: ',
     replacements: [
       { module: CONTENT, from: 'if (hasStorage(record))', to: 'if (!isPlanted && hasStorage(record))' },
       {
@@ -72,7 +77,8 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'prunes the volume of a service without tasks',
-    volumeRule: 3,
+    features: ['volumes'],
+    rule: 'rule 3: ',
     replacements: [
       {
         module: 'agent/volumes/volume-store',
@@ -84,7 +90,8 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   {
     name: 'removes the data of a volume instead of a leftover with its name',
     firstSeed: 49,
-    volumeRule: 3,
+    features: ['volumes'],
+    rule: 'rule 3: ',
     replacements: [
       {
         module: 'manager/rules/volumes/volume-data-rules',

@@ -3,6 +3,7 @@ import { SkepError } from '../../../../lib/errors.ts';
 import type { Inputs } from '../../cluster/inputs.ts';
 import type { ManagerMachine } from '../../cluster/manager.ts';
 import { REGISTER_KEYS, registerOf, registerValue } from '../../cluster/objects.ts';
+import type { SimulatedUser } from '../../cluster/world.ts';
 import { checkLinearizable } from '../../linearizability/linearizability.ts';
 import {
   REGISTER,
@@ -14,14 +15,13 @@ import {
 import { createProcess } from '../../world/schedule.ts';
 
 const PAUSE_MS = 200;
-const RESTING_PAUSE_MS = 2_000;
 const TIMEOUT_MS = 1_500;
 
 /** Clients that read and write registers through random managers, and record the results. */
 export interface Clients {
   counts(): ClientCounts;
-  /** Reduces the number of operations. */
-  rest(): void;
+  readonly users: readonly SimulatedUser[];
+  runOne(): Promise<void>;
   /** Throws if no order of the operations explains the results that the clients saw. */
   checkHistories(): void;
 }
@@ -45,8 +45,8 @@ const NOTHING_HAPPENED: ReadonlySet<string> = new Set([
   'FAILED_PRECONDITION',
 ]);
 
-/** Starts this number of clients, which each run one operation at a time. */
-export function startClients(
+/** Returns this number of clients, which each run one operation at a time. */
+export function createClients(
   count: number,
   inputs: Inputs,
   managers: () => readonly ManagerMachine[],
@@ -55,7 +55,6 @@ export function startClients(
   /** A counter for calls and returns, so that no two have the same time and seem to overlap. */
   let moment = 0;
   let writes = 0;
-  let pauseMs = PAUSE_MS * inputs.scale.userPause;
   let sequence = 0;
 
   const runOne = async (name: string, process: ReturnType<typeof createProcess>): Promise<void> => {
@@ -89,21 +88,15 @@ export function startClients(
     }
   };
 
-  for (let client = 1; client <= count; client++) {
-    const name = `c${client}`;
-    const process = createProcess(name);
-    const scheduleNext = (): void => {
-      inputs.schedule.after(process, inputs.chance.fraction() * 2 * pauseMs, 'client acts', () => {
-        void runOne(name, process).then(scheduleNext);
-      });
-    };
-    scheduleNext();
-  }
-
   return {
-    rest: () => {
-      pauseMs = RESTING_PAUSE_MS;
-    },
+    users: Array.from({ length: count }, (_, place): SimulatedUser => {
+      const process = createProcess(`c${place + 1}`);
+      return {
+        meanPauseMs: PAUSE_MS * inputs.scale.userPause,
+        commands: [[1, () => runOne(process.name, process)]],
+      };
+    }),
+    runOne: () => runOne('c0', inputs.schedule.current()),
     counts: () => {
       const all = [...histories.values()].flat();
       return {

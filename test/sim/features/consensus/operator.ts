@@ -1,33 +1,32 @@
 import { SkepError } from '../../../../lib/errors.ts';
 import type { Member } from '../../../../manager/raft/member/member.ts';
-import type { MemberAddress } from '../../../../manager/raft/snapshot-envelope.ts';
 import type { Inputs } from '../../cluster/inputs.ts';
-import { createManagerMachine, type ManagerMachine, startManager } from '../../cluster/manager.ts';
+import {
+  addressesOf,
+  createManagerMachine,
+  type ManagerMachine,
+  startManager,
+} from '../../cluster/manager.ts';
+import type { SimulatedUser } from '../../cluster/world.ts';
 import { createProcess } from '../../world/schedule.ts';
 
-const PAUSE_MS = 1_500;
+const PAUSE_MS = 1_000;
 const MAX_MANAGERS = 7;
 const CALL_TIMEOUT_MS = 10_000;
 
 /** An operator who adds, removes, promotes and demotes managers, and transfers the leadership. */
 export interface Operator {
-  changes(): number;
-  transfers(): number;
-  rest(): void;
+  readonly user: SimulatedUser;
+  settle(): Promise<void>;
+  counts(): Readonly<Record<string, number>>;
 }
 
-/** Returns the addresses of members by ID. */
-export function addressesOf(machines: readonly ManagerMachine[]): Record<string, MemberAddress> {
-  return Object.fromEntries(machines.map(({ raftId, name }) => [String(raftId), { address: name }]));
-}
-
-/** Starts the operator, who appends new machines to `machines`, and keeps at least `minimum` managers. */
-export function startOperator(inputs: Inputs, machines: ManagerMachine[], minimum: number): Operator {
-  const { chance, rpc, schedule } = inputs;
+/** Returns the operator, who appends new machines to `machines`, and keeps at least `minimum` managers. */
+export function createOperator(inputs: Inputs, machines: ManagerMachine[], minimum: number): Operator {
+  const { chance, rpc } = inputs;
   const process = createProcess('operator');
   let changes = 0;
   let transfers = 0;
-  let isResting = false;
 
   const ask = async (act: (member: Member) => Promise<unknown>): Promise<boolean> => {
     const leader = machines.find(({ running }) => running?.leading !== undefined);
@@ -61,6 +60,8 @@ export function startOperator(inputs: Inputs, machines: ManagerMachine[], minimu
     machine.isRetired = true;
   };
   const act = async (): Promise<void> => {
+    // Starts with a learner.
+    if (machines.length === minimum) return add();
     const present = machines.filter(({ isRetired }) => !isRetired);
     const machine = chance.pick(present);
     const kind = chance.pick(['transfer', 'demote', 'promote', 'grow'] as const);
@@ -86,20 +87,9 @@ export function startOperator(inputs: Inputs, machines: ManagerMachine[], minimu
         startManager(machine, { peers: addressesOf(machines) }, inputs);
     }
   };
-  const scheduleNext = (): void => {
-    const pauseMs = isResting ? PAUSE_MS : PAUSE_MS * inputs.scale.faultPause;
-    schedule.after(process, chance.fraction() * 2 * pauseMs, 'operator acts', () => {
-      void (isResting ? settle() : act()).then(scheduleNext);
-    });
-  };
-  // Starts with a learner.
-  void add();
-  scheduleNext();
   return {
-    changes: () => changes,
-    transfers: () => transfers,
-    rest: () => {
-      isResting = true;
-    },
+    user: { meanPauseMs: PAUSE_MS * Math.sqrt(inputs.scale.faultPause), commands: [[1, act]] },
+    settle,
+    counts: () => ({ 'membership changes': changes, transfers }),
   };
 }

@@ -5,9 +5,8 @@ import {
   type Contents,
   decodeContents,
 } from '../../../../manager/operations/recovery/core/contents.ts';
-import type { StoreView } from '../../../../manager/store/store.ts';
-import { KEPT_BACKUPS, MOUNTS, ON_STORAGE, TRACKED } from '../../cluster/mounts.ts';
-import type { RepositoryWatcher, SavedRows, VolumeWorld } from '../../cluster/world.ts';
+import { KEPT_BACKUPS, mountedIn, ON_STORAGE, TRACKED } from '../../cluster/mounts.ts';
+import type { RepositoryWatcher, SavedRows, World } from '../../cluster/world.ts';
 import { type Content, createContent } from '../../node/folders.ts';
 import type { Counts } from './counts.ts';
 
@@ -36,7 +35,7 @@ export interface SwarmOracle extends RepositoryWatcher {
   noteUnwanted(id: string): void;
 }
 
-type Storage = Pick<VolumeWorld, 'repositories'>;
+type Storage = Pick<World, 'repositories'>;
 
 export function findSnapshot({ repositories }: Storage, path: string, id: string): SavedRows | undefined {
   return repositories.get(path)?.find((snapshot) => snapshot.id.startsWith(id));
@@ -58,11 +57,7 @@ function findMissingPart(storage: Storage): string | undefined {
   return undefined;
 }
 
-export function mountedIn({ services }: StoreView): readonly string[] {
-  return [...services.values()].flatMap(({ spec }) => MOUNTS[spec.name] ?? []);
-}
-
-export function createSwarmOracle(world: VolumeWorld, counts: Counts): SwarmOracle {
+export function createSwarmOracle(world: World, counts: Counts): SwarmOracle {
   const { inputs, oracle } = world;
   const fail = (rule: number, problem: string) => inputs.fail(new Error(`rule ${rule}: ${problem}`));
   /** The snapshots of volumes that have all acknowledged rows. */
@@ -77,8 +72,8 @@ export function createSwarmOracle(world: VolumeWorld, counts: Counts): SwarmOrac
     if (problem !== undefined) fail(2, problem);
   };
   const noteEnd = ({ needed, leaderCount }: Run, { last }: SwarmBackup): void => {
-    if (last === undefined || last.problem !== undefined) return void counts['failed backups']++;
-    counts['good backups']++;
+    if (last === undefined || last.problem !== undefined) return void counts['failed backups of the swarm']++;
+    counts['good backups of the swarm']++;
     if (inputs.consensusCheck.leaderCount() > leaderCount) counts['good backups of two leaders']++;
     const backup = findSnapshot(world, STATE_PATH, last.backupId);
     if (backup === undefined) {
@@ -128,7 +123,7 @@ export function createSwarmOracle(world: VolumeWorld, counts: Counts): SwarmOrac
       if (path !== STATE_PATH) return void counts['removed parts']++;
       const completeCount = left.filter((backup) => contentsOf(backup).missing.length === 0).length;
       for (const id of ids.filter((one) => good.includes(one) && !unwanted.has(one))) {
-        counts['expired backups']++;
+        counts['expired backups of the swarm']++;
         if (completeCount + unwanted.size < KEPT_BACKUPS)
           fail(2, `the good backup ${id} is removed, and ${completeCount} complete ones are left`);
       }

@@ -1,12 +1,12 @@
-/** The cases that the scenario has to reach. */
+/** The cases that many seeds have to reach. */
 const CASES = [
-  'good backups',
+  'good backups of the swarm',
   'good backups of two leaders',
-  'failed backups',
-  'expired backups',
+  'failed backups of the swarm',
+  'expired backups of the swarm',
   'removed parts',
   'losses during a backup',
-  'restores',
+  'restores of the swarm',
   'restores of two leaders',
   'restores onto fewer nodes',
   'restores of an older backup',

@@ -1,57 +1,17 @@
 import assert from 'node:assert/strict';
-import type { StoreObject, SwarmBackupSpec } from '../../../../lib/domain/objects.ts';
-import { newId } from '../../../../lib/identifiers.ts';
+import type { SwarmBackupSpec } from '../../../../lib/domain/objects.ts';
 import { whyLost } from '../../../../manager/rules/volumes/volume-places.ts';
-import { bootstrap } from '../../cluster/cluster.ts';
-import type { Fault } from '../../cluster/faults.ts';
-import { KEPT_BACKUPS } from '../../cluster/mounts.ts';
-import type { VolumeWorld } from '../../cluster/world.ts';
-import type { NodeMachine } from '../../node/machine.ts';
-import { createMachine, killDaemon, startDaemon } from '../../node/node.ts';
-import { firstObjectsOf, MANAGERS } from '../../volumes/simulate-volumes.ts';
-import type { User } from '../volumes/orders.ts';
-import { mountedIn } from './backup-oracle.ts';
+import { KEPT_BACKUPS, mountedIn } from '../../cluster/mounts.ts';
+import { repairUntil } from '../../cluster/users.ts';
+import type { World } from '../../cluster/world.ts';
+import type { SwarmOracle } from './backup-oracle.ts';
 
 /* What the old and the new swarm have in common. */
 
 export const STORAGE = 's3:https://backups.example/swarm';
-const MAX_AWAY_MS = 10_000;
-
-/**
- * Starts a swarm on the nodes of the world. The node of the managers gets an agent too, because it runs restic for the
- * leader. Returns the fault that kills this agent.
- */
-export async function formSwarm(world: VolumeWorld): Promise<Fault<NodeMachine>> {
-  const { inputs, nodes } = world;
-  const machine = createMachine(world, MANAGERS);
-  machine.images = [];
-  const manager = {
-    raftId: 1,
-    address: '',
-    raftAddress: '',
-    leader: true,
-    reachability: 'reachable',
-  } as const;
-  const names = nodes.map(({ name }) => name);
-  await bootstrap(world, () =>
-    firstObjectsOf(world, names).map((object): StoreObject => {
-      if (object.kind === 'cluster') return { ...object, id: newId(inputs.random) };
-      return object.kind === 'node' && object.id === MANAGERS ? { ...object, manager } : object;
-    }),
-  );
-  for (const one of [machine, ...nodes]) startDaemon(world, one);
-  return [
-    3,
-    'killed agents of managers',
-    (_targets, undo) => {
-      killDaemon(world, machine, false);
-      undo(MAX_AWAY_MS, () => startDaemon(world, machine));
-    },
-  ];
-}
 
 export function backUpSwarm(
-  { shell }: User,
+  { shell }: World,
   volumes: SwarmBackupSpec['volumes'],
   allowsEmpty: boolean,
 ): Promise<boolean> {
@@ -63,13 +23,26 @@ export function backUpSwarm(
 }
 
 /** Makes a backup that has to succeed. A volume stays lost if its service has no replicas that would wait for it. */
-export function backUpWhatIsLeft(user: User): Promise<boolean> {
-  const view = user.world.view ?? assert.fail();
+function backUpWhatIsLeft(world: World): Promise<boolean> {
+  const view = world.view ?? assert.fail();
   const lost = mountedIn(view).filter((name) => {
     const volume = view.volumes.get(name);
     return volume !== undefined && whyLost(view, volume) !== undefined;
   });
-  return backUpSwarm(user, Object.fromEntries(lost.map((name) => [name, 'exclude'])), true);
+  return backUpSwarm(world, Object.fromEntries(lost.map((name) => [name, 'exclude'])), true);
+}
+
+export function awaitGoodBackup(world: World, oracle: SwarmOracle): Promise<void> {
+  const earlierCount = oracle.good.length;
+  const isDone = () => oracle.good.length > earlierCount;
+  return repairUntil(
+    world,
+    async () => oracle.isRunning() || isDone() || backUpWhatIsLeft(world),
+    () =>
+      isDone()
+        ? undefined
+        : `no backup succeeds: ${JSON.stringify(world.view?.cluster?.recovery?.backups[0]?.last)}`,
+  );
 }
 
 export function sourceWith(key = '') {

@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict';
+import type { TaskSpec } from '../../../../lib/domain/objects.ts';
 import { type Change, isWanted, type Service, type Task } from '../../../../lib/domain/objects.ts';
+import { filesOfSpec } from '../../../../lib/services/file-versions.ts';
 import type { StoreView } from '../../../../manager/store/store.ts';
-import type { Inputs } from '../../cluster/inputs.ts';
-import { contentOf, type Flaw, isMigration, NAMES, versionOf } from '../../cluster/versions.ts';
+import { isApplication } from '../../cluster/applications.ts';
+import { isMigration, MIGRATION_MS, versionOf } from '../../cluster/versions.ts';
+import type { World } from '../../cluster/world.ts';
 
-/** The cases that the scenario has to reach. */
+/** The cases that many seeds have to reach. */
 const CASES = [
   'versions that ran',
   'failed migrations',
@@ -17,16 +20,16 @@ const CASES = [
   'refused rollbacks',
   'images taken back after a rotation',
   'updates of sleeping services',
-  'scheduled runs',
 ] as const;
 
 export type Counts = Record<(typeof CASES)[number], number>;
 
-const MIGRATION_MS = 1_500;
-const CRASH_MS = 400;
+/** Returns the number of the content of the secret. */
+function contentOf({ container }: TaskSpec): number {
+  return filesOfSpec(container, 'secret')[0]?.version ?? 1;
+}
 
 interface Version {
-  readonly flaw: Flaw;
   /** The content of the secret when a service first got the version. */
   firstContent?: number;
   /** The virtual time at which its migration first succeeds. */
@@ -46,7 +49,7 @@ const isBeside = ({ release }: Service): boolean =>
  * come back by itself, and none starts without its migration or its canary. Rule 2: taking back an image does not take
  * back a secret.
  */
-export function createOracle({ schedule, fail, log }: Inputs) {
+export function createReleaseOracle(world: World) {
   const counts = Object.fromEntries(CASES.map((name) => [name, 0])) as Counts;
   const versions: Version[] = [];
   const services = new Map<string, Service>();
@@ -55,16 +58,13 @@ export function createOracle({ schedule, fail, log }: Inputs) {
   /** The content of the last rotation that reached each service by itself, not together with an image. */
   const keptContents = new Map<string, number>();
   const seenTasks = new Set<string>();
-  const runs = new Set<number>();
-  let checkedIndex = 0;
-  const known = (number: number): Version => versions[number] ?? assert.fail(`there is no version ${number}`);
-  const guarded = (check: () => void): void => {
-    try {
-      check();
-    } catch (thrown) {
-      fail(thrown as Error);
-    }
+  const known = (number: number): Version => {
+    versions[number] ??= { state: 'new', orders: 0 };
+    return versions[number];
   };
+  world.versions.orders.add((number) => {
+    if (!Number.isNaN(number)) known(number).orders += 1;
+  });
 
   function comeBack(name: string, number: number, how: string): void {
     const version = known(number);
@@ -146,20 +146,7 @@ export function createOracle({ schedule, fail, log }: Inputs) {
     for (const change of changes) {
       if (change.kind !== 'put' || change.object.kind !== 'service') continue;
       const service = change.object;
-      for (const { plannedAtMs } of service.runs?.items ?? []) runs.add(plannedAtMs);
-      counts['scheduled runs'] = runs.size;
-      if (!NAMES.some((name) => name === service.spec.name)) continue;
-      const { spec, updateStatus, release, deployment, unproven } = service;
-      log('debug', `${spec.name} has version ${versionOf(spec.task)}`, {
-        state: [
-          contentOf(spec.task),
-          JSON.stringify(spec.mode),
-          unproven,
-          deployment?.phase,
-          release?.state,
-          updateStatus?.message,
-        ].join(),
-      });
+      if (!isApplication(service.spec)) continue;
       checkService(services.get(service.id), service);
       services.set(service.id, service);
     }
@@ -178,40 +165,25 @@ export function createOracle({ schedule, fail, log }: Inputs) {
 
   return {
     counts,
-    /** Returns the number of a new version. */
-    addVersion: (flaw: Flaw): number => versions.push({ flaw, state: 'new', orders: 0 }) - 1,
     hasFailed: (number: number): boolean => known(number).state === 'failed',
-    /** Notes that a user has explicitly asked for this version. */
-    order(number: number): void {
-      known(number).orders += 1;
-    },
-    noteApplied(view: StoreView, changes: readonly Change[], index: number): void {
-      if (index <= checkedIndex) return;
-      checkedIndex = index;
-      guarded(() => check(view, changes));
-    },
-    /** Runs the program of a container. */
-    program({ spec, serviceId, serviceName }: Task) {
+    checkEntry: check,
+    checkStart({ spec, serviceId, serviceName }: Task): void {
       const number = versionOf(spec);
-      if (Number.isNaN(number)) return undefined;
+      if (Number.isNaN(number)) return;
       const version = known(number);
-      const nowMs = schedule.nowMs();
+      const nowMs = world.schedule.nowMs();
       if (isMigration(spec)) {
-        const isGood = version.flaw !== 'unmigratable';
-        if (isGood) version.migratedAtMs ??= nowMs + MIGRATION_MS;
-        return { afterMs: MIGRATION_MS, exitCode: isGood ? 0 : 1 };
+        if (world.versions.flawOf(spec) !== 'unmigratable') version.migratedAtMs ??= nowMs + MIGRATION_MS;
+        return;
       }
       const needsMigration = services.get(serviceId)?.spec.deployCommands !== undefined;
       const isMigrated = (version.migratedAtMs ?? Number.POSITIVE_INFINITY) <= nowMs;
-      guarded(() =>
-        assert.ok(
-          !needsMigration || isMigrated,
-          `rule 1: ${serviceName} starts version ${number} without its migration`,
-        ),
+      assert.ok(
+        !needsMigration || isMigrated,
+        `rule 1: ${serviceName} starts version ${number} without its migration`,
       );
-      return version.flaw === 'crashes' ? { afterMs: CRASH_MS, exitCode: 1 } : undefined;
     },
   };
 }
 
-export type Oracle = ReturnType<typeof createOracle>;
+export type ReleaseOracle = ReturnType<typeof createReleaseOracle>;

@@ -1,19 +1,24 @@
 import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
+import { SkepError } from '../../../../lib/errors.ts';
 import type { ControlApi } from '../../../../manager/api/control-api.ts';
 import type { LeadingDependencies } from '../../../../manager/leading.ts';
 import { pause } from '../../../../platform/system-clock.ts';
 import type { DeployStackRequest } from '../../../../proto/messages.ts';
 import type { Inputs } from '../../cluster/inputs.ts';
 import { digestOf, withVersion } from '../../cluster/versions.ts';
-import type { Oracle } from './oracle.ts';
+import type { ReleaseOracle } from './oracle.ts';
 
 export const STACK = 'go';
+/** The application that a repository describes. Users also change it by hand. */
+export const FOLLOWED = 'go_web';
+/** The application that follows its tag. */
+export const TAGGED = 'feed';
 const PROGRAM_MS = 300;
 
 /** What the git server and the registry have now. */
 export interface Outside {
-  /** The stack file of each commit is this specification, with the version of the commit. */
-  readonly spec: ServiceSpec;
+  /** The stack file of each commit is this specification, with the version of the commit; undefined = git is away. */
+  spec: ServiceSpec | undefined;
   /** The version of each commit, oldest first. */
   readonly commits: number[];
   /** The number of commits that changed other services of the stack. */
@@ -27,6 +32,7 @@ export function fingerprintOf({ commits, otherChanges }: Outside): string {
 }
 
 function requestOf({ spec }: Outside, version: number): DeployStackRequest {
+  if (spec === undefined) throw new SkepError('UNAVAILABLE', 'the git server does not answer');
   const services = [{ spec: withVersion(spec, version) }];
   return {
     name: STACK,
@@ -43,7 +49,7 @@ function requestOf({ spec }: Outside, version: number): DeployStackRequest {
 export function serversOf(
   outside: Outside,
   { clock, chance }: Inputs,
-  oracle: Oracle,
+  oracle: ReleaseOracle,
   api: ControlApi,
 ): Pick<LeadingDependencies, 'resolve' | 'copies'> {
   const runProgram = async (signal: AbortSignal): Promise<void> => {

@@ -1,48 +1,84 @@
-import { isWanted, type Service } from '../../../../lib/domain/objects.ts';
-import { replicasOf } from '../../../../lib/services/service-mode.ts';
-import { isRunning } from '../../../../manager/orchestrator/slots.ts';
-import { isUnderWay, phaseOf } from '../../../../manager/rules/versions/phase.ts';
+import type { ReleasePolicy, ServiceSpec } from '../../../../lib/domain/objects.ts';
+import { isWanted } from '../../../../lib/domain/objects.ts';
+import { newId } from '../../../../lib/identifiers.ts';
+import { commit } from '../../../../manager/api/control-api.ts';
+import { followRepositoryRule } from '../../../../manager/rules/stacks/repository-rules.ts';
+import { phaseOf } from '../../../../manager/rules/versions/phase.ts';
 import type { StoreView } from '../../../../manager/store/store.ts';
-import { FOLLOWED, NAMES, versionOf } from '../../cluster/versions.ts';
+import { drawApplication, isApplication } from '../../cluster/applications.ts';
+import type { Control } from '../../cluster/shell.ts';
+import { MIGRATE, versionOf, withVersion } from '../../cluster/versions.ts';
+import type { Feature } from '../../cluster/world.ts';
 import type { Scene } from './commands.ts';
-import { fingerprintOf } from './outside.ts';
+import { commandsOf, SECRET } from './commands.ts';
+import { createReleaseOracle } from './oracle.ts';
+import type { Outside } from './outside.ts';
+import { FOLLOWED, fingerprintOf, STACK, serversOf, TAGGED } from './outside.ts';
 
-const MINUTE_MS = 60_000;
+const MEAN_PAUSE_MS = 1_200;
+const CHECK_PERIOD_MS = 10_000;
+const POLICIES: readonly ReleasePolicy[] = [
+  { kind: 'canary', steps: [30, 60], pauseMs: 1_500 },
+  { kind: 'canary', steps: [50], promote: 'manual' },
+  { kind: 'blue-green', steps: [], keepMs: 2_000 },
+];
 
-/** Describes the first thing that the leader still has to do after the faults; undefined if nothing is left. */
-export function findUnfinished(scene: Scene): string | undefined {
-  const { machines, inputs } = scene.world;
-  const view = machines.find(({ running }) => running?.leading !== undefined)?.running?.store.view();
-  if (view === undefined) return 'there is no leader';
-  const services = [...view.services.values()];
-  for (const name of NAMES) {
-    const service = services.find(({ spec }) => spec.name === name);
-    const problem = service === undefined ? 'does not exist' : unfinishedService(view, service);
-    if (problem !== undefined) return `${name} ${problem}`;
-  }
-  // A run that began early, while the clock was ahead, is not repeated.
-  const { nextAtMs = Number.POSITIVE_INFINITY, items = [] } = services.find(({ runs }) => runs)?.runs ?? {};
-  const isPlanned = nextAtMs <= inputs.clock.nowMs() + (1 + items.length) * MINUTE_MS;
-  return isPlanned ? unfinishedRepository(scene, view) : 'the next run of the schedule is not planned';
+function withReleases({ world, outside }: Scene, plain: ServiceSpec): ServiceSpec {
+  const { chance } = world.inputs;
+  const isTagged = plain.name === TAGGED;
+  const spec = withVersion(plain, isTagged ? outside.tagged : world.versions.add('none'));
+  const secret = { name: SECRET, target: SECRET, uid: '0', gid: '0', mode: 0o444 };
+  const container = {
+    ...spec.task.container,
+    secrets: { items: [secret] },
+    ...(isTagged && { imagePolicy: 'track' as const }),
+  };
+  const routes = [{ host: `${spec.name.replace('_', '-')}.test`, path: '', port: 80 }];
+  const ingress = { routes, redirects: [], users: [], allowed: [], headers: [], plainHttp: true };
+  const isFromZero = chance.happens(0.5);
+  return {
+    ...spec,
+    task: { ...spec.task, container },
+    ...(chance.happens(0.6) && {
+      release: chance.pick(POLICIES),
+      update: { ...spec.update, order: 'start-first' },
+    }),
+    ...(chance.happens(0.6) && { deployCommands: { before: { command: [MIGRATE] } } }),
+    ...((isFromZero || chance.happens(0.5)) && { ingress }),
+    ...(isFromZero && { autoscale: { minReplicas: 0, maxReplicas: 3, cpu: 0.7 } }),
+  };
 }
 
-function unfinishedService(view: StoreView, service: Service): string | undefined {
-  const phase = phaseOf(service);
-  const replicas = replicasOf(service.spec.mode);
-  const waitsForUser =
-    (phase.kind === 'releasing' &&
-      phase.release.state === 'watching' &&
-      phase.release.policy.promote === 'manual') ||
-    (phase.kind === 'awaiting-trial' && replicas === 0 && service.spec.autoscale === undefined);
-  if (isUnderWay(service) && !waitsForUser) return `is ${phase.kind}: ${service.updateStatus?.message}`;
-  // After a user has continued a paused update, a version that crashes can be in all slots.
-  if (phase.kind !== 'steady' || service.unproven === 'spec') return undefined;
-  const wanted = view.tasksOfService(service.id).filter(isWanted);
-  if (wanted.length !== replicas) return `has ${wanted.length} of ${replicas} tasks`;
-  const other = wanted.find(({ spec }) => versionOf(spec) !== versionOf(service.spec.task));
-  if (other !== undefined) return `still has version ${versionOf(other.spec)}`;
-  const waiting = wanted.find((task) => !isRunning(task) && task.restarts === undefined);
-  return waiting && `has a task that is ${waiting.status.state}`;
+async function setUp({ world, outside }: Scene, { api, store }: Control): Promise<void> {
+  const { chance, clock, random } = world.inputs;
+  await api.createFile({ kind: 'secret', spec: { name: SECRET, labels: {} }, data: Uint8Array.of(1) });
+  for (const name of [TAGGED, 'shop']) await api.createService(drawApplication(world, name));
+  outside.spec = drawApplication(world, FOLLOWED);
+  outside.commits.push(versionOf(outside.spec.task));
+  const place = {
+    name: STACK,
+    url: '/go.git',
+    branch: '',
+    path: '',
+    secret: '',
+    intervalMs: CHECK_PERIOD_MS,
+  };
+  const spec = { ...place, selfHeal: chance.happens(0.8), prune: false, suspended: false };
+  await commit(store, (view) =>
+    followRepositoryRule(view, { nowMs: clock.nowMs(), newId: () => newId(random) }, spec),
+  );
+}
+
+function findOldVersion(view: StoreView): string | undefined {
+  for (const service of view.services.values()) {
+    const { id, spec, unproven } = service;
+    if (!isApplication(spec) || phaseOf(service).kind !== 'steady' || unproven === 'spec') continue;
+    const other = view
+      .tasksOfService(id)
+      .find((task) => isWanted(task) && versionOf(task.spec) !== versionOf(spec.task));
+    if (other !== undefined) return `${spec.name} still has version ${versionOf(other.spec)}`;
+  }
+  return undefined;
 }
 
 /** The state of the repository has to tell the truth about its newest commit. */
@@ -62,3 +98,40 @@ function unfinishedRepository({ outside, oracle }: Scene, view: StoreView): stri
   if (state === 'failed') oracle.counts['failed commits'] += 1;
   return undefined;
 }
+
+/** Applications get good and bad versions, with canaries and migrations: by hand, from a repository and by a tag. */
+export const RELEASES: Feature = {
+  name: 'releases',
+  join(world) {
+    const oracle = createReleaseOracle(world);
+    const outside: Outside = {
+      spec: undefined,
+      commits: [],
+      otherChanges: 0,
+      tagged: world.versions.add('none'),
+    };
+    const scene = { world, oracle, outside };
+    let checkedAtMs = 0;
+    world.inputs.outside = (api) => serversOf(outside, world.inputs, oracle, api);
+    return {
+      shape: (spec) => withReleases(scene, spec),
+      concerns: (spec) => isApplication(spec) && (spec.release ?? spec.deployCommands) !== undefined,
+      setUp: () => world.shell.onLeader('set up releases', (control) => setUp(scene, control)),
+      users: [{ commands: commandsOf(scene), meanPauseMs: MEAN_PAUSE_MS }],
+      onEntry: oracle.checkEntry,
+      onStart: (_machine, { task }) => oracle.checkStart(task),
+      rest() {
+        checkedAtMs = world.schedule.nowMs() + CHECK_PERIOD_MS + 1_000;
+      },
+      unfinished(view) {
+        if (world.schedule.nowMs() < checkedAtMs) return 'the leader checks the repository once more';
+        return findOldVersion(view) ?? unfinishedRepository(scene, view);
+      },
+      // The leader would bring back the service after its removal.
+      async finish() {
+        outside.spec = undefined;
+      },
+      counts: () => oracle.counts,
+    };
+  },
+};

@@ -1,17 +1,16 @@
-import type { Node, Service } from '../../../../lib/domain/objects.ts';
-import { SkepError } from '../../../../lib/errors.ts';
+import type { Node, Service, ServiceSpec } from '../../../../lib/domain/objects.ts';
+import type { ControlApi } from '../../../../manager/api/control-api.ts';
 import type { Chance } from '../../../manager/raft/core/simulation/chance.ts';
-import type { Inputs } from '../../cluster/inputs.ts';
-import { type ManagerMachine, requireLeading } from '../../cluster/manager.ts';
+import { pickApplication } from '../../cluster/applications.ts';
+import { liveNode, stopForAWhile } from '../../cluster/faults.ts';
 import { DISKS } from '../../cluster/objects.ts';
-import { createProcess } from '../../world/schedule.ts';
-import { pickServiceName, rareSpecs, serviceSpecOf } from './services.ts';
+import { activateNodes, changeNode } from '../../cluster/users.ts';
+import type { Command, Feature, Undo, World } from '../../cluster/world.ts';
+import { pickServiceName, serviceSpecOf, withOptions } from './services.ts';
 
 const PAUSE_MS = 150;
-const FIRST_SERVICES = 4;
 
 type NodeSpec = Node['spec'];
-type Api = ReturnType<typeof requireLeading>['api'];
 
 /** Changes of nodes by the user. They are reverted before the end of the simulation. */
 const NODE_CHANGES: readonly ((spec: NodeSpec, chance: Chance) => NodeSpec)[] = [
@@ -21,137 +20,84 @@ const NODE_CHANGES: readonly ((spec: NodeSpec, chance: Chance) => NodeSpec)[] = 
   (spec, chance) => ({ ...spec, labels: { ...spec.labels, disk: chance.pick(DISKS) } }),
 ];
 
-/** A user who changes services and nodes. */
-export interface User {
-  requests(): number;
-  /** Stops changing things, and makes all nodes active again. */
-  rest(): void;
-  /** Removes all services soon. */
-  removeServices(): void;
+/** Changes a service, with another random specification at hand. */
+type ServiceChange = (
+  api: ControlApi,
+  service: Service,
+  drawn: ServiceSpec,
+  chance: Chance,
+) => Promise<unknown>;
+
+function update(api: ControlApi, { id, version }: Service, spec: ServiceSpec) {
+  return api.updateService({ reference: id, version, rollback: false, spec });
 }
 
-/** Starts the user, who sends requests to the current leader. */
-export function startUser(
-  inputs: Inputs,
-  nodeNames: readonly string[],
-  managers: () => readonly ManagerMachine[],
-): User {
-  const process = createProcess('user');
-  const isLong = inputs.scale.userPause > 1;
-  const changed = new Set<string>();
-  let requests = 0;
-  let isResting = false;
-  let isLeaving = false;
+const revertToRevision: ServiceChange = async (api, { id, version }, _drawn, chance) => {
+  const { number } = chance.pick((await api.listRevisions({ reference: id })).revisions);
+  return api.rollBackService({ reference: id, version, number }, 'user');
+};
 
-  const ask = async (act: (api: Api) => Promise<unknown>): Promise<boolean> => {
-    const manager = managers().find(({ running }) => running?.leading !== undefined);
-    if (manager === undefined) return false;
-    try {
-      await inputs.rpc.unary({ name: 'user', process }, manager, async () =>
-        act(requireLeading(manager).api),
-      );
-      requests++;
-      return true;
-    } catch (thrown) {
-      if (thrown instanceof SkepError && thrown.code !== 'INTERNAL') return false;
-      inputs.fail(thrown as Error);
-      return false;
-    }
-  };
-  const changeNode = async (reference: string, change: (spec: NodeSpec) => NodeSpec): Promise<boolean> =>
-    ask(async (api) => {
-      const { spec, version } = await api.getNode({ reference });
-      return api.updateNode({ reference, version, spec: change(spec) });
-    });
-  const restoreNode = async (name: string): Promise<void> => {
-    const isRestored = await changeNode(name, ({ drainDeadlineMs: _removed, ...spec }) => ({
-      ...spec,
-      availability: 'active',
-    }));
-    if (isRestored) changed.delete(name);
-  };
+const SERVICE_CHANGES: readonly (readonly [weight: number, name: string, change: ServiceChange])[] = [
+  [8, 'update', (api, service, drawn) => update(api, service, { ...drawn, mode: service.spec.mode })],
+  [2, 'scale', (api, service, drawn) => update(api, service, { ...drawn, task: service.spec.task })],
+  [2, 'rollback', (api, { id, version }) => api.updateService({ reference: id, version, rollback: true })],
+  [2, 'rollback --to', revertToRevision],
+  [2, 'rebalance', (api, { id }) => api.rebalanceService({ reference: id })],
+  [2, 'rm', (api, { id }) => api.removeService({ reference: id })],
+];
 
-  const changeService = async (): Promise<void> => {
-    const name = pickServiceName(inputs.chance);
-    const spec = serviceSpecOf(name, inputs.chance, inputs.scale.size);
-    const kind = inputs.chance.pick([
-      'update',
-      'update',
-      'update',
-      'update',
-      'scale',
-      'rollback',
-      'revision',
-      'rebalance',
-      'remove',
-    ] as const);
-    await ask(async (api) => {
-      const { services } = await api.listServices();
-      const found = services.find((service) => service.spec.name === name);
-      if (found === undefined) return api.createService(spec);
-      if (kind === 'remove') return api.removeService({ reference: found.id });
-      if (kind === 'rebalance') return api.rebalanceService({ reference: found.id });
-      if (kind === 'revision') return revertToRevision(api, found);
-      const request = { reference: found.id, version: found.version, rollback: kind === 'rollback' };
-      if (kind === 'rollback') return api.updateService(request);
-      const { task, mode } = found.spec;
-      return api.updateService({
-        ...request,
-        spec: { ...spec, ...(kind === 'scale' ? { task } : { mode }) },
-      });
-    });
-  };
-  /** Creates, changes or runs a service that only long simulations have. */
-  const changeRare = async (): Promise<void> => {
-    const spec = inputs.chance.pick(rareSpecs(inputs.chance, inputs.scale.size));
-    const isRun = inputs.chance.happens(0.3);
-    await ask(async (api) => {
-      const { services } = await api.listServices();
-      const found = services.find((service) => service.spec.name === spec.name);
-      if (found === undefined) return api.createService(spec);
-      if (isRun && spec.schedule !== undefined) return api.runService({ reference: found.id });
-      return api.updateService({ reference: found.id, version: found.version, rollback: false, spec });
-    });
-  };
-  const revertToRevision = async (api: Api, { id, version }: Service): Promise<unknown> => {
-    const { revisions } = await api.listRevisions({ reference: id });
-    const { number } = inputs.chance.pick(revisions);
-    return api.rollBackService({ reference: id, version, number }, 'user');
-  };
-  const changeSomeNode = async (): Promise<void> => {
-    const name = inputs.chance.pick(nodeNames);
-    if (changed.has(name)) return restoreNode(name);
-    if (changed.size >= nodeNames.length / 4) return;
-    changed.add(name);
-    const change = inputs.chance.pick(NODE_CHANGES);
-    await changeNode(name, (spec) => change(spec, inputs.chance));
-  };
-  const removeAll = async (api: Api): Promise<void> => {
-    const { services } = await api.listServices();
-    for (const { id } of services) await api.removeService({ reference: id });
-  };
-  const act = async (): Promise<void> => {
-    if (isLeaving) await ask(removeAll);
-    if (!isResting && isLong && inputs.chance.happens(0.3)) return changeRare();
-    if (!isResting) return inputs.chance.happens(0.8) ? changeService() : changeSomeNode();
-    for (const name of [...changed]) await restoreNode(name);
-  };
-  const scheduleNext = (): void => {
-    const pauseMs = isResting ? PAUSE_MS : PAUSE_MS * inputs.scale.userPause;
-    inputs.schedule.after(process, inputs.chance.fraction() * 2 * pauseMs, 'user acts', () => {
-      void act().then(scheduleNext);
-    });
-  };
-  // Creates the first services before any fault happens.
-  for (let count = 0; count < FIRST_SERVICES; count++) void changeService();
-  scheduleNext();
-  return {
-    requests: () => requests,
-    rest: () => {
-      isResting = true;
-    },
-    removeServices: () => {
-      isLeaving = true;
-    },
-  };
+function createOrChange({ inputs: { chance, scale }, shell }: World, text: string, change: ServiceChange) {
+  const drawn = serviceSpecOf(pickServiceName(chance), chance, scale.size);
+  return shell.onLeader(`service ${text} ${drawn.name}`, ({ api, store }) => {
+    const found = [...store.view().services.values()].find(({ spec }) => spec.name === drawn.name);
+    return found === undefined ? api.createService(drawn) : change(api, found, drawn, chance);
+  });
 }
+
+async function changeSomeNode(world: World): Promise<unknown> {
+  const { chance } = world.inputs;
+  const nodes = [...(world.view?.nodes.values() ?? [])];
+  if (nodes.filter(({ spec }) => spec.availability !== 'active').length >= nodes.length / 4)
+    return activateNodes(world);
+  const change = chance.pick(NODE_CHANGES);
+  return changeNode(world.shell, chance.pick(nodes).id, (spec) => change(spec, chance));
+}
+
+async function rebalanceApplication(world: World): Promise<unknown> {
+  const reference = pickApplication(world)?.spec.name;
+  return (
+    reference &&
+    world.shell.onLeader(`service rebalance ${reference}`, ({ api }) => api.rebalanceService({ reference }))
+  );
+}
+
+function reduceMemory(world: World, undo: Undo): void {
+  const machine = liveNode(world);
+  if (machine === undefined) return;
+  machine.memoryBytes = (1 + world.inputs.chance.below(6)) * 2 ** 30;
+  stopForAWhile(world, undo, machine, false);
+}
+
+/** Services and jobs with placement rules, priorities, budgets and dependencies compete for nodes that change. */
+export const SCHEDULING: Feature = {
+  name: 'scheduling',
+  isBrisk: true,
+  nodeCounts: [4, 6, 6, 6, 10],
+  join(world) {
+    const { chance, scale } = world.inputs;
+    const commands: readonly Command[] = [
+      ...SERVICE_CHANGES.map(
+        ([weight, text, change]): Command => [weight, () => createOrChange(world, text, change)],
+      ),
+      [4, () => changeSomeNode(world)],
+      [1, () => rebalanceApplication(world)],
+    ];
+    return {
+      shape: (spec) => withOptions(spec, chance),
+      concerns: ({ priority, rebalance, onPartition }) =>
+        (priority ?? rebalance ?? onPartition) !== undefined,
+      users: [{ commands, meanPauseMs: PAUSE_MS * scale.userPause }],
+      faults: [[2, 'nodes with less memory', reduceMemory]],
+    };
+  },
+};

@@ -11,6 +11,7 @@ import type {
 import { blankServiceSpec } from '../../../../lib/services/blank-service.ts';
 import { isJob } from '../../../../lib/services/service-mode.ts';
 import type { Chance } from '../../../manager/raft/core/simulation/chance.ts';
+import { WORK } from '../../cluster/versions.ts';
 
 /** A service of the simulated user. Its name determines everything that is not random. */
 interface Kind {
@@ -48,9 +49,18 @@ interface ServiceOption {
   readonly add: (spec: ServiceSpec, chance: Chance) => ServiceSpec;
 }
 
+/** The options that leave a service room on any node. Applications get them too. */
+const MILD_OPTIONS: readonly ServiceOption[] = [
+  { rate: 0.2, add: (spec) => placed(spec, { preferences: { spread: ['node.labels.zone'] } }) },
+  { rate: 0.1, add: (spec) => placed(spec, { strategy: 'binpack' }) },
+  { rate: 0.6, add: (spec, chance) => ({ ...spec, priority: chance.below(4) - 1 }) },
+  { rate: 0.3, add: (spec) => (spec.mode.kind === 'replicated' ? { ...spec, rebalance: 'auto' } : spec) },
+  { rate: 0.2, add: (spec, chance) => ({ ...spec, onPartition: chance.pick(PARTITION_POLICIES) }) },
+];
+
 /** Add a line here for each new option of services, and a rule in `../checks/` for its guarantees. */
 const OPTIONS: readonly ServiceOption[] = [
-  { rate: 0.2, add: (spec) => placed(spec, { preferences: { spread: ['node.labels.zone'] } }) },
+  ...MILD_OPTIONS,
   { rate: 0.1, add: (spec, chance) => placed(spec, { preferences: boundedSpread(chance) }) },
   { rate: 0.2, add: (spec) => placed(spec, { constraints: ['node.labels.disk==ssd'] }) },
   // Only the first node fits, or none. Tasks that cannot be placed must show the reason.
@@ -59,7 +69,6 @@ const OPTIONS: readonly ServiceOption[] = [
   { rate: 0.1, add: (spec) => placed(spec, { maxReplicasPerNode: 1 }) },
   { rate: 0.1, add: (spec, chance) => placed(spec, { affinity: { rules: [ruleOf(chance)] } }) },
   { rate: 0.1, add: (spec, chance) => placed(spec, { antiAffinity: { rules: [ruleOf(chance)] } }) },
-  { rate: 0.1, add: (spec) => placed(spec, { strategy: 'binpack' }) },
   { rate: 0.2, add: (spec, chance) => reserved(spec, 1 + chance.below(5)) },
   // Only a few nodes fit, so that some have several tasks and rebalancing is possible.
   { rate: 0.25, add: (spec) => placed(spec, { constraints: ['node.labels.rack==small'] }) },
@@ -69,14 +78,11 @@ const OPTIONS: readonly ServiceOption[] = [
     add: (spec, chance) =>
       reserved(placed(spec, { constraints: ['node.labels.rack==small'] }), 5 + chance.below(3)),
   },
-  { rate: 0.6, add: (spec, chance) => ({ ...spec, priority: chance.below(4) - 1 }) },
   {
     rate: 0.3,
     add: (spec, chance) => ({ ...spec, minAvailable: chance.pick(['1', '2', '50%', '75%', '100%']) }),
   },
-  { rate: 0.3, add: (spec) => (spec.mode.kind === 'replicated' ? { ...spec, rebalance: 'auto' } : spec) },
   { rate: 0.3, add: (spec, chance) => autoscaled(spec, chance) },
-  { rate: 0.2, add: (spec, chance) => ({ ...spec, onPartition: chance.pick(PARTITION_POLICIES) }) },
   { rate: 0.15, add: (spec, chance) => ({ ...spec, dependsOn: { items: [dependencyOf(spec, chance)] } }) },
   { rate: 0.3, add: withTwoVersions },
 ];
@@ -137,39 +143,6 @@ function dependencyOf({ name }: ServiceSpec, chance: Chance): Dependency {
   return { service, condition: isWork ? 'completed' : chance.pick(['started', 'healthy']) };
 }
 
-const OVERLAPS = ['skip', 'replace', 'allow'] as const;
-
-/** Returns services that only long simulations have: three with a run every minute, and one with deploy commands. */
-export function rareSpecs(chance: Chance, size: number): readonly ServiceSpec[] {
-  return [...scheduledSpecs(chance, size), deployedSpec(chance, size)];
-}
-
-function deployedSpec(chance: Chance, size: number): ServiceSpec {
-  const blank = blankServiceSpec('shop', replicated(chance, size), `image:${chance.below(4)}`);
-  const work = () => ({ command: [WORK, String(chance.below(20_000))] });
-  return {
-    ...blank,
-    task: { ...blank.task, drainMs: 200 },
-    deployCommands: { before: work(), after: work() },
-  };
-}
-
-/** Some runs take longer than a minute. */
-function scheduledSpecs(chance: Chance, size: number): readonly ServiceSpec[] {
-  return OVERLAPS.map((overlap) => {
-    const mode: ServiceMode = { kind: 'replicated-job', replicas: 1 + chance.below(2 * size) };
-    const blank = blankServiceSpec(`report-${overlap}`, mode, `image:${chance.below(4)}`);
-    const { container, restart } = blank.task;
-    const task: TaskSpec = {
-      ...blank.task,
-      drainMs: 0,
-      restart: { ...restart, condition: chance.pick(['none', 'on-failure']), delayMs: 500 },
-      container: { ...container, stopGracePeriodMs: 1_000, args: [WORK, String(chance.below(90_000))] },
-    };
-    return { ...blank, task, schedule: { cron: '* * * * *', timeZone: 'Europe/Berlin', overlap } };
-  });
-}
-
 /** Returns the name of a random service. */
 export function pickServiceName(chance: Chance): string {
   return chance.pick(KINDS).name;
@@ -207,7 +180,11 @@ export function serviceSpecOf(name: string, chance: Chance, size: number): Servi
     rollback: policy,
     endpoint: endpointOf(kind, place),
   };
-  return OPTIONS.reduce(
+  return withOptions(spec, chance, OPTIONS);
+}
+
+export function withOptions(spec: ServiceSpec, chance: Chance, options = MILD_OPTIONS): ServiceSpec {
+  return options.reduce(
     (result, { rate, add }) => (chance.happens(rate) ? add(result, chance) : result),
     spec,
   );
@@ -217,12 +194,4 @@ function endpointOf({ port }: Kind, place: number): ServiceSpec['endpoint'] {
   if (port === undefined) return { mode: 'vip', ports: [] };
   const publishedPort = port === 'host' ? 9_000 : 8_000 + place;
   return { mode: 'vip', ports: [{ protocol: 'tcp', targetPort: 80, publishedPort, publishMode: port }] };
-}
-
-/** The first argument of a program that ends by itself. The second one is its duration in ms. */
-const WORK = 'work';
-
-/** Returns the duration of a program, or undefined if it runs until it is stopped. */
-export function workMs({ container }: TaskSpec): number | undefined {
-  return container.args[0] === WORK ? Number(container.args[1]) : undefined;
 }

@@ -1,24 +1,22 @@
 import { pruneVolumes } from '../../../../agent/volumes/volume-claims.ts';
-import type { BackupSpec, ServiceSpec } from '../../../../lib/domain/objects.ts';
+import type { BackupSpec } from '../../../../lib/domain/objects.ts';
 import { newId } from '../../../../lib/identifiers.ts';
 import { pause } from '../../../../platform/system-clock.ts';
-import { KEPT_BACKUPS, MOUNTS, ON_STORAGE, serviceSpecOf, TRACKED } from '../../cluster/mounts.ts';
+import { changeService, drawApplication, scale } from '../../cluster/applications.ts';
+import { KEPT_BACKUPS, MOUNTS, ON_STORAGE, TRACKED } from '../../cluster/mounts.ts';
+import { activateNodes, changeNode } from '../../cluster/users.ts';
+import { versionOf, withVersion } from '../../cluster/versions.ts';
 import { contentAt } from '../../node/folders.ts';
 import type { NodeMachine } from '../../node/machine.ts';
 import { leave } from '../../node/node.ts';
-import {
-  activateNodes,
-  goneNodeIds,
-  join,
-  members,
-  NODE_COUNT,
-  removeNode,
-  setAvailability,
-} from './node-commands.ts';
+import { goneNodeIds, join, lacksNodes, removeNode } from './node-commands.ts';
 import { DESTINATION, readAll, remove, replace, restore, type User } from './orders.ts';
 
 /** The longest pause between two commands that belong together. */
 const MAX_WAIT_MS = 6_000;
+
+/** The applications that this user creates and removes. The others belong to other features. */
+export const OWN_SERVICES = ['db', 'db-renamed', 'shop', 'archive', 'gallery'];
 
 /** What a command is about. */
 export interface Subject {
@@ -30,7 +28,10 @@ export interface Subject {
   readonly holder: NodeMachine;
 }
 
-type Command = readonly [weight: number, run: (user: User, subject: Subject) => Promise<unknown>];
+export type VolumeCommand = readonly [
+  weight: number,
+  run: (user: User, subject: Subject) => Promise<unknown>,
+];
 
 /** Creates the volume on other storage, which a service cannot do by its name. */
 async function provideStorage({ world, shell }: User, machine: NodeMachine): Promise<boolean> {
@@ -47,41 +48,26 @@ async function provideStorage({ world, shell }: User, machine: NodeMachine): Pro
 
 export async function createService(user: User, { service, machine }: Subject): Promise<void> {
   if (MOUNTS[service]?.includes(ON_STORAGE) && !(await provideStorage(user, machine))) return;
-  const spec = serviceSpecOf(service, user.world.inputs.chance);
+  const spec = drawApplication(user.world, service);
   await user.shell.onLeader(`service create ${service}`, ({ api }) => api.createService(spec));
 }
 
-function changeService(
-  { shell }: User,
-  text: string,
-  reference: string,
-  change: (spec: ServiceSpec) => ServiceSpec,
-): Promise<boolean> {
-  return shell.onLeader(text, async ({ api }) => {
-    const { version, spec } = await api.getService({ reference });
-    return api.updateService({ reference, version, rollback: false, spec: change(spec) });
+function update({ world }: User, { service }: Subject): Promise<boolean> {
+  return changeService(world, `service update ${service}`, service, (spec) => {
+    if (!Number.isNaN(versionOf(spec.task))) return withVersion(spec, world.versions.add('none'));
+    const { task, update } = drawApplication(world, service);
+    return { ...spec, task, update };
   });
 }
 
-export function scale(user: User, service: string, replicas: number): Promise<boolean> {
-  return changeService(user, `service scale ${service}=${replicas}`, service, (spec) => ({
-    ...spec,
-    mode: { kind: 'replicated', replicas },
-  }));
-}
-
-function update(user: User, { service }: Subject): Promise<boolean> {
-  const { task, update } = serviceSpecOf(service, user.world.inputs.chance);
-  return changeService(user, `service update ${service}`, service, (spec) => ({ ...spec, task, update }));
-}
-
-function removeService({ shell }: User, { service }: Subject): Promise<boolean> {
+async function removeService({ shell }: User, { service }: Subject): Promise<boolean> {
+  if (!OWN_SERVICES.includes(service)) return false;
   return shell.onLeader(`service rm ${service}`, ({ api }) => api.removeService({ reference: service }));
 }
 
 /** Removes a service and creates it again at once, under any of its names. */
 async function recreate(user: User, subject: Subject): Promise<void> {
-  const names = Object.keys(MOUNTS).filter((name) => MOUNTS[name]?.includes(subject.volume));
+  const names = OWN_SERVICES.filter((name) => MOUNTS[name]?.includes(subject.volume));
   if (!(await removeService(user, subject))) return;
   await createService(user, { ...subject, service: user.world.inputs.chance.pick(names) });
 }
@@ -153,7 +139,7 @@ function removeVolume(user: User, { volume, holder }: Subject): Promise<void> {
 }
 
 async function leaveAndJoin(user: User, { holder }: Subject): Promise<void> {
-  if (members(user.world).length < NODE_COUNT) return;
+  if (lacksNodes(user.world) || holder.hasManager) return;
   await user.shell.onNode('swarm leave', holder, (parts) => leave(user.world, holder, parts));
   if (user.world.inputs.chance.happens(0.5)) await join(user);
 }
@@ -167,13 +153,13 @@ async function removeGoneNode(user: User): Promise<void> {
 }
 
 /** Runs a command while the service has no tasks, and nothing but its specification protects the volume. */
-function whileScaledDown(run: Command[1]): Command[1] {
+function whileScaledDown(run: VolumeCommand[1]): VolumeCommand[1] {
   return async (user, subject) => {
     const { clock, chance } = user.world.inputs;
-    if (!(await scale(user, subject.service, 0))) return;
+    if (!(await scale(user.world, subject.service, 0))) return;
     await pause(clock, chance.below(MAX_WAIT_MS));
     await run(user, subject);
-    await scale(user, subject.service, 1);
+    await scale(user.world, subject.service, 1);
   };
 }
 
@@ -210,23 +196,27 @@ async function rescue(user: User, { volume, machine }: Subject): Promise<void> {
 
 const often = ({ world }: User): boolean => world.inputs.chance.happens(0.7);
 
-export const SERVICE_COMMANDS: readonly Command[] = [
+export const SERVICE_COMMANDS: readonly VolumeCommand[] = [
   [4, update],
   [4, recreate],
   [1, removeService],
-  [3, (user, { service }) => scale(user, service, user.world.inputs.chance.pick([0, 1, 1, 1, 2]))],
+  [3, (user, { service }) => scale(user.world, service, user.world.inputs.chance.pick([0, 1, 1, 1, 2]))],
   [3, (user, { holder }) => prune(user, holder)],
   [2, whileScaledDown((user, { holder }) => prune(user, holder))],
-  [2, (user, { holder }) => setAvailability(user, holder.nodeId, 'drain')],
+  [
+    2,
+    (user, { holder }) =>
+      changeNode(user.shell, holder.nodeId, (spec) => ({ ...spec, availability: 'drain' })),
+  ],
   [2, pruneWithoutService],
-  [4, activateNodes],
+  [4, ({ world }) => activateNodes(world)],
   [1, leaveAndJoin],
   [4, join],
   [5, removeGoneNode],
   [1, (user, { holder }) => removeNode(user, holder.nodeId, often(user))],
 ];
 
-export const VOLUME_COMMANDS: readonly Command[] = [
+export const VOLUME_COMMANDS: readonly VolumeCommand[] = [
   [12, move],
   [16, backUp],
   [1, (user, { volume }) => listBackups(user, volume)],

@@ -1,34 +1,25 @@
-import type { Node, NodeAvailability } from '../../../../lib/domain/objects.ts';
+import type { Node } from '../../../../lib/domain/objects.ts';
 import { describeError } from '../../../../lib/errors.ts';
 import { nodeOf } from '../../cluster/objects.ts';
-import type { VolumeWorld } from '../../cluster/world.ts';
-import type { NodeMachine } from '../../node/machine.ts';
+import type { World } from '../../cluster/world.ts';
+import { members } from '../../cluster/world.ts';
 import { addMachine, killDaemon, startDaemon } from '../../node/node.ts';
 import { createDisk } from '../../world/disk.ts';
 import type { User } from './orders.ts';
 
-/** The number of nodes that the user wants to have. */
-export const NODE_COUNT = 3;
-
-export function members({ nodes }: VolumeWorld): readonly NodeMachine[] {
-  return nodes.filter(({ membership }) => membership === 'member');
-}
-
-export function setAvailability(
-  { shell }: User,
-  reference: string,
-  availability: NodeAvailability,
-): Promise<boolean> {
-  return shell.onLeader(`node update --availability ${availability} ${reference}`, async ({ api }) => {
-    const { spec, version } = await api.getNode({ reference });
-    return api.updateNode({ reference, version, spec: { ...spec, availability } });
-  });
+export function lacksNodes(world: World): boolean {
+  return members(world).length < world.plan.nodeNames.length;
 }
 
 /** Checks that the removal of a node with the only copy of a volume needs force, and names the volume. */
-export function removeNode({ world, shell }: User, reference: string, force: boolean): Promise<boolean> {
+export async function removeNode(
+  { world, shell }: User,
+  reference: string,
+  force: boolean,
+): Promise<boolean> {
   const { oracle, counts, inputs } = world;
   const machine = world.nodes.find(({ nodeId }) => nodeId === reference);
+  if (machine?.hasManager === true) return false;
   const onlyCopies = (): readonly string[] =>
     machine?.nodeId === reference ? oracle.onlyCopiesOn(machine) : [];
   return shell.onLeader(`node rm ${reference} --force=${force}`, async ({ api }) => {
@@ -58,7 +49,7 @@ export async function join({ world, shell }: User): Promise<void> {
     killDaemon(world, machine, true);
   }
   const left = world.nodes.find(({ membership }) => membership === 'left');
-  if (left === undefined && members(world).length >= NODE_COUNT) return;
+  if (left === undefined && !lacksNodes(world)) return;
   const nodeId = `id${inputs.chance.below(2 ** 24)}`;
   const object = nodeOf(nodeId, 1);
   if (
@@ -76,19 +67,13 @@ export async function join({ world, shell }: User): Promise<void> {
   startDaemon(world, machine);
 }
 
-function storedWorkers({ view }: VolumeWorld): readonly Node[] {
+function storedWorkers({ view }: World): readonly Node[] {
   return [...(view?.nodes.values() ?? [])].filter(({ spec }) => spec.role === 'worker');
 }
 
 /** Returns the nodes of the store whose machines will not return under that ID. */
-export function goneNodeIds(world: VolumeWorld): readonly string[] {
+export function goneNodeIds(world: World): readonly string[] {
   return storedWorkers(world).flatMap(({ id }) =>
     members(world).some(({ nodeId }) => nodeId === id) ? [] : [id],
   );
-}
-
-export async function activateNodes(user: User): Promise<void> {
-  for (const { id, spec } of storedWorkers(user.world)) {
-    if (spec.availability !== 'active') await setAvailability(user, id, 'active');
-  }
 }

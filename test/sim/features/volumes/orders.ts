@@ -2,7 +2,7 @@ import { removeNamedVolume } from '../../../../agent/volumes/volume-claims.ts';
 import { SkepError } from '../../../../lib/errors.ts';
 import type { Order } from '../../checks/volume-oracle.ts';
 import type { Control, Shell } from '../../cluster/shell.ts';
-import type { VolumeWorld } from '../../cluster/world.ts';
+import type { World } from '../../cluster/world.ts';
 import type { NodeMachine } from '../../node/machine.ts';
 
 /* The commands with which the user gives up the rows of a volume. The oracle has to know each of them. */
@@ -16,7 +16,7 @@ const REFUSALS: readonly string[] = [
 ];
 
 export interface User {
-  readonly world: VolumeWorld;
+  readonly world: World;
   readonly shell: Shell;
   /** The volumes for which the user is waiting for the answer to an order. */
   readonly busy: Set<string>;
@@ -65,7 +65,7 @@ export async function readAll<Message>(messages: AsyncIterable<Message>): Promis
   return all;
 }
 
-function isSafe({ oracle }: VolumeWorld, volume: string, { store }: Pick<Control, 'store'>): boolean {
+function isSafe({ oracle }: World, volume: string, { store }: Pick<Control, 'store'>): boolean {
   return oracle.isSafe(volume, (nodeId) => store.view().nodes.has(nodeId));
 }
 
