@@ -25,6 +25,7 @@ import { formatDuration } from '../../../lib/text/units.ts';
 import { createPlacementCheck } from '../../rules/placement/placement-check.ts';
 import { commandTaskOf } from '../../rules/versions/deploy-course.ts';
 import { createOutdatedCheck } from '../../rules/versions/outdated.ts';
+import { heldServices } from '../../rules/volumes/volume-holds.ts';
 import { oneNodeVolumes } from '../../rules/volumes/volume-places.ts';
 import type { Decide, StoreView } from '../../store/store.ts';
 import { mayReportLate } from '../absent-nodes.ts';
@@ -53,6 +54,7 @@ const DEFAULT_START_TIMEOUT_MS = 10 * 60_000;
  */
 export const decideDeployCommands: Decide = (view, context, focus) => {
   const pass = createPass();
+  const isHeld = heldServices(view);
   const advanced = new Set<string>();
   for (const id of servicesToCheck(pass, view, withDependents(view, focus))) {
     const found = view.services.get(id);
@@ -62,7 +64,7 @@ export const decideDeployCommands: Decide = (view, context, focus) => {
     const isJob = isCommandJob(found);
     const service = isJob ? view.services.get(found.deployment.ownerId ?? '') : found;
     if (isJob && service?.deployment?.jobId !== id) remove(pass, found);
-    if (service?.deployment === undefined || advanced.has(service.id)) continue;
+    if (service?.deployment === undefined || advanced.has(service.id) || isHeld(service)) continue;
     advanced.add(service.id);
     advance({ pass, view, context, service });
   }

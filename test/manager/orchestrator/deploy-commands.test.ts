@@ -14,6 +14,7 @@ import { decideJobs } from '../../../manager/orchestrator/jobs.ts';
 import { decideDeployCommands } from '../../../manager/orchestrator/rollout/deploy-commands.ts';
 import { progressOfServices } from '../../../manager/rules/versions/service-progress.ts';
 import { replaceSpec } from '../../../manager/rules/versions/service-revisions.ts';
+import { newVolume } from '../../../manager/rules/volumes/volume-places.ts';
 import {
   CONTROLLERS,
   type ModelStore,
@@ -240,6 +241,25 @@ describe('the commands of a deployment', () => {
     assert.equal(mounted(), 2, 'the task is still stopping');
     report(store, store.view.tasks.get(task.id) as Task, 'SHUTDOWN');
     assert.equal(mounted(), 0);
+  });
+
+  it('wait for the end of a backup that holds their volume, also if they have run before', () => {
+    const store = deployed({ before: { command: ['migrate'] } });
+    end(store, 'migrate');
+    const volume = {
+      ...newVolume(store.nowMs, { name: 'data', labels: {}, scope: 'one-node' }),
+      nodeId: 'n1',
+    };
+    setObject(store, { ...volume, hold: { id: 'h1', reason: 'a backup', sinceMs: store.nowMs } });
+    const { spec } = webOf(store);
+    const mounts = [{ kind: 'volume', source: 'data', target: '/data', readOnly: false }] as const;
+    const task = { ...spec.task, container: { ...spec.task.container, mounts } };
+    setObject(store, replaceSpec(webOf(store), { ...spec, task }));
+    rest(store);
+    assert.equal(jobOf(store)?.specVersion, 1);
+    setObject(store, volume);
+    rest(store);
+    assert.equal(jobOf(store)?.specVersion, 2);
   });
 
   it('use the secrets, configs and networks of their version only until they end', () => {
