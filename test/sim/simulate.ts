@@ -1,6 +1,7 @@
 import type { StoreObject, Volume } from '../../lib/domain/objects.ts';
 import { newId } from '../../lib/identifiers.ts';
 import { createListeners } from '../../lib/listeners.ts';
+import type { StoreView } from '../../manager/store/store.ts';
 import { createBackupOracle } from './checks/backup-oracle.ts';
 import { SHORT_GAP_MS } from './checks/gap-check.ts';
 import { findUnfinished } from './checks/unfinished.ts';
@@ -57,6 +58,8 @@ const CALM_MS = 1_000;
 const BUSY_MS = 2_000;
 /** The share of seeds that end with a gap alone, which no other fault makes longer. */
 const LAST_GAP_RATE = 0.2;
+/** The share of seeds that end with the removal of all services. */
+const REMOVAL_RATE = 0.3;
 /** So many nodes have no manager, if the swarm is large enough. */
 const PLAIN_WORKERS = 3;
 
@@ -118,6 +121,8 @@ function createWorld(plan: SwarmPlan, options: SimulationOptions): World {
     backupOracle: createBackupOracle(inputs, oracle, counts),
     devices: new Map(),
     view: undefined,
+    entries: createListeners<[StoreView]>(),
+    isCalm: false,
     volumeChanges: createListeners<[Volume]>(),
     containerStarts: createListeners<[NodeMachine, Container]>(),
     ...(plan.inherited ?? { repositories: new Map(), versions: createVersions(), lastRow: 0 }),
@@ -191,8 +196,13 @@ async function run(world: World): Promise<Tally> {
     makeGap(world, isShort ? SHORT_GAP_MS : LONG_GAP_MS);
     await repair(world);
   }
+  world.isCalm = true;
+  for (const command of parts.flatMap(({ calmCommands = [] }) => calmCommands)) {
+    await runCommands(world, command);
+    await repair(world);
+  }
   for (const part of parts) await part.finish?.();
-  if (lossOf(world) === undefined) await endServices(world);
+  if (lossOf(world) === undefined && inputs.chance.happens(REMOVAL_RATE)) await endServices(world);
   return faults.counts;
 }
 

@@ -13,6 +13,7 @@ import { mayKeepGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { isPaced } from '../../../manager/orchestrator/leaving.ts';
 import { isRunning } from '../../../manager/orchestrator/slots.ts';
 import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
+import { volumesOf } from '../cluster/mounts.ts';
 import { mayStart } from './dependencies.ts';
 import type { Moment } from './present.ts';
 
@@ -77,10 +78,16 @@ function checkBudget(
 }
 
 /** Updates, drains and rebalancing together never leave more slots without a running task than allowed. */
-function checkPace({ services, nodes, tasksOfService }: Moment, before: Task | undefined, task: Task): void {
+function checkPace(
+  { services, nodes, volumes, tasksOfService }: Moment,
+  before: Task | undefined,
+  task: Task,
+): void {
   const service = services.get(task.serviceId);
   if (before === undefined || service?.spec.mode.kind !== 'replicated' || !isPaced(service)) return;
   if (!isStopped(before, task) || task.madeRoomFor !== undefined) return;
+  // The last copy of a move needs all tasks of the volume to stop.
+  if (volumesOf(task.spec).some((name) => volumes.get(name)?.move !== undefined)) return;
   const node = nodes.get(task.nodeId);
   if (node === undefined || isLost(service.spec, node, task.updatedAtMs)) return;
   if (task.updatedAtMs >= (node.drainUntilMs ?? Number.POSITIVE_INFINITY)) return;

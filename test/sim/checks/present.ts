@@ -1,10 +1,11 @@
-import type { Change, Node, Service, Task } from '../../../lib/domain/objects.ts';
+import type { Change, Node, Service, Task, Volume } from '../../../lib/domain/objects.ts';
 
-/** The services, nodes and tasks of a cluster at one moment. */
+/** The services, nodes, tasks and volumes of a cluster at one moment. */
 export interface Moment {
   readonly services: ReadonlyMap<string, Service>;
   readonly nodes: ReadonlyMap<string, Node>;
   readonly tasks: ReadonlyMap<string, Task>;
+  readonly volumes: ReadonlyMap<string, Volume>;
   tasksOfService(serviceId: string): readonly Task[];
 }
 
@@ -18,6 +19,7 @@ export function createPresent(): Present {
   const services = new Map<string, Service>();
   const nodes = new Map<string, Node>();
   const tasks = new Map<string, Task>();
+  const volumes = new Map<string, Volume>();
   const idsByService = new Map<string, Set<string>>();
   const forget = (id: string): void => {
     const task = tasks.get(id);
@@ -29,6 +31,7 @@ export function createPresent(): Present {
     services,
     nodes,
     tasks,
+    volumes,
     tasksOfService: (serviceId) =>
       [...(idsByService.get(serviceId) ?? [])].flatMap((id) => tasks.get(id) ?? []),
     apply(change) {
@@ -36,11 +39,13 @@ export function createPresent(): Present {
         if (change.objectKind === 'task') forget(change.id);
         else if (change.objectKind === 'service') services.delete(change.id);
         else if (change.objectKind === 'node') nodes.delete(change.id);
+        else if (change.objectKind === 'volume') volumes.delete(change.id);
         return undefined;
       }
       const { object } = change;
       if (object.kind === 'service') services.set(object.id, object);
       else if (object.kind === 'node') nodes.set(object.id, object);
+      else if (object.kind === 'volume') volumes.set(object.id, object);
       if (object.kind !== 'task') return undefined;
       const before = tasks.get(object.id);
       tasks.set(object.id, object);

@@ -100,7 +100,9 @@ function unfinishedService(view: StoreView, service: Service): string | undefine
     isJob(mode) &&
     wanted.length === 0 &&
     tasks.some(
-      ({ status, specVersion }) => status.state === 'COMPLETE' && specVersion === service.specVersion,
+      ({ status, specVersion }) =>
+        (status.state === 'COMPLETE' || service.spec.task.restart.condition === 'none') &&
+        specVersion === service.specVersion,
     );
   const done = slots.filter(isDone).length;
   const others = slots.filter((slot) => !isDone(slot) && slot.wanted.length > 0);

@@ -91,6 +91,7 @@ export function watchStore(
         });
       }
     }
+    world.entries.call(view);
     for (const part of world.parts) checkRule(inputs, () => part.onEntry?.(view, changes));
   };
 }

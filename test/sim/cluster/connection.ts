@@ -11,11 +11,6 @@ export const NO_KERNEL: SessionDependencies['network'] = {
   serviceConnections: async () => new Map(),
   resolvers: { setTasks: () => undefined },
 };
-export const NO_INGRESS: SessionDependencies['ingress'] = {
-  apply: () => undefined,
-  applied: async () => undefined,
-  onNeeded: () => () => undefined,
-};
 
 export interface ManagerFacts {
   readonly inputs: Inputs;

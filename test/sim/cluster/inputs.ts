@@ -26,8 +26,8 @@ export interface Pace {
 
 /** Two faults a second. */
 export const BRISK: Pace = { userPause: 1, faultPause: 1, beat: 1, nodeBeat: 1, maxAwayMs: 6_000 };
-/** A fault every five seconds. Heartbeats and audits are rare, because they would be most of the work. */
-export const STEADY: Pace = { userPause: 10, faultPause: 8, beat: 3, nodeBeat: 2, maxAwayMs: 20_000 };
+/** A fault every four seconds. Heartbeats and audits are rare, because they would be most of the work. */
+export const STEADY: Pace = { userPause: 10, faultPause: 6, beat: 3, nodeBeat: 2, maxAwayMs: 20_000 };
 /** A fault every minute, so that a virtual hour of a large swarm takes minutes. */
 export const SLOW: Pace = { userPause: 60, faultPause: 100, beat: 5, nodeBeat: 5, maxAwayMs: 20_000 };
 

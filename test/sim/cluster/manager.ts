@@ -105,7 +105,7 @@ async function boot(
       newId: () => newId(inputs.random),
       newJoinToken: () => 'SWMTKN-1-simulated',
       newUnlockKey: () => 'SWMKEY-1-simulated',
-      lateNodes: async () => watcher?.current()?.dispatcher.lateNodes() ?? [],
+      lateNodes: async () => watcher?.current()?.dispatcher.lateNodes() ?? [...store.view().nodes.values()],
       log: inputs.log,
     }),
     get leading() {

@@ -7,7 +7,7 @@ export const ON_STORAGE = 'share';
 /** The volume of a service with several replicas, of which each node has its own. */
 export const SEPARATE = 'cache';
 /** The volumes that exist once in the cluster. */
-export const TRACKED: readonly string[] = ['data', 'files', 'index', 'uploads', ON_STORAGE];
+export const TRACKED: readonly string[] = ['data', 'files', 'index', 'uploads', 'blog_pages', ON_STORAGE];
 /** How many backups of each volume are kept. */
 export const KEPT_BACKUPS = 2;
 
@@ -19,6 +19,7 @@ export const MOUNTS: Readonly<Record<string, readonly string[]>> = {
   archive: [ON_STORAGE],
   gallery: [SEPARATE],
   feed: [SEPARATE],
+  blog_wiki: ['blog_pages'],
   go_web: ['uploads'],
 };
 

@@ -24,6 +24,7 @@ export interface Control extends Pick<Leader, 'api' | 'store'> {
 export interface Shell {
   /** The process of all users. */
   readonly process: SimProcess;
+  isIdleSince(atMs: number): boolean;
   /** `text` is the command for the log. */
   onLeader(text: string, act: (control: Control) => Promise<unknown>): Promise<boolean>;
   onNode(text: string, machine: NodeMachine, act: (parts: DaemonParts) => Promise<unknown>): Promise<boolean>;
@@ -38,8 +39,11 @@ export function callOf(signal: AbortSignal): Call {
 export function openShell(world: Cluster): Shell {
   const process = createProcess(USER);
   const { rpc, log, clock, random, chance, fail } = world.inputs;
+  let running = 0;
+  let endedAtMs = 0;
   const run = async (text: string, endpoint: Endpoint, act: () => Promise<unknown>): Promise<boolean> => {
     log('info', `$ ${text}`);
+    running++;
     try {
       await rpc.unary({ name: USER, process }, endpoint, act, { timeoutMs: TIMEOUT_MS });
       log('info', `Done: ${text}`);
@@ -49,10 +53,14 @@ export function openShell(world: Cluster): Shell {
       if (!(thrown instanceof SkepError) || thrown.code === 'INTERNAL')
         fail(new Error(`${text} fails`, { cause: thrown }));
       return false;
+    } finally {
+      running--;
+      endedAtMs = world.schedule.nowMs();
     }
   };
   return {
     process,
+    isIdleSince: (atMs) => running === 0 && endedAtMs < atMs,
     async onLeader(text, act) {
       const leaders = world.machines.filter(({ running }) => running?.leading !== undefined);
       if (leaders.length === 0) return false;

@@ -55,6 +55,10 @@ export interface World extends Cluster {
   readonly counts: Counts;
   /** The newest state that any manager has applied. */
   view: StoreView | undefined;
+  /** Called after each entry of the log. */
+  readonly entries: Listeners<[StoreView]>;
+  /** True once the swarm has recovered for good, and only one user is left. */
+  isCalm: boolean;
   /** Called for each volume that the managers store. */
   readonly volumeChanges: Listeners<[Volume]>;
   /** Called before a container starts. */
@@ -117,6 +121,8 @@ export interface Part {
   onNetwork?(machine: NodeMachine, state: NetworkState): void;
   /** The rule for each entry of the log. */
   onEntry?(view: StoreView, changes: readonly Change[]): void;
+  /** The rule for each state that the proxy of a node applies. */
+  onRoutes?(machine: NodeMachine): void;
   /** The rule for each container that starts. */
   onStart?(machine: NodeMachine, container: Container): void;
 
@@ -128,6 +134,8 @@ export interface Part {
   unfinished?(view: StoreView): string | undefined;
   /** Reports whether a service may stay without its tasks. */
   excuses?(view: StoreView, service: Service): boolean;
+  /** Commands for the calm swarm, in which rules need no exceptions for faults. It recovers after each. */
+  readonly calmCommands?: readonly Command[1][];
   /** The last rules, in a swarm that has recovered. */
   finish?(): Promise<void>;
   /** For a feature that ends the swarm: whether this happens in the middle of the faults, and what follows. */

@@ -5,11 +5,15 @@ import { BRISK, SLOW, STEADY } from '../cluster/inputs.ts';
 import type { Feature, Part, SwarmPlan, World } from '../cluster/world.ts';
 import { CLOCKS } from './clocks.ts';
 import { CONSENSUS } from './consensus/consensus.ts';
+import { DEPLOYERS } from './deployers.ts';
 import { ENCRYPTION } from './encryption.ts';
+import { PROTECTION } from './protection.ts';
+import { PUSHES } from './pushes.ts';
 import { RECOVERY } from './recovery/recovery.ts';
 import { RELEASES } from './releases/releases.ts';
 import { SCHEDULES } from './schedules.ts';
 import { SCHEDULING } from './scheduling/scheduling.ts';
+import { STACKS } from './stacks/stacks.ts';
 import { VOLUMES } from './volumes/volumes.ts';
 
 /** They shape applications and set them up in this order. Each name is also a flag of `npm run sim`. */
@@ -21,14 +25,20 @@ export const FEATURES: readonly Feature[] = [
   SCHEDULES,
   RELEASES,
   VOLUMES,
+  STACKS,
+  PUSHES,
+  PROTECTION,
+  DEPLOYERS,
   RECOVERY,
 ];
 
 /** The chance of each feature to join the pair of a seed. */
-const FEATURE_RATE = 0.06;
+const FEATURE_RATE = 0.04;
 const NODES_PER_SIZE = 20;
 const BRISK_STEPS = 4_000;
-const STEADY_MS = 30_000;
+/** The features share this time, so that all seeds cost about the same. */
+const STEADY_MS = 36_000;
+const MIN_STEADY_MS = 12_000;
 
 /** What the user of the simulation decides instead of the seed. */
 export interface SimulationScope {
@@ -83,7 +93,10 @@ export function planSwarm(
     nodeNames: Array.from({ length: nodeCount }, (_, place) => `n${place + 1}`),
     length: isInSteps
       ? { steps: steps ?? BRISK_STEPS }
-      : { durationMs: minutes === undefined ? STEADY_MS : minutes * 60_000 },
+      : {
+          durationMs:
+            minutes === undefined ? Math.max(MIN_STEADY_MS, STEADY_MS / features.length) : minutes * 60_000,
+        },
   };
 }
 

@@ -4,6 +4,7 @@ import type { Worker } from '../../../agent/swarm/worker/worker.ts';
 import type { VolumeClaims } from '../../../agent/volumes/volume-claims.ts';
 import type { VolumeMoves } from '../../../agent/volumes/volume-moves.ts';
 import type { VolumeStore } from '../../../agent/volumes/volume-store.ts';
+import type { IngressState } from '../../../lib/domain/assignment.ts';
 import type { NodeImage, Task } from '../../../lib/domain/objects.ts';
 import type { Listeners } from '../../../lib/listeners.ts';
 import type { Endpoint } from '../world/rpc.ts';
@@ -21,9 +22,18 @@ export interface NodeMachine extends Endpoint {
   /** The node of a manager never leaves the swarm. */
   hasManager: boolean;
   keeper: Keeper;
+  readonly proxy: WebProxy;
   daemon: Daemon | undefined;
   /** A lost machine never starts again. One that has left may join under a new ID. */
   membership: 'member' | 'left' | 'lost';
+}
+
+/** The HAProxy of a machine, which outlives the daemon. */
+export interface WebProxy {
+  received: IngressState | undefined;
+  /** Undefined while it is not running. */
+  served: IngressState | undefined;
+  health: 'good' | 'late' | 'failing';
 }
 
 export interface Daemon {

@@ -16,7 +16,7 @@ import { DEFAULT_TRANSFER_PORT } from '../../../lib/network/ports.ts';
 import type { Log } from '../../../lib/seams.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import { NO_IMAGES } from '../../samples/no-images.ts';
-import { type CallingAgent, connectionTo, NO_INGRESS, NO_KERNEL } from '../cluster/connection.ts';
+import { type CallingAgent, connectionTo, NO_KERNEL } from '../cluster/connection.ts';
 import { describeNode, IMAGES, MEMORY_BYTES } from '../cluster/objects.ts';
 import type { World } from '../cluster/world.ts';
 import { createDisk } from '../world/disk.ts';
@@ -32,6 +32,7 @@ import {
   runningContainers,
 } from './machine.ts';
 import { serveLeader } from './node-calls.ts';
+import { connectToProxy } from './proxy.ts';
 import { backupPrograms, imageCopies } from './restic.ts';
 
 const MAX_PULL_MS = 400;
@@ -49,6 +50,7 @@ export function addMachine(world: World, name = `n${world.nodes.length + 1}`): N
     memoryBytes: MEMORY_BYTES,
     hasManager: false,
     keeper: createKeeper(newId(world.inputs.random)),
+    proxy: { received: undefined, served: undefined, health: 'good' },
     daemon: undefined,
     membership: 'member',
     process: () => machine.daemon?.process,
@@ -78,6 +80,7 @@ export function killDaemon({ inputs }: World, machine: NodeMachine, isReboot: bo
   inputs.log('info', 'A daemon is killed.', { machine: machine.name, isReboot });
   if (isReboot) {
     machine.keeper = createKeeper(newId(inputs.random));
+    machine.proxy.served = undefined;
     cutPower(machine.volumes);
   }
   const { daemon } = machine;
@@ -242,7 +245,7 @@ async function boot(world: World, machine: NodeMachine, process: SimProcess): Pr
         for (const part of world.parts) part.onNetwork?.(machine, state);
       },
     },
-    ingress: NO_INGRESS,
+    ingress: connectToProxy(world, machine),
     readLoad: async (serviceIds) => serviceIds.map((id) => loadOf(machine, id, clock.nowMs())),
     onSession: () => undefined,
     onRejected: () => undefined,

@@ -1,3 +1,4 @@
+import { DEPLOY_BUGS } from './deploy-bugs.ts';
 import { ENCRYPTION_BUGS } from './encryption-bugs.ts';
 import { GAP_BUGS } from './gap-bugs.ts';
 import type { PlantedBug } from './planted-bug.ts';
@@ -163,4 +164,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...RELEASE_BUGS,
   ...RECOVERY_BUGS,
   ...ENCRYPTION_BUGS,
+  ...DEPLOY_BUGS,
 ];

@@ -163,6 +163,8 @@ export function restorePart(world: World, order: RestoreOrder): Part {
   for (const machine of world.nodes) machine.images = [];
   watchStarts(world, wanted, counts);
   ambushLeaders(world);
+  // The clock of this swarm starts anew.
+  world.inputs.clusterCheck.noteWrongClock();
   return {
     users: [{ commands: [[1, () => restore(world, order)]], meanPauseMs: 1_000 }],
     rest() {

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import type { Service } from '../../../../lib/domain/objects.ts';
 import type { SkepError } from '../../../../lib/errors.ts';
 import { newId } from '../../../../lib/identifiers.ts';
@@ -5,10 +6,15 @@ import { scaleFromZero } from '../../../../lib/services/autoscale.ts';
 import { commit } from '../../../../manager/api/control-api.ts';
 import { trackImageRule } from '../../../../manager/rules/images/image-pinning.ts';
 import { syncRepositoryRule } from '../../../../manager/rules/stacks/repository-rules.ts';
+import type { StoreView } from '../../../../manager/store/store.ts';
+import { pause } from '../../../../platform/system-clock.ts';
+import { expectRunning } from '../../checks/success.ts';
 import { changeService, pickApplication, scale } from '../../cluster/applications.ts';
+import { skepService, whileWatching } from '../../cluster/command-line.ts';
 import type { Control } from '../../cluster/shell.ts';
 import { digestOf, type Flaw, TAG, withVersion } from '../../cluster/versions.ts';
 import type { Command, World } from '../../cluster/world.ts';
+import { serviceNamed } from '../../cluster/world.ts';
 import type { ReleaseOracle } from './oracle.ts';
 import { type Outside, STACK, TAGGED } from './outside.ts';
 
@@ -121,10 +127,48 @@ export function commandsOf(scene: Scene): readonly Command[] {
         ),
       ),
     ),
-    withName(5, (name) =>
+    withName(3, (name) =>
       changeService(world, `service update ${name}`, name, (spec) => withVersion(spec, newVersion(scene))),
     ),
     withName(2, (name) => scale(world, name, 0)),
     withName(2, (name) => scale(world, name, 1 + world.inputs.chance.below(3))),
   ];
+}
+
+/** Promotes a version and waits, while somebody else may abort it. */
+async function promote({ world, oracle }: Scene, name: string, version: number): Promise<void> {
+  const { chance, clock } = world.inputs;
+  let withdrawnIndex = Number.POSITIVE_INFINITY;
+  const { id = '', release: promoted } = serviceNamed(world, name) ?? {};
+  let isReplaced = false;
+  const look = ({ services, index }: StoreView): void => {
+    const release = services.get(id)?.release;
+    isReplaced ||= release?.newVersion !== promoted?.newVersion;
+    if (release?.state === 'withdrawing') withdrawnIndex = Math.min(withdrawnIndex, index);
+  };
+  const abort = () =>
+    world.shell.onLeader(`service abort ${name}`, ({ api }) => api.abortService(id, 'user'));
+  const [{ isSuccess, lastIndex }] = await Promise.all([
+    whileWatching(world, look, () => skepService(world, ['promote', '--full', name])),
+    chance.happens(0.4) && pause(clock, chance.below(500)).then(abort),
+  ]);
+  if (!isSuccess || isReplaced) return;
+  oracle.counts['awaited promotions']++;
+  assert.ok(
+    lastIndex < withdrawnIndex,
+    `success: version ${version} of ${name} is promoted, although it was withdrawn`,
+  );
+}
+
+/** Updates an application with the command line, and waits for its verdict. */
+export async function updateAndWait(scene: Scene): Promise<void> {
+  const { world, oracle } = scene;
+  const name = pickApplication(world)?.spec.name;
+  if (name === undefined) return;
+  const version = newVersion(scene);
+  const update = () => skepService(world, ['update', '--image', `${TAG}@${digestOf(version)}`, name]);
+  const { isSuccess } = await expectRunning(world, new Map([[name, version]]), update);
+  oracle.counts[isSuccess ? 'awaited updates' : 'awaited failures']++;
+  if (isSuccess && serviceNamed(world, name)?.release?.state === 'watching')
+    await promote(scene, name, version);
 }

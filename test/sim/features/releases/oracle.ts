@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import type { TaskSpec } from '../../../../lib/domain/objects.ts';
 import { type Change, isWanted, type Service, type Task } from '../../../../lib/domain/objects.ts';
+import { isSameData } from '../../../../lib/same-data.ts';
 import { filesOfSpec } from '../../../../lib/services/file-versions.ts';
+import { canFallBack } from '../../../../lib/services/previous-version.ts';
 import type { StoreView } from '../../../../manager/store/store.ts';
 import { isApplication } from '../../cluster/applications.ts';
 import { isMigration, MIGRATION_MS, versionOf } from '../../cluster/versions.ts';
@@ -16,6 +18,9 @@ const CASES = [
   'failed commits',
   'healed drifts',
   'tracked images',
+  'awaited updates',
+  'awaited failures',
+  'awaited promotions',
   'failed versions tried on request',
   'refused rollbacks',
   'images taken back after a rotation',
@@ -109,6 +114,14 @@ export function createReleaseOracle(world: World) {
     if (isStopped(service) && version.state === 'ran') keptContents.delete(service.id);
     // A service that was created anew has no history.
     if (before === undefined && version.state === 'failed') version.state = 'new';
+    // Without an earlier version, new content of a secret or config is a repair of the only one.
+    if (
+      before !== undefined &&
+      isStopped(before) &&
+      !canFallBack(before) &&
+      !isSameData(spec.task, before.spec.task)
+    )
+      version.orders += 1;
     if (earlier !== number) comeBack(spec.name, number, 'returns to');
     else if (!isStopped(service)) comeBack(spec.name, number, 'continues with');
     if (isStopped(service))

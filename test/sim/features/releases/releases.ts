@@ -10,12 +10,12 @@ import type { Control } from '../../cluster/shell.ts';
 import { MIGRATE, versionOf, withVersion } from '../../cluster/versions.ts';
 import type { Feature } from '../../cluster/world.ts';
 import type { Scene } from './commands.ts';
-import { commandsOf, SECRET } from './commands.ts';
+import { commandsOf, SECRET, updateAndWait } from './commands.ts';
 import { createReleaseOracle } from './oracle.ts';
 import type { Outside } from './outside.ts';
 import { FOLLOWED, fingerprintOf, STACK, serversOf, TAGGED } from './outside.ts';
 
-const MEAN_PAUSE_MS = 1_200;
+const MEAN_PAUSE_MS = 1_500;
 const CHECK_PERIOD_MS = 10_000;
 const POLICIES: readonly ReleasePolicy[] = [
   { kind: 'canary', steps: [30, 60], pauseMs: 1_500 },
@@ -52,7 +52,7 @@ function withReleases({ world, outside }: Scene, plain: ServiceSpec): ServiceSpe
 async function setUp({ world, outside }: Scene, { api, store }: Control): Promise<void> {
   const { chance, clock, random } = world.inputs;
   await api.createFile({ kind: 'secret', spec: { name: SECRET, labels: {} }, data: Uint8Array.of(1) });
-  for (const name of [TAGGED, 'shop']) await api.createService(drawApplication(world, name));
+  await api.createService(drawApplication(world, TAGGED));
   outside.spec = drawApplication(world, FOLLOWED);
   outside.commits.push(versionOf(outside.spec.task));
   const place = {
@@ -117,7 +117,10 @@ export const RELEASES: Feature = {
       shape: (spec) => withReleases(scene, spec),
       concerns: (spec) => isApplication(spec) && (spec.release ?? spec.deployCommands) !== undefined,
       setUp: () => world.shell.onLeader('set up releases', (control) => setUp(scene, control)),
-      users: [{ commands: commandsOf(scene), meanPauseMs: MEAN_PAUSE_MS }],
+      users: [
+        { commands: commandsOf(scene), meanPauseMs: MEAN_PAUSE_MS },
+        { commands: [[1, () => updateAndWait(scene)]], meanPauseMs: 3 * MEAN_PAUSE_MS },
+      ],
       onEntry: oracle.checkEntry,
       onStart: (_machine, { task }) => oracle.checkStart(task),
       rest() {

@@ -1,0 +1,129 @@
+import assert from 'node:assert/strict';
+import type { Service } from '../../../lib/domain/objects.ts';
+import { isJob, replicasOf } from '../../../lib/services/service-mode.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
+import { isRunning } from '../../../manager/orchestrator/slots.ts';
+import type { StoreView } from '../../../manager/store/store.ts';
+import type { CommandResult } from '../cluster/command-line.ts';
+import { whileWatching } from '../cluster/command-line.ts';
+import { versionOf } from '../cluster/versions.ts';
+import type { World } from '../cluster/world.ts';
+import { members, serviceNamed } from '../cluster/world.ts';
+import type { NodeMachine } from '../node/machine.ts';
+import type { WebRequest } from '../node/proxy.ts';
+import { visit } from '../node/proxy.ts';
+
+/* Checks that the success of a command means that its versions run and are served. */
+
+function hasContainer({ nodes }: World, taskId: string): boolean {
+  return nodes.some(({ keeper }) => keeper.containers.get(taskId)?.state.exit === null);
+}
+
+/** Describes the first address of a service at which the node does not lead to its running containers. */
+export function findUnserved(world: World, machine: NodeMachine, { id, spec }: Service): string | undefined {
+  for (const { host, path, move } of spec.ingress?.routes ?? []) {
+    if (move !== undefined) continue;
+    const answer = visit(machine, { host, path });
+    const address = `${host}${path} on ${machine.name}`;
+    const other = answer?.serviceId === id ? undefined : world.view?.services.get(answer?.serviceId ?? '');
+    const isTwin = other?.spec.ingress?.routes.some(
+      (route) => route.host === host && route.path === path && route.move === undefined,
+    );
+    if (
+      other !== undefined &&
+      isTwin &&
+      stackOf(other) === stackOf({ spec }) &&
+      other.prunedUntilMs === undefined
+    ) {
+      world.inputs.failKnown(
+        'a pruned service that is deployed again shares its address with its successor',
+        address,
+      );
+      continue;
+    }
+    if (answer?.serviceId !== id) return `${address} does not lead to ${spec.name}`;
+    if (answer.taskIds.length === 0) return `${address} has no task of ${spec.name}`;
+    if (!answer.taskIds.every((taskId) => hasContainer(world, taskId)))
+      return `${address} leads to a task that has ended`;
+  }
+  return undefined;
+}
+
+/** Reports whether a service runs in this version, as far as it can without its user. */
+function runsVersion(view: StoreView, service: Service, version: number): boolean {
+  const { id, spec, release } = service;
+  if (versionOf(spec.task) !== version) return false;
+  const tasks = view.tasksOfService(id).filter((task) => versionOf(task.spec) === version);
+  if (isJob(spec.mode)) return tasks.some(({ status }) => status.state === 'COMPLETE');
+  const isTried = release?.state === 'watching' && release.policy.promote === 'manual';
+  return (
+    tasks.filter(isRunning).length >= Math.min(replicasOf(spec.mode), isTried ? 1 : Number.POSITIVE_INFINITY)
+  );
+}
+
+function checkServed(world: World, service: Service, { readyNodes }: CommandResult): void {
+  if (replicasOf(service.spec.mode) === 0) return;
+  for (const machine of readyNodes) {
+    const problem = findUnserved(world, machine, service);
+    if (problem === undefined) continue;
+    if (machine.proxy.served !== machine.proxy.received)
+      world.inputs.failKnown('a command succeeds before all nodes have its routes', problem);
+    // Otherwise, a fault or another user may just have ended a task.
+    else assert.ok(!world.isCalm, `success: ${problem}`);
+  }
+}
+
+/** Runs a command that waits for these versions, which are given by the names of their services. */
+export async function expectRunning(
+  world: World,
+  versions: ReadonlyMap<string, number>,
+  command: () => Promise<CommandResult>,
+): Promise<CommandResult> {
+  const missing = new Map(versions);
+  const repeated = [...versions]
+    .filter(([name, version]) => {
+      const service = serviceNamed(world, name);
+      return service !== undefined && versionOf(service.spec.task) === version;
+    })
+    .map(([name]) => name);
+  const look = (view: StoreView): void => {
+    for (const service of view.services.values()) {
+      const version = missing.get(service.spec.name);
+      if (version !== undefined && runsVersion(view, service, version)) missing.delete(service.spec.name);
+    }
+  };
+  const result = await whileWatching(world, look, command);
+  if (!result.isSuccess) return result;
+  for (const [name, version] of versions) {
+    const service = serviceNamed(world, name);
+    if (missing.has(name)) {
+      const problem = `success: version ${version} of ${name} has not run`;
+      if (repeated.includes(name))
+        world.inputs.failKnown('a repeated deploy succeeds although its version has failed', problem);
+      else assert.fail(problem);
+    } else if (service !== undefined && world.versions.flawOf(service.spec.task) !== 'crashes')
+      checkServed(world, service, result);
+    else if (world.isCalm && service !== undefined && replicasOf(service.spec.mode) > 0)
+      world.inputs.failKnown(
+        'a deploy succeeds between two crashes of its version',
+        `version ${version} of ${name}`,
+      );
+  }
+  return result;
+}
+
+/** Checks that no node admits a request that a successful command has shut out from a service. */
+export function checkShutOut(
+  world: World,
+  result: CommandResult,
+  serviceId: string,
+  request: WebRequest,
+): void {
+  for (const machine of members(world)) {
+    const answer = visit(machine, request);
+    if (answer?.serviceId !== serviceId || !answer.isAdmitted) continue;
+    const problem = `success: ${machine.name} still admits ${JSON.stringify(request)}`;
+    assert.ok(!result.readyNodes.includes(machine) || result.output.includes('has not reached'), problem);
+    world.inputs.failKnown('a command succeeds before all nodes have its routes', problem);
+  }
+}

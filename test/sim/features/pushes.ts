@@ -1,0 +1,97 @@
+import assert from 'node:assert/strict';
+import { orRollBack } from '../../../cli/commands/git/refused-push.ts';
+import type { Service, Task } from '../../../lib/domain/objects.ts';
+import { isSameData } from '../../../lib/same-data.ts';
+import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
+import { filesOfSpec } from '../../../lib/services/file-versions.ts';
+import { phaseOf } from '../../../manager/rules/versions/phase.ts';
+import type { CommandResult } from '../cluster/command-line.ts';
+import { versionOf } from '../cluster/versions.ts';
+import type { Feature, World } from '../cluster/world.ts';
+import { serviceNamed, servicesOf } from '../cluster/world.ts';
+import type { Way } from './stacks/deploys.ts';
+import { deployAndWait, ownerIn, runDeploy } from './stacks/deploys.ts';
+import { isOfBlog, JOB } from './stacks/stack-file.ts';
+import { STACKS } from './stacks/stacks.ts';
+
+/** What a push can change in a service. Who may open it is never taken back. */
+function shapeOf({ spec: { task, ingress } }: Service) {
+  return {
+    version: versionOf(task),
+    networks: task.networks.map(({ target }) => target),
+    configs: filesOfSpec(task.container, 'config').map(({ version = 1 }) => version),
+    addresses: ingress?.routes.map(({ host, path }) => host + path).sort(),
+  };
+}
+
+function servicesOfBlog(world: World): readonly Service[] {
+  return servicesOf(world).filter((service) => isOfBlog(service.spec) && !isCommandJob(service));
+}
+
+/** Checks that a refused push has left the stack as it was. */
+function checkUndone(world: World, before: readonly Service[], { output, hasLostCall }: CommandResult): void {
+  const { failKnown } = world.inputs;
+  const now = servicesOfBlog(world);
+  const added = now.find(({ id }) => before.every((earlier) => earlier.id !== id));
+  if (added !== undefined) failKnown('a refused push keeps its new services', added.spec.name);
+  // A version that was still on its way is nothing to return to.
+  for (const earlier of before.filter(
+    (one) =>
+      phaseOf(one).kind === 'steady' &&
+      one.unproven !== 'spec' &&
+      (one.leavesAtMs ?? one.prunedUntilMs) === undefined,
+  )) {
+    const { name } = earlier.spec;
+    const service = now.find(({ id }) => id === earlier.id);
+    const [was, is] = [shapeOf(earlier), service && shapeOf(service)];
+    if (isSameData(was, is)) continue;
+    const problem = `undo: after a refused push, ${name} is ${JSON.stringify(is)} instead of ${JSON.stringify(was)}`;
+    if (hasLostCall) failKnown('a push is not taken back if its client loses the leader', problem);
+    else if (output.includes(`${name} keeps the version of this push`))
+      failKnown('a refused push cannot return to what another service has taken', problem);
+    else if (
+      isSameData({ ...is, configs: was.configs }, was) &&
+      !output.includes('the newest version of the config')
+    )
+      failKnown('a refused push keeps the config of an earlier refused one', problem);
+    else assert.fail(problem);
+  }
+}
+
+/** The owner of the stack also deploys with `git push`, which takes back a deploy that fails. */
+export const PUSHES: Feature = {
+  name: 'pushes',
+  needs: [STACKS],
+  join(world) {
+    const counts = { 'accepted pushes': 0, 'refused pushes': 0 };
+    /** The version of the job that had completed before the running push. */
+    let completed: number | undefined;
+    const push: Way[1] = async (request) => {
+      const before = servicesOfBlog(world);
+      const startedAtMs = world.schedule.nowMs();
+      const job = serviceNamed(world, JOB);
+      const isDone = ({ specVersion, status }: Task) =>
+        specVersion === job?.specVersion && status.state === 'COMPLETE';
+      completed =
+        job && world.view?.tasksOfService(job.id).some(isDone) ? versionOf(job.spec.task) : undefined;
+      const commit = String(counts['accepted pushes'] + counts['refused pushes']).padEnd(40, 'a');
+      const pushed = { commit, requireWanted: () => undefined, isInBranch: async () => true };
+      const result = await runDeploy(world, 'git push', request, (context) =>
+        orRollBack(context, pushed, (marked) => deployAndWait(marked, request)),
+      );
+      completed = undefined;
+      counts[result.isSuccess ? 'accepted pushes' : 'refused pushes']++;
+      // The changes of other users stay.
+      if (result.error !== undefined && world.shell.isIdleSince(startedAtMs))
+        checkUndone(world, before, result);
+      return result;
+    };
+    ownerIn(world).ways.push([10, push]);
+    return {
+      concerns: isOfBlog,
+      onStart: (_machine, { task }) =>
+        assert.ok(versionOf(task.spec) !== completed, `undo: a push runs the completed ${JOB} again`),
+      counts: () => counts,
+    };
+  },
+};

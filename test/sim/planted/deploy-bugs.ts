@@ -1,0 +1,82 @@
+import type { PlantedBug } from './planted-bug.ts';
+
+/** Bugs in the result of a command, and on the way back from a version. Version 0.4.0 had each of them. */
+export const DEPLOY_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'prunes the network that a rollback needs',
+    features: ['stacks'],
+    rule: 'undo: ',
+    replacements: [
+      {
+        module: 'lib/services/references',
+        from: 'isChanging || isOnTrial(service)',
+        to: 'isChanging || (!isPlanted && isOnTrial(service))',
+      },
+    ],
+  },
+  {
+    name: 'rolls back onto a domain that another service has taken',
+    features: ['stacks'],
+    rule: 'traffic: ',
+    replacements: [
+      {
+        module: 'manager/rules/versions/held-claims',
+        from: 'mayRollBack(other)',
+        to: '!isPlanted && mayRollBack(other)',
+      },
+      {
+        module: 'manager/rules/check/check-write',
+        from: 'requirement.writers.includes(options.writer)',
+        to: "!(isPlanted && options.writer === 'leader') && requirement.writers.includes(options.writer)",
+      },
+    ],
+  },
+  {
+    name: 'reports the promotion of a withdrawn version as a success',
+    features: ['releases'],
+    rule: 'success: ',
+    replacements: [
+      {
+        module: 'cli/commands/service/update',
+        from: 'isReplaced ? !hasAllTraffic(promoted)',
+        to: 'isPlanted ? false : isReplaced ? !hasAllTraffic(promoted)',
+      },
+    ],
+  },
+  {
+    name: 'removes a site without waiting for the nodes',
+    features: ['stacks'],
+    rule: 'success: ',
+    replacements: [
+      {
+        module: 'manager/rules/web/route-warnings',
+        from: 'return isOpenToClients(',
+        to: 'return !isPlanted && isOpenToClients(',
+      },
+    ],
+  },
+  {
+    name: 'opens a protected path when its service is removed',
+    features: ['protection'],
+    rule: 'protection: ',
+    replacements: [
+      {
+        module: 'manager/rules/web/closed-path-rules',
+        from: "!managersHave(view, 'closedPaths')",
+        to: "(isPlanted || !managersHave(view, 'closedPaths'))",
+      },
+    ],
+  },
+  {
+    name: 'brings back an old password with a rollback',
+    features: ['protection'],
+    rule: 'protection: ',
+    replacements: [
+      {
+        module: 'manager/rules/web/rollback-access',
+        from: 'if (!isWebService(earlier)',
+        to: 'if (isPlanted || !isWebService(earlier)',
+      },
+    ],
+  },
+];
