@@ -215,14 +215,15 @@ function networkItem(network: Network): NetworkItem | undefined {
 const balancers = new WeakMap<Service, BalancerItem>();
 
 function balancerItem(service: Service, routes: RouteTable): BalancerItem | undefined {
-  if (service.endpoint === undefined) return undefined;
   const { web: all } = routes.get(service.id) ?? {};
   const web = all?.routes.some(({ matches }) => matches.length > 0) ? all : undefined;
+  // Routes do not wait for the allocator, because a wider route would get the requests of a protected path meanwhile.
+  if (service.endpoint === undefined && web === undefined) return undefined;
   const known = balancers.get(service);
   if (known !== undefined && known.web === web) return known;
-  const { mode, vips } = service.endpoint;
+  const { mode = service.spec.endpoint.mode, vips = [], ports: granted = [] } = service.endpoint ?? {};
   // The endpoint stays behind the specification while the allocator cannot grant it.
-  const ports = noWiderThan(service.spec.endpoint.ports, service.endpoint.ports);
+  const ports = noWiderThan(service.spec.endpoint.ports, granted);
   const privatePorts = ports.filter(({ access }) => access !== undefined);
   const routing = web && earlierRouting(web.routes);
   const split = splitOf(service);

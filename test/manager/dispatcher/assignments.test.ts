@@ -82,6 +82,19 @@ describe('the assignments of a node', () => {
     assert.deepEqual(kindsAndIds(networkItems(view)), ['network/net1', 'peer/n1']);
   });
 
+  it('contain the routes of a new service before it has its addresses', () => {
+    const { endpoint: _, ...service } = sampleService('admin', 'admin');
+    const routes = [{ host: 'shop.test', path: '/admin', port: 80 }];
+    const ingress = { routes, redirects: [], allowed: ['10.0.0.0/8'] };
+    const { view, apply } = stateOf(put(service));
+    assert.deepEqual(kindsAndIds(networkItems(view)), []);
+    apply(put({ ...service, spec: { ...service.spec, ingress } }));
+    const [item] = networkItems(view).values();
+    assert.ok(item?.kind === 'balancer');
+    assert.ok(item.web?.routes.some(({ steps }) => steps.some(({ allow }) => allow !== undefined)));
+    assert.deepEqual([item.vips, item.ports], [[], []]);
+  });
+
   it('contain backends that are ready while their task and node run, unless the task has to stop', () => {
     const up = nodeObject('n1', { status: { state: 'ready', message: '', address: '' } });
     const down = nodeObject('n2', { status: { state: 'down', message: '', address: '' } });
