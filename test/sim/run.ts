@@ -2,12 +2,17 @@
 // --minutes N] [--nodes N] [--FEATURE …] [--only] [--strict] [--threads N] [--trace]`.
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
+import type { Feature } from './cluster/world.ts';
 import type { SimulationScope } from './features/features.ts';
-import { FEATURES } from './features/features.ts';
-import { describeFailure, describeSeeds, missingPairs, runSeeds } from './seeds.ts';
+import { FEATURES, pairName, pairsOf } from './features/features.ts';
+import type { SeedOutcome, SeedsReport } from './seeds.ts';
+import { describeFailure, describeSeeds, runSeeds } from './seeds.ts';
 import { simulate } from './simulate.ts';
 
 const DEFAULT_SEEDS = 1_000;
+/** From this number of seeds on, each pair of features has to meet. */
+const SEEDS_FOR_ALL_PAIRS = 100;
+const MAX_SEEDS_FOR_PAIR = 20;
 
 const { values } = parseArgs({
   options: {
@@ -47,11 +52,18 @@ function scopeOf(): SimulationScope {
   };
 }
 
-/** Returns the command that repeats a seed. */
-function commandFor(seed: number): string {
-  const scope = SCOPE.flatMap((name) => (values[name] === undefined ? [] : [` --${name} ${values[name]}`]));
-  const flags = [...features, ...(['only', 'strict'] as const).filter((name) => values[name])];
-  return `npm run sim --${flags.map((name) => ` --${name}`).join('')} --seed ${seed}${scope.join('')}`;
+/** Adds the command that repeats the seed. */
+function printFailure(outcome: SeedOutcome, scope: SimulationScope): void {
+  if (outcome.kind !== 'failed') return;
+  const flags = [
+    ...(scope.features ?? []),
+    ...(scope.only === true ? ['only'] : []),
+    ...(scope.isStrict === true ? ['strict'] : []),
+    ...SCOPE.flatMap((name) => (scope[name] === undefined ? [] : `${name} ${scope[name]}`)),
+  ];
+  console.log(
+    `${outcome.message}\n  npm run sim -- --seed ${outcome.seed}${flags.map((flag) => ` --${flag}`).join('')}`,
+  );
 }
 
 async function replay(seed: number): Promise<void> {
@@ -69,14 +81,27 @@ async function runMany(first: number, count: number): Promise<void> {
   const startedAtMs = Date.now();
   const last = first + count - 1;
   const threads = numberOf('threads', availableParallelism());
-  const report = await runSeeds({ first, last, scope: scopeOf() }, threads, (outcome) => {
-    if (outcome.kind === 'failed') console.log(`${outcome.message}\n  ${commandFor(outcome.seed)}`);
-  });
+  const report = await runSeeds({ first, last, scope: scopeOf() }, threads, (outcome) =>
+    printFailure(outcome, scopeOf()),
+  );
   console.log(`seeds ${first} to ${last} in ${Math.round((Date.now() - startedAtMs) / 1_000)} s`);
   console.log(describeSeeds(report));
-  const missing = values.only ? [] : missingPairs(report);
-  for (const pair of missing) console.log(`these features have not met: ${pair}`);
-  if (report.failures.length > 0 || missing.length > 0) process.exitCode = 1;
+  if (report.failures.length > 0) process.exitCode = 1;
+  if (values.only || count < SEEDS_FOR_ALL_PAIRS) return;
+  for (const pair of pairsOf(FEATURES))
+    if (!(pairName(pair) in report.pairs)) await bringTogether(pair, last + 1);
+}
+
+/** Chance may keep two features apart in their few seeds, so they get more. Fails if they still do not meet. */
+async function bringTogether(pair: readonly Feature[], first: number): Promise<void> {
+  const scope = { ...scopeOf(), features: pair.map(({ name }) => name), only: true };
+  const haveMet = ({ pairs }: SeedsReport): boolean => pairName(pair) in pairs;
+  const task = { first, last: first + MAX_SEEDS_FOR_PAIR - 1, scope };
+  const report = await runSeeds(task, 1, (outcome) => printFailure(outcome, scope), haveMet);
+  console.log(
+    `${pairName(pair)}: ${haveMet(report) ? 'met' : 'did not meet'} in ${report.passed} more seeds`,
+  );
+  if (report.failures.length > 0 || !haveMet(report)) process.exitCode = 1;
 }
 
 const isReplay = values.seed !== undefined && values.seeds === undefined;

@@ -1,12 +1,9 @@
 import { Worker } from 'node:worker_threads';
 import type { SimulationScope } from './features/features.ts';
-import { FEATURES, pairName, pairsOf } from './features/features.ts';
+import { FEATURES, pairsOf } from './features/features.ts';
 import { KNOWN_FAULTS } from './known-faults.ts';
 import type { SimulationReport, Totals } from './simulate.ts';
 import { sumUp } from './simulate.ts';
-
-/** So many consecutive seeds must bring each pair of features together. */
-const SEEDS_FOR_ALL_PAIRS = 100;
 
 /** Node.js keeps the abort signals that crashed processes waited for, and with them about 5 MB of each seed. */
 const MAX_SEEDS_PER_THREAD = 100;
@@ -30,13 +27,15 @@ export interface SeedsTask {
   readonly scope: SimulationScope;
 }
 
-/** Simulates the seeds from `first` to `last` in this number of threads. Needs the compiled code. */
+/** Simulates the seeds from `first` to `last` in this number of threads, or until `isEnough`. Needs the compiled code. */
 export async function runSeeds(
   { first, last, scope }: Omit<SeedsTask, 'stride'>,
   threads: number,
   onOutcome: (outcome: SeedOutcome) => void = () => undefined,
+  isEnough: (report: SeedsReport) => boolean = () => false,
 ): Promise<SeedsReport> {
   const outcomes: SeedOutcome[] = [];
+  let isOver = false;
   const runThread = (task: SeedsTask) =>
     new Promise<void>((resolve, reject) => {
       const worker = new Worker(new URL('./seeds-thread.js', import.meta.url), {
@@ -46,13 +45,15 @@ export async function runSeeds(
       worker.on('message', (outcome: SeedOutcome) => {
         outcomes.push(outcome);
         onOutcome(outcome);
+        isOver ||= isEnough(reportOf(outcomes));
+        if (isOver) void worker.terminate();
       });
       worker.on('error', reject);
       worker.on('exit', () => resolve());
     });
   const span = threads * MAX_SEEDS_PER_THREAD;
   const runThreadsInTurn = async (place: number): Promise<void> => {
-    for (let start = first + place; start <= last; start += span)
+    for (let start = first + place; start <= last && !isOver; start += span)
       await runThread({ first: start, last: Math.min(last, start + span - 1), stride: threads, scope });
   };
   await Promise.all(Array.from({ length: threads }, (_, place) => runThreadsInTurn(place)));
@@ -63,14 +64,6 @@ function reportOf(outcomes: readonly SeedOutcome[]): SeedsReport {
   const reports = outcomes.flatMap((outcome) => (outcome.kind === 'passed' ? [outcome.report] : []));
   const failures = outcomes.flatMap((outcome) => (outcome.kind === 'failed' ? [outcome.message] : []));
   return { passed: reports.length, failures, ...sumUp(reports) };
-}
-
-/** Returns the pairs of features that have not met, although there were enough seeds. */
-export function missingPairs({ passed, pairs }: Pick<SeedsReport, 'passed' | 'pairs'>): readonly string[] {
-  if (passed < SEEDS_FOR_ALL_PAIRS) return [];
-  return pairsOf(FEATURES)
-    .map(pairName)
-    .filter((name) => pairs[name] === undefined);
 }
 
 /** Returns a summary of the results. */

@@ -1,45 +1,58 @@
 import assert from 'node:assert/strict';
 import { before, describe, it } from 'node:test';
-import { describeSeeds, runSeeds, type SeedsReport } from './seeds.ts';
+import { FEATURES } from './features/features.ts';
+import type { SeedOutcome, SeedsReport } from './seeds.ts';
+import { describeSeeds, runSeeds } from './seeds.ts';
 
-const SEEDS = 56;
+/** The seeds end as soon as they have reached everything. */
+const MAX_SEEDS = 500;
 const THREADS = 2;
-/** Events that only occur in simulations with `--minutes`. */
-const RARE = new Set(['scheduled runs', 'missed runs', 'deploy commands']);
+/** Few mixed seeds reach these cases, so they are looked for in seeds with only their feature. */
+const RARE: Readonly<Record<string, readonly string[]>> = {};
 
-/** Simulates seeds, and returns their digests. */
-async function simulateSeeds(
-  first: number,
-  last: number,
-  threads: number,
-): Promise<{ readonly report: SeedsReport; readonly digests: ReadonlyMap<number, string> }> {
-  const digests = new Map<number, string>();
-  const report = await runSeeds({ first, last, scope: {} }, threads, (outcome) => {
-    if (outcome.kind === 'passed') digests.set(outcome.report.seed, outcome.report.digest);
-  });
-  return { report, digests };
+function unreached({ faults, counts }: SeedsReport): readonly string[] {
+  return Object.entries({ ...faults, ...counts }).flatMap(([name, count]) => (count === 0 ? name : []));
 }
 
-describe('a simulated cluster of managers, agents and clients', () => {
-  let all: Awaited<ReturnType<typeof simulateSeeds>>;
+function noteDigestIn(digests: Map<number, string>): (outcome: SeedOutcome) => void {
+  return (outcome) => {
+    if (outcome.kind === 'passed') digests.set(outcome.report.seed, outcome.report.digest);
+  };
+}
+
+describe('a simulated swarm', () => {
+  const digests = new Map<number, string>();
+  const missing = (report: SeedsReport) =>
+    unreached(report).filter((name) => !Object.values(RARE).flat().includes(name));
+  let all: SeedsReport;
   before(async () => {
-    all = await simulateSeeds(1, SEEDS, THREADS);
+    // By then, each feature has named its cases.
+    const isEnough = (report: SeedsReport) =>
+      report.passed > 2 * FEATURES.length && missing(report).length === 0;
+    all = await runSeeds({ first: 1, last: MAX_SEEDS, scope: {} }, THREADS, noteDigestIn(digests), isEnough);
   });
 
-  it('keeps its guarantees during faults, and recovers after them', (t) => {
-    const { report } = all;
-    t.diagnostic(describeSeeds(report));
-    assert.deepEqual(report.failures, []);
-    assert.equal(report.passed, SEEDS);
-    for (const [name, count] of Object.entries({ ...report.faults, ...report.counts })) {
-      assert.ok(count > 0 || RARE.has(name), `the seeds include ${name}`);
-    }
+  it('keeps its rules during faults, and recovers after them', (t) => {
+    t.diagnostic(describeSeeds(all));
+    assert.deepEqual(all.failures, []);
+    assert.deepEqual(missing(all), []);
   });
+
+  for (const [feature, cases] of Object.entries(RARE)) {
+    it(`reaches the rare cases of ${feature}`, async () => {
+      const left = ({ counts }: SeedsReport) => cases.filter((name) => !counts[name] && !all.counts[name]);
+      const task = { first: 1, last: MAX_SEEDS, scope: { features: [feature], only: true } };
+      const report =
+        left(all).length === 0 ? all : await runSeeds(task, 1, undefined, (one) => left(one).length === 0);
+      assert.deepEqual(report.failures, []);
+      assert.deepEqual(left(report), []);
+    });
+  }
 
   it('is identical for the same seed, independently of previous simulations, and different for another seed', async () => {
-    const { digests } = await simulateSeeds(7, 8, 1);
-    assert.equal(digests.size, 2);
-    assert.notEqual(digests.get(7), digests.get(8));
-    for (const [seed, digest] of digests) assert.equal(all.digests.get(seed), digest, `seed ${seed}`);
+    const again = new Map<number, string>();
+    await runSeeds({ first: 4, last: 7, scope: {} }, 1, noteDigestIn(again));
+    assert.equal(new Set(again.values()).size, 4);
+    for (const [seed, digest] of again) assert.equal(digests.get(seed), digest, `seed ${seed}`);
   });
 });

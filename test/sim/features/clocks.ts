@@ -20,6 +20,6 @@ export const CLOCKS: Feature = {
         process.clockOffsetMs = 0;
       });
     };
-    return { faults: [[12, 'wrong clocks', setWrongTime]], counts: () => counts };
+    return { faults: [[25, 'wrong clocks', setWrongTime]], counts: () => counts };
   },
 };

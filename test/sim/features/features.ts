@@ -35,6 +35,7 @@ export const FEATURES: readonly Feature[] = [
 /** The chance of each feature to join the pair of a seed. */
 const FEATURE_RATE = 0.04;
 const NODES_PER_SIZE = 20;
+const BRISK_TURNS = 12;
 const BRISK_STEPS = 4_000;
 /** The features share this time, so that all seeds cost about the same. */
 const STEADY_MS = 36_000;
@@ -63,9 +64,9 @@ export function pairName(pair: readonly Feature[]): string {
   return pair.map(({ name }) => name).join(' + ');
 }
 
-/** Consecutive seeds take the pairs in turn. */
+/** Consecutive seeds take the pairs in turn. Elections and placement get more turns, because their races are rare. */
 function drawFeatures(seed: number, chance: Chance): readonly Feature[] {
-  const pairs = pairsOf(FEATURES);
+  const pairs = [...pairsOf(FEATURES), ...Array.from({ length: BRISK_TURNS }, () => [CONSENSUS, SCHEDULING])];
   return [...(pairs[seed % pairs.length] ?? []), ...FEATURES.filter(() => chance.happens(FEATURE_RATE))];
 }
 

@@ -15,14 +15,12 @@ const OLD_TERM = 'message.term !== 0 && message.term < state.term';
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'does not sync its disks',
-    firstSeed: 7,
     features: ['consensus'],
     replacements: [],
     hasLyingDisks: true,
   },
   {
     name: 'counts votes of an earlier term',
-    firstSeed: 3,
     features: ['consensus'],
     replacements: [
       { module: RAFT, from: OLD_TERM, to: `${OLD_TERM} && !(isPlanted && message.type === 'MsgVoteResp')` },
@@ -32,7 +30,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'accepts entries from the leader of an earlier term',
-    firstSeed: 93,
     features: ['consensus'],
     replacements: [
       { module: RAFT, from: OLD_TERM, to: `${OLD_TERM} && !(isPlanted && message.type === 'MsgApp')` },
@@ -40,7 +37,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'applies entries before they are committed',
-    firstSeed: 5,
     features: ['consensus'],
     replacements: [
       {
@@ -63,7 +59,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets a learner vote',
-    firstSeed: 56,
     features: ['consensus'],
     replacements: [
       {
@@ -80,7 +75,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'reads without asking a majority of managers',
-    firstSeed: 335,
     features: ['consensus'],
     replacements: [
       {
@@ -125,7 +119,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops more tasks than a disruption budget allows',
-    firstSeed: 6,
     features: ['scheduling'],
     replacements: [
       {
@@ -137,7 +130,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'starts tasks before their dependencies',
-    firstSeed: 4,
     features: ['scheduling'],
     replacements: [
       {
@@ -149,7 +141,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops tasks that still get connections',
-    firstSeed: 2,
     features: ['scheduling'],
     replacements: [
       {

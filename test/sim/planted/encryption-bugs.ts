@@ -8,7 +8,6 @@ export const ENCRYPTION_BUGS: readonly PlantedBug[] = [
     name: 'changes the stage of encryption without the nodes that are only disconnected',
     features: ['encryption'],
     rule: 'encryption: ',
-    firstSeed: 3,
     replacements: [
       { module, from: "return 'disconnected'", to: "return isPlanted ? undefined : 'disconnected'" },
     ],
@@ -17,7 +16,6 @@ export const ENCRYPTION_BUGS: readonly PlantedBug[] = [
     name: 'uses encryption between nodes that have no handshake',
     features: ['encryption'],
     rule: 'encryption: ',
-    firstSeed: 6,
     replacements: [{ module, from: "stage === 'accepted'", to: "stage === 'accepted' && !isPlanted" }],
   },
 ];

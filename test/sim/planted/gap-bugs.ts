@@ -4,7 +4,6 @@ import type { PlantedBug } from './planted-bug.ts';
 export const GAP_BUGS: readonly PlantedBug[] = [
   {
     name: 'replaces the tasks of a silent node at once',
-    firstSeed: 2,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -17,7 +16,6 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'counts the node of the leader as lost',
-    firstSeed: 15,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -30,7 +28,6 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops a task that can only run on its node',
-    firstSeed: 70,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -43,7 +40,6 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'keeps a stand-in after the return of the node',
-    firstSeed: 16,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [

@@ -6,7 +6,6 @@ const SYNC_STEP = 'manager/operations/repositories/core/sync-step';
 export const RELEASE_BUGS: readonly PlantedBug[] = [
   {
     name: 'heals a stack with a commit that failed',
-    firstSeed: 8,
     features: ['releases'],
     rule: 'rule 1: ',
     replacements: [
@@ -36,7 +35,6 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'rolls back to a version that failed',
-    firstSeed: 15,
     features: ['releases'],
     rule: 'rule 1: ',
     replacements: [
@@ -49,7 +47,6 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'gives a service without tasks a new version without its canary',
-    firstSeed: 20,
     features: ['releases'],
     rule: 'rule 1: ',
     replacements: [

@@ -7,7 +7,6 @@ const NEW_NODE = 'const nodeId = newNodeOf(view, volume);';
 export const VOLUME_BUGS: readonly PlantedBug[] = [
   {
     name: 'starts a task on a volume that a stopping container still has',
-    firstSeed: 3,
     features: ['volumes'],
     rule: 'rule 1: ',
     replacements: [
@@ -20,7 +19,6 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'creates an empty volume after its node was removed',
-    firstSeed: 7,
     features: ['volumes'],
     rule: 'rule 2: ',
     replacements: [
@@ -33,7 +31,6 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets the backups of a new volume push out those of an earlier one',
-    firstSeed: 7,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
@@ -58,7 +55,6 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'restores a backup below the mount of other storage',
-    firstSeed: 81,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
@@ -89,7 +85,6 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'removes the data of a volume instead of a leftover with its name',
-    firstSeed: 49,
     features: ['volumes'],
     rule: 'rule 3: ',
     replacements: [

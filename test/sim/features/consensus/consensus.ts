@@ -1,5 +1,5 @@
 import { leader, presentManagers } from '../../cluster/cluster.ts';
-import { crash, cutOffLeader, liveManager, MAX_CUT_MS } from '../../cluster/faults.ts';
+import { crash, cut, cutOffLeader, liveManager, MAX_CUT_MS } from '../../cluster/faults.ts';
 import type { ManagerMachine } from '../../cluster/manager.ts';
 import type { Fault, Feature, Undo, World } from '../../cluster/world.ts';
 import { createClients } from './clients.ts';
@@ -22,6 +22,24 @@ function cutOffSlowLeader(world: World, undo: Undo): void {
   cutOffLeader(world, undo);
 }
 
+/** When it wakes up, the requests of clients are waiting, and it still takes itself for the leader. */
+function freezeLeader(world: World, undo: Undo): void {
+  const { schedule, chance, scale } = world.inputs;
+  const process = leader(world)?.process();
+  if (process === undefined) return;
+  process.pausedUntilMs = schedule.nowMs() + (1_000 + chance.below(3_000)) * scale.beat;
+  if (chance.happens(0.5)) cutOffLeader(world, undo);
+}
+
+/** The managers that have joined begin as learners, who must not elect the voter. */
+function cutOffWithLearners(world: World, undo: Undo): void {
+  const names = world.machines.map(({ name }) => name);
+  cut(world, undo, [
+    world.inputs.chance.pick(names.slice(0, world.initialCount)),
+    ...names.slice(world.initialCount),
+  ]);
+}
+
 function cutPowerOfManagers(world: World, undo: Undo): void {
   for (const machine of presentManagers(world)) crash(world, undo, machine, true);
 }
@@ -33,7 +51,9 @@ const FAULTS: readonly Fault[] = [
   [1, 'power cuts of all managers', cutPowerOfManagers],
   [3, 'slow spells', (world, undo) => slowDown(world, undo, liveManager(world))],
   [8, 'slow leaders cut off', cutOffSlowLeader],
-  [3, 'old messages again', ({ threads }) => threads.replayOld()],
+  [10, 'frozen leaders', freezeLeader],
+  [8, 'voters cut off with learners', cutOffWithLearners],
+  [5, 'old messages again', ({ threads }) => threads.replayOld()],
 ];
 
 /** Clients read and write registers, and an operator changes the managers. */
