@@ -271,12 +271,14 @@ export function openSession(dependencies: SessionDependencies): Session {
   }
 
   const running = runForever();
-  const describer = createDescriber(clock, async () => {
+  const describer: Describer = createDescriber(clock, async () => {
     if (open === null) return;
     const { client, sessionId } = open;
     await client
       .describe({ sessionId, description: dependencies.describeNode() })
       .catch((thrown: unknown) => {
+        // The session outlasts a late answer, and the managers may be waiting for a volume or an image.
+        if (hasCode(thrown, 'DEADLINE_EXCEEDED')) return describer.describe();
         log('warn', 'Cannot send the new description of this node; the next session sends it.', {
           error: describeError(thrown),
         });

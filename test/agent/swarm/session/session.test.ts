@@ -104,6 +104,41 @@ describe('the session with a manager', () => {
     });
   }
 
+  it('sends a description again whose call has timed out', async () => {
+    const never = () => new Promise<never>(() => undefined);
+    let calls = 0;
+    const call = {
+      leader: async () => ({ isSelf: true, address: '' }),
+      async *session() {
+        yield { sessionId: 's', heartbeatPeriodMs: 1_000 };
+        await never();
+      },
+      assignments: () => ({ [Symbol.asyncIterator]: () => ({ next: never }) }),
+      heartbeat: async () => ({ periodMs: 1_000 }),
+      async describe() {
+        if (++calls === 1) throw new SkepError('DEADLINE_EXCEEDED', 'late');
+      },
+    };
+    let session: Session | undefined;
+    await new Promise<void>((onOpen) => {
+      session = openSession({
+        managers: () => [{ nodeId: 'a', address: 'a' }],
+        connectTo: () => ({ call, close: () => undefined }),
+        clock: fastClock(),
+        log: () => undefined,
+        describeNode: () => undefined,
+        onSession: onOpen,
+        reporter: createStatusReporter(),
+        ingress: { onNeeded: () => () => undefined },
+        whileOpen: (_address: string, _sessionId: string, signal: AbortSignal) => untilAborted(signal),
+      } as unknown as SessionDependencies);
+    });
+    session?.describe();
+    await session?.described();
+    await session?.close();
+    assert.equal(calls, 2);
+  });
+
   it('allows many abort listeners without a warning about leaks', async () => {
     const warnings: string[] = [];
     const onWarning = ({ message }: Error) => void warnings.push(message);
