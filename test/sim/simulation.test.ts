@@ -8,7 +8,20 @@ import { describeSeeds, runSeeds } from './seeds.ts';
 const MAX_SEEDS = 500;
 const THREADS = 2;
 /** Few mixed seeds reach these cases, so they are looked for in seeds with only their feature. */
-const RARE: Readonly<Record<string, readonly string[]>> = {};
+const RARE: Readonly<Record<string, readonly string[]>> = {
+  volumes: [
+    'moves failed at the switch',
+    'backups kept of an earlier volume',
+    'restores after a loss',
+    'resets',
+    'prunes of unused data',
+    'nodes joined again',
+    'refused removals of nodes',
+  ],
+  releases: ['awaited promotions', 'failed versions tried on request', 'refused rollbacks'],
+  consensus: ['torn writes'],
+  recovery: ['good backups of two leaders', 'restores of an older backup'],
+};
 
 function unreached({ faults, counts }: SeedsReport): readonly string[] {
   return Object.entries({ ...faults, ...counts }).flatMap(([name, count]) => (count === 0 ? name : []));

@@ -13,6 +13,7 @@ export interface ConsensusCheck {
   noteHardState(member: MemberId, storage: MemoryStorage, hardState: HardState): void;
   /** Called when a member passes an entry to its store. */
   noteApplied(member: MemberId, index: number, data: Uint8Array): void;
+  noteElected(): void;
   highestCommit(): number;
   leaderCount(): number;
 }
@@ -35,6 +36,7 @@ export function createConsensusCheck(): ConsensusCheck {
   const applied = new Map<number, number>();
   const votes = new Map<string, MemberId>();
   let highestCommit = 0;
+  let leaderCount = 0;
 
   const checkComplete = (leader: MemberId, term: number, storage: MemoryStorage): void => {
     for (let index = storage.firstIndex(); index <= highestCommit; index++) {
@@ -110,7 +112,8 @@ export function createConsensusCheck(): ConsensusCheck {
       assert.ok(isChosen, `member ${member} applies an entry at ${index} that was not committed there`);
     },
     highestCommit: () => highestCommit,
-    leaderCount: () => leaderOfTerm.size,
+    noteElected: () => void leaderCount++,
+    leaderCount: () => leaderCount,
   };
 }
 

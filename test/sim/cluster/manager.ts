@@ -129,7 +129,10 @@ async function boot(
     apply: store.apply,
     snapshot: store.snapshot,
     restore: store.restore,
-    onLeadership: (leadership) => listeners.call(ofReplica(leadership)),
+    onLeadership: (leadership) => {
+      if (leadership.isLeader) inputs.consensusCheck.noteElected();
+      listeners.call(ofReplica(leadership));
+    },
     onFailure: (error) => inputs.fail(new Error(`manager ${machine.name} stopped`, { cause: error })),
     log: () => undefined,
     tickMs: TICK_MS * beat,

@@ -47,7 +47,10 @@ function checkUndone(world: World, before: readonly Service[], { output, hasLost
     if (isSameData(was, is)) continue;
     const problem = `undo: after a refused push, ${name} is ${JSON.stringify(is)} instead of ${JSON.stringify(was)}`;
     if (hasLostCall) failKnown('a push is not taken back if its client loses the leader', problem);
-    else if (output.includes(`${name} keeps the version of this push`))
+    else if (
+      output.includes(`${name} keeps the version of this push`) ||
+      service?.updateStatus?.reason?.includes('another service keeps')
+    )
       failKnown('a refused push cannot return to what another service has taken', problem);
     else if (
       isSameData({ ...is, configs: was.configs }, was) &&

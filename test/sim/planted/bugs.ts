@@ -15,12 +15,14 @@ const OLD_TERM = 'message.term !== 0 && message.term < state.term';
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'does not sync its disks',
+    firstSeed: 1,
     features: ['consensus'],
     replacements: [],
     hasLyingDisks: true,
   },
   {
     name: 'counts votes of an earlier term',
+    firstSeed: 1,
     features: ['consensus'],
     replacements: [
       { module: RAFT, from: OLD_TERM, to: `${OLD_TERM} && !(isPlanted && message.type === 'MsgVoteResp')` },
@@ -30,6 +32,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'accepts entries from the leader of an earlier term',
+    firstSeed: 6,
     features: ['consensus'],
     replacements: [
       { module: RAFT, from: OLD_TERM, to: `${OLD_TERM} && !(isPlanted && message.type === 'MsgApp')` },
@@ -37,6 +40,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'applies entries before they are committed',
+    firstSeed: 1,
     features: ['consensus'],
     replacements: [
       {
@@ -59,6 +63,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets a learner vote',
+    firstSeed: 9,
     features: ['consensus'],
     replacements: [
       {
@@ -75,6 +80,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'reads without asking a majority of managers',
+    firstSeed: 11,
     features: ['consensus'],
     replacements: [
       {
@@ -86,6 +92,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'assigns an address twice',
+    firstSeed: 1,
     features: ['scheduling'],
     replacements: [
       {
@@ -97,6 +104,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops a task before its successor has its image',
+    firstSeed: 1,
     features: ['scheduling'],
     replacements: [
       {
@@ -108,6 +116,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'updates more tasks at a time than allowed',
+    firstSeed: 1,
     features: ['scheduling'],
     replacements: [
       {
@@ -119,6 +128,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops more tasks than a disruption budget allows',
+    firstSeed: 11,
     features: ['scheduling'],
     replacements: [
       {
@@ -130,6 +140,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'starts tasks before their dependencies',
+    firstSeed: 7,
     features: ['scheduling'],
     replacements: [
       {
@@ -141,6 +152,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops tasks that still get connections',
+    firstSeed: 6,
     features: ['scheduling'],
     replacements: [
       {

@@ -4,18 +4,20 @@ import type { PlantedBug } from './planted-bug.ts';
 export const DEPLOY_BUGS: readonly PlantedBug[] = [
   {
     name: 'prunes the network that a rollback needs',
+    firstSeed: 2,
     features: ['stacks'],
     rule: 'undo: ',
     replacements: [
       {
         module: 'lib/services/references',
         from: 'isChanging || isOnTrial(service)',
-        to: 'isChanging || (!isPlanted && isOnTrial(service))',
+        to: '(isPlanted ? isReleasing(service) : isChanging || isOnTrial(service))',
       },
     ],
   },
   {
     name: 'rolls back onto a domain that another service has taken',
+    firstSeed: 3,
     features: ['stacks'],
     rule: 'traffic: ',
     replacements: [
@@ -23,6 +25,11 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
         module: 'manager/rules/versions/held-claims',
         from: 'mayRollBack(other)',
         to: '!isPlanted && mayRollBack(other)',
+      },
+      {
+        module: 'manager/rules/versions/held-claims',
+        from: 'if (addresses.length + ports.length === 0',
+        to: 'if (isPlanted || addresses.length + ports.length === 0',
       },
       {
         module: 'manager/rules/check/check-write',
@@ -33,6 +40,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'reports the promotion of a withdrawn version as a success',
+    firstSeed: 3,
     features: ['releases'],
     rule: 'success: ',
     replacements: [
@@ -45,6 +53,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'removes a site without waiting for the nodes',
+    firstSeed: 2,
     features: ['stacks'],
     rule: 'success: ',
     replacements: [
@@ -57,6 +66,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'opens a protected path when its service is removed',
+    firstSeed: 3,
     features: ['protection'],
     rule: 'protection: ',
     replacements: [
@@ -69,6 +79,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'brings back an old password with a rollback',
+    firstSeed: 1,
     features: ['protection'],
     rule: 'protection: ',
     replacements: [

@@ -6,6 +6,7 @@ const module = 'lib/cluster/encryption-progress';
 export const ENCRYPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'changes the stage of encryption without the nodes that are only disconnected',
+    firstSeed: 1,
     features: ['encryption'],
     rule: 'encryption: ',
     replacements: [
@@ -14,6 +15,7 @@ export const ENCRYPTION_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'uses encryption between nodes that have no handshake',
+    firstSeed: 1,
     features: ['encryption'],
     rule: 'encryption: ',
     replacements: [{ module, from: "stage === 'accepted'", to: "stage === 'accepted' && !isPlanted" }],

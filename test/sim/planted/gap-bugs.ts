@@ -4,6 +4,7 @@ import type { PlantedBug } from './planted-bug.ts';
 export const GAP_BUGS: readonly PlantedBug[] = [
   {
     name: 'replaces the tasks of a silent node at once',
+    firstSeed: 2,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -16,6 +17,7 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'counts the node of the leader as lost',
+    firstSeed: 1,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -28,6 +30,7 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops a task that can only run on its node',
+    firstSeed: 11,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -40,6 +43,7 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'keeps a stand-in after the return of the node',
+    firstSeed: 58,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [

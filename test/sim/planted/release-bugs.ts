@@ -6,6 +6,7 @@ const SYNC_STEP = 'manager/operations/repositories/core/sync-step';
 export const RELEASE_BUGS: readonly PlantedBug[] = [
   {
     name: 'heals a stack with a commit that failed',
+    firstSeed: 3,
     features: ['releases'],
     rule: 'rule 1: ',
     replacements: [
@@ -23,6 +24,7 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'takes back a secret together with an image',
+    firstSeed: 1,
     features: ['releases'],
     rule: 'rule 2: ',
     replacements: [
@@ -35,6 +37,7 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'rolls back to a version that failed',
+    firstSeed: 3,
     features: ['releases'],
     rule: 'rule 1: ',
     replacements: [
@@ -47,6 +50,7 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'gives a service without tasks a new version without its canary',
+    firstSeed: 12,
     features: ['releases'],
     rule: 'rule 1: ',
     replacements: [

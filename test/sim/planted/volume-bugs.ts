@@ -7,6 +7,7 @@ const NEW_NODE = 'const nodeId = newNodeOf(view, volume);';
 export const VOLUME_BUGS: readonly PlantedBug[] = [
   {
     name: 'starts a task on a volume that a stopping container still has',
+    firstSeed: 2,
     features: ['volumes'],
     rule: 'rule 1: ',
     replacements: [
@@ -19,6 +20,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'creates an empty volume after its node was removed',
+    firstSeed: 1,
     features: ['volumes'],
     rule: 'rule 2: ',
     replacements: [
@@ -31,6 +33,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets the backups of a new volume push out those of an earlier one',
+    firstSeed: 12,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
@@ -43,6 +46,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'backs up the mount point of storage that is not mounted',
+    firstSeed: 8,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
@@ -55,6 +59,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'restores a backup below the mount of other storage',
+    firstSeed: 17,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
@@ -73,6 +78,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'prunes the volume of a service without tasks',
+    firstSeed: 2,
     features: ['volumes'],
     rule: 'rule 3: ',
     replacements: [
@@ -85,6 +91,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'removes the data of a volume instead of a leftover with its name',
+    firstSeed: 14,
     features: ['volumes'],
     rule: 'rule 3: ',
     replacements: [

@@ -95,7 +95,8 @@ function mayWait({ volumes }: Wanted, { spec }: Service): boolean {
 function findUnrestored(view: StoreView, wanted: Wanted): string | undefined {
   const { restore } = view.cluster?.recovery ?? {};
   if (restore?.phase !== 'done') return `rule 1: the restore is ${restore?.phase}: ${restore?.problem}`;
-  for (const old of wanted.services) {
+  // A pruned service was about to go.
+  for (const old of wanted.services.filter(({ prunedUntilMs }) => prunedUntilMs === undefined)) {
     const service = view.services.get(old.id);
     if (service === undefined) return `rule 1: ${old.spec.name} is missing`;
     if (old.spec.autoscale === undefined) assert.deepEqual(service.spec.mode, old.spec.mode);

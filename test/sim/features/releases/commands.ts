@@ -161,11 +161,11 @@ async function promote({ world, oracle }: Scene, name: string, version: number):
 }
 
 /** Updates an application with the command line, and waits for its verdict. */
-export async function updateAndWait(scene: Scene): Promise<void> {
+export async function updateAndWait(scene: Scene, service: Service | undefined): Promise<void> {
   const { world, oracle } = scene;
-  const name = pickApplication(world)?.spec.name;
+  const name = service?.spec.name;
   if (name === undefined) return;
-  const version = newVersion(scene);
+  const version = world.isCalm ? world.versions.add('none') : newVersion(scene);
   const update = () => skepService(world, ['update', '--image', `${TAG}@${digestOf(version)}`, name]);
   const { isSuccess } = await expectRunning(world, new Map([[name, version]]), update);
   oracle.counts[isSuccess ? 'awaited updates' : 'awaited failures']++;

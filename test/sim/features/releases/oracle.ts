@@ -148,8 +148,9 @@ export function createReleaseOracle(world: World) {
       state !== 'failed' || isRestart || !wasStopped,
       `rule 1: ${task.serviceName} fills slot ${task.slot} with the failed version ${number}`,
     );
+    // A canary needs an earlier version that has run.
     assert.ok(
-      service.spec.release === undefined || states.some(isBeside),
+      service.spec.release === undefined || !canFallBack(service) || states.some(isBeside),
       `rule 1: ${task.serviceName} starts version ${number} without its ${service.spec.release?.kind} update`,
     );
   }

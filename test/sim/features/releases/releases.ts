@@ -5,10 +5,11 @@ import { commit } from '../../../../manager/api/control-api.ts';
 import { followRepositoryRule } from '../../../../manager/rules/stacks/repository-rules.ts';
 import { phaseOf } from '../../../../manager/rules/versions/phase.ts';
 import type { StoreView } from '../../../../manager/store/store.ts';
-import { drawApplication, isApplication } from '../../cluster/applications.ts';
+import { drawApplication, isApplication, pickApplication } from '../../cluster/applications.ts';
 import type { Control } from '../../cluster/shell.ts';
 import { MIGRATE, versionOf, withVersion } from '../../cluster/versions.ts';
 import type { Feature } from '../../cluster/world.ts';
+import { servicesOf } from '../../cluster/world.ts';
 import type { Scene } from './commands.ts';
 import { commandsOf, SECRET, updateAndWait } from './commands.ts';
 import { createReleaseOracle } from './oracle.ts';
@@ -119,7 +120,17 @@ export const RELEASES: Feature = {
       setUp: () => world.shell.onLeader('set up releases', (control) => setUp(scene, control)),
       users: [
         { commands: commandsOf(scene), meanPauseMs: MEAN_PAUSE_MS },
-        { commands: [[1, () => updateAndWait(scene)]], meanPauseMs: 3 * MEAN_PAUSE_MS },
+        {
+          commands: [[1, () => updateAndWait(scene, pickApplication(world))]],
+          meanPauseMs: 3 * MEAN_PAUSE_MS,
+        },
+      ],
+      calmCommands: [
+        () =>
+          updateAndWait(
+            scene,
+            servicesOf(world).find(({ spec }) => spec.name === TAGGED && spec.release?.promote === 'manual'),
+          ),
       ],
       onEntry: oracle.checkEntry,
       onStart: (_machine, { task }) => oracle.checkStart(task),

@@ -46,7 +46,10 @@ export function isOfBlog({ labels }: ServiceSpec): boolean {
 function drawService(world: World, name: string, address: WebRequest): ServiceSpec {
   const spec = withVersion(drawApplication(world, name), world.versions.add('none'));
   const mode = world.inputs.chance.happens(0.75) ? ({ kind: 'replicated', replicas: 1 } as const) : spec.mode;
-  return withAddresses({ ...spec, mode, labels: LABELS }, [address]);
+  const update = world.inputs.chance.happens(0.5)
+    ? ({ ...spec.update, failureAction: 'rollback' } as const)
+    : spec.update;
+  return withAddresses({ ...spec, mode, update, labels: LABELS }, [address]);
 }
 
 function jobSpec({ versions }: World): ServiceSpec {
@@ -81,11 +84,13 @@ export function editFile(world: World, file: StackFile): StackFile {
     services = services.filter(({ name }) => !ADMIN_NAMES.includes(name));
     if (chance.happens(0.7)) services.push(drawService(world, chance.pick(unused), ADMIN));
   }
+  // The way back is hardest for a version that has changed much.
+  const isWebEdited = () => chance.happens(flawed === WEB ? 2 * EDIT_RATE : EDIT_RATE / 2);
   return {
     services,
-    networkNumber: file.networkNumber + Number(isEdited()),
+    networkNumber: file.networkNumber + Number(isWebEdited()),
     configNumber: file.configNumber + Number(isEdited()),
-    hasPromo: file.hasPromo ? !isEdited() : chance.happens(0.2),
+    hasPromo: !isWebEdited(),
   };
 }
 

@@ -5,7 +5,7 @@ import { isSameData } from '../../../../lib/same-data.ts';
 import { blankServiceSpec } from '../../../../lib/services/blank-service.ts';
 import { canFallBack } from '../../../../lib/services/previous-version.ts';
 import { isRunning } from '../../../../manager/orchestrator/slots.ts';
-import { phaseOf } from '../../../../manager/rules/versions/phase.ts';
+import { isUnderWay, phaseOf } from '../../../../manager/rules/versions/phase.ts';
 import type { StoreView } from '../../../../manager/store/store.ts';
 import { checkShutOut, findUnserved } from '../../checks/success.ts';
 import { isApplication } from '../../cluster/applications.ts';
@@ -50,13 +50,15 @@ function createPortal(world: World): Promise<boolean> {
   );
 }
 
-/** The portal takes an address as soon as it looks free, and gives it up after a while. */
+/** The portal takes an address that an update of the stack has just dropped, and gives it up after a while. */
 async function competeForAddress(world: World): Promise<unknown> {
   const holder = servicesOf(world).find(({ spec }) =>
     spec.ingress?.routes.some(({ host }) => host === PROMO.host),
   );
   if (holder !== undefined && (holder.spec.name !== PORTAL || world.inputs.chance.happens(0.8)))
     return undefined;
+  const web = serviceNamed(world, WEB);
+  if (holder === undefined && (web === undefined || !isUnderWay(web))) return undefined;
   const addresses = holder === undefined ? [PORTAL_HOME, PROMO] : [PORTAL_HOME];
   return runClient(
     world,
@@ -167,15 +169,7 @@ export const STACKS: Feature = {
       if (isSuccess && services.every(({ task }) => world.versions.flawOf(task) === 'none')) good = file;
     };
     const deployNext = () =>
-      deploy(
-        chance.happens(REPEAT_RATE)
-          ? last
-          : editFile(world, {
-              ...good,
-              hasPromo: good.hasPromo && serviceNamed(world, PORTAL)?.spec.ingress?.routes.length === 1,
-            }),
-        pickByWeight(chance, owner.ways)[1],
-      );
+      deploy(chance.happens(REPEAT_RATE) ? last : editFile(world, good), pickByWeight(chance, owner.ways)[1]);
     owner.commands.push([12, deployNext], [1, () => removeSite(world)]);
     return {
       concerns: isOfBlog,
@@ -189,7 +183,7 @@ export const STACKS: Feature = {
       },
       users: [
         { meanPauseMs: 1_000, commands: owner.commands },
-        { meanPauseMs: 700, commands: [[1, () => competeForAddress(world)]] },
+        { meanPauseMs: 400, commands: [[1, () => competeForAddress(world)]] },
       ],
       faults: [
         [6, 'late proxies', impairProxy('late')],
