@@ -93,6 +93,7 @@ function advance(scope: ServicePass): void {
   }
   if (deployCommands === undefined) {
     put(pass, isHeldBack(service) ? withoutStatus(others) : others);
+    if (job !== undefined) remove(pass, job);
     return;
   }
   if (phase === 'before' && deployCommands.before !== undefined) {

@@ -262,6 +262,15 @@ describe('the commands of a deployment', () => {
     assert.equal(jobOf(store)?.specVersion, 2);
   });
 
+  it('lose their job in the decision that finds them removed', () => {
+    const store = deployed({ before: { command: ['migrate'] } });
+    end(store, 'migrate');
+    const { deployCommands: _, ...spec } = webOf(store).spec;
+    setObject(store, replaceSpec(webOf(store), spec));
+    const { changes } = decideDeployCommands(store.view, { nowMs: store.nowMs, newId: () => 'new' });
+    assert.ok(changes.some((change) => change.kind === 'remove' && change.id === jobOf(store)?.id));
+  });
+
   it('use the secrets, configs and networks of their version only until they end', () => {
     const files = { items: [{ id: 'new', name: 'new', target: 'new', uid: '0', gid: '0', mode: 0o444 }] };
     const networks = [{ target: 'net', aliases: [] }];
