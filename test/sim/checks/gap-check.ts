@@ -37,6 +37,8 @@ const REMOVAL_MS = 10_000;
 export interface GapCheck {
   /** Returns the store for the leader on this node. */
   observed<Observed extends Store>(store: Observed, leaderId: string): Observed;
+  /** Called when a heartbeat arrives. A gap has begun at the latest when the next one is missing. */
+  noteHeartbeat(nodeId: string, periodMs: number): void;
   /** Called before a single short gap in a calm cluster. From then on, no node may be down. */
   expectNoLoss(): void;
   counts(): Readonly<Record<'stand-ins' | 'takeovers' | 'nodes down', number>>;
@@ -53,6 +55,7 @@ interface Decided {
 /** `nowMs` is the time of the simulation, because the clocks of managers jump. */
 export function createGapCheck(nowMs: () => number, fail: (error: Error) => void): GapCheck {
   const awaySinceMs = new Map<string, number>();
+  const dueAtMs = new Map<string, number>();
   const counts = { 'stand-ins': 0, takeovers: 0, 'nodes down': 0 };
   const removal = createRemovalCheck(nowMs);
   let mayLoseNodes = true;
@@ -65,7 +68,8 @@ export function createGapCheck(nowMs: () => number, fail: (error: Error) => void
     const before = view.nodes.get(id)?.status.state;
     if (status.state === before) return;
     if (status.state === 'ready') awaySinceMs.delete(id);
-    else if (before === 'ready' && !awaySinceMs.has(id)) awaySinceMs.set(id, nowMs());
+    else if (before === 'ready' && !awaySinceMs.has(id))
+      awaySinceMs.set(id, Math.min(nowMs(), dueAtMs.get(id) ?? nowMs()));
     if (status.state !== 'down' && status.state !== 'disconnected') return;
     assert.ok(id !== leaderId, `gaps: the leader counts its own node ${id} as ${status.state}`);
     if (status.state !== 'down') return;
@@ -105,6 +109,7 @@ export function createGapCheck(nowMs: () => number, fail: (error: Error) => void
           return changes;
         }),
     }),
+    noteHeartbeat: (nodeId, periodMs) => void dueAtMs.set(nodeId, nowMs() + periodMs),
     expectNoLoss: () => {
       mayLoseNodes = false;
     },

@@ -1,4 +1,5 @@
 import type { openSession, SessionDependencies } from '../../../agent/swarm/session/session.ts';
+import { DEFAULT_CLUSTER_SPEC } from '../../../lib/defaults.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import type { Caller, CallSettings } from '../world/rpc.ts';
 import type { Inputs } from './inputs.ts';
@@ -46,13 +47,21 @@ export function connectionTo(
     (request: R, settings?: CallSettings): Promise<T> =>
       inputs.rpc.unary(caller, manager, async () => handle(request), settingsOf(settings));
   const dispatcher = () => requireLeading(manager).dispatcher;
+  const noteHeartbeat = () =>
+    inputs.gapCheck.noteHeartbeat(
+      caller.nodeId,
+      DEFAULT_CLUSTER_SPEC.heartbeatPeriodMs * inputs.scale.nodeBeat,
+    );
   const call = {
     leader: (_request: unknown, settings?: CallSettings) =>
       inputs.rpc.unary(caller, manager, async () => leaderOf(manager), {
         ...settingsOf(settings),
         isFirst: true,
       }),
-    heartbeat: unary((request: { sessionId: string }) => dispatcher().heartbeat(request, identity(never))),
+    heartbeat: unary((request: { sessionId: string }) => {
+      noteHeartbeat();
+      return dispatcher().heartbeat(request, identity(never));
+    }),
     describe: unary((request: Parameters<ReturnType<typeof dispatcher>['describe']>[0]) =>
       dispatcher().describe(request, identity(never)),
     ),
@@ -66,7 +75,10 @@ export function connectionTo(
       inputs.rpc.stream(
         caller,
         manager,
-        (signal) => dispatcher().session(request, identity(signal)),
+        (signal) => {
+          noteHeartbeat();
+          return dispatcher().session(request, identity(signal));
+        },
         settingsOf(settings),
       ),
     assignments: (request: { sessionId: string }, settings?: CallSettings) =>
