@@ -66,6 +66,10 @@ function reportOf(outcomes: readonly SeedOutcome[]): SeedsReport {
   return { passed: reports.length, failures, ...sumUp(reports) };
 }
 
+export function unreached({ faults, counts }: SeedsReport): readonly string[] {
+  return Object.entries({ ...faults, ...counts }).flatMap(([name, count]) => (count === 0 ? name : []));
+}
+
 /** Returns a summary of the results. */
 export function describeSeeds(report: SeedsReport): string {
   const list = (counts: Readonly<Record<string, number>>): string =>
@@ -78,6 +82,7 @@ export function describeSeeds(report: SeedsReport): string {
     `${report.passed} seeds passed, ${report.failures.length} failed: ${report.steps} steps, ${faults} faults, ${Math.round(report.virtualMs / 1_000)} s of virtual time`,
     `faults: ${list(report.faults)}`,
     `seen: ${list(report.counts)}`,
+    `not reached: ${unreached(report).join(', ') || 'nothing'}`,
     `pairs of features: ${pairs.length} of ${pairsOf(FEATURES).length}; the rarest: ${list(Object.fromEntries(pairs.slice(0, 3)))}`,
     ...KNOWN_FAULTS.map((name) => `known fault, ${report.violations[name] ?? 0} violations: ${name}`),
   ].join('\n');
