@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { execInHost } from '../../../playground/playground.ts';
 import { labelFlags, USER } from '../../cli/commands/ingress/web-swarm.ts';
+import { runLine, whyNoDocker } from '../../docker-clients/docker-cli.ts';
 import { PORT, router } from '../../lib/ingress/labelled-services.ts';
 import { eventually, skip } from '../test-cluster.ts';
 import { bringUpRelease, type MixedCluster } from './mixed-cluster.ts';
@@ -119,5 +120,35 @@ describe('the sites behind the proxy of a swarm of 0.4.0', { skip: skip || noHis
     const earlier = join((await buildRelease(FOURTH_RELEASE)).root, 'bin/skep');
     await execInHost(cluster.name, 'h1', [earlier, 'swarm', 'update', '--entry-point-add', 'inner=none']);
     assert.match(await run('info'), /inner=none\n +Traefik Labels: serve/);
+  });
+});
+
+describe('a protected path of a swarm of 0.4.0', { skip: whyNoDocker() || noHistory }, () => {
+  it("stays closed after Docker's client removes it, also on an earlier worker, until it is released", async (test) => {
+    const cluster = await bringUpRelease(
+      'closed',
+      { managers: 1, workers: 1 },
+      await buildRelease(FOURTH_RELEASE),
+    );
+    test.after(cluster.close);
+    const run = (line: string) => cluster.run('h1', ...line.split(' '));
+    const awaitStatus = (wanted: number) =>
+      eventually(`the nodes answer /admin with ${wanted}`, async () => {
+        const curl = `curl -sk -m 20 -o /dev/null -w '%{http_code} ' -H 'Host: shop.test'`;
+        const script = `for host in h1 h2; do ${curl} https://$host; ${curl} https://$host/admin; done`;
+        const { stdout } = await execInHost(cluster.name, 'client', ['sh', '-c', script]);
+        return stdout === `200 ${wanted} `.repeat(2) ? '' : `got ${stdout}`;
+      });
+    await run('service create --name shop --domain shop.test:8080 hello-web:1');
+    await run(`service create --name admin --domain shop.test/admin:8080 --domain-auth ${USER} hello-web:1`);
+    await cluster.install('h1', PRESENT);
+    await awaitStatus(401);
+    assert.equal((await runLine(cluster, 'h1', 'docker service rm admin')).code, 0);
+    await awaitStatus(404);
+    await cluster.install('h1', PRESENT);
+    assert.match(await run('ingress ls --filter state=closed'), /shop\.test\/admin/);
+    await awaitStatus(404);
+    await run('ingress release shop.test/admin');
+    await awaitStatus(200);
   });
 });
