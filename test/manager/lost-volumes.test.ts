@@ -110,6 +110,14 @@ describe('the identity of a volume', () => {
     assert.deepEqual(removeNode(swarm, 'h2', false), []);
     assert.deepEqual(runsOn(swarm, 'h1', 'h3'), ['h3']);
   });
+
+  it('has no second copy on the node that its machine was before', () => {
+    const swarm = withDatabase();
+    report(swarm, worker('h3', { data: 'first' }));
+    swarm.setState('h3', 'down');
+    swarm.setState('h2', 'down');
+    assert.throws(() => removeNode(swarm, 'h2', false), /only copy of volume data/);
+  });
 });
 
 describe('a lost volume', () => {

@@ -257,6 +257,15 @@ export function createMountLookup({
   ];
 }
 
+/** An absent node that is older than that of the volume is only what the same machine was before. */
+function hasJoinedAgain(view: StoreView, volume: Volume): boolean {
+  const twin = twinNodeOf(view, volume);
+  if (twin === undefined) return false;
+  return (
+    twin.status.state === 'ready' || twin.createdAtMs > (view.nodes.get(volume.nodeId)?.createdAtMs ?? 0)
+  );
+}
+
 /** Returns the volumes whose data would be lost with a node, by the ID of the node. */
 export function onlyCopies(
   view: StoreView,
@@ -267,7 +276,7 @@ export function onlyCopies(
     found.set(nodeId, (found.get(nodeId) ?? new Set<string>()).add(name));
   for (const volume of view.volumes.values()) {
     const hasData = volume.nodeId !== '' && whyLost(view, volume) === undefined;
-    if (hasData && twinNodeOf(view, volume) === undefined) add(volume.nodeId, volume.id);
+    if (hasData && !hasJoinedAgain(view, volume)) add(volume.nodeId, volume.id);
   }
   const folders = [...view.nodes.values()].flatMap((node) =>
     (node.description?.volumes ?? []).map((name) => ({ node, name })),
