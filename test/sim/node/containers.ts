@@ -127,7 +127,9 @@ export function connectToKeeper(
     if (ending !== undefined)
       whileRunning(container, ending.afterMs, () => end(world, keeper, container, ending.exitCode));
     if (!world.isHealed && chance.happens(FAILURE_RATE))
-      whileRunning(container, chance.below(MAX_FAILURE_MS), () => end(world, keeper, container, 1));
+      whileRunning(container, chance.below(MAX_FAILURE_MS), () => {
+        if (!world.isCalm) end(world, keeper, container, 1);
+      });
     await pause(clock, chance.below(MAX_START_MS));
     return container.state;
   };
