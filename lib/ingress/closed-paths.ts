@@ -122,6 +122,12 @@ function closureOf(
   return spared.length < heirs.length || awaitsHeir ? { matches, spared } : undefined;
 }
 
+/** Such a mistake takes whole sites from their services, and its removal has to give them back. */
+function isRefusedCatchAll({ refusal }: WebRoute, { host, path, conditions }: WebMatch): boolean {
+  const isForAllPaths = path.length <= 1 && conditions.every(({ subject }) => subject === 'host');
+  return refusal !== undefined && /^(?:\*|$)/.test(host) && isForAllPaths;
+}
+
 /** Returns the protected paths that a change of the table removes, each with the service that had it. */
 export function removedPaths(
   before: RouteTable,
@@ -133,7 +139,10 @@ export function removedPaths(
     const kept = later?.routes.flatMap(({ matches }) => matches.filter(isInForce)) ?? [];
     return web.routes.filter(isProtected).flatMap((route) => {
       const gone = route.matches.filter(
-        (match) => isInForce(match) && !kept.some((other) => isSameAddress(match, other)),
+        (match) =>
+          isInForce(match) &&
+          !isRefusedCatchAll(route, match) &&
+          !kept.some((other) => isSameAddress(match, other)),
       );
       const addresses = groupBy(gone, (match) => JSON.stringify({ ...match, scheme: '', priority: 0 }));
       return [...addresses.values()].flatMap((matches) => {

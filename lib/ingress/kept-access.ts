@@ -7,7 +7,7 @@ import { parseClients, parseUser } from './access.ts';
 import { changedHandovers, type Handover, renamedHandovers } from './changed-requests.ts';
 import { claimOf } from './domain.ts';
 import { mapRoutes } from './domain-moves.ts';
-import { admitsMore, areClientsAmong, areUsersAmong, isProtected } from './guards.ts';
+import { admitsMore, areClientsAmong, areUsersAmong, droppedKinds, isProtected } from './guards.ts';
 import { BLANK_INGRESS, ingressOf, isBlankIngress, webSettingsOf, withMaintenanceOf } from './ingress.ts';
 import { covers, isSameAddress } from './matches.ts';
 import type { RouteTable } from './route-table.ts';
@@ -151,32 +151,60 @@ export interface Rollback {
   readonly tableWith: (spec: ServiceSpec) => RouteTable;
 }
 
+/** Returns where the service gets requests between two tables; undefined if there are too many routes to tell. */
+function handoversTo(serviceId: string, from: RouteTable, to: RouteTable): readonly Handover[] | undefined {
+  const { handovers, isWhole } = changedHandovers(from, to);
+  if (!isWhole) return undefined;
+  return [...handovers, ...renamedHandovers(from, to)].filter(
+    ({ before, after }) =>
+      [serviceId, before.serviceId].includes(after.serviceId) && after.route.target !== undefined,
+  );
+}
+
+function opens(handover: Handover): boolean {
+  const { before, after } = handover;
+  if (isReturningPath(handover)) return false;
+  return before.route.isClosed === true ? !isProtected(after.route) : admitsMore(before.route, after.route);
+}
+
+function addsPassword(handover: Handover): boolean {
+  return (
+    !isReturningPath(handover) && passwordCount(handover.after) > Math.max(1, passwordCount(handover.before))
+  );
+}
+
+/** Returns an address at which the rollback of a service admits somebody new, if there is one. */
+export function openedAddress(
+  serviceId: string,
+  today: RouteTable,
+  restored: RouteTable,
+): string | undefined {
+  const opened = handoversTo(serviceId, today, restored)?.find(opens);
+  return opened && `${opened.host || '*'}${opened.path}`;
+}
+
 /**
  * Returns `earlier` with as little of today's settings as it needs to admit nobody new. The finished routes decide
- * that, so it also holds if a protection has another name or form today.
+ * that, so it also holds if a protection has another name or form today. It never gives up a guard of `earlier`: if no
+ * choice has those of both versions, the result has an {@link openedAddress}.
  */
 export function withTodaysAccess(rollback: Rollback, earlier: ServiceSpec): ServiceSpec {
   const { serviceId, today, history, tableWith } = rollback;
   if (isSameData(webSettingsOf(today), webSettingsOf(earlier))) return earlier;
-  const current = tableWith(today);
   const narrowed = withNewestLists(earlier, [today, ...history]);
+  const [current, own] = [tableWith(today), tableWith(narrowed)];
+  const keepsOwnGuards = (spec: ServiceSpec) =>
+    !handoversTo(serviceId, own, tableWith(spec))?.some(
+      ({ before, after }) => droppedKinds(before.route, after.route).length > 0,
+    );
   const isFit = (spec: ServiceSpec) => {
-    const table = tableWith(spec);
-    const { handovers, isWhole } = changedHandovers(current, table);
-    const isWrong = (handover: Handover) => {
-      const { before, after } = handover;
-      if (![serviceId, before.serviceId].includes(after.serviceId) || isReturningPath(handover)) return false;
-      if (spec !== narrowed && passwordCount(after) > Math.max(1, passwordCount(before))) return true;
-      if (after.route.target === undefined) return false;
-      return before.route.isClosed === true
-        ? !isProtected(after.route)
-        : admitsMore(before.route, after.route);
-    };
-    return isWhole && ![...handovers, ...renamedHandovers(current, table)].some(isWrong);
+    const handovers = handoversTo(serviceId, current, tableWith(spec));
+    if (handovers === undefined || handovers.some(opens)) return false;
+    return spec === narrowed || (!handovers.some(addsPassword) && keepsOwnGuards(spec));
   };
   const rerouted = withRoutesOf(today, earlier);
   const choices = [narrowed, withGuardSettingsOf(today, narrowed), withGuardSettingsOf(narrowed, rerouted)];
-  const spec = choices.find(isFit) ?? rerouted;
+  const spec = choices.find(isFit) ?? (keepsOwnGuards(rerouted) ? rerouted : narrowed);
   return isSameData(spec, earlier) ? earlier : spec;
 }
 

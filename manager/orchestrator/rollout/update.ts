@@ -17,7 +17,7 @@ import { withoutTakenClaims } from '../../rules/versions/held-claims.ts';
 import { createOutdatedCheck, type OutdatedCheck } from '../../rules/versions/outdated.ts';
 import { type ByPhase, phaseOf } from '../../rules/versions/phase.ts';
 import { revisionChanges } from '../../rules/versions/service-revisions.ts';
-import { accessKeeperOf } from '../../rules/web/rollback-access.ts';
+import { accessKeeperOf, withClosedInReason } from '../../rules/web/rollback-access.ts';
 import { hostPortKeys } from '../../store/core/node-use.ts';
 import type { Decide, StoreView } from '../../store/store.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from '../dependents.ts';
@@ -243,7 +243,7 @@ function stopOnFailures(
   } else {
     const reason = `update rolled back: ${cause}`;
     const restored = takeBack(service, reason, context.nowMs, accessKeeperOf(view, service));
-    const next = withoutTakenClaims(view, service, restored);
+    const next = withClosedInReason(view, withoutTakenClaims(view, service, restored));
     put(pass, next);
     const authorship = { nowMs: context.nowMs, author: 'automatic rollback' };
     addChanges(pass, revisionChanges(view, service, next, authorship, 'failed'));

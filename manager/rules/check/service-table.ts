@@ -2,6 +2,7 @@
 
 import type { Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { webPortsOf } from '../../../lib/ingress/ingress.ts';
+import { isSameData } from '../../../lib/same-data.ts';
 import { scheduleWarnings } from '../../../lib/schedules/schedule.ts';
 import { requireRealPasswords } from '../../../lib/services/hidden-passwords.ts';
 import { hiddenVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
@@ -42,6 +43,7 @@ import {
   requireProtectedAdditions,
   requireReachable,
 } from '../web/ingress-rules.ts';
+import { requireKeptAccess } from '../web/rollback-access.ts';
 import { requireNoDashboardDomain } from '../web/swarm-ingress-rules.ts';
 
 /** A `backup` brings services that another swarm has accepted, and the `leader` only derives from stored ones. */
@@ -72,6 +74,10 @@ const ALL: readonly Writer[] = ['user', 'leader', 'backup'];
 const IN_THIS_SWARM: readonly Writer[] = ['user', 'leader'];
 const FROM_OUTSIDE: readonly Writer[] = ['user', 'backup'];
 const USERS: readonly Writer[] = ['user'];
+
+function beginsRollback(before: Service, { updateStatus }: Service): boolean {
+  return updateStatus?.state === 'rollback_started' && !isSameData(updateStatus, before.updateStatus);
+}
 
 /** What makes a write invalid, by code, in the order in which users hear of it. */
 export const REQUIREMENTS = {
@@ -123,12 +129,17 @@ export const REQUIREMENTS = {
     writers: FROM_OUTSIDE,
     require: ({ view, spec, before }) => requireNotHeld(view, spec, before),
   },
+  'opening-rollback': {
+    writers: IN_THIS_SWARM,
+    require: ({ view, service, before }) =>
+      before && beginsRollback(before, service) && requireKeptAccess(view, before, service.spec),
+  },
   'unprotected-addition': {
     writers: USERS,
     require: ({ view, spec, before }) => requireProtectedAdditions(view, spec, before),
   },
   'web-port-taken': {
-    writers: ALL,
+    writers: FROM_OUTSIDE,
     require: ({ after, spec, before }) =>
       webPortsOf(spec).length > 0 && requireOpenWebPorts(after(), spec, before),
   },

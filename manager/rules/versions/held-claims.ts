@@ -5,6 +5,7 @@ import { failedPrecondition } from '../../../lib/errors.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
 import { heldAddresses, holds, withoutDomain } from '../../../lib/ingress/domain-moves.ts';
 import { shortList } from '../../../lib/lists.ts';
+import { dependencyCycle } from '../../../lib/services/dependencies.ts';
 import { isPortLabel } from '../../../lib/services/port-restrictions.ts';
 import { specBefore } from '../../../lib/services/previous-version.ts';
 import { mayRollBack, portReference, REFERENCES } from '../../../lib/services/references.ts';
@@ -77,11 +78,30 @@ export function heldClaimWarnings(
   });
 }
 
+/** Leaves out the dependencies on services that wait for this one by now. */
+function withoutReversedDependencies(view: StoreView, restored: Service): Service {
+  const { updateStatus } = restored;
+  const { dependsOn, ...spec } = restored.spec;
+  const all = dependsOn?.items ?? [];
+  const reversed = all.filter((item) =>
+    dependencyCycle(view.servicesBy, { ...spec, dependsOn: { items: [item] } }),
+  );
+  if (reversed.length === 0 || updateStatus === undefined) return restored;
+  const items = all.filter((item) => !reversed.includes(item));
+  const reason = `${updateStatus.message}; it no longer waits for ${shortList(reversed.map(({ service }) => service))}`;
+  return {
+    ...restored,
+    spec: items.length === 0 ? spec : { ...spec, dependsOn: { items } },
+    updateStatus: { ...updateStatus, message: reason, reason },
+  };
+}
+
 /**
  * Returns a service that is being rolled back without the ports and domains that others have by now, so that its tasks
  * can still return. What labels define cannot be left out, and the check refuses it.
  */
-export function withoutTakenClaims(view: StoreView, stored: Service, restored: Service): Service {
+export function withoutTakenClaims(view: StoreView, stored: Service, earlier: Service): Service {
+  const restored = withoutReversedDependencies(view, earlier);
   const { spec, updateStatus } = restored;
   const addresses = (spec.ingress?.routes.map(claimOf) ?? [])
     .filter((address) => !REFERENCES.domain(stored.spec).includes(address))

@@ -140,7 +140,7 @@ export function siteWarnings(
   const closed = closedPathsAfter(view, changes);
   const [before, after] = [withClosedPaths(earlier, closedPathsOf(view)), withClosedPaths(later, closed)];
   const wasClosed = (path: ClosedPath) =>
-    closedPathsOf(view).includes(path) && heirsOf(earlier, path).length > 0;
+    closedPathsOf(view).includes(path) && heirsOf(earlier, path).length >= heirsOf(later, path).length;
   const atOnce = (made: readonly Change[], paths: readonly ClosedPath[]) =>
     withClosedPaths(served(servingRoutesOf(view, made)), paths);
   const lost = lostProtections(before, after);

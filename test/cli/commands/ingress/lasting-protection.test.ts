@@ -250,3 +250,72 @@ describe('a protection that a new version drops', () => {
         assert.equal(answerTo(swarm, '/', host), 'st_app');
       }));
 });
+
+describe('the way back', () => {
+  const rollsBack = { update_config: { failure_action: 'rollback' } };
+  const CRASH = { environment: { CRASH: '1' } };
+  const statusOf = ({ store }: WebSwarm, name: string) =>
+    store.view().servicesBy.named(name)[0]?.updateStatus;
+  /** The routers of a.test and b.test have the version in their names, and one of them has a password. */
+  const labelled = (version: number, guarded: string, more = {}) => {
+    const labels = [
+      'services.s.loadbalancer.server.port=80',
+      `middlewares.m.basicauth.users=${ANN}`,
+      `routers.${guarded}${version}.middlewares=m`,
+      ...['a', 'b'].map((host) => `routers.${host}${version}.rule=Host(\`${host}.test\`)`),
+    ].map((label) => `traefik.http.${label}`);
+    return { image: 'web:1', deploy: { ...rollsBack, labels: ['traefik.enable=true', ...labels] }, ...more };
+  };
+
+  it('pauses if it would drop the password of either version', () =>
+    withWebSwarm({}, async (swarm) => {
+      await deploy(swarm, { app: labelled(1, 'a') });
+      await deploy(swarm, { app: labelled(2, 'b', CRASH) });
+      for (const host of ['a.test', 'b.test']) assert.equal(answerTo(swarm, '/', host), `st_app ${ANN}`);
+      assert.match(statusOf(swarm, 'st_app')?.reason ?? '', /paused.*open b\.test/);
+    }));
+
+  for (const line of ['service rollback -d st_app', 'service rollback -d --to 1 st_app'])
+    it(`by ${line} is refused in that case`, () =>
+      withWebSwarm({}, async (swarm) => {
+        await deploy(swarm, { app: labelled(1, 'a') });
+        await deploy(swarm, { app: labelled(2, 'b') });
+        assert.match(await swarm.refused(...line.split(' ')), /cannot be combined/);
+      }));
+
+  it('names the path that it closes', () =>
+    withWebSwarm({}, async (swarm) => {
+      await deploy(swarm, { app: site({ domains: ['a.test:80'] }) });
+      const domains = ['a.test:80', `a.test/admin:80,auth=${BOB}`];
+      await deploy(swarm, { app: site({ domains }, { deploy: rollsBack, ...CRASH }) });
+      assert.match(statusOf(swarm, 'st_app')?.reason ?? '', /skep ingress release a\.test\/admin/);
+    }));
+
+  it('from a refused router for all hosts gives the sites back', () =>
+    withWebSwarm({}, async (swarm) => {
+      await create(swarm, 'shop', routerFlags('shop', 'Host(`a.test`)'));
+      await create(
+        swarm,
+        'all',
+        routerFlags('all', 'HostRegexp(`^.+\\.test$`)', 'routers.all.middlewares=typo'),
+      );
+      assert.equal(answerTo(swarm, '/'), '404');
+      await settle(swarm, 'service rm all');
+      assert.equal(answerTo(swarm, '/'), 'shop');
+    }));
+
+  it('is open to a proxy on port 80, and to a service whose dependency was reversed', () =>
+    withWebSwarm({}, async (swarm) => {
+      await create(swarm, 'edge', '-p 80:80 --update-failure-action rollback');
+      await create(swarm, 'shop', '--domain a.test:80');
+      await settle(swarm, 'service update -d --publish-rm 80 --env-add CRASH=1 edge');
+      const plain = { image: 'web:1', deploy: rollsBack };
+      const after = (name: string) => ({
+        ...plain,
+        depends_on: { [name]: { condition: 'service_started' } },
+      });
+      await deploy(swarm, { a: after('b'), b: plain });
+      await deploy(swarm, { a: { ...plain, ...CRASH }, b: after('a') });
+      for (const name of ['edge', 'st_a']) assert.equal(statusOf(swarm, name)?.state, 'rollback_completed');
+    }));
+});
