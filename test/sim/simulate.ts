@@ -60,6 +60,8 @@ const BUSY_MS = 2_000;
 const LAST_GAP_RATE = 0.2;
 /** The share of seeds that end with the removal of all services. */
 const REMOVAL_RATE = 0.3;
+/** A heartbeat that a fault has lost can disconnect its node this much later. */
+const AFTERMATH_MS = 8_000;
 /** So many nodes have no manager, if the swarm is large enough. */
 const PLAIN_WORKERS = 3;
 
@@ -194,6 +196,10 @@ async function run(world: World): Promise<Tally> {
     const isShort = inputs.chance.happens(0.6);
     if (isShort && world.view?.cluster?.spec.replaceAfterMs === undefined) inputs.gapCheck.expectNoLoss();
     makeGap(world, isShort ? SHORT_GAP_MS : LONG_GAP_MS);
+    await repair(world);
+  }
+  if (parts.some(({ calmCommands }) => calmCommands !== undefined)) {
+    await runFor(world, AFTERMATH_MS);
     await repair(world);
   }
   world.isCalm = true;
