@@ -88,6 +88,11 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
         from: 'if (!isWebService(earlier)',
         to: 'if (isPlanted || !isWebService(earlier)',
       },
+      {
+        module: 'manager/rules/web/rollback-access',
+        from: 'if (address === undefined)',
+        to: 'if (isPlanted || address === undefined)',
+      },
     ],
   },
 ];
