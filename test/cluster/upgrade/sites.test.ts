@@ -132,23 +132,26 @@ describe('a protected path of a swarm of 0.4.0', { skip: whyNoDocker() || noHist
     );
     test.after(cluster.close);
     const run = (line: string) => cluster.run('h1', ...line.split(' '));
+    // The image has this file, so a 404 comes from Skep.
     const awaitStatus = (wanted: number) =>
-      eventually(`the nodes answer /admin with ${wanted}`, async () => {
+      eventually(`the nodes answer /healthz with ${wanted}`, async () => {
         const curl = `curl -sk -m 20 -o /dev/null -w '%{http_code} ' -H 'Host: shop.test'`;
-        const script = `for host in h1 h2; do ${curl} https://$host; ${curl} https://$host/admin; done`;
+        const script = `for host in h1 h2; do ${curl} https://$host; ${curl} https://$host/healthz; done`;
         const { stdout } = await execInHost(cluster.name, 'client', ['sh', '-c', script]);
         return stdout === `200 ${wanted} `.repeat(2) ? '' : `got ${stdout}`;
       });
     await run('service create --name shop --domain shop.test:8080 hello-web:1');
-    await run(`service create --name admin --domain shop.test/admin:8080 --domain-auth ${USER} hello-web:1`);
+    await run(
+      `service create --name admin --domain shop.test/healthz:8080 --domain-auth ${USER} hello-web:1`,
+    );
     await cluster.install('h1', PRESENT);
     await awaitStatus(401);
     assert.equal((await runLine(cluster, 'h1', 'docker service rm admin')).code, 0);
     await awaitStatus(404);
     await cluster.install('h1', PRESENT);
-    assert.match(await run('ingress ls --filter state=closed'), /shop\.test\/admin/);
+    assert.match(await run('ingress ls --filter state=closed'), /shop\.test\/healthz/);
     await awaitStatus(404);
-    await run('ingress release shop.test/admin');
+    await run('ingress release shop.test/healthz');
     await awaitStatus(200);
   });
 });
