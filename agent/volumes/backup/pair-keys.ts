@@ -8,7 +8,7 @@ import {
   requireBoundedFiles,
 } from '../../../lib/backups/repository-files.ts';
 import { refusedKeyError } from '../../../lib/backups/restic-command.ts';
-import { readSnapshots, type Snapshot } from '../../../lib/backups/snapshots.ts';
+import { readSnapshots, type Snapshot, STATE_PATH } from '../../../lib/backups/snapshots.ts';
 import { failedPrecondition, hasCode } from '../../../lib/errors.ts';
 import { asRecord, parseJson } from '../../../lib/text/json-fields.ts';
 import { decryptFile, unwrapKey, wrapKey } from '../../../platform/restic/key-wrapping.ts';
@@ -22,6 +22,16 @@ import { noBackupError } from './make-backup.ts';
 /** The first byte of a snapshot, which is compressed. The content of a saved file never begins with it. */
 const SNAPSHOT_ENCODING = 2;
 const INTERIM_KEY_BYTES = 32;
+
+function requireAdoption({ storage, adopts }: PairKeysOrder): void {
+  if (adopts === true) return;
+  const { volume, path, to } = storage;
+  const consent = ', or, if you put it there yourself, back up once with --new-storage';
+  throw failedPrecondition(
+    `${to}/${path ?? volume} lacks the key that belongs to this folder, so others may be able to read it`,
+    { help: `move the folder away${path === undefined || path === STATE_PATH ? consent : ''}` },
+  );
+}
 
 /**
  * Throws unless a snapshot shows that this is the repository of the volume. A worker can write to the storage, and
@@ -40,9 +50,10 @@ function requireOwnSnapshot(snapshots: readonly Snapshot[], { volume, path, to }
 /** Adds the missing key with restic. `storage` has that of the swarm. */
 export async function pairKeys(
   programs: BackupPrograms,
-  { storage, nodeKey }: PairKeysOrder,
+  order: PairKeysOrder,
   signal: AbortSignal,
 ): Promise<void> {
+  const { storage, nodeKey } = order;
   const withKey = <Result>(key: string, work: (repository: Repository) => Promise<Result>) =>
     programs.withRepository({ ...storage, key }, signal, work);
   const tryKey = (key: string) =>
@@ -55,6 +66,9 @@ export async function pairKeys(
   const [ofNodes, ofSwarm] = await Promise.all([tryKey(nodeKey), tryKey(storage.key)]);
   if (ofNodes === 'refused') {
     if (ofSwarm !== 'opens') throw refusedKeyError(storage.to);
+    requireAdoption(order);
+    // No worker ever gets this key.
+    if (storage.path === STATE_PATH) return withKey(storage.key, (repository) => repository.addKey(nodeKey));
     // The files can change between two runs of restic. Unlike the key of the swarm, this one opens a single repository.
     const interimKey = randomBytes(INTERIM_KEY_BYTES).toString('hex');
     await withKey(storage.key, async (repository) => {
@@ -97,10 +111,11 @@ async function snapshotsIn(
 
 /** Returns the key file that a repository with these files lacks, if any. Needs neither restic nor the storage. */
 async function missingKeyFile(
-  { storage, nodeKey }: PairKeysOrder,
+  order: PairKeysOrder,
   files: readonly RepositoryFile[],
   signal: AbortSignal,
 ): Promise<Uint8Array | undefined> {
+  const { storage, nodeKey } = order;
   requireBoundedFiles(files);
   const ofKind = (wanted: RepositoryFile['kind']) =>
     files.filter(({ kind }) => kind === wanted).map(({ data }) => data);
@@ -118,6 +133,7 @@ async function missingKeyFile(
   if (ofNodes !== undefined)
     return ofSwarm === undefined ? wrapKey(ofNodes, storage.key, randomBytes) : undefined;
   if (ofSwarm === undefined) throw refusedKeyError(storage.to);
+  requireAdoption(order);
   const snapshots: Snapshot[] = [];
   for (const file of ofKind('snapshots'))
     snapshots.push(...(await snapshotsIn(file, ofSwarm, storage.volume)));

@@ -5,6 +5,7 @@ import {
   IMAGES_PATH,
   imageKeyOf,
   type Snapshot,
+  STATE_PATH,
   type SwarmSnapshot,
   swarmBackupsAmong,
   swarmTagsOf,
@@ -18,7 +19,13 @@ import { until } from '../../../platform/until.ts';
 import type { CopyOrder, Omission, RecoveryProgress, Storage } from '../../../proto/backup-messages.ts';
 import { swarmCopiesMethods } from '../../../proto/services.ts';
 import { backupOf } from '../../backup/backup-decoder.ts';
-import { recoveryOf, storageForNodes } from '../../rules/swarm/recovery.ts';
+import {
+  keyForNodes,
+  lastGoodOf,
+  mayLackOwnKey,
+  recoveryOf,
+  storageForNodes,
+} from '../../rules/swarm/recovery.ts';
 import { requireNodeOfVolume, runOfBackup } from '../../rules/volumes/volume-holds.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { callNode, type NodeCallOptions, resultOf, streamToNode, withRetries } from '../call-node.ts';
@@ -278,6 +285,11 @@ async function removeExpired(
   );
 }
 
+/** The key of the swarm would open any repository that a worker puts in the place of the state. */
+function keyOfState({ storage }: Attempt): string {
+  return keyForNodes(storage.key, STATE_PATH);
+}
+
 /** Creates the repository of the state, or checks it. Returns the backups in it. */
 async function openStorage(attempt: Attempt, backup: SwarmBackup): Promise<readonly SwarmSnapshot[]> {
   const { store, storage, run } = attempt;
@@ -285,8 +297,10 @@ async function openStorage(attempt: Attempt, backup: SwarmBackup): Promise<reado
   const snapshots = await listRepository(attempt, storage);
   const stored = snapshots && swarmBackupsAmong(snapshots);
   requireFittingStorage(store.view(), backup, run, stored);
+  const adopts = run.allowsNewStorage === true || mayLackOwnKey(store.view(), lastGoodOf(backup));
+  const order = { storage, nodeKey: keyOfState(attempt), checks: stored !== undefined, adopts };
   await onManager(attempt, storage, (node) =>
-    resultOf(callNode(node, swarmCopiesMethods.prepareRepository, { storage, nodeKey: '', checks: true })),
+    resultOf(callNode(node, swarmCopiesMethods.prepareRepository, order)),
   );
   return stored ?? [];
 }
@@ -314,7 +328,7 @@ async function saveState(
   contents: Contents,
   tags: readonly string[],
 ) {
-  const { storage } = attempt;
+  const storage = { ...attempt.storage, key: keyOfState(attempt) };
   attempt.report(step('saving the state'));
   const pieces = [
     { storage, tags, name: '', data: new Uint8Array() },
@@ -376,6 +390,7 @@ async function makeBackup(
   });
   return {
     ...outcome,
+    keys: 'both',
     ...(warnings.length > 0 && { warning: warnings.slice(0, MAX_PROBLEMS_SHOWN).join('; ') }),
   };
 }

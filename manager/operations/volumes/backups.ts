@@ -2,7 +2,7 @@ import type { Backup, BackupResult, BackupRun } from '../../../lib/domain/object
 import { describeError, hasCode } from '../../../lib/errors.ts';
 import { hiddenInVolume } from '../../../lib/services/hidden-volumes.ts';
 import { pause } from '../../../platform/system-clock.ts';
-import type { CopyOrder, NodeProgress } from '../../../proto/backup-messages.ts';
+import type { CopyOrder, NodeProgress, Storage } from '../../../proto/backup-messages.ts';
 import type { ServerStreamMethod } from '../../../proto/method.ts';
 import { volumeCopiesMethods } from '../../../proto/services.ts';
 import { endBackupRun } from '../../orchestrator/volume-backups.ts';
@@ -11,12 +11,11 @@ import { callNode, type NodeCallOptions, resultOf, withRetries } from '../call-n
 import { type Job, startRunner, whileWanted } from '../runner.ts';
 import type { Holds } from './holds.ts';
 import {
-  addKeyOfSwarm,
-  firstAccess,
-  isOnManager,
+  addMissingKey,
+  isAmongAbleManagers,
   type NodeAccess,
   type Opening,
-  secondAccess,
+  withWritingAccess,
 } from './repository-keys.ts';
 
 const RETRY_MS = 1_000;
@@ -110,18 +109,20 @@ function opensWithKeyOfSwarm({ last }: Backup, run: BackupRun, nodeId: string): 
   return last.keys !== 'own';
 }
 
-/** After a good backup, sees to it that the key of the swarm opens it, as users of restic expect. */
+/** After a good backup, sees to it that both keys open it: users of restic expect that of the swarm. */
 async function settleKeys(
   opening: Opening,
   { storage, warning }: NodeAccess,
   isPaired: boolean,
 ): Promise<{ readonly keys: NonNullable<BackupResult['keys']>; readonly warning?: string | undefined }> {
-  if (storage.key === opening.storage.key) return { keys: 'swarm', warning };
+  const hasUsedOwnKey = storage.key !== opening.storage.key;
+  if (!hasUsedOwnKey && !isAmongAbleManagers(opening)) return { keys: 'swarm', warning };
   try {
-    if (!isPaired || isOnManager(opening)) await addKeyOfSwarm(opening);
+    if (!isPaired || !hasUsedOwnKey) await addMissingKey(opening);
     return { keys: 'both' };
   } catch (thrown) {
     if (opening.signal.aborted) throw thrown;
+    if (!hasUsedOwnKey) return { keys: 'swarm' };
     return {
       keys: 'own',
       warning: `restic without Skep may need the volume's own key: ${describeError(thrown)}`,
@@ -135,31 +136,25 @@ async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun
   const plan = planBackup(store.view(), backup, run);
   const { nodeId, order } = plan;
   const saving = { ...context, onProgress: (latest: BackupProgress) => void progress.set(run.id, latest) };
-  const sharesKey = run.sharesKey === true;
-  const opening = { ...context, nodeId, view: store.view(), storage: order.storage, sharesKey };
-  let access: NodeAccess = { storage: firstAccess(opening) };
-  const save = () => saveVolume(saving, nodeId, { ...order, storage: access.storage });
+  const consent = { sharesKey: run.sharesKey === true, allowsNewStorage: run.allowsNewStorage === true };
+  const opening = { ...context, ...consent, nodeId, view: store.view(), storage: order.storage };
+  let lastTried: Storage | undefined;
+  const save = (storage: Storage) => {
+    lastTried = storage;
+    return saveVolume(saving, nodeId, { ...order, storage });
+  };
   const removal = { ids: [], timeZone, ...(plan.removesExpired ? { keep } : {}) };
-  const remove = (doing: string) =>
-    callForBackup(
-      saving,
-      nodeId,
-      volumeCopiesMethods.removeBackups,
-      { ...removal, storage: access.storage },
-      doing,
-    );
+  const remove = (storage: Storage, doing: string) =>
+    callForBackup(saving, nodeId, volumeCopiesMethods.removeBackups, { ...removal, storage }, doing);
   try {
-    const outcome = await save().catch(async (thrown: unknown) => {
-      access = await secondAccess(opening, thrown);
-      return save();
-    });
+    const access = await withWritingAccess(opening, save);
     const { keys, warning: ofKeys } = await settleKeys(
       opening,
       access,
       opensWithKeyOfSwarm(backup, run, nodeId),
     );
-    const { backupId, totalBytes, fileCount, warning, lineage } = outcome;
-    const problem = await remove('removing old backups').then(
+    const { backupId, totalBytes, fileCount, warning, lineage } = access.result;
+    const problem = await remove(access.storage, 'removing old backups').then(
       () => undefined,
       (thrown: unknown) => `old backups were not removed: ${describeError(thrown)}`,
     );
@@ -179,8 +174,8 @@ async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun
   } catch (thrown) {
     if (signal.aborted) throw thrown;
     // Free the space that the incomplete backup occupies.
-    if (hasCode(thrown, 'RESOURCE_EXHAUSTED')) {
-      await remove('cleaning up').catch(() => undefined);
+    if (hasCode(thrown, 'RESOURCE_EXHAUSTED') && lastTried !== undefined) {
+      await remove(lastTried, 'cleaning up').catch(() => undefined);
     }
     return failedOutcome(thrown, nodeId);
   }

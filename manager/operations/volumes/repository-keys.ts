@@ -7,8 +7,9 @@ import { describeError, failedPrecondition, hasCode } from '../../../lib/errors.
 import type { PairKeysOrder, RepositoryFiles, Storage } from '../../../proto/backup-messages.ts';
 import { volumeCopiesMethods } from '../../../proto/services.ts';
 import { findNode } from '../../rules/find.ts';
-import { keyForNodes, lastGoodOf } from '../../rules/swarm/recovery.ts';
+import { keyForNodes, lastGoodOf, mayLackOwnKey } from '../../rules/swarm/recovery.ts';
 import { backupsOf, isFolder } from '../../rules/volumes/backup-access.ts';
+import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, callNode, resultOf } from '../call-node.ts';
 
@@ -18,6 +19,8 @@ export interface Opening extends CalledNode {
   readonly storage: Storage;
   /** True if an admin lets a worker have the key of the swarm, should no other key work. */
   readonly sharesKey: boolean;
+  /** True if an admin accepts the repository that is in the storage, wherever it came from. */
+  readonly allowsNewStorage?: boolean;
 }
 
 export interface NodeAccess {
@@ -26,8 +29,13 @@ export interface NodeAccess {
   readonly warning?: string;
 }
 
-export function isOnManager({ view, nodeId }: Opening): boolean {
+function isOnManager({ view, nodeId }: Opening): boolean {
   return view.nodes.get(nodeId)?.spec.role === 'manager';
+}
+
+/** A leader of an earlier release only tries the key of the swarm, so managers write with that until all are upgraded. */
+export function isAmongAbleManagers(opening: Opening): boolean {
+  return isOnManager(opening) && managersHave(opening.view, 'repositoryKeys');
 }
 
 function withOwnKey(storage: Storage): Storage {
@@ -47,6 +55,20 @@ export function hasKeyOfSwarm({
   // A failure proves nothing: until a backup succeeds, the key of the swarm can be replaced.
   const last = backup && lastGoodOf(backup);
   return last?.nodeId === nodeId && (last.keys ?? 'swarm') === 'swarm';
+}
+
+/** Reports whether a repository that only the key of the swarm opens may become that of the volume. */
+export function mayAdopt({
+  view,
+  nodeId,
+  storage,
+  allowsNewStorage,
+}: Pick<Opening, 'view' | 'nodeId' | 'storage' | 'allowsNewStorage'>): boolean {
+  const [backup] = backupsOf(view, storage.volume, storage.to);
+  const last = backup && lastGoodOf(backup);
+  // Each node may have another folder at this path.
+  const isElsewhere = isFolder(storage.to) && last?.nodeId !== nodeId;
+  return allowsNewStorage === true || mayLackOwnKey(view, isElsewhere ? undefined : last);
 }
 
 /** Asks the managers in turn, because an order without a copy needs restic and a way to the storage. */
@@ -70,7 +92,7 @@ async function makeMissingKey(opening: Opening): Promise<Storage> {
   const { view, nodeId, storage } = opening;
   const node = findNode(view, nodeId);
   const own = withOwnKey(storage);
-  const order = { storage, nodeKey: own.key };
+  const order = { storage, nodeKey: own.key, adopts: mayAdopt(opening) };
   const { kind } = parseDestination(storage.to);
   if (kind !== 's3' && nodeHas(node, 'repositoryKeys')) {
     const copy = await askNode(opening, volumeCopiesMethods.readKeyFiles, own);
@@ -88,13 +110,12 @@ async function writeAddedKeys(node: CalledNode, storage: Storage): Promise<void>
     await resultOf(callNode(node, volumeCopiesMethods.writeKeyFiles, storage));
 }
 
-/** Lets the key of the swarm open a repository that a worker has created. */
-export async function addKeyOfSwarm(opening: Opening): Promise<void> {
+export async function addMissingKey(opening: Opening): Promise<void> {
   await writeAddedKeys(opening, await makeMissingKey(opening));
 }
 
 /** Returns the access that a node tries first. That to a part of a backup of the swarm has its own key already. */
-export function firstAccess(opening: Opening): Storage {
+function firstAccess(opening: Opening): Storage {
   const { storage } = opening;
   return storage.path !== undefined || isOnManager(opening) ? storage : withOwnKey(storage);
 }
@@ -104,14 +125,14 @@ async function shareKey(opening: Opening, reason: string): Promise<NodeAccess> {
   const { view, nodeId, storage, signal } = opening;
   const node = findNode(view, nodeId);
   if (nodeHas(node, 'repositoryKeys')) {
-    const order = { storage, nodeKey: withOwnKey(storage).key };
+    const order = { storage, nodeKey: withOwnKey(storage).key, adopts: true };
     await askNode(opening, volumeCopiesMethods.pairKeys, order).catch(() => signal.throwIfAborted());
   }
   return { storage, warning: `node ${nodeName(node)} got the key of all backups: ${reason}` };
 }
 
 /** Returns another access after the first has failed with `refusal`. Throws that unless it is about the key. */
-export async function secondAccess(opening: Opening, refusal: unknown): Promise<NodeAccess> {
+async function secondAccess(opening: Opening, refusal: unknown): Promise<NodeAccess> {
   const { view, nodeId, storage, signal } = opening;
   if (!hasCode(refusal, 'PERMISSION_DENIED') || storage.path !== undefined) throw refusal;
   if (isOnManager(opening)) return { storage: withOwnKey(storage) };
@@ -143,5 +164,28 @@ export async function* withNodeAccess<Item>(
     yield* work(firstAccess(opening));
   } catch (thrown) {
     yield* work((await secondAccess(opening, thrown)).storage);
+  }
+}
+
+/**
+ * Like {@link withNodeAccess}, for a new backup; also returns the access that has worked. A manager writes with the key
+ * of the volume too, because that of the swarm would open any repository that a worker puts in its place.
+ */
+export async function withWritingAccess<Result>(
+  opening: Opening,
+  write: (storage: Storage) => Promise<Result>,
+): Promise<NodeAccess & { readonly result: Result }> {
+  const { storage } = opening;
+  const writeWith = async (access: NodeAccess) => ({ ...access, result: await write(access.storage) });
+  const isAbleManager = isAmongAbleManagers(opening);
+  try {
+    return await writeWith({ storage: isAbleManager ? withOwnKey(storage) : firstAccess(opening) });
+  } catch (thrown) {
+    if (!isAbleManager) return writeWith(await secondAccess(opening, thrown));
+    if (!hasCode(thrown, 'PERMISSION_DENIED')) throw thrown;
+    if (mayAdopt(opening)) return writeWith({ storage });
+    // Its error tells the backups of another swarm from those of another volume.
+    await makeMissingKey(opening);
+    throw thrown;
   }
 }

@@ -93,3 +93,20 @@ export function storageForNodes(storage: Storage, path: string): Storage {
 export function keyForNodes(keyOfSwarm: string, path: string): string {
   return createHmac('sha256', keyOfSwarm).update(path).digest('hex');
 }
+
+/** Returns the swarm with another key for backups, which is fresh if no earlier release can have used it. */
+export function withBackupKey(
+  { isBackupKeyFresh: _, ...cluster }: Cluster,
+  backupKey: string,
+  { isFresh }: { readonly isFresh: boolean },
+): Cluster {
+  return { ...cluster, backupKey, ...(isFresh && { isBackupKeyFresh: true }) };
+}
+
+/**
+ * Reports whether a repository that only the key of the swarm opens can be the work of an earlier release. If not,
+ * someone has put the files of another one there, and may be able to read what is added.
+ */
+export function mayLackOwnKey({ cluster }: WithCluster, lastGood: BackupResult | undefined): boolean {
+  return lastGood === undefined ? cluster?.isBackupKeyFresh !== true : (lastGood.keys ?? 'swarm') === 'swarm';
+}

@@ -18,7 +18,7 @@ import type { BackUpVolumeRequest, CopyOrder, Storage } from '../../../proto/bac
 import { requireAbility } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
-import { isRehearsed, lastGoodOf, requireOwnStorage } from '../swarm/recovery.ts';
+import { isRehearsed, lastGoodOf, requireOwnStorage, withBackupKey } from '../swarm/recovery.ts';
 import { backupsOf, credentialsIn, findBackup, isFolder, storageOf } from './backup-access.ts';
 import { requireNodeOfVolume } from './volume-holds.ts';
 import { holdersOf, servicesMounting } from './volume-places.ts';
@@ -176,7 +176,7 @@ export function backUpVolumeRule(
   const cluster = requireCluster(view);
   if (cluster.backupKey !== undefined) return { changes, result: { backup } };
   const newKey = newId();
-  changes.push({ kind: 'put', object: { ...cluster, backupKey: newKey } });
+  changes.push({ kind: 'put', object: withBackupKey(cluster, newKey, { isFresh: true }) });
   return { changes, result: { backup, newKey } };
 }
 
@@ -252,7 +252,7 @@ export function stackBackupsRule(
     const { cluster } = view;
     if (newKey === undefined || isKeyNew || cluster === undefined) continue;
     isKeyNew = true;
-    changes.push({ kind: 'put', object: { ...cluster, backupKey: newKey } });
+    changes.push({ kind: 'put', object: withBackupKey(cluster, newKey, { isFresh: true }) });
   }
   for (const { id, spec, stack: owner } of view.backups.values()) {
     if (owner !== stack || keptIds.has(id)) continue;

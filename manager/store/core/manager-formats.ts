@@ -127,7 +127,14 @@ const FOURTH_FIELDS: FieldPaths = {
 };
 
 const FIFTH_FIELDS: FieldPaths = {
-  cluster: [['spec', 'ingress', 'traefikLabels'], ['ownProxies'], ['closedPaths']],
+  cluster: [
+    ['spec', 'ingress', 'traefikLabels'],
+    ['ownProxies'],
+    ['closedPaths'],
+    ['isBackupKeyFresh'],
+    ['recovery', 'backups', 'last', 'keys'],
+    ['recovery', 'backups', 'lastGood', 'keys'],
+  ],
   node: [
     ['description', 'images', 'runsTraefik'],
     ['description', 'emulatedPlatforms'],

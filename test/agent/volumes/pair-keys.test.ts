@@ -45,10 +45,10 @@ describe('the key for nodes', { skip: reasonToSkip() }, () => {
       const storage = { volume: 'data', to, environment, key };
       const own = { ...storage, key: nodeKey };
       await backUp(storage, ['skep']);
-      if (kind === 'S3') await pairKeysOfVolume(programs, { storage, nodeKey }, signal);
+      if (kind === 'S3') await pairKeysOfVolume(programs, { storage, nodeKey, adopts: true }, signal);
       else {
         const copy = { items: await programs.readKeyFiles(own, signal) };
-        const addedKeys = await pairKeysOfVolume(programs, { storage, nodeKey, copy }, signal);
+        const addedKeys = await pairKeysOfVolume(programs, { storage, nodeKey, adopts: true, copy }, signal);
         await programs.writeKeyFiles({ ...own, addedKeys }, signal);
       }
       assert.equal((await programs.withRepository(own, signal, (opened) => opened.snapshots())).length, 1);
@@ -62,7 +62,10 @@ describe('the key for nodes', { skip: reasonToSkip() }, () => {
     const path = '_swarm/volumes/data';
     cpSync(join(kept, 'data'), join(kept, path), { recursive: true });
     for (const place of [storage, { ...storage, path }])
-      await assert.rejects(pairKeys(programs, { storage: place, nodeKey }, signal), /has no key for nodes/);
+      await assert.rejects(
+        pairKeys(programs, { storage: place, nodeKey, adopts: true }, signal),
+        /has no key for nodes/,
+      );
   });
 
   it('is not added to a copy of the state that takes the place of a volume after the check', async (test) => {
@@ -80,7 +83,7 @@ describe('the key for nodes', { skip: reasonToSkip() }, () => {
         return work({ ...repository, addKey });
       });
     await assert.rejects(
-      pairKeys({ ...programs, withRepository }, { storage, nodeKey }, signal),
+      pairKeys({ ...programs, withRepository }, { storage, nodeKey, adopts: true }, signal),
       /has no key for nodes/,
     );
     await assert.rejects(
@@ -97,7 +100,11 @@ describe('the key for nodes', { skip: reasonToSkip() }, () => {
       return programs.readKeyFiles(storageOf(volume), signal);
     };
     const pair = (volume: string, items: readonly RepositoryFile[]) =>
-      pairKeysOfVolume(programs, { storage: storageOf(volume), nodeKey, copy: { items } }, signal);
+      pairKeysOfVolume(
+        programs,
+        { storage: storageOf(volume), nodeKey, adopts: true, copy: { items } },
+        signal,
+      );
     const [own, state] = [await filesOf('data', 'skep'), await filesOf('state', 'skep-swarm', 'cluster=one')];
     const damaged = own.map(({ kind, data }) => ({
       kind,

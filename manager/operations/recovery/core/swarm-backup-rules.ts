@@ -28,6 +28,7 @@ import {
   lastGoodOf,
   recoveryOf,
   requireOwnStorage,
+  withBackupKey,
   withRecovery,
   withSwarmBackup,
 } from '../../../rules/swarm/recovery.ts';
@@ -162,7 +163,7 @@ export function backUpSwarmRule(
   const cluster = requireCluster(view);
   const backupKey = cluster.backupKey ?? newId();
   const object = withRecovery(
-    { ...cluster, backupKey },
+    cluster.backupKey === undefined ? withBackupKey(cluster, backupKey, { isFresh: true }) : cluster,
     { ...recovery, backups: withSwarmBackup(recovery.backups, backup) },
   );
   return {

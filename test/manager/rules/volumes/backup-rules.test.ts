@@ -9,7 +9,7 @@ import type {
   StoreObject,
   Volume,
 } from '../../../../lib/domain/objects.ts';
-import { hasKeyOfSwarm } from '../../../../manager/operations/volumes/repository-keys.ts';
+import { hasKeyOfSwarm, mayAdopt } from '../../../../manager/operations/volumes/repository-keys.ts';
 import { readerOf } from '../../../../manager/rules/volumes/backup-access.ts';
 import {
   backUpVolumeRule,
@@ -166,6 +166,16 @@ describe('a deploy with x-backup', () => {
 });
 
 describe('the key of the swarm', () => {
+  it('no longer suffices for a repository after a backup with its own key', () => {
+    const storage = { volume: 'data', to: SPEC.to, key: 'key', environment: {} };
+    const { last = assert.fail(), ...backup } = backedUp(SPEC);
+    const adoptsAfter = (result: typeof last) =>
+      mayAdopt({ view: viewOf({ ...backup, last: result }), nodeId: 'n1', storage });
+    assert.ok(adoptsAfter(last));
+    for (const keys of ['swarm', 'own', 'both'] as const)
+      assert.equal(adoptsAfter({ ...last, keys }), keys === 'swarm');
+  });
+
   it('goes only to a worker that had it, also after a time with managers of format 8', () => {
     const storage = { volume: 'data', to: SPEC.to, key: 'key', environment: {} };
     const { last = assert.fail(), ...backup } = backedUp(SPEC);
