@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 
@@ -50,6 +50,7 @@ describe('skep cluster up', {
   let installation: Installation;
   let network: ServerNetwork;
   let client: string;
+  let debianPackage: string;
   let close = async () => undefined as unknown;
   const SKEP = join(projectRoot(), 'bin', 'skep');
   /** Runs a `skep` command on the laptop. */
@@ -76,7 +77,8 @@ describe('skep cluster up', {
       await installation.remove();
     });
     // Built in advance, so that the interrupted run gets as far as the servers.
-    await installation.run('sh', join(projectRoot(), 'packaging', 'for-servers.sh'), 'amd64');
+    const build = join(projectRoot(), 'packaging', 'for-servers.sh');
+    debianPackage = (await installation.run('sh', build, 'amd64')).trim();
     client = await installClient(installation);
     // A clone must not install this file, whose sources are unknown.
     await mkdir(join(installation.folder, 'skep'));
@@ -245,6 +247,18 @@ describe('skep cluster up', {
     const { exitCode, text } = await skep('skep machine add --open-firewall root@c.example.com');
     assert.equal(exitCode, 0, text);
     assert.match(text, /root@c\.example\.com: installing .*root@c\.example\.com: joined/s);
+  });
+
+  it('completes an interrupted upgrade, and keeps the settings', async () => {
+    const setting = 'SKEPD_OPTIONS="--label disk=ssd"';
+    const server = network.server('c');
+    await copyFile(debianPackage, join(installation.folder, 'servers', 'c', 'files', 'skep.deb'));
+    await runOn(server, `echo '${setting}' >> /etc/skep/skepd.conf; dpkg --unpack /mnt/skep.deb`);
+    const { exitCode, text } = await skep('skep machine upgrade root@c.example.com');
+    assert.equal(exitCode, 0, text);
+    assert.match(text, /root@c\.example\.com: upgraded/);
+    assert.match(await runOn(server, 'dpkg --status skep'), /Status: install ok installed/);
+    assert.equal(await runOn(server, 'tail -n 1 /etc/skep/skepd.conf'), `${setting}\n`);
   });
 
   it('names the earlier node of a server that joins again', async () => {

@@ -108,7 +108,7 @@ export const TRIALS: readonly Trial[] = [
     purpose: '`machine upgrade` of four servers with edited settings, and back',
     minutes: 10,
     program: 'package/upgrade-run.js',
-    smallest: { kind: 'none', reason: 'even one case builds two packages and boots four servers' },
+    smallest: { kind: 'test', file: 'package/servers.test.js' },
   },
   {
     name: 'stack-kills',
