@@ -1,7 +1,7 @@
 // The requests of a protected route that was removed must not fall to a wider route. They get the status 404 until a
 // route names their path, or a user releases it (docs/decisions/0054-protection-outlives-versions.md).
 
-import type { ClosedPath, Labels, WebMatch, WebRoute } from '../domain/objects.ts';
+import type { ClosedPath, Labels, ServiceSpec, WebMatch, WebRoute } from '../domain/objects.ts';
 import { groupBy } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
 import { type Candidate, candidatesOf, onlyRedirects } from './changed-requests.ts';
@@ -9,7 +9,7 @@ import { admitsMore, droppedKinds, isProtected } from './guards.ts';
 import { commonRequests, covers, isSameAddress, siteOf } from './matches.ts';
 import { LOWEST_PRIORITY } from './own-routes.ts';
 import { byPrecedence, hostsCovering } from './priorities.ts';
-import type { RouteTable } from './route-table.ts';
+import type { RouteTable, ServiceRoutes } from './route-table.ts';
 
 /** On a service: the closed paths whose requests it may get, separated by commas. */
 export const RELEASE_LABEL = 'skep.ingress.release';
@@ -38,6 +38,17 @@ export function isReleasedBy(labels: Labels, path: Closure): boolean {
   return labels[RELEASE_LABEL]?.split(',').some((text) => isAddressOf(path, text)) === true;
 }
 
+/** Returns `earlier` without the releases that `today` lacks, because those paths may have been closed again. */
+export function withReleasesOf(today: ServiceSpec, earlier: ServiceSpec): ServiceSpec {
+  const releasesOf = ({ labels }: ServiceSpec) =>
+    labels[RELEASE_LABEL]?.split(',').map((text) => text.trim()) ?? [];
+  const current = new Set(releasesOf(today));
+  const kept = releasesOf(earlier).filter((text) => current.has(text));
+  if (kept.length === releasesOf(earlier).length) return earlier;
+  const { [RELEASE_LABEL]: _, ...labels } = earlier.labels;
+  return { ...earlier, labels: kept.length === 0 ? labels : { ...labels, [RELEASE_LABEL]: kept.join() } };
+}
+
 /** A route with the requests that it has in common with a match. */
 interface Rival extends Candidate {
   readonly common: WebMatch;
@@ -60,14 +71,15 @@ function answerersOf(table: RouteTable, match: WebMatch): readonly Rival[] {
   );
 }
 
-/** Returns the routes that would pass requests of the path to tasks without naming it, or something below it. */
+/** Returns the routes that would pass requests of the path to tasks: wider ones, and open ones with its address. */
 export function heirsOf(table: RouteTable, { matches, spared }: Closure): readonly Rival[] {
   return matches.flatMap((closed) =>
     answerersOf(table, closed).filter(({ route, match, common }) => {
       if (route.target === undefined || (match.scheme === 'http' && onlyRedirects(route))) return false;
       // Such a site would have won against the removed wildcard too.
       if (common.host !== closed.host && match.priority > closed.priority) return false;
-      return !covers(closed, match) && ![closed, ...spared].some((other) => isSameAddress(other, match));
+      if (spared.some((other) => isSameAddress(other, match))) return false;
+      return isSameAddress(closed, match) ? !isProtected(route) : !covers(closed, match);
     }),
   );
 }
@@ -122,27 +134,43 @@ function closureOf(
   return spared.length < heirs.length || awaitsHeir ? { matches, spared } : undefined;
 }
 
-/** Such a mistake takes whole sites from their services, and its removal has to give them back. */
-function isRefusedCatchAll({ refusal }: WebRoute, { host, path, conditions }: WebMatch): boolean {
-  const isForAllPaths = path.length <= 1 && conditions.every(({ subject }) => subject === 'host');
-  return refusal !== undefined && /^(?:\*|$)/.test(host) && isForAllPaths;
+function isCatchAll({ host, path, conditions }: WebMatch): boolean {
+  return /^(?:\*|$)/.test(host) && path.length <= 1 && conditions.every(({ subject }) => subject === 'host');
 }
 
-/** Returns the protected paths that a change of the table removes, each with the service that had it. */
+const servedTables = new WeakMap<RouteTable, RouteTable>();
+
+function withoutRefusedRoutes(table: RouteTable): RouteTable {
+  const served = (entry: ServiceRoutes) => {
+    const routes = entry.web.routes.filter(({ refusal }) => refusal === undefined);
+    return { ...entry, web: { ...entry.web, routes } };
+  };
+  const result = servedTables.get(table) ?? new Map([...table].map(([id, entry]) => [id, served(entry)]));
+  servedTables.set(table, result);
+  return result;
+}
+
+/**
+ * Returns the protected paths that a change of the table ends, each with the service that had it. A route that served
+ * ends as soon as it is refused. So `isMistake`, which lets a refused route go without a trace, frees only those that
+ * never served.
+ */
 export function removedPaths(
   before: RouteTable,
-  after: RouteTable,
+  next: RouteTable,
+  isMistake: (serviceId: string, isCatchAll: boolean) => boolean,
 ): readonly (Closure & { readonly serviceId: string })[] {
   return [...before].flatMap(([serviceId, { web }]) => {
-    const later = after.get(serviceId)?.web;
-    if (later === web) return [];
-    const kept = later?.routes.flatMap(({ matches }) => matches.filter(isInForce)) ?? [];
+    if (next.get(serviceId)?.web === web) return [];
     return web.routes.filter(isProtected).flatMap((route) => {
+      const isRefused = route.refusal !== undefined;
+      const after = isRefused ? next : withoutRefusedRoutes(next);
+      const kept = after.get(serviceId)?.web.routes.flatMap(({ matches }) => matches.filter(isInForce)) ?? [];
       const gone = route.matches.filter(
         (match) =>
           isInForce(match) &&
-          !isRefusedCatchAll(route, match) &&
-          !kept.some((other) => isSameAddress(match, other)),
+          !kept.some((other) => isSameAddress(match, other)) &&
+          !(isRefused && isMistake(serviceId, isCatchAll(match))),
       );
       const addresses = groupBy(gone, (match) => JSON.stringify({ ...match, scheme: '', priority: 0 }));
       return [...addresses.values()].flatMap((matches) => {

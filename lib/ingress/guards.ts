@@ -43,15 +43,30 @@ export function areClientsAmong(blocks: readonly string[], all: readonly string[
   return blocks.every((block) => all.includes(block) || all.some((outer) => rangeContains(outer, block)));
 }
 
-/** Reports whether somebody passes the guards of `after` but not those of `before`. All logins count as equal. */
+/** Reports whether somebody passes the guards of `after` but not those of `before`. */
 export function admitsMore(before: WebRoute, after: WebRoute): boolean {
-  const isKept = ({ password, allow }: WebStep) => {
+  const isKept = ({ password, allow, login }: WebStep) => {
+    if (login !== undefined)
+      return after.steps.some(
+        (step) => step.login?.serviceId === login.serviceId && step.login.path === login.path,
+      );
     if (password !== undefined)
       return after.steps.some((step) => step.password && areUsersAmong(step.password.users, password.users));
     if (allow === undefined || !limitsClients(allow)) return true;
     return after.steps.some((step) => step.allow && areClientsAmong(step.allow.blocks, allow.blocks));
   };
   return droppedKinds(before, after).length > 0 || !before.steps.every(isKept);
+}
+
+/** Returns the allow lists of `before` to which `after` only adds clients. */
+export function widenedLists(before: WebRoute, after: WebRoute): readonly WebStep[] {
+  const lists = after.steps.flatMap(({ allow }) => allow ?? []);
+  return before.steps.filter(
+    ({ allow }) =>
+      allow !== undefined &&
+      lists.some(({ blocks }) => areClientsAmong(allow.blocks, blocks)) &&
+      !lists.some(({ blocks }) => areClientsAmong(blocks, allow.blocks)),
+  );
 }
 
 /** Returns the route with the guards of these kinds that `model` has, in front of its own steps. */

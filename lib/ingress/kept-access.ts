@@ -2,16 +2,26 @@
 
 import type { Labels, RouteSettings, ServiceSpec } from '../domain/objects.ts';
 import { tryOr } from '../errors.ts';
+import { shortList } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
 import { parseClients, parseUser } from './access.ts';
-import { changedHandovers, type Handover, renamedHandovers } from './changed-requests.ts';
+import { type Handover, renamedHandovers } from './changed-requests.ts';
+import { withReleasesOf } from './closed-paths.ts';
 import { claimOf } from './domain.ts';
-import { mapRoutes } from './domain-moves.ts';
+import { guardedHandovers } from './guarded-requests.ts';
 import { admitsMore, areClientsAmong, areUsersAmong, droppedKinds, isProtected } from './guards.ts';
-import { BLANK_INGRESS, ingressOf, isBlankIngress, webSettingsOf, withMaintenanceOf } from './ingress.ts';
-import { covers, isSameAddress } from './matches.ts';
+import { BLANK_INGRESS, isBlankIngress, isWebService, webSettingsOf, withMaintenanceOf } from './ingress.ts';
+import { covers, isSameAddress, siteOf } from './matches.ts';
+import {
+  labelsOf,
+  lostAddresses,
+  replaceLabels,
+  withDefinitionsOf,
+  withLostSites,
+  withRoutesOf,
+} from './mixed-routes.ts';
 import type { RouteTable } from './route-table.ts';
-import { listOf, type Options, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
+import { listOf, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
 
 type Access = Partial<Pick<RouteSettings, 'users' | 'allowed' | 'login' | 'loginHeaders' | 'middlewares'>>;
 
@@ -34,18 +44,6 @@ function mapAccess(
   });
   const ingress = { ...own, ...change(own, all), routes };
   return isBlankIngress(ingress) ? spec : { ...spec, ingress };
-}
-
-function labelsOf(options: Options | undefined, prefix = ''): Labels {
-  const wanted = [...(options ?? [])].filter(
-    ([option]) => option === prefix || option.startsWith(prefix && `${prefix}[`),
-  );
-  return Object.fromEntries(wanted.map(([, { label, value }]) => [label, value]));
-}
-
-function replaceLabels(labels: Labels, removed: Labels, added: Labels): Labels {
-  const kept = Object.entries(labels).filter(([label]) => !Object.hasOwn(removed, label));
-  return { ...Object.fromEntries(kept), ...added };
 }
 
 const LABEL_LISTS: Readonly<Record<string, typeof areClientsAmong>> = {
@@ -95,9 +93,20 @@ function withMiddlewaresOf(model: Labels, own: Labels): Labels {
     const label = options.get('middlewares')?.label ?? `traefik.http.routers.${name}.middlewares`;
     labels = replaceLabels(labels, labelsOf(options, 'middlewares'), { [label]: [...used, ...added].join() });
   }
-  for (const [name, options] of theirs?.middlewares ?? [])
-    if (mine?.middlewares.has(name) === false) labels = { ...labels, ...labelsOf(options) };
-  return labels;
+  return withDefinitionsOf(model, labels);
+}
+
+/** Gives each login the address that `model` has at the same place. */
+function withLoginsOf(model: ServiceSpec, spec: ServiceSpec): ServiceSpec {
+  const labels = { ...spec.labels };
+  for (const [name, options] of traefikLabelsOf(spec.labels)?.middlewares ?? []) {
+    const own = options.get('forwardauth.address');
+    const newer = traefikLabelsOf(model.labels)?.middlewares.get(name)?.get('forwardauth.address');
+    if (own !== undefined && newer !== undefined) labels[own.label] = newer.value;
+  }
+  return mapAccess({ ...spec, labels }, [model], (own, [{ login } = {}]) =>
+    own.login && login ? { login } : {},
+  );
 }
 
 /** Adds the guards that `model` has at the same places. */
@@ -115,31 +124,12 @@ function withGuardSettingsOf(model: ServiceSpec, spec: ServiceSpec): ServiceSpec
   });
 }
 
-/** Returns `earlier` with today's domains and Traefik labels. They lead to its own port, if it has only one. */
-function withRoutesOf(today: ServiceSpec, earlier: ServiceSpec): ServiceSpec {
-  const [first, ...more] = new Set(ingressOf(earlier)?.routes.map(({ port }) => port));
-  const port = more.length === 0 ? first : undefined;
-  const routers = Object.entries(webSettingsOf(today).labels).map(([label, value]) => [
-    label,
-    /^traefik\.http\.services\..*\.server\.port$/i.test(label) ? String(port ?? value) : value,
-  ]);
-  const labels = replaceLabels(earlier.labels, webSettingsOf(earlier).labels, Object.fromEntries(routers));
-  const { ingress: _, ...others } = earlier;
-  const spec = { ...others, labels, ...(today.ingress && { ingress: today.ingress }) };
-  return mapRoutes(spec, (route) => ({ ...route, port: port ?? route.port }));
-}
-
 /** A path that comes back with its own guard, or its own tasks, opens nothing of the wider route. */
 function isReturningPath({ before, after }: Handover): boolean {
   const match = { ...after.match, scheme: before.match.scheme };
   const isApart =
     isProtected(after.route) || (before.serviceId !== after.serviceId && before.route.isClosed !== true);
   return isApart && covers(before.match, match) && !isSameAddress(before.match, match);
-}
-
-/** A request has one password, so two different lists of users may keep everybody out. */
-function passwordCount({ route }: Handover['after']): number {
-  return route.steps.filter(({ password }) => password !== undefined).length;
 }
 
 export interface Rollback {
@@ -153,7 +143,7 @@ export interface Rollback {
 
 /** Returns where the service gets requests between two tables; undefined if there are too many routes to tell. */
 function handoversTo(serviceId: string, from: RouteTable, to: RouteTable): readonly Handover[] | undefined {
-  const { handovers, isWhole } = changedHandovers(from, to);
+  const { handovers, isWhole } = guardedHandovers(from, to);
   if (!isWhole) return undefined;
   return [...handovers, ...renamedHandovers(from, to)].filter(
     ({ before, after }) =>
@@ -167,45 +157,62 @@ function opens(handover: Handover): boolean {
   return before.route.isClosed === true ? !isProtected(after.route) : admitsMore(before.route, after.route);
 }
 
-function addsPassword(handover: Handover): boolean {
-  return (
-    !isReturningPath(handover) && passwordCount(handover.after) > Math.max(1, passwordCount(handover.before))
-  );
+/** A request has one password and one session, so a second list of users or a second login may keep everybody out. */
+function asksTwice(handover: Handover): boolean {
+  const isDoubled = (kind: 'password' | 'login') => {
+    const countOf = ({ route }: Handover['after']) => route.steps.filter((step) => step[kind]).length;
+    return countOf(handover.after) > Math.max(1, countOf(handover.before));
+  };
+  return !isReturningPath(handover) && (isDoubled('password') || isDoubled('login'));
 }
 
-/** Returns an address at which the rollback of a service admits somebody new, if there is one. */
-export function openedAddress(
-  serviceId: string,
-  today: RouteTable,
-  restored: RouteTable,
-): string | undefined {
-  const opened = handoversTo(serviceId, today, restored)?.find(opens);
-  return opened && `${opened.host || '*'}${opened.path}`;
+/** Says how the return to `spec` may admit somebody new; undefined if it does not. */
+export function whyOpening({ serviceId, today, tableWith }: Rollback, spec: ServiceSpec): string | undefined {
+  if (!isWebService(today) && !isWebService(spec)) return undefined;
+  const handovers = handoversTo(serviceId, tableWith(today), tableWith(spec));
+  if (handovers === undefined) return 'has too many other routes to tell whom it lets in';
+  const opened = handovers.find(opens);
+  return opened && `lets more clients open ${opened.host || '*'}${opened.path}`;
 }
 
 /**
  * Returns `earlier` with as little of today's settings as it needs to admit nobody new. The finished routes decide
  * that, so it also holds if a protection has another name or form today. It never gives up a guard of `earlier`: if no
- * choice has those of both versions, the result has an {@link openedAddress}.
+ * choice has those of both versions, {@link whyOpening} objects to the result.
  */
-export function withTodaysAccess(rollback: Rollback, earlier: ServiceSpec): ServiceSpec {
+export function withTodaysAccess(rollback: Rollback, stored: ServiceSpec): ServiceSpec {
   const { serviceId, today, history, tableWith } = rollback;
+  const earlier = withReleasesOf(today, stored);
   if (isSameData(webSettingsOf(today), webSettingsOf(earlier))) return earlier;
   const narrowed = withNewestLists(earlier, [today, ...history]);
   const [current, own] = [tableWith(today), tableWith(narrowed)];
+  const hasNo = (from: RouteTable, spec: ServiceSpec, isFault: (handover: Handover) => boolean) =>
+    handoversTo(serviceId, from, tableWith(spec))?.some(isFault) === false;
+  if (hasNo(current, narrowed, opens)) return isSameData(narrowed, earlier) ? earlier : narrowed;
+
   const keepsOwnGuards = (spec: ServiceSpec) =>
-    !handoversTo(serviceId, own, tableWith(spec))?.some(
-      ({ before, after }) => droppedKinds(before.route, after.route).length > 0,
-    );
-  const isFit = (spec: ServiceSpec) => {
-    const handovers = handoversTo(serviceId, current, tableWith(spec));
-    if (handovers === undefined || handovers.some(opens)) return false;
-    return spec === narrowed || (!handovers.some(addsPassword) && keepsOwnGuards(spec));
-  };
-  const rerouted = withRoutesOf(today, earlier);
-  const choices = [narrowed, withGuardSettingsOf(today, narrowed), withGuardSettingsOf(narrowed, rerouted)];
-  const spec = choices.find(isFit) ?? (keepsOwnGuards(rerouted) ? rerouted : narrowed);
-  return isSameData(spec, earlier) ? earlier : spec;
+    hasNo(own, spec, ({ before, after }) => droppedKinds(before.route, after.route).length > 0);
+  const isFit = (spec: ServiceSpec) =>
+    hasNo(current, spec, (handover) => opens(handover) || asksTwice(handover)) && keepsOwnGuards(spec);
+  const guarded = withGuardSettingsOf(today, narrowed);
+  const inPlace = [guarded, withLoginsOf(today, guarded)].find(isFit);
+  if (inPlace !== undefined) return inPlace;
+
+  const bare = withRoutesOf(today, earlier);
+  const rerouted = [withGuardSettingsOf(narrowed, bare)].find(isFit) ?? [bare].find(keepsOwnGuards);
+  if (rerouted === undefined) return narrowed;
+  const whole = withLostSites(narrowed, rerouted);
+  const lost = lostAddresses(narrowed, rerouted);
+  const isAltered = ({ before, after }: Handover) =>
+    lost.includes(siteOf(before.match)) &&
+    (admitsMore(before.route, after.route) || before.route.target?.port !== after.route.target?.port);
+  const refusalsOf = (spec: ServiceSpec) =>
+    tableWith(spec)
+      .get(serviceId)
+      ?.web.routes.filter(({ refusal }) => refusal !== undefined).length ?? 0;
+  return isFit(whole) && hasNo(own, whole, isAltered) && refusalsOf(whole) <= refusalsOf(rerouted)
+    ? whole
+    : rerouted;
 }
 
 /** Returns an earlier specification of the service that lets nobody in whom the service keeps out now. */
@@ -213,7 +220,10 @@ export type AccessKeeper = (earlier: ServiceSpec) => ServiceSpec;
 
 /** Describes what a rollback to `earlier` has left as it was. */
 export function keptAccess(earlier: ServiceSpec, restored: ServiceSpec): readonly string[] {
-  return isSameData(webSettingsOf(withMaintenanceOf(restored, earlier)), webSettingsOf(restored))
-    ? []
-    : ['its domains keep their newer protection, because the earlier version let more clients in'];
+  if (isSameData(webSettingsOf(withMaintenanceOf(restored, earlier)), webSettingsOf(restored))) return [];
+  const lost = lostAddresses(earlier, restored);
+  return [
+    'its domains keep their newer protection, because the earlier version let more clients in',
+    ...(lost.length === 0 ? [] : [`it does not get ${shortList(lost)} back`]),
+  ];
 }

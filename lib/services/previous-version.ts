@@ -129,3 +129,11 @@ export function takeBack(service: Service, cause: string, nowMs: number, keepAcc
     updateStatus: { state: 'rollback_started', startedAtMs: nowMs, message: reason, reason },
   };
 }
+
+/** Adds to the reason of a rollback, since nobody sees the warnings of an automatic one. */
+export function withReasons(service: Service, added: readonly string[]): Service {
+  const { updateStatus } = service;
+  if (added.length === 0 || updateStatus === undefined) return service;
+  const reason = [updateStatus.message, ...added].join('; ');
+  return { ...service, updateStatus: { ...updateStatus, message: reason, reason } };
+}

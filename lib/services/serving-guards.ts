@@ -1,8 +1,9 @@
 // Routes change at once, but tasks do not. So a guard that a new version drops stays while the old version may answer.
 
 import type { IngressSpec, Service, WebRoute } from '../domain/objects.ts';
-import { changedHandovers, type Handover, renamedHandovers } from '../ingress/changed-requests.ts';
-import { droppedKinds, isProtected, withGuardsOf } from '../ingress/guards.ts';
+import { type Handover, renamedHandovers } from '../ingress/changed-requests.ts';
+import { guardedHandovers } from '../ingress/guarded-requests.ts';
+import { droppedKinds, isProtected, widenedLists, withGuardsOf } from '../ingress/guards.ts';
 import { webSettingsOf } from '../ingress/ingress.ts';
 import { covers, isSameAddress } from '../ingress/matches.ts';
 import { type RouteTable, routeTable } from '../ingress/route-table.ts';
@@ -17,15 +18,17 @@ function isSamePlace({ before, after }: Handover): boolean {
   return remains || covers(before.match, { ...after.match, scheme: before.match.scheme });
 }
 
-function guardedLike(old: WebRoute, route: WebRoute): WebRoute {
+function guardedLike({ before: { route: old }, after }: Handover, route: WebRoute): WebRoute {
   if (route.target === undefined) return route;
   if (old.target === undefined && isProtected(old) && !isProtected(route)) {
     const refusal = 'the previous version did not serve it, and the update has not ended';
     return { name: route.name, matches: route.matches, steps: [], refusal };
   }
-  const kinds = droppedKinds(old, route);
-  if (kinds.length === 0) return route;
-  const { steps } = withGuardsOf(old, kinds, route);
+  const guarded = { ...route, steps: [...after.route.steps, ...route.steps] };
+  const kinds = droppedKinds(old, guarded);
+  const lists = kinds.includes('allow') ? [] : widenedLists(old, guarded);
+  if (kinds.length + lists.length === 0) return route;
+  const steps = [...lists, ...withGuardsOf(old, kinds, route).steps];
   return { ...route, steps: [...old.steps.filter(({ https }) => https !== undefined), ...steps] };
 }
 
@@ -45,16 +48,17 @@ export function withServingGuards(
   const earlier = routeTable(serving, settings);
   const updating = new Set(services.filter(mayServePrevious).map(({ id }) => id));
   const handovers = [
-    ...changedHandovers(earlier, table).handovers.filter(isSamePlace),
+    ...guardedHandovers(earlier, table).handovers.filter(isSamePlace),
     ...renamedHandovers(earlier, table),
   ];
   const result = new Map(table);
-  for (const { before, after } of handovers) {
+  for (const handover of handovers) {
+    const { before, after } = handover;
     const entry = result.get(after.serviceId);
     if (entry === undefined || before.serviceId !== after.serviceId || !updating.has(after.serviceId))
       continue;
     const routes = entry.web.routes.map((route) =>
-      route.name === after.route.name ? guardedLike(before.route, route) : route,
+      route.name === after.route.name ? guardedLike(handover, route) : route,
     );
     if (routes.some((route, at) => route !== entry.web.routes[at]))
       result.set(after.serviceId, { ...entry, web: { ...entry.web, routes } });

@@ -30,6 +30,8 @@ export interface RuleContext {
   readonly buildOf?: (name: string) => BuildRecord | undefined;
   /** True for one of the services of a stack, which is checked after the last one. */
   readonly isInStack?: boolean;
+  /** True for the return to an earlier version, also if it is rolled out like an update. */
+  readonly isRollback?: boolean;
 }
 
 /** Runs `decide` for the object `name`. An error gets `name` as its subject, unless it already has a subject. */

@@ -185,7 +185,7 @@ function checkStored(check: Check, object: StoreObject): void {
     }
     case 'cluster':
       if (!changesOnlyPaths(view, object)) break;
-      requireOwnReleases(view, caller, object);
+      requireOwnReleases(view, caller, object, services.size > 0);
       return;
     case 'backup':
       throw denied(

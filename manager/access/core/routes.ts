@@ -257,16 +257,20 @@ export function changesOnlyPaths(view: StoreView, { closedPaths: after, ...other
 }
 
 /** Throws PERMISSION_DENIED unless each path that ends was the caller's, or only opens services of the caller. */
-export function requireOwnReleases(view: StoreView, caller: Holder, cluster: Cluster): void {
+export function requireOwnReleases(
+  view: StoreView,
+  caller: Holder,
+  cluster: Cluster,
+  writesServices: boolean,
+): void {
   const kept = new Set(closedPathsOf({ cluster }));
   const isOwnHeir = (heir: Service) => may(caller, 'deploy', placeOfService(view, heir));
+  // A path without an heir ends if a route names it, or at the limit of the swarm.
+  const mayEndIdle = writesServices || [...kept].some((path) => !closedPathsOf(view).includes(path));
   for (const path of closedPathsOf(view)) {
-    if (
-      kept.has(path) ||
-      may(caller, 'deploy', placeOfPath(path)) ||
-      heirServices(view, path).every(isOwnHeir)
-    )
-      continue;
+    if (kept.has(path) || may(caller, 'deploy', placeOfPath(path))) continue;
+    const heirs = heirServices(view, path);
+    if (heirs.length === 0 ? mayEndIdle : heirs.every(isOwnHeir)) continue;
     const help = `who deploys that stack can run ${releaseCommand(path)}`;
     throw denied(
       caller,

@@ -34,6 +34,7 @@ export interface WriteOptions {
   readonly sent?: readonly Service[];
   /** True if findings have to say which of several services they are about. */
   readonly namesServices?: boolean;
+  readonly isRollback?: ServiceWrite['isRollback'];
   readonly hintFor?: ServiceWrite['hintFor'];
   /** The services of a backup. They have run side by side, so they do not count as rivals. */
   readonly restoredIds?: ReadonlySet<string>;
@@ -119,7 +120,7 @@ export function* checkInSteps(
   changes: readonly Change[],
   options: WriteOptions,
 ): Steps<readonly WriteFinding[]> {
-  const { sent, hintFor, restoredIds } = options;
+  const { sent, hintFor, restoredIds, isRollback = false } = options;
   const { services, removed } = subjectsOf(view, changes);
   const changed = [...services.values()].filter((service) => hasNewSpec(view, service));
   if (changed.length + removed.length === 0 && sent === undefined) return [];
@@ -143,7 +144,7 @@ export function* checkInSteps(
   for (const [id, service] of new Map([...changed, ...(sent ?? [])].map((one) => [one.id, one]))) {
     const before = view.services.get(id);
     around.setService(id, before);
-    const write = { view: around.view, after, service, spec: service.spec, before, hintFor };
+    const write = { view: around.view, after, service, spec: service.spec, before, hintFor, isRollback };
     const violation = services.has(id) ? newViolation(view, write, options) : undefined;
     if (violation !== undefined) refusals.push(violation);
     else if (sentIds.has(id)) {

@@ -57,6 +57,8 @@ export interface ServiceWrite {
   readonly service: Service;
   readonly spec: ServiceSpec;
   readonly before: Service | undefined;
+  /** True if a user asks for an earlier version. The status of the service shows other rollbacks. */
+  readonly isRollback: boolean;
   /** Returns what helps if this other service has a port or a domain. */
   readonly hintFor: ((holder: Service) => string | undefined) | undefined;
 }
@@ -131,8 +133,10 @@ export const REQUIREMENTS = {
   },
   'opening-rollback': {
     writers: IN_THIS_SWARM,
-    require: ({ view, service, before }) =>
-      before && beginsRollback(before, service) && requireKeptAccess(view, before, service.spec),
+    require: ({ view, service, before, isRollback }) =>
+      before &&
+      (isRollback || beginsRollback(before, service)) &&
+      requireKeptAccess(view, before, service.spec),
   },
   'unprotected-addition': {
     writers: USERS,

@@ -46,10 +46,10 @@ export function storeService(
 /** Adds the warnings of the check, or throws its refusal. A stack is checked as a whole, after its last service. */
 export function checkedService(
   view: StoreView,
-  { isInStack }: RuleContext,
+  { isInStack, isRollback = false }: RuleContext,
   { changes, result }: Outcome<ServiceResponse>,
 ): Outcome<ServiceResponse> {
   if (isInStack === true) return { changes, result };
-  const findings = checkWrite(view, changes, { writer: 'user', sent: [result.service] });
+  const findings = checkWrite(view, changes, { writer: 'user', sent: [result.service], isRollback });
   return { changes, result: { ...result, warnings: warningsOf(findings, result.warnings) } };
 }

@@ -18,8 +18,10 @@ import { findOneNamed, isSameName } from '../../../lib/text/same-name.ts';
 import type { DeployStackRequest, StackPart, StackResponse } from '../../../proto/messages.ts';
 import { createDraft, type Draft } from '../../store/core/draft.ts';
 import { requireAbility } from '../../store/core/manager-formats.ts';
+import { createOverlay } from '../../store/core/overlay.ts';
 import type { StoreView } from '../../store/store.ts';
 import { checkInSteps, checkWrite, warningsOf } from '../check/check-write.ts';
+import { describeUsers, usersOfObject } from '../check/users.ts';
 import { createNetworkRule } from '../networks/network-rules.ts';
 import { decideAbout, type Outcome, type RuleContext, type SteppedOutcome, type Steps } from '../rule.ts';
 import { serviceRemoval } from '../services/service-rules.ts';
@@ -290,10 +292,22 @@ export function removeStackRule(view: StoreView, context: RuleContext, name: str
     ...backups.changes,
     ...stackChanges(before, context, next),
   ];
-  const parts = [...services, ...others].map((part) => partOf(part, 'removed'));
+  const after = createOverlay(view, changes).view;
+  const kept = others.flatMap((part) => {
+    const users =
+      part.kind === 'secret' ? usersOfObject(after, part).filter((user) => !('service' in user)) : [];
+    return users.length === 0 ? [] : { part, users };
+  });
+  const parts = [...services, ...others]
+    .filter((part) => kept.every((one) => one.part !== part))
+    .map((part) => partOf(part, 'removed'));
   const warnings = [
     ...warningsOf(checkWrite(view, changes, { writer: 'user', sent: [] })),
     ...backups.result.warnings,
+    ...kept.map(
+      ({ part, users }) =>
+        `secret ${part.spec.name} stays: it has the credentials for ${describeUsers(users)}`,
+    ),
     ...repositoryWarnings(view, stackName),
   ];
   return { changes, result: { parts, warnings } };

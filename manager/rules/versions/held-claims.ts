@@ -4,10 +4,12 @@ import type { Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
 import { heldAddresses, holds, withoutDomain } from '../../../lib/ingress/domain-moves.ts';
+import { ingressOf } from '../../../lib/ingress/ingress.ts';
+import { withoutRouters } from '../../../lib/ingress/mixed-routes.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { dependencyCycle } from '../../../lib/services/dependencies.ts';
 import { isPortLabel } from '../../../lib/services/port-restrictions.ts';
-import { specBefore } from '../../../lib/services/previous-version.ts';
+import { specBefore, withReasons } from '../../../lib/services/previous-version.ts';
 import { mayRollBack, portReference, REFERENCES } from '../../../lib/services/references.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -80,43 +82,35 @@ export function heldClaimWarnings(
 
 /** Leaves out the dependencies on services that wait for this one by now. */
 function withoutReversedDependencies(view: StoreView, restored: Service): Service {
-  const { updateStatus } = restored;
   const { dependsOn, ...spec } = restored.spec;
   const all = dependsOn?.items ?? [];
   const reversed = all.filter((item) =>
     dependencyCycle(view.servicesBy, { ...spec, dependsOn: { items: [item] } }),
   );
-  if (reversed.length === 0 || updateStatus === undefined) return restored;
+  if (reversed.length === 0) return restored;
   const items = all.filter((item) => !reversed.includes(item));
-  const reason = `${updateStatus.message}; it no longer waits for ${shortList(reversed.map(({ service }) => service))}`;
-  return {
-    ...restored,
-    spec: items.length === 0 ? spec : { ...spec, dependsOn: { items } },
-    updateStatus: { ...updateStatus, message: reason, reason },
-  };
+  return withReasons({ ...restored, spec: items.length === 0 ? spec : { ...spec, dependsOn: { items } } }, [
+    `it no longer waits for ${shortList(reversed.map(({ service }) => service))}`,
+  ]);
 }
 
 /**
  * Returns a service that is being rolled back without the ports and domains that others have by now, so that its tasks
- * can still return. What labels define cannot be left out, and the check refuses it.
+ * can still return. The check refuses what cannot be left out, such as a port that labels restrict.
  */
 export function withoutTakenClaims(view: StoreView, stored: Service, earlier: Service): Service {
   const restored = withoutReversedDependencies(view, earlier);
-  const { spec, updateStatus } = restored;
-  const addresses = (spec.ingress?.routes.map(claimOf) ?? [])
+  const { spec } = restored;
+  const addresses = (ingressOf(spec)?.routes.map(claimOf) ?? [])
     .filter((address) => !REFERENCES.domain(stored.spec).includes(address))
     .filter((address) =>
       othersOn(view, address, stored).some((other) => !canShare(view, address, restored, other)),
     );
   const hasPortLabels = Object.keys(spec.labels).some(isPortLabel);
   const ports = hasPortLabels ? [] : spec.endpoint.ports.filter((port) => rivalForPort(view, port, stored));
-  if (addresses.length + ports.length === 0 || updateStatus === undefined) return restored;
+  if (addresses.length + ports.length === 0) return restored;
   const taken = [...addresses, ...ports.map((port) => `port ${portReference(port)}`)];
-  const reason = `${updateStatus.message}; another service keeps ${shortList(taken)}`;
   const endpoint = { ...spec.endpoint, ports: spec.endpoint.ports.filter((port) => !ports.includes(port)) };
-  return {
-    ...restored,
-    spec: addresses.reduce<ServiceSpec>(withoutDomain, { ...spec, endpoint }),
-    updateStatus: { ...updateStatus, message: reason, reason },
-  };
+  const left = addresses.reduce<ServiceSpec>(withoutDomain, withoutRouters({ ...spec, endpoint }, addresses));
+  return withReasons({ ...restored, spec: left }, [`another service keeps ${shortList(taken)}`]);
 }

@@ -32,7 +32,7 @@ import type { Outcome, RuleContext } from '../rule.ts';
 import { resolveNetworks } from '../services/service-checks.ts';
 import { storeService } from '../services/store-service.ts';
 import { holdersOf } from '../volumes/volume-places.ts';
-import { accessKeeperOf, keptAccessWarnings, requireKeptAccess } from '../web/rollback-access.ts';
+import { accessKeeperOf, keptAccessWarnings } from '../web/rollback-access.ts';
 import { abortRelease, canAbort, contentWarnings } from './release-rules.ts';
 import { isUnproven, outcomeOf, type RevisionOutcome, replaceSpec } from './service-revisions.ts';
 
@@ -180,16 +180,14 @@ export function rollBackTo(
   const next = isPrevious && outcome === 'ran' ? swapSpecs(view, service, spec) : replaceSpec(service, spec);
   const hasChecks = spec.deployCommands !== undefined || spec.release !== undefined;
   if (outcome === 'failed' || (outcome === 'untried' && hasChecks)) {
-    // The check of the write takes this for an update.
-    requireKeptAccess(view, current, spec);
     const isNew = next.specVersion !== service.specVersion;
     const untried = `service "${spec.name}": this version has failed or never run, so it is rolled out like an update, with its own settings`;
-    return storeService(view, context, service, {
+    return storeService(view, { ...context, isRollback: true }, service, {
       service: next,
       warnings: isNew ? [untried, ...warnings] : warnings,
     });
   }
   const restored = withoutCommands(next);
   const started = isJob(spec.mode) ? restored : { ...restored, updateStatus: rollbackStatus(context) };
-  return storeService(view, context, service, { service: started, warnings });
+  return storeService(view, { ...context, isRollback: true }, service, { service: started, warnings });
 }

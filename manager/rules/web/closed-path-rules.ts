@@ -1,6 +1,6 @@
 // Keeps the swarm's list of closed paths. lib/ingress/closed-paths.ts says what they are.
 
-import type { Change, ClosedPath, Cluster, Service } from '../../../lib/domain/objects.ts';
+import type { Change, ClosedPath, Cluster, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { notFound, SkepError } from '../../../lib/errors.ts';
 import {
   heirsOf,
@@ -11,25 +11,36 @@ import {
   successorOf,
   withClosedPaths,
 } from '../../../lib/ingress/closed-paths.ts';
+import { claimOf } from '../../../lib/ingress/domain.ts';
 import { isProtected } from '../../../lib/ingress/guards.ts';
 import { isWebService, webSettingsOf } from '../../../lib/ingress/ingress.ts';
 import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { routeTable } from '../../../lib/ingress/route-table.ts';
+import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
+import { groupBy } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { mayServePrevious } from '../../../lib/services/release.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { quote } from '../../../lib/text/requirements.ts';
+import { unpackSpec } from '../../../proto/packed-spec.ts';
 import type { ObjectTables } from '../../store/core/indexes.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import type { Outcome } from '../rule.ts';
-import { closedPathsOf, guardedRoutesOf, routesOf, webServicesAfter } from './web-routes.ts';
+import {
+  closedPathsOf,
+  guardedRoutesOf,
+  routesOf,
+  webServicesAfter,
+  whyLabelsUnservedIn,
+} from './web-routes.ts';
 
 /** The paths are part of the swarm's object, which has to fit into a log entry. A usual one has 400 characters. */
 const MAX_CHARACTERS = 400_000;
 const MAX_CHARACTERS_OF_STACK = MAX_CHARACTERS / 4;
 /** Of the paths whose requests no route would get, only the newest are kept. */
-const MAX_IDLE_PATHS = 100;
+const MAX_IDLE_PATHS = 500;
+const MAX_IDLE_PATHS_OF_STACK = 100;
 
 function clusterAfter(view: StoreView, changes: readonly Change[]): Cluster | undefined {
   let { cluster } = view;
@@ -46,7 +57,8 @@ function mayAffectPaths(view: StoreView, change: Change): boolean {
   if (object.kind === 'cluster') return !isSameData(object.spec.ingress, view.cluster?.spec.ingress);
   if (object.kind !== 'service') return false;
   if (closedPathsOf(view).length > 0 && isWebService(object.spec)) return true;
-  if (!wasOnWeb) return false;
+  // A second definition of a middleware can stop the routers of others.
+  if (!wasOnWeb) return (traefikLabelsOf(object.spec.labels)?.middlewares.size ?? 0) > 0;
   return (
     before.leavesAtMs !== object.leavesAtMs ||
     !isSameData(webSettingsOf(before.spec), webSettingsOf(object.spec))
@@ -60,6 +72,7 @@ function isReleased(table: RouteTable, services: ReadonlyMap<string, Service>, p
     return service === undefined || mayServePrevious(service) ? undefined : service.spec;
   };
   const successor = successorOf(table, path);
+  if (successor?.route.refusal !== undefined) return false;
   if (successor !== undefined)
     return isProtected(successor.route) || settledSpec(successor.serviceId) !== undefined;
   const heirs = heirsOf(table, path);
@@ -79,6 +92,32 @@ function mayHaveBadPattern({ nodes }: StoreView, serviceId: string, matches: Clo
   );
 }
 
+/** Reports whether the service gets other domains or rules, which one of its earlier versions had. */
+function returnsToEarlierRules(view: StoreView, { id, spec }: Service): boolean {
+  const rulesOf = ({ ingress, labels }: ServiceSpec) => [
+    ingress?.routes.map(claimOf) ?? [],
+    [...(traefikLabelsOf(labels)?.routers.values() ?? [])].map((router) => router.get('rule')?.value),
+  ];
+  const isSame = (other: ServiceSpec | undefined) =>
+    other !== undefined && isSameData(rulesOf(other), rulesOf(spec));
+  const stored = view.services.get(id);
+  if (isSame(stored?.spec)) return false;
+  return (
+    isSame(stored?.previousSpec) ||
+    view.revisionsOfService(id).some(({ packedSpec }) => isSame(unpackSpec(packedSpec)))
+  );
+}
+
+/** Returns the idle paths beyond the limits. The stack that has the most gives up its oldest. */
+function surplusOf(idle: readonly ClosedPath[]): readonly ClosedPath[] {
+  const stacks = [...groupBy(idle, ({ stack }) => stack).values()];
+  const ranked = stacks.flatMap((own) => own.map((path, at) => ({ path, newer: own.length - 1 - at })));
+  return ranked
+    .reverse()
+    .sort((one, other) => one.newer - other.newer)
+    .flatMap(({ path, newer }, at) => (newer >= MAX_IDLE_PATHS_OF_STACK || at >= MAX_IDLE_PATHS ? path : []));
+}
+
 export function closedPathsAfter(view: StoreView, changes: readonly Change[]): readonly ClosedPath[] {
   const cluster = clusterAfter(view, changes);
   const stored = closedPathsOf({ cluster });
@@ -86,17 +125,24 @@ export function closedPathsAfter(view: StoreView, changes: readonly Change[]): r
   if (stored.length === 0 && !managersHave(view, 'closedPaths')) return stored;
   const before = guardedRoutesOf(view);
   const after = routesOf({ servicesBy: view.servicesBy, cluster }, changes);
-  const added = removedPaths(before, after).flatMap(({ serviceId, matches, spared }) => {
+  const services = webServicesAfter(view, changes);
+  const isMistake = (id: string, isCatchAll: boolean) => {
+    // Another proxy may have served what Skep refuses.
+    if (whyLabelsUnservedIn(view) !== undefined) return false;
+    const service = services.get(id);
+    return isCatchAll || (service !== undefined && returnsToEarlierRules(view, service));
+  };
+  const added = removedPaths(before, after, isMistake).flatMap(({ serviceId, matches, spared }) => {
     const service = view.services.get(serviceId);
     if (service === undefined || mayHaveBadPattern(view, serviceId, matches)) return [];
     if (stored.some((path) => isSameData(path.matches, matches))) return [];
     return { matches, spared, service: service.spec.name, stack: stackOf(service) ?? '' };
   });
-  const services = webServicesAfter(view, changes);
   const paths = [...stored, ...added].filter((path) => !isReleased(after, services, path));
-  const forgotten = stored
-    .filter((path) => added.length > 0 && [before, after].every((table) => heirsOf(table, path).length === 0))
-    .slice(0, -MAX_IDLE_PATHS);
+  const isIdle = (path: ClosedPath) =>
+    [before, after].every((table) => heirsOf(table, path).length === 0 && !successorOf(table, path));
+  const mayForget = added.length > 0 && stored.length > MAX_IDLE_PATHS_OF_STACK;
+  const forgotten = mayForget ? surplusOf(stored.filter(isIdle)) : [];
   return isSameData(paths, stored) ? stored : paths.filter((path) => !forgotten.includes(path));
 }
 

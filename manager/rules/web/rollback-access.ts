@@ -4,10 +4,11 @@ import type { Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
 import { heirsOf } from '../../../lib/ingress/closed-paths.ts';
 import { isWebService, webSettingsOf } from '../../../lib/ingress/ingress.ts';
-import type { AccessKeeper } from '../../../lib/ingress/kept-access.ts';
-import { keptAccess, openedAddress, withTodaysAccess } from '../../../lib/ingress/kept-access.ts';
+import type { AccessKeeper, Rollback } from '../../../lib/ingress/kept-access.ts';
+import { keptAccess, whyOpening, withTodaysAccess } from '../../../lib/ingress/kept-access.ts';
 import { routeTable } from '../../../lib/ingress/route-table.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { specBefore, takeBack, withReasons } from '../../../lib/services/previous-version.ts';
 import { unpackSpec } from '../../../proto/packed-spec.ts';
 import type { ObjectTables } from '../../store/core/indexes.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -15,25 +16,37 @@ import { closedPathsAfter, closedRoutesOf } from './closed-path-rules.ts';
 import { closedWarnings } from './route-warnings.ts';
 import { closedPathsOf, routesOf } from './web-routes.ts';
 
+function rollbackOf(view: StoreView, service: Service, history: Rollback['history'] = []): Rollback {
+  // The version that returns has served, so it would release closed paths at once.
+  const { unproven: _, ...settled } = service;
+  const tableWith = (spec: ServiceSpec) =>
+    closedRoutesOf(view, spec === service.spec ? [] : [{ kind: 'put', object: { ...settled, spec } }]);
+  return { serviceId: service.id, today: service.spec, history, tableWith };
+}
+
 export function accessKeeperOf(view: StoreView, service: Service): AccessKeeper {
   return (earlier) => {
     if (!isWebService(earlier) && !isWebService(service.spec)) return earlier;
-    const history = view
-      .revisionsOfService(service.id)
-      .map(({ packedSpec }) => unpackSpec(packedSpec))
-      .reverse();
-    const tableWith = (spec: ServiceSpec) =>
-      closedRoutesOf(view, [{ kind: 'put', object: { ...service, spec } }]);
-    return withTodaysAccess({ serviceId: service.id, today: service.spec, history, tableWith }, earlier);
+    const history = view.revisionsOfService(service.id).map(({ packedSpec }) => unpackSpec(packedSpec));
+    return withTodaysAccess(rollbackOf(view, service, history.reverse()), earlier);
   };
 }
 
-/** For a service in a backup. A restore closes no new path, so a protected route of the newer version stays. */
-export function savedAccessKeeperOf({ services, cluster }: ObjectTables, service: Service): AccessKeeper {
+/**
+ * Takes back the update of a service in a backup; undefined if that would let somebody in. A restore closes no new
+ * path, so a protected route of the newer version stays.
+ */
+export function takeBackSaved(
+  { services, cluster }: ObjectTables,
+  service: Service,
+  cause: string,
+  nowMs: number,
+): Service | undefined {
   const tableWith = (spec: ServiceSpec) =>
     routeTable(new Map(services).set(service.id, { ...service, spec }).values(), cluster?.spec.ingress);
-  return (earlier) =>
-    withTodaysAccess({ serviceId: service.id, today: service.spec, history: [], tableWith }, earlier);
+  const rollback = { serviceId: service.id, today: service.spec, history: [], tableWith };
+  const restored = takeBack(service, cause, nowMs, (earlier) => withTodaysAccess(rollback, earlier));
+  return whyOpening(rollback, restored.spec) === undefined ? restored : undefined;
 }
 
 export function keptAccessWarnings(earlier: ServiceSpec, restored: ServiceSpec): readonly string[] {
@@ -44,24 +57,23 @@ export function keptAccessWarnings(earlier: ServiceSpec, restored: ServiceSpec):
 
 /** Throws FAILED_PRECONDITION if the return to `spec` admits somebody whom the service keeps out. */
 export function requireKeptAccess(view: StoreView, service: Service, spec: ServiceSpec): void {
-  if (isSameData(webSettingsOf(service.spec), webSettingsOf(spec))) return;
-  const restored = closedRoutesOf(view, [{ kind: 'put', object: { ...service, spec } }]);
-  const address = openedAddress(service.id, closedRoutesOf(view), restored);
-  if (address === undefined) return;
+  // Even today's routes open a closed path, if only a failed version named it.
+  const mayOpen =
+    closedPathsOf(view).length > 0 && !isSameData(webSettingsOf(specBefore(service)), webSettingsOf(spec));
+  if (!mayOpen && isSameData(webSettingsOf(service.spec), webSettingsOf(spec))) return;
+  const reason = whyOpening(rollbackOf(view, service), spec);
+  if (reason === undefined) return;
   throw failedPrecondition(
-    `the earlier version of service "${spec.name}" lets more clients open ${address}, and the protections of the two versions cannot be combined`,
+    `the earlier version of service "${spec.name}" ${reason}, and the protections of the two versions cannot be combined`,
     { help: 'deploy the earlier image with the protections that you want' },
   );
 }
 
-/** Adds to the reason of an automatic rollback the paths that it closes, since nobody sees its warnings. */
+/** Adds to the reason of an automatic rollback the paths that it closes. */
 export function withClosedInReason(view: StoreView, restored: Service): Service {
   const changes = [{ kind: 'put', object: restored }] as const;
   const closed = closedPathsAfter(view, changes).filter(
     (path) => !closedPathsOf(view).includes(path) && heirsOf(routesOf(view, changes), path).length > 0,
   );
-  const { updateStatus } = restored;
-  if (closed.length === 0 || updateStatus === undefined) return restored;
-  const reason = [updateStatus.message, ...closedWarnings(view, closed)].join('; ');
-  return { ...restored, updateStatus: { ...updateStatus, message: reason, reason } };
+  return withReasons(restored, closedWarnings(view, closed));
 }

@@ -7,6 +7,7 @@ import {
   addressOfClosed,
   heirsOf,
   releaseCommand,
+  successorOf,
   withClosedPaths,
 } from '../../../lib/ingress/closed-paths.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
@@ -138,7 +139,12 @@ export function siteWarnings(
   const served = (table: RouteTable) => (servesLabels ? table : withoutLabelRoutes(table));
   const [earlier, later] = [served(routesOf(view)), served(routesOf(view, changes))];
   const closed = closedPathsAfter(view, changes);
-  const [before, after] = [withClosedPaths(earlier, closedPathsOf(view)), withClosedPaths(later, closed)];
+  // A path that a route names stays closed only until its version serves.
+  const lastingIn = (table: RouteTable, paths: readonly ClosedPath[]) =>
+    paths.filter((path) => successorOf(table, path)?.route.target === undefined);
+  const lasting = lastingIn(later, closed);
+  const before = withClosedPaths(earlier, lastingIn(earlier, closedPathsOf(view)));
+  const after = withClosedPaths(later, lasting);
   const wasClosed = (path: ClosedPath) =>
     closedPathsOf(view).includes(path) && heirsOf(earlier, path).length >= heirsOf(later, path).length;
   const atOnce = (made: readonly Change[], paths: readonly ClosedPath[]) =>
@@ -158,7 +164,7 @@ export function siteWarnings(
     ...labelWarnings(view, proxyFactsOf(view, changes), routesOf(view, changes)),
     ...closedWarnings(
       view,
-      closed.filter((path) => heirsOf(later, path).length > 0 && !wasClosed(path)),
+      lasting.filter((path) => heirsOf(later, path).length > 0 && !wasClosed(path)),
     ),
     ...lostNow,
     ...lostLater.map((warning) => `when the new version serves, ${warning}`),

@@ -21,6 +21,14 @@ describe('the closed paths of deployers', () => {
     assert.doesNotMatch(await must(DEPLOYER, 'ingress ls'), /CLOSED/);
   });
 
+  it('are not released by another stack while no route would get them', async () => {
+    const { must, skep } = await openTwoStacks();
+    const viewer = tokenCaller({ role: 'deployer', stack: 'blog' }, { role: 'viewer' });
+    await must(DEPLOYER, 'service update -d --domain-add s.test/admin:80,allow=10.0.0.0/8 shop_web');
+    await must(DEPLOYER, 'service update -d --domain-rm s.test/admin shop_web');
+    assert.match((await skep(viewer, 'ingress release s.test/admin')).output, /another stack has protected/);
+  });
+
   it('are limited for each stack', async () => {
     const { must, skep, image } = await openTwoStacks();
     await must(DEPLOYER, 'service update -d --domain-add s.test:80 shop_web');

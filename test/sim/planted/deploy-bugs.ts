@@ -90,8 +90,8 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
       },
       {
         module: 'manager/rules/web/rollback-access',
-        from: 'if (address === undefined)',
-        to: 'if (isPlanted || address === undefined)',
+        from: 'if (reason === undefined)',
+        to: 'if (isPlanted || reason === undefined)',
       },
     ],
   },

@@ -21,7 +21,7 @@ import { openRuns, withChangedRuns, withSuspension } from '../../../../lib/sched
 import { jobOf, scheduleOf } from '../../../../lib/schedules/schedule.ts';
 import { isHeldBack } from '../../../../lib/services/deploy-commands.ts';
 import { fileIdOf, filesOfSpec, versionOf } from '../../../../lib/services/file-versions.ts';
-import { canFallBack, takeBack } from '../../../../lib/services/previous-version.ts';
+import { canFallBack } from '../../../../lib/services/previous-version.ts';
 import { REFERENCES } from '../../../../lib/services/references.ts';
 import { hasAllTraffic, isReleasing } from '../../../../lib/services/release.ts';
 import { mayRestart } from '../../../../lib/services/restart-rule.ts';
@@ -39,7 +39,7 @@ import { serviceStatus } from '../../../rules/services/service-status.ts';
 import { isSuspended } from '../../../rules/swarm/recovery.ts';
 import { differsBeyondConstraints } from '../../../rules/versions/outdated.ts';
 import { phaseOf } from '../../../rules/versions/phase.ts';
-import { savedAccessKeeperOf } from '../../../rules/web/rollback-access.ts';
+import { takeBackSaved } from '../../../rules/web/rollback-access.ts';
 import type { DecisionContext, StoreView } from '../../../store/store.ts';
 import { servicesOfUsers } from './coverage.ts';
 import { type NodeMap, renamedConstraint } from './node-map.ts';
@@ -199,11 +199,19 @@ function isUndecided(service: Service): boolean {
   );
 }
 
+const UNDECIDED = 'its update had not ended when the backup was made';
+
+/** The tasks of a paused update get the previous version, behind the guards of both. */
+function withPausedUpdate(service: Service, nowMs: number): Service {
+  if (isHeldBack(service)) return service;
+  const reason = `update paused: ${UNDECIDED}`;
+  return { ...service, updateStatus: { state: 'paused', startedAtMs: nowMs, message: reason, reason } };
+}
+
 /** Returns the service without what belongs to the tasks, the nodes and the addresses of the old swarm. */
 function withoutOldTasks({ view, saved: tables }: Restoring, saved: Service, nowMs: number): Service {
-  const cause = 'its update had not ended when the backup was made';
   const settled = isUndecided(saved)
-    ? takeBack(saved, cause, nowMs, savedAccessKeeperOf(tables, saved))
+    ? (takeBackSaved(tables, saved, UNDECIDED, nowMs) ?? withPausedUpdate(saved, nowMs))
     : saved;
   const { endpoint, release, unmeasured: _unmeasured, rebalancing: _rebalancing, ...service } = settled;
   // The ports that the old swarm chose stay if they are free.
@@ -296,10 +304,12 @@ function changeWarnings(saved: Service, service: Service, ended: readonly Task[]
   const isOneTime = jobOf(service.spec) !== undefined && scheduleOf(service.spec) === undefined;
   const isDone =
     mode.kind === 'replicated-job' && new Set(ended.map(({ slot }) => slot)).size >= mode.replicas;
+  const version =
+    service.specVersion === saved.specVersion
+      ? 'keeps its unfinished update, because its previous version lets more clients in'
+      : 'gets its previous version, because its update had not ended';
   return [
-    ...(isUndecided(saved)
-      ? [`service ${name} gets its previous version, because its update had not ended`]
-      : []),
+    ...(isUndecided(saved) ? [`service ${name} ${version}`] : []),
     ...(isHeldBack(service) &&
     (service.deployment?.phase === 'failed' || service.deployment?.jobVersion !== undefined)
       ? [

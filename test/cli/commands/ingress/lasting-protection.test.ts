@@ -1,51 +1,23 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { ingressStateOf } from '../../../../agent/swarm/session/core/assignment-state.ts';
-import { networkItems } from '../../../../manager/dispatcher/core/assignment-set.ts';
 import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
-import { ownerOf, runControllers } from '../../../cluster/protection/sequences.ts';
-import { counter } from '../../../manager/api/cluster-samples.ts';
-import { labelFlags, type WebSwarm, withWebSwarm } from './web-swarm.ts';
-
-const user = (name: string, password = 'a') => `${name}:{SHA}${password.repeat(27)}=`;
-const [ANN, BOB, NEW_ANN] = [user('ann'), user('bob'), user('ann', 'b')];
-const newId = counter('made');
-
-/** Describes what nodes do with a request: its service, users and clients, or its status. */
-function answerTo({ store }: WebSwarm, path: string, host = 'a.test'): string {
-  const state = ingressStateOf({ sequence: '', tasks: new Map(), network: networkItems(store.view()) });
-  const owner = ownerOf(state, { scheme: 'https', host, path });
-  if (owner?.route.target === undefined) return '404';
-  const admitted = owner.route.steps.flatMap(
-    ({ password, allow }) =>
-      password?.users.map((one) => `${one.name}:${one.passwordHash}`) ?? allow?.blocks ?? [],
-  );
-  return [owner.name, ...admitted].join(' ');
-}
-
-async function settle(swarm: WebSwarm, line: string, input = ''): Promise<string> {
-  const { exitCode, stderr } = await swarm.run(line.split(' '), { input });
-  assert.equal(exitCode, 0, stderr);
-  await runControllers(swarm, newId, true);
-  return stderr;
-}
-
-const create = (swarm: WebSwarm, name: string, flags: string) =>
-  settle(swarm, `service create -d --name ${name} ${flags} web:1`);
-const deploy = (swarm: WebSwarm, services: object) =>
-  settle(swarm, 'stack deploy --detach --prune -c - st', JSON.stringify({ services }));
-const site = (ingress: object, more = {}) => ({ image: 'web:1', 'x-ingress': ingress, ...more });
-
-function routerFlags(name: string, rule: string, ...more: readonly string[]): string {
-  const router = [`routers.${name}.rule=${rule}`, `routers.${name}.tls=true`];
-  return labelFlags('enable=true', `services.${name}.loadbalancer.server.port=80`, ...router, ...more).join(
-    ' ',
-  );
-}
-
-const guardedRouter = (rule: string, users: string) =>
-  routerFlags('r', rule, 'routers.r.middlewares=m', `middlewares.m.basicauth.users=${users}`);
-const ADMIN = `--domain a.test/admin:80 --domain-auth ${ANN}`;
+import {
+  ADMIN,
+  ANN,
+  answerTo,
+  BOB,
+  CRASH,
+  create,
+  deploy,
+  guardedRouter,
+  NEW_ANN,
+  rollsBack,
+  routerFlags,
+  settle,
+  site,
+  statusOf,
+} from './protected-sites.ts';
+import { type WebSwarm, withWebSwarm } from './web-swarm.ts';
 
 describe('a removed protected path', () => {
   const withClosedAdmin = (use: (swarm: WebSwarm) => Promise<void>) =>
@@ -252,10 +224,6 @@ describe('a protection that a new version drops', () => {
 });
 
 describe('the way back', () => {
-  const rollsBack = { update_config: { failure_action: 'rollback' } };
-  const CRASH = { environment: { CRASH: '1' } };
-  const statusOf = ({ store }: WebSwarm, name: string) =>
-    store.view().servicesBy.named(name)[0]?.updateStatus;
   /** The routers of a.test and b.test have the version in their names, and one of them has a password. */
   const labelled = (version: number, guarded: string, more = {}) => {
     const labels = [

@@ -139,11 +139,11 @@ describe('a rollback onto a domain that another service of the stack has taken',
       assert.deepEqual(shop.running(), ['app:1 pw1']);
     });
 
-    it(`pauses ${title} if the domain comes from labels`, () => {
+    it(`pauses ${title} if the router has a path of another site too`, () => {
       const labels = {
         ...IN_STACK.labels,
         'traefik.enable': 'true',
-        'traefik.http.routers.shop.rule': 'Host(`shop.test`)',
+        'traefik.http.routers.shop.rule': 'Host(`shop.test`) || (Host(`b.test`) && PathPrefix(`/shop`))',
         'traefik.http.services.shop.loadbalancer.server.port': '80',
       };
       const shop = failWith({ labels });
@@ -152,6 +152,18 @@ describe('a rollback onto a domain that another service of the stack has taken',
         /cannot be rolled back: .*already a domain of service "other"/,
       );
       if (settings === CANARY) assert.deepEqual(shop.running(), ['app:1 pw1']);
+    });
+
+    it(`takes back ${title} without the router of the domain`, () => {
+      const labels = {
+        ...IN_STACK.labels,
+        'traefik.enable': 'true',
+        'traefik.http.routers.shop.rule': 'Host(`shop.test`)',
+        'traefik.http.services.shop.loadbalancer.server.port': '80',
+      };
+      const shop = failWith({ labels });
+      assert.match(shop.service().updateStatus?.reason ?? '', /another service keeps shop.test/);
+      assert.deepEqual(shop.running(), ['app:1 pw1']);
     });
   }
 });

@@ -2,9 +2,11 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { FileKind, FileReference, Repository } from '../../../../lib/domain/objects.ts';
 import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../../../lib/services/file-versions.ts';
+import { STACK_LABEL } from '../../../../lib/text/labels.ts';
 import { fileOfTask } from '../../../../manager/dispatcher/core/task-file.ts';
 import { decideFiles } from '../../../../manager/orchestrator/rollout/file-versions.ts';
 import { deployFileRule, removeFileRule } from '../../../../manager/rules/files/file-rules.ts';
+import { removeStackRule } from '../../../../manager/rules/stacks/stack-rules.ts';
 import type { CreateFileRequest } from '../../../../proto/messages.ts';
 import { assertRefused, CLUSTER, openApi, PRESENT_CLUSTER } from '../../api/api-store.ts';
 import { counter, NOW_MS, serviceSpec, task, taskSpec } from '../../api/cluster-samples.ts';
@@ -221,6 +223,17 @@ describe('a service with secrets and configs', () => {
     const view = { ...store.view(), repositories: new Map([[object.id, object]]) };
     const remove = { kind: 'secret', reference: 'pass' } as const;
     assert.throws(() => removeFileRule(view, remove), /credentials for the repository of the stack shop/);
+  });
+
+  it('is told that the key of a repository outlasts its stack', async () => {
+    const { api, store } = await openApi(...PRESENT_CLUSTER);
+    await api.createFile({ ...request('secret'), spec: { name: 'pass', labels: { [STACK_LABEL]: 'keys' } } });
+    const object = { kind: 'repository', id: 'r1', spec: { name: 'shop', secret: 'pass' } } as Repository;
+    const view = { ...store.view(), repositories: new Map([[object.id, object]]) };
+    assert.deepEqual(removeStackRule(view, { nowMs: 0, newId: () => 'new' }, 'keys').result, {
+      parts: [],
+      warnings: ['secret pass stays: it has the credentials for the repository of the stack shop'],
+    });
   });
 
   it('prevents the removal of previous secrets during an update, and cannot roll back to removed ones', async () => {

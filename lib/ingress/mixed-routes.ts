@@ -1,0 +1,160 @@
+// Edits the domains and routers of a version that returns in a rollback.
+
+import type { Labels, ServiceSpec } from '../domain/objects.ts';
+import { claimOf } from './domain.ts';
+import { mapRoutes } from './domain-moves.ts';
+import {
+  BLANK_INGRESS,
+  claimedAddresses,
+  hasOwnDomains,
+  ingressOf,
+  usesLabels,
+  webSettingsOf,
+} from './ingress.ts';
+import { type Options, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
+
+export function labelsOf(options: Options | undefined, prefix = ''): Labels {
+  const wanted = [...(options ?? [])].filter(
+    ([option]) => option === prefix || option.startsWith(prefix && `${prefix}[`),
+  );
+  return Object.fromEntries(wanted.map(([, { label, value }]) => [label, value]));
+}
+
+export function replaceLabels(labels: Labels, removed: Labels, added: Labels): Labels {
+  const kept = Object.entries(labels).filter(([label]) => !Object.hasOwn(removed, label));
+  return { ...Object.fromEntries(kept), ...added };
+}
+
+/** Returns `earlier` with today's domains and Traefik labels. They lead to its own port, if it has only one. */
+export function withRoutesOf(today: ServiceSpec, earlier: ServiceSpec): ServiceSpec {
+  const [first, ...more] = new Set(ingressOf(earlier)?.routes.map(({ port }) => port));
+  const port = more.length === 0 ? first : undefined;
+  const routers = Object.entries(webSettingsOf(today).labels).map(([label, value]) => [
+    label,
+    /^traefik\.http\.services\..*\.server\.port$/i.test(label) ? String(port ?? value) : value,
+  ]);
+  const labels = replaceLabels(earlier.labels, webSettingsOf(earlier).labels, Object.fromEntries(routers));
+  const { ingress: _, ...others } = earlier;
+  const spec = { ...others, labels, ...(today.ingress && { ingress: today.ingress }) };
+  return mapRoutes(spec, (route) => ({ ...route, port: port ?? route.port }));
+}
+
+interface Router {
+  readonly name: string;
+  readonly options: Options;
+  readonly addresses: readonly string[];
+}
+
+function routersOf(spec: ServiceSpec): readonly Router[] {
+  const routers = usesLabels(spec) ? traefikLabelsOf(spec.labels)?.routers : undefined;
+  const shared = Object.fromEntries(
+    Object.entries(spec.labels).filter(([label]) => !/^traefik\.http\.routers\./i.test(label)),
+  );
+  return [...(routers ?? [])].map(([name, options]) => ({
+    name,
+    options,
+    addresses: claimedAddresses({ labels: { ...shared, ...labelsOf(options) } }),
+  }));
+}
+
+/** The priority of a router that has several hosts, and leaves some of them to other routes. */
+const YIELDING = '1';
+
+/** A path with that priority would also lose against its own site. */
+function canYield({ addresses }: Router): boolean {
+  return addresses.every((address) => !address.includes('/'));
+}
+
+/** Returns the specification without the routers for these addresses. One that also has other hosts yields. */
+export function withoutRouters(spec: ServiceSpec, taken: readonly string[]): ServiceSpec {
+  let { labels } = spec;
+  for (const router of routersOf(spec)) {
+    const { name, options, addresses } = router;
+    const kept = addresses.filter((address) => !taken.includes(address));
+    if (kept.length === addresses.length) continue;
+    if (kept.length === 0) labels = replaceLabels(labels, labelsOf(options), {});
+    else if (canYield(router))
+      labels = replaceLabels(labels, labelsOf(options, 'priority'), {
+        [`traefik.http.routers.${name}.priority`]: YIELDING,
+      });
+  }
+  return { ...spec, labels };
+}
+
+/** Returns the addresses of `earlier` that `spec` lacks. */
+export function lostAddresses(earlier: ServiceSpec, spec: ServiceSpec): readonly string[] {
+  const kept = claimedAddresses(spec);
+  return claimedAddresses(earlier).filter((address) => !kept.includes(address));
+}
+
+/** Adds the middlewares of `model` that `own` does not define. */
+export function withDefinitionsOf(model: Labels, own: Labels): Labels {
+  const defined = traefikLabelsOf(own)?.middlewares;
+  const missing = [...(traefikLabelsOf(model)?.middlewares ?? [])].filter(
+    ([name]) => defined?.has(name) === false,
+  );
+  return Object.assign({}, own, ...missing.map(([, options]) => labelsOf(options)));
+}
+
+function withLostRouters(earlier: ServiceSpec, spec: ServiceSpec): ServiceSpec {
+  const lost = lostAddresses(earlier, spec);
+  const yielding = withoutRouters(earlier, claimedAddresses(spec));
+  const routers = routersOf(yielding).filter(({ addresses }) => addresses.some((one) => lost.includes(one)));
+  if (routers.length === 0) return spec;
+  const present = usesLabels(spec) ? traefikLabelsOf(spec.labels) : undefined;
+  if (present === undefined) {
+    const labels = replaceLabels(spec.labels, webSettingsOf(spec).labels, webSettingsOf(yielding).labels);
+    const ingress = hasOwnDomains(spec) && { ...BLANK_INGRESS, ...spec.ingress, keepsLabels: true };
+    return { ...spec, labels, ...(ingress && { ingress }) };
+  }
+  const isRenamed = (reference: string) => {
+    const { name } = referenceOf(reference);
+    return traefikLabelsOf(earlier.labels)?.services.has(name) && !present.services.has(name);
+  };
+  const added = routers.flatMap(({ name, options }) => {
+    const prefix = `traefik.http.routers.${present.routers.has(name) ? `${name}-earlier` : name}`;
+    return [...options]
+      .filter(([option, { value }]) => option !== 'service' || !isRenamed(value))
+      .map(([option, { value }]) => [`${prefix}.${option}`, value]);
+  });
+  return {
+    ...spec,
+    labels: withDefinitionsOf(earlier.labels, { ...Object.fromEntries(added), ...spec.labels }),
+  };
+}
+
+function withLostDomains(earlier: ServiceSpec, spec: ServiceSpec): ServiceSpec {
+  const lost = lostAddresses(earlier, spec);
+  const {
+    routes,
+    redirects: _hosts,
+    maintenance: _page,
+    keepsLabels: _labels,
+    ...shared
+  } = earlier.ingress ?? BLANK_INGRESS;
+  const { users = [], allowed = [], headers = [] } = shared;
+  const added = routes
+    .filter((route) => lost.includes(claimOf(route)))
+    .map(({ settings, ...route }) => ({
+      ...route,
+      settings: {
+        ...shared,
+        ...settings,
+        headers: [...headers, ...(settings?.headers ?? [])],
+        users: settings?.users?.length ? settings.users : users,
+        allowed: settings?.allowed?.length ? settings.allowed : allowed,
+      },
+    }));
+  if (added.length === 0) return spec;
+  const { ingress = BLANK_INGRESS } = spec;
+  const keepsLabels = routersOf(spec).length > 0;
+  return {
+    ...spec,
+    ingress: { ...ingress, routes: [...ingress.routes, ...added], ...(keepsLabels && { keepsLabels }) },
+  };
+}
+
+/** Adds the domains and routers of `earlier` for the addresses that `spec` lacks, with their guards. */
+export function withLostSites(earlier: ServiceSpec, spec: ServiceSpec): ServiceSpec {
+  return withLostDomains(earlier, withLostRouters(earlier, spec));
+}
