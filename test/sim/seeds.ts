@@ -1,3 +1,4 @@
+import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import type { SimulationScope } from './features/features.ts';
 import { FEATURES, pairsOf } from './features/features.ts';
@@ -27,6 +28,12 @@ export interface SeedsTask {
   readonly scope: SimulationScope;
 }
 
+/** No function of a simulation is hot, so V8 spends more time on optimizing them than it gains. */
+export function optimizeLess(): void {
+  setFlagsFromString('--no-turbo-inlining');
+  setFlagsFromString('--interrupt-budget=400000');
+}
+
 /** Simulates the seeds from `first` to `last` in this number of threads, or until `isEnough`. Needs the compiled code. */
 export async function runSeeds(
   { first, last, scope }: Omit<SeedsTask, 'stride'>,
@@ -34,6 +41,7 @@ export async function runSeeds(
   onOutcome: (outcome: SeedOutcome) => void = () => undefined,
   isEnough: (report: SeedsReport) => boolean = () => false,
 ): Promise<SeedsReport> {
+  optimizeLess();
   const outcomes: SeedOutcome[] = [];
   let isOver = false;
   const runThread = (task: SeedsTask) =>

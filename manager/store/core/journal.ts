@@ -23,7 +23,15 @@ type List = (typeof LISTS)[number];
 type ForEachList<Value> = Readonly<Record<List, Value>>;
 
 function forEachList<Value>(create: (list: List) => Value): ForEachList<Value> {
-  return Object.fromEntries(LISTS.map((list) => [list, create(list)])) as ForEachList<Value>;
+  // Each controller calls this in each pass, and a literal is much faster than `Object.fromEntries`.
+  return {
+    tasks: create('tasks'),
+    services: create('services'),
+    servicesOfTasks: create('servicesOfTasks'),
+    nodes: create('nodes'),
+    nodesOfTasks: create('nodesOfTasks'),
+    uses: create('uses'),
+  };
 }
 
 /**

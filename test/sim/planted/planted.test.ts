@@ -11,7 +11,7 @@ describe('the simulation finds a cluster that', () => {
 
   before(async () => {
     const file = fileURLToPath(new URL('./search.js', import.meta.url));
-    const { stdout } = await promisify(execFile)(process.execPath, [file]);
+    const { stdout } = await promisify(execFile)(process.execPath, ['--max-semi-space-size=64', file]);
     for (const line of stdout.trim().split('\n')) {
       const search = JSON.parse(line) as Search;
       searches.set(search.name, search);

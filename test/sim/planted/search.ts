@@ -32,7 +32,8 @@ const data = bugs.flatMap(({ name, replacements }) =>
 register(new URL('./replace-text.js', import.meta.url), { data });
 // Imported here, so that the replacements apply to the modules.
 const { simulate } = await import('../simulate.ts');
-const { describeFailure } = await import('../seeds.ts');
+const { describeFailure, optimizeLess } = await import('../seeds.ts');
+optimizeLess();
 Error.stackTraceLimit = 0;
 
 /** Returns the failure of a seed, or undefined if it passes. */
@@ -44,12 +45,22 @@ function failureOf(
   return simulate({ seed, features, only: true, hasLyingDisks }).then(() => undefined, describeFailure);
 }
 
+/** Many bugs have the same features and seed. */
+const resultsWithoutBug = new Map<string, string | undefined>();
+
+async function failureWithoutBug({ features }: PlantedBug, seed: number): Promise<string | undefined> {
+  const key = `${features.join()} ${seed}`;
+  if (!resultsWithoutBug.has(key))
+    resultsWithoutBug.set(key, await failureOf({ name: 'nothing', features, replacements: [] }, seed));
+  return resultsWithoutBug.get(key);
+}
+
 async function search(bug: PlantedBug): Promise<Search> {
-  const { name, features, rule = '', firstSeed = 1 } = bug;
+  const { name, rule = '', firstSeed = 1 } = bug;
   for (let seed = firstSeed; seed < firstSeed + MAX_SEEDS; seed++) {
     const message = await failureOf(bug, seed);
     if (!message?.includes(rule)) continue;
-    const other = await failureOf({ name: 'nothing', features, replacements: [] }, seed);
+    const other = await failureWithoutBug(bug, seed);
     return other === undefined
       ? { name, seed, message }
       : { name, seed: 0, message: `also without the bug: ${other}` };
