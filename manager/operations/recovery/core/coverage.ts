@@ -18,6 +18,8 @@ import { groupBy } from '../../../../lib/lists.ts';
 import { ownEntry } from '../../../../lib/same-data.ts';
 import { isCommandJob } from '../../../../lib/services/deploy-commands.ts';
 import { imageTest } from '../../../../lib/services/hidden-volumes.ts';
+import { specBefore } from '../../../../lib/services/previous-version.ts';
+import { mayServePrevious } from '../../../../lib/services/release.ts';
 import { isPerNode } from '../../../../lib/services/service-mode.ts';
 import { containersOf, mountsOf } from '../../../../lib/services/sidecars.ts';
 import {
@@ -81,9 +83,14 @@ function isCopy(name: string): boolean {
   return /_(moved|former|snapshot)_\d{8}-\d{6}$/.test(name);
 }
 
+/** Until an update has succeeded, a rollback or a restore can return to the previous version and its volumes. */
+function versionsOf(service: Service): readonly Service[] {
+  return mayServePrevious(service) ? [service, { ...service, spec: specBefore(service) }] : [service];
+}
+
 export function mountedVolumes(tables: ObjectTables, services: readonly Service[]): readonly MountedVolume[] {
   const holders = holdersByName(tables);
-  const uses = services.flatMap((service) => {
+  const uses = services.flatMap(versionsOf).flatMap((service) => {
     const { spec } = service;
     const named = new Set(volumeMounts(spec.task).map(({ source }) => source));
     const folders = folderVolumeNames(spec.task);
@@ -99,7 +106,9 @@ export function mountedVolumes(tables: ObjectTables, services: readonly Service[
     .sort(([left], [right]) => (left < right ? -1 : 1))
     .map(([name, all]) => ({
       name,
-      services: all.map(({ service }) => service),
+      services: [...groupBy(all, ({ service }) => service.id).values()].flatMap(
+        ([newest]) => newest?.service ?? [],
+      ),
       hasOptions: all.every(({ hasOptions }) => hasOptions),
       record: tables.volumes.get(name),
       holders: holders.get(name) ?? [],
@@ -168,7 +177,7 @@ export function volumeParts(tables: ObjectTables, spec: SwarmBackupSpec): readon
 
 /** Returns a function that tells whether a backup should have a volume, also one that no node has. */
 export function createNeedCheck(tables: ObjectTables, spec: SwarmBackupSpec): (name: string) => boolean {
-  const services = servicesOfUsers(tables);
+  const services = servicesOfUsers(tables).flatMap(versionsOf);
   return (name) => !isExcluded(spec, name) && services.some((service) => mayMount(service.spec, name));
 }
 
@@ -281,10 +290,12 @@ export function unusedVolumes(tables: ObjectTables, mounted: readonly MountedVol
 }
 
 function keyWarnings(tables: ObjectTables, spec: SwarmBackupSpec): readonly string[] {
-  return [...tables.backups.values()].flatMap(({ spec: { volume, to } }) => {
-    const node = tables.nodes.get(tables.volumes.get(volume)?.nodeId ?? '');
-    if (to !== spec.to || node?.spec.role !== 'worker') return [];
-    return `worker ${nodeName(node)} gets the key for the backups of volume ${volume} to the same storage, and could read all secrets with it; give that volume another storage`;
+  return [...tables.backups.values()].flatMap((backup) => {
+    const { volume, to } = backup.spec;
+    const { nodeId = '', keys = 'swarm' } = lastGoodOf(backup) ?? {};
+    const node = tables.nodes.get(nodeId);
+    if (to !== spec.to || keys !== 'swarm' || node?.spec.role !== 'worker') return [];
+    return `worker ${nodeName(node)} has got the key of the swarm for the backups of volume ${volume} to the same storage, and could read all secrets with it; give that volume another storage`;
   });
 }
 

@@ -83,6 +83,27 @@ function stored(...all: readonly Partial<SwarmFacts>[]) {
 }
 
 describe('a backup of the swarm', () => {
+  it('has a volume that an update drops, until that update has succeeded', () => {
+    const updated = { ...app('a', []), previousSpec: app('a', ['db']).spec };
+    const namesWith = (service: StoreObject) =>
+      coverageOf(viewOf(host('h1', ['db']), bound('db', 'h1'), service), SPEC).volumes.map(
+        ({ name }) => name,
+      );
+    assert.deepEqual(namesWith({ ...updated, unproven: 'spec' }), ['db']);
+    assert.deepEqual(namesWith(updated), []);
+  });
+
+  it('warns only of a worker that has got the key of the swarm for the same storage', () => {
+    const { spec, ...holder } = host('h1', ['db']);
+    const worker = { ...holder, spec: { ...spec, role: 'worker' as const } };
+    const warningsAfter = (keys: 'swarm' | 'both') => {
+      const backup = { ...ownBackup('db', { to: SPEC.to }), last: { ...GOOD, keys } };
+      return coverageOf(viewOf(worker, bound('db', 'h1'), backup), SPEC).warnings;
+    };
+    assert.match(warningsAfter('swarm').join(), /worker h1 .* could read all secrets/);
+    assert.deepEqual(warningsAfter('both'), []);
+  });
+
   it('has every folder of a mounted volume, paused unless its settings say otherwise', () => {
     const view = viewOf(
       ...[
