@@ -58,14 +58,15 @@ function keyOf(item: unknown): string {
  */
 export function previousAfterChange(service: Service, next: ServiceSpec): ServiceSpec {
   const { spec, previousSpec = spec } = service;
-  const isRotation = isSameButForContents({ ...withStateOf(spec, previousSpec), mode: spec.mode }, spec);
   if (!isSameTaskButForContents(spec.task, next.task)) {
-    const keepsContents = isRotation && pauseReasonOf(service) === undefined;
+    const keepsContents =
+      isSameTaskButForContents(previousSpec.task, spec.task) && pauseReasonOf(service) === undefined;
     // Docker's client sends a new config just before the version that it belongs to.
     return keepsContents
       ? { ...previousSpec, task: withSecretsOf(spec.task, previousSpec.task) }
       : previousSpec;
   }
+  const isRotation = isSameButForContents({ ...withStateOf(spec, previousSpec), mode: spec.mode }, spec);
   const task = isRotation ? previousSpec.task : withChangedContents(previousSpec.task, spec.task, next.task);
   const sharedOf = (from: ServiceSpec) => Object.fromEntries(SHARED_SETTINGS.map((key) => [key, from[key]]));
   const changed = withChanges({ ...previousSpec, task }, sharedOf(spec), sharedOf(next), { keyOf });
