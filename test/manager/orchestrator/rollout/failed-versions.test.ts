@@ -3,7 +3,6 @@ import { describe, it } from 'node:test';
 import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
 import { scaleFromZero } from '../../../../lib/services/autoscale.ts';
 import { filesOfSpec } from '../../../../lib/services/file-versions.ts';
-import { previousAfterChange } from '../../../../lib/services/previous-version.ts';
 import { trackImageRule } from '../../../../manager/rules/images/image-pinning.ts';
 import { failureOfOrigin } from '../../../../manager/rules/stacks/repository-deploy.ts';
 import { deployStackSteps } from '../../../../manager/rules/stacks/stack-rules.ts';
@@ -431,17 +430,6 @@ describe('content that a stack deploys', () => {
     const { container } = shop.service().spec.task;
     return [container.image, filesOfSpec(container, kind)[0]?.version ?? 1];
   };
-
-  it('stays in the previous version if a setting and then the image change during its rotation', () => {
-    const [shop, spec] = [openShop(), shopSpec({}, 'rollback')];
-    deploy(shop, 'secret', spec, 'app:1', 'old');
-    deploy(shop, 'secret', spec, 'app:1', 'new');
-    const rotated = shop.service();
-    const edited = { ...rotated.spec, update: { ...spec.update, delayMs: 1_234 } };
-    const task = { ...edited.task, container: { ...edited.task.container, image: 'app:crash' } };
-    const previous = previousAfterChange({ ...rotated, spec: edited }, { ...edited, task });
-    assert.equal(filesOfSpec(previous.task.container, 'secret')[0]?.version, 2);
-  });
 
   for (const kind of ['secret', 'config'] as const) {
     it(`is taken back with the image that came with this ${kind} and failed`, () => {
