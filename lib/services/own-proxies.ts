@@ -12,6 +12,7 @@ import type {
   ServiceSpec,
 } from '../domain/objects.ts';
 import { isWebService, WEB_PORTS, webPortsOf } from '../ingress/ingress.ts';
+import { isSameData } from '../same-data.ts';
 import { parseBoolean } from '../text/units.ts';
 import { imageTest } from './hidden-volumes.ts';
 import { containersOf, mountsOf } from './sidecars.ts';
@@ -185,12 +186,26 @@ export interface ProxyFacts {
   readonly known: readonly OwnProxy[];
 }
 
+/** Reports whether the proxy has only given up ports since all its entry points were public. */
+function isGivingUpPorts({ earlierSpecsOf }: ProxyFacts, service: Service): boolean {
+  const { task, endpoint } = service.spec;
+  return earlierSpecsOf(service).some(
+    (earlier) =>
+      hasPublicWebPorts(earlier) &&
+      !hasOtherEntryPoint({ ...earlier, task }) &&
+      endpoint.ports.every((port) => earlier.endpoint.ports.some((other) => isSameData(port, other))),
+  );
+}
+
 function roleOf(facts: ProxyFacts, service: Service, isPlain: boolean): OwnProxy['role'] {
   const { spec, previousSpec } = service;
   const role = facts.known.find(({ name }) => name === spec.name)?.role;
   // The signs of a guard can vanish while it stays, for example with a neighbour.
   if (role === 'guarding' && !isPlainTraefik(spec)) return role;
-  if (hasPublicWebPorts(spec)) return isPlain && !hasOtherEntryPoint(spec) ? 'open' : 'guarding';
+  if (hasPublicWebPorts(spec)) {
+    const isPublic = !hasOtherEntryPoint(spec) || (role === 'open' && isGivingUpPorts(facts, service));
+    return isPlain && isPublic ? 'open' : 'guarding';
+  }
   const getsRequests =
     spec.task.networks.some(({ target }) => facts.networks.get(target)?.spec.driver === 'host') ||
     spec.endpoint.ports.some(

@@ -287,3 +287,17 @@ describe("Traefik's labels", () => {
       { m1: { logFormat: FOURTH_FORMAT } },
     ));
 });
+
+describe('a proxy that gives up its ports one by one', () => {
+  for (const [words, isHandedOver] of [
+    [PLAIN, true],
+    [LOGIN, false],
+  ] as const)
+    it(`${isHandedOver ? 'hands its sites over' : 'keeps its guarded sites'}, as with one command`, () =>
+      withShop(async (swarm) => {
+        await createEdge(swarm, `${PORTS} ${words} --entrypoints.websecure.address=:443`);
+        for (const flag of ['--publish-rm 80', '--label-add a=b', '--publish-rm 443'])
+          await command(swarm, `service update -d ${flag} edge`);
+        assert.equal(await isServed(swarm), isHandedOver);
+      }));
+});
