@@ -26,7 +26,6 @@ import { decideStandIns } from './orchestrator/stand-ins.ts';
 import { decideBackups } from './orchestrator/volume-backups.ts';
 import { decideHolds, decideVolumes } from './orchestrator/volumes.ts';
 import { withCheckedChanges } from './rules/check/refused-decisions.ts';
-import { withClosures } from './rules/web/closed-path-rules.ts';
 import { planRebalance } from './scheduler/rebalance-plan.ts';
 import { decideScheduling } from './scheduler/scheduling.ts';
 import { plainView } from './store/core/plain-view.ts';
@@ -178,7 +177,7 @@ async function runPass(
           changes: decision.changes.length,
         });
       }
-      return withClosures(view, decision.changes);
+      return decision.changes;
     });
   } catch (thrown) {
     agenda.reset();

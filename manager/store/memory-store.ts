@@ -272,8 +272,7 @@ export function createStore(options: StoreOptions): ReplicatedStore {
         checkChanges(changes, pendingView);
         checkKinds(changes);
         if (changes.length > 0) {
-          options.guard?.(pendingView, changes);
-          enqueue(changes, { resolve, reject });
+          enqueue(options.guard?.(pendingView, changes) ?? changes, { resolve, reject });
           return;
         }
         // The decision to change nothing may depend on pending entries, so wait until these are applied.

@@ -101,8 +101,8 @@ export interface Proposer {
   isLeader(): boolean;
 }
 
-/** Throws if the changes may not be stored. */
-export type WriteGuard = (view: StoreView, changes: readonly Change[]) => void;
+/** Returns the changes with those that have to come with them. Throws if they may not be stored. */
+export type WriteGuard = (view: StoreView, changes: readonly Change[]) => readonly Change[];
 
 export interface Store {
   /** The view changes with each applied entry, so do not keep it across an `await`. */

@@ -132,7 +132,7 @@ function storeSettings(view: StoreView, restore: SwarmRestore, plan: Plan): read
     ...recoveryOf({ cluster }),
     restore: { ...restore, phase: 'objects', hasSettings: true },
   });
-  return [next, ...nodes].map((object) => ({ kind: 'put', object }));
+  return restoringChanges(view, [next, ...nodes], new Set());
 }
 
 async function storeObjects({ store }: StorageContext, id: string, { groups }: Plan): Promise<void> {

@@ -9,7 +9,9 @@ import type { Overlay } from '../../store/core/overlay.ts';
 import { createOverlay } from '../../store/core/overlay.ts';
 import type { StoreView, WriteGuard } from '../../store/store.ts';
 import type { Steps } from '../rule.ts';
+import { withClosures } from '../web/closed-path-rules.ts';
 import { siteWarnings } from '../web/route-warnings.ts';
+import { errorOf, type ObjectCode, objectViolation } from './object-table.ts';
 import { proxyRefusal, removalRefusal } from './removals.ts';
 import type { Requirement, ServiceWrite, Warn, Writer } from './service-table.ts';
 import { ADVICE, HARMS, REQUIREMENTS } from './service-table.ts';
@@ -19,7 +21,7 @@ export type WriteFinding = {
 } & (
   | {
       readonly class: 'invalid';
-      readonly code: keyof typeof REQUIREMENTS | 'in-use' | 'forgotten-proxy';
+      readonly code: keyof typeof REQUIREMENTS | ObjectCode | 'in-use' | 'forgotten-proxy';
       /** The object whose change is refused. */
       readonly object: StoreObject;
       readonly error: SkepError;
@@ -51,16 +53,6 @@ const ADVICE_ROWS = rowsOf<keyof typeof ADVICE, Warn>(ADVICE);
 /** The lists of changes that have passed, so that the store does not check them again. */
 const passed = new WeakSet<readonly Change[]>();
 
-function errorOf(requirement: Requirement, write: ServiceWrite): SkepError | undefined {
-  try {
-    requirement.require(write);
-    return undefined;
-  } catch (thrown) {
-    if (thrown instanceof SkepError) return thrown;
-    throw thrown;
-  }
-}
-
 /** Returns the first violation that the stored service did not have. */
 function newViolation(
   stored: StoreView,
@@ -69,12 +61,14 @@ function newViolation(
 ): WriteFinding | undefined {
   const { before, service } = write;
   for (const [code, requirement] of REQUIREMENT_ROWS) {
-    const found = requirement.writers.includes(options.writer) ? errorOf(requirement, write) : undefined;
+    const found = requirement.writers.includes(options.writer)
+      ? errorOf(requirement.require, write)
+      : undefined;
     if (found === undefined) continue;
     const { message, help, subject = service.spec.name } = found;
     if (before !== undefined && requirement.isStrict !== true) {
       const unchanged = { ...write, view: stored, after: () => stored, service: before, spec: before.spec };
-      if (errorOf(requirement, unchanged)?.message === message) continue;
+      if (errorOf(requirement.require, unchanged)?.message === message) continue;
     }
     const error = options.namesServices ? new SkepError(found.code, message, { help, subject }) : found;
     return { class: 'invalid', code, message, object: service, error };
@@ -114,6 +108,21 @@ function forgottenProxies(view: StoreView, changes: readonly Change[]): readonly
   });
 }
 
+function refusedObjects(
+  view: StoreView,
+  changes: readonly Change[],
+  writer: Writer,
+): readonly WriteFinding[] {
+  const refusals: WriteFinding[] = [];
+  for (const change of changes) {
+    if (change.kind !== 'put') continue;
+    const found = objectViolation(view, change.object, writer);
+    if (found)
+      refusals.push({ class: 'invalid', ...found, message: found.error.message, object: change.object });
+  }
+  return refusals;
+}
+
 /** Like {@link checkWrite}, with one step for each service. */
 export function* checkInSteps(
   view: StoreView,
@@ -121,9 +130,14 @@ export function* checkInSteps(
   options: WriteOptions,
 ): Steps<readonly WriteFinding[]> {
   const { sent, hintFor, restoredIds, isRollback = false } = options;
+  const ofObjects = refusedObjects(view, changes, options.writer);
+  if (ofObjects.length > 0) return ofObjects;
   const { services, removed } = subjectsOf(view, changes);
   const changed = [...services.values()].filter((service) => hasNewSpec(view, service));
-  if (changed.length + removed.length === 0 && sent === undefined) return [];
+  if (changed.length + removed.length === 0 && sent === undefined) {
+    if (options.writer !== 'leader') passed.add(changes);
+    return [];
+  }
   const overlayWith = (isShown: (id: string) => boolean): Overlay => {
     const overlay = createOverlay(view, changes);
     for (const [id, service] of services) if (isShown(id)) overlay.setService(id, service);
@@ -217,4 +231,5 @@ export function checkedChanges(
 /** The guard of a manager's store. Whatever has not passed the check yet counts as the leader's own write. */
 export const guardWrite: WriteGuard = (view, changes) => {
   if (!passed.delete(changes)) requireValid(checkWrite(view, changes, { writer: 'leader' }));
+  return withClosures(view, changes);
 };

@@ -12,7 +12,7 @@ import { validateTemplates } from '../../../lib/validation/templates.ts';
 import type { StoreView } from '../../store/store.ts';
 import { requireSupportedSettings } from '../earlier-releases/supported-settings.ts';
 import { platformWarnings } from '../images/platform-rules.ts';
-import { encryptionWarnings } from '../networks/network-rules.ts';
+import { encryptionWarnings } from '../networks/network-checks.ts';
 import { checkSwarmPorts } from '../networks/swarm-ports.ts';
 import { affinityWarnings, budgetWarnings, strategyWarnings } from '../placement/placement-warnings.ts';
 import { dependencyWarnings, requireAcyclicDependencies } from '../services/dependency-rules.ts';

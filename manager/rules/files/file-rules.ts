@@ -17,8 +17,6 @@ import { fileIdOf, filesOfSpec, versionId, versionOf } from '../../../lib/servic
 import { staysPausedForContents } from '../../../lib/services/previous-version.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
-import { isSameName, spellingHint } from '../../../lib/text/same-name.ts';
-import { validateStoredFile } from '../../../lib/validation/stored-file.ts';
 import type {
   CreateFileRequest,
   FileFollower,
@@ -28,7 +26,6 @@ import type {
   UpdateFileRequest,
   UpdateFileResponse,
 } from '../../../proto/messages.ts';
-import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { allServiceIds } from '../../store/store.ts';
 import { checkedChanges } from '../check/check-write.ts';
@@ -83,19 +80,8 @@ export function createFileRule(
   context: RuleContext,
   { kind, spec, data }: CreateFileRequest,
 ): Outcome<StoredFile> {
-  validateStoredFile(kind, spec, data);
-  requireAbility(view, 'secretsAndConfigs', `${kind}s`);
-  for (const { id, spec: existing } of filesOf(view, kind).values()) {
-    if (!isSameName(existing.name, spec.name)) continue;
-    const hint = spellingHint(existing.name, spec.name);
-    throw new SkepError(
-      'ALREADY_EXISTS',
-      `a ${kind} named "${existing.name}" already exists (${fileIdOf(id)})${hint}`,
-      { help: `to replace its content, run skep ${kind} update ${existing.name} FILE` },
-    );
-  }
   const object: Secret | Config = { kind, ...newObject(context), spec, data };
-  return { changes: [{ kind: 'put', object }], result: showFile(object) };
+  return { changes: checkedChanges(view, [{ kind: 'put', object }]), result: showFile(object) };
 }
 
 export function removalOf(view: StoreView, { kind, id }: Secret | Config): readonly Change[] {
@@ -170,17 +156,17 @@ function hasContent({ data }: Secret | Config, other: Uint8Array): boolean {
 
 /** Returns the changes for new labels and content; different content creates a new version. */
 function changeFile(
+  view: StoreView,
   { nowMs }: RuleContext,
   current: Secret | Config,
   { spec, data }: { readonly spec: FileSpec; readonly data: Uint8Array },
 ): Outcome<Secret | Config> {
   const { kind } = current;
-  validateStoredFile(kind, spec, data);
   const isSameContent = hasContent(current, data) && current.spec.templateDriver === spec.templateDriver;
   if (isSameContent && isSameData(current.spec, spec)) return { changes: [], result: current };
   if (isSameContent) {
     const object = { ...current, spec };
-    return { changes: [{ kind: 'put', object }], result: object };
+    return { changes: checkedChanges(view, [{ kind: 'put', object }]), result: object };
   }
   const number = versionOf(current) + 1;
   const object: Secret | Config = {
@@ -195,7 +181,7 @@ function changeFile(
     firstCreatedAtMs: current.firstCreatedAtMs ?? current.createdAtMs,
     spreading: true,
   };
-  return { changes: [{ kind: 'put', object }], result: object };
+  return { changes: checkedChanges(view, [{ kind: 'put', object }]), result: object };
 }
 
 function followerOf(service: Service, { fixed, onChange = 'restart', signal }: FileReference): FileFollower {
@@ -243,7 +229,7 @@ export function updateFileRule(
   if (version !== undefined) requireVersion(`${kind} "${current.spec.name}"`, version, current.version);
   const keptLabels = Object.entries(current.spec.labels).filter(([key]) => !removeLabels.includes(key));
   const spec = { ...current.spec, labels: { ...Object.fromEntries(keptLabels), ...addLabels } };
-  const { changes, result } = changeFile(context, current, { spec, data: data ?? current.data });
+  const { changes, result } = changeFile(view, context, current, { spec, data: data ?? current.data });
   const isNewContent = result.id !== current.id;
   const file = showFile(result);
   if (isNewContent) return { changes, result: { file, isNewContent, followers: followersOf(view, result) } };
@@ -265,6 +251,6 @@ export function deployFileRule(
   const { kind, spec } = request;
   const current = newestNamed(filesOf(view, kind), spec.name);
   if (current === undefined) return createFileRule(view, context, request);
-  const { changes, result } = changeFile(context, current, request);
+  const { changes, result } = changeFile(view, context, current, request);
   return { changes, result: showFile(result) };
 }

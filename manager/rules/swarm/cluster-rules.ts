@@ -2,24 +2,15 @@ import type { Change, Cluster, ClusterSpec } from '../../../lib/domain/objects.t
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { labelOwner } from '../../../lib/services/own-proxies.ts';
-import { validateClusterSpec } from '../../../lib/validation/cluster-spec.ts';
 import type { AcmeBinding, ClusterResponse, UpdateClusterRequest } from '../../../proto/messages.ts';
-import { requireAbility } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
+import { checkedChanges } from '../check/check-write.ts';
 import { requireVersion } from '../find.ts';
 import type { Outcome } from '../rule.ts';
 import { pathsInEffect } from '../web/closed-path-rules.ts';
-import { completeIngressSpec, requirePossibleIngress } from '../web/swarm-ingress-rules.ts';
+import { completeIngressSpec } from '../web/swarm-ingress-rules.ts';
 import { proxyFactsOf } from '../web/web-routes.ts';
-import { completeEncryption, requirePossibleEncryption } from './encryption-rules.ts';
-
-/** Settings that can only be set when the cluster is created, with their option. */
-const FIXED_FIELDS = [
-  ['defaultAddressPools', '--default-addr-pool'],
-  ['defaultAddressPool6', '--default-addr-pool'],
-  ['defaultAddressPoolMaskLength', '--default-addr-pool-mask-length'],
-  ['dataPathPort', '--data-path-port'],
-] as const satisfies readonly (readonly [keyof ClusterSpec, string])[];
+import { completeEncryption } from './encryption-rules.ts';
 
 /** Returns the cluster as users see it: without its private key and unlock key. */
 export function showCluster(view: StoreView, cluster = requireCluster(view)): ClusterResponse {
@@ -69,18 +60,6 @@ export function updateClusterRule(
     ...(replaceAfterMs !== undefined && { replaceAfterMs }),
     ...completeEncryption(cluster.spec, request.spec ?? cluster.spec),
   });
-  validateClusterSpec(spec);
-  for (const [field, option] of FIXED_FIELDS) {
-    if (isSameData(spec[field], cluster.spec[field])) continue;
-    throw invalidArgument(`cluster: ${option} cannot be changed`, {
-      help: 'it can only be set by skep swarm init',
-    });
-  }
-  if (!isSameData(spec.acme, cluster.spec.acme))
-    requireAbility(view, 'certificates', 'certificates of web sites');
-  if (spec.replaceAfterMs !== replaceAfterMs) requireAbility(view, 'standIns', '--replace-after');
-  requirePossibleIngress(view, spec.ingress);
-  requirePossibleEncryption(view, spec);
   const { certificatePem } = cluster.rootAuthority;
   const joinTokens = {
     worker: request.rotateWorkerToken ? newJoinToken(certificatePem) : cluster.joinTokens.worker,
@@ -95,7 +74,7 @@ export function updateClusterRule(
   if (isSameData(next, cluster)) return { changes: [], result: cluster };
   const isSameAuthority = isSameData(spec.acme, cluster.spec.acme) && request.acmeBinding === undefined;
   const retries = isSameAuthority ? [] : retryFailedOrders(view);
-  return { changes: [{ kind: 'put', object: next }, ...retries], result: next };
+  return { changes: checkedChanges(view, [{ kind: 'put', object: next }, ...retries]), result: next };
 }
 
 /** Returns the ACME accounts with the external account credentials added, for the next registration. */

@@ -1,30 +1,13 @@
-import { isSilent, nodeName, refuseManagerLoss } from '../../../lib/cluster/nodes.ts';
-import type { Change, Node, NodeRole, NodeSpec } from '../../../lib/domain/objects.ts';
-import { failedPrecondition, invalidArgument, type SkepError } from '../../../lib/errors.ts';
-import { requireLabels } from '../../../lib/text/names.ts';
-import { invalid, requireDuration, requireOneOf } from '../../../lib/text/requirements.ts';
+import { isSilent, nodeName } from '../../../lib/cluster/nodes.ts';
+import type { Change, Node, NodeSpec } from '../../../lib/domain/objects.ts';
+import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
 import type { UpdateNodeRequest } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
-import { requireSupportedNodeSettings } from '../earlier-releases/supported-settings.ts';
+import { checkedChanges } from '../check/check-write.ts';
 import { findNode, requireVersion } from '../find.ts';
 import type { Outcome } from '../rule.ts';
 import { onlyCopies } from '../volumes/volume-rules.ts';
-
-/** Throws when the role cannot be changed; a worker can always become a manager. */
-function checkRoleChange(view: StoreView, node: Node, role: NodeRole): void {
-  if (role === 'manager' || node.spec.role === role) return;
-  const refusal = managerLossError(view, node, 'demoted');
-  if (refusal !== undefined) throw refusal;
-}
-
-function managerLossError(
-  view: StoreView,
-  leaving: Node,
-  verb: 'demoted' | 'removed',
-): SkepError | undefined {
-  const managersVote = view.cluster === undefined || view.cluster.storeAddress === '';
-  return refuseManagerLoss({ leaving, nodes: view.nodes.values(), verb, managersVote });
-}
+import { managerLossError } from './node-checks.ts';
 
 /** Applies the specification. A changed drain deadline starts counting now; an unchanged one keeps its end time. */
 function withSpec(node: Node, spec: NodeSpec, nowMs: number): Node {
@@ -41,11 +24,8 @@ export function updateNodeRule(view: StoreView, request: UpdateNodeRequest, nowM
   const subject = `node "${nodeName(node)}"`;
   requireVersion(subject, request.version, node.version);
   if (!request.spec) throw invalidArgument(`${subject}: the new specification is missing`);
-  validateNodeSpec(request.spec, subject);
-  checkRoleChange(view, node, request.spec.role);
-  requireSupportedNodeSettings(view, request.spec);
   const next = withSpec(node, request.spec, nowMs);
-  return { changes: [{ kind: 'put', object: next }], result: next };
+  return { changes: checkedChanges(view, [{ kind: 'put', object: next }]), result: next };
 }
 
 /** Removes a node that is down. With `force`, also removes a worker that is up or a manager that does not respond. */
@@ -121,14 +101,4 @@ export function listNodes(view: StoreView): readonly Node[] {
       nodeName(left).localeCompare(nodeName(right), 'en', { numeric: true }) ||
       (left.id < right.id ? -1 : 1),
   );
-}
-
-export function validateNodeSpec(spec: NodeSpec, subject = 'node'): void {
-  requireOneOf(subject, 'role', spec.role, ['worker', 'manager']);
-  requireOneOf(subject, 'availability', spec.availability, ['active', 'pause', 'drain']);
-  requireLabels(subject, 'labels', spec.labels);
-  if (spec.drainDeadlineMs === undefined) return;
-  requireDuration(subject, 'the drain deadline', spec.drainDeadlineMs);
-  if (spec.availability === 'drain') return;
-  throw invalid(subject, `a drain deadline needs availability drain, not ${spec.availability}`);
 }

@@ -150,8 +150,12 @@ function clusterWithPaths({ closedPaths: _, ...cluster }: Cluster, items: readon
   return items.length === 0 ? cluster : { ...cluster, closedPaths: { items } };
 }
 
+/** The results of {@link withBoundedClosures}, for which the store need not compare the routes again. */
+const complete = new WeakSet<readonly Change[]>();
+
 /** Adds to a transaction the paths that it closes and releases. */
 export function withClosures(view: StoreView, changes: readonly Change[]): readonly Change[] {
+  if (complete.delete(changes)) return changes;
   const cluster = clusterAfter(view, changes);
   const paths = closedPathsAfter(view, changes);
   if (cluster === undefined || paths === closedPathsOf({ cluster })) return changes;
@@ -162,6 +166,7 @@ export function withClosures(view: StoreView, changes: readonly Change[]): reado
 /** Like {@link withClosures}, but throws RESOURCE_EXHAUSTED if too many paths would be closed. */
 export function withBoundedClosures(view: StoreView, changes: readonly Change[]): readonly Change[] {
   const completed = withClosures(view, changes);
+  complete.add(completed);
   if (completed === changes) return changes;
   const paths = closedPathsOf({ cluster: clusterAfter(view, completed) });
   const added = paths.filter((path) => !closedPathsOf(view).includes(path));

@@ -18,7 +18,6 @@ import { isNameFor } from '../../../lib/ingress/site-certificates.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { CONTROLLERS } from '../../../manager/control-loop.ts';
 import { networkItems } from '../../../manager/dispatcher/core/assignment-set.ts';
-import { withClosures } from '../../../manager/rules/web/closed-path-rules.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { type IngressHost, startIngressHost } from '../../agent/network/ingress/ingress-namespace.ts';
 import { type WebSwarm, withWebSwarm } from '../../cli/commands/ingress/web-swarm.ts';
@@ -99,7 +98,7 @@ export async function runControllers(
     assert.ok(passes < 100, 'the controllers do not stop making changes');
     index = store.view().index;
     for (const { decide } of CONTROLLERS)
-      await store.update((view) => withClosures(view, decide(view, { nowMs: NOW_MS, newId }).changes));
+      await store.update((view) => decide(view, { nowMs: NOW_MS, newId }).changes);
     if (withNodes) await store.update(reportsOfNodes);
   }
 }

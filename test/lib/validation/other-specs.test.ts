@@ -4,7 +4,7 @@ import { DEFAULT_CLUSTER_SPEC } from '../../../lib/defaults.ts';
 import type { ClusterSpec, NetworkSpec } from '../../../lib/domain/objects.ts';
 import { validateClusterSpec } from '../../../lib/validation/cluster-spec.ts';
 import { validateNetworkSpec } from '../../../lib/validation/network-spec.ts';
-import { validateNodeSpec } from '../../../manager/rules/swarm/node-rules.ts';
+import { validateNodeSpec } from '../../../manager/rules/swarm/node-checks.ts';
 import { network } from '../../manager/api/cluster-samples.ts';
 
 describe('a network specification', () => {

@@ -54,7 +54,7 @@ export async function openApi(
   let index = 0;
   const store: ReplicatedStore = createStore({
     // The first entry stands for stored data.
-    guard: (view, changes) => index > 0 && guardWrite(view, changes),
+    guard: (view, changes) => (index > 0 ? guardWrite(view, changes) : changes),
     proposer: {
       propose: (entry) => {
         index += 1;

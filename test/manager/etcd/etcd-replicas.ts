@@ -75,7 +75,7 @@ export async function withReplicas(
       };
     };
     const replica = await createEtcdReplica({
-      guard: () => undefined,
+      guard: (_view, changes) => changes,
       endpoints: [server.endpoint],
       nodeId,
       isFirst: !hasStarted,

@@ -11,7 +11,7 @@ export const ETCD_BACKEND: Backend = {
     withEtcd(async ({ endpoint }) => {
       const group = createGroup(count, (place, isNew) =>
         createEtcdReplica({
-          guard: () => undefined,
+          guard: (_view, changes) => changes,
           endpoints: [endpoint],
           nodeId: `node-${place}`,
           isFirst: isNew && place === 1,

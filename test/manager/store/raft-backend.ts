@@ -32,7 +32,7 @@ export const RAFT_BACKEND: Backend = {
         const own = path.join(folder, String(place));
         await mkdir(own, { recursive: true });
         const replica = await startRaftReplica({
-          guard: () => undefined,
+          guard: (_view, changes) => changes,
           folder: own,
           key: KEY,
           raftId: place,

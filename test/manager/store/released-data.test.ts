@@ -41,7 +41,7 @@ for (const release of RELEASES) {
         assert.ok(tls !== undefined);
         const address = `127.0.0.1:${await freePort()}`;
         const replica = await startRaftReplica({
-          guard: () => undefined,
+          guard: (_view, changes) => changes,
           ...{ folder, key: KEY, raftId: 1, nodeId: 'node-1', listen: address, tls, isFirst: false },
           peers: { 1: { address, commonName: 'node-1' } },
           onFailure: (error) => assert.fail(error),

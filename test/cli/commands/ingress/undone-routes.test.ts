@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { serviceRemoval } from '../../../../manager/rules/services/service-rules.ts';
 import {
   ADMIN,
   ANN,
@@ -74,6 +75,13 @@ describe('a closed path', () => {
     await create(swarm, 'admin', ADMIN);
     await settle(swarm, 'service rm admin');
   };
+
+  inSwarm('cannot be skipped by writing to the store', async (swarm) => {
+    await create(swarm, 'app', '--domain a.test:80');
+    await create(swarm, 'admin', ADMIN);
+    await swarm.store.update((view) => view.servicesBy.named('admin').map(serviceRemoval));
+    assert.equal(answerTo(swarm, '/admin'), '404');
+  });
 
   inSwarm('opens only when the version that names it serves', async (swarm) => {
     await create(swarm, 'app', '--domain a.test:80');

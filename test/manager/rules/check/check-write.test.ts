@@ -9,8 +9,18 @@ import { checkWrite } from '../../../../manager/rules/check/check-write.ts';
 import { withoutRefused } from '../../../../manager/rules/check/refused-decisions.ts';
 import { findService } from '../../../../manager/rules/find.ts';
 import { serviceRemoval } from '../../../../manager/rules/services/service-rules.ts';
+import { requireCluster } from '../../../../manager/store/store.ts';
 import { assertRefused, openApi, UPGRADED_CLUSTER } from '../../api/api-store.ts';
-import { counter, NOW_MS, network, port, service, taskSpec, viewOf } from '../../api/cluster-samples.ts';
+import {
+  counter,
+  NOW_MS,
+  network,
+  node,
+  port,
+  service,
+  taskSpec,
+  viewOf,
+} from '../../api/cluster-samples.ts';
 
 const written = (object: StoreObject): Change => ({ kind: 'put', object });
 const publishing = (name: string, ...numbers: readonly number[]) =>
@@ -38,6 +48,30 @@ describe('the check of a write', () => {
       /already published/,
     );
     await assertRefused(store, write(NETWORK_REMOVAL), 'FAILED_PRECONDITION', /is in use/);
+  });
+
+  it('cannot be skipped for other objects, whose stored faults do not stop the leader', async () => {
+    const labels = { 'a=b': '' };
+    const old = node('old', { spec: { labels } });
+    const { store } = await openApi(...UPGRADED_CLUSTER, old);
+    const swarm = requireCluster(store.view());
+    const meta = { id: 'key', version: 0, createdAtMs: 0, updatedAtMs: 0 };
+    const malformed: readonly StoreObject[] = [
+      network('back', { labels }),
+      node('new', { spec: { labels } }),
+      { kind: 'secret', ...meta, spec: { name: 'key', labels }, data: Uint8Array.of(1) },
+      { ...swarm, spec: { ...swarm.spec, taskHistoryLimit: -1 } },
+    ];
+    for (const object of malformed)
+      await assertRefused(
+        store,
+        () => store.update(() => [written(object)]),
+        'INVALID_ARGUMENT',
+        /label|history/,
+      );
+    const drained = written({ ...old, spec: { ...old.spec, availability: 'drain' } });
+    assert.deepEqual(codesOf([old], [drained], { writer: 'leader' }), []);
+    assert.deepEqual(codesOf([], malformed.map(written), { writer: 'backup' }), []);
   });
 
   it('counts only new violations, also behind a stored one', () => {

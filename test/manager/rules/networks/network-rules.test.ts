@@ -57,8 +57,8 @@ describe('the subnets of a new network', () => {
     const { api, store } = await openApi(...CLUSTER);
     const create = () => api.createNetwork({ spec: spec({ ipv6: true }) });
     await assertRefused(store, create, 'FAILED_PRECONDITION', /has no IPv6 address pool/);
-    await store.update(() => [{ kind: 'put', object: CLUSTER_6 }]);
-    assert.equal((await create()).spec.ipv6, true);
+    const withPool = await openApi(CLUSTER_6, ...CLUSTER.filter(({ kind }) => kind !== 'cluster'));
+    assert.equal((await withPool.api.createNetwork({ spec: spec({ ipv6: true }) })).spec.ipv6, true);
   });
 });
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { createNetworkRule, encryptionWarnings } from '../../../../manager/rules/networks/network-rules.ts';
+import { encryptionWarnings } from '../../../../manager/rules/networks/network-checks.ts';
+import { createNetworkRule } from '../../../../manager/rules/networks/network-rules.ts';
 import { decideScheduling } from '../../../../manager/scheduler/scheduling.ts';
 import { network, node, service, serviceSpec, settle, task, taskSpec } from '../../api/cluster-samples.ts';
 
