@@ -71,15 +71,20 @@ function answerersOf(table: RouteTable, match: WebMatch): readonly Rival[] {
   );
 }
 
-/** Returns the routes that would pass requests of the path to tasks: wider ones, and open ones with its address. */
+/**
+ * Returns the routes that would pass requests of the path to tasks: wider ones, open ones with its address, and open
+ * ones below it that only an unfinished update has.
+ */
 export function heirsOf(table: RouteTable, { matches, spared }: Closure): readonly Rival[] {
   return matches.flatMap((closed) =>
-    answerersOf(table, closed).filter(({ route, match, common }) => {
+    answerersOf(table, closed).filter(({ service, route, match, common }) => {
       if (route.target === undefined || (match.scheme === 'http' && onlyRedirects(route))) return false;
       // Such a site would have won against the removed wildcard too.
       if (common.host !== closed.host && match.priority > closed.priority) return false;
       if (spared.some((other) => isSameAddress(other, match))) return false;
-      return isSameAddress(closed, match) ? !isProtected(route) : !covers(closed, match);
+      if (isSameAddress(closed, match)) return !isProtected(route);
+      const isUnproven = service.provenMatches?.every((other) => !isSameAddress(other, match)) === true;
+      return !covers(closed, match) || (isUnproven && !isProtected(route));
     }),
   );
 }
@@ -108,11 +113,26 @@ function isFitHeir(removed: Pick<Candidate, 'serviceId' | 'route'>, { serviceId,
   return hasLogins && !admitsMore(removed.route, route);
 }
 
+/** Reports whether the routes of `table` that would get the path protect it as well as its route in `earlier` did. */
+export function hasFitHeirs(earlier: RouteTable, table: RouteTable, path: Closure): boolean {
+  const removed = successorOf(earlier, path);
+  if (removed?.route.target === undefined || !isProtected(removed.route)) return false;
+  const heirs = heirsOf(table, path);
+  return (
+    path.matches.every(
+      (closed) => closed.scheme === 'http' || heirs.some(({ match }) => covers(match, closed)),
+    ) &&
+    heirs.length > 0 &&
+    heirs.every((heir) => isFitHeir(removed, heir))
+  );
+}
+
 /** Returns what has to be closed of the matches for one address; undefined if nothing. */
 function closureOf(
   [before, after]: readonly [RouteTable, RouteTable],
   removed: Pick<Candidate, 'serviceId' | 'route'>,
   all: readonly WebMatch[],
+  staysRefused: boolean,
 ): Closure | undefined {
   const [matches, winners]: [WebMatch[], WebMatch[]] = [[], []];
   for (const match of all) {
@@ -123,6 +143,8 @@ function closureOf(
   }
   const whole = { matches, spared: [] };
   if (matches.length === 0 || successorOf(after, whole) !== undefined) return undefined;
+  // Nobody inherits yet, and whoever is fit today may not be so then.
+  if (staysRefused) return { matches, spared: winners };
   const heirs = heirsOf(after, whole);
   const spared = heirs
     .filter((heir) => isFitHeir(removed, heir) || winners.some((match) => isSameAddress(match, heir.match)))
@@ -134,7 +156,7 @@ function closureOf(
   return spared.length < heirs.length || awaitsHeir ? { matches, spared } : undefined;
 }
 
-function isCatchAll({ host, path, conditions }: WebMatch): boolean {
+export function isCatchAll({ host, path, conditions }: WebMatch): boolean {
   return /^(?:\*|$)/.test(host) && path.length <= 1 && conditions.every(({ subject }) => subject === 'host');
 }
 
@@ -158,7 +180,7 @@ function withoutRefusedRoutes(table: RouteTable): RouteTable {
 export function removedPaths(
   before: RouteTable,
   next: RouteTable,
-  isMistake: (serviceId: string, isCatchAll: boolean) => boolean,
+  isMistake: (serviceId: string, match: WebMatch) => boolean,
 ): readonly (Closure & { readonly serviceId: string })[] {
   return [...before].flatMap(([serviceId, { web }]) => {
     if (next.get(serviceId)?.web === web) return [];
@@ -170,15 +192,28 @@ export function removedPaths(
         (match) =>
           isInForce(match) &&
           !kept.some((other) => isSameAddress(match, other)) &&
-          !(isRefused && isMistake(serviceId, isCatchAll(match))),
+          !(isRefused && isMistake(serviceId, match)),
       );
       const addresses = groupBy(gone, (match) => JSON.stringify({ ...match, scheme: '', priority: 0 }));
       return [...addresses.values()].flatMap((matches) => {
-        const closure = closureOf([before, after], { serviceId, route }, matches);
+        const staysRefused = successorOf(next, { matches, spared: [] })?.route.refusal !== undefined;
+        const closure = closureOf([before, after], { serviceId, route }, matches, staysRefused);
         return closure === undefined ? [] : { ...closure, serviceId };
       });
     });
   });
+}
+
+/** Marks the refused routes whose guards have served, which sets them apart from mere mistakes. */
+export function withLostGuards(table: RouteTable, paths: readonly Closure[]): RouteTable {
+  const result = new Map(table);
+  for (const { serviceId, service, route } of paths.flatMap((path) => successorOf(table, path) ?? [])) {
+    if (route.refusal === undefined) continue;
+    const { web } = result.get(serviceId) ?? service;
+    const routes = web.routes.map((other) => (other === route ? { ...route, isClosed: true } : other));
+    result.set(serviceId, { ...service, web: { ...web, routes } });
+  }
+  return result;
 }
 
 /** A cache, because the leader needs the routes after each change, and compares them by identity. */

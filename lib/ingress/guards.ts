@@ -1,7 +1,7 @@
 // What "protected" means. A guard is a step that keeps some clients out.
 
 import type { IngressUser, WebRoute, WebStep } from '../domain/objects.ts';
-import { rangeContains } from '../network/port-access.ts';
+import { commonRanges, rangeContains } from '../network/port-access.ts';
 import { limitsClients } from './access.ts';
 
 export const GUARDS = ['allow', 'password', 'login'] as const;
@@ -58,14 +58,15 @@ export function admitsMore(before: WebRoute, after: WebRoute): boolean {
   return droppedKinds(before, after).length > 0 || !before.steps.every(isKept);
 }
 
-/** Returns the allow lists of `before` to which `after` only adds clients. */
+/** Returns the allow lists of `before` to which `after` adds clients. Together with a wholly new list, one would admit nobody. */
 export function widenedLists(before: WebRoute, after: WebRoute): readonly WebStep[] {
-  const lists = after.steps.flatMap(({ allow }) => allow ?? []);
+  const [first, ...others] = after.steps.flatMap(({ allow }) => (allow === undefined ? [] : [allow.blocks]));
+  const admitted = others.reduce(commonRanges, first ?? []);
   return before.steps.filter(
     ({ allow }) =>
       allow !== undefined &&
-      lists.some(({ blocks }) => areClientsAmong(allow.blocks, blocks)) &&
-      !lists.some(({ blocks }) => areClientsAmong(blocks, allow.blocks)),
+      !areClientsAmong(admitted, allow.blocks) &&
+      commonRanges(admitted, allow.blocks).length > 0,
   );
 }
 

@@ -1,15 +1,23 @@
 // A rollback takes back code and settings, but lets nobody in who is kept out today.
 
-import type { Labels, RouteSettings, ServiceSpec } from '../domain/objects.ts';
+import type { Labels, RouteSettings, ServiceSpec, WebMatch, WebRoute } from '../domain/objects.ts';
 import { tryOr } from '../errors.ts';
 import { shortList } from '../lists.ts';
+import { commonRanges } from '../network/port-access.ts';
 import { isSameData } from '../same-data.ts';
 import { parseClients, parseUser } from './access.ts';
 import { type Handover, renamedHandovers } from './changed-requests.ts';
-import { withReleasesOf } from './closed-paths.ts';
+import { successorOf, withReleasesOf } from './closed-paths.ts';
 import { claimOf } from './domain.ts';
 import { guardedHandovers } from './guarded-requests.ts';
-import { admitsMore, areClientsAmong, areUsersAmong, droppedKinds, isProtected } from './guards.ts';
+import {
+  admitsMore,
+  areClientsAmong,
+  areUsersAmong,
+  droppedKinds,
+  isProtected,
+  widenedLists,
+} from './guards.ts';
 import { BLANK_INGRESS, isBlankIngress, isWebService, webSettingsOf, withMaintenanceOf } from './ingress.ts';
 import { covers, isSameAddress, siteOf } from './matches.ts';
 import {
@@ -46,10 +54,19 @@ function mapAccess(
   return isBlankIngress(ingress) ? spec : { ...spec, ingress };
 }
 
-const LABEL_LISTS: Readonly<Record<string, typeof areClientsAmong>> = {
-  'basicauth.users': (users, all) => users.every((user) => all.includes(user)),
-  'ipallowlist.sourcerange': areClientsAmong,
-  'ipwhitelist.sourcerange': areClientsAmong,
+type Narrower = (own: readonly string[], newest: readonly string[]) => readonly string[];
+
+/** A list that was wholly replaced stays so, like a password. */
+const narrowClients: Narrower = (own, newest) => {
+  if (areClientsAmong(own, newest)) return own;
+  const common = commonRanges(newest, own);
+  return common.length === 0 || areClientsAmong(newest, own) ? newest : common;
+};
+
+const LABEL_LISTS: Readonly<Record<string, Narrower>> = {
+  'basicauth.users': (own, newest) => (own.every((user) => newest.includes(user)) ? own : newest),
+  'ipallowlist.sourcerange': narrowClients,
+  'ipwhitelist.sourcerange': narrowClients,
 };
 
 /** A rollback has to repair a list with a mistake, which keeps everybody out. */
@@ -58,16 +75,21 @@ function isReadableList(option: string, items: readonly string[]): boolean {
   return tryOr(() => items.map((item) => parse(item)).length > 0, false);
 }
 
-/** Replaces each list of users or clients by the newest one at its place, unless that admits all of them. */
+/** Takes those out of each list of users or clients whom the newest one at its place lacks. */
 function withNewestLists(spec: ServiceSpec, newestFirst: readonly ServiceSpec[]): ServiceSpec {
   let { labels } = spec;
   for (const [name, options] of traefikLabelsOf(spec.labels)?.middlewares ?? []) {
-    for (const [option, isAmong] of Object.entries(LABEL_LISTS)) {
+    for (const [option, narrow] of Object.entries(LABEL_LISTS)) {
       const newest = newestFirst
         .flatMap((other) => traefikLabelsOf(other.labels)?.middlewares.get(name) ?? [])
         .find((other) => isReadableList(option, listOf(other, option)));
-      if (newest !== undefined && !isAmong(listOf(options, option), listOf(newest, option)))
-        labels = replaceLabels(labels, labelsOf(options, option), labelsOf(newest, option));
+      if (newest === undefined) continue;
+      const [own, theirs] = [listOf(options, option), listOf(newest, option)];
+      const kept = narrow(own, theirs);
+      if (kept === own) continue;
+      const label = options.get(option)?.label ?? `traefik.http.middlewares.${name}.${option}`;
+      const added = kept === theirs ? labelsOf(newest, option) : { [label]: kept.join() };
+      labels = replaceLabels(labels, labelsOf(options, option), added);
     }
   }
   return mapAccess({ ...spec, labels }, newestFirst, (own, others) => {
@@ -75,7 +97,7 @@ function withNewestLists(spec: ServiceSpec, newestFirst: readonly ServiceSpec[])
     const allowed = others.find((other) => other.allowed?.length)?.allowed;
     return {
       ...(users && !areUsersAmong(own.users ?? [], users) && { users }),
-      ...(allowed && !areClientsAmong(own.allowed ?? [], allowed) && { allowed }),
+      ...(allowed && own.allowed?.length && { allowed: narrowClients(own.allowed, allowed) }),
     };
   });
 }
@@ -124,37 +146,94 @@ function withGuardSettingsOf(model: ServiceSpec, spec: ServiceSpec): ServiceSpec
   });
 }
 
-/** A path that comes back with its own guard, or its own tasks, opens nothing of the wider route. */
+/** A path that comes back opens nothing of another service's wider route, because it leads to other tasks. */
 function isReturningPath({ before, after }: Handover): boolean {
   const match = { ...after.match, scheme: before.match.scheme };
-  const isApart =
-    isProtected(after.route) || (before.serviceId !== after.serviceId && before.route.isClosed !== true);
+  const isApart = before.serviceId !== after.serviceId && before.route.isClosed !== true;
   return isApart && covers(before.match, match) && !isSameAddress(before.match, match);
 }
 
 export interface Rollback {
   readonly serviceId: string;
   readonly today: ServiceSpec;
+  /** The version that serves while `today` has not proven itself. */
+  readonly serving?: ServiceSpec;
   /** The stored specifications, newest first. They tell who was removed from a list that today's version lacks. */
   readonly history: readonly ServiceSpec[];
   /** Returns the routes of all services if this one had `spec`. */
   readonly tableWith: (spec: ServiceSpec) => RouteTable;
 }
 
-/** Returns where the service gets requests between two tables; undefined if there are too many routes to tell. */
+/** Returns the requests that the service gets, or leaves to a wider route; undefined if there are too many routes to tell. */
 function handoversTo(serviceId: string, from: RouteTable, to: RouteTable): readonly Handover[] | undefined {
   const { handovers, isWhole } = guardedHandovers(from, to);
   if (!isWhole) return undefined;
-  return [...handovers, ...renamedHandovers(from, to)].filter(
-    ({ before, after }) =>
-      [serviceId, before.serviceId].includes(after.serviceId) && after.route.target !== undefined,
-  );
+  return [...handovers, ...renamedHandovers(from, to)].filter(({ before, after }) => {
+    if (after.route.target === undefined) return false;
+    if ([serviceId, before.serviceId].includes(after.serviceId)) return true;
+    const match = { ...after.match, scheme: before.match.scheme };
+    return (
+      before.serviceId === serviceId && !covers(before.match, match) && !isSameAddress(before.match, match)
+    );
+  });
 }
 
-function opens(handover: Handover): boolean {
+function opensClosedPath({ before, after }: Handover): boolean {
+  return before.route.isClosed === true && !isProtected(after.route);
+}
+
+/** Returns the route that the service had for the address when it last served it. */
+function lastServed(
+  { serviceId, history, tableWith }: Rollback,
+  { match, route }: Pick<Handover['before'], 'match' | 'route'>,
+): WebRoute | undefined {
+  for (const spec of history) {
+    const found = successorOf(tableWith(spec), { matches: [match], spared: [] });
+    if (found?.serviceId !== serviceId || found.route.target === undefined) continue;
+    // Had an open version served, the path would not be closed.
+    if (route.isClosed !== true || isProtected(found.route)) return found.route;
+  }
+  return undefined;
+}
+
+/** A route that is refused or closed today stands for the guards that it had last. */
+function opens(rollback: Rollback, handover: Handover): boolean {
   const { before, after } = handover;
   if (isReturningPath(handover)) return false;
-  return before.route.isClosed === true ? !isProtected(after.route) : admitsMore(before.route, after.route);
+  const last = before.route.refusal === undefined ? before.route : lastServed(rollback, before);
+  return opensClosedPath(handover) || (last !== undefined && admitsMore(last, after.route));
+}
+
+/** Returns an address that comes back with less than its last guards. Nobody answers it today, so it has no handover. */
+function weakerReturn(
+  rollback: Rollback,
+  spec: ServiceSpec,
+  handovers: readonly Handover[],
+): WebMatch | undefined {
+  const servedWith = (version: ServiceSpec) =>
+    (rollback.tableWith(version).get(rollback.serviceId)?.web.routes ?? []).flatMap((route) =>
+      route.target === undefined ? [] : route.matches.map((match) => ({ route, match })),
+    );
+  const answered = new Set([
+    ...servedWith(rollback.today).map(({ match }) => siteOf(match)),
+    ...handovers
+      .filter(({ before }) => before.serviceId === rollback.serviceId && before.route.target !== undefined)
+      .map(siteOf),
+  ]);
+  return servedWith(spec).find((returning) => {
+    if (returning.match.scheme === 'http' || answered.has(siteOf(returning.match))) return false;
+    const last = lastServed(rollback, returning);
+    return last !== undefined && admitsMore(last, returning.route);
+  })?.match;
+}
+
+/** Unlike {@link opens}, this accepts a password or a login that today's version has replaced. */
+function weakens(handover: Handover): boolean {
+  const [before, after] = [handover.before.route, handover.after.route];
+  if (isReturningPath(handover)) return false;
+  return (
+    opensClosedPath(handover) || droppedKinds(before, after).length + widenedLists(before, after).length > 0
+  );
 }
 
 /** A request has one password and one session, so a second list of users or a second login may keep everybody out. */
@@ -167,11 +246,18 @@ function asksTwice(handover: Handover): boolean {
 }
 
 /** Says how the return to `spec` may admit somebody new; undefined if it does not. */
-export function whyOpening({ serviceId, today, tableWith }: Rollback, spec: ServiceSpec): string | undefined {
+export function whyOpening(rollback: Rollback, spec: ServiceSpec): string | undefined {
+  const { serviceId, today, serving, tableWith } = rollback;
   if (!isWebService(today) && !isWebService(spec)) return undefined;
-  const handovers = handoversTo(serviceId, tableWith(today), tableWith(spec));
-  if (handovers === undefined) return 'has too many other routes to tell whom it lets in';
-  const opened = handovers.find(opens);
+  const [ofToday, ofServing] = [today, serving].map((from) =>
+    from === undefined ? [] : handoversTo(serviceId, tableWith(from), tableWith(spec)),
+  );
+  if (ofToday === undefined || ofServing === undefined)
+    return 'has too many other routes to tell whom it lets in';
+  const opened =
+    ofToday.find((handover) => opens(rollback, handover)) ??
+    ofServing.find(weakens) ??
+    weakerReturn(rollback, spec, ofToday);
   return opened && `lets more clients open ${opened.host || '*'}${opened.path}`;
 }
 
@@ -181,22 +267,31 @@ export function whyOpening({ serviceId, today, tableWith }: Rollback, spec: Serv
  * choice has those of both versions, {@link whyOpening} objects to the result.
  */
 export function withTodaysAccess(rollback: Rollback, stored: ServiceSpec): ServiceSpec {
-  const { serviceId, today, history, tableWith } = rollback;
+  const { serviceId, today, serving = today, history, tableWith } = rollback;
   const earlier = withReleasesOf(today, stored);
-  if (isSameData(webSettingsOf(today), webSettingsOf(earlier))) return earlier;
+  if ([today, serving].every((spec) => isSameData(webSettingsOf(spec), webSettingsOf(earlier))))
+    return earlier;
   const narrowed = withNewestLists(earlier, [today, ...history]);
   const [current, own] = [tableWith(today), tableWith(narrowed)];
   const hasNo = (from: RouteTable, spec: ServiceSpec, isFault: (handover: Handover) => boolean) =>
     handoversTo(serviceId, from, tableWith(spec))?.some(isFault) === false;
-  if (hasNo(current, narrowed, opens)) return isSameData(narrowed, earlier) ? earlier : narrowed;
+  if (whyOpening(rollback, narrowed) === undefined) return isSameData(narrowed, earlier) ? earlier : narrowed;
 
   const keepsOwnGuards = (spec: ServiceSpec) =>
     hasNo(own, spec, ({ before, after }) => droppedKinds(before.route, after.route).length > 0);
   const isFit = (spec: ServiceSpec) =>
-    hasNo(current, spec, (handover) => opens(handover) || asksTwice(handover)) && keepsOwnGuards(spec);
-  const guarded = withGuardSettingsOf(today, narrowed);
-  const inPlace = [guarded, withLoginsOf(today, guarded)].find(isFit);
-  if (inPlace !== undefined) return inPlace;
+    whyOpening(rollback, spec) === undefined && hasNo(current, spec, asksTwice) && keepsOwnGuards(spec);
+  // Today's version may have lost a guard, with its domain, by a mistake, or in an update that has not ended.
+  const isBroken = (spec: ServiceSpec) =>
+    tableWith(spec)
+      .get(serviceId)
+      ?.web.routes.some(({ refusal }) => refusal !== undefined) === true;
+  const working = history.filter((spec) => !isBroken(spec));
+  for (const model of new Set([...(isBroken(today) ? [] : [today]), ...working, today, serving])) {
+    const guarded = withGuardSettingsOf(model, narrowed);
+    const inPlace = [guarded, withLoginsOf(model, guarded)].find(isFit);
+    if (inPlace !== undefined) return inPlace;
+  }
 
   const bare = withRoutesOf(today, earlier);
   const rerouted = [withGuardSettingsOf(narrowed, bare)].find(isFit) ?? [bare].find(keepsOwnGuards);
@@ -218,12 +313,26 @@ export function withTodaysAccess(rollback: Rollback, stored: ServiceSpec): Servi
 /** Returns an earlier specification of the service that lets nobody in whom the service keeps out now. */
 export type AccessKeeper = (earlier: ServiceSpec) => ServiceSpec;
 
+function loginsOf({ ingress, labels }: ServiceSpec): readonly string[] {
+  const middlewares = [...(traefikLabelsOf(labels)?.middlewares.values() ?? [])];
+  return [
+    ingress?.login,
+    ...(ingress?.routes.map(({ settings }) => settings?.login) ?? []),
+    ...middlewares.map((options) => options.get('forwardauth.address')?.value),
+  ].flatMap((address) => address || []);
+}
+
 /** Describes what a rollback to `earlier` has left as it was. */
 export function keptAccess(earlier: ServiceSpec, restored: ServiceSpec): readonly string[] {
   if (isSameData(webSettingsOf(withMaintenanceOf(restored, earlier)), webSettingsOf(restored))) return [];
   const lost = lostAddresses(earlier, restored);
+  // Skep cannot tell a stricter login from a mistyped one. The address may contain a password or a token.
+  const logins = [...new Set(loginsOf(restored))]
+    .filter((address) => !loginsOf(earlier).includes(address))
+    .map((address) => address.replace(/\/\/[^/]*@/, '//').replace(/\?.*/s, ''));
   return [
     'its domains keep their newer protection, because the earlier version let more clients in',
+    ...(logins.length === 0 ? [] : [`its login stays at ${shortList(logins)}`]),
     ...(lost.length === 0 ? [] : [`it does not get ${shortList(lost)} back`]),
   ];
 }

@@ -12,6 +12,7 @@ import {
   webSettingsOf,
 } from './ingress.ts';
 import { type Options, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
+import { formatRule, parseRule } from './traefik-rule.ts';
 
 export function labelsOf(options: Options | undefined, prefix = ''): Labels {
   const wanted = [...(options ?? [])].filter(
@@ -57,26 +58,31 @@ function routersOf(spec: ServiceSpec): readonly Router[] {
   }));
 }
 
-/** The priority of a router that has several hosts, and leaves some of them to other routes. */
-const YIELDING = '1';
-
-/** A path with that priority would also lose against its own site. */
-function canYield({ addresses }: Router): boolean {
-  return addresses.every((address) => !address.includes('/'));
+/** Spaces give the result the length of `rule`, because that is its priority among all other routes. */
+function ruleWithout(rule: string, taken: readonly string[]): string {
+  const kept = parseRule(rule).matches.filter(
+    ({ host, path, pathKind }) =>
+      !taken.includes(
+        claimOf({ host, path: path.replace(/\/+$/, ''), port: 0, exactPath: pathKind === 'exact' }),
+      ),
+  );
+  if (kept.length === 0) return rule;
+  const shorter = formatRule(kept);
+  const lengthOf = (text: string) => new TextEncoder().encode(text).length;
+  return `${shorter.slice(0, -1)}${' '.repeat(Math.max(0, lengthOf(rule) - lengthOf(shorter)))})`;
 }
 
-/** Returns the specification without the routers for these addresses. One that also has other hosts yields. */
+/** Takes the addresses out of the rules of the routers, and removes those that have no others. */
 export function withoutRouters(spec: ServiceSpec, taken: readonly string[]): ServiceSpec {
   let { labels } = spec;
-  for (const router of routersOf(spec)) {
-    const { name, options, addresses } = router;
+  for (const { options, addresses } of routersOf(spec)) {
     const kept = addresses.filter((address) => !taken.includes(address));
-    if (kept.length === addresses.length) continue;
-    if (kept.length === 0) labels = replaceLabels(labels, labelsOf(options), {});
-    else if (canYield(router))
-      labels = replaceLabels(labels, labelsOf(options, 'priority'), {
-        [`traefik.http.routers.${name}.priority`]: YIELDING,
-      });
+    const rule = options.get('rule');
+    if (kept.length === addresses.length || rule === undefined) continue;
+    labels =
+      kept.length === 0
+        ? replaceLabels(labels, labelsOf(options), {})
+        : { ...labels, [rule.label]: ruleWithout(rule.value, taken) };
   }
   return { ...spec, labels };
 }
@@ -98,12 +104,12 @@ export function withDefinitionsOf(model: Labels, own: Labels): Labels {
 
 function withLostRouters(earlier: ServiceSpec, spec: ServiceSpec): ServiceSpec {
   const lost = lostAddresses(earlier, spec);
-  const yielding = withoutRouters(earlier, claimedAddresses(spec));
-  const routers = routersOf(yielding).filter(({ addresses }) => addresses.some((one) => lost.includes(one)));
+  const rest = withoutRouters(earlier, claimedAddresses(spec));
+  const routers = routersOf(rest).filter(({ addresses }) => addresses.some((one) => lost.includes(one)));
   if (routers.length === 0) return spec;
   const present = usesLabels(spec) ? traefikLabelsOf(spec.labels) : undefined;
   if (present === undefined) {
-    const labels = replaceLabels(spec.labels, webSettingsOf(spec).labels, webSettingsOf(yielding).labels);
+    const labels = replaceLabels(spec.labels, webSettingsOf(spec).labels, webSettingsOf(rest).labels);
     const ingress = hasOwnDomains(spec) && { ...BLANK_INGRESS, ...spec.ingress, keepsLabels: true };
     return { ...spec, labels, ...(ingress && { ingress }) };
   }

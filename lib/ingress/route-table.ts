@@ -26,6 +26,8 @@ export interface ServiceRoutes {
   /** The rules of the routes that come from labels, by the name of the route. */
   readonly rules: ReadonlyMap<string, string>;
   readonly ignored: readonly IgnoredLabels[];
+  /** The matches of the previous version, as long as its tasks may answer. */
+  readonly provenMatches?: readonly WebMatch[];
 }
 
 /** By the ID of the service. */

@@ -1,12 +1,12 @@
-import { patternFor } from './domain.ts';
 // Reads the rule of a Traefik router, in the syntax of version 2 or 3.
 
 import { RE2JS, RE2JSException } from 're2js';
 import type { WebCondition, WebMatch } from '../domain/objects.ts';
 import { invalidArgument, SkepError } from '../errors.ts';
+import { groupBy } from '../lists.ts';
 import { quote } from '../text/requirements.ts';
 import { parseClients } from './access.ts';
-import { isHttpToken, parseHost } from './domain.ts';
+import { isHttpToken, parseHost, patternFor } from './domain.ts';
 
 export type Match = Omit<WebMatch, 'scheme' | 'priority'>;
 
@@ -297,4 +297,33 @@ export function parseRule(rule: string): Rule {
     if (!(thrown instanceof SkepError)) throw thrown;
     return { matches: guessedMatches(rule), problem: thrown.message };
   }
+}
+
+function matcherText({ subject, name, test, value, isNegated }: WebCondition): string {
+  const stem = {
+    host: 'Host',
+    path: 'Path',
+    method: 'Method',
+    header: 'Header',
+    query: 'Query',
+    client: 'ClientIP',
+  }[subject];
+  const ending = { equals: '', prefix: 'Prefix', pattern: 'Regexp' }[test];
+  const values = (name === '' ? [value] : [name, value]).map((text) =>
+    text.includes('`') ? `"${text.replaceAll(/["\\]/g, '\\$&')}"` : `\`${text}\``,
+  );
+  return `${isNegated ? '!' : ''}${stem}${ending}(${values.join()})`;
+}
+
+/** Returns a rule that has these matches. */
+export function formatRule(matches: readonly Match[]): string {
+  const afterHost = ({ path, pathKind, conditions }: Match) => {
+    const ofPath = path === '' ? [] : [condition('path', pathKind === 'exact' ? 'equals' : 'prefix', path)];
+    return [...ofPath, ...conditions].map((one) => `&&${matcherText(one)}`).join('');
+  };
+  const alternatives = [...groupBy(matches, afterHost)].map(([rest, alike]) => {
+    const hosts = alike.map(({ host }) => matcherText(condition('host', 'equals', host || '*'))).join('||');
+    return alike.length > 1 && rest !== '' ? `(${hosts})${rest}` : `${hosts}${rest}`;
+  });
+  return alternatives.join('||');
 }

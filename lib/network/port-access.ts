@@ -43,6 +43,13 @@ export function rangeContains(outer: string, inner: string): boolean {
   return subnetsOverlap(large, small) && prefixLengthOf(large) <= prefixLengthOf(small);
 }
 
+/** Returns the ranges of the addresses that are in both lists. */
+export function commonRanges(one: readonly string[], other: readonly string[]): readonly string[] {
+  const within = (ranges: readonly string[], all: readonly string[]) =>
+    ranges.filter((range) => all.includes(range) || all.some((outer) => rangeContains(outer, range)));
+  return [...new Set([...within(one, other), ...within(other, one)])];
+}
+
 export function isLoopback(range: string): boolean {
   return rangeContains(LOOPBACK[versionOfRange(range)], range);
 }

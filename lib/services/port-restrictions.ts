@@ -1,5 +1,5 @@
 import type { PortAccess, PortConfig, ServiceSpec, Task } from '../domain/objects.ts';
-import { describeAccess, isWider } from '../network/port-access.ts';
+import { commonRanges, describeAccess, isWider } from '../network/port-access.ts';
 import { portRanges, shownNumbers } from '../network/ports.ts';
 import { isSameData } from '../same-data.ts';
 
@@ -77,6 +77,37 @@ export function noWiderThan(
     return access === undefined ? port : { ...port, access };
   });
   return kept.every((port, index) => port === ports[index]) ? ports : kept;
+}
+
+/**
+ * Returns the ports for the time in which tasks of a version with the `previous` ones may answer: who was added waits.
+ * A list that was wholly replaced applies at once, because nobody is in both.
+ */
+export function portsDuringUpdate(
+  previous: readonly PortConfig[],
+  ports: readonly PortConfig[],
+): readonly PortConfig[] {
+  const common = (old: readonly string[], own: readonly string[] = []) => {
+    const both = own.length === 0 ? old : commonRanges(old, own);
+    return both.length === 0 ? own : both;
+  };
+  if (!previous.some(({ access }) => access !== undefined)) return ports;
+  return ports.map((port) => {
+    const old = loosened(port, previous);
+    if (old === undefined) return port;
+    const { addresses, clients } = port.access ?? {};
+    return {
+      ...port,
+      access: { addresses: common(old.addresses, addresses), clients: common(old.clients, clients) },
+    };
+  });
+}
+
+/** Returns `current` with the ports that it has removed, as they were last. */
+export function withRemovedPorts(current: ServiceSpec, newestFirst: readonly ServiceSpec[]): ServiceSpec {
+  const ports = [...current.endpoint.ports];
+  for (const { endpoint } of newestFirst) ports.push(...removedPorts(endpoint.ports, ports));
+  return { ...current, endpoint: { ...current.endpoint, ports } };
 }
 
 /** Like {@link noWiderThan}, for a specification from a source that cannot mean to open a port. */

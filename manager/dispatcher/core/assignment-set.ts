@@ -31,6 +31,7 @@ import { dashboardServer } from '../../../lib/ingress/swarm-settings.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { noWiderThan } from '../../../lib/services/port-restrictions.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
+import { withServingRestrictions } from '../../../lib/services/serving-guards.ts';
 import {
   createSiblingsOf,
   type SiblingsOf,
@@ -223,7 +224,7 @@ function balancerItem(service: Service, routes: RouteTable): BalancerItem | unde
   if (known !== undefined && known.web === web) return known;
   const { mode = service.spec.endpoint.mode, vips = [], ports: granted = [] } = service.endpoint ?? {};
   // The endpoint stays behind the specification while the allocator cannot grant it.
-  const ports = noWiderThan(service.spec.endpoint.ports, granted);
+  const ports = withServingRestrictions(service, noWiderThan(service.spec.endpoint.ports, granted));
   const privatePorts = ports.filter(({ access }) => access !== undefined);
   const routing = web && earlierRouting(web.routes);
   const split = splitOf(service);

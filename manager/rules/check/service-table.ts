@@ -133,6 +133,7 @@ export const REQUIREMENTS = {
   },
   'opening-rollback': {
     writers: IN_THIS_SWARM,
+    isStrict: true,
     require: ({ view, service, before, isRollback }) =>
       before &&
       (isRollback || beginsRollback(before, service)) &&

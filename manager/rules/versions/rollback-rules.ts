@@ -12,7 +12,11 @@ import {
   withContentsExcept,
   withSecretsOf,
 } from '../../../lib/services/file-versions.ts';
-import { rollbackPortWarnings, withProtectionOf } from '../../../lib/services/port-restrictions.ts';
+import {
+  rollbackPortWarnings,
+  withProtectionOf,
+  withRemovedPorts,
+} from '../../../lib/services/port-restrictions.ts';
 import {
   canFallBack,
   pauseReasonOf,
@@ -21,6 +25,7 @@ import {
   withFailedOrigin,
 } from '../../../lib/services/previous-version.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
+import { withServingRestrictions } from '../../../lib/services/serving-guards.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
@@ -34,7 +39,7 @@ import { storeService } from '../services/store-service.ts';
 import { holdersOf } from '../volumes/volume-places.ts';
 import { accessKeeperOf, keptAccessWarnings } from '../web/rollback-access.ts';
 import { abortRelease, canAbort, contentWarnings } from './release-rules.ts';
-import { isUnproven, outcomeOf, type RevisionOutcome, replaceSpec } from './service-revisions.ts';
+import { historyOf, isUnproven, outcomeOf, type RevisionOutcome, replaceSpec } from './service-revisions.ts';
 
 /** Swaps the current and the previous specification, and remembers if the current one never ran. */
 function swapSpecs(view: StoreView, service: Service, spec: ServiceSpec): Service {
@@ -160,10 +165,16 @@ export function rollBackTo(
   // Who takes back an update that has not succeeded does not ask for the ports that it removed.
   const keepsClosed =
     isPrevious && (['updating', 'paused'].includes(current.updateStatus?.state ?? '') || isHeldBack(current));
+  const { endpoint } = current.spec;
+  const served = {
+    ...current.spec,
+    endpoint: { ...endpoint, ports: withServingRestrictions(current, endpoint.ports) },
+  };
+  const binding = isPrevious ? served : withRemovedPorts(served, historyOf(view, current.id));
   const spec = restoredSpec(
     view,
     current,
-    accessKeeperOf(view, current)(withProtectionOf(current.spec, earlier, { keepsClosed })),
+    accessKeeperOf(view, current)(withProtectionOf(binding, earlier, { keepsClosed })),
     undoneFiles,
   );
   const reason = pauseReasonOf(current) ?? 'update rolled back by a user';

@@ -238,3 +238,11 @@ function originAfter(service: Service, spec: ServiceSpec): Service['origin'] {
   const failure = pauseReasonOf(service);
   return failure === undefined ? undefined : { ...origin, failure };
 }
+
+/** Returns the stored specifications of a service, newest first. */
+export function historyOf(view: StoreView, serviceId: string): readonly ServiceSpec[] {
+  return view
+    .revisionsOfService(serviceId)
+    .map(({ packedSpec }) => unpackSpec(packedSpec))
+    .reverse();
+}

@@ -1,32 +1,42 @@
 // Keeps the swarm's list of closed paths. lib/ingress/closed-paths.ts says what they are.
 
-import type { Change, ClosedPath, Cluster, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import type {
+  Change,
+  ClosedPath,
+  Cluster,
+  Service,
+  ServiceSpec,
+  WebMatch,
+} from '../../../lib/domain/objects.ts';
 import { notFound, SkepError } from '../../../lib/errors.ts';
 import {
+  hasFitHeirs,
   heirsOf,
   isAddressOf,
+  isCatchAll,
   isReleasedBy,
   RELEASE_LABEL,
   removedPaths,
   successorOf,
   withClosedPaths,
 } from '../../../lib/ingress/closed-paths.ts';
-import { claimOf } from '../../../lib/ingress/domain.ts';
 import { isProtected } from '../../../lib/ingress/guards.ts';
 import { isWebService, webSettingsOf } from '../../../lib/ingress/ingress.ts';
+import { isSameAddress } from '../../../lib/ingress/matches.ts';
 import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { routeTable } from '../../../lib/ingress/route-table.ts';
 import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { isSameTaskButForContents } from '../../../lib/services/file-versions.ts';
 import { mayServePrevious } from '../../../lib/services/release.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { quote } from '../../../lib/text/requirements.ts';
-import { unpackSpec } from '../../../proto/packed-spec.ts';
 import type { ObjectTables } from '../../store/core/indexes.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import type { Outcome } from '../rule.ts';
+import { historyOf } from '../versions/service-revisions.ts';
 import {
   closedPathsOf,
   guardedRoutesOf,
@@ -50,19 +60,25 @@ function clusterAfter(view: StoreView, changes: readonly Change[]): Cluster | un
 }
 
 function mayAffectPaths(view: StoreView, change: Change): boolean {
-  const before = view.services.get(change.kind === 'put' ? change.object.id : change.id);
-  const wasOnWeb = before !== undefined && isWebService(before.spec);
-  if (change.kind === 'remove') return wasOnWeb;
+  if (change.kind === 'remove') {
+    const removed = change.objectKind === 'service' ? view.services.get(change.id) : undefined;
+    return removed !== undefined && isWebService(removed.spec);
+  }
   const { object } = change;
   if (object.kind === 'cluster') return !isSameData(object.spec.ingress, view.cluster?.spec.ingress);
   if (object.kind !== 'service') return false;
-  if (closedPathsOf(view).length > 0 && isWebService(object.spec)) return true;
+  const before = view.services.get(object.id);
+  const mayRelease = closedPathsOf(view).length > 0 && isWebService(object.spec);
   // A second definition of a middleware can stop the routers of others.
-  if (!wasOnWeb) return (traefikLabelsOf(object.spec.labels)?.middlewares.size ?? 0) > 0;
-  return (
-    before.leavesAtMs !== object.leavesAtMs ||
-    !isSameData(webSettingsOf(before.spec), webSettingsOf(object.spec))
-  );
+  if (before === undefined || !isWebService(before.spec))
+    return mayRelease || (traefikLabelsOf(object.spec.labels)?.middlewares.size ?? 0) > 0;
+  const factsOf = (service: Service) => [
+    service.leavesAtMs,
+    webSettingsOf(service.spec),
+    service.spec.task.networks,
+    mayRelease && [mayServePrevious(service), service.spec.labels[RELEASE_LABEL]],
+  ];
+  return !isSameData(factsOf(before), factsOf(object));
 }
 
 /** A version that opens the path only releases it once it serves, because it may still be rolled back. */
@@ -92,20 +108,36 @@ function mayHaveBadPattern({ nodes }: StoreView, serviceId: string, matches: Clo
   );
 }
 
-/** Reports whether the service gets other domains or rules, which one of its earlier versions had. */
-function returnsToEarlierRules(view: StoreView, { id, spec }: Service): boolean {
-  const rulesOf = ({ ingress, labels }: ServiceSpec) => [
-    ingress?.routes.map(claimOf) ?? [],
-    [...(traefikLabelsOf(labels)?.routers.values() ?? [])].map((router) => router.get('rule')?.value),
-  ];
-  const isSame = (other: ServiceSpec | undefined) =>
-    other !== undefined && isSameData(rulesOf(other), rulesOf(spec));
-  const stored = view.services.get(id);
-  if (isSame(stored?.spec)) return false;
-  return (
-    isSame(stored?.previousSpec) ||
-    view.revisionsOfService(id).some(({ packedSpec }) => isSame(unpackSpec(packedSpec)))
+/** Returns the routes that all services would have with another specification of this one. */
+function routesWith(view: StoreView, service: Service, spec: ServiceSpec): RouteTable {
+  return routesOf(view, [{ kind: 'put', object: { ...service, spec } }]);
+}
+
+/** Reports whether the tasks of the service were deployed without a route for the address, so that they expect none. */
+function hasRunWithout(view: StoreView, service: Service, match: WebMatch): boolean {
+  const { previousSpec } = view.services.get(service.id) ?? {};
+  return [...(previousSpec === undefined ? [] : [previousSpec]), ...historyOf(view, service.id)].some(
+    (spec) => {
+      if (!isSameTaskButForContents(spec.task, service.spec.task)) return false;
+      const routes =
+        routeTable([{ ...service, spec }], view.cluster?.spec.ingress).get(service.id)?.web.routes ?? [];
+      return !routes.some(({ matches }) => matches.some((other) => isSameAddress(other, match)));
+    },
   );
+}
+
+/** Reports whether the change repairs the service of the path, and would not have closed it without the mistake. */
+function isRepaired(
+  view: StoreView,
+  [before, after]: readonly [RouteTable, RouteTable],
+  path: ClosedPath,
+): boolean {
+  const [service] = view.servicesBy.named(path.service);
+  const isBroken = (table: RouteTable) =>
+    table.get(service?.id ?? '')?.web.routes.some(({ refusal }) => refusal !== undefined) === true;
+  if (service === undefined || !isBroken(before) || isBroken(after)) return false;
+  const working = historyOf(view, service.id).find((spec) => !isBroken(routesWith(view, service, spec)));
+  return working !== undefined && hasFitHeirs(routesWith(view, service, working), after, path);
 }
 
 /** Returns the idle paths beyond the limits. The stack that has the most gives up its oldest. */
@@ -126,11 +158,11 @@ export function closedPathsAfter(view: StoreView, changes: readonly Change[]): r
   const before = guardedRoutesOf(view);
   const after = routesOf({ servicesBy: view.servicesBy, cluster }, changes);
   const services = webServicesAfter(view, changes);
-  const isMistake = (id: string, isCatchAll: boolean) => {
+  const isMistake = (id: string, match: WebMatch) => {
     // Another proxy may have served what Skep refuses.
     if (whyLabelsUnservedIn(view) !== undefined) return false;
     const service = services.get(id);
-    return isCatchAll || (service !== undefined && returnsToEarlierRules(view, service));
+    return isCatchAll(match) || (service !== undefined && hasRunWithout(view, service, match));
   };
   const added = removedPaths(before, after, isMistake).flatMap(({ serviceId, matches, spared }) => {
     const service = view.services.get(serviceId);
@@ -138,7 +170,9 @@ export function closedPathsAfter(view: StoreView, changes: readonly Change[]): r
     if (stored.some((path) => isSameData(path.matches, matches))) return [];
     return { matches, spared, service: service.spec.name, stack: stackOf(service) ?? '' };
   });
-  const paths = [...stored, ...added].filter((path) => !isReleased(after, services, path));
+  const paths = [...stored, ...added].filter(
+    (path) => !isReleased(after, services, path) && !isRepaired(view, [before, after], path),
+  );
   const isIdle = (path: ClosedPath) =>
     [before, after].every((table) => heirsOf(table, path).length === 0 && !successorOf(table, path));
   const mayForget = added.length > 0 && stored.length > MAX_IDLE_PATHS_OF_STACK;

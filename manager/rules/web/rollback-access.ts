@@ -2,33 +2,47 @@
 
 import type { Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
-import { heirsOf } from '../../../lib/ingress/closed-paths.ts';
+import { heirsOf, withLostGuards } from '../../../lib/ingress/closed-paths.ts';
 import { isWebService, webSettingsOf } from '../../../lib/ingress/ingress.ts';
 import type { AccessKeeper, Rollback } from '../../../lib/ingress/kept-access.ts';
 import { keptAccess, whyOpening, withTodaysAccess } from '../../../lib/ingress/kept-access.ts';
 import { routeTable } from '../../../lib/ingress/route-table.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { specBefore, takeBack, withReasons } from '../../../lib/services/previous-version.ts';
-import { unpackSpec } from '../../../proto/packed-spec.ts';
+import { mayServePrevious } from '../../../lib/services/release.ts';
+import { servingSpecOf, withDroppedMiddlewares } from '../../../lib/services/serving-guards.ts';
 import type { ObjectTables } from '../../store/core/indexes.ts';
 import type { StoreView } from '../../store/store.ts';
+import { historyOf } from '../versions/service-revisions.ts';
 import { closedPathsAfter, closedRoutesOf } from './closed-path-rules.ts';
 import { closedWarnings } from './route-warnings.ts';
 import { closedPathsOf, routesOf } from './web-routes.ts';
 
-function rollbackOf(view: StoreView, service: Service, history: Rollback['history'] = []): Rollback {
+function rollbackOf(view: StoreView, service: Service): Rollback {
   // The version that returns has served, so it would release closed paths at once.
   const { unproven: _, ...settled } = service;
-  const tableWith = (spec: ServiceSpec) =>
-    closedRoutesOf(view, spec === service.spec ? [] : [{ kind: 'put', object: { ...settled, spec } }]);
-  return { serviceId: service.id, today: service.spec, history, tableWith };
+  const tables = new Map([[service.spec, withLostGuards(closedRoutesOf(view), closedPathsOf(view))]]);
+  const tableWith = (spec: ServiceSpec) => {
+    const table = tables.get(spec) ?? closedRoutesOf(view, [{ kind: 'put', object: { ...settled, spec } }]);
+    tables.set(spec, table);
+    return table;
+  };
+  return {
+    serviceId: service.id,
+    today: service.spec,
+    ...(mayServePrevious(service) && { serving: servingSpecOf(service, view.servicesBy.onWeb()) }),
+    history: historyOf(view, service.id),
+    tableWith,
+  };
 }
 
 export function accessKeeperOf(view: StoreView, service: Service): AccessKeeper {
   return (earlier) => {
     if (!isWebService(earlier) && !isWebService(service.spec)) return earlier;
-    const history = view.revisionsOfService(service.id).map(({ packedSpec }) => unpackSpec(packedSpec));
-    return withTodaysAccess(rollbackOf(view, service, history.reverse()), earlier);
+    const whole = mayServePrevious(service)
+      ? withDroppedMiddlewares(service, earlier, view.servicesBy.onWeb())
+      : earlier;
+    return withTodaysAccess(rollbackOf(view, service), whole);
   };
 }
 
@@ -57,10 +71,8 @@ export function keptAccessWarnings(earlier: ServiceSpec, restored: ServiceSpec):
 
 /** Throws FAILED_PRECONDITION if the return to `spec` admits somebody whom the service keeps out. */
 export function requireKeptAccess(view: StoreView, service: Service, spec: ServiceSpec): void {
-  // Even today's routes open a closed path, if only a failed version named it.
-  const mayOpen =
-    closedPathsOf(view).length > 0 && !isSameData(webSettingsOf(specBefore(service)), webSettingsOf(spec));
-  if (!mayOpen && isSameData(webSettingsOf(service.spec), webSettingsOf(spec))) return;
+  const versions = [service.spec, ...(mayServePrevious(service) ? [specBefore(service)] : [])];
+  if (versions.every((version) => isSameData(webSettingsOf(version), webSettingsOf(spec)))) return;
   const reason = whyOpening(rollbackOf(view, service), spec);
   if (reason === undefined) return;
   throw failedPrecondition(

@@ -36,6 +36,8 @@ interface Address {
   readonly scheme: 'http' | 'https';
   readonly host: string;
   readonly path: string;
+  /** The block of the client's address, as rules name it. */
+  readonly client?: string;
 }
 
 const ADDRESSES: readonly Address[] = HOSTS.flatMap((host) =>
@@ -104,7 +106,8 @@ export async function runControllers(
 }
 
 function meets({ subject, test, value, isNegated }: WebCondition, address: Address): boolean {
-  const text = subject === 'host' || subject === 'path' ? address[subject] : 'GET';
+  const text =
+    subject === 'host' || subject === 'path' || subject === 'client' ? (address[subject] ?? '') : 'GET';
   const isMet =
     test === 'pattern'
       ? new RegExp(value.replace('(?i)', '')).test(text)

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { networkItems } from '../../../../manager/dispatcher/core/assignment-set.ts';
 import { serviceRemoval } from '../../../../manager/rules/services/service-rules.ts';
 import {
   ADMIN,
@@ -50,6 +51,15 @@ describe('a refused route', () => {
     await settle(swarm, 'service rm auth');
     await rollBack(swarm);
     assert.equal(answerTo(swarm, '/api'), '404');
+  });
+
+  inSwarm('that has lost its guard is not replaced by its open version', async (swarm) => {
+    await create(swarm, 'auth', GUARD);
+    await create(swarm, 'app', OPEN);
+    await update(swarm, added('routers.r.middlewares=guard'));
+    await settle(swarm, 'service rm auth');
+    await rollBack(swarm);
+    assert.equal(answerTo(swarm, '/'), '404');
   });
 
   inSwarm('for all hosts that has lost its guard stays closed, unless it was repaired', async (swarm) => {
@@ -202,6 +212,33 @@ describe('a rollback', () => {
       }
     });
 
+  inSwarm('brings a removed domain back with its last password', async (swarm) => {
+    await create(swarm, 'app', '--domain a.test:80');
+    await update(swarm, `--domain-auth-add ${ANN}`);
+    await update(swarm, '--domain-rm a.test');
+    await settle(swarm, 'service rollback -d --to 1 app');
+    assert.equal(answerTo(swarm, '/'), `app ${ANN}`);
+  });
+
+  inSwarm('names the login that it keeps', async (swarm) => {
+    await create(swarm, 'auth', GUARD);
+    await create(swarm, 'app', '--domain a.test:80 --domain-login http://auth/verify');
+    await update(swarm, '--domain-login http://auth/verfy');
+    assert.match(await rollBack(swarm), /its login stays at http:\/\/auth\/verfy/);
+  });
+
+  inSwarm('to a path for some clients keeps the password of the site', async (swarm) => {
+    await deploy(swarm, {
+      app: labelled(['routers.a.rule=Host(`a.test`)&&PathPrefix(`/x`)&&ClientIP(`10.0.0.0/8`)']),
+    });
+    await deploy(swarm, { app: labelled(guarded(ANN)) });
+    await settle(swarm, 'service rollback -d st_app');
+    assert.equal(
+      swarm.store.view().servicesBy.named('st_app')[0]?.spec.labels['traefik.http.routers.a.middlewares'],
+      'm',
+    );
+  });
+
   inSwarm('keeps the clients that a rule names', async (swarm) => {
     await create(swarm, 'app', OPEN);
     await update(swarm, added('routers.r.rule=Host(`a.test`)&&ClientIP(`10.0.0.0/8`)'));
@@ -232,4 +269,96 @@ describe('the clients that a new version adds', () => {
       await update(swarm, '--env-rm CRASH --env-add V=3');
       assert.equal(answerTo(swarm, '/'), atLast);
     });
+});
+
+describe('a mistyped middleware', () => {
+  const password = `middlewares.m.basicauth.users=${ANN}`;
+
+  inSwarm('is not forgotten while the tasks that came with it stay', async (swarm) => {
+    await create(swarm, 'app', OPEN);
+    await update(swarm, `--env-add V=2 ${added(API, 'routers.api.middlewares=auth@file')}`);
+    await update(
+      swarm,
+      '--label-rm traefik.http.routers.api.rule --label-rm traefik.http.routers.api.middlewares',
+    );
+    assert.equal(answerTo(swarm, '/api'), '404');
+  });
+
+  inSwarm('leaves no closed path below the same password', async (swarm) => {
+    const whole = 'routers.api.rule=Host(`a.test`)';
+    for (const [rule, name] of [
+      [API, 'm'],
+      [whole, 'typo'],
+      [whole, 'm'],
+    ] as const)
+      await deploy(swarm, { app: labelled([rule, `routers.api.middlewares=${name}`, password]) });
+    assert.equal(answerTo(swarm, '/api'), `st_app ${ANN}`);
+  });
+
+  inSwarm('does not let a rollback skip the password before it', async (swarm) => {
+    await create(swarm, 'app', OPEN);
+    await update(swarm, added('routers.r.middlewares=m', password));
+    await update(swarm, added('routers.r.middlewares=typo'));
+    await settle(swarm, 'service rollback -d --to 1 app');
+    assert.equal(answerTo(swarm, '/'), `app ${ANN}`);
+  });
+});
+
+describe('a version that fails', () => {
+  const router = ['routers.a.rule=Host(`a.test`)'];
+  const password = `middlewares.m.basicauth.users=${ANN}`;
+
+  inSwarm('opens nothing below a closed path', async (swarm) => {
+    await create(swarm, 'app', `--domain a.test:80 --domain a.test/admin:80,auth=${ANN}`);
+    await update(swarm, '--domain-rm a.test/admin');
+    await update(swarm, '--env-add CRASH=1 --domain-add a.test/admin/help:80');
+    assert.equal(answerTo(swarm, '/admin/help'), '404');
+    await update(swarm, '--env-rm CRASH --env-add V=3');
+    assert.equal(answerTo(swarm, '/admin/help'), 'app');
+  });
+
+  inSwarm('keeps the rank of a router that has given a host away', async (swarm) => {
+    const guard = ['routers.a.middlewares=m', password];
+    await create(swarm, 'all', routerFlags('all', 'HostRegexp(`.+`)'));
+    await deploy(swarm, { app: labelled([`${router}||Host(\`b.test\`)`, ...guard]) });
+    await deploy(swarm, {
+      app: labelled([...router, ...guard], CRASH),
+      next: site({ domains: ['b.test:80'] }),
+    });
+    assert.equal(statusOf(swarm, 'st_app')?.state, 'rollback_completed');
+    assert.equal(answerTo(swarm, '/'), `st_app ${ANN}`);
+  });
+
+  inSwarm('gets the middleware back that another service dropped with it', async (swarm) => {
+    await deploy(swarm, {
+      shared: labelled([password]),
+      app: labelled([...router, 'routers.a.middlewares=m']),
+    });
+    await deploy(swarm, { shared: labelled([]), app: labelled(router, CRASH) });
+    assert.equal(answerTo(swarm, '/'), `st_app ${ANN}`);
+  });
+});
+
+describe('the restriction of a port', () => {
+  const restricted = 'published=8001,target=80,allow=10.1.1.1';
+  const clients = ({ store }: WebSwarm) =>
+    [...networkItems(store.view()).values()]
+      .flatMap((item) => (item.kind === 'balancer' ? (item.privatePorts ?? []) : []))
+      .flatMap(({ access }) => access?.clients ?? []);
+
+  inSwarm('ends only when the version that drops it serves', async (swarm) => {
+    await create(swarm, 'app', `-p ${restricted}`);
+    await update(swarm, '--env-add CRASH=1 --publish-add 8001:80');
+    assert.deepEqual(clients(swarm), ['10.1.1.1']);
+    await update(swarm, '--env-rm CRASH --env-add V=3');
+    assert.deepEqual(clients(swarm), []);
+  });
+
+  inSwarm('comes back with the port', async (swarm) => {
+    await create(swarm, 'app', '-p 8001:80');
+    await update(swarm, `--publish-add ${restricted}`);
+    await update(swarm, '--publish-rm 80');
+    await settle(swarm, 'service rollback -d --to 1 app');
+    assert.deepEqual(clients(swarm), ['10.1.1.1']);
+  });
 });

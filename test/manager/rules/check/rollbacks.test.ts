@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
+import { BLANK_INGRESS, claimedAddresses } from '../../../../lib/ingress/ingress.ts';
 import { pauseReasonOf } from '../../../../lib/services/previous-version.ts';
 import { parseMount } from '../../../../lib/specification/mount.ts';
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
@@ -139,7 +140,7 @@ describe('a rollback onto a domain that another service of the stack has taken',
       assert.deepEqual(shop.running(), ['app:1 pw1']);
     });
 
-    it(`pauses ${title} if the router has a path of another site too`, () => {
+    it(`takes back ${title} with the other addresses of the router`, () => {
       const labels = {
         ...IN_STACK.labels,
         'traefik.enable': 'true',
@@ -147,6 +148,13 @@ describe('a rollback onto a domain that another service of the stack has taken',
         'traefik.http.services.shop.loadbalancer.server.port': '80',
       };
       const shop = failWith({ labels });
+      assert.deepEqual(claimedAddresses(shop.service().spec), ['b.test/shop']);
+      assert.deepEqual(shop.running(), ['app:1 pw1']);
+    });
+
+    it(`pauses ${title} if the domain was a redirect`, () => {
+      const routes = [{ host: 'b.test', path: '', port: 80 }];
+      const shop = failWith({ ingress: { ...BLANK_INGRESS, routes, redirects: ['shop.test'] } });
       assert.match(
         pauseReasonOf(shop.service()) ?? '',
         /cannot be rolled back: .*already a domain of service "other"/,
