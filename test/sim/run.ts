@@ -6,12 +6,16 @@ import type { Feature } from './cluster/world.ts';
 import type { SimulationScope } from './features/features.ts';
 import { FEATURES, pairName, pairsOf } from './features/features.ts';
 import type { SeedOutcome, SeedsReport } from './seeds.ts';
-import { describeFailure, describeSeeds, runSeeds } from './seeds.ts';
+import { describeFailure, describeSeeds, runSeeds, unreached } from './seeds.ts';
 import { simulate } from './simulate.ts';
 
 const DEFAULT_SEEDS = 1_000;
 /** From this number of seeds on, each pair of features has to meet. */
 const SEEDS_FOR_ALL_PAIRS = 100;
+/** From this number of seeds on, each fault and each counted case has to happen. */
+const SEEDS_FOR_ALL_CASES = 1_000;
+/** The share of them that fewer seeds may miss. */
+const MAX_UNREACHED_SHARE = 0.15;
 const MAX_SEEDS_FOR_PAIR = 20;
 
 const { values } = parseArgs({
@@ -88,6 +92,12 @@ async function runMany(first: number, count: number): Promise<void> {
   console.log(describeSeeds(report));
   if (report.failures.length > 0) process.exitCode = 1;
   if (values.only || count < SEEDS_FOR_ALL_PAIRS) return;
+  const caseCount = Object.keys({ ...report.faults, ...report.counts }).length;
+  const allowed = count < SEEDS_FOR_ALL_CASES ? Math.floor(MAX_UNREACHED_SHARE * caseCount) : 0;
+  if (unreached(report).length > allowed) {
+    console.log(`${count} seeds may miss ${allowed} faults and cases, but miss ${unreached(report).length}`);
+    process.exitCode = 1;
+  }
   for (const pair of pairsOf(FEATURES))
     if (!(pairName(pair) in report.pairs)) await bringTogether(pair, last + 1);
 }

@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict';
 import { before, describe, it } from 'node:test';
+import { FEATURES } from './features/features.ts';
 import type { SeedOutcome, SeedsReport } from './seeds.ts';
-import { describeSeeds, runSeeds, unreached } from './seeds.ts';
+import { describeSeeds, runSeeds } from './seeds.ts';
 
-const SEEDS = 36;
-const THREADS = 2;
-/** Some faults and cases need hundreds of seeds. */
-const MAX_UNREACHED_SHARE = 0.3;
+/** These seeds have each feature. `npm run test:all` adds a hundred fresh ones. */
+const SEEDS = FEATURES.length - 1;
 
 function noteDigestIn(digests: Map<number, string>): (outcome: SeedOutcome) => void {
   return (outcome) => {
@@ -18,18 +17,13 @@ describe('a simulated swarm', () => {
   const digests = new Map<number, string>();
   let all: SeedsReport;
   before(async () => {
-    all = await runSeeds({ first: 1, last: SEEDS, scope: {} }, THREADS, noteDigestIn(digests));
+    all = await runSeeds({ first: 1, last: SEEDS, scope: {} }, 1, noteDigestIn(digests));
   });
 
   it('keeps its rules during faults, and recovers after them', (t) => {
     t.diagnostic(describeSeeds(all));
     assert.deepEqual(all.failures, []);
     assert.equal(all.passed, SEEDS);
-  });
-
-  it('reaches most faults and cases', () => {
-    const total = Object.keys({ ...all.faults, ...all.counts }).length;
-    assert.ok(unreached(all).length < MAX_UNREACHED_SHARE * total, unreached(all).join(', '));
   });
 
   it('is identical for the same seed, independently of previous simulations, and different for another seed', async () => {
