@@ -4,7 +4,7 @@ import { isJob } from '../../../lib/services/service-mode.ts';
 import { mayKeepGlobalTask, needsGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { isPrepared } from '../../../manager/orchestrator/rollout/succession.ts';
 import { activePolicy } from '../../../manager/orchestrator/rollout/update-progress.ts';
-import { groupSlots, type Slot } from '../../../manager/orchestrator/slots.ts';
+import { groupSlots, isRunning, type Slot } from '../../../manager/orchestrator/slots.ts';
 import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { CHANGE_RULES } from './change-rules.ts';
@@ -12,6 +12,7 @@ import { createFreshStart } from './fresh-start.ts';
 import { createPresent, type Moment } from './present.ts';
 import { createRunCheck } from './run-check.ts';
 import { SERVICE_RULES } from './service-rules.ts';
+import { createUpdateCheck } from './update-check.ts';
 
 /** Checks the replicated state, and reports an error as soon as a guarantee is broken. */
 export interface ClusterCheck {
@@ -27,7 +28,7 @@ export interface ClusterCheck {
   noteUnconfirmedStop(): void;
   /** Called after the last fault. From then on, every stop must be confirmed. */
   expectCalm(): void;
-  noteWrongClock(): void;
+  noteWrongClock(durationMs: number): void;
   counts(): ClusterCounts;
 }
 
@@ -61,7 +62,7 @@ function tasksIn(changes: readonly Change[]): ReadonlyMap<string, Task> {
 }
 
 /** Creates a check that passes errors to `fail`. */
-export function createClusterCheck(fail: (error: Error) => void): ClusterCheck {
+export function createClusterCheck(nowMs: () => number, fail: (error: Error) => void): ClusterCheck {
   let checkedIndex = 0;
   let entries = 0;
   const present = createPresent();
@@ -69,7 +70,8 @@ export function createClusterCheck(fail: (error: Error) => void): ClusterCheck {
   const madeByUpdate = new Set<string>();
   const containers = new Map<string, string>();
   const freshStart = createFreshStart();
-  const runCheck = createRunCheck();
+  const runCheck = createRunCheck(nowMs);
+  const updateCheck = createUpdateCheck(madeByUpdate);
   const releases = new Map<string, string>();
   const ended = { promoted: 0, withdrawn: 0 };
   const seenOf = { evictions: 0, 'held back': 0, 'ordered starts': 0 };
@@ -81,15 +83,18 @@ export function createClusterCheck(fail: (error: Error) => void): ClusterCheck {
     releases.set(id, state);
   };
   const check = (view: StoreView, changes: readonly Change[]): void => {
-    const updated = new Set<string>();
+    const updated = new Map<string, number>();
     const made = new Map<string, Task[]>();
     const stopped: Task[] = [];
     const entryTasks = tasksIn(changes);
     for (const change of changes) {
       const previous = present.apply(change);
       if (change.kind === 'put') freshStart.noteWritten(change.object);
-      if (change.kind === 'put' && change.object.kind === 'service') noteRelease(change.object);
-      if (change.kind === 'put' && change.object.kind === 'service') runCheck.noteStored(change.object);
+      if (change.kind === 'put' && change.object.kind === 'service') {
+        noteRelease(change.object);
+        runCheck.noteStored(change.object);
+        updateCheck.noteStored(change.object);
+      }
       if (change.kind !== 'put' || change.object.kind !== 'task') continue;
       const task = change.object;
       for (const rule of CHANGE_RULES) rule(present, previous, task, entryTasks, view.services);
@@ -98,21 +103,22 @@ export function createClusterCheck(fail: (error: Error) => void): ClusterCheck {
       checkTask(before, task);
       if (before?.desiredState === 'RUNNING' && task.desiredState === 'SHUTDOWN') stopped.push(task);
       if (before === undefined) {
-        if (madeByUpdate.has(task.id)) updated.add(task.serviceId);
+        if (madeByUpdate.has(task.id)) updated.set(task.serviceId, task.createdAtMs);
         made.set(task.serviceId, [...(made.get(task.serviceId) ?? []), task]);
       }
       seen.set(task.id, task);
     }
     for (const task of stopped) checkSuccessor(view, task);
+    updateCheck.check(view);
     checkAddresses(view);
     checkPorts(view);
     for (const [serviceId, tasks] of made) {
       const service = view.services.get(serviceId);
       if (service !== undefined) for (const rule of SERVICE_RULES) rule(view, service, tasks);
     }
-    for (const serviceId of updated) {
+    for (const [serviceId, atMs] of updated) {
       const service = view.services.get(serviceId);
-      if (service !== undefined) checkParallelism(view, service, madeByUpdate);
+      if (service !== undefined) checkParallelism(view, service, madeByUpdate, atMs);
     }
   };
   const guarded = (step: () => void): void => {
@@ -276,9 +282,14 @@ function checkPorts(view: StoreView): void {
   }
 }
 
-/** Checks how many slots an update has stopped or duplicated, and not restored yet. */
-function checkParallelism(view: StoreView, service: Service, madeByUpdate: ReadonlySet<string>): void {
-  const { parallelism } = activePolicy(service);
+/** Checks how many slots an update has stopped or duplicated, and not restored yet for the time of its delay. */
+function checkParallelism(
+  view: StoreView,
+  service: Service,
+  madeByUpdate: ReadonlySet<string>,
+  nowMs: number,
+): void {
+  const { parallelism, delayMs } = activePolicy(service);
   if (parallelism === 0) return;
   const isComing = (task: Task): boolean =>
     madeByUpdate.has(task.id) &&
@@ -292,7 +303,14 @@ function checkParallelism(view: StoreView, service: Service, madeByUpdate: Reado
     return typeof key === 'number' || (node !== undefined && needsGlobalTask(service, node, placement));
   };
   const slots = [...groupSlots(view.tasksOfService(service.id)).values()].filter(isOpen);
-  const coming = slots.filter((slot) => slot.wanted.some(isComing)).length;
+  const isInDelay = ({ tasks }: Slot): boolean => {
+    const first = tasks.find(({ specVersion }) => specVersion === service.specVersion);
+    if (first === undefined || first === tasks[0] || !madeByUpdate.has(first.id) || !isRunning(first))
+      return false;
+    const isOfUpdate = first.createdAtMs >= (service.updateStatus?.startedAtMs ?? nowMs);
+    return isOfUpdate && nowMs < (first.runningSinceMs ?? 0) + delayMs;
+  };
+  const coming = slots.filter((slot) => slot.wanted.some(isComing) || isInDelay(slot)).length;
   assert.ok(
     coming <= parallelism,
     `the update of ${service.spec.name} changes ${coming} slots at a time, but only ${parallelism} may change`,

@@ -9,6 +9,7 @@ import { isUnderWay, phaseOf } from '../../../manager/rules/versions/phase.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { presentManagers } from '../cluster/cluster.ts';
 import type { ManagerMachine, RunningManager } from '../cluster/manager.ts';
+import { WORK } from '../cluster/versions.ts';
 import type { World } from '../cluster/world.ts';
 import { members } from '../cluster/world.ts';
 import { runningContainers } from '../node/machine.ts';
@@ -97,7 +98,7 @@ function unfinishedService(view: StoreView, service: Service): string | undefine
   if (service.spec.schedule !== undefined) return unfinishedSchedule(view, service);
   const slots = [...groupSlots(view.tasksOfService(service.id)).values()];
   const isDone = ({ tasks, wanted }: Slot): boolean =>
-    isJob(mode) &&
+    (isJob(mode) || service.spec.task.restart.condition !== 'any') &&
     wanted.length === 0 &&
     tasks.some(
       ({ status, specVersion }) =>
@@ -131,9 +132,12 @@ function unfinishedSchedule(view: StoreView, service: Service): string | undefin
   return versions.every(isBusy) ? undefined : `${service.spec.name} has a run without tasks`;
 }
 
-/** Returns whether a task is running, or waits for a valid reason. Tasks of jobs must complete instead. */
+/** Returns whether a task is running, or waits for a valid reason. Programs that end must complete instead. */
 function isSettled(view: StoreView, service: Service, task: Task): boolean {
-  return (!isJob(service.spec.mode) && isRunning(task)) || hasValidReason(view, service, task);
+  return (
+    (!isJob(service.spec.mode) && task.spec.container.args[0] !== WORK && isRunning(task)) ||
+    hasValidReason(view, service, task)
+  );
 }
 
 function countNodes(view: StoreView, service: Service): number {

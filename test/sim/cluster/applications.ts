@@ -1,3 +1,4 @@
+import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type { Service, ServiceSpec, UpdatePolicy } from '../../../lib/domain/objects.ts';
 import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
@@ -16,6 +17,10 @@ export function isApplication({ task }: ServiceSpec): boolean {
 export function pickApplication(world: World): Service | undefined {
   const all = servicesOf(world).filter(({ spec }) => isApplication(spec));
   return all.length === 0 ? undefined : world.inputs.chance.pick(all);
+}
+
+export function withContainer(spec: ServiceSpec, change: Partial<ContainerSpec>): ServiceSpec {
+  return { ...spec, task: { ...spec.task, container: { ...spec.task.container, ...change } } };
 }
 
 /** Returns a random application that has all features of the swarm. */

@@ -123,7 +123,7 @@ export function createCluster(options: ClusterOptions): Cluster {
       bytes: (length) => Uint8Array.from({ length }, () => chance.below(256)),
     },
     consensusCheck: check,
-    clusterCheck: createClusterCheck(fail),
+    clusterCheck: createClusterCheck(schedule.nowMs, fail),
     gapCheck: createGapCheck(schedule.nowMs, fail),
     watchers: [],
     managerNames: () => machines.filter(({ isRetired }) => !isRetired).map(({ name }) => name),

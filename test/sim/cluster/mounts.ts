@@ -7,7 +7,15 @@ export const ON_STORAGE = 'share';
 /** The volume of a service with several replicas, of which each node has its own. */
 export const SEPARATE = 'cache';
 /** The volumes that exist once in the cluster. */
-export const TRACKED: readonly string[] = ['data', 'files', 'index', 'uploads', 'blog_pages', ON_STORAGE];
+export const TRACKED: readonly string[] = [
+  'data',
+  'files',
+  'index',
+  'logs',
+  'uploads',
+  'blog_pages',
+  ON_STORAGE,
+];
 /** How many backups of each volume are kept. */
 export const KEPT_BACKUPS = 2;
 
@@ -21,6 +29,13 @@ export const MOUNTS: Readonly<Record<string, readonly string[]>> = {
   feed: [SEPARATE],
   blog_wiki: ['blog_pages'],
   go_web: ['uploads'],
+};
+
+/** The second volume that users give to an application and take away. */
+export const OPTIONAL_MOUNTS: Readonly<Record<string, string>> = {
+  db: 'logs',
+  'db-renamed': 'logs',
+  shop: 'index',
 };
 
 export function volumesOf({ container }: TaskSpec): readonly string[] {

@@ -70,6 +70,8 @@ export interface World extends Cluster {
 export interface SwarmPlan extends Pick<ClusterOptions, 'seed' | 'scale' | 'managerCounts'> {
   readonly features: readonly Feature[];
   readonly nodeNames: readonly string[];
+  /** Whether the first copy of a move takes long enough for whole updates to happen during it. */
+  readonly hasLargeVolumes?: boolean;
   /** How long there are commands and faults. */
   readonly length: { readonly steps: number } | { readonly durationMs: number };
   /** What outlives an earlier swarm. */

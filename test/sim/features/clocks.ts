@@ -13,7 +13,7 @@ export const CLOCKS: Feature = {
       const process = leader(world)?.running?.process;
       if (process === undefined) return;
       counts['leaders with a wrong clock']++;
-      world.inputs.clusterCheck.noteWrongClock();
+      world.inputs.clusterCheck.noteWrongClock(MAX_WRONG_CLOCK_MS);
       process.clockOffsetMs = world.inputs.chance.pick(JUMPS_MS);
       world.inputs.log('info', 'A clock is wrong.', { offsetMs: process.clockOffsetMs });
       undo(MAX_WRONG_CLOCK_MS, () => {

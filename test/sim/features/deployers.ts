@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict';
 import type { ControlClient } from '../../../cli/context.ts';
-import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type { Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
 import { STACK_LABEL } from '../../../lib/text/labels.ts';
 import { tokenCaller } from '../../samples/call.ts';
-import { pickApplication } from '../cluster/applications.ts';
+import { pickApplication, withContainer } from '../cluster/applications.ts';
 import { runClient } from '../cluster/command-line.ts';
 import { TAG, withVersion } from '../cluster/versions.ts';
 import type { Feature, World } from '../cluster/world.ts';
@@ -39,10 +38,6 @@ function deploy(control: ControlClient, spec: ServiceSpec, name = GUEST) {
     prune: true,
     resolveImage: 'never',
   });
-}
-
-function withContainer(spec: ServiceSpec, change: Partial<ContainerSpec>): ServiceSpec {
-  return { ...spec, task: { ...spec.task, container: { ...spec.task.container, ...change } } };
 }
 
 /** A priority needs an operator, and a secret outside of the stack a share. */

@@ -6,6 +6,7 @@ import type { Feature, Part, SwarmPlan, World } from '../cluster/world.ts';
 import { CLOCKS } from './clocks.ts';
 import { CONSENSUS } from './consensus/consensus.ts';
 import { DEPLOYERS } from './deployers.ts';
+import { EDITS } from './edits/edits.ts';
 import { ENCRYPTION } from './encryption.ts';
 import { PROTECTION } from './protection.ts';
 import { PUSHES } from './pushes.ts';
@@ -29,11 +30,16 @@ export const FEATURES: readonly Feature[] = [
   PUSHES,
   PROTECTION,
   DEPLOYERS,
+  EDITS,
   RECOVERY,
 ];
 
 /** The chance of each feature to join the pair of a seed. */
 const FEATURE_RATE = 0.04;
+/** The share of seeds with one of these numbers of nodes. */
+const LARGE_RATE = 0.05;
+const LARGE_NODE_COUNTS = [12, 20, 20];
+const LARGE_VOLUMES_RATE = 0.3;
 const NODES_PER_SIZE = 20;
 const BRISK_TURNS = 12;
 const BRISK_STEPS = 4_000;
@@ -80,7 +86,8 @@ export function planSwarm(
   const features = FEATURES.filter((feature) =>
     chosen.some((one) => one === feature || one.needs?.includes(feature)),
   );
-  const nodeCount = nodes ?? chance.pick(features.find((one) => one.nodeCounts)?.nodeCounts ?? [3, 3, 4]);
+  const usualCount = chance.pick(features.find((one) => one.nodeCounts)?.nodeCounts ?? [3, 3, 4]);
+  const nodeCount = nodes ?? (chance.happens(LARGE_RATE) ? chance.pick(LARGE_NODE_COUNTS) : usualCount);
   const size = Math.ceil(nodeCount / NODES_PER_SIZE);
   const shortPace = features.every(({ isBrisk }) => isBrisk) ? BRISK : STEADY;
   const longPace = size > 1 ? SLOW : STEADY;
@@ -92,6 +99,7 @@ export function planSwarm(
     scale: { ...pace, size },
     managerCounts: features.find((one) => one.managerCounts)?.managerCounts ?? [1, 1, 1, 3],
     nodeNames: Array.from({ length: nodeCount }, (_, place) => `n${place + 1}`),
+    hasLargeVolumes: chance.happens(LARGE_VOLUMES_RATE),
     length: isInSteps
       ? { steps: steps ?? BRISK_STEPS }
       : {

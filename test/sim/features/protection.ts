@@ -1,15 +1,16 @@
 import assert from 'node:assert/strict';
+import type { Context } from '../../../cli/context.ts';
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { checkShutOut } from '../checks/success.ts';
 import { runClient, skepService } from '../cluster/command-line.ts';
 import { versionOf } from '../cluster/versions.ts';
-import type { Feature } from '../cluster/world.ts';
-import { serviceNamed } from '../cluster/world.ts';
+import type { Feature, World } from '../cluster/world.ts';
+import { serviceNamed, servicesOf } from '../cluster/world.ts';
 import type { NodeMachine } from '../node/machine.ts';
 import type { WebRequest } from '../node/proxy.ts';
 import { visit } from '../node/proxy.ts';
 import { ownerIn } from './stacks/deploys.ts';
-import { ADMIN, WEB, WIKI, WIKI_HOME } from './stacks/stack-file.ts';
+import { ADMIN, drawService, HOME, WEB, WIKI, WIKI_HOME } from './stacks/stack-file.ts';
 import { STACKS } from './stacks/stacks.ts';
 
 const PROTECTED = [ADMIN, WIKI_HOME];
@@ -32,7 +33,7 @@ function protectedAddressOf({ ingress }: ServiceSpec): WebRequest | undefined {
 }
 
 function withAccess(spec: ServiceSpec, generation: number): ServiceSpec {
-  if (spec.ingress === undefined || protectedAddressOf(spec) === undefined) return spec;
+  if (spec.ingress === undefined) return spec;
   const users = [{ name: 'ann', passwordHash: hashOf(generation) }];
   return {
     ...spec,
@@ -48,6 +49,30 @@ function revokedBy(generation: number, address: WebRequest): readonly WebRequest
   ]).flat();
 }
 
+/** Gives a path that was open to everybody to a new service, which has a password at once or gets it by an update. */
+async function protectPath(world: World, name: string): Promise<boolean> {
+  const address = { ...HOME, path: `/${name}` };
+  const open = drawService(world, `blog_${name}`, address);
+  const spec = withAccess(open, 0);
+  const isUpdate = world.inputs.chance.happens(0.3);
+  const run = async ({ control, terminal }: Context): Promise<void> => {
+    if (isUpdate) await control().createService({ spec: open });
+    const { warnings } = isUpdate
+      ? await control().updateService({ reference: spec.name, version: 0, spec, rollback: false })
+      : await control().createService({ spec });
+    terminal.writeError(warnings.join('\n'));
+  };
+  const result = await runClient(
+    world,
+    `service create --detach --domain-auth ${spec.name}`,
+    run,
+    ownerIn(world).caller,
+  );
+  if (!result.isSuccess) return false;
+  for (const { id } of servicesOf(world)) checkShutOut(world, result, id, address);
+  return true;
+}
+
 /** A path and a domain of the stack have a password and an allow list, which their owner replaces and never removes. */
 export const PROTECTION: Feature = {
   name: 'protection',
@@ -55,13 +80,19 @@ export const PROTECTION: Feature = {
   join(world) {
     const { chance } = world.inputs;
     const owner = ownerIn(world);
-    const counts = { revocations: 0, 'admitted visitors': 0, 'visits of a closed path': 0 };
+    const counts = {
+      revocations: 0,
+      'newly protected paths': 0,
+      'admitted visitors': 0,
+      'visits of a closed path': 0,
+    };
     /** The newest generation that a node has admitted to a service. */
     const admitted = new Map<string, number>();
     let generation = 0;
+    let pathCount = 0;
     owner.additions.push((spec) => {
       if (spec.name === WEB && chance.happens(REVOCATION_RATE)) generation++;
-      return withAccess(spec, generation);
+      return protectedAddressOf(spec) === undefined ? spec : withAccess(spec, generation);
     });
 
     const revoke = async (): Promise<void> => {
@@ -89,6 +120,9 @@ export const PROTECTION: Feature = {
       for (const request of revokedBy(generation, WIKI_HOME).slice(-2))
         checkShutOut(world, result, site.id, request);
     };
+    const protect = async (): Promise<void> => {
+      if (await protectPath(world, `private${++pathCount}`)) counts['newly protected paths']++;
+    };
     const check = (machine: NodeMachine, address: WebRequest): void => {
       const answer = visit(machine, address);
       if (answer === undefined) return;
@@ -110,6 +144,7 @@ export const PROTECTION: Feature = {
     };
     owner.commands.push(
       [3, revoke],
+      [2, protect],
       [2, () => skepService(world, ['rollback', '--detach', WIKI], owner.caller)],
     );
     return {

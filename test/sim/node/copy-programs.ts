@@ -10,6 +10,7 @@ import type { NodeMachine } from './machine.ts';
 
 const MAX_READ_MS = 800;
 const MAX_WRITE_MS = 200;
+const MAX_LARGE_COPY_MS = 12_000;
 const DISK_BYTES = 2 ** 40;
 
 /** Stands for the connection on which a node sends a volume. */
@@ -56,7 +57,12 @@ export function copyPrograms(world: World, machine: NodeMachine, caller: Caller)
   };
   return {
     copyChanges,
-    copyEverything: async (copy) => void (await copyChanges(copy)),
+    copyEverything: async (copy) => {
+      await copyChanges(copy);
+      if (world.plan.hasLargeVolumes !== true) return;
+      await pause(clock, chance.below(MAX_LARGE_COPY_MS), copy.signal);
+      if (copy.signal.aborted) throw interrupted();
+    },
     sendVolume: async (folder, _kind, socket) => {
       const content = contentAt(machine.volumes, folder);
       (socket as unknown as Transfer).sent = { content, rows: [...content.rows] };

@@ -26,6 +26,7 @@ const REHEARSAL_MS = 61_000;
 export interface Wanted extends Contents {
   readonly id: string;
   readonly services: readonly Service[];
+  readonly completedTasks: readonly Task[];
   readonly isEncrypted: boolean;
 }
 
@@ -38,6 +39,9 @@ export async function readWanted(backup: SavedRows): Promise<Wanted> {
   return {
     ...contentsOf(backup),
     id: backup.id,
+    completedTasks: objects
+      .filter((object) => object.kind === 'task')
+      .filter(({ status, desiredState }) => status.state === 'COMPLETE' && desiredState !== 'REMOVE'),
     isEncrypted: objects.some((object) => object.kind === 'cluster' && object.spec.encrypt === true),
     services: objects
       .filter((object) => object.kind === 'service')
@@ -84,6 +88,17 @@ function watchStarts(world: World, wanted: Wanted, counts: Counts): void {
       if (content.rows.size > 0) counts['starts on restored rows']++;
     }
   });
+}
+
+/** Jobs and services that had ended do not run again, except global ones. */
+function checkNotRepeated({ services, completedTasks }: Wanted, { serviceId, slot }: Task): void {
+  const { spec, specVersion } = services.find(({ id }) => id === serviceId) ?? {};
+  if (spec === undefined || spec.schedule !== undefined || slot === 0) return;
+  if (spec.mode.kind === 'replicated' && spec.task.restart.condition === 'any') return;
+  const hadEnded = completedTasks.some(
+    (old) => old.serviceId === serviceId && old.slot === slot && old.specVersion === specVersion,
+  );
+  assert.ok(!hadEnded, `once: ${spec.name}.${slot} had ended before the backup, and runs again`);
 }
 
 /** The volumes of one service may have been on different nodes, between which it waited in the old swarm too. */
@@ -165,9 +180,10 @@ export function restorePart(world: World, order: RestoreOrder): Part {
   watchStarts(world, wanted, counts);
   ambushLeaders(world);
   // The clock of this swarm starts anew.
-  world.inputs.clusterCheck.noteWrongClock();
+  world.inputs.clusterCheck.noteWrongClock(0);
   return {
     users: [{ commands: [[1, () => restore(world, order)]], meanPauseMs: 1_000 }],
+    onStart: (_machine, { task }) => checkNotRepeated(wanted, task),
     rest() {
       restedAtMs = world.schedule.nowMs();
     },

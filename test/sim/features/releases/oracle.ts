@@ -3,7 +3,6 @@ import type { TaskSpec } from '../../../../lib/domain/objects.ts';
 import { type Change, isWanted, type Service, type Task } from '../../../../lib/domain/objects.ts';
 import { isSameData } from '../../../../lib/same-data.ts';
 import { filesOfSpec } from '../../../../lib/services/file-versions.ts';
-import { canFallBack } from '../../../../lib/services/previous-version.ts';
 import type { StoreView } from '../../../../manager/store/store.ts';
 import { isApplication } from '../../cluster/applications.ts';
 import { isMigration, MIGRATION_MS, versionOf } from '../../cluster/versions.ts';
@@ -39,6 +38,8 @@ interface Version {
   firstContent?: number;
   /** The virtual time at which its migration first succeeds. */
   migratedAtMs?: number;
+  /** Whether its service has had it without a command before the deploy. */
+  needsNoMigration?: boolean;
   /** `ran` is final: it has passed its update or its canary. */
   state: 'new' | 'failed' | 'ran';
   /** How often users have asked for it, without the comebacks that this has explained. */
@@ -62,6 +63,8 @@ export function createReleaseOracle(world: World) {
   const slots = new Map<string, Set<number>>();
   /** The content of the last rotation that reached each service by itself, not together with an image. */
   const keptContents = new Map<string, number>();
+  /** The services of which a version has run. */
+  const proven = new Set<string>();
   const seenTasks = new Set<string>();
   const known = (number: number): Version => {
     versions[number] ??= { state: 'new', orders: 0 };
@@ -107,6 +110,7 @@ export function createReleaseOracle(world: World) {
       if ('replicas' in before.spec.mode && before.spec.mode.replicas === 0)
         counts['updates of sleeping services'] += 1;
     }
+    version.needsNoMigration ||= spec.deployCommands === undefined;
     version.firstContent ??= content;
     if (before !== undefined && earlier === number && content !== contentOf(before.spec.task))
       keptContents.set(service.id, content);
@@ -118,7 +122,7 @@ export function createReleaseOracle(world: World) {
     if (
       before !== undefined &&
       isStopped(before) &&
-      !canFallBack(before) &&
+      !proven.has(service.id) &&
       !isSameData(spec.task, before.spec.task)
     )
       version.orders += 1;
@@ -128,6 +132,7 @@ export function createReleaseOracle(world: World) {
       noteFailure(number, deployment?.phase === 'failed' ? 'failed migrations' : 'paused updates');
     const hasAllTraffic = release?.state === 'keeping' && release.newVersion === service.specVersion;
     const isSettled = service.unproven !== 'spec' && !['before', 'failed'].includes(deployment?.phase ?? '');
+    if (isSettled) proven.add(service.id);
     if (version.state === 'new' && (hasAllTraffic || isSettled)) {
       version.state = 'ran';
       counts['versions that ran'] += 1;
@@ -150,7 +155,7 @@ export function createReleaseOracle(world: World) {
     );
     // A canary needs an earlier version that has run.
     assert.ok(
-      service.spec.release === undefined || !canFallBack(service) || states.some(isBeside),
+      service.spec.release === undefined || !proven.has(service.id) || states.some(isBeside),
       `rule 1: ${task.serviceName} starts version ${number} without its ${service.spec.release?.kind} update`,
     );
   }
@@ -190,7 +195,7 @@ export function createReleaseOracle(world: World) {
         if (world.versions.flawOf(spec) !== 'unmigratable') version.migratedAtMs ??= nowMs + MIGRATION_MS;
         return;
       }
-      const needsMigration = services.get(serviceId)?.spec.deployCommands !== undefined;
+      const needsMigration = services.has(serviceId) && version.needsNoMigration !== true;
       const isMigrated = (version.migratedAtMs ?? Number.POSITIVE_INFINITY) <= nowMs;
       assert.ok(
         !needsMigration || isMigrated,

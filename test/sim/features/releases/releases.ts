@@ -16,6 +16,7 @@ import { createReleaseOracle } from './oracle.ts';
 import type { Outside } from './outside.ts';
 import { FOLLOWED, fingerprintOf, STACK, serversOf, TAGGED } from './outside.ts';
 
+const DEPLOY_KEY = 'deploy-key';
 const MEAN_PAUSE_MS = 1_500;
 const CHECK_PERIOD_MS = 10_000;
 const POLICIES: readonly ReleasePolicy[] = [
@@ -52,7 +53,8 @@ function withReleases({ world, outside }: Scene, plain: ServiceSpec): ServiceSpe
 
 async function setUp({ world, outside }: Scene, { api, store }: Control): Promise<void> {
   const { chance, clock, random } = world.inputs;
-  await api.createFile({ kind: 'secret', spec: { name: SECRET, labels: {} }, data: Uint8Array.of(1) });
+  for (const name of [SECRET, DEPLOY_KEY])
+    await api.createFile({ kind: 'secret', spec: { name, labels: {} }, data: Uint8Array.of(1) });
   await api.createService(drawApplication(world, TAGGED));
   outside.spec = drawApplication(world, FOLLOWED);
   outside.commits.push(versionOf(outside.spec.task));
@@ -61,7 +63,7 @@ async function setUp({ world, outside }: Scene, { api, store }: Control): Promis
     url: '/go.git',
     branch: '',
     path: '',
-    secret: '',
+    secret: DEPLOY_KEY,
     intervalMs: CHECK_PERIOD_MS,
   };
   const spec = { ...place, selfHeal: chance.happens(0.8), prune: false, suspended: false };

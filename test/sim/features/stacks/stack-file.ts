@@ -43,7 +43,7 @@ export function isOfBlog({ labels }: ServiceSpec): boolean {
   return labels[STACK_LABEL] === BLOG;
 }
 
-function drawService(world: World, name: string, address: WebRequest): ServiceSpec {
+export function drawService(world: World, name: string, address: WebRequest): ServiceSpec {
   const spec = withVersion(drawApplication(world, name), world.versions.add('none'));
   const mode = world.inputs.chance.happens(0.75) ? ({ kind: 'replicated', replicas: 1 } as const) : spec.mode;
   const update = world.inputs.chance.happens(0.5)
