@@ -21,6 +21,7 @@ import type {
   ServiceSpec,
   StoreObject,
 } from '../../../lib/domain/objects.ts';
+import { isWanted } from '../../../lib/domain/objects.ts';
 import { isWebService } from '../../../lib/ingress/ingress.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { mayMount } from '../../../lib/services/volume-mounts.ts';
@@ -176,6 +177,10 @@ function checkStored(check: Check, object: StoreObject): void {
       return;
     case 'revision':
       if (mayDeployService(check, object.serviceId)) return;
+      break;
+    case 'task':
+      // A rollback stops tasks and records ended ones. Its service is checked by itself.
+      if (services.has(object.serviceId) && !isWanted(object)) return;
       break;
     case 'volume': {
       // The record that comes with the first mount, which was checked with its service.

@@ -13,7 +13,7 @@ import * as services from '../../../proto/services.ts';
 import { ADMINISTRATOR, callBy, tokenCaller } from '../../samples/call.ts';
 import { contentOf } from '../api/api-store.ts';
 import { node, task } from '../api/cluster-samples.ts';
-import { DEPLOYER, openTwoStacks, SHOP } from './two-stacks.ts';
+import { DEPLOYER, IN_SHOP, openTwoStacks, SHOP } from './two-stacks.ts';
 
 function forLimitedCallers(table: MethodTable): readonly string[] {
   const names = Object.keys(table).filter((name) =>
@@ -63,6 +63,22 @@ describe('what limited callers reach', () => {
       /sesame/,
     );
     assert.match(await must(DEPLOYER, 'service inspect shop_web'), /sesame/);
+  });
+
+  it('lets a refused push take back its own job, which does not run again', async () => {
+    const { control, store, must, image } = await openTwoStacks();
+    await must(DEPLOYER, `service create -d ${IN_SHOP} --mode replicated-job --name shop_job ${image}`);
+    await must(DEPLOYER, 'service update -d --env-add A=b shop_job');
+    const endedSlots = { items: [{ slot: 1, nodeId: '' }] };
+    const request = { reference: 'shop_job', version: 0, rollback: true, endedSlots };
+    const stranger = tokenCaller({ role: 'deployer', stack: 'blog' });
+    await assert.rejects(async () => control.updateService(request, callBy(stranger)));
+    const { service } = await control.updateService(request, callBy(DEPLOYER));
+    const tasks = store.view().tasksOfService(service.id);
+    assert.deepEqual(
+      tasks.map(({ status }) => status.state),
+      ['COMPLETE'],
+    );
   });
 
   it('has no account that the audit log would show as root', async () => {
