@@ -74,9 +74,12 @@ function wasReplaced(view: StoreView, service: Service, question: ProgressQuesti
   if (!isKnown || index === revisions.length - 1) return false;
   const tried = triedSpecs(view, service);
   const earlier = tried.slice(0, index);
-  const before = isWholeSpec === true ? earlier.findLast(({ outcome }) => outcome === 'ran') : earlier.at(-1);
+  // A whole specification takes the place of the last one that ran, and of all that were tried since.
+  const first = isWholeSpec === true ? earlier.findLastIndex(({ outcome }) => outcome === 'ran') : index - 1;
+  const replaced = first < 0 ? [undefined] : earlier.slice(first);
   const asked = tried[index]?.spec.task ?? service.spec.task;
-  const isKeptIn = ({ task }: ServiceSpec) => keepsChanges(before?.spec.task, asked, task);
+  const isKeptIn = ({ task }: ServiceSpec) =>
+    replaced.every((before) => keepsChanges(before?.spec.task, asked, task));
   if (isKeptIn(service.spec)) return false;
   // The target of a rollback counts as having run from the start.
   if (operation === 'rollback') return true;

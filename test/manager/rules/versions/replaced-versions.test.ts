@@ -75,6 +75,16 @@ describe('an update that another change follows', () => {
     assert.match(progressOf(shop, labelled, { isWholeSpec: true }), REPLACED);
   });
 
+  it('fails as a stack file that returns to the last version that ran, and is replaced', () => {
+    const shop = shopWith(MIGRATION);
+    shop.update('app:slow');
+    const returned = shop.update('app:1');
+    const labelled = shop.change(withLabel);
+    shop.update('app:3');
+    for (const deploy of [returned, labelled])
+      assert.match(progressOf(shop, deploy, { isWholeSpec: true }), REPLACED);
+  });
+
   it('still reports its own rollback with the reason', () => {
     const shop = shopWith({}, 'rollback');
     assert.match(progressOf(shop, shop.update('app:crash')), /^failed service update rolled back/);
