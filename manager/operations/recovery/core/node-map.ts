@@ -17,6 +17,7 @@ export type NodeMap = ReadonlyMap<Node, Node>;
 export interface OldNode {
   readonly node: Node;
   readonly dataBytes: number;
+  readonly volumeNames: ReadonlySet<string>;
   /** Those of the services that have to run where its volumes go. */
   readonly constraints: readonly string[];
 }
@@ -68,8 +69,12 @@ export function withLabelsOf(old: Node, node: Node): Node {
 }
 
 /** Returns numbers that compare how well a node can take the place of an old one, the most important first. */
-function fitOf({ node: old, constraints }: OldNode, node: Node, takenBy: readonly Node[]): readonly number[] {
-  const labelled = takenBy.reduce((sum, other) => withLabelsOf(other, sum), node);
+function fitOf(
+  { node: old, constraints, volumeNames }: OldNode,
+  node: Node,
+  takenBy: readonly OldNode[],
+): readonly number[] {
+  const labelled = takenBy.reduce((sum, other) => withLabelsOf(other.node, sum), node);
   const pair: NodeMap = new Map([[old, node]]);
   const suits = (text: string): boolean =>
     nodeMatches(parseConstraints([renamedConstraint(text, pair)]), withLabelsOf(old, labelled));
@@ -77,6 +82,8 @@ function fitOf({ node: old, constraints }: OldNode, node: Node, takenBy: readonl
   return [
     Number(node.description?.architecture === old.description?.architecture),
     constraints.filter(suits).length,
+    // A node has one folder for each name, so another one would be left out.
+    -[...volumeNames].filter((name) => takenBy.some((other) => other.volumeNames.has(name))).length,
     labels.filter(([key, value]) => ownEntry(node.spec.labels, key) === value).length,
     -labels.filter(([key, value]) => (ownEntry(labelled.spec.labels, key) ?? value) !== value).length,
     -takenBy.length,
@@ -102,12 +109,13 @@ export function mapNodes(view: StoreView, olds: readonly OldNode[], chosen: Labe
       usable.find((node) => isSameName(nodeName(node), nodeName(old)));
     if (same !== undefined && !map.has(old)) map.set(old, same);
   }
+  const takenBy = ({ id }: Node) => olds.filter(({ node }) => map.get(node)?.id === id);
   const largestFirst = [...olds].sort(
     (left, right) => right.dataBytes - left.dataBytes || byName(left.node, right.node),
   );
   for (const old of largestFirst.filter(({ node }) => !map.has(node))) {
     const [best] = usable
-      .map((node) => ({ node, fit: fitOf(old, node, oldNodesOf(map, node)) }))
+      .map((node) => ({ node, fit: fitOf(old, node, takenBy(node)) }))
       .sort((left, right) => compareFits(left.fit, right.fit));
     if (best === undefined)
       throw failedPrecondition('no active node is ready for the restore', {

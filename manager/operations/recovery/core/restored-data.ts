@@ -151,6 +151,26 @@ function byUse(
   return parts.toSorted((left, right) => rankOf(right) - rankOf(left) || right.totalBytes - left.totalBytes);
 }
 
+function identityOf({ restore }: Restoring, part: SavedVolume, node: Node): string {
+  return [restore.id, node.id.slice(0, 8), part.snapshotId.slice(0, 8)].join('-');
+}
+
+/** A node keeps the folder that an earlier attempt has brought, but never in place of the data of a bound volume. */
+function arrivedFirst(
+  restoring: Restoring,
+  nodes: NodeMap,
+  parts: readonly SavedVolume[],
+): readonly SavedVolume[] {
+  const isFirst = (part: SavedVolume): boolean => {
+    const node = newNodeOf(nodes, part.nodeId);
+    return (
+      part.isBound ||
+      (node !== undefined && identityOn(node, part.name) === identityOf(restoring, part, node))
+    );
+  };
+  return [...parts.filter(isFirst), ...parts.filter((part) => !isFirst(part))];
+}
+
 function planWithData(
   restoring: Restoring,
   nodes: NodeMap,
@@ -160,12 +180,12 @@ function planWithData(
   const { name, record } = volume;
   const volumes: PlacedVolume[] = [];
   const omissions: Omission[] = [];
-  for (const part of parts) {
+  for (const part of arrivedFirst(restoring, nodes, parts)) {
     const node = newNodeOf(nodes, part.nodeId);
     if (node === undefined)
       throw failedPrecondition(`the backup has volume ${name} of a node that it does not know`);
     const first = volumes.find(({ nodeId }) => nodeId === node.id);
-    const identity = [restoring.restore.id, node.id.slice(0, 8), part.snapshotId.slice(0, 8)].join('-');
+    const identity = identityOf(restoring, part, node);
     if (first === undefined) volumes.push({ part, nodeId: node.id, identity });
     else {
       const reason = `${nodeName(node)} gets the one of ${first.part.nodeName}; it stays in ${restoring.restore.from}/${part.path}`;
@@ -323,7 +343,12 @@ export function planData(restoring: Restoring): RestoredData {
     const lists = parts
       .flatMap(({ name }) => byName.get(name)?.services ?? [])
       .map(({ spec }) => spec.task.placement.constraints);
-    return { node, dataBytes, constraints: [...new Set(lists.flat())] };
+    return {
+      node,
+      dataBytes,
+      volumeNames: new Set(parts.map(({ name }) => name)),
+      constraints: [...new Set(lists.flat())],
+    };
   });
   const nodes = mapNodes(view, olds, restore.choices.nodes);
   const partsOf = groupBy(contents.volumes, ({ name }) => name);
