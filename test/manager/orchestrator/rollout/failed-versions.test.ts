@@ -136,6 +136,13 @@ describe('a rollback', () => {
     assert.ok(!shop.starts.includes('app:unmigrated'));
   });
 
+  it('is not needed for a first version whose command failed: new content of its secret tries it again', () => {
+    const shop = openShop();
+    shop.create(withImage(shopSpec(MIGRATION), 'app:unmigrated'));
+    shop.rotate('second');
+    assert.deepEqual(shop.starts, ['migrate app:unmigrated', 'migrate app:unmigrated']);
+  });
+
   it('goes back and forth between versions that ran, without commands', () => {
     const shop = shopWith(MIGRATION);
     shop.update('app:2');
