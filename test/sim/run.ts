@@ -5,7 +5,7 @@ import { parseArgs } from 'node:util';
 import type { Feature } from './cluster/world.ts';
 import type { SimulationScope } from './features/features.ts';
 import { FEATURES, pairName, pairsOf } from './features/features.ts';
-import type { SeedOutcome, SeedsReport } from './seeds.ts';
+import type { SeedOutcome, SeedsReport, SeedsTask } from './seeds.ts';
 import { describeFailure, describeSeeds, runSeeds, unreached } from './seeds.ts';
 import { simulate } from './simulate.ts';
 
@@ -16,7 +16,9 @@ const SEEDS_FOR_ALL_PAIRS = 100;
 const SEEDS_FOR_ALL_CASES = 1_000;
 /** The share of them that fewer seeds may miss. */
 const MAX_UNREACHED_SHARE = 0.15;
-const MAX_SEEDS_FOR_PAIR = 20;
+/** Cases that are missed get up to this many times the seeds of the run. */
+const MORE_SEEDS_FACTOR = 2;
+const MAX_SEEDS_FOR_PAIR = 100;
 
 const { values } = parseArgs({
   options: {
@@ -94,12 +96,25 @@ async function runMany(first: number, count: number): Promise<void> {
   if (values.only || count < SEEDS_FOR_ALL_PAIRS) return;
   const caseCount = Object.keys({ ...report.faults, ...report.counts }).length;
   const allowed = count < SEEDS_FOR_ALL_CASES ? Math.floor(MAX_UNREACHED_SHARE * caseCount) : 0;
-  if (unreached(report).length > allowed) {
-    console.log(`${count} seeds may miss ${allowed} faults and cases, but miss ${unreached(report).length}`);
-    process.exitCode = 1;
-  }
+  const more = { first: last + 1, last: last + MORE_SEEDS_FACTOR * count, scope: scopeOf() };
+  if (unreached(report).length > allowed) await reach(unreached(report), allowed, more, threads);
   for (const pair of pairsOf(FEATURES))
     if (!(pairName(pair) in report.pairs)) await bringTogether(pair, last + 1);
+}
+
+/** Chance may leave out rare cases, so the run goes on for them. Fails if more than `allowed` still do not happen. */
+async function reach(
+  cases: readonly string[],
+  allowed: number,
+  task: Omit<SeedsTask, 'stride'>,
+  threads: number,
+): Promise<void> {
+  const missedBy = ({ faults, counts }: SeedsReport) =>
+    cases.filter((name) => (counts[name] ?? faults[name] ?? 0) === 0);
+  const isEnough = (report: SeedsReport): boolean => missedBy(report).length <= allowed;
+  const report = await runSeeds(task, threads, (outcome) => printFailure(outcome, task.scope), isEnough);
+  console.log(`not reached in ${report.passed} more seeds: ${missedBy(report).join(', ') || 'nothing'}`);
+  if (report.failures.length > 0 || !isEnough(report)) process.exitCode = 1;
 }
 
 /** Chance may keep two features apart in their few seeds, so they get more. Fails if they still do not meet. */

@@ -197,5 +197,5 @@ export function skepService(
     addReleases(program, context);
     return program.parseAsync(words, { from: 'user' });
   };
-  return runClient(world, `skep service ${words.join(' ')}`, run, caller);
+  return world.shell.whileBusy(() => runClient(world, `skep service ${words.join(' ')}`, run, caller));
 }

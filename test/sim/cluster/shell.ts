@@ -25,6 +25,8 @@ export interface Shell {
   /** The process of all users. */
   readonly process: SimProcess;
   isIdleSince(atMs: number): boolean;
+  /** Counts a command that reaches the leader in another way, so that the shell is not idle. */
+  whileBusy<Result>(work: () => Promise<Result>): Promise<Result>;
   /** `text` is the command for the log. */
   onLeader(text: string, act: (control: Control) => Promise<unknown>): Promise<boolean>;
   onNode(text: string, machine: NodeMachine, act: (parts: DaemonParts) => Promise<unknown>): Promise<boolean>;
@@ -41,11 +43,17 @@ export function openShell(world: Cluster): Shell {
   const { rpc, log, clock, random, chance, fail } = world.inputs;
   let running = 0;
   let endedAtMs = 0;
+  const whileBusy: Shell['whileBusy'] = (work) => {
+    running++;
+    return work().finally(() => {
+      running--;
+      endedAtMs = world.schedule.nowMs();
+    });
+  };
   const run = async (text: string, endpoint: Endpoint, act: () => Promise<unknown>): Promise<boolean> => {
     log('info', `$ ${text}`);
-    running++;
     try {
-      await rpc.unary({ name: USER, process }, endpoint, act, { timeoutMs: TIMEOUT_MS });
+      await whileBusy(() => rpc.unary({ name: USER, process }, endpoint, act, { timeoutMs: TIMEOUT_MS }));
       log('info', `Done: ${text}`);
       return true;
     } catch (thrown) {
@@ -53,14 +61,12 @@ export function openShell(world: Cluster): Shell {
       if (!(thrown instanceof SkepError) || thrown.code === 'INTERNAL')
         fail(new Error(`${text} fails`, { cause: thrown }));
       return false;
-    } finally {
-      running--;
-      endedAtMs = world.schedule.nowMs();
     }
   };
   return {
     process,
     isIdleSince: (atMs) => running === 0 && endedAtMs < atMs,
+    whileBusy,
     async onLeader(text, act) {
       const leaders = world.machines.filter(({ running }) => running?.leading !== undefined);
       if (leaders.length === 0) return false;

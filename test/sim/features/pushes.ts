@@ -46,9 +46,12 @@ function checkUndone(world: World, before: readonly Service[], { output, hasLost
     const [was, is] = [shapeOf(earlier), service && shapeOf(service)];
     if (isSameData(was, is)) continue;
     const problem = `undo: after a refused push, ${name} is ${JSON.stringify(is)} instead of ${JSON.stringify(was)}`;
+    const refusal = output
+      .split('\n')
+      .find((line) => line.includes(`${name} keeps the version of this push`));
     if (hasLostCall) failKnown('a push is not taken back if its client loses the leader', problem);
     else if (
-      output.includes(`${name} keeps the version of this push`) ||
+      was.addresses?.some((address) => refusal?.includes(address)) ||
       service?.updateStatus?.reason?.includes('another service keeps')
     )
       failKnown('a refused push cannot return to what another service has taken', problem);

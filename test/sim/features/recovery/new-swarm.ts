@@ -3,6 +3,7 @@ import type { Service, StoreObject, Task } from '../../../../lib/domain/objects.
 import { isCommandJob } from '../../../../lib/services/deploy-commands.ts';
 import { decodeBackup, objectsOfBackup } from '../../../../manager/backup/backup-decoder.ts';
 import { type Contents, STATE_FILE } from '../../../../manager/operations/recovery/core/contents.ts';
+import { phaseOf } from '../../../../manager/rules/versions/phase.ts';
 import type { StoreView } from '../../../../manager/store/store.ts';
 import { runFor, start } from '../../cluster/cluster.ts';
 import { stopManager } from '../../cluster/manager.ts';
@@ -114,7 +115,11 @@ function findUnrestored(view: StoreView, wanted: Wanted): string | undefined {
   for (const old of wanted.services.filter(({ prunedUntilMs }) => prunedUntilMs === undefined)) {
     const service = view.services.get(old.id);
     if (service === undefined) return `rule 1: ${old.spec.name} is missing`;
-    if (old.spec.autoscale === undefined) assert.deepEqual(service.spec.mode, old.spec.mode);
+    // An update that had not ended is taken back, with the replicas that it brought.
+    const isTakenBack = phaseOf(old).kind !== 'steady' && service.specVersion !== old.specVersion;
+    const { name, mode, autoscale } = (isTakenBack ? old.previousSpec : undefined) ?? old.spec;
+    if ((autoscale ?? old.spec.autoscale) === undefined)
+      assert.deepEqual(service.spec.mode, mode, `rule 1: ${name} is not restored as ${JSON.stringify(mode)}`);
   }
   return undefined;
 }

@@ -39,6 +39,12 @@ function rotate({ world }: Scene, { api }: Control) {
   return api.updateFile({ kind: 'secret', reference: SECRET, data, addLabels: {}, removeLabels: [] });
 }
 
+const rollBack: Action = ({ oracle }, { api }, { id, version }) =>
+  api.updateService({ reference: id, version, rollback: true }).catch((thrown: SkepError) => {
+    if (thrown.message.includes('which failed')) oracle.counts['refused rollbacks'] += 1;
+    throw thrown;
+  });
+
 const ON_LEADER: readonly (readonly [weight: number, name: string, run: Action])[] = [
   [2, 'commit', async (scene) => scene.outside.commits.push(newVersion(scene))],
   [1, 'commit other files', async ({ outside: { commits } }) => commits.push(commits.at(-1) ?? 0)],
@@ -76,15 +82,7 @@ const ON_LEADER: readonly (readonly [weight: number, name: string, run: Action])
     },
   ],
   [2, 'rotate', (scene, leader) => rotate(scene, leader)],
-  [
-    4,
-    'roll back',
-    ({ oracle }, { api }, { id, version }) =>
-      api.updateService({ reference: id, version, rollback: true }).catch((thrown: SkepError) => {
-        if (thrown.message.includes('which failed')) oracle.counts['refused rollbacks'] += 1;
-        throw thrown;
-      }),
-  ],
+  [4, 'roll back', rollBack],
   [
     1,
     'roll back to a revision',
@@ -110,6 +108,12 @@ const ON_LEADER: readonly (readonly [weight: number, name: string, run: Action])
   ],
 ];
 
+function act(scene: Scene, text: string, reference: string, run: Action): Promise<boolean> {
+  return scene.world.shell.onLeader(`${text} ${reference}`, async (control) =>
+    run(scene, control, await control.api.getService({ reference })),
+  );
+}
+
 export function commandsOf(scene: Scene): readonly Command[] {
   const { world } = scene;
   const withName = (weight: number, run: (name: string) => Promise<unknown>): Command => [
@@ -121,11 +125,7 @@ export function commandsOf(scene: Scene): readonly Command[] {
   ];
   return [
     ...ON_LEADER.map(([weight, text, run]) =>
-      withName(weight, (reference) =>
-        world.shell.onLeader(`${text} ${reference}`, async (control) =>
-          run(scene, control, await control.api.getService({ reference })),
-        ),
-      ),
+      withName(weight, (reference) => act(scene, text, reference, run)),
     ),
     withName(3, (name) =>
       changeService(world, `service update ${name}`, name, (spec) => withVersion(spec, newVersion(scene))),
@@ -171,4 +171,8 @@ export async function updateAndWait(scene: Scene, service: Service | undefined):
   oracle.counts[isSuccess ? 'awaited updates' : 'awaited failures']++;
   if (isSuccess && serviceNamed(world, name)?.release?.state === 'watching')
     await promote(scene, name, version);
+  if (isSuccess || world.inputs.chance.happens(0.6)) return;
+  // Two users see the failure, and each takes it back.
+  await act(scene, 'roll back', name, rollBack);
+  await act(scene, 'roll back', name, rollBack);
 }

@@ -118,9 +118,10 @@ export function createReleaseOracle(world: World) {
     if (isStopped(service) && version.state === 'ran') keptContents.delete(service.id);
     // A service that was created anew has no history.
     if (before === undefined && version.state === 'failed') version.state = 'new';
-    // Without an earlier version, new content of a secret or config is a repair of the only one.
+    // Without an earlier version, new content of a secret or config is a repair of the only one (secrets.md).
     if (
       before !== undefined &&
+      earlier === number &&
       isStopped(before) &&
       !proven.has(service.id) &&
       !isSameData(spec.task, before.spec.task)

@@ -177,7 +177,7 @@ export function serviceSpecOf(name: string, chance: Chance, size: number): Servi
     ...blank,
     task: plain,
     update: policy,
-    rollback: policy,
+    rollback: { ...policy, failureAction: 'pause' },
     endpoint: endpointOf(kind, place),
   };
   return withOptions(spec, chance, OPTIONS);

@@ -1,19 +1,23 @@
 import { pruneVolumes } from '../../../../agent/volumes/volume-claims.ts';
 import type { BackupSpec } from '../../../../lib/domain/objects.ts';
 import { newId } from '../../../../lib/identifiers.ts';
+import type { StoreView } from '../../../../manager/store/store.ts';
 import { pause } from '../../../../platform/system-clock.ts';
 import { changeService, drawApplication, scale } from '../../cluster/applications.ts';
 import { KEPT_BACKUPS, MOUNTS, ON_STORAGE, TRACKED } from '../../cluster/mounts.ts';
 import { activateNodes, changeNode } from '../../cluster/users.ts';
 import { versionOf, withVersion } from '../../cluster/versions.ts';
+import { members } from '../../cluster/world.ts';
 import { contentAt } from '../../node/folders.ts';
 import type { NodeMachine } from '../../node/machine.ts';
 import { leave } from '../../node/node.ts';
-import { goneNodeIds, join, lacksNodes, removeNode } from './node-commands.ts';
+import { goneNodeIds, join, lacksNodes, loseNode, removeNode } from './node-commands.ts';
 import { DESTINATION, readAll, remove, replace, restore, type User } from './orders.ts';
 
 /** The longest pause between two commands that belong together. */
 const MAX_WAIT_MS = 6_000;
+const PATIENCE_MS = 20_000;
+const POLL_MS = 500;
 
 /** The applications that this user creates and removes. The others belong to other features. */
 export const OWN_SERVICES = ['db', 'db-renamed', 'shop', 'archive', 'gallery'];
@@ -194,6 +198,40 @@ async function rescue(user: User, { volume, machine }: Subject): Promise<void> {
   return replace(user, machine.volumes.folders.has(volume) ? 'adopt' : 'reset', volume, machine, false);
 }
 
+/** Resolves with false if the user gives up. */
+async function waitFor({ world }: User, isReached: (view: StoreView) => boolean): Promise<boolean> {
+  for (let waitedMs = 0; waitedMs < PATIENCE_MS; waitedMs += POLL_MS) {
+    await pause(world.inputs.clock, POLL_MS);
+    if (world.view !== undefined && isReached(world.view)) return true;
+  }
+  return false;
+}
+
+async function backUpAndWait(user: User, subject: Subject): Promise<boolean> {
+  const hasEnded = ({ backups }: StoreView) =>
+    [...backups.values()].every(({ spec, run }) => spec.volume !== subject.volume || run === undefined);
+  return (await backUp(user, subject)) && waitFor(user, hasEnded);
+}
+
+/** Backs up a new, empty volume so often that its backups could push out those of the earlier one. */
+async function startAnew(user: User, subject: Subject): Promise<void> {
+  if (!(await backUpAndWait(user, subject))) return;
+  await replace(user, 'reset', subject.volume, subject.holder, true);
+  for (let count = 0; count <= KEPT_BACKUPS; count++) if (!(await backUpAndWait(user, subject))) return;
+}
+
+/** Scraps the machine of a volume after a backup, tries to remove its node, and restores the volume elsewhere. */
+async function scrapMachine(user: User, subject: Subject): Promise<void> {
+  const { world } = user;
+  const { volume, holder } = subject;
+  if (!(await backUpAndWait(user, subject))) return;
+  loseNode(world, holder);
+  if (holder.membership !== 'lost') return;
+  await waitFor(user, ({ nodes }) => (nodes.get(holder.nodeId)?.status.state ?? 'down') === 'down');
+  await removeNode(user, holder.nodeId, false);
+  await restore(user, volume, world.inputs.chance.pick(members(world)), false);
+}
+
 const often = ({ world }: User): boolean => world.inputs.chance.happens(0.7);
 
 export const SERVICE_COMMANDS: readonly VolumeCommand[] = [
@@ -225,6 +263,8 @@ export const VOLUME_COMMANDS: readonly VolumeCommand[] = [
   [2, (user, { volume, machine }) => replace(user, 'reset', volume, machine, often(user))],
   [2, (user, { volume, holder }) => replace(user, 'adopt', volume, holder, often(user))],
   [3, backUpAndRestore],
+  [2, startAnew],
+  [3, scrapMachine],
   [6, rescue],
   [2, leaveLeftover],
   [4, removeLeftover],

@@ -3,12 +3,19 @@ import { describeError } from '../../../../lib/errors.ts';
 import { nodeOf } from '../../cluster/objects.ts';
 import type { World } from '../../cluster/world.ts';
 import { members } from '../../cluster/world.ts';
+import type { NodeMachine } from '../../node/machine.ts';
 import { addMachine, killDaemon, startDaemon } from '../../node/node.ts';
 import { createDisk } from '../../world/disk.ts';
 import type { User } from './orders.ts';
 
 export function lacksNodes(world: World): boolean {
   return members(world).length < world.plan.nodeNames.length;
+}
+
+export function loseNode(world: World, machine: NodeMachine | undefined): void {
+  if (machine === undefined || machine.hasManager || lacksNodes(world)) return;
+  machine.membership = 'lost';
+  killDaemon(world, machine, true);
 }
 
 /** Checks that the removal of a node with the only copy of a volume needs force, and names the volume. */

@@ -5,12 +5,10 @@ import { MOUNTS, SEPARATE, volumesOf } from '../../cluster/mounts.ts';
 import { runCommands } from '../../cluster/users.ts';
 import type { Command, Feature, Undo, World } from '../../cluster/world.ts';
 import { members, serviceNamed, servicesOf } from '../../cluster/world.ts';
-import type { NodeMachine } from '../../node/machine.ts';
-import { killDaemon } from '../../node/node.ts';
 import { WORLD } from '../../world/schedule.ts';
 import type { Subject, VolumeCommand } from './commands.ts';
 import { createService, SERVICE_COMMANDS, VOLUME_COMMANDS } from './commands.ts';
-import { lacksNodes } from './node-commands.ts';
+import { loseNode } from './node-commands.ts';
 import type { User } from './orders.ts';
 import { listAllBackups, repairNodes, takeWaysOut, unfinishedWork } from './repair.ts';
 
@@ -70,12 +68,6 @@ function commandsOf(user: User, ownNames: readonly string[]): readonly Command[]
     ...SERVICE_COMMANDS.map(([weight, run]): Command => [weight, () => give(run, false)]),
     ...VOLUME_COMMANDS.map(([weight, run]): Command => [weight, () => give(run, true)]),
   ];
-}
-
-function loseNode(world: World, machine: NodeMachine | undefined): void {
-  if (machine === undefined || machine.hasManager || lacksNodes(world)) return;
-  machine.membership = 'lost';
-  killDaemon(world, machine, true);
 }
 
 /** Hits the leader or a node that takes part, soon after the next step of a move or a hold. */
