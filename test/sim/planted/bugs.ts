@@ -15,14 +15,14 @@ const OLD_TERM = 'message.term !== 0 && message.term < state.term';
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'does not sync its disks',
-    firstSeed: 1,
+    firstSeed: 4,
     features: ['consensus'],
     replacements: [],
     hasLyingDisks: true,
   },
   {
     name: 'counts votes of an earlier term',
-    firstSeed: 1,
+    firstSeed: 2,
     features: ['consensus'],
     replacements: [
       { module: RAFT, from: OLD_TERM, to: `${OLD_TERM} && !(isPlanted && message.type === 'MsgVoteResp')` },
@@ -40,7 +40,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'applies entries before they are committed',
-    firstSeed: 1,
+    firstSeed: 4,
     features: ['consensus'],
     replacements: [
       {

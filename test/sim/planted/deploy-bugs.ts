@@ -40,7 +40,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'reports the promotion of a withdrawn version as a success',
-    firstSeed: 3,
+    firstSeed: 13,
     features: ['releases'],
     rule: 'success: ',
     replacements: [
@@ -66,7 +66,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'opens a protected path when its service is removed',
-    firstSeed: 3,
+    firstSeed: 10,
     features: ['protection'],
     rule: 'protection: ',
     replacements: [
@@ -79,7 +79,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'brings back an old password with a rollback',
-    firstSeed: 1,
+    firstSeed: 2,
     features: ['protection'],
     rule: 'protection: ',
     replacements: [

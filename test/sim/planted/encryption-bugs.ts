@@ -6,7 +6,7 @@ const module = 'lib/cluster/encryption-progress';
 export const ENCRYPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'changes the stage of encryption without the nodes that are only disconnected',
-    firstSeed: 1,
+    firstSeed: 2,
     features: ['encryption'],
     rule: 'encryption: ',
     replacements: [

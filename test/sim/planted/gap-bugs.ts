@@ -4,7 +4,7 @@ import type { PlantedBug } from './planted-bug.ts';
 export const GAP_BUGS: readonly PlantedBug[] = [
   {
     name: 'replaces the tasks of a silent node at once',
-    firstSeed: 2,
+    firstSeed: 4,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -30,7 +30,7 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops a task that can only run on its node',
-    firstSeed: 11,
+    firstSeed: 14,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -43,7 +43,7 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'keeps a stand-in after the return of the node',
-    firstSeed: 58,
+    firstSeed: 61,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [

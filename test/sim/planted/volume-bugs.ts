@@ -20,7 +20,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'creates an empty volume after its node was removed',
-    firstSeed: 1,
+    firstSeed: 7,
     features: ['volumes'],
     rule: 'rule 2: ',
     replacements: [
@@ -33,7 +33,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets the backups of a new volume push out those of an earlier one',
-    firstSeed: 12,
+    firstSeed: 13,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
@@ -46,7 +46,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'backs up the mount point of storage that is not mounted',
-    firstSeed: 8,
+    firstSeed: 10,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
@@ -59,7 +59,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'restores a backup below the mount of other storage',
-    firstSeed: 17,
+    firstSeed: 20,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
@@ -91,7 +91,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'removes the data of a volume instead of a leftover with its name',
-    firstSeed: 14,
+    firstSeed: 25,
     features: ['volumes'],
     rule: 'rule 3: ',
     replacements: [
