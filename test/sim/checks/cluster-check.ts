@@ -260,8 +260,9 @@ function checkAddresses(view: StoreView): void {
   }
 }
 
-/** A task that waits for the place of another one, or was cancelled before it started, uses no ports yet. */
+/** A task that waits for room or for the place of another one, or was cancelled before it started, uses no ports yet. */
 function hasNotBegun({ inPlace, desiredState, status }: Task): boolean {
+  if (!hasReached(status.state, 'ASSIGNED')) return true;
   return inPlace === true && desiredState !== 'RUNNING' && !hasReached(status.state, 'STARTING');
 }
 
