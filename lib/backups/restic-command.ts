@@ -174,6 +174,16 @@ export function refusedKeyError(to: string): SkepError {
   });
 }
 
+export function untrustedFolderError(folder: string): SkepError {
+  return new SkepError(
+    'FAILED_PRECONDITION',
+    `${folder} lacks the key that belongs to this folder, so others may be able to read it`,
+    {
+      help: 'if it has your backups of version 0.4.0 or earlier, back up once with --trust-storage; if not, move it away',
+    },
+  );
+}
+
 /** Returns the error for a failed run, for people who know Skep but not restic. */
 export function resticError(stderr: string, to: string): SkepError {
   switch (problemOf(stderr)) {

@@ -7,7 +7,7 @@ import {
   type RepositoryFile,
   requireBoundedFiles,
 } from '../../../lib/backups/repository-files.ts';
-import { refusedKeyError } from '../../../lib/backups/restic-command.ts';
+import { refusedKeyError, untrustedFolderError } from '../../../lib/backups/restic-command.ts';
 import { readSnapshots, type Snapshot, STATE_PATH } from '../../../lib/backups/snapshots.ts';
 import { failedPrecondition, hasCode } from '../../../lib/errors.ts';
 import { asRecord, parseJson } from '../../../lib/text/json-fields.ts';
@@ -23,14 +23,10 @@ import { noBackupError } from './make-backup.ts';
 const SNAPSHOT_ENCODING = 2;
 const INTERIM_KEY_BYTES = 32;
 
-function requireAdoption({ storage, adopts }: PairKeysOrder): void {
-  if (adopts === true) return;
-  const { volume, path, to } = storage;
-  const consent = ', or, if you put it there yourself, back up once with --new-storage';
-  throw failedPrecondition(
-    `${to}/${path ?? volume} lacks the key that belongs to this folder, so others may be able to read it`,
-    { help: `move the folder away${path === undefined || path === STATE_PATH ? consent : ''}` },
-  );
+function requireAdoption({ storage: { volume, path, to }, adopts }: PairKeysOrder): void {
+  // The parts of a backup of the swarm have always had their keys, so `requireOwnSnapshot` refuses them in any case.
+  const isPart = path !== undefined && path !== STATE_PATH;
+  if (adopts !== true && !isPart) throw untrustedFolderError(`${to}/${path ?? volume}`);
 }
 
 /**
@@ -42,7 +38,7 @@ function requireOwnSnapshot(snapshots: readonly Snapshot[], { volume, path, to }
   throw failedPrecondition(
     `${to}/${path ?? volume} has no key for nodes, and no backup that was made under this name`,
     {
-      help: 'if it has no backups, remove this folder',
+      help: 'move this folder away',
     },
   );
 }

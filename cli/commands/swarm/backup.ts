@@ -127,7 +127,11 @@ async function backUp(context: Context, flags: Flags): Promise<void> {
   const { terminal } = context;
   const environment = await readCredentials(flags);
   const spec = specOf(flags, (await context.control().getRecovery({})).backups);
-  const consent = { allowsEmpty: flags.allowEmpty === true, allowsNewStorage: flags.newStorage === true };
+  const consent = {
+    allowsEmpty: flags.allowEmpty === true,
+    allowsNewStorage: flags.newStorage === true,
+    ...(flags.trustStorage === true && { trustsStorage: true }),
+  };
   const {
     backup: started,
     coverage,
@@ -366,6 +370,10 @@ export function addSwarmBackup(parent: SkepCommand, context: Context): void {
     .option(
       '--new-storage',
       'Start anew in a storage that lacks the earlier backups, or has those of another swarm',
+    )
+    .option(
+      '--trust-storage',
+      'Continue backups of version 0.4.0 or earlier that this swarm has no record of',
     );
   addCredentialOptions(backup);
   backup.option('-d, --detach', 'Exit immediately instead of waiting for the result');

@@ -92,7 +92,11 @@ async function backUp(context: Context, volume: string, flags: Flags): Promise<v
   const environment = await readCredentials(flags);
   const { backups } = await context.control().listBackups({});
   const spec = backupSpecOf(volume, flags, backups);
-  const consent = { allowsEmpty: flags.allowEmpty === true, allowsNewStorage: flags.newStorage === true };
+  const consent = {
+    allowsEmpty: flags.allowEmpty === true,
+    allowsNewStorage: flags.newStorage === true,
+    ...(flags.trustStorage === true && { trustsStorage: true }),
+  };
   const started = await context
     .control()
     .backUpVolume({ spec, environment, now: true, ...consent, ...keyConsent(flags) });
@@ -168,6 +172,10 @@ export function addBackup(parent: SkepCommand, context: Context): void {
       'Accept this time that the volume has no files, although its last backup has some',
     )
     .option('--new-storage', 'Start anew in a storage that no longer has the earlier backups')
+    .option(
+      '--trust-storage',
+      'Continue backups of version 0.4.0 or earlier that this swarm has no record of',
+    )
     .option('--live', 'Copy while the containers run; overrides an earlier --pause or --stop');
   addDuringOptions(backup);
   addAccessOptions(backup);

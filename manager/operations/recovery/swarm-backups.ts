@@ -12,20 +12,14 @@ import {
   tagValue,
 } from '../../../lib/backups/snapshots.ts';
 import type { BackupResult, BackupRun, SwarmBackup } from '../../../lib/domain/objects.ts';
-import { describeError, failedPrecondition } from '../../../lib/errors.ts';
+import { describeError, failedPrecondition, hasCode } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { HOUR_MS } from '../../../lib/text/units.ts';
 import { until } from '../../../platform/until.ts';
 import type { CopyOrder, Omission, RecoveryProgress, Storage } from '../../../proto/backup-messages.ts';
 import { swarmCopiesMethods } from '../../../proto/services.ts';
 import { backupOf } from '../../backup/backup-decoder.ts';
-import {
-  keyForNodes,
-  lastGoodOf,
-  mayLackOwnKey,
-  recoveryOf,
-  storageForNodes,
-} from '../../rules/swarm/recovery.ts';
+import { mayAdopt, recoveryOf, storageForNodes } from '../../rules/swarm/recovery.ts';
 import { requireNodeOfVolume, runOfBackup } from '../../rules/volumes/volume-holds.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { callNode, type NodeCallOptions, resultOf, streamToNode, withRetries } from '../call-node.ts';
@@ -285,20 +279,20 @@ async function removeExpired(
   );
 }
 
-/** The key of the swarm would open any repository that a worker puts in the place of the state. */
-function keyOfState({ storage }: Attempt): string {
-  return keyForNodes(storage.key, STATE_PATH);
-}
-
 /** Creates the repository of the state, or checks it. Returns the backups in it. */
 async function openStorage(attempt: Attempt, backup: SwarmBackup): Promise<readonly SwarmSnapshot[]> {
   const { store, storage, run } = attempt;
   attempt.report(step('opening the storage'));
-  const snapshots = await listRepository(attempt, storage);
+  const own = storageForNodes(storage, STATE_PATH);
+  // A repository whose creation was interrupted lacks the key of the swarm.
+  const snapshots = await listRepository(attempt, storage).catch((thrown: unknown) => {
+    if (!hasCode(thrown, 'PERMISSION_DENIED')) throw thrown;
+    return listRepository(attempt, own);
+  });
   const stored = snapshots && swarmBackupsAmong(snapshots);
   requireFittingStorage(store.view(), backup, run, stored);
-  const adopts = run.allowsNewStorage === true || mayLackOwnKey(store.view(), lastGoodOf(backup));
-  const order = { storage, nodeKey: keyOfState(attempt), checks: stored !== undefined, adopts };
+  const adopts = mayAdopt(backup, { isRestored: recoveryOf(store.view()).restore?.from === storage.to });
+  const order = { storage, nodeKey: own.key, checks: stored !== undefined, adopts };
   await onManager(attempt, storage, (node) =>
     resultOf(callNode(node, swarmCopiesMethods.prepareRepository, order)),
   );
@@ -328,7 +322,8 @@ async function saveState(
   contents: Contents,
   tags: readonly string[],
 ) {
-  const storage = { ...attempt.storage, key: keyOfState(attempt) };
+  // The key of the swarm would open any repository that a worker puts in the place of the state.
+  const storage = storageForNodes(attempt.storage, STATE_PATH);
   attempt.report(step('saving the state'));
   const pieces = [
     { storage, tags, name: '', data: new Uint8Array() },
@@ -377,7 +372,13 @@ async function makeBackup(
     ...{ imageKeys: images.map(({ id }) => imageKeyOf(id)), isComplete: missing.length === 0 },
   });
   const { backupId } = await saveState(attempt, state, contents, tags);
-  const outcome = { nodeId: managerFor(store.view(), storage.to).id, backupId, totalBytes, fileCount: 0 };
+  const outcome = {
+    nodeId: managerFor(store.view(), storage.to).id,
+    backupId,
+    totalBytes,
+    fileCount: 0,
+    keys: 'both' as const,
+  };
   if (missing.length > 0) return { ...outcome, problem: incompleteProblem(missing) };
   const vanished = last === undefined ? [] : vanishedPaths(last, known);
   if (vanished.length > 0)
@@ -390,7 +391,6 @@ async function makeBackup(
   });
   return {
     ...outcome,
-    keys: 'both',
     ...(warnings.length > 0 && { warning: warnings.slice(0, MAX_PROBLEMS_SHOWN).join('; ') }),
   };
 }

@@ -10,13 +10,7 @@ import { planBackup } from '../../rules/volumes/backup-rules.ts';
 import { callNode, type NodeCallOptions, resultOf, withRetries } from '../call-node.ts';
 import { type Job, startRunner, whileWanted } from '../runner.ts';
 import type { Holds } from './holds.ts';
-import {
-  addMissingKey,
-  isAmongAbleManagers,
-  type NodeAccess,
-  type Opening,
-  withWritingAccess,
-} from './repository-keys.ts';
+import { addMissingKey, type NodeAccess, type Opening, withWritingAccess } from './repository-keys.ts';
 
 const RETRY_MS = 1_000;
 /** Short, because the services of the volume may be stopped meanwhile. */
@@ -115,14 +109,12 @@ async function settleKeys(
   { storage, warning }: NodeAccess,
   isPaired: boolean,
 ): Promise<{ readonly keys: NonNullable<BackupResult['keys']>; readonly warning?: string | undefined }> {
-  const hasUsedOwnKey = storage.key !== opening.storage.key;
-  if (!hasUsedOwnKey && !isAmongAbleManagers(opening)) return { keys: 'swarm', warning };
+  if (storage.key === opening.storage.key) return { keys: 'swarm', warning };
   try {
-    if (!isPaired || !hasUsedOwnKey) await addMissingKey(opening);
+    if (!isPaired) await addMissingKey(opening);
     return { keys: 'both' };
   } catch (thrown) {
     if (opening.signal.aborted) throw thrown;
-    if (!hasUsedOwnKey) return { keys: 'swarm' };
     return {
       keys: 'own',
       warning: `restic without Skep may need the volume's own key: ${describeError(thrown)}`,
@@ -136,8 +128,8 @@ async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun
   const plan = planBackup(store.view(), backup, run);
   const { nodeId, order } = plan;
   const saving = { ...context, onProgress: (latest: BackupProgress) => void progress.set(run.id, latest) };
-  const consent = { sharesKey: run.sharesKey === true, allowsNewStorage: run.allowsNewStorage === true };
-  const opening = { ...context, ...consent, nodeId, view: store.view(), storage: order.storage };
+  const sharesKey = run.sharesKey === true;
+  const opening = { ...context, sharesKey, nodeId, view: store.view(), storage: order.storage };
   let lastTried: Storage | undefined;
   const save = (storage: Storage) => {
     lastTried = storage;

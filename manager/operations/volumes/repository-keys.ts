@@ -1,31 +1,37 @@
 // Which key a node gets for the backups of a volume (docs/decisions/0051-keys-of-volumes.md).
 
 import { parseDestination } from '../../../lib/backups/destination.ts';
+import { untrustedFolderError } from '../../../lib/backups/restic-command.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
 import { describeError, failedPrecondition, hasCode } from '../../../lib/errors.ts';
+import type { Clock } from '../../../lib/seams.ts';
+import { pause } from '../../../platform/system-clock.ts';
 import type { PairKeysOrder, RepositoryFiles, Storage } from '../../../proto/backup-messages.ts';
 import { volumeCopiesMethods } from '../../../proto/services.ts';
 import { findNode } from '../../rules/find.ts';
-import { keyForNodes, lastGoodOf, mayLackOwnKey } from '../../rules/swarm/recovery.ts';
+import { hasUsedKeyOfSwarm, keyForNodes, lastGoodOf, mayAdopt } from '../../rules/swarm/recovery.ts';
 import { backupsOf, isFolder } from '../../rules/volumes/backup-access.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, callNode, resultOf } from '../call-node.ts';
 
+/** Restic tries for minutes to write with read-only credentials. */
+const MAX_ADOPTION_MS = 30_000;
+
 /** A node that is to open a storage. `storage` comes from `storageOf`, and must not be sent to the node. */
 export interface Opening extends CalledNode {
   readonly view: StoreView;
   readonly storage: Storage;
-  /** True if an admin lets a worker have the key of the swarm, should no other key work. */
+  /** True if an admin lets the node use the key of the swarm, should no other key work. */
   readonly sharesKey: boolean;
-  /** True if an admin accepts the repository that is in the storage, wherever it came from. */
-  readonly allowsNewStorage?: boolean;
+  /** True if the volume gets its data from these backups. */
+  readonly isRestored?: boolean;
 }
 
 export interface NodeAccess {
   readonly storage: Storage;
-  /** Why a worker gets the key of the swarm. */
+  /** Why the node gets the key of the swarm. */
   readonly warning?: string;
 }
 
@@ -33,19 +39,11 @@ function isOnManager({ view, nodeId }: Opening): boolean {
   return view.nodes.get(nodeId)?.spec.role === 'manager';
 }
 
-/** A leader of an earlier release only tries the key of the swarm, so managers write with that until all are upgraded. */
-export function isAmongAbleManagers(opening: Opening): boolean {
-  return isOnManager(opening) && managersHave(opening.view, 'repositoryKeys');
-}
-
 function withOwnKey(storage: Storage): Storage {
   return { ...storage, key: keyForNodes(storage.key, storage.volume) };
 }
 
-/**
- * Reports whether the node was given the key of the swarm for the last of these backups, so that it learns nothing.
- * In the formats without `keys`, a result names its node only in that case (see `withoutLaterFields`).
- */
+/** Reports whether the node was given the key of the swarm for the last of these backups, so that it learns nothing. */
 export function hasKeyOfSwarm({
   view,
   nodeId,
@@ -54,21 +52,18 @@ export function hasKeyOfSwarm({
   const [backup] = backupsOf(view, storage.volume, storage.to);
   // A failure proves nothing: until a backup succeeds, the key of the swarm can be replaced.
   const last = backup && lastGoodOf(backup);
-  return last?.nodeId === nodeId && (last.keys ?? 'swarm') === 'swarm';
+  return last?.nodeId === nodeId && hasUsedKeyOfSwarm(last);
 }
 
-/** Reports whether a repository that only the key of the swarm opens may become that of the volume. */
-export function mayAdopt({
-  view,
-  nodeId,
-  storage,
-  allowsNewStorage,
-}: Pick<Opening, 'view' | 'nodeId' | 'storage' | 'allowsNewStorage'>): boolean {
-  const [backup] = backupsOf(view, storage.volume, storage.to);
-  const last = backup && lastGoodOf(backup);
-  // Each node may have another folder at this path.
-  const isElsewhere = isFolder(storage.to) && last?.nodeId !== nodeId;
-  return allowsNewStorage === true || mayLackOwnKey(view, isElsewhere ? undefined : last);
+function isTrusted({ view, storage, isRestored = false }: Opening): boolean {
+  return mayAdopt(backupsOf(view, storage.volume, storage.to)[0], { isRestored });
+}
+
+/** Returns the access with the key that an existing repository may get. No backup is written with the one for reading. */
+function withAddedKey(opening: Opening): Storage {
+  const { storage } = opening;
+  if (isTrusted(opening)) return withOwnKey(storage);
+  return { ...storage, key: keyForNodes(storage.key, `_reading/${storage.volume}`) };
 }
 
 /** Asks the managers in turn, because an order without a copy needs restic and a way to the storage. */
@@ -88,11 +83,14 @@ async function pairOnManager(opening: Opening, order: PairKeysOrder): Promise<Re
 }
 
 /** Makes the key that the repository lacks. Returns the access for the node, with the files that it has to add. */
-async function makeMissingKey(opening: Opening): Promise<Storage> {
+async function makeMissingKey(
+  opening: Opening,
+  own: Storage,
+  { adopts }: { readonly adopts: boolean },
+): Promise<Storage> {
   const { view, nodeId, storage } = opening;
   const node = findNode(view, nodeId);
-  const own = withOwnKey(storage);
-  const order = { storage, nodeKey: own.key, adopts: mayAdopt(opening) };
+  const order = { storage, nodeKey: own.key, adopts };
   const { kind } = parseDestination(storage.to);
   if (kind !== 's3' && nodeHas(node, 'repositoryKeys')) {
     const copy = await askNode(opening, volumeCopiesMethods.readKeyFiles, own);
@@ -111,41 +109,50 @@ async function writeAddedKeys(node: CalledNode, storage: Storage): Promise<void>
 }
 
 export async function addMissingKey(opening: Opening): Promise<void> {
-  await writeAddedKeys(opening, await makeMissingKey(opening));
+  const made = await makeMissingKey(opening, withOwnKey(opening.storage), { adopts: isTrusted(opening) });
+  await writeAddedKeys(opening, made);
 }
 
-/** Returns the access that a node tries first. That to a part of a backup of the swarm has its own key already. */
-function firstAccess(opening: Opening): Storage {
-  const { storage } = opening;
-  return storage.path !== undefined || isOnManager(opening) ? storage : withOwnKey(storage);
+/**
+ * Lets the backups of a volume continue where a manager has restored it from; a worker has added the key in order to
+ * read. If this fails, the next backup says what to do.
+ */
+export async function adoptAfterRestore(opening: Opening, clock: Clock): Promise<void> {
+  if (!isOnManager(opening) || opening.storage.path !== undefined || !isTrusted(opening)) return;
+  const ended = new AbortController();
+  const signal = AbortSignal.any([opening.signal, ended.signal]);
+  const adding = addMissingKey({ ...opening, signal }).catch(() => undefined);
+  await Promise.race([adding, pause(clock, MAX_ADOPTION_MS, signal)]);
+  ended.abort();
 }
 
-/** Gives a worker the key of the swarm. With that, it may be able to add the key that it uses from then on. */
+/** Gives a node the key of the swarm. With that, it may be able to add the key that it uses from then on. */
 async function shareKey(opening: Opening, reason: string): Promise<NodeAccess> {
   const { view, nodeId, storage, signal } = opening;
   const node = findNode(view, nodeId);
   if (nodeHas(node, 'repositoryKeys')) {
-    const order = { storage, nodeKey: withOwnKey(storage).key, adopts: true };
+    const order = { storage, nodeKey: withAddedKey(opening).key, adopts: true };
     await askNode(opening, volumeCopiesMethods.pairKeys, order).catch(() => signal.throwIfAborted());
   }
   return { storage, warning: `node ${nodeName(node)} got the key of all backups: ${reason}` };
 }
 
-/** Returns another access after the first has failed with `refusal`. Throws that unless it is about the key. */
-async function secondAccess(opening: Opening, refusal: unknown): Promise<NodeAccess> {
+/** Returns the access to a repository that has refused the key of the volume. */
+async function accessToEarlierBackups(opening: Opening): Promise<NodeAccess> {
   const { view, nodeId, storage, signal } = opening;
-  if (!hasCode(refusal, 'PERMISSION_DENIED') || storage.path !== undefined) throw refusal;
-  if (isOnManager(opening)) return { storage: withOwnKey(storage) };
+  const added = withAddedKey(opening);
   let made: Storage | undefined;
   try {
-    made = await makeMissingKey(opening);
+    made = await makeMissingKey(opening, added, { adopts: true });
     await writeAddedKeys(opening, made);
-    return { storage: withOwnKey(storage) };
+    return { storage: added };
   } catch (thrown) {
     if (signal.aborted || (made === undefined && hasCode(thrown, 'PERMISSION_DENIED'))) throw thrown;
     if (made !== undefined && isFolder(storage.to)) return { storage: made };
     const [name, reason] = [nodeName(findNode(view, nodeId)), describeError(thrown)];
-    if (opening.sharesKey || hasKeyOfSwarm(opening)) return shareKey(opening, reason);
+    if (opening.sharesKey) return shareKey(opening, reason);
+    if (isOnManager(opening)) throw thrown;
+    if (hasKeyOfSwarm(opening)) return shareKey(opening, reason);
     throw failedPrecondition(
       `worker ${name} has no key for the backups of volume ${storage.volume}: ${reason}`,
       {
@@ -160,11 +167,26 @@ export async function* withNodeAccess<Item>(
   opening: Opening,
   work: (storage: Storage) => AsyncIterable<Item>,
 ): AsyncGenerator<Item> {
+  const { storage } = opening;
+  // The access to a part of a backup of the swarm has its own key already.
+  if (storage.path !== undefined) return yield* work(storage);
   try {
-    yield* work(firstAccess(opening));
+    yield* work(isOnManager(opening) ? storage : withOwnKey(storage));
   } catch (thrown) {
-    yield* work((await secondAccess(opening, thrown)).storage);
+    if (!hasCode(thrown, 'PERMISSION_DENIED')) throw thrown;
+    yield* work(isOnManager(opening) ? withOwnKey(storage) : (await accessToEarlierBackups(opening)).storage);
   }
+}
+
+/** Returns the refusal of a repository that is not trusted. A manager can tell whether another swarm has made it. */
+async function refusalOf(opening: Opening): Promise<unknown> {
+  const { storage } = opening;
+  const failure = await makeMissingKey(opening, withOwnKey(storage), { adopts: false }).catch(
+    (thrown: unknown) => thrown,
+  );
+  return hasCode(failure, 'PERMISSION_DENIED')
+    ? failure
+    : untrustedFolderError(`${storage.to}/${storage.volume}`);
 }
 
 /**
@@ -175,17 +197,16 @@ export async function withWritingAccess<Result>(
   opening: Opening,
   write: (storage: Storage) => Promise<Result>,
 ): Promise<NodeAccess & { readonly result: Result }> {
-  const { storage } = opening;
+  const { view, storage } = opening;
   const writeWith = async (access: NodeAccess) => ({ ...access, result: await write(access.storage) });
-  const isAbleManager = isAmongAbleManagers(opening);
+  // A leader of an earlier release only tries the key of the swarm, so managers write with that until all are upgraded.
+  const prefersKeyOfSwarm = isOnManager(opening) && !managersHave(view, 'repositoryKeys');
   try {
-    return await writeWith({ storage: isAbleManager ? withOwnKey(storage) : firstAccess(opening) });
+    return await writeWith({ storage: prefersKeyOfSwarm ? storage : withOwnKey(storage) });
   } catch (thrown) {
-    if (!isAbleManager) return writeWith(await secondAccess(opening, thrown));
     if (!hasCode(thrown, 'PERMISSION_DENIED')) throw thrown;
-    if (mayAdopt(opening)) return writeWith({ storage });
-    // Its error tells the backups of another swarm from those of another volume.
-    await makeMissingKey(opening);
-    throw thrown;
+    if (prefersKeyOfSwarm) return writeWith({ storage: withOwnKey(storage) });
+    if (!isTrusted(opening)) throw await refusalOf(opening);
+    return writeWith(await accessToEarlierBackups(opening));
   }
 }

@@ -19,7 +19,7 @@ import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, callNode } from '../call-node.ts';
 import { newerBackupWarning } from '../recovery/core/coverage.ts';
 import type { Stopping } from './holds.ts';
-import { withNodeAccess } from './repository-keys.ts';
+import { adoptAfterRestore, withNodeAccess } from './repository-keys.ts';
 import { identifyFolder } from './volume-broker.ts';
 import type { VolumeControlOptions } from './volume-operations.ts';
 
@@ -260,10 +260,16 @@ export function restoreControl(options: VolumeControlOptions) {
       if (warning !== undefined) yield { ...NO_PROGRESS, volume, warning };
       const order = { volume, into, verify, backupId: id, snapshot: '' };
       const sharesKey = backup?.sharesKey === true;
-      const opening = { ...leading(), nodeId: node.id, signal, view, storage, sharesKey };
-      yield* withNodeAccess(opening, (access) =>
+      const isRestored = into === '' && !verify;
+      const opening = { ...leading(), nodeId: node.id, signal, view, storage, sharesKey, isRestored };
+      const steps = withNodeAccess(opening, (access) =>
         restore(options, node, { ...order, storage: access }, stop, signal),
       );
+      for await (const step of steps) {
+        // Clients end the call after this step.
+        if (step.doing === 'done' && isRestored) await adoptAfterRestore(opening, clock);
+        yield step;
+      }
     },
     replaceVolume: (request, { signal }) => replaceVolume(options, request, signal),
     async *snapshotVolume({ volume, name, during }, { signal }) {

@@ -94,19 +94,22 @@ export function keyForNodes(keyOfSwarm: string, path: string): string {
   return createHmac('sha256', keyOfSwarm).update(path).digest('hex');
 }
 
-/** Returns the swarm with another key for backups, which is fresh if no earlier release can have used it. */
-export function withBackupKey(
-  { isBackupKeyFresh: _, ...cluster }: Cluster,
-  backupKey: string,
-  { isFresh }: { readonly isFresh: boolean },
-): Cluster {
-  return { ...cluster, backupKey, ...(isFresh && { isBackupKeyFresh: true }) };
+/** In the formats without `keys`, a result names its node only if that got the key of the swarm (`withoutLaterFields`). */
+export function hasUsedKeyOfSwarm({ keys, nodeId }: BackupResult): boolean {
+  return keys === undefined ? nodeId !== '' : keys === 'swarm';
 }
 
 /**
- * Reports whether a repository that only the key of the swarm opens can be the work of an earlier release. If not,
- * someone has put the files of another one there, and may be able to read what is added.
+ * Reports whether backups may go to a repository that only the key of the swarm opens. It is the work of an earlier
+ * release, or a copy of another one that a worker has put there and can read; nothing in the storage tells which.
+ * `isRestored`: the data comes from that repository.
  */
-export function mayLackOwnKey({ cluster }: WithCluster, lastGood: BackupResult | undefined): boolean {
-  return lastGood === undefined ? cluster?.isBackupKeyFresh !== true : (lastGood.keys ?? 'swarm') === 'swarm';
+export function mayAdopt(
+  backup: Pick<SwarmBackup, 'run' | 'last' | 'lastGood'> | undefined,
+  { isRestored }: { readonly isRestored: boolean },
+): boolean {
+  if (backup?.run?.trustsStorage === true) return true;
+  // An incomplete backup has failed, but was written.
+  const written = backup?.last?.backupId ? backup.last : backup?.lastGood;
+  return written === undefined ? isRestored : hasUsedKeyOfSwarm(written);
 }

@@ -12,7 +12,7 @@ import { formatOfNode, requireAbility } from '../../store/core/manager-formats.t
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { findFile, findNode } from '../find.ts';
 import type { Outcome } from '../rule.ts';
-import { lastGoodOf, recoveryOf, storageForNodes, withBackupKey } from '../swarm/recovery.ts';
+import { lastGoodOf, recoveryOf, storageForNodes } from '../swarm/recovery.ts';
 import { requireNodeOfVolume } from './volume-holds.ts';
 import { holdersOf } from './volume-places.ts';
 
@@ -74,7 +74,7 @@ export function setBackupKeyRule(view: StoreView, key: string): Outcome<string> 
       { help: `write the current key down, then remove the schedule: skep volume backup rm ${volume}` },
     );
   }
-  return { changes: [{ kind: 'put', object: withBackupKey(cluster, key, { isFresh: false }) }], result: key };
+  return { changes: [{ kind: 'put', object: { ...cluster, backupKey: key } }], result: key };
 }
 
 /** Returns where a backup of the swarm has the volume, if the user names that place or the volume has no other. */

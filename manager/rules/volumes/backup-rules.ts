@@ -18,7 +18,7 @@ import type { BackUpVolumeRequest, CopyOrder, Storage } from '../../../proto/bac
 import { requireAbility } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
-import { isRehearsed, lastGoodOf, requireOwnStorage, withBackupKey } from '../swarm/recovery.ts';
+import { isRehearsed, lastGoodOf, requireOwnStorage } from '../swarm/recovery.ts';
 import { backupsOf, credentialsIn, findBackup, isFolder, storageOf } from './backup-access.ts';
 import { requireNodeOfVolume } from './volume-holds.ts';
 import { holdersOf, servicesMounting } from './volume-places.ts';
@@ -146,6 +146,7 @@ export function backUpVolumeRule(
   requireAbility(view, 'volumeBackups', 'backups of volumes');
   requireSupportedBackup(view, request);
   if (request.sharesKey === true) requireAbility(view, 'repositoryKeys', 'new backups with --share-key');
+  if (request.trustsStorage === true) requireAbility(view, 'repositoryKeys', '--trust-storage');
   const { environment, now } = request;
   if (request.spec === undefined) throw invalidArgument('the request does not say which volume to back up');
   const spec = checkedSpec(view, request.spec, nowMs);
@@ -164,6 +165,7 @@ export function backUpVolumeRule(
     ...(request.allowsEmpty === true ? { allowsEmpty: true } : {}),
     ...(request.allowsNewStorage === true ? { allowsNewStorage: true } : {}),
     ...(request.sharesKey === true ? { sharesKey: true } : {}),
+    ...(request.trustsStorage === true ? { trustsStorage: true } : {}),
   };
   const backup: Backup = {
     ...stored,
@@ -176,7 +178,7 @@ export function backUpVolumeRule(
   const cluster = requireCluster(view);
   if (cluster.backupKey !== undefined) return { changes, result: { backup } };
   const newKey = newId();
-  changes.push({ kind: 'put', object: withBackupKey(cluster, newKey, { isFresh: true }) });
+  changes.push({ kind: 'put', object: { ...cluster, backupKey: newKey } });
   return { changes, result: { backup, newKey } };
 }
 
@@ -252,7 +254,7 @@ export function stackBackupsRule(
     const { cluster } = view;
     if (newKey === undefined || isKeyNew || cluster === undefined) continue;
     isKeyNew = true;
-    changes.push({ kind: 'put', object: withBackupKey(cluster, newKey, { isFresh: true }) });
+    changes.push({ kind: 'put', object: { ...cluster, backupKey: newKey } });
   }
   for (const { id, spec, stack: owner } of view.backups.values()) {
     if (owner !== stack || keptIds.has(id)) continue;

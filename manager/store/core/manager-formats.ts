@@ -131,7 +131,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['spec', 'ingress', 'traefikLabels'],
     ['ownProxies'],
     ['closedPaths'],
-    ['isBackupKeyFresh'],
+    ['recovery', 'backups', 'run', 'trustsStorage'],
     ['recovery', 'backups', 'last', 'keys'],
     ['recovery', 'backups', 'lastGood', 'keys'],
   ],
@@ -144,6 +144,7 @@ const FIFTH_FIELDS: FieldPaths = {
   service: [['imagePlatforms'], ['lookupsFailingSinceMs']],
   backup: [
     ['run', 'sharesKey'],
+    ['run', 'trustsStorage'],
     ['last', 'keys'],
     ['lastGood', 'keys'],
   ],

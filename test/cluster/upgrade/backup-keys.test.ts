@@ -29,6 +29,7 @@ describe('the backups of a worker, from release 0.4.0 on, without restic on the 
 }, () => {
   let cluster: MixedCluster;
   let oldId = '';
+  let resticOfManager = '';
   /** The address of each server, and the flag with its credentials. */
   const servers = { ssh: [''], s3: [''] };
 
@@ -45,11 +46,11 @@ describe('the backups of a worker, from release 0.4.0 on, without restic on the 
   const withRestic = (key: string, volume: string) =>
     on('h2', `RESTIC_PASSWORD=${key} ${RESTIC} --no-cache -r ${KEPT}/${volume} dump latest /data/text`);
 
-  /** Returns the only key that the worker has used since the last call. */
-  async function usedKey(): Promise<string> {
+  /** Returns one of the `count` keys that the worker has used since the last call. */
+  async function usedKey(count = 1): Promise<string> {
     const keys = (await on('h2', `sort -u ${PASSWORDS}; rm ${PASSWORDS}`)).split('\n');
     assert.ok(!keys.includes(KEY), 'the worker got the key of the swarm');
-    assert.equal(keys.length, 1);
+    assert.equal(keys.length, count);
     return keys[0] ?? '';
   }
 
@@ -70,9 +71,11 @@ describe('the backups of a worker, from release 0.4.0 on, without restic on the 
   before(async () => {
     cluster = await bringUpRelease('keys', { managers: 1, workers: 1 }, await buildRelease(FOURTH_RELEASE));
     await on('h2', `mkdir ${KEPT}; ${WATCH_RESTIC}`);
-    await on('h1', 'mount --bind /dev/null $(command -v restic)');
-    await startServers();
     await setKey(KEY);
+    await on('h1', `mkdir ${cluster.folder}/whole; skep swarm backup --to ${cluster.folder}/whole`);
+    resticOfManager = await on('h1', 'command -v restic');
+    await on('h1', `mount --bind /dev/null ${resticOfManager}`);
+    await startServers();
     for (const volume of ['old', 'new']) {
       await cluster.run('h2', 'volume', 'create', volume);
       await on('h2', `echo ${volume} > /var/lib/skep/volumes/${volume}/data/text`);
@@ -144,12 +147,19 @@ describe('the backups of a worker, from release 0.4.0 on, without restic on the 
   });
 
   it('need the shared key only once on S3', async () => {
-    await assert.rejects(backup('old', '--to', ...servers.s3), /--share-key/);
+    await assert.rejects(backup('old', '--to', ...servers.s3), /--trust-storage/);
+    await assert.rejects(backup('old', '--to', ...servers.s3, '--trust-storage'), /--share-key/);
     await usedKey();
-    await backup('old', '--to', ...servers.s3, '--share-key');
+    await backup('old', '--to', ...servers.s3, '--trust-storage', '--share-key');
     await on('h2', `rm ${PASSWORDS}`);
     assert.doesNotMatch(await on('h1', `skep volume backup old --to ${servers.s3[0]} 2>&1`), /Warning/);
     await usedKey();
+  });
+
+  it('continue for the whole swarm, which needs restic there', async () => {
+    await on('h1', `umount ${resticOfManager}; skep swarm backup`);
+    assert.equal((await on('h1', 'skep swarm backup ls -q')).split('\n').length, 2);
+    await on('h1', `mount --bind /dev/null ${resticOfManager}`);
   });
 
   it('restore in another swarm, also from a read-only folder', async () => {
@@ -161,7 +171,7 @@ describe('the backups of a worker, from release 0.4.0 on, without restic on the 
       await backup('restore', 'old', '--from', from, '--node', 'h2', '--to', `again${index}`);
       assert.equal(await textIn(`again${index}`), 'old');
     }
-    await usedKey();
+    await usedKey(2);
     await setKey('another-key');
     await assert.rejects(
       backup('ls', 'old', '--from', COPY, '--node', 'h2'),

@@ -31,7 +31,7 @@ import {
 import { SNAPSHOT_LABEL } from '../../../../lib/text/labels.ts';
 import { formatAgo } from '../../../../lib/text/units.ts';
 import type { Omission, SwarmCoverage } from '../../../../proto/backup-messages.ts';
-import { lastGoodOf, recoveryOf } from '../../../rules/swarm/recovery.ts';
+import { hasUsedKeyOfSwarm, lastGoodOf, recoveryOf } from '../../../rules/swarm/recovery.ts';
 import { isOnStorage } from '../../../rules/volumes/volume-places.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
 import type { StoreView } from '../../../store/store.ts';
@@ -42,6 +42,8 @@ export interface MountedVolume {
   readonly services: readonly Service[];
   /** True if the mounts say on which other storage it is. */
   readonly hasOptions: boolean;
+  /** True if a global service or a name with a template mounts it. Neither keeps its tasks on the bound node. */
+  readonly isMountedAnywhere: boolean;
   readonly record: Volume | undefined;
   readonly holders: readonly Node[];
 }
@@ -98,8 +100,13 @@ export function mountedVolumes(tables: ObjectTables, services: readonly Service[
       ? [...holders.keys()].filter((name) => !named.has(name) && !isCopy(name) && mayMount(spec, name))
       : [];
     return [
-      ...[...named].map((name) => ({ name, service, hasOptions: !folders.includes(name) })),
-      ...matching.map((name) => ({ name, service, hasOptions: false })),
+      ...[...named].map((name) => ({
+        name,
+        service,
+        hasOptions: !folders.includes(name),
+        isAnywhere: isPerNode(spec.mode),
+      })),
+      ...matching.map((name) => ({ name, service, hasOptions: false, isAnywhere: true })),
     ];
   });
   return [...groupBy(uses, ({ name }) => name)]
@@ -110,6 +117,7 @@ export function mountedVolumes(tables: ObjectTables, services: readonly Service[
         ([newest]) => newest?.service ?? [],
       ),
       hasOptions: all.every(({ hasOptions }) => hasOptions),
+      isMountedAnywhere: all.some(({ isAnywhere }) => isAnywhere),
       record: tables.volumes.get(name),
       holders: holders.get(name) ?? [],
     }));
@@ -134,16 +142,11 @@ export function ownSettingsOf(
 }
 
 function partsOf(tables: ObjectTables, spec: SwarmBackupSpec, volume: MountedVolume): readonly VolumePart[] {
-  const { name, services, holders, record } = volume;
+  const { name, isMountedAnywhere, holders, record } = volume;
   const chosen = (['run', 'pause', 'stop'] as const).find((how) => how === ownEntry(spec.volumes, name));
   const during = chosen ?? ownSettingsOf(tables, name)?.during ?? 'pause';
   const boundId = boundNodeOf(volume);
-  // Neither a global service nor a name with a template keeps its tasks on the bound node.
-  const hasOthers =
-    boundId === '' ||
-    services.some(
-      ({ spec }) => isPerNode(spec.mode) || volumeMounts(spec.task).every(({ source }) => source !== name),
-    );
+  const hasOthers = boundId === '' || isMountedAnywhere;
   const others = holders
     .filter((node) => hasOthers && node.id !== boundId && !isOnStorage(node, name))
     .map(
@@ -292,9 +295,9 @@ export function unusedVolumes(tables: ObjectTables, mounted: readonly MountedVol
 function keyWarnings(tables: ObjectTables, spec: SwarmBackupSpec): readonly string[] {
   return [...tables.backups.values()].flatMap((backup) => {
     const { volume, to } = backup.spec;
-    const { nodeId = '', keys = 'swarm' } = lastGoodOf(backup) ?? {};
-    const node = tables.nodes.get(nodeId);
-    if (to !== spec.to || keys !== 'swarm' || node?.spec.role !== 'worker') return [];
+    const last = lastGoodOf(backup);
+    const node = last !== undefined && hasUsedKeyOfSwarm(last) ? tables.nodes.get(last.nodeId) : undefined;
+    if (to !== spec.to || node?.spec.role !== 'worker') return [];
     return `worker ${nodeName(node)} has got the key of the swarm for the backups of volume ${volume} to the same storage, and could read all secrets with it; give that volume another storage`;
   });
 }

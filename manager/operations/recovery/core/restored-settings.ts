@@ -15,7 +15,7 @@ import { ownProxies as findOwnProxies, labelOwner } from '../../../../lib/servic
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
 import type { Omission } from '../../../../proto/backup-messages.ts';
-import { recoveryOf, withBackupKey, withRecovery } from '../../../rules/swarm/recovery.ts';
+import { recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
 import { proxyFactsOfTables, routesOf, whyLabelsUnservedIn } from '../../../rules/web/web-routes.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
 import type { StoreView } from '../../../store/store.ts';
@@ -153,12 +153,11 @@ export function restoredSettings(current: Cluster, saved: Cluster, restore: Swar
     .filter(({ spec }) => recovery.backups.every((other) => other.spec.to !== spec.to))
     .map((backup) => restoredBackup(backup, restore));
   const restored: Cluster = {
-    ...(backupKey
-      ? withBackupKey(cluster, backupKey, { isFresh: saved.isBackupKeyFresh === true })
-      : cluster),
+    ...cluster,
     spec: { ...cluster.spec, ...settings },
     ...(acmeAccounts && { acmeAccounts }),
     ...(dashboardProxyKey && { dashboardProxyKey }),
+    ...(backupKey && { backupKey }),
     ...(channels.length > 0 && { alerting: { ...own, channels: [...own.channels, ...channels] } }),
   };
   return {

@@ -28,7 +28,6 @@ import {
   lastGoodOf,
   recoveryOf,
   requireOwnStorage,
-  withBackupKey,
   withRecovery,
   withSwarmBackup,
 } from '../../../rules/swarm/recovery.ts';
@@ -133,9 +132,10 @@ function checkedSpec(view: StoreView, requested: SwarmBackupSpec, nowMs: number)
 export function backUpSwarmRule(
   view: StoreView,
   { nowMs, newId }: RuleContext,
-  { spec: requested, environment, allowsEmpty, allowsNewStorage }: BackUpSwarmRequest,
+  { spec: requested, environment, allowsEmpty, allowsNewStorage, trustsStorage }: BackUpSwarmRequest,
 ): Outcome<{ readonly backup: SwarmBackup; readonly newKey?: string }> {
   requireRecovery(view);
+  if (trustsStorage === true) requireAbility(view, 'repositoryKeys', '--trust-storage');
   const spec = checkedSpec(view, requested, nowMs);
   requireOwnStorage(view, spec.to);
   if (isRestoring(view)) {
@@ -158,12 +158,18 @@ export function backUpSwarmRule(
     spec,
     environment: Object.keys(environment).length === 0 ? stored.environment : environment,
     ...(nextAtMs === undefined ? {} : { nextAtMs }),
-    run: { id: newId(), startedAtMs: nowMs, allowsEmpty, allowsNewStorage },
+    run: {
+      id: newId(),
+      startedAtMs: nowMs,
+      allowsEmpty,
+      allowsNewStorage,
+      ...(trustsStorage && { trustsStorage }),
+    },
   };
   const cluster = requireCluster(view);
   const backupKey = cluster.backupKey ?? newId();
   const object = withRecovery(
-    cluster.backupKey === undefined ? withBackupKey(cluster, backupKey, { isFresh: true }) : cluster,
+    { ...cluster, backupKey },
     { ...recovery, backups: withSwarmBackup(recovery.backups, backup) },
   );
   return {

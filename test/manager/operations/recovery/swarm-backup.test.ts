@@ -93,6 +93,16 @@ describe('a backup of the swarm', () => {
     assert.deepEqual(namesWith(updated), []);
   });
 
+  it('has the folders of other nodes while an update replaces a template with a fixed name', () => {
+    const previousSpec = app('a', ['db{{.Task.Slot}}']).spec;
+    const updated = { ...app('a', ['db1']), previousSpec, unproven: 'spec' as const };
+    const view = viewOf(host('h1', ['db1']), host('h2', ['db1']), bound('db1', 'h1'), updated);
+    assert.deepEqual(
+      coverageOf(view, SPEC).volumes.map(({ nodeName }) => nodeName),
+      ['h1', 'h2'],
+    );
+  });
+
   it('warns only of a worker that has got the key of the swarm for the same storage', () => {
     const { spec, ...holder } = host('h1', ['db']);
     const worker = { ...holder, spec: { ...spec, role: 'worker' as const } };

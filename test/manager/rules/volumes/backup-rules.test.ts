@@ -9,7 +9,8 @@ import type {
   StoreObject,
   Volume,
 } from '../../../../lib/domain/objects.ts';
-import { hasKeyOfSwarm, mayAdopt } from '../../../../manager/operations/volumes/repository-keys.ts';
+import { hasKeyOfSwarm } from '../../../../manager/operations/volumes/repository-keys.ts';
+import { mayAdopt } from '../../../../manager/rules/swarm/recovery.ts';
 import { readerOf } from '../../../../manager/rules/volumes/backup-access.ts';
 import {
   backUpVolumeRule,
@@ -166,14 +167,18 @@ describe('a deploy with x-backup', () => {
 });
 
 describe('the key of the swarm', () => {
-  it('no longer suffices for a repository after a backup with its own key', () => {
-    const storage = { volume: 'data', to: SPEC.to, key: 'key', environment: {} };
-    const { last = assert.fail(), ...backup } = backedUp(SPEC);
-    const adoptsAfter = (result: typeof last) =>
-      mayAdopt({ view: viewOf({ ...backup, last: result }), nodeId: 'n1', storage });
-    assert.ok(adoptsAfter(last));
-    for (const keys of ['swarm', 'own', 'both'] as const)
-      assert.equal(adoptsAfter({ ...last, keys }), keys === 'swarm');
+  it('suffices for a repository only if it made the last backup there, or the data comes from there', () => {
+    const { last = assert.fail() } = backedUp(SPEC);
+    const failed = { ...last, backupId: '', problem: 'no space' };
+    const incomplete = { ...last, keys: 'both' as const, problem: 'it lacks a volume' };
+    for (const isRestored of [false, true]) {
+      assert.equal(mayAdopt(undefined, { isRestored }), isRestored);
+      assert.equal(mayAdopt({ last: failed }, { isRestored }), isRestored);
+      assert.ok(mayAdopt({ last: failed, lastGood: last }, { isRestored }));
+      assert.ok(!mayAdopt({ last: incomplete, lastGood: last }, { isRestored }));
+      for (const keys of ['swarm', 'own', 'both'] as const)
+        assert.equal(mayAdopt({ last: { ...last, keys } }, { isRestored }), keys === 'swarm');
+    }
   });
 
   it('goes only to a worker that had it, also after a time with managers of format 8', () => {
