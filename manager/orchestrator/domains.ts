@@ -174,7 +174,10 @@ function decidePruned(servicePass: ServicePass, untilMs: number): void {
   // After the time limit, only a successor whose own move was started again ends the service.
   const isDone = (other: Service) =>
     isReadyForDomains(view, other) && (isWaiting || takesFrom(other, service));
-  if (successorsOf(view, service).every(isDone))
+  const successors = successorsOf(view, service);
+  const isTaken = (address: string) =>
+    !holds(service, address) || successors.some((other) => holds(other, address));
+  if (successors.every(isDone) && (service.handedAddresses?.items ?? []).every(isTaken))
     put(pass, { ...service, leavesAtMs: servicePass.context.nowMs + LINGER_MS });
   else if (isWaiting && !waitsUntil(servicePass, untilMs)) put(pass, { ...service, prunedUntilMs: GIVEN_UP });
 }

@@ -6,8 +6,10 @@ import { holds, mapRoutes, movingRoutes, servedRoute } from '../../../lib/ingres
 import { BLANK_INGRESS, claimedAddresses, ingressOf } from '../../../lib/ingress/ingress.ts';
 import { lostProtections } from '../../../lib/ingress/protection.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { canFallBack } from '../../../lib/services/previous-version.ts';
 import { mountsOf } from '../../../lib/services/sidecars.ts';
 import type { StoreView } from '../../store/store.ts';
+import { isUnproven } from '../versions/service-revisions.ts';
 import { closedPathsAfter, closedRoutesOf } from '../web/closed-path-rules.ts';
 import { closedWarnings } from '../web/route-warnings.ts';
 import { canMoveDomains, servesRequests } from '../web/web-readiness.ts';
@@ -31,19 +33,29 @@ function exclusiveParts({ endpoint, task }: ServiceSpec): readonly string[] {
   ];
 }
 
-/** Reports whether a pruned service has to run until the services that get its domains are ready, and can. */
-export function outlastsPrune(view: StoreView, service: Service, requested: readonly ServiceSpec[]): boolean {
-  const addresses = claimedAddresses(service.spec);
-  const successors = requested.filter((spec) =>
-    claimedAddresses(spec).some((one) => addresses.includes(one)),
-  );
-  if (successors.length === 0 || !successors.every(wantsTasks)) return false;
+/** Reports whether the service has a version that runs or ran, even if no task answers at this moment. */
+function hasWorkingVersion(view: StoreView, service: Service): boolean {
+  if (!wantsTasks(service.spec)) return false;
+  const isRunning = view.tasksOfService(service.id).some(({ status }) => status.state === 'RUNNING');
+  return isRunning || !isUnproven(service) || canFallBack(service);
+}
+
+/** Returns the addresses that a pruned service serves until their new services are ready; none if it ends at once. */
+export function handedAddressesOf(
+  view: StoreView,
+  service: Service,
+  requested: readonly ServiceSpec[],
+): readonly string[] {
+  const addresses = new Set(claimedAddresses(service.spec));
+  const takenBy = (spec: ServiceSpec) => claimedAddresses(spec).filter((one) => addresses.has(one));
+  const successors = requested.filter((spec) => takenBy(spec).length > 0);
+  if (successors.length === 0 || !successors.every(wantsTasks)) return [];
   const needed = new Set(requested.flatMap(exclusiveParts));
-  return (
+  const canStay =
     canMoveDomains(view) &&
-    servesRequests(view, service) &&
-    !exclusiveParts(service.spec).some((part) => needed.has(part))
-  );
+    hasWorkingVersion(view, service) &&
+    !exclusiveParts(service.spec).some((part) => needed.has(part));
+  return canStay ? [...new Set(successors.flatMap(takenBy))] : [];
 }
 
 /** Returns the requested specification with a route that it gives up; undefined if that would change its protection. */
@@ -85,7 +97,7 @@ export function withStackMoves(
     const route = servedRoute(holder.spec, address);
     if (route === undefined || claimedAddresses(next).includes(address)) return false;
     const held =
-      servesRequests(view, holder) && wantsTasks(next)
+      hasWorkingVersion(view, holder) && wantsTasks(next)
         ? withLeavingRoute(holder.spec, next, route)
         : undefined;
     if (held !== undefined) specs.set(holder.spec.name.toLowerCase(), held);
@@ -111,7 +123,7 @@ function gapWarnings(before: StoreView, members: Members, after: StoreView): rea
       const to = holders.find(({ id }) => !before.servicesBy.onDomain(address).some((one) => one.id === id));
       if (to === undefined || movingRoutes(to.spec).some((route) => claimOf(route) === address)) return [];
       if (holders.some(({ id }) => id === from.id)) return [];
-      if (!servesRequests(before, from) || servesRequests(after, to)) return [];
+      if (!hasWorkingVersion(before, from) || servesRequests(after, to)) return [];
       return `${to.spec.name}: ${address} leaves service "${from.spec.name}" at once, and does not answer until this one is ready`;
     }),
   );

@@ -26,7 +26,7 @@ import { createNetworkRule } from '../networks/network-rules.ts';
 import { decideAbout, type Outcome, type RuleContext, type SteppedOutcome, type Steps } from '../rule.ts';
 import { serviceRemoval } from '../services/service-rules.ts';
 import { stackBackupsRule } from '../volumes/backup-rules.ts';
-import { outlastsPrune, stackMoveWarnings } from './stack-domains.ts';
+import { handedAddressesOf, stackMoveWarnings } from './stack-domains.ts';
 import {
   deployFiles,
   deployServices,
@@ -143,14 +143,18 @@ function leftoverParts(
   ];
   const specs = services.map(({ spec }) => spec);
   for (const service of partsOf(view.services, name)) {
-    const { prunedUntilMs, leavesAtMs: _, ...kept } = service;
+    const { prunedUntilMs, leavesAtMs: _leaves, handedAddresses: _handed, ...kept } = service;
     if (requestedServices.has(service.spec.name.toLowerCase())) {
       if (prunedUntilMs !== undefined) draft.add([{ kind: 'put', object: kept }]);
-    } else if (prune && outlastsPrune(view, service, specs)) {
-      draft.add([
-        { kind: 'put', object: { ...service, prunedUntilMs: renewedLimitMs(prunedUntilMs, nowMs) } },
-      ]);
-    } else if (prune) draft.add([serviceRemoval(service)]);
+    } else if (prune) {
+      const items = handedAddressesOf(view, service, specs);
+      const waiting = {
+        ...service,
+        prunedUntilMs: renewedLimitMs(prunedUntilMs, nowMs),
+        handedAddresses: { items },
+      };
+      draft.add([items.length === 0 ? serviceRemoval(service) : { kind: 'put', object: waiting }]);
+    }
   }
   return remaining.map((part) => partOf(part, outcome));
 }

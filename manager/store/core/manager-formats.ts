@@ -141,7 +141,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['description', 'images', 'platform'],
     ['description', 'images', 'programPlatform'],
   ],
-  service: [['imagePlatforms'], ['lookupsFailingSinceMs']],
+  service: [['imagePlatforms'], ['lookupsFailingSinceMs'], ['handedAddresses']],
   backup: [
     ['run', 'sharesKey'],
     ['run', 'trustsStorage'],

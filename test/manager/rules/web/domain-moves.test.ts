@@ -168,6 +168,36 @@ describe('a deploy', () => {
       await start('b');
       assert.deepEqual(await settle(), { b: 'm.test' });
     });
+
+    it(`keeps a pruned service with ${kind} whose successor is rolled back, until no file has the domain`, async () => {
+      const { deploy, start, settle, get, put } = await open();
+      await deploy({ a: first, b: {} });
+      await start('a');
+      const earlier = get('b');
+      await deploy({ b: { ...second, env: ['VERSION=2'] } });
+      await put({ ...earlier, version: get('b').version });
+      for (const nowMs of [NOW_MS, NOW_MS + 2 * MOVE_LIMIT_MS])
+        assert.deepEqual(await settle(nowMs), { a: 'm.test', b: '' });
+      await deploy({ b: {} });
+      assert.deepEqual(await settle(), { b: '' });
+    });
+  }
+
+  for (const [when, status] of [
+    ['does not listen yet', { hasClosedPorts: true }],
+    ['restarts', { state: 'STARTING' }],
+  ] as const) {
+    it(`leaves a domain with a service whose task ${when}`, async () => {
+      for (const next of [{ b: SITE }, { a: {}, b: SITE }]) {
+        const { deploy, start, settle, get, put } = await open();
+        await deploy({ a: SITE });
+        await start('a', status);
+        const { unproven: _, ...proven } = get('a');
+        if (when === 'restarts') await put(proven);
+        await deploy(next);
+        assert.deepEqual(await settle(), { a: 'm.test', b: 'm.test' });
+      }
+    });
   }
 
   it('says which path is closed when a pruned service ends', async () => {
