@@ -204,7 +204,7 @@ function domainLines({ spec, prunedUntilMs }: Service): readonly string[] {
         'Pruned',
         prunedUntilMs === undefined
           ? undefined
-          : `ends when its domains have moved: ${moveText(prunedUntilMs)}`,
+          : `ends when its domains have moved and no site needs it: ${moveText(prunedUntilMs)}`,
       ],
       ...prettyLines('Domain settings', { ...spec, ingress }),
     ]),

@@ -17,6 +17,7 @@ import { exposedPortsOf } from '../../lib/services/exposed-ports.ts';
 import { ownProxies } from '../../lib/services/own-proxies.ts';
 import { stackOf } from '../../lib/text/labels.ts';
 import { withoutRefused } from '../rules/check/refused-decisions.ts';
+import { sitesNeeding } from '../rules/stacks/stack-domains.ts';
 
 import { areObjectsArriving } from '../rules/swarm/recovery.ts';
 
@@ -177,7 +178,8 @@ function decidePruned(servicePass: ServicePass, untilMs: number): void {
   const successors = successorsOf(view, service);
   const isTaken = (address: string) =>
     !holds(service, address) || successors.some((other) => holds(other, address));
-  if (successors.every(isDone) && (service.handedAddresses?.items ?? []).every(isTaken))
+  const hasHandedOver = successors.every(isDone) && (service.handedAddresses?.items ?? []).every(isTaken);
+  if (hasHandedOver && sitesNeeding(view, service).length === 0)
     put(pass, { ...service, leavesAtMs: servicePass.context.nowMs + LINGER_MS });
   else if (isWaiting && !waitsUntil(servicePass, untilMs)) put(pass, { ...service, prunedUntilMs: GIVEN_UP });
 }

@@ -2,12 +2,24 @@
 
 import type { IngressRoute, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
-import { holds, mapRoutes, movingRoutes, servedRoute } from '../../../lib/ingress/domain-moves.ts';
-import { BLANK_INGRESS, claimedAddresses, ingressOf } from '../../../lib/ingress/ingress.ts';
+import {
+  holds,
+  mapRoutes,
+  movingRoutes,
+  renewedLimitMs,
+  servedRoute,
+} from '../../../lib/ingress/domain-moves.ts';
+import { BLANK_INGRESS, claimedAddresses, ingressOf, isWebService } from '../../../lib/ingress/ingress.ts';
 import { lostProtections } from '../../../lib/ingress/protection.ts';
+import { type RouteTable, routeTable } from '../../../lib/ingress/route-table.ts';
+import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { canFallBack } from '../../../lib/services/previous-version.ts';
+import { servingSpecOf } from '../../../lib/services/serving-guards.ts';
 import { mountsOf } from '../../../lib/services/sidecars.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
+import { isSameName } from '../../../lib/text/same-name.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isUnproven } from '../versions/service-revisions.ts';
 import { closedPathsAfter, closedRoutesOf } from '../web/closed-path-rules.ts';
@@ -40,22 +52,62 @@ function hasWorkingVersion(view: StoreView, service: Service): boolean {
   return isRunning || !isUnproven(service) || canFallBack(service);
 }
 
-/** Returns the addresses that a pruned service serves until their new services are ready; none if it ends at once. */
-export function handedAddressesOf(
+/** Returns the services of its stack whose serving versions need a login or a middleware of this one. */
+export function sitesNeeding({ servicesBy, cluster }: StoreView, service: Service): readonly Service[] {
+  if (!isWebService(service.spec)) return [];
+  const all = servicesBy.onWeb();
+  const serving = all.map((one) => ({ ...one, spec: servingSpecOf(one, all) }));
+  const others = serving.filter(({ id }) => id !== service.id);
+  const without = routeTable(others, cluster?.spec.ingress);
+  const present = routeTable(serving, cluster?.spec.ingress);
+  const refusedCount = (table: RouteTable, { id }: Service) =>
+    table.get(id)?.web.routes.filter(({ refusal }) => refusal !== undefined).length ?? 0;
+  return others
+    .filter((other) => stackOf(other) === stackOf(service) && other.prunedUntilMs === undefined)
+    .filter((other) => refusedCount(without, other) > refusedCount(present, other));
+}
+
+/** Returns the names by which routes find a service, and which are ambiguous if two have them. */
+function referredNames({ labels, task }: ServiceSpec): readonly string[] {
+  return [
+    ...[...(traefikLabelsOf(labels)?.middlewares.keys() ?? [])].map((name) => `middleware ${name}`),
+    ...task.networks.flatMap(({ aliases }) => aliases.map((alias) => `alias ${alias}`)),
+  ];
+}
+
+/** Returns a pruned service that has to stay for the sites of its stack, and can; undefined if it ends at once. */
+export function outlastingPrune(
   view: StoreView,
   service: Service,
   requested: readonly ServiceSpec[],
-): readonly string[] {
+  nowMs: number,
+): Service | undefined {
+  const clashesIn = (partsOf: (spec: ServiceSpec) => readonly string[]) => {
+    const needed = new Set(requested.flatMap(partsOf));
+    return partsOf(service.spec).some((part) => needed.has(part));
+  };
   const addresses = new Set(claimedAddresses(service.spec));
   const takenBy = (spec: ServiceSpec) => claimedAddresses(spec).filter((one) => addresses.has(one));
   const successors = requested.filter((spec) => takenBy(spec).length > 0);
-  if (successors.length === 0 || !successors.every(wantsTasks)) return [];
-  const needed = new Set(requested.flatMap(exclusiveParts));
-  const canStay =
-    canMoveDomains(view) &&
-    hasWorkingVersion(view, service) &&
-    !exclusiveParts(service.spec).some((part) => needed.has(part));
-  return canStay ? [...new Set(successors.flatMap(takenBy))] : [];
+  const isRequested = ({ spec }: Service) => requested.some(({ name }) => isSameName(name, spec.name));
+  const isWanted =
+    successors.length > 0
+      ? successors.every(wantsTasks) && hasWorkingVersion(view, service)
+      : sitesNeeding(view, service).some(isRequested) && !clashesIn(referredNames);
+  if (!isWanted || !canMoveDomains(view) || clashesIn(exclusiveParts)) return undefined;
+  return {
+    ...service,
+    prunedUntilMs: renewedLimitMs(service.prunedUntilMs, nowMs),
+    handedAddresses: { items: [...new Set(successors.flatMap(takenBy))] },
+  };
+}
+
+function prunedWarning(view: StoreView, service: Service): string {
+  const { spec, handedAddresses } = service;
+  if (handedAddresses?.items.length !== 0)
+    return `${spec.name} is removed when the services that get its domains are ready`;
+  const names = sitesNeeding(view, service).map((other) => other.spec.name);
+  return `${spec.name} is removed when the sites of ${shortList(names) || 'the stack'} no longer need it`;
 }
 
 /** Returns the requested specification with a route that it gives up; undefined if that would change its protection. */
@@ -137,7 +189,7 @@ export function stackMoveWarnings(before: StoreView, members: Members, after: St
   const removals = pruned.map(({ id }) => ({ kind: 'remove', objectKind: 'service', id }) as const);
   return [
     ...gapWarnings(before, members, after),
-    ...pruned.map(({ spec }) => `${spec.name} is removed when the services that get its domains are ready`),
+    ...pruned.map((service) => prunedWarning(after, after.services.get(service.id) ?? service)),
     ...closedWarnings(
       after,
       closedPathsAfter(after, removals).filter((path) =>

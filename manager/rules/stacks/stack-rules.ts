@@ -10,7 +10,6 @@ import type {
   Stack,
 } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
-import { renewedLimitMs } from '../../../lib/ingress/domain-moves.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { requireName } from '../../../lib/text/names.ts';
@@ -26,7 +25,7 @@ import { createNetworkRule } from '../networks/network-rules.ts';
 import { decideAbout, type Outcome, type RuleContext, type SteppedOutcome, type Steps } from '../rule.ts';
 import { serviceRemoval } from '../services/service-rules.ts';
 import { stackBackupsRule } from '../volumes/backup-rules.ts';
-import { handedAddressesOf, stackMoveWarnings } from './stack-domains.ts';
+import { outlastingPrune, stackMoveWarnings } from './stack-domains.ts';
 import {
   deployFiles,
   deployServices,
@@ -147,13 +146,8 @@ function leftoverParts(
     if (requestedServices.has(service.spec.name.toLowerCase())) {
       if (prunedUntilMs !== undefined) draft.add([{ kind: 'put', object: kept }]);
     } else if (prune) {
-      const items = handedAddressesOf(view, service, specs);
-      const waiting = {
-        ...service,
-        prunedUntilMs: renewedLimitMs(prunedUntilMs, nowMs),
-        handedAddresses: { items },
-      };
-      draft.add([items.length === 0 ? serviceRemoval(service) : { kind: 'put', object: waiting }]);
+      const object = outlastingPrune(view, service, specs, nowMs);
+      draft.add([object === undefined ? serviceRemoval(service) : { kind: 'put', object }]);
     }
   }
   return remaining.map((part) => partOf(part, outcome));

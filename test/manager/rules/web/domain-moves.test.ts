@@ -7,6 +7,7 @@ import { LINGER_MS, MOVE_LIMIT_MS } from '../../../../lib/ingress/domain-moves.t
 import { claimedAddresses } from '../../../../lib/ingress/ingress.ts';
 import { decideDomains } from '../../../../manager/orchestrator/domains.ts';
 import { progressOfServices } from '../../../../manager/rules/versions/service-progress.ts';
+import { servedRoutesOf } from '../../../../manager/rules/web/web-routes.ts';
 import { refusal } from '../../../harness/refusal.ts';
 import { openApi, PRESENT_CLUSTER, UPGRADED_CLUSTER } from '../../api/api-store.ts';
 import { counter, NOW_MS, task } from '../../api/cluster-samples.ts';
@@ -197,6 +198,33 @@ describe('a deploy', () => {
         await deploy(next);
         assert.deepEqual(await settle(), { a: 'm.test', b: 'm.test' });
       }
+    });
+  }
+
+  for (const [what, guard, guarded, unguarded] of [
+    ['login', { domain: ['login.test:80'] }, { ...SITE, domainLogin: 'http://guard:80/' }, SITE],
+    [
+      'middleware',
+      { label: ['traefik.enable=true', `traefik.http.middlewares.staff.basicauth.users=${USER}`] },
+      labelsOf('a', 'traefik.http.routers.a.middlewares=staff'),
+      labelsOf('a'),
+    ],
+  ] as const) {
+    it(`prunes the service of a ${what} only when the version without it has succeeded`, async () => {
+      const { deploy, settle, get, put, view } = await open();
+      const prove = async () => {
+        const { unproven: _, ...proven } = get('a');
+        await put(proven);
+      };
+      await deploy({ guard, a: guarded });
+      await prove();
+      const warnings = await deploy({ a: { ...unguarded, env: ['VERSION=2'] } });
+      await settle(NOW_MS + 2 * MOVE_LIMIT_MS);
+      const [route] = servedRoutesOf(view()).get(get('a').id)?.web.routes ?? [];
+      assert.ok(route?.target && route.steps.some(({ login, password }) => login ?? password));
+      assert.match(warnings, /guard is removed when the sites of a no longer need it/);
+      await prove();
+      assert.deepEqual(await settle(), { a: 'm.test' });
     });
   }
 
