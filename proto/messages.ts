@@ -111,7 +111,12 @@ function isEmptyList(value: unknown): boolean {
 }
 
 /** Lists that are dropped when empty, because protobuf decodes an absent list as an empty one. */
-const OPTIONAL_LISTS: ReadonlySet<string> = new Set(['encryptionKeys', 'moreSubnets', 'privatePorts']);
+const OPTIONAL_LISTS: ReadonlySet<string> = new Set([
+  'encryptionKeys',
+  'moreSubnets',
+  'privatePorts',
+  'heldPorts',
+]);
 
 /** The fields that managers send for an item of this kind. */
 type SentFields<Kind extends AssignmentItemKind> = Exclude<
@@ -150,6 +155,7 @@ const ITEM_FIELDS: { readonly [Kind in AssignmentItemKind]: Readonly<Record<Sent
     vips: true,
     ports: true,
     privatePorts: true,
+    heldPorts: true,
     routing: true,
     web: true,
     split: true,

@@ -55,6 +55,8 @@ export interface BalancerItem {
   readonly ports: readonly PortConfig[];
   /** Its ports with a restriction. They are apart, so that a node of 0.3.0 leaves them closed. Absent = none. */
   readonly privatePorts?: readonly PortConfig[];
+  /** The ports that are closed, but that an automatic rollback would publish again. Absent = none. */
+  readonly heldPorts?: readonly PortConfig[];
   /** The service's web requests; absent = it gets none, or the leader is of 0.3.0. */
   readonly web?: WebRoutes;
   /** The web requests as 0.3.0 describes them. It only counts if `web` is absent. */

@@ -4,7 +4,7 @@ import type { PortConfig, Service, ServiceSpec } from '../domain/objects.ts';
 import { claimedAddresses } from '../ingress/ingress.ts';
 import { isHeldBack } from './deploy-commands.ts';
 import { fileIdOf, filesOfSpec } from './file-versions.ts';
-import { canFallBack, mayStartPrevious } from './previous-version.ts';
+import { canFallBack, mayStartPrevious, specBefore } from './previous-version.ts';
 import { isReleasing, isReleasingCurrent } from './release.ts';
 import { isJob } from './service-mode.ts';
 import { mainContainerOf } from './sidecars.ts';
@@ -58,6 +58,13 @@ export function mayRollBack(service: Service): boolean {
     (spec.update.failureAction === 'rollback' || spec.release !== undefined) &&
     isOnTrial(service)
   );
+}
+
+/** Returns the ports that an update has dropped, and that its automatic rollback would need again. */
+export function heldPortsOf(service: Service): readonly PortConfig[] {
+  if (!mayRollBack(service)) return [];
+  const current = new Set(REFERENCES.port(service.spec));
+  return specBefore(service).endpoint.ports.filter((port) => !current.has(portReference(port)));
 }
 
 /** Returns the specifications with which tasks may start without a further request, the current one first. */

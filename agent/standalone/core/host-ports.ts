@@ -113,13 +113,13 @@ export function freePort(
   return null;
 }
 
-/** Returns the ports of this node that services publish, which standalone containers therefore cannot use. */
+/** Returns the ports of this node that services publish or hold, which standalone containers therefore cannot use. */
 export function swarmPorts({ balancers, backends }: NetworkState, nodeId: string): readonly UsedPort[] {
   const localServiceIds = new Set(
     backends.filter((backend) => backend.nodeId === nodeId).map(({ serviceId }) => serviceId),
   );
   return balancers.flatMap((balancer) =>
-    allPortsOf(balancer)
+    [...allPortsOf(balancer), ...(balancer.heldPorts ?? [])]
       .filter(
         ({ publishMode, publishedPort }) =>
           publishedPort > 0 && (publishMode === 'ingress' || localServiceIds.has(balancer.id)),

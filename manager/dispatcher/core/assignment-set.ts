@@ -30,6 +30,7 @@ import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { dashboardServer } from '../../../lib/ingress/swarm-settings.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { noWiderThan } from '../../../lib/services/port-restrictions.ts';
+import { heldPortsOf } from '../../../lib/services/references.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
 import { withServingRestrictions } from '../../../lib/services/serving-guards.ts';
 import {
@@ -226,6 +227,7 @@ function balancerItem(service: Service, routes: RouteTable): BalancerItem | unde
   // The endpoint stays behind the specification while the allocator cannot grant it.
   const ports = withServingRestrictions(service, noWiderThan(service.spec.endpoint.ports, granted));
   const privatePorts = ports.filter(({ access }) => access !== undefined);
+  const heldPorts = heldPortsOf(service);
   const routing = web && earlierRouting(web.routes);
   const split = splitOf(service);
   const item: BalancerItem = {
@@ -236,6 +238,7 @@ function balancerItem(service: Service, routes: RouteTable): BalancerItem | unde
     vips,
     ports: ports.filter(({ access }) => access === undefined),
     ...(privatePorts.length === 0 ? {} : { privatePorts }),
+    ...(heldPorts.length === 0 ? {} : { heldPorts }),
     ...(web === undefined ? {} : { web }),
     ...(routing === undefined ? {} : { routing }),
     ...(split === undefined ? {} : { split }),

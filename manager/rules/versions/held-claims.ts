@@ -10,7 +10,7 @@ import { shortList } from '../../../lib/lists.ts';
 import { dependencyCycle } from '../../../lib/services/dependencies.ts';
 import { isPortLabel } from '../../../lib/services/port-restrictions.ts';
 import { specBefore, withReasons } from '../../../lib/services/previous-version.ts';
-import { mayRollBack, portReference, REFERENCES } from '../../../lib/services/references.ts';
+import { heldPortsOf, mayRollBack, portReference, REFERENCES } from '../../../lib/services/references.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import type { StoreView } from '../../store/store.ts';
 import { portsCollide, rivalForPort } from '../services/service-checks.ts';
@@ -36,7 +36,7 @@ function* heldClaims(
       .filter((other) => [other, before].every((one) => !one || !REFERENCES[kind](one.spec).includes(key)));
   for (const port of spec.endpoint.ports) {
     for (const holder of port.publishedPort === 0 ? [] : holdersFor('port', portReference(port))) {
-      if (specBefore(holder).endpoint.ports.some((held) => portsCollide(port, held)))
+      if (heldPortsOf(holder).some((held) => portsCollide(port, held)))
         yield { what: `port ${portReference(port)}`, holder, isShared: false };
     }
   }

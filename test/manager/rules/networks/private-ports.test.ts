@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { swarmPorts } from '../../../../agent/standalone/core/host-ports.ts';
 import { fieldsOf } from '../../../../docker-api/json/fields.ts';
 import { serviceSpecJson } from '../../../../docker-api/service-spec.ts';
 import { parseServiceUpdate } from '../../../../docker-api/swarm/service-request.ts';
@@ -284,6 +285,27 @@ describe('a private port', () => {
     assert.ok(item?.kind === 'balancer');
     assert.deepEqual([texts(item.ports), texts(item.privatePorts)], [['8080:80'], ['127.0.0.1:8081:80']]);
   });
+});
+
+it('a port that an automatic rollback would need is closed, but not free for containers', () => {
+  const { spec, ...moved } = serviceWith('8011:80');
+  const usedPortsWith = (state: Partial<Service>) => {
+    const updated: Service = {
+      ...moved,
+      spec: { ...spec, update: { ...spec.update, failureAction: 'rollback' } },
+      previousSpec: specWith('8010:80'),
+      endpoint: { mode: 'vip', vips: [], ports: spec.endpoint.ports },
+      ...state,
+    };
+    const item = networkItems(viewOf(updated)).get(`balancer/${updated.id}`);
+    assert.ok(item?.kind === 'balancer');
+    assert.deepEqual(texts(item.ports), ['8011:80']);
+    return swarmPorts({ peers: [], networks: [], balancers: [item], backends: [] }, 'n1').map(
+      ({ hostPort }) => hostPort,
+    );
+  };
+  assert.deepEqual(usedPortsWith({ unproven: 'spec' }), [8011, 8010]);
+  assert.deepEqual(usedPortsWith({}), [8011]);
 });
 
 it('a port of the swarm is refused on all addresses if the nodes need it, and otherwise gets a warning', () => {
