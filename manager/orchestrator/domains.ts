@@ -167,8 +167,9 @@ function takesFrom({ spec }: Service, { id }: Service): boolean {
 
 function decidePruned(servicePass: ServicePass, untilMs: number): void {
   const { pass, view, service } = servicePass;
+  const isNeeded = () => sitesNeeding(view, service).length > 0;
   if (service.leavesAtMs !== undefined) {
-    if (hasLingered(servicePass, service.leavesAtMs)) remove(pass, service);
+    if (hasLingered(servicePass, service.leavesAtMs) && !isNeeded()) remove(pass, service);
     return;
   }
   const isWaiting = untilMs !== GIVEN_UP;
@@ -179,7 +180,8 @@ function decidePruned(servicePass: ServicePass, untilMs: number): void {
   const isTaken = (address: string) =>
     !holds(service, address) || successors.some((other) => holds(other, address));
   const hasHandedOver = successors.every(isDone) && (service.handedAddresses?.items ?? []).every(isTaken);
-  if (hasHandedOver && sitesNeeding(view, service).length === 0)
+  // Leaving ranks its routes last. A login without a successor still needs them for its pages.
+  if (hasHandedOver && (successors.length > 0 || !isNeeded()))
     put(pass, { ...service, leavesAtMs: servicePass.context.nowMs + LINGER_MS });
   else if (isWaiting && !waitsUntil(servicePass, untilMs)) put(pass, { ...service, prunedUntilMs: GIVEN_UP });
 }

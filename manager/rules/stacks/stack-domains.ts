@@ -1,6 +1,6 @@
 // Keeps the sites of a stack open while a deploy gives their domains to other services.
 
-import type { IngressRoute, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import type { IngressRoute, IngressSpec, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
 import {
   holds,
@@ -52,19 +52,39 @@ function hasWorkingVersion(view: StoreView, service: Service): boolean {
   return isRunning || !isUnproven(service) || canFallBack(service);
 }
 
+interface KnownNeeds {
+  readonly services: readonly Service[];
+  readonly settings: IngressSpec | undefined;
+  readonly sites: readonly Service[];
+}
+
+/** A cache, because the leader asks about a pruned service in every pass. */
+const knownNeeds = new WeakMap<Service, KnownNeeds>();
+
+function keepsServing({ prunedUntilMs, handedAddresses, leavesAtMs }: Service): boolean {
+  return prunedUntilMs === undefined || (leavesAtMs === undefined && Boolean(handedAddresses?.items.length));
+}
+
 /** Returns the services of its stack whose serving versions need a login or a middleware of this one. */
 export function sitesNeeding({ servicesBy, cluster }: StoreView, service: Service): readonly Service[] {
   if (!isWebService(service.spec)) return [];
-  const all = servicesBy.onWeb();
-  const serving = all.map((one) => ({ ...one, spec: servingSpecOf(one, all) }));
+  const [services, settings] = [servicesBy.onWeb(), cluster?.spec.ingress];
+  const known = knownNeeds.get(service);
+  const isCurrent =
+    known?.services.length === services.length &&
+    known.settings === settings &&
+    services.every((one, at) => one === known.services[at]);
+  if (isCurrent) return known.sites;
+  const serving = services.map((one) => ({ ...one, spec: servingSpecOf(one, services) }));
   const others = serving.filter(({ id }) => id !== service.id);
-  const without = routeTable(others, cluster?.spec.ingress);
-  const present = routeTable(serving, cluster?.spec.ingress);
+  const [without, present] = [routeTable(others, settings), routeTable(serving, settings)];
   const refusedCount = (table: RouteTable, { id }: Service) =>
     table.get(id)?.web.routes.filter(({ refusal }) => refusal !== undefined).length ?? 0;
-  return others
-    .filter((other) => stackOf(other) === stackOf(service) && other.prunedUntilMs === undefined)
+  const sites = others
+    .filter((other) => stackOf(other) === stackOf(service) && keepsServing(other))
     .filter((other) => refusedCount(without, other) > refusedCount(present, other));
+  knownNeeds.set(service, { services: [...services], settings, sites });
+  return sites;
 }
 
 /** Returns the names by which routes find a service, and which are ambiguous if two have them. */
@@ -89,11 +109,16 @@ export function outlastingPrune(
   const addresses = new Set(claimedAddresses(service.spec));
   const takenBy = (spec: ServiceSpec) => claimedAddresses(spec).filter((one) => addresses.has(one));
   const successors = requested.filter((spec) => takenBy(spec).length > 0);
-  const isRequested = ({ spec }: Service) => requested.some(({ name }) => isSameName(name, spec.name));
+  const isContinued = ({ spec }: Service) =>
+    requested.some(
+      (next) =>
+        isSameName(next.name, spec.name) ||
+        claimedAddresses(next).some((one) => claimedAddresses(spec).includes(one)),
+    );
   const isWanted =
     successors.length > 0
       ? successors.every(wantsTasks) && hasWorkingVersion(view, service)
-      : sitesNeeding(view, service).some(isRequested) && !clashesIn(referredNames);
+      : sitesNeeding(view, service).some(isContinued) && !clashesIn(referredNames);
   if (!isWanted || !canMoveDomains(view) || clashesIn(exclusiveParts)) return undefined;
   return {
     ...service,

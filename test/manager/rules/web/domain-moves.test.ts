@@ -228,6 +228,31 @@ describe('a deploy', () => {
     });
   }
 
+  it('hands over the domain of a pruned service that stays for its middleware', async () => {
+    const { deploy, start, settle, get } = await open();
+    const other = labelsOf('c').label.map((label) => label.replace('m.test', 'c.test'));
+    const c = { label: [...other, 'traefik.http.routers.c.middlewares=small'] };
+    await deploy({ a: labelsOf('a', 'traefik.http.middlewares.small.compress=true'), c });
+    await start('a');
+    await deploy({ b: labelsOf('b'), c });
+    await start('b');
+    await settle();
+    assert.notEqual(get('a').leavesAtMs, undefined);
+    await deploy({ b: labelsOf('b'), c: { label: other } });
+    assert.deepEqual(await settle(), { b: 'm.test', c: 'c.test' });
+  });
+
+  it('keeps a pruned login until a renamed site has its successor', async () => {
+    const { deploy, start, settle } = await open();
+    await deploy({ guard: { domain: ['login.test:80'] }, a: { ...SITE, domainLogin: 'http://guard:80/' } });
+    await start('a');
+    await deploy({ b: SITE });
+    assert.deepEqual(await settle(), { guard: 'login.test', a: 'm.test', b: 'm.test' });
+    await start('b');
+    await settle();
+    assert.deepEqual(await settle(NOW_MS + 5 * LINGER_MS), { b: 'm.test' });
+  });
+
   it('says which path is closed when a pruned service ends', async () => {
     const { deploy, start } = await open();
     await deploy({ a: { domain: ['m.test:8080', `m.test/admin:8080,auth=${USER}`] } });
