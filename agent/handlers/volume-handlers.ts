@@ -53,6 +53,7 @@ export function volumeHandlers(engine: Engine, membership: SwarmLink) {
     inspectVolume: async ({ reference }) => toMessage(volumes.inspect(reference)),
     removeVolume: async ({ reference, force }) => {
       await requireUsageKnown(engine, membership, 'volume');
+      await ofNode().claims?.requireNotHeld(reference);
       await removeNamedVolume(ofNode(), reference, force);
       return {};
     },

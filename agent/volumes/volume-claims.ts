@@ -114,6 +114,14 @@ export function createVolumeClaims({ volumes, described, clock, log }: VolumeCla
         );
       }
     },
+    /** Throws if a rollback may need the volume. Without an answer, the user's order counts. */
+    async requireNotHeld(name: string): Promise<void> {
+      const answer = await current?.calls
+        .findVolumeServices({ sessionId: current.sessionId, names: [name] }, { timeoutMs: CALL_TIMEOUT_MS })
+        .catch(() => undefined);
+      const refusal = answer?.volumes[0]?.refusal;
+      if (refusal !== undefined) throw new SkepError('FAILED_PRECONDITION', `remove ${name}: ${refusal}`);
+    },
     /** Tells the leader that a folder is gone. If that fails, its volume counts as lost, which a user can end. */
     async release({ name, identity = '', isOfService }: Volume, wasNamed: boolean): Promise<void> {
       const tell = async () => {

@@ -70,6 +70,22 @@ describe('the data of a service', { skip }, () => {
     await awaitStopped('h2', 'shared');
   });
 
+  it('cannot be removed while an update may return to it', async () => {
+    await manage('volume', 'create', 'held', '--node', 'h2');
+    await create('holder', 'held', '--update-monitor', '1h');
+    await awaitLog('h2', 'held', 'start\n');
+    await awaitText(/Running/, 'service', 'ps', 'holder');
+    await manage('service', 'update', '--detach', '--mount-rm', '/data', 'holder');
+    await awaitStopped('h2', 'held');
+    for (const host of ['h2', 'h1'])
+      assert.match(
+        (await skep(cluster, host, 'volume', 'rm', '-f', 'held')).stderr,
+        /in use by service "holder"/,
+      );
+    await manage('service', 'rm', 'holder');
+    await requireSkep(cluster, 'h2', 'volume', 'rm', 'held');
+  });
+
   it('survives a prune and the removal of a leftover, and ends when the user names it', async () => {
     await requireSkep(cluster, 'h2', 'volume', 'create', 'unused');
     assert.equal(await requireSkep(cluster, 'h2', 'volume', 'ls', '-q', '-f', 'dangling=true'), 'unused\n');

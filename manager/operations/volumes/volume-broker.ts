@@ -5,7 +5,7 @@ import type { IdentifiedVolume, IdentifyVolumeRequest } from '../../../proto/mes
 import type { Call, Handlers } from '../../../proto/method.ts';
 import { type volumeBrokerMethods, volumeMovesMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
-import { claimVolumesRule, releaseVolumeRule } from '../../rules/volumes/volume-data-rules.ts';
+import { claimVolumesRule, releaseVolumeRule, whyHeld } from '../../rules/volumes/volume-data-rules.ts';
 import { identityOn, withFolder } from '../../rules/volumes/volume-places.ts';
 import { createMountLookup } from '../../rules/volumes/volume-rules.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
@@ -39,13 +39,13 @@ export function volumeBrokerHandlers(options: VolumeBrokerOptions): Handlers<typ
       return waitReason === undefined ? {} : { waitReason };
     },
     async findVolumeServices({ sessionId, names }, call) {
-      nodeIdOf(sessionId, call);
+      const nodeId = nodeIdOf(sessionId, call);
       await readBarrier();
       const servicesOf = createMountLookup(store.view());
-      const volumes = names.map((name) => ({
-        name,
-        services: servicesOf(name).map(({ spec }) => spec.name),
-      }));
+      const volumes = names.map((name) => {
+        const refusal = whyHeld(store.view(), name, nodeId);
+        return { name, services: servicesOf(name).map(({ spec }) => spec.name), ...(refusal && { refusal }) };
+      });
       return { volumes: volumes.filter(({ services }) => services.length > 0) };
     },
     async releaseVolume(request, call) {

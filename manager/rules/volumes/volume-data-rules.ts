@@ -113,6 +113,13 @@ function nodeToRemoveFrom(view: StoreView, name: string, reference: string | und
   });
 }
 
+/** Says which unfinished updates may return to the node's folder; undefined if none does. */
+export function whyHeld(view: StoreView, name: string, nodeId: string): string | undefined {
+  const held = servicesUsing(view, 'volume', name).filter(({ kind }) => kind === 'earlier-version');
+  const isData = (view.volumes.get(name)?.nodeId || nodeId) === nodeId;
+  return held.length > 0 && isData ? `volume is in use by ${describeUsers(held)}; ${HELD_HELP}` : undefined;
+}
+
 /** Returns what a removal has to do. Throws if the volume is in use, or the request could mean several folders. */
 export function planRemoval(
   view: StoreView,
@@ -126,7 +133,8 @@ export function planRemoval(
   const users = node === undefined ? [] : tasksUsing(view, name, node.id);
   if (users.length > 0) throw failedPrecondition(`remove ${name}: volume is in use - [${users.join(', ')}]`);
   const held = servicesUsing(view, 'volume', name).filter(({ kind }) => kind === 'earlier-version');
-  if (held.length > 0 && !force && (isOfRecord || stored === undefined))
+  const isGivenUp = force && node?.status.state !== 'ready';
+  if (held.length > 0 && !isGivenUp && (isOfRecord || stored === undefined))
     throw failedPrecondition(`remove ${name}: volume is in use by ${describeUsers(held)}`, {
       help: HELD_HELP,
     });

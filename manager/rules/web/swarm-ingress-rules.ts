@@ -16,9 +16,11 @@ import { middlewareProblems } from '../../../lib/ingress/traefik-middlewares.ts'
 import { shortList } from '../../../lib/lists.ts';
 import { parseSubnet, subnetsOverlap } from '../../../lib/network/ip-address.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { servingSpecOf } from '../../../lib/services/serving-guards.ts';
 import { hasWebServer, requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { requireCluster } from '../../store/store.ts';
+import { HELD_HELP } from '../check/removals.ts';
 import { closedPathsAfter } from './closed-path-rules.ts';
 import { closedWarnings, labelWarnings } from './route-warnings.ts';
 import { closedPathsOf, proxyFactsOf } from './web-routes.ts';
@@ -64,9 +66,24 @@ function requireDashboardFor(view: StoreView, domain: string): void {
   if (!hasWebServer(view)) throw refuse('no node has HAProxy', 'install it with apt-get install haproxy');
 }
 
+/** The user sees no use of such a middleware, but its site would be down, also after a rollback. */
+function requireHeldMiddlewares(view: StoreView, after: IngressSpec | undefined): void {
+  const services = view.servicesBy.onWeb();
+  const serving = services.map((service) => ({ ...service, spec: servingSpecOf(service, services) }));
+  const refusedIn = (versions: typeof services, settings: IngressSpec | undefined) =>
+    [...routeTable(versions, settings).values()]
+      .filter(({ web }) => web.routes.some(({ refusal }) => refusal !== undefined))
+      .map(({ name }) => name);
+  const known = new Set([...refusedIn(serving, view.cluster?.spec.ingress), ...refusedIn(services, after)]);
+  const held = refusedIn(serving, after).find((name) => !known.has(name));
+  if (held !== undefined)
+    throw failedPrecondition(`the middleware is in use by service "${held}"`, { help: HELD_HELP });
+}
+
 /** Throws FAILED_PRECONDITION if the nodes cannot follow the changed settings. */
 export function requirePossibleIngress(view: StoreView, after: IngressSpec | undefined): void {
   const before = view.cluster?.spec.ingress;
+  if (!isSameData(before?.middlewares ?? {}, after?.middlewares ?? {})) requireHeldMiddlewares(view, after);
   if (after === undefined || isSameData(before, after)) return;
   requireKnownToAll(view);
   if (after.traefikLabels !== before?.traefikLabels) requireAbility(view, 'ownProxies', '--traefik-labels');

@@ -317,6 +317,15 @@ describe('a version that fails', () => {
     assert.equal(answerTo(swarm, '/admin/help'), 'app');
   });
 
+  inSwarm('keeps the middleware of the swarm that it drops', async (swarm) => {
+    await settle(swarm, 'ingress middleware add office ipallowlist.sourcerange=10.0.0.0/8');
+    await create(swarm, 'app', '--domain a.test:80 --domain-middleware office');
+    await update(swarm, '--env-add CRASH=1 --domain-middleware-rm office');
+    assert.match(await swarm.refused('ingress', 'middleware', 'rm', 'office'), /in use by service "app"/);
+    await update(swarm, '--env-rm CRASH --env-add V=3');
+    await settle(swarm, 'ingress middleware rm office');
+  });
+
   inSwarm('keeps the rank of a router that has given a host away', async (swarm) => {
     const guard = ['routers.a.middlewares=m', password];
     await create(swarm, 'all', routerFlags('all', 'HostRegexp(`.+`)'));
