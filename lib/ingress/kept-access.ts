@@ -133,6 +133,7 @@ function withLoginsOf(model: ServiceSpec, spec: ServiceSpec): ServiceSpec {
 
 /** Adds the guards that `model` has at the same places. */
 function withGuardSettingsOf(model: ServiceSpec, spec: ServiceSpec): ServiceSpec {
+  if (!isWebService(spec)) return spec;
   const labels = withMiddlewaresOf(model.labels, spec.labels);
   return mapAccess({ ...spec, labels }, [model], (own, [other = {}]) => {
     const { users = [], allowed = [], login, loginHeaders, middlewares } = other;

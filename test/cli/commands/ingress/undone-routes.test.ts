@@ -220,6 +220,13 @@ describe('a rollback', () => {
     assert.equal(answerTo(swarm, '/'), `app ${ANN}`);
   });
 
+  inSwarm('leaves a protected domain with the service that has it now', async (swarm) => {
+    await create(swarm, 'app', `--domain a.test:80 --domain-auth ${ANN}`);
+    await update(swarm, '--domain-rm a.test');
+    await create(swarm, 'next', `--domain a.test:80 --domain-auth ${BOB}`);
+    assert.match(await rollBack(swarm), /does not get a\.test back/);
+  });
+
   inSwarm('names the login that it keeps', async (swarm) => {
     await create(swarm, 'auth', GUARD);
     await create(swarm, 'app', '--domain a.test:80 --domain-login http://auth/verify');
@@ -324,6 +331,14 @@ describe('a version that fails', () => {
     assert.match(await swarm.refused('ingress', 'middleware', 'rm', 'office'), /in use by service "app"/);
     await update(swarm, '--env-rm CRASH --env-add V=3');
     await settle(swarm, 'ingress middleware rm office');
+  });
+
+  inSwarm('admits only the clients that are in both lists', async (swarm) => {
+    await create(swarm, 'app', '--domain a.test:80 --domain-allow 10.0.0.0/8 --domain-allow 11.0.0.0/8');
+    await update(swarm, '--env-add CRASH=1 --domain-allow-rm 11.0.0.0/8 --domain-allow-add 12.0.0.0/8');
+    assert.equal(answerTo(swarm, '/'), 'app 10.0.0.0/8 11.0.0.0/8 10.0.0.0/8 12.0.0.0/8');
+    await rollBack(swarm);
+    assert.equal(answerTo(swarm, '/'), 'app 10.0.0.0/8');
   });
 
   inSwarm('keeps the rank of a router that has given a host away', async (swarm) => {
