@@ -15,7 +15,7 @@ import {
   withChangedContents,
   withSecretsOf,
 } from './file-versions.ts';
-import { keptProtections, withProtectionOf } from './port-restrictions.ts';
+import { keptProtections, portsDuringUpdate, withProtectionOf } from './port-restrictions.ts';
 
 /*
  * The previous version of a service is the one that it returns to, and that new tasks get while the current one may not
@@ -35,8 +35,12 @@ export function canFallBack(service: Service): boolean {
 }
 
 /** Returns the previous specification, with today's runtime state. It opens no port that is private or closed today. */
-export function specBefore({ spec, previousSpec = spec }: Service): ServiceSpec {
-  return withProtectionOf(spec, withStateOf(spec, previousSpec), { keepsClosed: true });
+export function specBefore({ spec, previousSpec = spec, unproven }: Service): ServiceSpec {
+  const { endpoint } = spec;
+  const ports =
+    unproven === 'spec' ? portsDuringUpdate(previousSpec.endpoint.ports, endpoint.ports) : endpoint.ports;
+  const served = ports === endpoint.ports ? spec : { ...spec, endpoint: { ...endpoint, ports } };
+  return withProtectionOf(served, withStateOf(spec, previousSpec), { keepsClosed: true });
 }
 
 /** The settings that apply to the tasks of both versions at once. */

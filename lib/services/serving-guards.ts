@@ -14,13 +14,10 @@ import { guardedHandovers } from '../ingress/guarded-requests.ts';
 import { admitsMore, droppedKinds, isProtected, widenedLists, withGuardsOf } from '../ingress/guards.ts';
 import { webSettingsOf } from '../ingress/ingress.ts';
 import { covers, isSameAddress } from '../ingress/matches.ts';
-import { labelsOf } from '../ingress/mixed-routes.ts';
 import { hostsCovering } from '../ingress/priorities.ts';
 import { type RouteTable, routeTable, type ServiceRoutes } from '../ingress/route-table.ts';
-import { listOf, referenceOf, traefikLabelsOf } from '../ingress/traefik-labels.ts';
 import { groupBy } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
-import { stackOf } from '../text/labels.ts';
 import { portsDuringUpdate } from './port-restrictions.ts';
 import { mayServePrevious } from './release.ts';
 
@@ -53,41 +50,11 @@ function guardedLike(old: WebRoute, route: WebRoute, implied: readonly WebStep[]
   return { ...route, steps: [...old.steps.filter(({ https }) => https !== undefined), ...steps] };
 }
 
-/**
- * Returns an earlier specification of the service with its own copy of the middlewares that it took from another
- * service of its stack, if the last update of that one has dropped them.
- */
-export function withDroppedMiddlewares(
-  service: Service,
-  earlier: ServiceSpec,
-  services: readonly Service[],
-): ServiceSpec {
-  let { labels } = earlier;
-  const definitionIn = (spec: ServiceSpec | undefined, name: string) =>
-    spec && traefikLabelsOf(spec.labels)?.middlewares.get(name);
-  const routers = [...(traefikLabelsOf(labels)?.routers.values() ?? [])];
-  const references = new Set(routers.flatMap((router) => listOf(router, 'middlewares')));
-  for (const reference of references) {
-    const { name, provider } = referenceOf(reference);
-    let options = definitionIn(earlier, name);
-    if (options === undefined && provider === '') {
-      const others = services.filter(({ id }) => id !== service.id);
-      if (others.some(({ spec }) => definitionIn(spec, name))) continue;
-      [options] = others
-        .filter((other) => stackOf(other) === stackOf(service))
-        .flatMap(({ previousSpec }) => definitionIn(previousSpec, name) ?? []);
-      if (options !== undefined) labels = { ...labels, ...labelsOf(options) };
-    }
-    for (const link of listOf(options ?? new Map(), 'chain.middlewares')) references.add(link);
-  }
-  return labels === earlier.labels ? earlier : { ...earlier, labels };
-}
-
 /** Returns the specification whose guards the tasks of the service may still need. */
-export function servingSpecOf(service: Service, services: readonly Service[]): ServiceSpec {
+export function servingSpecOf(service: Service): ServiceSpec {
   const { spec, previousSpec = spec } = service;
   const differs = mayServePrevious(service) && !isSameData(webSettingsOf(spec), webSettingsOf(previousSpec));
-  return differs ? withDroppedMiddlewares(service, previousSpec, services) : spec;
+  return differs ? previousSpec : spec;
 }
 
 /** Compares two versions of one service. Routes of others do not count, because they may go at any time. */
@@ -135,7 +102,7 @@ export function withServingGuards(
   settings: IngressSpec | undefined,
 ): RouteTable {
   const serving = services.map((service) => {
-    const spec = servingSpecOf(service, services);
+    const spec = servingSpecOf(service);
     return spec === service.spec ? service : { ...service, spec };
   });
   if (serving.every((service, at) => service === services[at])) return table;

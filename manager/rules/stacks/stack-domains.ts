@@ -75,7 +75,7 @@ export function sitesNeeding({ servicesBy, cluster }: StoreView, service: Servic
     known.settings === settings &&
     services.every((one, at) => one === known.services[at]);
   if (isCurrent) return known.sites;
-  const serving = services.map((one) => ({ ...one, spec: servingSpecOf(one, services) }));
+  const serving = services.map((one) => ({ ...one, spec: servingSpecOf(one) }));
   const others = serving.filter(({ id }) => id !== service.id);
   const [without, present] = [routeTable(others, settings), routeTable(serving, settings)];
   const refusedCount = (table: RouteTable, { id }: Service) =>

@@ -10,7 +10,7 @@ import { routeTable } from '../../../lib/ingress/route-table.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { specBefore, takeBack, withReasons } from '../../../lib/services/previous-version.ts';
 import { mayServePrevious } from '../../../lib/services/release.ts';
-import { servingSpecOf, withDroppedMiddlewares } from '../../../lib/services/serving-guards.ts';
+import { servingSpecOf } from '../../../lib/services/serving-guards.ts';
 import type { ObjectTables } from '../../store/core/indexes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { historyOf } from '../versions/service-revisions.ts';
@@ -30,7 +30,7 @@ function rollbackOf(view: StoreView, service: Service): Rollback {
   return {
     serviceId: service.id,
     today: service.spec,
-    ...(mayServePrevious(service) && { serving: servingSpecOf(service, view.servicesBy.onWeb()) }),
+    ...(mayServePrevious(service) && { serving: servingSpecOf(service) }),
     history: historyOf(view, service.id),
     tableWith,
   };
@@ -39,10 +39,7 @@ function rollbackOf(view: StoreView, service: Service): Rollback {
 export function accessKeeperOf(view: StoreView, service: Service): AccessKeeper {
   return (earlier) => {
     if (!isWebService(earlier) && !isWebService(service.spec)) return earlier;
-    const whole = mayServePrevious(service)
-      ? withDroppedMiddlewares(service, earlier, view.servicesBy.onWeb())
-      : earlier;
-    return withTodaysAccess(rollbackOf(view, service), whole);
+    return withTodaysAccess(rollbackOf(view, service), earlier);
   };
 }
 

@@ -69,7 +69,7 @@ function requireDashboardFor(view: StoreView, domain: string): void {
 /** The user sees no use of such a middleware, but its site would be down, also after a rollback. */
 function requireHeldMiddlewares(view: StoreView, after: IngressSpec | undefined): void {
   const services = view.servicesBy.onWeb();
-  const serving = services.map((service) => ({ ...service, spec: servingSpecOf(service, services) }));
+  const serving = services.map((service) => ({ ...service, spec: servingSpecOf(service) }));
   const refusedIn = (versions: typeof services, settings: IngressSpec | undefined) =>
     [...routeTable(versions, settings).values()]
       .filter(({ web }) => web.routes.some(({ refusal }) => refusal !== undefined))

@@ -353,12 +353,14 @@ describe('a version that fails', () => {
     assert.equal(answerTo(swarm, '/'), `st_app ${ANN}`);
   });
 
-  inSwarm('gets the middleware back that another service dropped with it', async (swarm) => {
+  inSwarm('does not revive a middleware that another service has dropped', async (swarm) => {
     await deploy(swarm, {
       shared: labelled([password]),
       app: labelled([...router, 'routers.a.middlewares=m']),
     });
     await deploy(swarm, { shared: labelled([]), app: labelled(router, CRASH) });
+    assert.equal(answerTo(swarm, '/'), '404');
+    await settle(swarm, `service update -d ${added(password)} st_shared`);
     assert.equal(answerTo(swarm, '/'), `st_app ${ANN}`);
   });
 });
@@ -376,6 +378,12 @@ describe('the restriction of a port', () => {
     assert.deepEqual(clients(swarm), ['10.1.1.1']);
     await update(swarm, '--env-rm CRASH --env-add V=3');
     assert.deepEqual(clients(swarm), []);
+  });
+
+  inSwarm('does not keep the clients that only a failed version added', async (swarm) => {
+    await create(swarm, 'app', `-p ${restricted},allow=10.2.2.2 --update-failure-action rollback`);
+    await update(swarm, `--env-add CRASH=1 --publish-add ${restricted},allow=10.3.3.3`);
+    assert.deepEqual(clients(swarm), ['10.1.1.1']);
   });
 
   inSwarm('comes back with the port', async (swarm) => {
