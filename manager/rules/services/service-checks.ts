@@ -1,6 +1,12 @@
 import { seenAddressOf } from '../../../lib/cluster/encryption-progress.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
-import type { NetworkAttachmentSpec, PortConfig, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import type {
+  NetworkAttachmentSpec,
+  NodeDescription,
+  PortConfig,
+  Service,
+  ServiceSpec,
+} from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { canonicalRange, isLoopback, rangeContains, rangesIn } from '../../../lib/network/port-access.ts';
@@ -189,11 +195,13 @@ function formatGib(bytes: number): string {
 /** Throws FAILED_PRECONDITION when the reservation exceeds the total resources of every node. */
 export function requirePossibleReservation(view: StoreView, spec: ServiceSpec): void {
   const { nanoCpus = 0, memoryBytes = 0 } = spec.task.reservations;
-  const sizes = [...view.nodes.values()].flatMap(({ description }) =>
-    description === undefined ? [] : [description],
-  );
-  if (sizes.length === 0 || (nanoCpus === 0 && memoryBytes === 0)) return;
-  if (sizes.some((size) => size.nanoCpus >= nanoCpus && size.memoryBytes >= memoryBytes)) return;
+  const sizes: NodeDescription[] = [];
+  for (const { description } of view.nodes.values()) {
+    if (description === undefined) continue;
+    if (description.nanoCpus >= nanoCpus && description.memoryBytes >= memoryBytes) return;
+    sizes.push(description);
+  }
+  if (sizes.length === 0) return;
   const requested: string[] = [];
   const largest: string[] = [];
   if (nanoCpus > 0) {

@@ -3,7 +3,7 @@ import type { ServiceResponse } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 import { checkWrite, warningsOf } from '../check/check-write.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
-import { revisionChanges, revisionsOf } from '../versions/service-revisions.ts';
+import { currentRevisionNumber, revisionChanges } from '../versions/service-revisions.ts';
 import { volumesOfNewMounts, volumeWarnings, withSeparateVolumes } from '../volumes/mount-rules.ts';
 
 /** Returns the number of the revision that the service has after the changes. */
@@ -11,7 +11,7 @@ export function revisionAfter(view: StoreView, service: Service, changes: readon
   const added = changes.flatMap((change) =>
     change.kind === 'put' && change.object.kind === 'revision' ? change.object : [],
   );
-  return (added.at(-1) ?? revisionsOf(view, service).at(-1))?.number ?? 1;
+  return added.at(-1)?.number ?? currentRevisionNumber(view, service);
 }
 
 /** Stores the service, and a revision if the specification changed. */

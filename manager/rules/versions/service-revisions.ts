@@ -85,6 +85,16 @@ function revisionOf({ id, spec }: Service, number: number, authorship: Authorshi
   };
 }
 
+/** Returns the number of the current specification, whether or not its revision is stored. */
+export function currentRevisionNumber(
+  { revisionsOfService }: Pick<StoreView, 'revisionsOfService'>,
+  { id, spec }: Service,
+): number {
+  const newest = revisionsOfService(id).at(-1);
+  if (newest === undefined) return 1;
+  return isSameButForReplicas(unpackSpec(newest.packedSpec), spec) ? newest.number : newest.number + 1;
+}
+
 /**
  * Returns the revisions of a service, oldest first. If an earlier version of Skep stored no revision for the current
  * specification, the result includes a generated one.
@@ -94,12 +104,11 @@ export function revisionsOf(
   service: Service,
 ): readonly Revision[] {
   const stored = revisionsOfService(service.id);
-  const newest = stored.at(-1);
-  if (newest !== undefined && isSameButForReplicas(unpackSpec(newest.packedSpec), service.spec))
-    return stored;
+  const number = currentRevisionNumber({ revisionsOfService }, service);
+  if (number === stored.at(-1)?.number) return stored;
   const isFirst = service.specVersion === 1 && service.previousSpec === undefined;
   const unknownAuthor = { nowMs: isFirst ? service.createdAtMs : 0, author: '' };
-  return [...stored, revisionOf(service, (newest?.number ?? 0) + 1, unknownAuthor)];
+  return [...stored, revisionOf(service, number, unknownAuthor)];
 }
 
 /** Returns the stored specifications of a service with their results, oldest first. The last one is current. */

@@ -3,6 +3,7 @@ import {
   type PortConfig,
   type Revision,
   type Service,
+  type ServiceSpec,
   type StoreObject,
   type StoreObjectKind,
   type Task,
@@ -179,19 +180,32 @@ const ANY_DOMAIN = 'domains';
 const ON_WEB = 'web';
 const OWN_PROXY = 'proxy';
 
-function keysOf({ spec, previousSpec, endpoint }: Service): ReadonlySet<string> {
-  const keys = new Set([nameKey(spec.name)]);
-  for (const port of spec.endpoint.ports) keys.add(portKey(port));
-  for (const port of endpoint?.ports ?? []) keys.add(portKey(port));
-  for (const { aliases } of spec.task.networks) for (const alias of aliases) keys.add(aliasKey(alias));
-  for (const address of claimedAddresses(spec)) keys.add(domainKey(address));
-  if (hasOwnDomains(spec)) keys.add(ANY_DOMAIN);
-  if (isWebService(spec)) keys.add(ON_WEB);
-  if (mattersForProxies(spec)) keys.add(OWN_PROXY);
-  for (const version of previousSpec === undefined ? [spec] : [spec, previousSpec])
-    for (const kind of REFERENCE_KINDS)
-      for (const key of REFERENCES[kind](version)) keys.add(referenceKey(kind, key));
+function referenceKeysOf(spec: ServiceSpec): readonly string[] {
+  return REFERENCE_KINDS.flatMap((kind) => REFERENCES[kind](spec).map((key) => referenceKey(kind, key)));
+}
+
+/** A cache, because one write passes several indexes, and most writes keep the specification. */
+const specKeys = new WeakMap<ServiceSpec, readonly string[]>();
+
+function keysOfSpec(spec: ServiceSpec): readonly string[] {
+  const known = specKeys.get(spec);
+  if (known !== undefined) return known;
+  const keys = [nameKey(spec.name), ...spec.endpoint.ports.map(portKey), ...referenceKeysOf(spec)];
+  for (const { aliases } of spec.task.networks) for (const alias of aliases) keys.push(aliasKey(alias));
+  for (const address of claimedAddresses(spec)) keys.push(domainKey(address));
+  if (hasOwnDomains(spec)) keys.push(ANY_DOMAIN);
+  if (isWebService(spec)) keys.push(ON_WEB);
+  if (mattersForProxies(spec)) keys.push(OWN_PROXY);
+  specKeys.set(spec, keys);
   return keys;
+}
+
+function keysOf({ spec, previousSpec, endpoint }: Service): readonly string[] {
+  return [
+    ...keysOfSpec(spec),
+    ...(endpoint?.ports.map(portKey) ?? []),
+    ...(previousSpec === undefined ? [] : referenceKeysOf(previousSpec)),
+  ];
 }
 
 export function createServiceIndex(services: ReadonlyMap<string, Service>): ServiceIndex {
