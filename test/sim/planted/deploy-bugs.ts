@@ -66,7 +66,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'opens a protected path when its service is removed',
-    firstSeed: 10,
+    firstSeed: 12,
     features: ['protection'],
     rule: 'protection: ',
     replacements: [

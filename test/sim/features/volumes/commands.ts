@@ -215,8 +215,15 @@ async function backUpAndWait(user: User, subject: Subject): Promise<boolean> {
 
 /** Backs up a new, empty volume so often that its backups could push out those of the earlier one. */
 async function startAnew(user: User, subject: Subject): Promise<void> {
-  if (!(await backUpAndWait(user, subject))) return;
-  await replace(user, 'reset', subject.volume, subject.holder, true);
+  const { service, volume, holder } = subject;
+  const isRunning = ({ tasks }: StoreView) =>
+    [...tasks.values()].some(
+      ({ serviceName, status }) => serviceName === service && status.state === 'RUNNING',
+    );
+  if (!(await backUpAndWait(user, subject)) || !(await scale(user.world, service, 0))) return;
+  await waitFor(user, (view) => !isRunning(view));
+  await remove(user, volume, holder, 'with node', true);
+  if (!(await scale(user.world, service, 1)) || !(await waitFor(user, isRunning))) return;
   for (let count = 0; count <= KEPT_BACKUPS; count++) if (!(await backUpAndWait(user, subject))) return;
 }
 
