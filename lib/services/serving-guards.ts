@@ -14,10 +14,13 @@ import { guardedHandovers } from '../ingress/guarded-requests.ts';
 import { admitsMore, droppedKinds, isProtected, widenedLists, withGuardsOf } from '../ingress/guards.ts';
 import { webSettingsOf } from '../ingress/ingress.ts';
 import { covers, isSameAddress } from '../ingress/matches.ts';
+import { labelsOf } from '../ingress/mixed-routes.ts';
 import { hostsCovering } from '../ingress/priorities.ts';
 import { type RouteTable, routeTable, type ServiceRoutes } from '../ingress/route-table.ts';
+import { listOf, middlewaresOf, referenceOf, traefikLabelsOf } from '../ingress/traefik-labels.ts';
 import { groupBy } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
+import { stackOf } from '../text/labels.ts';
 import { portsDuringUpdate } from './port-restrictions.ts';
 import { mayServePrevious } from './release.ts';
 
@@ -32,7 +35,12 @@ function isSamePlace({ before, after }: Handover): boolean {
   const isBelowWildcard =
     !hostsCovering(before.match.host).includes(after.match.host) &&
     after.match.priority > before.match.priority;
-  return remains || isBelowWildcard || covers(before.match, { ...after.match, scheme: before.match.scheme });
+  const taker = { ...after.match, scheme: before.match.scheme };
+  const isNew = before.service.web.routes.every(({ matches }) =>
+    matches.every((match) => !isSameAddress(match, taker)),
+  );
+  const isNewPath = isNew && taker.path.length > before.match.path.length;
+  return remains || isBelowWildcard || isNewPath || covers(before.match, taker);
 }
 
 /** `implied` has the guards that follow from the rule of the route. */
@@ -95,6 +103,40 @@ function rankedLike({ before, after }: Handover, route: WebRoute): WebRoute {
   return { ...route, matches };
 }
 
+function withRoutes(entry: ServiceRoutes, routes: readonly WebRoute[]): ServiceRoutes {
+  const isSame = routes.every((route, at) => route === entry.web.routes[at]);
+  return isSame ? entry : { ...entry, web: { ...entry.web, routes } };
+}
+
+/**
+ * Adds to the previous version of a service the middlewares that the last change of another service of its stack has
+ * dropped, and that nobody defines now. They may be stale, so they only guard what the new version would serve anyway.
+ */
+function withDroppedMiddlewares(
+  service: Service,
+  serving: readonly Service[],
+  settings: IngressSpec | undefined,
+): Service {
+  const definitionIn = (spec: ServiceSpec | undefined, name: string) =>
+    spec && traefikLabelsOf(spec.labels)?.middlewares.get(name);
+  let { labels } = service.spec;
+  const routers = [...(traefikLabelsOf(labels)?.routers.values() ?? [])];
+  const references = new Set(routers.flatMap((router) => listOf(router, 'middlewares')));
+  for (const reference of references) {
+    const { name, provider } = referenceOf(reference);
+    if (provider !== '' || (settings && middlewaresOf(settings.middlewares).has(name))) continue;
+    let options = definitionIn(service.spec, name);
+    if (options === undefined && !serving.some(({ spec }) => definitionIn(spec, name))) {
+      [options] = serving
+        .filter((other) => stackOf(other) === stackOf(service))
+        .flatMap(({ previousSpec }) => definitionIn(previousSpec, name) ?? []);
+      if (options !== undefined) labels = { ...labels, ...labelsOf(options) };
+    }
+    for (const link of listOf(options ?? new Map(), 'chain.middlewares')) references.add(link);
+  }
+  return labels === service.spec.labels ? service : { ...service, spec: { ...service.spec, labels } };
+}
+
 /** Returns the table of `services` with the guards of the versions that their updates have not replaced yet. */
 export function withServingGuards(
   table: RouteTable,
@@ -106,7 +148,12 @@ export function withServingGuards(
     return spec === service.spec ? service : { ...service, spec };
   });
   if (serving.every((service, at) => service === services[at])) return table;
-  const earlier = routeTable(serving, settings);
+  const earlier = routeTable(
+    serving.map((service, at) =>
+      service === services[at] ? service : withDroppedMiddlewares(service, serving, settings),
+    ),
+    settings,
+  );
   const matchesIn = (id: string) => earlier.get(id)?.web.routes.flatMap(({ matches }) => matches) ?? [];
   const losses = guardedHandovers(earlier, table).handovers.filter(
     ({ before, after }) =>
@@ -118,13 +165,15 @@ export function withServingGuards(
   for (const { id } of services.filter(mayServePrevious)) {
     const [old, entry] = [earlier.get(id), table.get(id)];
     if (entry === undefined) continue;
-    const routes = guardedRoutes(id, old ?? entry, entry).map((own) =>
-      (lossesOf.get(id) ?? []).reduce((route, loss) => rankedLike(loss, route), own),
+    // Guards come last, because a route with a higher rank also takes requests from its own service.
+    const ranked = withRoutes(
+      entry,
+      entry.web.routes.map((own) =>
+        (lossesOf.get(id) ?? []).reduce((route, loss) => rankedLike(loss, route), own),
+      ),
     );
-    const web = routes.every((route, at) => route === entry.web.routes[at])
-      ? entry.web
-      : { ...entry.web, routes };
-    result.set(id, { ...entry, web, provenMatches: matchesIn(id) });
+    const guarded = withRoutes(ranked, guardedRoutes(id, old ?? ranked, ranked));
+    result.set(id, { ...guarded, provenMatches: matchesIn(id) });
   }
   return result;
 }

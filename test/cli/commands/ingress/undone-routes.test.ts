@@ -353,6 +353,19 @@ describe('a version that fails', () => {
     assert.equal(answerTo(swarm, '/'), `st_app ${ANN}`);
   });
 
+  inSwarm(
+    'answers during its update with a middleware that another service dropped with it',
+    async (swarm) => {
+      await deploy(swarm, {
+        shared: labelled([password]),
+        app: labelled([...router, 'routers.a.middlewares=m']),
+      });
+      const input = JSON.stringify({ services: { shared: labelled([]), app: labelled(router, CRASH) } });
+      await swarm.run('stack deploy --detach -c - st'.split(' '), { input });
+      assert.equal(answerTo(swarm, '/'), `st_app ${ANN}`);
+    },
+  );
+
   inSwarm('does not revive a middleware that another service has dropped', async (swarm) => {
     await deploy(swarm, {
       shared: labelled([password]),
