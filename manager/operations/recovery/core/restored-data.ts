@@ -133,42 +133,34 @@ function planWithoutData({ saved, contents }: Restoring, volume: MountedVolume):
   );
 }
 
-/** Returns the folders of a volume, first those that are most likely its data. */
+/** Returns the folders of a volume, first those that are most likely its data. Among equals, one that has arrived stays. */
 function byUse(
-  { saved }: Restoring,
+  restoring: Restoring,
+  nodes: NodeMap,
   { services }: MountedVolume,
   parts: readonly SavedVolume[],
 ): readonly SavedVolume[] {
   if (parts.length < 2) return parts;
   const ids = new Set(services.map(({ id }) => id));
   const used = new Set(
-    [...saved.tasks.values()]
+    [...restoring.saved.tasks.values()]
       .filter((task) => ids.has(task.serviceId) && isWanted(task))
       .map(({ nodeId }) => nodeId),
   );
-  const rankOf = ({ isBound, totalBytes, nodeId }: SavedVolume): number =>
-    4 * Number(isBound) + 2 * Number(totalBytes > 0) + Number(used.has(nodeId));
+  const hasArrived = (part: SavedVolume): boolean => {
+    const node = newNodeOf(nodes, part.nodeId);
+    return node !== undefined && identityOn(node, part.name) === identityOf(restoring, part, node);
+  };
+  const rankOf = (part: SavedVolume): number =>
+    8 * Number(part.isBound) +
+    4 * Number(part.totalBytes > 0) +
+    2 * Number(used.has(part.nodeId)) +
+    Number(hasArrived(part));
   return parts.toSorted((left, right) => rankOf(right) - rankOf(left) || right.totalBytes - left.totalBytes);
 }
 
 function identityOf({ restore }: Restoring, part: SavedVolume, node: Node): string {
   return [restore.id, node.id.slice(0, 8), part.snapshotId.slice(0, 8)].join('-');
-}
-
-/** A node keeps the folder that an earlier attempt has brought, but never in place of the data of a bound volume. */
-function arrivedFirst(
-  restoring: Restoring,
-  nodes: NodeMap,
-  parts: readonly SavedVolume[],
-): readonly SavedVolume[] {
-  const isFirst = (part: SavedVolume): boolean => {
-    const node = newNodeOf(nodes, part.nodeId);
-    return (
-      part.isBound ||
-      (node !== undefined && identityOn(node, part.name) === identityOf(restoring, part, node))
-    );
-  };
-  return [...parts.filter(isFirst), ...parts.filter((part) => !isFirst(part))];
 }
 
 function planWithData(
@@ -180,7 +172,7 @@ function planWithData(
   const { name, record } = volume;
   const volumes: PlacedVolume[] = [];
   const omissions: Omission[] = [];
-  for (const part of arrivedFirst(restoring, nodes, parts)) {
+  for (const part of parts) {
     const node = newNodeOf(nodes, part.nodeId);
     if (node === undefined)
       throw failedPrecondition(`the backup has volume ${name} of a node that it does not know`);
@@ -235,7 +227,7 @@ function planVolume(
 ): VolumePlan {
   const { name } = volume;
   const { emptyVolumes, keepsVolumes } = restoring.restore.choices;
-  const parts = byUse(restoring, volume, saved);
+  const parts = byUse(restoring, nodes, volume, saved);
   const hasData = boundNodeOf(volume) === '' ? parts.length > 0 : parts.some(({ isBound }) => isBound);
   const places = existingPlaces(restoring, name);
   if (places.length > 0) {
