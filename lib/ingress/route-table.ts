@@ -222,3 +222,22 @@ export function routeTable(all: Iterable<WebService>, settings: IngressSpec | un
   last = { services, settings, table };
   return table;
 }
+
+export interface RefusedRoute {
+  readonly service: string;
+  readonly route: string;
+  readonly refusal: string;
+}
+
+/** Returns the routes that `table` refuses, and none of the `others`. */
+export function refusedOnlyIn(table: RouteTable, ...others: readonly RouteTable[]): readonly RefusedRoute[] {
+  const isRefusedElsewhere = (id: string, name: string) =>
+    others.some((other) =>
+      other.get(id)?.web.routes.some((one) => one.name === name && one.refusal !== undefined),
+    );
+  return [...table].flatMap(([id, { name: service, web }]) =>
+    web.routes.flatMap(({ name, refusal }) =>
+      refusal === undefined || isRefusedElsewhere(id, name) ? [] : { service, route: name, refusal },
+    ),
+  );
+}

@@ -11,7 +11,7 @@ import {
 } from '../../../lib/ingress/domain-moves.ts';
 import { BLANK_INGRESS, claimedAddresses, ingressOf, isWebService } from '../../../lib/ingress/ingress.ts';
 import { lostProtections } from '../../../lib/ingress/protection.ts';
-import { type RouteTable, routeTable } from '../../../lib/ingress/route-table.ts';
+import { refusedOnlyIn, routeTable } from '../../../lib/ingress/route-table.ts';
 import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
@@ -77,12 +77,11 @@ export function sitesNeeding({ servicesBy, cluster }: StoreView, service: Servic
   if (isCurrent) return known.sites;
   const serving = services.map((one) => ({ ...one, spec: servingSpecOf(one) }));
   const others = serving.filter(({ id }) => id !== service.id);
-  const [without, present] = [routeTable(others, settings), routeTable(serving, settings)];
-  const refusedCount = (table: RouteTable, { id }: Service) =>
-    table.get(id)?.web.routes.filter(({ refusal }) => refusal !== undefined).length ?? 0;
-  const sites = others
-    .filter((other) => stackOf(other) === stackOf(service) && keepsServing(other))
-    .filter((other) => refusedCount(without, other) > refusedCount(present, other));
+  const refused = refusedOnlyIn(routeTable(others, settings), routeTable(serving, settings));
+  const names = new Set(refused.map((route) => route.service));
+  const sites = others.filter(
+    (other) => names.has(other.spec.name) && stackOf(other) === stackOf(service) && keepsServing(other),
+  );
   knownNeeds.set(service, { services: [...services], settings, sites });
   return sites;
 }
@@ -129,10 +128,12 @@ export function outlastingPrune(
 
 function prunedWarning(view: StoreView, service: Service): string {
   const { spec, handedAddresses } = service;
-  if (handedAddresses?.items.length !== 0)
-    return `${spec.name} is removed when the services that get its domains are ready`;
   const names = sitesNeeding(view, service).map((other) => other.spec.name);
-  return `${spec.name} is removed when the sites of ${shortList(names) || 'the stack'} no longer need it`;
+  const conditions = [
+    ...(handedAddresses?.items.length === 0 ? [] : ['the services that get its domains are ready']),
+    ...(names.length === 0 ? [] : [`the sites of ${shortList(names)} no longer need it`]),
+  ];
+  return `${spec.name} is removed when ${conditions.join(', and ') || 'the nodes have the new routes'}`;
 }
 
 /** Returns the requested specification with a route that it gives up; undefined if that would change its protection. */

@@ -2,6 +2,8 @@ import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { type Change, isTerminal, isWanted, type Node, type Volume } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound } from '../../../lib/errors.ts';
 import { ownEntry } from '../../../lib/same-data.ts';
+import { specsInUse } from '../../../lib/services/references.ts';
+import { mayMount } from '../../../lib/services/volume-mounts.ts';
 import type {
   ClaimVolumesRequest,
   ReleaseVolumeRequest,
@@ -9,7 +11,7 @@ import type {
 } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 import { HELD_HELP } from '../check/removals.ts';
-import { describeUsers, servicesUsing } from '../check/users.ts';
+import { describeUsers, type ObjectUser, servicesUsing } from '../check/users.ts';
 import { findNode } from '../find.ts';
 import type { Outcome } from '../rule.ts';
 import {
@@ -113,9 +115,18 @@ function nodeToRemoveFrom(view: StoreView, name: string, reference: string | und
   });
 }
 
+/** Returns the services of which only the previous version mounts the volume, also through a template. */
+function earlierVersionsMounting({ services }: StoreView, name: string): readonly ObjectUser[] {
+  return [...services.values()].flatMap((service) => {
+    const [, previous] = specsInUse(service);
+    const isHeld = previous !== undefined && mayMount(previous, name) && !mayMount(service.spec, name);
+    return isHeld ? { kind: 'earlier-version', name: service.spec.name, service } : [];
+  });
+}
+
 /** Says which unfinished updates may return to the node's folder; undefined if none does. */
 export function whyHeld(view: StoreView, name: string, nodeId: string): string | undefined {
-  const held = servicesUsing(view, 'volume', name).filter(({ kind }) => kind === 'earlier-version');
+  const held = earlierVersionsMounting(view, name);
   const isData = (view.volumes.get(name)?.nodeId || nodeId) === nodeId;
   return held.length > 0 && isData ? `volume is in use by ${describeUsers(held)}; ${HELD_HELP}` : undefined;
 }
@@ -132,7 +143,7 @@ export function planRemoval(
   const volume = isOfRecord ? stored : undefined;
   const users = node === undefined ? [] : tasksUsing(view, name, node.id);
   if (users.length > 0) throw failedPrecondition(`remove ${name}: volume is in use - [${users.join(', ')}]`);
-  const held = servicesUsing(view, 'volume', name).filter(({ kind }) => kind === 'earlier-version');
+  const held = earlierVersionsMounting(view, name);
   const isGivenUp = force && node?.status.state !== 'ready';
   if (held.length > 0 && !isGivenUp && (isOfRecord || stored === undefined))
     throw failedPrecondition(`remove ${name}: volume is in use by ${describeUsers(held)}`, {

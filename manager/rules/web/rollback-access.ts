@@ -6,11 +6,12 @@ import { heirsOf, withLostGuards } from '../../../lib/ingress/closed-paths.ts';
 import { isWebService, webSettingsOf } from '../../../lib/ingress/ingress.ts';
 import type { AccessKeeper, Rollback } from '../../../lib/ingress/kept-access.ts';
 import { keptAccess, whyOpening, withTodaysAccess } from '../../../lib/ingress/kept-access.ts';
-import { routeTable } from '../../../lib/ingress/route-table.ts';
+import { refusedOnlyIn, routeTable } from '../../../lib/ingress/route-table.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { specBefore, takeBack, withReasons } from '../../../lib/services/previous-version.ts';
 import { mayServePrevious } from '../../../lib/services/release.ts';
 import { servingSpecOf } from '../../../lib/services/serving-guards.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
 import type { ObjectTables } from '../../store/core/indexes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { historyOf } from '../versions/service-revisions.ts';
@@ -78,11 +79,15 @@ export function requireKeptAccess(view: StoreView, service: Service, spec: Servi
   );
 }
 
-/** Adds to the reason of an automatic rollback the paths that it closes. */
+/** Adds to the reason of an automatic rollback the paths that it closes, and the first route of its stack that it breaks. */
 export function withClosedInReason(view: StoreView, restored: Service): Service {
   const changes = [{ kind: 'put', object: restored }] as const;
   const closed = closedPathsAfter(view, changes).filter(
     (path) => !closedPathsOf(view).includes(path) && heirsOf(routesOf(view, changes), path).length > 0,
   );
-  return withReasons(restored, closedWarnings(view, closed));
+  const broken = refusedOnlyIn(routesOf(view, changes), routesOf(view))
+    .filter(({ service }) => view.servicesBy.named(service).some((one) => stackOf(one) === stackOf(restored)))
+    .slice(0, 1)
+    .map(({ service, route, refusal }) => `route ${route} of ${service} is no longer served: ${refusal}`);
+  return withReasons(restored, [...closedWarnings(view, closed), ...broken]);
 }

@@ -5,7 +5,7 @@ import type { ClusterSpec, IngressSpec, ServiceSpec } from '../../../lib/domain/
 import { failedPrecondition } from '../../../lib/errors.ts';
 import { withClosedPaths } from '../../../lib/ingress/closed-paths.ts';
 import { tableChangeWarnings } from '../../../lib/ingress/protection.ts';
-import { routeTable } from '../../../lib/ingress/route-table.ts';
+import { refusedOnlyIn, routeTable } from '../../../lib/ingress/route-table.ts';
 import { adviceFor, hostsOf, isNameFor } from '../../../lib/ingress/site-certificates.ts';
 import {
   BLANK_INGRESS_SPEC,
@@ -70,14 +70,13 @@ function requireDashboardFor(view: StoreView, domain: string): void {
 function requireHeldMiddlewares(view: StoreView, after: IngressSpec | undefined): void {
   const services = view.servicesBy.onWeb();
   const serving = services.map((service) => ({ ...service, spec: servingSpecOf(service) }));
-  const refusedIn = (versions: typeof services, settings: IngressSpec | undefined) =>
-    [...routeTable(versions, settings).values()]
-      .filter(({ web }) => web.routes.some(({ refusal }) => refusal !== undefined))
-      .map(({ name }) => name);
-  const known = new Set([...refusedIn(serving, view.cluster?.spec.ingress), ...refusedIn(services, after)]);
-  const held = refusedIn(serving, after).find((name) => !known.has(name));
+  const [held] = refusedOnlyIn(
+    routeTable(serving, after),
+    routeTable(serving, view.cluster?.spec.ingress),
+    routeTable(services, after),
+  );
   if (held !== undefined)
-    throw failedPrecondition(`the middleware is in use by service "${held}"`, { help: HELD_HELP });
+    throw failedPrecondition(`the middleware is in use by service "${held.service}"`, { help: HELD_HELP });
 }
 
 /** Throws FAILED_PRECONDITION if the nodes cannot follow the changed settings. */

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { networkItems } from '../../../../manager/dispatcher/core/assignment-set.ts';
 import { serviceRemoval } from '../../../../manager/rules/services/service-rules.ts';
+import { whyHeld } from '../../../../manager/rules/volumes/volume-data-rules.ts';
 import {
   ADMIN,
   ANN,
@@ -324,10 +325,23 @@ describe('a version that fails', () => {
     assert.equal(answerTo(swarm, '/admin/help'), 'app');
   });
 
+  for (const source of ['data-1', 'data-{{.Task.Slot}}'])
+    inSwarm(`keeps the volume ${source} that it drops`, async (swarm) => {
+      await create(swarm, 'app', `--mount src=${source},dst=/data`);
+      const refusal = () =>
+        whyHeld(swarm.store.view(), 'data-1', swarm.store.view().volumes.get('data-1')?.nodeId || 'w1');
+      assert.equal(refusal(), undefined);
+      await update(swarm, '--env-add CRASH=1 --mount-rm /data');
+      assert.match(refusal() ?? '', /in use by service "app"/);
+    });
+
   inSwarm('keeps the middleware of the swarm that it drops', async (swarm) => {
     await settle(swarm, 'ingress middleware add office ipallowlist.sourcerange=10.0.0.0/8');
     await create(swarm, 'app', '--domain a.test:80 --domain-middleware office');
-    await update(swarm, '--env-add CRASH=1 --domain-middleware-rm office');
+    await update(
+      swarm,
+      '--env-add CRASH=1 --domain-middleware-rm office --domain-add b.test:80,middleware=typo',
+    );
     assert.match(await swarm.refused('ingress', 'middleware', 'rm', 'office'), /in use by service "app"/);
     await update(swarm, '--env-rm CRASH --env-add V=3');
     await settle(swarm, 'ingress middleware rm office');
@@ -373,6 +387,8 @@ describe('a version that fails', () => {
     });
     await deploy(swarm, { shared: labelled([]), app: labelled(router, CRASH) });
     assert.equal(answerTo(swarm, '/'), '404');
+    const [app] = swarm.store.view().servicesBy.named('st_app');
+    assert.match(app?.updateStatus?.reason ?? '', /no longer served: the middleware m is not defined/);
     await settle(swarm, `service update -d ${added(password)} st_shared`);
     assert.equal(answerTo(swarm, '/'), `st_app ${ANN}`);
   });

@@ -234,7 +234,7 @@ describe('a deploy', () => {
     const c = { label: [...other, 'traefik.http.routers.c.middlewares=small'] };
     await deploy({ a: labelsOf('a', 'traefik.http.middlewares.small.compress=true'), c });
     await start('a');
-    await deploy({ b: labelsOf('b'), c });
+    assert.match(await deploy({ b: labelsOf('b'), c }), /are ready, and the sites of c no longer need it/);
     await start('b');
     await settle();
     assert.notEqual(get('a').leavesAtMs, undefined);
