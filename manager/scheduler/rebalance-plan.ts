@@ -14,7 +14,7 @@ import { candidatesOf } from './scheduling.ts';
 export interface RebalancePlan {
   /** Tasks that should move, the most useful move first. */
   readonly tasks: readonly Task[];
-  /** True when another node may accept a task after resources are released. */
+  /** True when another node may accept a task after the tasks of other services have changed. */
   readonly waitsForResources: boolean;
   /** The time at which a node with failures can be used again. */
   readonly retryAtMs?: number;
@@ -63,7 +63,7 @@ export function planRebalance(
       demand.nanoCpus + demand.memoryBytes + demand.generic.length + demand.hostPorts.length > 0;
     return {
       tasks,
-      waitsForResources: needsResources && spread.isUneven(rows),
+      waitsForResources: (needsResources || demand.rules.length > 0) && spread.isUneven(rows),
       ...nextFailureExpiry(view, context, first),
     };
   });

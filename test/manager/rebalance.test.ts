@@ -74,6 +74,23 @@ describe('the rebalancing of a service', () => {
     assert.deepEqual([rebalancing?.state, rebalancing?.moved], ['completed', 2]);
   });
 
+  it('follows the tasks of a service that it has an affinity for', () => {
+    const placement = { constraints: [], maxReplicasPerNode: 0, affinity: { rules: ['service=cache'] } };
+    const cache = (replicas: number) => service('cache', { mode: { kind: 'replicated', replicas } });
+    const plane = createPlane([
+      cluster(),
+      node('n1'),
+      node('n2'),
+      cache(1),
+      web(4, { task: { ...taskSpec(), placement } }),
+    ]);
+    plane.settle();
+    assert.deepEqual(plane.counts(['n1', 'n2']).sort(), [0, 4]);
+    plane.put({ ...(plane.view.services.get('cache') as Service), spec: cache(2).spec });
+    plane.settle();
+    assert.deepEqual(plane.counts(['n1', 'n2']), [2, 2]);
+  });
+
   it('happens once if the user requests it', () => {
     const plane = createPlane([cluster(), node('n1'), web(4, { rebalance: 'off' })]);
     plane.settle();
