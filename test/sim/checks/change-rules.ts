@@ -125,6 +125,8 @@ function checkPriority(
   servicesAfter: Moment['services'],
 ): void {
   if (task.madeRoomFor === undefined || before?.madeRoomFor !== undefined) return;
+  // A restore brings the ended tasks of jobs from another swarm.
+  if (before === undefined && isTerminal(task.status.state)) return;
   const priorityOf = (one: Task | undefined, all = services): number =>
     all.get(one?.serviceId ?? '')?.spec.priority ?? 0;
   const otherId = task.madeRoomFor.split('.').at(-1) ?? '';
