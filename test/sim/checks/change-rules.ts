@@ -65,7 +65,9 @@ function checkBudget(
   const tasks = tasksOfService(service.id);
   const places = new Set(tasks.filter(isWanted).map(({ nodeId }) => nodeId));
   if (isWanted(before)) places.add(task.nodeId);
-  const open = [...places].filter((id) => nodes.get(id)?.spec.availability !== 'drain').length;
+  const open = [...places].filter(
+    (id) => nodes.get(id)?.spec.availability !== 'drain' && nodes.get(id)?.status.state !== 'down',
+  ).length;
   const { mode, name } = service.spec;
   const minimum = minimumOf(service.spec, 'replicas' in mode ? mode.replicas : open);
   const ready = tasks.filter(
