@@ -10,6 +10,7 @@ export const KNOWN_FAULTS = [
   'a refused push keeps its new services',
   'a refused push keeps the config of an earlier refused one',
   'a refused push cannot return to what another service has taken',
+  "a deployer's refused push cannot return to what only an admin may give",
   'a push is not taken back if its client loses the leader',
 ] as const;
 

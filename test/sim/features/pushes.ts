@@ -55,6 +55,8 @@ function checkUndone(world: World, before: readonly Service[], { output, hasLost
       service?.updateStatus?.reason?.includes('another service keeps')
     )
       failKnown('a refused push cannot return to what another service has taken', problem);
+    else if (refusal?.includes('that needs a share'))
+      failKnown("a deployer's refused push cannot return to what only an admin may give", problem);
     else if (
       isSameData({ ...is, configs: was.configs }, was) &&
       !output.includes('the newest version of the config')
