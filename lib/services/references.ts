@@ -41,8 +41,9 @@ function isOnTrial(service: Service): boolean {
   const isStopped =
     spec.mode.kind === 'replicated' && spec.mode.replicas === 0 && spec.autoscale === undefined;
   if (isStopped || isJob(spec.mode) || !canFallBack(service)) return false;
+  // An update can complete just before its tasks crash. The next one then still falls back to the same version.
   return (
-    (unproven === 'spec' && updateStatus === undefined) ||
+    (unproven === 'spec' && (updateStatus === undefined || updateStatus.state === 'completed')) ||
     updateStatus?.state === 'updating' ||
     isHeldBack(service)
   );

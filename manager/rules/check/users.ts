@@ -84,7 +84,10 @@ export function usersOfObject(view: StoreView, object: Usable): readonly ObjectU
 export function isSoonUnused(view: StoreView, network: Network): boolean {
   const users = network.spec.ingress ? [] : usersOfObject(view, network);
   const isLeaving = (user: ObjectUser): boolean => {
-    if (user.kind === 'earlier-version') return isUnderWay(user.service) && !isReleasing(user.service);
+    if (user.kind === 'earlier-version') {
+      const { service } = user;
+      return (isUnderWay(service) || service.updateStatus?.state === 'completed') && !isReleasing(service);
+    }
     if (user.kind !== 'task') return false;
     return !view.services.has(user.task.serviceId) || hasReached(user.task.desiredState, 'SHUTDOWN');
   };
