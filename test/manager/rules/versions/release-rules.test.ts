@@ -78,8 +78,9 @@ describe('a canary release', () => {
       const old = spec('web:1');
       const secrets = { items: [{ id, name: 'old', target: 'old', uid: '0', gid: '0', mode: 0o444 }] };
       const networks = [{ target: findNetwork(store.view(), 'net').id, aliases: [] }];
+      const { unproven: _, ...proven } = read();
       const object: Service = {
-        ...read(),
+        ...(state === 'promoted' ? proven : read()),
         previousSpec: {
           ...old,
           task: { ...old.task, networks, container: { ...old.task.container, secrets } },
