@@ -42,8 +42,10 @@ function isOnTrial(service: Service): boolean {
     spec.mode.kind === 'replicated' && spec.mode.replicas === 0 && spec.autoscale === undefined;
   if (isStopped || isJob(spec.mode) || !canFallBack(service)) return false;
   // An update can complete just before its tasks crash. The next one then still falls back to the same version.
+  // With `continue`, it completes without a monitor time, and scripts remove the old secrets at once.
+  const lacksProof = updateStatus?.state === 'completed' && spec.update.failureAction !== 'continue';
   return (
-    (unproven === 'spec' && (updateStatus === undefined || updateStatus.state === 'completed')) ||
+    (unproven === 'spec' && (updateStatus === undefined || lacksProof)) ||
     updateStatus?.state === 'updating' ||
     isHeldBack(service)
   );

@@ -16,4 +16,6 @@ it('the previous version counts after a completed update, until a task of the ne
   assert.deepEqual(specsInUse(completed), [completed.spec]);
   assert.deepEqual(specsInUse(crashing), [completed.spec, spec]);
   assert.equal(mayRollBack(crashing), false);
+  const unwatched = { ...spec, update: { ...spec.update, failureAction: 'continue' as const } };
+  assert.deepEqual(specsInUse({ ...crashing, spec: unwatched }), [unwatched]);
 });

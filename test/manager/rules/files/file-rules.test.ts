@@ -242,7 +242,7 @@ describe('a service with secrets and configs', () => {
     const { service } = await api.createService(specWith([reference('pass')]));
     await api.updateService({ reference: 'web', version: 0, rollback: false, spec: specWith([]) });
     const remove = () => api.removeFile({ kind: 'secret', reference: 'pass' });
-    const stored = store.view().services.get(service.id) ?? assert.fail();
+    const { unproven: _, ...stored } = store.view().services.get(service.id) ?? assert.fail();
     const put = (state: 'updating' | 'completed') =>
       store.update(() => [
         { kind: 'put', object: { ...stored, updateStatus: { state, startedAtMs: 1, message: '' } } },
