@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { projectRoot } from '../../platform/project.ts';
 import { execInHost, killDaemon, releaseDaemon } from '../../playground/playground.ts';
 import {
@@ -189,6 +190,8 @@ describe('backups of volumes', { skip }, () => {
         return exitCode === 0 ? '' : 'it is not';
       });
       await killDaemon(cluster.name, 'h2', { hold: true });
+      // Longer than the leader repeats a call.
+      await sleep(4_000);
       await releaseDaemon(cluster.name, 'h2');
       await eventually('the backup is made', async () => {
         const row = await manage('volume', 'backup', 'ls', '--format', '{{.Last}}');

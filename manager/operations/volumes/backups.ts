@@ -2,11 +2,13 @@ import type { Backup, BackupResult, BackupRun } from '../../../lib/domain/object
 import { describeError, hasCode } from '../../../lib/errors.ts';
 import { hiddenInVolume } from '../../../lib/services/hidden-volumes.ts';
 import { pause } from '../../../platform/system-clock.ts';
+import { until } from '../../../platform/until.ts';
 import type { CopyOrder, NodeProgress, Storage } from '../../../proto/backup-messages.ts';
 import type { ServerStreamMethod } from '../../../proto/method.ts';
 import { volumeCopiesMethods } from '../../../proto/services.ts';
 import { endBackupRun } from '../../orchestrator/volume-backups.ts';
-import { planBackup } from '../../rules/volumes/backup-rules.ts';
+import { type BackupPlan, planBackup } from '../../rules/volumes/backup-rules.ts';
+import { requireNodeOfVolume } from '../../rules/volumes/volume-holds.ts';
 import { callNode, type NodeCallOptions, resultOf, withRetries } from '../call-node.ts';
 import { type Job, startRunner, whileWanted } from '../runner.ts';
 import type { Holds } from './holds.ts';
@@ -16,6 +18,7 @@ const RETRY_MS = 1_000;
 /** Short, because the services of the volume may be stopped meanwhile. */
 const CALL_PAUSES_MS = [RETRY_MS, RETRY_MS];
 const NODE_WAIT_MS = 60_000;
+const RESTART_WAIT_MS = 20_000;
 
 export interface BackupProgress {
   readonly doing: string;
@@ -98,6 +101,25 @@ export async function saveVolume(
   return callForBackup(context, nodeId, volumeCopiesMethods.makeBackup, order, 'copying').finally(resume);
 }
 
+/** Runs `save` once more if it has lost its node, and that returns as after a restart. No service is held meanwhile. */
+async function acrossRestart(
+  { store, clock, signal }: BackupContext,
+  { nodeId, order }: BackupPlan,
+  save: () => Promise<NodeProgress>,
+): Promise<NodeProgress> {
+  const isReady = () => store.view().nodes.get(nodeId)?.status.state === 'ready';
+  try {
+    return await save();
+  } catch (thrown) {
+    if (signal.aborted || !hasCode(thrown, 'UNAVAILABLE') || isReady()) throw thrown;
+    if (!(await until(clock, isReady, { watch: store.watch, timeoutMs: RESTART_WAIT_MS, signal })))
+      throw thrown;
+    // A restore may have given the volume another node by now.
+    if (requireNodeOfVolume(store.view(), order.volume).id !== nodeId) throw thrown;
+    return save();
+  }
+}
+
 function opensWithKeyOfSwarm({ last }: Backup, run: BackupRun, nodeId: string): boolean {
   if (last?.nodeId !== nodeId || last.problem !== undefined || run.allowsNewStorage === true) return false;
   return last.keys !== 'own';
@@ -133,7 +155,7 @@ async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun
   let lastTried: Storage | undefined;
   const save = (storage: Storage) => {
     lastTried = storage;
-    return saveVolume(saving, nodeId, { ...order, storage });
+    return acrossRestart(context, plan, () => saveVolume(saving, nodeId, { ...order, storage }));
   };
   const removal = { ids: [], timeZone, ...(plan.removesExpired ? { keep } : {}) };
   const remove = (storage: Storage, doing: string) =>
