@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { chmodSync, existsSync, mkdirSync, readFileSync, statfsSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, renameSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { readDriverAnswer } from '../../../agent/volumes/core/driver-call.ts';
@@ -18,8 +18,10 @@ const plain = (name: string) => wanted(name, { copiesImage: false });
 
 function install({ drivers }: Pick<VolumePlace, 'drivers'>, name: string, script: string): void {
   mkdirSync(drivers, { recursive: true });
-  writeFileSync(join(drivers, name), script);
-  chmodSync(join(drivers, name), 0o755);
+  // The kernel refuses writes to a program that it is starting.
+  const next = join(drivers, `.${name}`);
+  writeFileSync(next, script, { mode: 0o755 });
+  renameSync(next, join(drivers, name));
 }
 
 /** Returns a driver that stores volumes as folders, logs `calls`, and fails at the operation in the file `fail`. */
