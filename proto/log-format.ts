@@ -22,10 +22,11 @@ export const THIRD_FORMAT = 7;
 /** The format that added the identities of volumes. */
 export const FOURTH_FORMAT = 8;
 
-/** The format that added the platforms of images. */
+/** The format that added deploys and the platforms of images. */
 export const FIFTH_FORMAT = 9;
 
 export function formatOfKind(kind: StoreObjectKind): number {
+  if (kind === 'deploy') return FIFTH_FORMAT;
   if (kind === 'alert') return FOURTH_FORMAT;
   if (THIRD_KINDS.includes(kind)) return THIRD_FORMAT;
   return SECOND_KINDS.includes(kind) ? SECOND_FORMAT : 0;

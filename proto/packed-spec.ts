@@ -1,5 +1,5 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
-import type { ServiceSpec } from '../lib/domain/objects.ts';
+import type { DeployRecord, ServiceSpec } from '../lib/domain/objects.ts';
 import { messageCodec } from './codec.ts';
 import { skep } from './generated/skep.js';
 
@@ -12,4 +12,14 @@ export function packSpec(spec: ServiceSpec): string {
 
 export function unpackSpec(packed: string): ServiceSpec {
   return codec.decode(inflateRawSync(Buffer.from(packed, 'base64')));
+}
+
+const recordCodec = messageCodec(skep.v1.DeployRecord);
+
+export function packRecord(record: DeployRecord): string {
+  return deflateRawSync(recordCodec.encode(record)).toString('base64');
+}
+
+export function unpackRecord(packed: string): DeployRecord {
+  return recordCodec.decode(inflateRawSync(Buffer.from(packed, 'base64')));
 }

@@ -45,6 +45,7 @@ export const ABILITIES = {
 
   closedPaths: 9,
   contextLeases: 9,
+  deploys: 9,
   imagePlatforms: 9,
   ownProxies: 9,
   repositoryKeys: 9,

@@ -4,6 +4,7 @@ import type {
   Backup,
   Cluster,
   Config,
+  Deploy,
   EndpointSpec,
   Network,
   NetworkSpec,
@@ -135,7 +136,8 @@ export type StoreObject =
   | Backup
   | SiteCertificate
   | Repository
-  | Alert;
+  | Alert
+  | Deploy;
 export type StoreObjectKind = StoreObject['kind'];
 
 /** One write of a transaction. The store sets `version` and the timestamps. */

@@ -1,7 +1,7 @@
 import type { Change, Cluster, Revision, StoreObjectKind, Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import type { LoadWindows } from '../../lib/services/load-windows.ts';
-import type { ObjectTables, ServiceLookup } from './core/indexes.ts';
+import type { DeployLookup, ObjectTables, ServiceLookup } from './core/indexes.ts';
 import type { Journal } from './core/journal.ts';
 import type { NodeUse } from './core/node-use.ts';
 
@@ -10,6 +10,7 @@ export interface StoreView extends ObjectTables {
   /** Index of the last applied entry. */
   readonly index: number;
   readonly servicesBy: ServiceLookup;
+  readonly deploysBy: DeployLookup;
   tasksOfService(serviceId: string): readonly Task[];
   tasksOfNode(nodeId: string): readonly Task[];
   /** Returns the tasks that have an address in the network, or had one when they ended. */

@@ -89,8 +89,10 @@ function* relevantObjects({
   stacks,
   volumes,
   backups,
+  deploys,
 }: StoreView): Generator<StoreObject> {
-  for (const table of [services, networks, secrets, configs, stacks, volumes, backups]) yield* table.values();
+  for (const table of [services, networks, secrets, configs, stacks, volumes, backups, deploys])
+    yield* table.values();
 }
 
 const DRAFTED = ['service', 'network', 'secret', 'config', 'volume'] as const;

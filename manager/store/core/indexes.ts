@@ -1,4 +1,5 @@
 import {
+  type Deploy,
   isWanted,
   type PortConfig,
   type Revision,
@@ -31,6 +32,7 @@ const TABLE_OF = {
   certificate: 'certificates',
   repository: 'repositories',
   alert: 'alerts',
+  deploy: 'deploys',
 } as const satisfies Record<Exclude<StoreObjectKind, 'cluster'>, string>;
 
 type Kind = keyof typeof TABLE_OF;
@@ -263,6 +265,43 @@ export function updateRevisionIndex(
     next.serviceId,
     all.sort((left, right) => left.number - right.number || (left.id < right.id ? -1 : 1)),
   );
+}
+
+/** Finds deploys, oldest first. */
+export interface DeployLookup {
+  ofStack(name: string): readonly Deploy[];
+  /** Returns the deploys that name the service, which may have been removed. */
+  ofService(serviceId: string): readonly Deploy[];
+}
+
+export interface DeployIndex extends DeployLookup {
+  /** Updates the index after a deploy replaced `previous` or was removed. */
+  update(previous: Deploy | undefined, next: Deploy | undefined): void;
+}
+
+function keysOfDeploy({ stack, parts }: Deploy): readonly string[] {
+  const serviceIds = parts.flatMap(({ kind, id }) => (kind === 'service' ? id : []));
+  return stack === '' ? serviceIds : [nameKey(stack), ...serviceIds];
+}
+
+export function createDeployIndex(): DeployIndex {
+  const lists = new Map<string, readonly Deploy[]>();
+  const find = (key: string) => lists.get(key) ?? [];
+  const byNumber = (left: Deploy, right: Deploy) =>
+    left.number - right.number || (left.id < right.id ? -1 : 1);
+  return {
+    ofStack: (name) => find(nameKey(name)),
+    ofService: find,
+    update(previous, next) {
+      for (const key of previous === undefined ? [] : keysOfDeploy(previous)) {
+        const others = find(key).filter(({ id }) => id !== previous?.id);
+        if (others.length === 0) lists.delete(key);
+        else lists.set(key, others);
+      }
+      if (next === undefined) return;
+      for (const key of keysOfDeploy(next)) lists.set(key, [...find(key), next].sort(byNumber));
+    },
+  };
 }
 
 /** Finds tasks by a key, such as the ID of their service or node. The tasks with the same key are in one bucket. */

@@ -98,6 +98,11 @@ export function recordChange(journal: Journal, object: StoreObject, previous: St
       if (previous?.kind === 'volume' && previous.hold !== undefined && object.hold === undefined)
         journal.clusters += 1;
       return;
+    case 'deploy':
+      // The deploy of one service must not make the controllers look at all others.
+      if (object.scope === 'service') recordId(journal.servicesOfTasks, object.parts[0]?.id ?? '');
+      else journal.others += 1;
+      return;
     case 'revision':
     case 'repository':
     case 'alert':

@@ -141,7 +141,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['description', 'images', 'platform'],
     ['description', 'images', 'programPlatform'],
   ],
-  service: [['imagePlatforms'], ['lookupsFailingSinceMs'], ['handedAddresses']],
+  service: [['imagePlatforms'], ['lookupsFailingSinceMs'], ['handedAddresses'], ['turn']],
   backup: [
     ['run', 'sharesKey'],
     ['run', 'trustsStorage'],

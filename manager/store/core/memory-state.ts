@@ -3,9 +3,11 @@ import { assert } from '../../../lib/errors.ts';
 import type { Transaction } from '../../../proto/messages.ts';
 import type { StoreView } from '../store.ts';
 import {
+  createDeployIndex,
   createServiceIndex,
   createTaskIndex,
   createTaskTable,
+  type DeployIndex,
   emptyTables,
   findObject,
   isWaitingIn,
@@ -40,6 +42,7 @@ export interface MemoryState extends ObjectTables {
   /** By node ID; absent for a node that never had a task. */
   readonly uses: Map<string, NodeUse>;
   readonly revisionsByService: RevisionIndex;
+  readonly deploysBy: DeployIndex;
   readonly journal: Journal;
 }
 
@@ -60,6 +63,7 @@ export function createState(): MemoryState {
     pendingTasks: createTaskIndex((task) => (isWaitingIn('PENDING', task) ? task.serviceId : '')),
     uses: new Map(),
     revisionsByService: new Map(),
+    deploysBy: createDeployIndex(),
     journal: createJournal(),
   };
 }
@@ -96,6 +100,7 @@ export function viewOfState(state: MemoryState): StoreView {
     useOfNode: (nodeId) => state.uses.get(nodeId),
     revisionsOfService: (serviceId) => state.revisionsByService.get(serviceId) ?? [],
     servicesWithRevisions: () => state.revisionsByService.keys(),
+    deploysBy: state.deploysBy,
     journal: state.journal,
   };
 }
@@ -186,6 +191,8 @@ export function putObject(state: MemoryState, object: StoreObject, previous: Sto
   if (object.kind === 'service') {
     state.servicesBy.update(previous?.kind === 'service' ? previous : undefined, object);
   }
+  if (object.kind === 'deploy')
+    state.deploysBy.update(previous?.kind === 'deploy' ? previous : undefined, object);
   if (object.kind === 'revision') {
     updateRevisionIndex(
       state.revisionsByService,
@@ -221,6 +228,7 @@ function removeObject(state: MemoryState, object: StoreObject): void {
   else if (kind === 'task') removeTask(state, id);
   else tableToChange(state, kind).delete(id);
   if (kind === 'service') state.servicesBy.update(object, undefined);
+  if (kind === 'deploy') state.deploysBy.update(object, undefined);
   if (kind === 'revision') updateRevisionIndex(state.revisionsByService, object, undefined);
 }
 

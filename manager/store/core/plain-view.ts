@@ -46,7 +46,7 @@ function hasNoChanges(changed: Changed | undefined): boolean {
 }
 
 function createUnindexedView(view: StoreView): StoreView {
-  const { tasks, servicesBy, revisionsOfService, servicesWithRevisions } = view;
+  const { tasks, servicesBy, deploysBy, revisionsOfService, servicesWithRevisions } = view;
   const grouped = (keysOf: (task: Task) => readonly string[]): (() => Groups) => {
     let groups: Groups | undefined;
     return () => {
@@ -84,6 +84,7 @@ function createUnindexedView(view: StoreView): StoreView {
     },
     // The indexes of services and revisions are reused: this view only bypasses those of tasks.
     servicesBy,
+    deploysBy,
     revisionsOfService,
     servicesWithRevisions,
     // With a new journal, no controller reuses earlier results, which are based on the indexes.

@@ -1,0 +1,16 @@
+import type { Deploy, DeployPart } from '../domain/objects.ts';
+
+export function hasEnded({ state }: Pick<Deploy, 'state'>): boolean {
+  return state !== 'running' && state !== 'awaiting-promotion';
+}
+
+/** Returns the services that have to run for the deploy to succeed. */
+export function awaitedParts({ parts }: Pick<Deploy, 'parts'>): readonly DeployPart[] {
+  return parts.filter(
+    ({ kind, change }) => kind === 'service' && change !== 'removed' && change !== 'pruned',
+  );
+}
+
+export function hasChanges({ parts }: Pick<Deploy, 'parts'>): boolean {
+  return parts.some(({ change }) => change !== 'unchanged');
+}
