@@ -29,7 +29,7 @@ import { withCheckedChanges } from './rules/check/refused-decisions.ts';
 import { planRebalance } from './scheduler/rebalance-plan.ts';
 import { decideScheduling } from './scheduler/scheduling.ts';
 import { plainView } from './store/core/plain-view.ts';
-import type { Decide, Store } from './store/store.ts';
+import type { AppliedStates, Decide, Store } from './store/store.ts';
 
 /** Changes within this time are handled together. */
 const COALESCE_MS = 2;
@@ -84,6 +84,7 @@ export interface ControlLoopDependencies {
   readonly clock: Clock;
   readonly newId: () => string;
   readonly loads?: LoadWindows;
+  readonly applied?: AppliedStates;
   readonly log: Log;
   /** The interval at which every controller checks everything. */
   readonly auditPeriodMs?: number;
@@ -160,7 +161,7 @@ export function startControlLoop(dependencies: ControlLoopDependencies): Control
 
 /** Runs one controller. Passes in the same turn of the event loop share a log entry and see each other's changes. */
 async function runPass(
-  { store, clock, newId, loads, log }: ControlLoopDependencies,
+  { store, clock, newId, loads, applied, log }: ControlLoopDependencies,
   { controller, agenda }: ScheduledController,
 ): Promise<void> {
   try {
@@ -169,9 +170,18 @@ async function runPass(
       const focus = agenda.next(view, nowMs);
       if (focus === undefined) return [];
       const source = agenda.isAuditing() ? plainView(view) : view;
-      const decision = controller.decide(source, { nowMs, newId, ...(loads && { loads }) }, focus);
+      // Nodes confirm without a change of the store, so an audit may be the first pass to see that.
+      let hasAskedNodes = false;
+      const watched = applied && {
+        at(index: number) {
+          hasAskedNodes = true;
+          return applied.at(index);
+        },
+      };
+      const context = { nowMs, newId, ...(loads && { loads }), ...(watched && { applied: watched }) };
+      const decision = controller.decide(source, context, focus);
       agenda.recordDecision(decision, nowMs);
-      if (agenda.isAuditing() && decision.changes.length > 0) {
+      if (agenda.isAuditing() && !hasAskedNodes && decision.changes.length > 0) {
         log('warn', MISSED_DECISION_MESSAGE, {
           controller: controller.name,
           changes: decision.changes.length,

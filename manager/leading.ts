@@ -121,6 +121,7 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
     newId: nextId,
     log,
     loads: dispatcher.loads,
+    applied: dispatcher.applied,
     ...dependencies.controlLoop,
   });
   const quorumDependencies = { store, quorum: dependencies.quorum, nodeId, clock, log };

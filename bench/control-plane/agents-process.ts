@@ -115,6 +115,8 @@ function startAgent(
     ingress: {
       apply: () => undefined,
       applied: async () => undefined,
+      outcome: () => ({ refusals: [] }),
+      onChange: () => () => undefined,
       onNeeded: () => () => undefined,
     },
     readLoad: async () => [],

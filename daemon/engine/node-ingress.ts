@@ -17,7 +17,7 @@ import type { IngressFacts } from '../../metrics/ingress.ts';
 import { pathExists } from '../../platform/files.ts';
 import { readHaproxyVersion } from '../../platform/host-facts/read-host-facts.ts';
 import { textOrNull } from '../../platform/host-facts/text-or-null.ts';
-import type { TaskRequests } from '../../proto/messages.ts';
+import type { IngressOutcome, TaskRequests } from '../../proto/messages.ts';
 import type { DaemonOptions } from '../options/options.ts';
 
 /** How often to check whether HAProxy was installed, upgraded or removed. */
@@ -28,6 +28,8 @@ export interface NodeIngress {
   apply(state: IngressState): void;
   /** Resolves when the web server routes requests according to the latest state. */
   applied(): Promise<void>;
+  /** Returns what is not served of that state. A node without a web server refuses nothing. */
+  outcome(): IngressOutcome;
   /** Returns `HAProxy 2.6.12`; undefined when no usable version is installed. */
   webServer(): string | undefined;
   /** Returns the routes and certificates that HAProxy refuses. */
@@ -132,6 +134,7 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
   return {
     apply,
     applied: () => ingress.applied(),
+    outcome: () => (version === undefined ? { refusals: [] } : ingress.outcome()),
     webServer: () => (version === undefined ? undefined : `HAProxy ${version}`),
     problems: () => problems,
     onChange: listeners.add,

@@ -25,7 +25,7 @@ import type { dispatcherMethods } from '../../proto/services.ts';
 import { requireEncryptingSession } from '../rules/swarm/encryption-admission.ts';
 import { type Bookmark, bookmark, changedSince } from '../store/core/journal.ts';
 import { commonFormat, managersHave } from '../store/core/manager-formats.ts';
-import type { Store, StoreView } from '../store/store.ts';
+import type { AppliedStates, Store, StoreView } from '../store/store.ts';
 import { createStreamRounds, streamAssignments } from './assignment-stream.ts';
 import { heartbeatPeriodMs, jitteredPeriodMs, unknownNodes } from './core/liveness.ts';
 import { createLoadRecorder, LOAD_PERIOD_MS } from './core/load-recorder.ts';
@@ -76,12 +76,13 @@ export interface Dispatcher {
   serviceConnections(serviceId: string, signal: AbortSignal): AsyncIterable<ServiceConnectionsMessage>;
   /** The reported load of the services that need it, always up to date. */
   readonly loads: LoadWindows;
+  readonly applied: AppliedStates;
   /** Throws NOT_FOUND for an unknown session: the node must open a new one. */
   heartbeat(request: SessionReference, caller: Pick<CallingNode, 'nodeId'>): Promise<HeartbeatResponse>;
   describe(request: DescribeRequest, caller: Pick<CallingNode, 'nodeId'>): Promise<Empty>;
   /** Sends an agent all its assignments, then the changes to them. */
   assignments(request: SessionReference, caller: CallingNode): AsyncIterable<AssignmentMessage>;
-  /** Confirms that the agent's kernel has applied all messages up to a sequence number. */
+  /** Confirms that the agent's kernel and ingress have applied all messages up to a sequence number. */
   confirm(request: ConfirmRequest, caller: Pick<CallingNode, 'nodeId'>): Promise<Empty>;
   /** Resolves once the statuses are stored. Unknown tasks are ignored. */
   updateTaskStatus(request: UpdateTaskStatusRequest, caller: Pick<CallingNode, 'nodeId'>): Promise<Empty>;
@@ -137,9 +138,16 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
   const connections = createConnectionWatch();
   const loads = createLoadRecorder();
   const cleanUp: (() => void)[] = [];
+  const applied: AppliedStates = {
+    at(index) {
+      drains.update(store.view());
+      return drains.appliedAt(store.view(), index);
+    },
+  };
 
   return {
     loads: loads.windows,
+    applied,
     async start() {
       cleanUp.push(
         store.watch(() => rounds.request()),
@@ -207,7 +215,8 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
     },
     async confirm(request, caller) {
       const session = requireOpenSession(sessions, caller.nodeId, request.sessionId);
-      drains.confirm(caller.nodeId, takeConfirmedVersion(session, Number(request.sequence)));
+      const version = takeConfirmedVersion(session, Number(request.sequence));
+      drains.confirm(caller.nodeId, { version, ingress: request.ingress });
       return {};
     },
     async updateTaskStatus(request, caller) {
@@ -216,22 +225,19 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       return {};
     },
     isAnswered: drains.isAnswered,
-    lateNodes: () => waitForNodes(options, drains, rounds.request),
+    lateNodes: () => waitForNodes(options, applied),
     requireSession: (nodeId, sessionId) => void requireOpenSession(sessions, nodeId, sessionId),
   };
 }
 
 async function waitForNodes(
   { store, clock }: DispatcherOptions,
-  drains: DrainTracker,
-  wakeStreams: () => void,
+  applied: AppliedStates,
 ): Promise<readonly Node[]> {
-  drains.update(store.view());
-  const late = drains.requestConfirmation();
-  wakeStreams();
+  const { index } = store.view();
   const untilMs = clock.nowMs() + APPLY_TIMEOUT_MS;
-  while (late(store.view()).length > 0 && clock.nowMs() < untilMs) await pause(clock, APPLY_POLL_MS);
-  return late(store.view());
+  while (applied.at(index).behind.length > 0 && clock.nowMs() < untilMs) await pause(clock, APPLY_POLL_MS);
+  return applied.at(index).behind.flatMap((id) => store.view().nodes.get(id) ?? []);
 }
 
 /** Starts a task of each service that was scaled to zero. Nodes repeat the request, so a failure does not matter. */

@@ -1,12 +1,12 @@
-import { isSilent } from '../../lib/cluster/nodes.ts';
-import { hasReached, type Node, type Task } from '../../lib/domain/objects.ts';
+import { hasReached, type Task } from '../../lib/domain/objects.ts';
 import { type Bookmark, bookmark, changedSince } from '../store/core/journal.ts';
-import type { StoreView } from '../store/store.ts';
+import type { AppliedState, StoreView } from '../store/store.ts';
+import { activeNodes, appliedState, type Confirmation, type Confirmations } from './core/applied-state.ts';
 import type { NetworkStates } from './core/network-state.ts';
 
 /**
  * Tracks which version of the network state all nodes have applied. This shows when a stopping task is withdrawn (no
- * node sends it new connections any more), and when every node can answer an ACME challenge.
+ * node sends it new connections any more), when every node can answer an ACME challenge, and when a change is in effect.
  */
 export interface DrainTracker {
   /** Updates the tracker after a change of the store; must be called before the other methods. */
@@ -17,17 +17,16 @@ export interface DrainTracker {
   isWithdrawn(taskId: string): boolean;
   /** Reports whether every active node has a network state with the answer to this challenge. */
   isAnswered(token: string): boolean;
-  /** Asks the nodes to confirm the current network state. The result lists the active nodes that have not done so yet. */
-  requestConfirmation(): (view: StoreView) => readonly Node[];
+  /** See `AppliedStates.at`. */
+  appliedAt(view: StoreView, index: number): AppliedState;
   /** Returns the version of the network state that nodes should confirm; 0 for none. */
   awaited(): number;
-  /** Records that a node's kernel has applied this version of the network state. */
-  confirm(nodeId: string, version: number): void;
+  confirm(nodeId: string, confirmation: Confirmation): void;
 }
 
-/** `onChange` is called when more tasks are withdrawn. */
+/** `onChange` is called when more tasks are withdrawn, and when the nodes should confirm a later version. */
 export function createDrainTracker(networkStates: NetworkStates, onChange: () => void): DrainTracker {
-  const confirmed = new Map<string, number>();
+  const confirmed = new Map<string, Confirmation>();
   let stoppingTasks: AwaitedVersions = new Map();
   let challenges: AwaitedVersions = new Map();
   let lastIndex = -1;
@@ -63,10 +62,13 @@ export function createDrainTracker(networkStates: NetworkStates, onChange: () =>
     },
     isWithdrawn: (taskId) => isConfirmed(stoppingTasks.get(taskId)),
     isAnswered: (token) => isConfirmed(challenges.get(token)),
-    requestConfirmation() {
-      const version = networkStates.version();
-      requestedVersion = version;
-      return (view) => activeNodes(view).filter(({ id }) => (confirmed.get(id) ?? 0) < version);
+    appliedAt(view, index) {
+      const version = networkStates.versionAt(index);
+      if (version > requestedVersion && Number.isFinite(version)) {
+        requestedVersion = version;
+        onChange();
+      }
+      return appliedState(view, confirmed, version);
     },
     awaited: () =>
       Math.max(
@@ -74,8 +76,8 @@ export function createDrainTracker(networkStates: NetworkStates, onChange: () =>
         versionAwaited(stoppingTasks, confirmedVersion),
         versionAwaited(challenges, confirmedVersion),
       ),
-    confirm(nodeId, version) {
-      confirmed.set(nodeId, Math.max(version, confirmed.get(nodeId) ?? 0));
+    confirm(nodeId, { version, ingress }) {
+      confirmed.set(nodeId, { version: Math.max(version, confirmed.get(nodeId)?.version ?? 0), ingress });
       if (lastView === undefined || stoppingTasks.size + challenges.size === 0) return;
       const before = confirmedVersion;
       confirmedVersion = versionOfAllNodes(lastView, confirmed);
@@ -88,9 +90,6 @@ export function createDrainTracker(networkStates: NetworkStates, onChange: () =>
 
 /** Stopping tasks or challenges, with the first version of the network state that takes them into account. */
 type AwaitedVersions = ReadonlyMap<string, number>;
-
-/** The newest network state version applied by each node's kernel, by node ID. */
-type Confirmations = ReadonlyMap<string, number>;
 
 /** Reports whether the task is stopping but may still receive connections. */
 function isStopping({ status, desiredState, attachments }: Task): boolean {
@@ -123,14 +122,9 @@ function nextChallenges(previous: AwaitedVersions, view: StoreView, version: num
   return new Map(challenges.map(({ token }) => [token, previous.get(token) ?? version]));
 }
 
-/** Silent nodes do not count. All other nodes count even without a session, because they keep using their last state. */
-function activeNodes(view: StoreView): readonly Node[] {
-  return [...view.nodes.values()].filter((node) => !isSilent(node) && node.description !== undefined);
-}
-
 /** Returns the version that all active nodes have applied. */
 function versionOfAllNodes(view: StoreView, confirmed: Confirmations): number {
-  return Math.min(...activeNodes(view).map(({ id }) => confirmed.get(id) ?? 0));
+  return Math.min(...activeNodes(view).map(({ id }) => confirmed.get(id)?.version ?? 0));
 }
 
 /** Returns the newest version that a stopping task or a challenge waits for; 0 for none. */

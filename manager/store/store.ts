@@ -76,11 +76,41 @@ export interface Focus {
   readonly isSliced: boolean;
 }
 
+/** A service whose domains a node does not serve. */
+export interface NodeRefusal {
+  readonly nodeId: string;
+  readonly serviceId: string;
+  /** `its domains are not served, because …` */
+  readonly reason: string;
+}
+
+/** How far the kernels and ingresses of the nodes are with the state after a log entry. */
+export interface AppliedState {
+  /** The IDs of the nodes that count as reachable, and have not confirmed this state or a later one. */
+  readonly behind: readonly string[];
+  /** The IDs of the nodes that have missed their heartbeats. */
+  readonly absent: readonly string[];
+  /** What fails a deploy of the service: HAProxy refuses its routes, or starts on no node. */
+  readonly refusals: readonly NodeRefusal[];
+  /** What deserves a warning: HAProxy does not start on this node, but others may serve the domains. */
+  readonly unserved: readonly NodeRefusal[];
+}
+
+export interface AppliedStates {
+  /**
+   * Also asks the nodes that are behind to confirm. Their answers do not change the store, so a controller has to ask
+   * again. All nodes are behind an entry that is not committed yet.
+   */
+  at(index: number): AppliedState;
+}
+
 export interface DecisionContext {
   readonly nowMs: number;
   readonly newId: () => string;
   /** The load of services for which `needsLoad` is true. Absent in dry runs (manager/plan/forecast.ts). */
   readonly loads?: LoadWindows;
+  /** Absent in dry runs. */
+  readonly applied?: AppliedStates;
 }
 
 /**

@@ -8,6 +8,7 @@ import { isSameData } from '../../../lib/same-data.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses, runPeriodically } from '../../../lib/time/timing.ts';
 import { pause } from '../../../platform/system-clock.ts';
+import type { IngressOutcome } from '../../../proto/messages.ts';
 import { EMPTY_FOLDER, sharedSections, type WebServerFacts } from './core/configuration.ts';
 import { type IngressPlan, planIngress, type Refusals } from './core/ingress-plan.ts';
 import { WAITING_SOCKET } from './core/scripts.ts';
@@ -24,7 +25,14 @@ import {
   stopHaproxy,
 } from './haproxy-process.ts';
 import { type MarkedFrame, writeIngressFiles } from './ingress-files.ts';
-import { findRefusals, problemsOf, refusalsIn, startProblems } from './refused-parts.ts';
+import {
+  findRefusals,
+  problemsOf,
+  refusalsIn,
+  refusedRoutes,
+  startFailure,
+  startProblems,
+} from './refused-parts.ts';
 import { listenToHaproxy } from './runtime-socket.ts';
 import { connectWorkers, RefusedCommand, type Workers } from './workers.ts';
 
@@ -61,6 +69,8 @@ export interface Ingress {
   apply(state: IngressState): void;
   /** Resolves when HAProxy has applied the latest state, or is not running. */
   applied(): Promise<void>;
+  /** Returns what is not served of the last state that `applied` has resolved for. */
+  outcome(): IngressOutcome;
   /** Must be called after another version of HAProxy was installed. */
   restart(): void;
   openRequests: Workers['openRequests'];
@@ -83,6 +93,7 @@ interface State {
   latest: IngressState | undefined;
   refusals: Refusals;
   problems: readonly WebProblem[];
+  outcome: IngressOutcome;
   /** Increases with each new state or requested update; `done` is the latest generation that HAProxy has applied. */
   generation: number;
   done: number;
@@ -136,6 +147,7 @@ export function createIngress(options: IngressOptions): Ingress {
     latest: undefined,
     refusals: new Map(),
     problems: [],
+    outcome: { refusals: [] },
     generation: 0,
     done: 0,
     running: undefined,
@@ -171,6 +183,7 @@ export function createIngress(options: IngressOptions): Ingress {
         : new Promise((resolve) => {
             state.waiters = [...state.waiters, { generation: state.generation, resolve }];
           }),
+    outcome: () => state.outcome,
     restart() {
       state.refusals = new Map();
       state.loaded = undefined;
@@ -239,7 +252,9 @@ async function applyLatest(state: State): Promise<void> {
       });
       // Release the waiters if HAProxy is not running: no request can then reach a task that is stopping.
       if ((await processesOf(state)) === undefined) {
-        reportProblems(state, startProblems(latest, describeError(thrown)));
+        const failure = startFailure(describeError(thrown));
+        state.outcome = { refusals: [], failure };
+        reportProblems(state, startProblems(latest, failure));
         state.done = generation;
         releaseWaiters(state);
       }
@@ -273,6 +288,7 @@ async function applyState(state: State, latest: IngressState): Promise<void> {
     state.workers.forget();
     await applyPlan(state, planIngress(newest, state.refusals));
   }
+  state.outcome = { refusals: refusedRoutes(latest, state.refusals) };
   const problems = problemsOf(state.latest ?? latest, state.refusals);
   if (!reportProblems(state, problems)) return;
   for (const problem of problems)

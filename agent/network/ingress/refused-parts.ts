@@ -86,9 +86,17 @@ export function problemsOf({ balancers }: IngressState, refusals: Refusals): rea
   return problems.slice(0, MAX_PROBLEMS);
 }
 
+/** A refused certificate does not count: the routes are served without it, and no deploy can repair it. */
+export function refusedRoutes(state: IngressState, refusals: Refusals): readonly WebProblem[] {
+  return problemsOf(state, new Map([...refusals].filter(([part]) => part.kind === 'balancer')));
+}
+
+export function startFailure(error: string): string {
+  return `its domains are not served, because ${error.replace(/\[ALERT\][^:]*:\s*/, '').slice(0, MAX_REASON_LENGTH)}`;
+}
+
 /** Returns a problem for each service with routes while HAProxy does not start, for example because a port is in use. */
-export function startProblems({ balancers }: IngressState, error: string): readonly WebProblem[] {
-  const reason = `its domains are not served, because ${error.replace(/\[ALERT\][^:]*:\s*/, '').slice(0, MAX_REASON_LENGTH)}`;
+export function startProblems({ balancers }: IngressState, reason: string): readonly WebProblem[] {
   return balancers
     .filter((balancer) => routesOfBalancer(balancer).length > 0)
     .slice(0, MAX_PROBLEMS)

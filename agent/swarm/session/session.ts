@@ -5,7 +5,7 @@ import { describeError, hasCode, SkepError } from '../../../lib/errors.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses } from '../../../lib/time/timing.ts';
 import { pause } from '../../../platform/system-clock.ts';
-import type { ManagerAddress, SessionMessage } from '../../../proto/messages.ts';
+import type { IngressOutcome, ManagerAddress, SessionMessage } from '../../../proto/messages.ts';
 import type { Connection } from '../../../proto/rpc.ts';
 import type { dispatcherMethods } from '../../../proto/services.ts';
 import { createConnectionRates } from './connection-rates.ts';
@@ -30,6 +30,7 @@ const LEADERLESS_PAUSES: RetryPauses = { ...PAUSES, longestMs: 300 };
 /** The timeout of a session's first message. */
 const REGISTER_TIMEOUT_MS = 5_000;
 const LEADER_TIMEOUT_MS = 2_000;
+const CONFIRM_RETRY_MS = 500;
 /** The timeout of the search for the leader doubles up to this limit while no manager answers in time. */
 const MAX_SEARCH_TIMEOUT_MS = 8_000;
 /** Each call and stream listens to the session's abort signal, and Node warns of a leak above ten listeners. */
@@ -63,6 +64,9 @@ export interface SessionDependencies {
     readonly apply: (state: IngressState) => void;
     /** Resolves when requests are routed according to the last state. */
     readonly applied: () => Promise<void>;
+    readonly outcome: () => IngressOutcome;
+    /** Calls the listener when the outcome may have changed. Returns a function that unsubscribes. */
+    readonly onChange: (listener: () => void) => () => void;
     /** Calls the listener while web requests wait for a service's first task. Returns a function that unsubscribes. */
     readonly onNeeded: (listener: (serviceId: string) => void) => () => void;
   };
@@ -85,6 +89,32 @@ export interface Session extends Describer {
 
 type Client = Connection<typeof dispatcherMethods>['call'];
 
+/** Returns a function that confirms a message once it is in effect, and again when the ingress fails or recovers. */
+function startConfirming(
+  { client, sessionId }: OpenSession,
+  { network, ingress, clock }: SessionDependencies,
+  signal: AbortSignal,
+): (sequence: string) => void {
+  let requested: string | undefined;
+  const applied = async () => void (await Promise.all([network.applied(), ingress.applied()]));
+  const confirm = createConfirmer(applied, async (sequence) => {
+    if (signal.aborted) return;
+    await client.confirm({ sessionId, sequence, ingress: ingress.outcome() }, { signal }).catch(async () => {
+      // The session may outlast a failed call, and the leader asks only once.
+      await pause(clock, CONFIRM_RETRY_MS, signal);
+      repeat();
+    });
+  });
+  function repeat(): void {
+    if (requested !== undefined) confirm(requested);
+  }
+  if (!signal.aborted) signal.addEventListener('abort', ingress.onChange(repeat));
+  return (sequence) => {
+    requested = sequence;
+    confirm(sequence);
+  };
+}
+
 async function followAssignments(
   client: Client,
   sessionId: string,
@@ -94,11 +124,7 @@ async function followAssignments(
   const { worker, network, ingress } = dependencies;
   let state: AssignmentState | null = null;
   let ingressState: IngressState | undefined;
-  const applied = async () => void (await Promise.all([network.applied(), ingress.applied()]));
-  const confirmWhenApplied = createConfirmer(applied, async (sequence) => {
-    // A failed call ends the session. The next session sends the confirmation again.
-    if (!signal.aborted) await client.confirm({ sessionId, sequence }, { signal }).catch(() => undefined);
-  });
+  const confirmWhenApplied = startConfirming({ client, sessionId }, dependencies, signal);
   for await (const message of client.assignments({ sessionId }, { signal })) {
     state = applyAssignments(state, message);
     if (state === null) throw new SkepError('DATA_LOSS', 'the assignments stream has a gap; reopening it');

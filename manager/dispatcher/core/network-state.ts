@@ -20,12 +20,16 @@ export interface NetworkStates {
   /** Updates and returns the network state. The next call modifies the returned set in place. */
   update(view: StoreView): AssignmentSet;
   version(): number;
+  /** Returns the first version that includes a log entry; infinity if `update` has not seen the entry yet. */
+  versionAt(index: number): number;
   /** Returns the changes since a version; undefined when that is too old. */
   deltaFrom(version: number): AssignmentDelta | undefined;
 }
 
 interface VersionChanges {
   readonly version: number;
+  /** The last log entry that the version before includes. */
+  readonly afterIndex: number;
   /** The kinds and IDs of the changed items. */
   readonly keys: ReadonlyMap<string, AssignmentKey>;
 }
@@ -76,16 +80,21 @@ export function createNetworkStates(): NetworkStates {
       const changedKeys = new Map<string, AssignmentKey>();
       applyChanges(view, changedKeys);
       mark = bookmark(view.journal);
+      const afterIndex = index;
       index = view.index;
       if (changedKeys.size === 0) return itemsByKey;
       version += 1;
-      history.push({ version, keys: changedKeys });
+      history.push({ version, afterIndex, keys: changedKeys });
       historySize += changedKeys.size;
       deltas = new Map();
       trimHistory();
       return itemsByKey;
     },
     version: () => version,
+    versionAt(wanted) {
+      if (wanted > index) return Number.POSITIVE_INFINITY;
+      return (history.findLast(({ afterIndex }) => afterIndex < wanted) ?? history[0])?.version ?? version;
+    },
     deltaFrom(from) {
       if (from === version) return NO_DELTA;
       const cached = deltas.get(from);

@@ -2,15 +2,18 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { AssignmentMessage } from '../../../lib/domain/assignment.ts';
 import type { Task } from '../../../lib/domain/objects.ts';
+import { BLANK_INGRESS } from '../../../lib/ingress/ingress.ts';
 import { createDispatcher, type Dispatcher } from '../../../manager/dispatcher/dispatcher.ts';
 import type { ReplicatedStore } from '../../../manager/store/memory-store.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
-import { sampleObject, sampleTask } from '../store/store-samples.ts';
+import type { IngressOutcome } from '../../../proto/messages.ts';
+import { sampleManager, sampleObject, sampleService, sampleTask } from '../store/store-samples.ts';
 import {
   clusterObject,
   createManualClock,
   createTestStore,
+  describedNode,
   descriptionOf,
   nodeObject,
   put,
@@ -45,7 +48,11 @@ async function joinNode(dispatcher: Dispatcher, nodeId: string) {
   return {
     messages,
     leave: () => abort.abort(),
-    confirm: () => dispatcher.confirm({ sessionId, sequence: messages.at(-1)?.resultsIn ?? '' }, caller),
+    confirm: (ingress?: IngressOutcome) =>
+      dispatcher.confirm(
+        { sessionId, sequence: messages.at(-1)?.resultsIn ?? '', ...(ingress && { ingress }) },
+        caller,
+      ),
     isConfirmationRequested: () => messages.some(({ confirm }) => confirm === true),
     isTaskWithdrawn: () =>
       messages.some(({ updates }) => updates.some((item) => item.kind === 'task' && item.withdrawn === true)),
@@ -182,4 +189,57 @@ it('a change waits until the nodes confirm it, and names those that do not in ti
   assert.deepEqual(await lateAfter('10.0.0.10', own, second, third), []);
   assert.deepEqual(await lateAfter('10.0.0.11', own, third), ['n2']);
   dispatcher.stop();
+});
+
+describe('the state of a log entry', () => {
+  async function startWithSite() {
+    const swarm = await startThreeNodes();
+    const web = sampleService('web', 'web');
+    const ingress = { ...BLANK_INGRESS, routes: [{ host: 'shop.example', path: '', port: 80 }] };
+    await put(swarm.store, { ...web, spec: { ...web.spec, ingress } });
+    const { index } = swarm.store.view();
+    const state = () => swarm.dispatcher.applied.at(index);
+    assert.deepEqual(state().behind, ['n1', 'n2', 'n3']);
+    await swarm.time.advance(50);
+    return { ...swarm, index, state, nodes: [swarm.own, swarm.second, swarm.third] };
+  }
+
+  it('is applied without messages if it changes nothing for the nodes, and stays so', async () => {
+    const { time, store, dispatcher, index, state, nodes, own } = await startWithSite();
+    for (const node of nodes) await node.confirm();
+    assert.equal(dispatcher.applied.at(index + 1).behind.length, 3, 'the entry does not exist yet');
+    const sent = own.messages.length;
+    await put(store, sampleService('idle', 'idle'));
+    assert.deepEqual(dispatcher.applied.at(index + 1).behind, []);
+    await time.advance(50);
+    assert.equal(own.messages.length, sent);
+    await stopTask(store);
+    assert.deepEqual([state().behind, dispatcher.applied.at(index + 2).behind.length], [[], 3]);
+    dispatcher.stop();
+  });
+
+  it('is awaited from a node without a session, until that is silent', async () => {
+    const { store, dispatcher, state, nodes } = await startWithSite();
+    for (const node of nodes) await node.confirm();
+    await put(store, describedNode('n4'), describedNode('n5', 'down'));
+    assert.deepEqual(state(), { behind: ['n4'], absent: ['n5'], refusals: [], unserved: [] });
+    dispatcher.stop();
+  });
+
+  it('is refused if one node refuses a route, or if HAProxy starts nowhere', async () => {
+    const { store, dispatcher, state, nodes, own } = await startWithSite();
+    await put(store, sampleManager('m', LOG_FORMAT));
+    await put(store, {
+      ...describedNode('n1'),
+      description: { ...descriptionOf('n1'), webServer: 'HAProxy' },
+    });
+    const counts = () => [state().refusals.length, state().unserved.length];
+    await own.confirm({ refusals: [{ serviceId: 'web', reason: 'bad line' }] });
+    assert.deepEqual(state().refusals, [{ nodeId: 'n1', serviceId: 'web', reason: 'bad line' }]);
+    for (const node of nodes) await node.confirm({ refusals: [], failure: 'port in use' });
+    assert.deepEqual(counts(), [3, 0]);
+    await own.confirm({ refusals: [] });
+    assert.deepEqual(counts(), [0, 2]);
+    dispatcher.stop();
+  });
 });

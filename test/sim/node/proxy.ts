@@ -2,10 +2,13 @@ import type { IngressPlan } from '../../../agent/network/ingress/core/ingress-pl
 import { planIngress } from '../../../agent/network/ingress/core/ingress-plan.ts';
 import { bySpecificity } from '../../../agent/network/ingress/core/route-lookup.ts';
 import { NEW_SUFFIX, poolOf, serviceSections } from '../../../agent/network/ingress/core/service-sections.ts';
+import { startFailure } from '../../../agent/network/ingress/refused-parts.ts';
 import type { SessionDependencies } from '../../../agent/swarm/session/session.ts';
 import type { IngressState } from '../../../lib/domain/assignment.ts';
 import type { WebStep } from '../../../lib/domain/objects.ts';
+import { createListeners } from '../../../lib/listeners.ts';
 import { pause } from '../../../platform/system-clock.ts';
+import type { IngressOutcome } from '../../../proto/messages.ts';
 import { checkRule } from '../cluster/inputs.ts';
 import type { World } from '../cluster/world.ts';
 import type { NodeMachine } from './machine.ts';
@@ -15,6 +18,8 @@ import type { NodeMachine } from './machine.ts';
 const MAX_APPLY_MS = 80;
 const MAX_LATE_MS = 3_000;
 const RETRY_MS = 1_000;
+const SERVED: IngressOutcome = { refusals: [] };
+const NOT_STARTED: IngressOutcome = { refusals: [], failure: startFailure('HAProxy failed to start') };
 
 export interface WebRequest {
   readonly host: string;
@@ -45,17 +50,25 @@ export function connectToProxy(
   let running: Promise<void> | undefined;
   let applied = Promise.resolve();
   let confirm = (): void => undefined;
+  let outcome = SERVED;
+  const listeners = createListeners<[]>();
+  const finish = (next: IngressOutcome): void => {
+    const isChanged = next !== outcome;
+    outcome = next;
+    if (isChanged) listeners.call();
+    confirm();
+  };
   const applyLatest = async (): Promise<void> => {
     await pause(clock, chance.below(proxy.health === 'late' ? MAX_LATE_MS : MAX_APPLY_MS));
     while (proxy.health === 'failing') {
       // Without a running HAProxy, no request can reach a task that is stopping.
-      if (proxy.served === undefined) confirm();
+      if (proxy.served === undefined) finish(NOT_STARTED);
       await pause(clock, RETRY_MS);
     }
     proxy.served = proxy.received;
     running = undefined;
     for (const part of parts) checkRule(inputs, () => part.onRoutes?.(machine));
-    confirm();
+    finish(SERVED);
   };
   return {
     apply(state) {
@@ -67,6 +80,8 @@ export function connectToProxy(
       running = applyLatest();
     },
     applied: () => applied,
+    outcome: () => outcome,
+    onChange: listeners.add,
     onNeeded: () => () => undefined,
   };
 }

@@ -235,7 +235,7 @@ async function execute(request: HostRequest): Promise<HostAnswer> {
       await ingress.applied();
       return { messages: messages.splice(0) };
     case 'problems':
-      return { problems };
+      return { problems, outcome: ingress.outcome() };
     case 'upgrade':
       version = request.version;
       ingress.restart();

@@ -4,6 +4,7 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import type { IngressState } from '../../../../lib/domain/assignment.ts';
 import type { WebProblem } from '../../../../lib/domain/objects.ts';
+import type { IngressOutcome } from '../../../../proto/messages.ts';
 
 export interface WebRequest {
   readonly scheme: 'http' | 'https';
@@ -55,6 +56,7 @@ export interface HostAnswer {
   readonly received?: string;
   readonly open?: readonly (readonly [task: string, count: number])[];
   readonly messages?: readonly string[];
+  readonly outcome?: IngressOutcome;
   readonly problems?: readonly WebProblem[];
   readonly error?: string;
 }
@@ -68,6 +70,7 @@ export interface IngressHost {
   callGrpc(host: string, certificatePem: string, messages: readonly string[]): Promise<readonly string[]>;
   /** Resolves with the logged errors after HAProxy has applied the state. */
   apply(state: IngressState): Promise<readonly string[]>;
+  outcome(): Promise<IngressOutcome | undefined>;
   problems(): Promise<readonly WebProblem[]>;
   /** Reports that this version of HAProxy is installed now. */
   upgrade(version: string): Promise<void>;
@@ -108,6 +111,7 @@ export function startIngressHost(folder: string, ...options: readonly 'proxy-pro
     callGrpc: async (name, certificatePem, messages) =>
       (await sendRequest({ kind: 'grpc', host: name, certificatePem, messages })).messages ?? [],
     apply: async (state) => (await sendRequest({ kind: 'apply', state })).messages ?? [],
+    outcome: async () => (await sendRequest({ kind: 'problems' })).outcome,
     problems: async () => (await sendRequest({ kind: 'problems' })).problems ?? [],
     upgrade: async (version) => void (await sendRequest({ kind: 'upgrade', version })),
     ask: async (request) => {

@@ -61,6 +61,7 @@ describe('the sites beside one that HAProxy refuses', { skip }, () => {
     await apply(withBroken({ shop: {}, blog: {} }));
     assert.equal((await https('blog.example')).status, 200);
     assert.equal((await problems()).length, 1);
+    assert.deepEqual(await host.outcome(), { refusals: await host.problems() });
     await apply(stateOf({ shop: {} }));
     assert.deepEqual([(await https('shop.example', '/admin')).status, await problems()], [200, []]);
   });
@@ -75,6 +76,7 @@ describe('the sites beside one that HAProxy refuses', { skip }, () => {
       ['good', 'node'],
     );
     assert.match((await problems()).join(), /^shop: HAProxy refuses the certificate of shop.example: /);
+    assert.deepEqual(await host.outcome(), { refusals: [] }, 'no deploy could repair this');
   });
 
   it('get a certificate that is too large for a command', async () => {

@@ -95,7 +95,7 @@ describe('the session with a manager', () => {
           describeNode: () => undefined,
           onSession: () => undefined,
           reporter,
-          ingress: { onNeeded: () => () => undefined },
+          ingress: { onNeeded: () => () => undefined, onChange: () => () => undefined },
           whileOpen: (_address: string, _sessionId: string, signal: AbortSignal) => untilAborted(signal),
         } as unknown as SessionDependencies);
       });
@@ -129,7 +129,7 @@ describe('the session with a manager', () => {
         describeNode: () => undefined,
         onSession: onOpen,
         reporter: createStatusReporter(),
-        ingress: { onNeeded: () => () => undefined },
+        ingress: { onNeeded: () => () => undefined, onChange: () => () => undefined },
         whileOpen: (_address: string, _sessionId: string, signal: AbortSignal) => untilAborted(signal),
       } as unknown as SessionDependencies);
     });
@@ -164,7 +164,7 @@ describe('the session with a manager', () => {
       describeNode: () => undefined,
       onSession: () => undefined,
       reporter: { waiting: () => [], run: never },
-      ingress: { onNeeded: () => () => undefined },
+      ingress: { onNeeded: () => () => undefined, onChange: () => () => undefined },
     };
     let session: Session | undefined;
     await new Promise<void>((resolve) => {
