@@ -7,6 +7,7 @@ import { decideAllocation } from './allocator/allocation.ts';
 import { decideAutoscale } from './orchestrator/autoscale.ts';
 import { decideCertificates } from './orchestrator/certificates.ts';
 import { decideConstraints } from './orchestrator/constraint-enforcer.ts';
+import { decideDeploys } from './orchestrator/deploys.ts';
 import { decideDomains, decideOwnProxies } from './orchestrator/domains.ts';
 import { decideEncryption } from './orchestrator/encryption.ts';
 import { decideFutureTimes } from './orchestrator/future-times.ts';
@@ -19,6 +20,7 @@ import { decideRestart } from './orchestrator/restart.ts';
 import { decideDeployCommands } from './orchestrator/rollout/deploy-commands.ts';
 import { decideFiles } from './orchestrator/rollout/file-versions.ts';
 import { decideReleases } from './orchestrator/rollout/releases.ts';
+import { decideMissedTurns } from './orchestrator/rollout/turns.ts';
 import { decideUpdate } from './orchestrator/rollout/update.ts';
 import { decideSchedules } from './orchestrator/schedules.ts';
 import { decideStacks } from './orchestrator/stacks.ts';
@@ -75,6 +77,8 @@ export const CONTROLLERS: readonly Controller[] = [
   { name: 'own-proxies', decide: decideOwnProxies },
   { name: 'allocation', decide: decideAllocation },
   { name: 'scheduling', decide: decideScheduling },
+  { name: 'deploys', decide: decideDeploys },
+  { name: 'missed-turns', decide: decideMissedTurns },
 ].map(({ name, decide }) => ({ name, decide: withCheckedChanges(decide) }));
 
 export interface ControlLoopDependencies {

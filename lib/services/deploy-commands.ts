@@ -6,16 +6,16 @@ import { mainContainerOf } from './sidecars.ts';
 
 export const DEFAULT_COMMAND_TIMEOUT_MS = 5 * 60_000;
 
-type DeployedService = Pick<Service, 'deployment'>;
+type DeployedService = Pick<Service, 'deployment' | 'turn'>;
 
 /** Reports whether the service is the hidden job that runs the deploy commands of another service. */
 export function isCommandJob({ deployment }: DeployedService): boolean {
   return deployment?.phase === 'job';
 }
 
-/** Reports whether the current version must not start yet, because its before-deploy command has not succeeded. */
-export function isHeldBack({ deployment }: DeployedService): boolean {
-  return deployment?.phase === 'before' || deployment?.phase === 'failed';
+/** Reports whether the current version must not start yet: it waits for its turn, or for its before-deploy command. */
+export function isHeldBack({ deployment, turn }: DeployedService): boolean {
+  return turn !== undefined || deployment?.phase === 'before' || deployment?.phase === 'failed';
 }
 
 export function newDeployment(
@@ -83,10 +83,10 @@ export function startedCommandText({ when, command }: StartedCommand): string {
   return `${formatCommand(command)} runs once ${moment} the new version.`;
 }
 
-/** Marks the deployment as done, so that its remaining commands do not run. */
+/** Marks the deployment as done, so that its remaining commands do not run and the service waits for nothing. */
 export function withoutCommands(service: Service): Service {
-  const { deployment, ...others } = service;
-  if (deployment === undefined) return service;
+  const { deployment, turn: _turn, ...others } = service;
+  if (deployment === undefined) return others;
   const job = deployment.jobId === undefined ? {} : { jobId: deployment.jobId };
   return { ...others, deployment: { ...job, phase: 'done' } };
 }

@@ -47,7 +47,7 @@ export function specBefore({ spec, previousSpec = spec, unproven }: Service): Se
 const SHARED_SETTINGS = ['ingress', 'endpoint', 'labels', 'mode'] as const;
 
 /** Identifies an item in the lists of these settings: a port, a domain, a user, a header or a text. */
-function keyOf(item: unknown): string {
+export function settingKeyOf(item: unknown): string {
   if (!isRecord(item)) return String(item);
   const { protocol, publishedPort, targetPort, host, path, exactPath, name } = item;
   if (targetPort !== undefined)
@@ -73,7 +73,9 @@ export function previousAfterChange(service: Service, next: ServiceSpec): Servic
   const isRotation = isSameButForContents({ ...withStateOf(spec, previousSpec), mode: spec.mode }, spec);
   const task = isRotation ? previousSpec.task : withChangedContents(previousSpec.task, spec.task, next.task);
   const sharedOf = (from: ServiceSpec) => Object.fromEntries(SHARED_SETTINGS.map((key) => [key, from[key]]));
-  const changed = withChanges({ ...previousSpec, task }, sharedOf(spec), sharedOf(next), { keyOf });
+  const changed = withChanges({ ...previousSpec, task }, sharedOf(spec), sharedOf(next), {
+    keyOf: settingKeyOf,
+  });
   return isSameData(changed, previousSpec) ? previousSpec : changed;
 }
 

@@ -1,25 +1,19 @@
 import type { RegistryLogin } from '../../lib/domain/image.ts';
-import {
-  type Change,
-  compareTaskStates,
-  type Node,
-  type Service,
-  type ServiceSpec,
-  type Task,
-} from '../../lib/domain/objects.ts';
+import type { Change, Node, Service, ServiceSpec } from '../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import type {
   DeployStackRequest,
-  ListTasksRequest,
-  ListTasksResponse,
   RollBackServiceRequest,
+  RollBackStackRequest,
   ServiceResponse,
   StackPlan,
   UpdateServiceRequest,
 } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/method.ts';
 import type { controlMethods } from '../../proto/services.ts';
+import { listDeploys, reportDeploy, rollBackStackRule } from '../rules/deploys/history.ts';
+import { withDeploy } from '../rules/deploys/new-deploy.ts';
 import {
   createFileRule,
   filesOf,
@@ -48,6 +42,7 @@ import {
   updateServiceRule,
 } from '../rules/services/service-rules.ts';
 import { listServices } from '../rules/services/service-status.ts';
+import { listTasks } from '../rules/services/task-list.ts';
 import { listStacks } from '../rules/stacks/stack-list.ts';
 import { deployStackSteps, removeStackRule } from '../rules/stacks/stack-rules.ts';
 import type { StackAnswers } from '../rules/stacks/stack-services.ts';
@@ -55,7 +50,6 @@ import { showCluster, updateClusterRule } from '../rules/swarm/cluster-rules.ts'
 import { listNodes, removeNodeRule, updateNodeRule } from '../rules/swarm/node-rules.ts';
 import { abortServiceRule, promoteServiceRule } from '../rules/versions/release-rules.ts';
 import { getRevision, listRevisions, rollBackServiceRule } from '../rules/versions/revision-rules.ts';
-import { progressOfServices } from '../rules/versions/service-progress.ts';
 import { authorityWarnings } from '../rules/web/certificate-rules.ts';
 import { releasePathRule, withBoundedClosures } from '../rules/web/closed-path-rules.ts';
 import { changesAccess, lateNodeWarnings } from '../rules/web/route-warnings.ts';
@@ -206,6 +200,8 @@ export function createControlApi(dependencies: ControlApiDependencies) {
 
 export type ApiCalls = ReturnType<typeof apiCalls>;
 
+const ROLLBACK = { action: 'rollback' } as const;
+
 function apiCalls(dependencies: ControlApiDependencies) {
   const {
     store,
@@ -221,6 +217,17 @@ function apiCalls(dependencies: ControlApiDependencies) {
     ...{ nowMs: nowMs(), newId, author, commit },
     buildOf: (name) => build ?? services?.find(({ spec }) => spec.name === name)?.build,
   });
+  const deploying =
+    (
+      asked: Parameters<typeof withDeploy>[3],
+      author: string | undefined,
+      source: DeploySource | undefined,
+      rule: (view: StoreView, context: RuleContext) => Outcome<ServiceResponse>,
+    ): Rule<ServiceResponse> =>
+    (view) => {
+      const by = context(author, source);
+      return withDeploy(view, by, rule(view, by), asked);
+    };
   const asStored = (service: Service) => withoutLogin(store.view().services.get(service.id) ?? service);
   const changeService = async (message: string, rule: Rule<ServiceResponse>, login?: RegistryLogin) => {
     const logins = login && checkPlan === undefined ? loginsOf(store.view()) : undefined;
@@ -267,6 +274,14 @@ function apiCalls(dependencies: ControlApiDependencies) {
       return { lostVolumes };
     },
     listStacks: async ({ withEmpty = false } = {}) => ({ stacks: listStacks(store.view(), withEmpty) }),
+    listDeploys: async (request) => ({ deploys: listDeploys(store.view(), request) }),
+    getDeploy: async ({ reference }) => reportDeploy(store.view(), reference),
+    planStackRollback: async (request) => {
+      const { changes, result } = rollBackStackRule(store.view(), context(), request);
+      checkPlan?.(store.view(), changes);
+      const { deployId: _unstored, ...plan } = result;
+      return plan;
+    },
     removeStack: async ({ reference: name }) => {
       const response = await commitEverywhere(dependencies, (watched) =>
         commit(watched, (view) => removeStackRule(view, context(), name)),
@@ -303,21 +318,39 @@ function apiCalls(dependencies: ControlApiDependencies) {
   return {
     ...calls,
     createService: async (spec: ServiceSpec, extras?: ServiceExtras, source?: DeploySource) => {
-      const rule: Rule<ServiceResponse> = (view) =>
-        createServiceRule(view, context(extras?.author, source), spec, extras);
+      const rule = deploying({ action: 'deploy' }, extras?.author, source, (view, by) =>
+        createServiceRule(view, by, spec, extras),
+      );
       return changeService('Created a service.', rule, extras?.registryLogin);
     },
     /** `answers` are the results of looking up the images. For `author`, see RuleContext. */
     updateService: async (request: UpdateServiceRequest, answers?: ImageAnswers, author?: string) => {
-      const rule: Rule<ServiceResponse> = (view) =>
-        updateServiceRule(view, context(author, request), request, answers);
-      const message = request.rollback ? 'Rolled back a service.' : 'Updated a service.';
-      return changeService(message, rule, request.registryLogin);
+      const { rollback, rollbackOnFailure } = request;
+      const asked = rollback ? ROLLBACK : ({ action: 'deploy', rollbackOnFailure } as const);
+      const rule = deploying(asked, author, request, (view, by) =>
+        updateServiceRule(view, by, request, answers),
+      );
+      return changeService(
+        rollback ? 'Rolled back a service.' : 'Updated a service.',
+        rule,
+        request.registryLogin,
+      );
     },
     abortService: (reference: string, author: string) =>
-      changeService('Aborted an update.', (view) => abortServiceRule(view, context(author), reference)),
+      changeService(
+        'Aborted an update.',
+        deploying(ROLLBACK, author, {}, (view, by) => abortServiceRule(view, by, reference)),
+      ),
     rollBackService: (request: RollBackServiceRequest, author: string) =>
-      changeService('Rolled back a service.', (view) => rollBackServiceRule(view, context(author), request)),
+      changeService(
+        'Rolled back a service.',
+        deploying(ROLLBACK, author, {}, (view, by) => rollBackServiceRule(view, by, request)),
+      ),
+    rollBackStack: async (request: RollBackStackRequest, author: string) => {
+      const response = await commit(store, (view) => rollBackStackRule(view, context(author), request));
+      log('info', 'Rolled back a stack.', { name: request.name, to: response.to });
+      return response;
+    },
     /** `answers` are the results of looking up the stack's images in their registries. */
     deployStack: async (request: DeployStackRequest, answers: StackAnswers, author: string) => {
       const rule = (view: StoreView) => deployStackSteps(view, context(author, request), request, answers);
@@ -341,7 +374,8 @@ function apiCalls(dependencies: ControlApiDependencies) {
       const services = changes.flatMap((change) =>
         change.kind === 'put' && change.object.kind === 'service' ? [change.object.spec] : [],
       );
-      return { ...result, services };
+      const { deployId: _unstored, ...plan } = result;
+      return { ...plan, services };
     },
   };
 }
@@ -379,48 +413,6 @@ export function rebalanceServiceRule(
   const rebalancing = { state: 'moving', startedAtMs: nowMs, taskIds: [], moved: 0, message: '' } as const;
   const next: Service = { ...service, rebalancing };
   return { changes: [{ kind: 'put', object: next }], result: next };
-}
-
-function compareTasks(left: Task, right: Task): number {
-  const byService = left.serviceName.localeCompare(right.serviceName, 'en');
-  if (byService !== 0) return byService;
-  if (left.slot !== right.slot) return left.slot - right.slot;
-  if (left.slot === 0 && left.nodeId !== right.nodeId) return left.nodeId < right.nodeId ? -1 : 1;
-  return right.createdAtMs - left.createdAtMs || (left.id < right.id ? -1 : 1);
-}
-
-function candidatesOf(
-  view: StoreView,
-  serviceIds: ReadonlySet<string>,
-  nodeIds: ReadonlySet<string>,
-): Iterable<Task> {
-  if (serviceIds.size > 0) return [...serviceIds].flatMap((id) => view.tasksOfService(id));
-  if (nodeIds.size > 0) return [...nodeIds].flatMap((id) => view.tasksOfNode(id));
-  return view.tasks.values();
-}
-
-/**
- * Returns the tasks of the services and nodes in the filter (all tasks if the filter is empty), newest first in each
- * slot. If the request asks for the progress of services, returns only the progress. Throws NOT_FOUND.
- */
-function listTasks(view: StoreView, filter: ListTasksRequest): ListTasksResponse {
-  const { progress = [] } = filter;
-  if (progress.length > 0) return { tasks: [], progress: progressOfServices(view, progress) };
-  const serviceIds = new Set(
-    filter.serviceReferences.flatMap((reference) => {
-      const { id, deployment } = findService(view, reference);
-      return deployment?.jobId === undefined ? [id] : [id, deployment.jobId];
-    }),
-  );
-  const nodeIds = new Set(filter.nodeReferences.map((reference) => findNode(view, reference).id));
-  const candidates = candidatesOf(view, serviceIds, nodeIds);
-  const tasks: Task[] = [];
-  for (const task of candidates) {
-    if (nodeIds.size > 0 && !nodeIds.has(task.nodeId)) continue;
-    if (filter.desiredRunning && compareTaskStates(task.desiredState, 'RUNNING') > 0) continue;
-    tasks.push(task);
-  }
-  return { tasks: tasks.sort(compareTasks).map(withWaitingReason(view)) };
 }
 
 /** What a request says about the origin of its images. */

@@ -195,6 +195,7 @@ function handlersOver(options: HandlerParts): Control {
       const answers = await answersForStack(store, resolve, request, call.signal);
       return api.deployStack(request, answers, by(call, request.commit));
     },
+    rollBackStack: (request, call) => api.rollBackStack(request, by(call)),
     planStack: async (request, { signal }) =>
       api.planStack(request, await answersForStack(store, resolve, request, signal)),
     async *saveBackup() {

@@ -248,6 +248,13 @@ function limitedRevisions({ caller, view, visible }: LimitedCall, find: Finders)
     return build === undefined || mayRead ? revision : { ...revision, build: { ...build, log: '' } };
   };
   return {
+    listDeploys: (request, call) => {
+      const { of, reference } = request;
+      if (of === 'stack')
+        requireAbility(caller, 'view', { stack: reference }, `see the deploys of ${reference}`);
+      return visible().listDeploys(of === 'stack' ? request : find.seenService(request), call);
+    },
+    getDeploy: (request, call) => visible().getDeploy(request, call),
     listRevisions: async (request, call) => {
       const seen = find.seenService(request);
       const { revisions } = await visible().listRevisions(seen, call);
@@ -355,6 +362,14 @@ function limitedStackChanges({ caller, checked, proveImages }: LimitedCall, find
       ownStack(request.name);
       await proveImages(request.services);
       return checked().planStack(request, call);
+    },
+    rollBackStack: (request, call) => {
+      ownStack(request.name);
+      return checked().rollBackStack(request, call);
+    },
+    planStackRollback: (request, call) => {
+      ownStack(request.name);
+      return checked().planStackRollback(request, call);
     },
     removeStack: (request, call) => {
       ownStack(request.reference);

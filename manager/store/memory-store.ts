@@ -18,6 +18,7 @@ import {
 } from './core/memory-state.ts';
 import {
   addChanges,
+  countedChanges,
   createPendingEntry,
   createPendingState,
   hasCapacity,
@@ -127,7 +128,7 @@ export function createStore(options: StoreOptions): ReplicatedStore {
   };
 
   const enqueue = (decided: readonly Change[], waiter: Waiter): void => {
-    if (decided.length > MAX_CHANGES_PER_ENTRY) throw tooManyChanges(decided.length);
+    if (countedChanges(decided).length > MAX_CHANGES_PER_ENTRY) throw tooManyChanges(decided.length);
     const pending = currentPendingState();
     // The first entry of a swarm is written before its only manager has reported a format.
     const isFirstEntry = pending.view.cluster === undefined && pending.view.nodes.size === 0;
@@ -135,8 +136,13 @@ export function createStore(options: StoreOptions): ReplicatedStore {
       isFirstEntry || isReadableByAll(LOG_FORMAT)
         ? decided
         : decided.map((change) => withoutLaterFields(pending.view, change, readableFormat()));
-    const { changes, bytes } = asReadFromLog(readable, pending.view, isReadableByAll(ABILITIES.taskEdits));
-    if (bytes > MAX_ENTRY_BYTES) throw tooManyBytes(bytes, changes.length);
+    const mayEdit = isReadableByAll(ABILITIES.taskEdits);
+    const { changes, bytes } = asReadFromLog(readable, pending.view, mayEdit);
+    if (
+      bytes > MAX_ENTRY_BYTES &&
+      asReadFromLog(countedChanges(readable), pending.view, mayEdit).bytes > MAX_ENTRY_BYTES
+    )
+      throw tooManyBytes(bytes, changes.length);
     const entry = entryWithSpace(changes.length, bytes, pending.view.index + 1);
     entry.estimatedBytes += bytes;
     entry.waiters.push(waiter);

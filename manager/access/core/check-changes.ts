@@ -15,6 +15,7 @@ import {
 import type {
   Change,
   Config,
+  Deploy,
   Network,
   Secret,
   Service,
@@ -27,6 +28,7 @@ import { isSameData } from '../../../lib/same-data.ts';
 import { mayMount } from '../../../lib/services/volume-mounts.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
+import { hasRemovalsLeft, plannedRemovals } from '../../rules/deploys/last-removals.ts';
 import { mayNeedFile, newestNamed } from '../../rules/files/file-users.ts';
 import { findObject } from '../../store/core/indexes.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -156,6 +158,25 @@ function checkNetwork(check: Check, network: Network): void {
   throw denied(check.caller, `create the network "${network.spec.name}" with ${special}`, SWARM_OPERATOR);
 }
 
+/** The leader acts for a deploy without its caller, so what it will do has to be allowed now. */
+function checkDeploy({ view, caller }: Check, { stack, scope, parts, rollbackOnFailure }: Deploy): void {
+  if (scope === 'stack') requireDeployer(caller, { stack }, `change the stack ${stack}`);
+  for (const { id, name, change } of parts) {
+    const service = view.services.get(id);
+    if (service === undefined) continue;
+    requireDeployer(caller, placeOfService(view, service), `change the service "${name}"`);
+    // It would return with whatever the caller has put into its secrets meanwhile.
+    const special = rollbackOnFailure && change === 'removed' ? serviceWayToHost(view, service) : undefined;
+    if (special !== undefined)
+      throw denied(
+        caller,
+        `have a rollback create the service "${name}" with ${special}`,
+        SWARM_OPERATOR,
+        `remove it first: skep service rm ${name}`,
+      );
+  }
+}
+
 /** Checks a new or changed object other than a service. */
 function checkStored(check: Check, object: StoreObject): void {
   const { view, caller, services } = check;
@@ -174,6 +195,9 @@ function checkStored(check: Check, object: StoreObject): void {
       return;
     case 'stack':
       requireDeployer(caller, { stack: object.name }, `change the stack ${object.name}`);
+      return;
+    case 'deploy':
+      checkDeploy(check, object);
       return;
     case 'revision':
       if (mayDeployService(check, object.serviceId)) return;
@@ -278,4 +302,8 @@ export function requireAllowedChanges(
   const mayChange = (id: string) => mayDeployService(check, id);
   requireSameLabelUse({ view, caller, mayChange }, changes);
   if (touchesWeb) requireOwnRoutes({ view, caller, mayChange }, changes, candidates);
+  const deploy = objects.find((object) => object.kind === 'deploy');
+  if (deploy === undefined || !hasRemovalsLeft(deploy)) return;
+  const others = changes.filter((change) => change.kind === 'remove' || change.object !== deploy);
+  requireAllowedChanges(view, caller, [...others, ...plannedRemovals(view, deploy)], provenImages);
 }

@@ -5,6 +5,7 @@ import { type Holder, may, seesEverything } from '../../../lib/access/rights.ts'
 import type {
   Cluster,
   Config,
+  Deploy,
   Event,
   Network,
   Node,
@@ -101,6 +102,12 @@ function nodeFor(node: Node, services: readonly Service[], isOwnImage: (name: st
   };
 }
 
+function seesDeploy(view: StoreView, caller: Holder, { stack, scope, parts }: Deploy): boolean {
+  if (stack !== '' && may(caller, 'view', { stack })) return true;
+  const service = scope === 'service' ? view.services.get(parts[0]?.id ?? '') : undefined;
+  return service !== undefined && seesService(view, caller, service);
+}
+
 /** Returns the tables of a caller who may see some stacks or services. Each one is made when it is first read. */
 function visibleTables(view: StoreView, caller: Holder) {
   const services = filtered(view.services, (service) => seesService(view, caller, service));
@@ -145,6 +152,7 @@ function visibleTables(view: StoreView, caller: Holder) {
     ),
     certificates: filtered(view.certificates, ({ names }) => names.every((name) => hosts().has(name))),
     repositories: filtered(view.repositories, ({ spec }) => may(caller, 'view', { stack: spec.name })),
+    deploys: filtered(view.deploys, (deploy) => seesDeploy(view, caller, deploy)),
     backups: filtered(view.backups, () => false),
     attachments: filtered(view.attachments, () => false),
     alerts: filtered(view.alerts, () => false),
@@ -174,6 +182,10 @@ export function visibleView(view: StoreView, caller: Holder): StoreView {
     useOfNode: (id) => view.useOfNode(id),
     revisionsOfService: (id) => (sees(id) ? view.revisionsOfService(id) : []),
     servicesWithRevisions: () => [...view.servicesWithRevisions()].filter(sees),
+    deploysBy: {
+      ofStack: (name) => view.deploysBy.ofStack(name).filter((deploy) => seesDeploy(view, caller, deploy)),
+      ofService: (id) => view.deploysBy.ofService(id).filter((deploy) => seesDeploy(view, caller, deploy)),
+    },
     // Results that are cached by the journal must not mix with those of the whole state.
     journal: createJournal(),
   };

@@ -80,7 +80,7 @@ function removeJobsOf(pass: Pass, { services }: StoreView, ownerId: string): voi
 function advance(scope: ServicePass): void {
   const { pass, view, service } = scope;
   const { deployment, ...others } = service;
-  if (deployment === undefined) return;
+  if (deployment === undefined || service.turn !== undefined) return;
   const { deployCommands } = service.spec;
   const job = view.services.get(deployment.jobId ?? '');
   const { phase } = deployment;

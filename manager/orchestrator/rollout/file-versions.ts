@@ -65,7 +65,7 @@ export const decideFiles: Decide = (view, { nowMs }, focus) => {
 function withNewest(container: ContainerSpec, file: Secret | Config): ContainerSpec {
   const fileId = fileIdOf(file.id);
   const follow = (reference: FileReference): FileReference =>
-    reference.fixed !== true && fileIdOf(reference.id ?? '') === fileId
+    reference.fixed !== true && reference.id !== file.restoredId && fileIdOf(reference.id ?? '') === fileId
       ? { ...reference, id: file.id, version: versionOf(file) }
       : reference;
   const references = filesOfSpec(container, file.kind);

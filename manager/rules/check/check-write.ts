@@ -1,6 +1,6 @@
 // The one check of every write (docs/decisions/0053-one-check.md).
 
-import type { Change, Service, StoreObject } from '../../../lib/domain/objects.ts';
+import type { Change, Deploy, Service, StoreObject } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
@@ -84,7 +84,7 @@ function subjectsOf(view: StoreView, changes: readonly Change[]) {
     if (change.kind === 'put') {
       if (change.object.kind === 'service') services.set(change.object.id, change.object);
     } else if (change.objectKind === 'service') services.set(change.id, undefined);
-    else if (change.objectKind !== 'task' && change.objectKind !== 'revision') {
+    else if (!['task', 'revision', 'deploy'].includes(change.objectKind)) {
       const object = findObject(view, change.objectKind, change.id);
       if (object !== undefined) removed.push(object);
     }
@@ -226,6 +226,13 @@ export function checkedChanges(
 ): readonly Change[] {
   requireValid(checkWrite(view, changes, options));
   return changes;
+}
+
+/** Adds a deploy, which has nothing to check, so that changes that have passed are not checked again. */
+export function withStoredDeploy(changes: readonly Change[], deploy: Deploy): readonly Change[] {
+  const all: readonly Change[] = [...changes, { kind: 'put', object: deploy }];
+  if (passed.has(changes)) passed.add(all);
+  return all;
 }
 
 /** The guard of a manager's store. Whatever has not passed the check yet counts as the leader's own write. */

@@ -85,23 +85,25 @@ export function useOfVersion(view: StoreView, serviceId: string, file: Secret | 
 /** For each version, the service that used it at the last check. It probably still does, so it is checked first. */
 const lastUsers = new WeakMap<Secret | Config, string>();
 
-function serviceUses(view: StoreView, serviceId: string, file: Secret | Config): boolean {
-  const { spec, previousSpec } = view.services.get(serviceId) ?? {};
+/** `userId` is that of a service or a deploy. */
+function isUsedBy(view: StoreView, userId: string, file: Secret | Config): boolean {
+  const { spec, previousSpec } = view.services.get(userId) ?? {};
   return (
+    view.deploys.get(userId)?.heldFileIds.includes(file.id) === true ||
     specUses(spec, file) ||
     specUses(previousSpec, file) ||
-    view.revisionsOfService(serviceId).some((revision) => versionIdsOf(revision).has(file.id)) ||
-    view.tasksOfService(serviceId).some((task) => taskUses(task, file))
+    view.revisionsOfService(userId).some((revision) => versionIdsOf(revision).has(file.id)) ||
+    view.tasksOfService(userId).some((task) => taskUses(task, file))
   );
 }
 
-/** Reports whether a service, an active task or a stored revision uses exactly this version. */
+/** Reports whether a service, an active task, a stored revision or a deploy uses exactly this version. */
 export function isVersionNeeded(view: StoreView, file: Secret | Config): boolean {
   const lastUser = lastUsers.get(file);
-  if (lastUser !== undefined && serviceUses(view, lastUser, file)) return true;
-  for (const serviceId of allServiceIds(view)) {
-    if (!serviceUses(view, serviceId, file)) continue;
-    lastUsers.set(file, serviceId);
+  if (lastUser !== undefined && isUsedBy(view, lastUser, file)) return true;
+  for (const userId of [...allServiceIds(view), ...view.deploys.keys()]) {
+    if (!isUsedBy(view, userId, file)) continue;
+    lastUsers.set(file, userId);
     return true;
   }
   return false;

@@ -49,7 +49,7 @@ function earlierFailure(
 }
 
 /**
- * Returns the changes that deploy a service from a repository, and whether it was left out because its version failed
+ * Returns the changes that deploy a service from a repository, and the reason if it was left out because its version failed
  * before. Throws FAILED_PRECONDITION if the deploy must not contain such a version.
  */
 export function changesWithOrigin(
@@ -57,7 +57,7 @@ export function changesWithOrigin(
   repository: RepositoryDeploy,
   deployed: DeployedService,
   changes: readonly Change[],
-): { readonly changes: readonly Change[]; readonly isSkipped: boolean } {
+): { readonly changes: readonly Change[]; readonly refusal?: string } {
   const { fingerprint, failedVersions } = repository;
   const { before, service, isChanged } = deployed;
   const failure = earlierFailure(view, repository, deployed);
@@ -69,17 +69,16 @@ export function changesWithOrigin(
     // A paused update shows its own failure, until a user continues it.
     const isPaused = pauseReasonOf(before) !== undefined && isSameButForContents(before.spec, service.spec);
     const origin = isPaused ? { fingerprint } : { fingerprint, failure };
-    return { changes: [{ kind: 'put', object: { ...before, origin } }], isSkipped: true };
+    return { changes: [{ kind: 'put', object: { ...before, origin } }], refusal: failure };
   }
-  if (before !== undefined && !isChanged)
-    return { changes: unchangedOrigin(before, fingerprint), isSkipped: false };
+  if (before !== undefined && !isChanged) return { changes: unchangedOrigin(before, fingerprint) };
   const marked = changes.map(
     (change): Change =>
       change.kind === 'put' && change.object.kind === 'service'
         ? { kind: 'put', object: { ...change.object, origin: { fingerprint } } }
         : change,
   );
-  return { changes: marked, isSkipped: false };
+  return { changes: marked };
 }
 
 /** An update that an earlier commit began, and that is running or paused, also decides about this commit. */

@@ -94,6 +94,24 @@ function referredNames({ labels, task }: ServiceSpec): readonly string[] {
   ];
 }
 
+/** Reports whether a pruned service can go on as it is, beside the requested ones, until their deploy has succeeded. */
+export function canRunBeside(
+  { networks }: StoreView,
+  { spec }: Service,
+  requested: readonly ServiceSpec[],
+): boolean {
+  const claimsOf = (one: ServiceSpec) => [
+    ...exclusiveParts(one),
+    ...referredNames(one),
+    ...claimedAddresses(one),
+    ...(one.task.networks.some(({ target }) => networks.get(target)?.spec.driver === 'host')
+      ? ['network of the host']
+      : []),
+  ];
+  const claims = new Set(claimsOf(spec));
+  return !requested.flatMap(claimsOf).some((claim) => claims.has(claim));
+}
+
 /** Returns a pruned service that has to stay for the sites of its stack, and can; undefined if it ends at once. */
 export function outlastingPrune(
   view: StoreView,

@@ -3,6 +3,7 @@ import { newObject } from '../../../lib/domain/new-object.ts';
 import type {
   Change,
   Config,
+  DeployPart,
   Network,
   NetworkSpec,
   Secret,
@@ -16,11 +17,12 @@ import { requireName } from '../../../lib/text/names.ts';
 import { findOneNamed, isSameName } from '../../../lib/text/same-name.ts';
 import type { DeployStackRequest, StackPart, StackResponse } from '../../../proto/messages.ts';
 import { createDraft, type Draft } from '../../store/core/draft.ts';
-import { requireAbility } from '../../store/core/manager-formats.ts';
+import { managersHave, requireAbility } from '../../store/core/manager-formats.ts';
 import { createOverlay } from '../../store/core/overlay.ts';
 import type { StoreView } from '../../store/store.ts';
 import { checkInSteps, checkWrite, warningsOf } from '../check/check-write.ts';
 import { describeUsers, usersOfObject } from '../check/users.ts';
+import { asDeploy } from '../deploys/stack-deploy.ts';
 import { createNetworkRule } from '../networks/network-rules.ts';
 import { decideAbout, type Outcome, type RuleContext, type SteppedOutcome, type Steps } from '../rule.ts';
 import { serviceRemoval } from '../services/service-rules.ts';
@@ -181,7 +183,7 @@ function requireUniqueNames({ name, services, networks, files }: DeployStackRequ
 }
 
 /** If the changes exceed one log entry, omits each service's newest revision, which can be derived later. */
-function fitInOneEntry(changes: readonly Change[]): readonly Change[] {
+export function fitInOneEntry(changes: readonly Change[]): readonly Change[] {
   const budget = emptyBudget();
   const newest = new Map<string, string>();
   for (const change of changes) {
@@ -194,6 +196,46 @@ function fitInOneEntry(changes: readonly Change[]): readonly Change[] {
   if (!isBudgetSpent(budget)) return changes;
   const omitted = new Set(newest.values());
   return changes.filter((change) => change.kind === 'remove' || !omitted.has(change.object.id));
+}
+
+function deployedState(name: string, before: Stack | undefined, parts: readonly StackPart[]): StackState {
+  const leaving = new Set(before?.leavingNetworks);
+  for (const { id, outcome } of parts.filter(({ kind }) => kind === 'network')) {
+    if (outcome === 'removed') leaving.add(id);
+    else if (outcome !== 'left') leaving.delete(id);
+  }
+  return { name, removing: false, leavingServices: [], leavingNetworks: [...leaving] };
+}
+
+/** All versions of a deploy that was taken back count as failed, so the next commit must not leave them out. */
+function withRetries(request: DeployStackRequest): DeployStackRequest {
+  const { repository, rollbackOnFailure } = request;
+  if (rollbackOnFailure === undefined || repository?.failedVersions !== 'skip') return request;
+  return { ...request, repository: { ...repository, failedVersions: 'retry' } };
+}
+
+function deployParts(parts: readonly StackPart[], refusals: ReadonlyMap<string, string>): DeployPart[] {
+  return parts.flatMap(({ outcome, ...part }) => {
+    if (outcome === 'left' || (outcome === 'unchanged' && part.kind !== 'service')) return [];
+    const refusal = refusals.get(part.id);
+    return { ...part, change: outcome, ...(refusal !== undefined && { refusal }) };
+  });
+}
+
+function backupParts({ backups }: StoreView, changes: readonly Change[]): DeployPart[] {
+  return changes.flatMap((change): DeployPart[] => {
+    const backup = change.kind === 'put' ? change.object : backups.get(change.id);
+    if (backup?.kind !== 'backup') return [];
+    const written = backups.has(backup.id) ? 'updated' : 'created';
+    return [
+      {
+        kind: 'backup',
+        id: backup.id,
+        name: backup.spec.volume,
+        change: change.kind === 'put' ? written : 'removed',
+      },
+    ];
+  });
 }
 
 const NEW_KEY_WARNING =
@@ -224,26 +266,16 @@ export function* deployStackSteps(
     decideAbout(spec.name, () => deployNetwork(draft, context, name, spec)),
   );
   const files = deployFiles(draft, context, request);
-  const { parts, warnings } = yield* deployServices(draft, context, request, { answers, files });
+  const { parts, warnings, refusals } = yield* deployServices(draft, context, withRetries(request), {
+    answers,
+    files,
+  });
   const remainingFiles = leftoverFiles(draft, request);
   const backups = stackBackupsRule(draft.view, context, name, request.backups?.items ?? []);
   draft.add(backups.changes);
   const changedBackups = backups.result.changedVolumes;
   const keyWarnings = backups.result.isKeyNew ? [NEW_KEY_WARNING] : [];
-  const removedNetworks = remaining.filter(
-    ({ kind, outcome }) => kind === 'network' && outcome === 'removed',
-  );
-  const wanted = new Set(networks.map(({ id }) => id));
-  const leavingNetworks = [
-    ...new Set([...(before?.leavingNetworks ?? []), ...removedNetworks.map(({ id }) => id)]),
-  ];
-  const next = {
-    name,
-    removing: false,
-    leavingServices: [],
-    leavingNetworks: leavingNetworks.filter((id) => !wanted.has(id)),
-  };
-  draft.add(stackChanges(before, context, next));
+  draft.add(stackChanges(before, context, deployedState(name, before, [...networks, ...remaining])));
   const deployed = parts.flatMap(({ id }) => draft.view.services.get(id) ?? []);
   const changes = fitInOneEntry(draft.changes);
   const findings = yield* checkInSteps(view, changes, {
@@ -252,12 +284,26 @@ export function* deployStackSteps(
     namesServices: true,
     hintFor: (holder) => leftoverHint(remaining, holder),
   });
+  const checked = warningsOf(findings, warnings);
+  const all = [...networks, ...files, ...parts, ...remaining, ...remainingFiles];
+  const stored = managersHave(view, 'deploys')
+    ? asDeploy(view, context, {
+        stack: name,
+        scope: 'stack',
+        action: 'deploy',
+        parts: [...deployParts(all, refusals), ...backupParts(view, backups.changes)],
+        rollbackOnFailure: request.rollbackOnFailure,
+        draft,
+        changes,
+      })
+    : undefined;
   return {
-    changes,
+    changes: stored?.changes ?? changes,
     result: {
-      parts: [...networks, ...files, ...parts, ...remaining, ...remainingFiles],
+      parts: all,
+      ...(stored && { deployId: stored.deploy.id }),
       warnings: [
-        ...warningsOf(findings, warnings),
+        ...checked,
         ...stackMoveWarnings(view, servicesOfStack(view, name), draft.view),
         ...backups.result.warnings,
         ...keyWarnings,

@@ -1,11 +1,15 @@
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type { RegistryLogin } from '../../../lib/domain/image.ts';
 import type { Config, Network, Secret, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { isTerminal, isWanted } from '../../../lib/domain/objects.ts';
 import { formatReference, parseReference } from '../../../lib/images/image-reference.ts';
 import { withMaintenanceOf } from '../../../lib/ingress/ingress.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { scheduleOf } from '../../../lib/schedules/schedule.ts';
 import { withReplicasOf } from '../../../lib/services/autoscale.ts';
+import { isHeldBack } from '../../../lib/services/deploy-commands.ts';
 import { fileIdOf, filesOfSpec } from '../../../lib/services/file-versions.ts';
+import { hasFailed } from '../../../lib/services/restart-rule.ts';
 import {
   containerNamed,
   containerNamesOf,
@@ -36,8 +40,14 @@ import {
   imageToLookUp,
   updateServiceRule,
 } from '../services/service-rules.ts';
+import { storeService } from '../services/store-service.ts';
+import { differsBeyondConstraints } from '../versions/outdated.ts';
+import { progressOfServices } from '../versions/service-progress.ts';
+import { replaceSpec } from '../versions/service-revisions.ts';
 import { changesWithOrigin } from './repository-deploy.ts';
 import { withStackMoves } from './stack-domains.ts';
+
+const RECOVERED_MS = 24 * 60 * 60_000;
 
 /** The registries' responses for images, by {@link answerKey}. */
 export type StackAnswers = ReadonlyMap<string, RegistryAnswer>;
@@ -140,10 +150,12 @@ export function imagesToLookUp(
   });
 }
 
-function sortByDependencies(services: readonly CreateServiceRequest[]): readonly CreateServiceRequest[] {
+export function sortByDependencies<Item extends Pick<Service, 'spec'>>(
+  services: readonly Item[],
+): readonly Item[] {
   const byName = new Map(services.map((service) => [service.spec.name.toLowerCase(), service]));
-  const ordered = new Set<CreateServiceRequest>();
-  const visited = new Set<CreateServiceRequest>();
+  const ordered = new Set<Item>();
+  const visited = new Set<Item>();
   const stack = [...services].reverse();
   for (let service = stack.at(-1); service !== undefined; service = stack.at(-1)) {
     const items = visited.has(service) ? [] : (service.spec.dependsOn?.items ?? []);
@@ -160,7 +172,7 @@ function sortByDependencies(services: readonly CreateServiceRequest[]): readonly
 }
 
 /** Replaces names by IDs, which avoids a search through all networks, secrets and configs for each service. */
-type NameToIds = (spec: ServiceSpec) => ServiceSpec;
+type NameToIds = (spec: ServiceSpec, before: Service | undefined) => ServiceSpec;
 
 function idsByName(parts: Iterable<Network | Secret | Config>): ReadonlyMap<string, string> {
   return new Map([...parts].map(({ id, spec }) => [spec.name, id]));
@@ -170,18 +182,25 @@ function idsByName(parts: Iterable<Network | Secret | Config>): ReadonlyMap<stri
 function nameToIds({ networks, secrets, configs }: StoreView): NameToIds {
   const networkIds = idsByName(networks.values());
   const fileIds = { secrets: idsByName(secrets.values()), configs: idsByName(configs.values()) };
-  const withIds = (container: ContainerSpec, kind: 'secrets' | 'configs'): Partial<ContainerSpec> => {
+  const withIds = (
+    container: ContainerSpec,
+    kind: 'secrets' | 'configs',
+    before?: Service,
+  ): Partial<ContainerSpec> => {
     const references = container[kind];
     if (references === undefined) return {};
     const items = references.items.map((item) => {
       const id = fileIds[kind].get(item.name);
-      return id === undefined ? item : { ...item, id };
+      if (id === undefined) return item;
+      const { restoredId = id } = { secrets, configs }[kind].get(id) ?? {};
+      const stored = before && mainContainerOf(before.spec.task)[kind];
+      return { ...item, id: stored?.items.some((one) => one.id === restoredId) ? restoredId : id };
     });
     return { [kind]: { items } };
   };
-  return (spec) => {
+  return (spec, before) => {
     const container = mainContainerOf(spec.task);
-    const files = { ...withIds(container, 'secrets'), ...withIds(container, 'configs') };
+    const files = { ...withIds(container, 'secrets', before), ...withIds(container, 'configs', before) };
     const attachments = spec.task.networks.map((attachment) => ({
       ...attachment,
       target: networks.has(attachment.target)
@@ -196,6 +215,46 @@ interface ServiceDeployment {
   readonly before: Service | undefined;
   readonly answers: StackAnswers;
   readonly resolveImage: ResolveImage;
+  /** True if a version that has failed gets another try. */
+  readonly retries: boolean;
+}
+
+/** Reports whether the version has failed, and has no old tasks left with which its update could go on. */
+function hasFailedForGood(view: StoreView, service: Service): boolean {
+  if (isHeldBack(service) || scheduleOf(service.spec) !== undefined) return false;
+  const tasks = view.tasksOfService(service.id);
+  if (tasks.some((task) => isWanted(task) && differsBeyondConstraints(service, task))) return false;
+  if (service.updateStatus?.state.endsWith('paused') === true) return true;
+  if (tasks.some((task) => isWanted(task) && !isTerminal(task.status.state)) || !tasks.some(hasFailed))
+    return false;
+  const { id: serviceId, updateStatus: earlierStatus } = service;
+  const [progress] = progressOfServices(view, [
+    { serviceId, operation: 'update', ...(earlierStatus && { earlierStatus }) },
+  ]);
+  return progress?.outcome === 'failed';
+}
+
+/** Starts a failed version again. Tasks that have run for long after the failure have overcome it, and stay. */
+function withNewTry(
+  view: StoreView,
+  context: RuleContext,
+  before: Service,
+  asked: ServiceResponse,
+): Outcome<ServiceResponse> {
+  const { updateStatus: _failure, ...service } = asked.service;
+  const { spec } = service;
+  const wanted = view.tasksOfService(service.id).filter(isWanted);
+  const hasRecovered =
+    wanted.length > 0 &&
+    wanted.every(
+      ({ status, runningSinceMs = context.nowMs }) =>
+        status.state === 'RUNNING' && context.nowMs - runningSinceMs > RECOVERED_MS,
+    );
+  const forced = { ...spec, task: { ...spec.task, forceUpdate: spec.task.forceUpdate + 1 } };
+  return storeService(view, context, before, {
+    ...asked,
+    service: hasRecovered ? service : replaceSpec(asked.service, forced),
+  });
 }
 
 /** Deploys one service of a stack on top of the previous decisions. */
@@ -203,7 +262,7 @@ function deployService(
   { view }: Draft,
   context: RuleContext,
   { spec, registryLogin }: CreateServiceRequest,
-  { before, answers, resolveImage }: ServiceDeployment,
+  { before, answers, resolveImage, retries }: ServiceDeployment,
 ): Outcome<ServiceResponse> & { readonly outcome: StackPart['outcome'] } {
   const sidecarAnswers = new Map(
     sidecarNames(spec).map((name) => [name, answers.get(answerKey(spec.name, name))]),
@@ -218,6 +277,8 @@ function deployService(
   const login = registryLogin === undefined ? {} : { registryLogin };
   const { changes, result } = updateServiceRule(view, context, { ...request, ...login }, imageAnswers);
   const warnings = [...result.warnings, ...keptImageWarnings(before, spec, answers)];
+  if (retries && result.service.specVersion === before.specVersion && hasFailedForGood(view, before))
+    return { ...withNewTry(view, context, before, { ...result, warnings }), outcome: 'updated' };
   const { updateStatus } = before;
   const isPaused = updateStatus?.state === 'paused' || updateStatus?.state === 'rollback_paused';
   // A difference in `updateStatus` alone does not count as a change of the service.
@@ -259,13 +320,20 @@ function storeVolumeLabels(draft: Draft, id: string, { volumeLabels }: CreateSer
     draft.add([{ kind: 'put', object: { ...service, volumeLabels } }]);
 }
 
+interface DeployedServices {
+  readonly parts: readonly StackPart[];
+  readonly warnings: readonly string[];
+  /** Why services were left as they were, by ID. */
+  readonly refusals: ReadonlyMap<string, string>;
+}
+
 /** Deploys the services of a stack, one per step. Throws the first error. */
 export function* deployServices(
   draft: Draft,
   context: RuleContext,
   { name, services: written, resolveImage, repository }: DeployStackRequest,
   { answers, files }: { readonly answers: StackAnswers; readonly files: readonly StackPart[] },
-): Steps<{ readonly parts: readonly StackPart[]; readonly warnings: readonly string[] }> {
+): Steps<DeployedServices> {
   const existing = servicesOfStack(draft.view, name);
   const specs = withStackMoves(
     draft.view,
@@ -274,6 +342,8 @@ export function* deployServices(
   );
   const services = written.map((service, index) => ({ ...service, spec: specs[index] ?? service.spec }));
   const withIds = nameToIds(draft.view);
+  const retries = (repository?.failedVersions ?? 'retry') === 'retry' && managersHave(draft.view, 'deploys');
+  const refusals = new Map<string, string>();
   const changedFiles = files.filter(({ outcome }) => outcome !== 'unchanged');
   const parts = new Map<string, StackPart>();
   const warnings: string[] = [];
@@ -284,9 +354,9 @@ export function* deployServices(
   }
   for (const service of sortByDependencies(services)) {
     const labels = { ...service.spec.labels, [STACK_LABEL]: name };
-    const spec = withIds({ ...service.spec, labels });
-    const before = existing.get(spec.name.toLowerCase());
-    const deployment = { before, answers, resolveImage };
+    const before = existing.get(service.spec.name.toLowerCase());
+    const spec = withIds({ ...service.spec, labels }, before);
+    const deployment = { before, answers, resolveImage, retries };
     const { changes, result, outcome } = decideAbout(spec.name, () =>
       deployService(draft, { ...context, isInStack: true }, { ...service, spec }, deployment),
     );
@@ -295,21 +365,22 @@ export function* deployServices(
     const deployed = { before, service: next, isChanged: outcome !== 'unchanged', hasNewContent };
     const stored =
       repository === undefined
-        ? { changes, isSkipped: false }
+        ? { changes, refusal: undefined }
         : changesWithOrigin(draft.view, repository, deployed, changes);
     draft.add(stored.changes);
-    if (!stored.isSkipped) storeVolumeLabels(draft, next.id, service);
+    if (stored.refusal === undefined) storeVolumeLabels(draft, next.id, service);
+    else refusals.set(next.id, stored.refusal);
     const part = { kind: 'service', id: next.id, name: spec.name } as const;
     const { revision } = result;
     const asked = revision === undefined ? {} : { revision };
     parts.set(
       spec.name,
-      stored.isSkipped ? { ...part, outcome: 'unchanged' } : { ...part, outcome, ...asked },
+      refusals.has(next.id) ? { ...part, outcome: 'unchanged' } : { ...part, outcome, ...asked },
     );
     warnings.push(...result.warnings.map((warning) => `${spec.name}: ${warning}`));
     yield;
   }
-  return { parts: services.flatMap(({ spec }) => parts.get(spec.name) ?? []), warnings };
+  return { parts: services.flatMap(({ spec }) => parts.get(spec.name) ?? []), warnings, refusals };
 }
 
 export function filesOfStack({ secrets, configs }: StoreView, stack: string): readonly (Secret | Config)[] {

@@ -7,7 +7,7 @@ import { isReleasing } from '../../../lib/services/release.ts';
 export type Phase =
   /** No update is in progress. One begins if tasks are outdated. */
   | { readonly kind: 'steady' }
-  /** The command before the deploy is due or running. */
+  /** The version waits for its turn in a deploy, or the command before the deploy is due or running. */
   | { readonly kind: 'preparing' }
   | { readonly kind: 'command-failed'; readonly reason: string }
   /** The version has to be tried, and its update has not begun. */
@@ -27,7 +27,8 @@ export function phaseOf(service: Service): Phase {
     return { kind: release.newVersion === specVersion ? 'releasing' : 'ending-release', release };
   }
   const reason = pauseReasonOf(service);
-  if (deployment?.phase === 'failed') return { kind: 'command-failed', reason: reason ?? 'update paused' };
+  if (deployment?.phase === 'failed' || service.turn?.isStopped === true)
+    return { kind: 'command-failed', reason: reason ?? 'update paused' };
   if (isHeldBack(service)) return { kind: 'preparing' };
   if (reason !== undefined) return { kind: 'paused', reason };
   if (updateStatus?.state === 'updating') return { kind: 'updating' };

@@ -44,7 +44,7 @@ export interface Observation {
 /** The progress of a slot, with its failed task if that task will not be restarted. */
 type SlotWithFailure = SlotProgress & { readonly failed?: Task };
 
-type Verdict = Pick<ServiceProgress, 'outcome' | 'message' | 'help'>;
+type Verdict = Pick<ServiceProgress, 'outcome' | 'message' | 'help' | 'isReplaced'>;
 
 /** Returns the progress of the requested services; omits removed ones. */
 export function progressOfServices(
@@ -215,6 +215,7 @@ function replacementOf(
   if (isReplaced !== true || isTakenBack) return undefined;
   return {
     outcome: 'failed',
+    isReplaced: true,
     message: `another change replaced this version (revision ${question.revision}) before it was rolled out`,
     help: `skep service history ${service.spec.name} shows who changed the service`,
   };
@@ -233,6 +234,7 @@ function noNodeReason({ service, nodes }: Observation): string {
 }
 
 function noteOf(observation: Observation, status: UpdateStatus | undefined, waitsForTasks: boolean): string {
+  if (observation.service.turn !== undefined) return observation.service.updateStatus?.message ?? '';
   const phase = observation.service.deployment?.phase;
   if (phase === 'before' || phase === 'after') return `the command ${phase} the deploy is running`;
   if (isReleasing(observation.service)) return releaseText(observation.service);

@@ -1,12 +1,15 @@
 // Applies lib/ingress/kept-access.ts to the services of the store.
 
-import type { Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import type { Change, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
 import { heirsOf, withLostGuards } from '../../../lib/ingress/closed-paths.ts';
-import { isWebService, webSettingsOf } from '../../../lib/ingress/ingress.ts';
+import { heldAddresses } from '../../../lib/ingress/domain-moves.ts';
+import { claimedAddresses, isWebService, webSettingsOf } from '../../../lib/ingress/ingress.ts';
 import type { AccessKeeper, Rollback } from '../../../lib/ingress/kept-access.ts';
 import { keptAccess, whyOpening, withTodaysAccess } from '../../../lib/ingress/kept-access.ts';
+import { hostsCovering } from '../../../lib/ingress/priorities.ts';
 import { refusedOnlyIn, routeTable } from '../../../lib/ingress/route-table.ts';
+import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { specBefore, takeBack, withReasons } from '../../../lib/services/previous-version.ts';
 import { mayServePrevious } from '../../../lib/services/release.ts';
@@ -71,12 +74,64 @@ export function keptAccessWarnings(earlier: ServiceSpec, restored: ServiceSpec):
 export function requireKeptAccess(view: StoreView, service: Service, spec: ServiceSpec): void {
   const versions = [service.spec, ...(mayServePrevious(service) ? [specBefore(service)] : [])];
   if (versions.every((version) => isSameData(webSettingsOf(version), webSettingsOf(spec)))) return;
-  const reason = whyOpening(rollbackOf(view, service), spec);
+  requireClosed(rollbackOf(view, service), spec);
+}
+
+function requireClosed(rollback: Rollback, spec: ServiceSpec): void {
+  const reason = whyOpening(rollback, spec);
   if (reason === undefined) return;
   throw failedPrecondition(
     `the earlier version of service "${spec.name}" ${reason}, and the protections of the two versions cannot be combined`,
-    { help: 'deploy the earlier image with the protections that you want' },
+    { help: 'deploy the earlier image with the protections that you want', subject: spec.name },
   );
+}
+
+/**
+ * Returns an earlier version with the access that its addresses have today at those of `others` that took them over.
+ * Throws like {@link requireKeptAccess}.
+ */
+export function withAccessOfHolders(
+  view: StoreView,
+  others: readonly Service[],
+  earlier: ServiceSpec,
+  current: Service | undefined,
+): ServiceSpec {
+  const own = current === undefined || current.prunedUntilMs !== undefined ? [] : heldAddresses(current.spec);
+  const returning = claimedAddresses(earlier).filter((address) => !own.includes(address));
+  const covers = (wide: string, address: string): boolean => {
+    const [host = ''] = address.split('/');
+    return hostsCovering(host).some((one) => `${one}${address.slice(host.length)}/`.startsWith(`${wide}/`));
+  };
+  return others
+    .filter(({ spec }) =>
+      returning.some((address) => claimedAddresses(spec).some((wide) => covers(wide, address))),
+    )
+    .reduce((spec, holder) => {
+      const kept = accessKeeperOf(view, holder)(spec);
+      requireKeptAccess(view, holder, kept);
+      return kept;
+    }, earlier);
+}
+
+/** Throws like {@link requireKeptAccess} if services that return together admit somebody through a shared middleware. */
+export function requireKeptTogether(
+  view: StoreView,
+  changes: readonly Change[],
+  members: readonly Service[],
+): void {
+  const written = changes.flatMap((change) =>
+    change.kind === 'put' && change.object.kind === 'service' ? change.object : [],
+  );
+  const changesDefinitions = ({ id, spec: { labels } }: Service) =>
+    Boolean(traefikLabelsOf(labels)?.middlewares.size) &&
+    !isSameData(labels, view.services.get(id)?.spec.labels);
+  if (!written.some(changesDefinitions)) return;
+  const after = closedRoutesOf(view, changes);
+  for (const service of members.filter(({ spec }) => isWebService(spec))) {
+    const spec = { ...(written.findLast(({ id }) => id === service.id) ?? service).spec };
+    const alone = rollbackOf(view, service);
+    requireClosed({ ...alone, tableWith: (one) => (one === spec ? after : alone.tableWith(one)) }, spec);
+  }
 }
 
 /** Adds to the reason of an automatic rollback the paths that it closes, and the first route of its stack that it breaks. */

@@ -142,6 +142,8 @@ const FIFTH_FIELDS: FieldPaths = {
     ['description', 'images', 'programPlatform'],
   ],
   service: [['imagePlatforms'], ['lookupsFailingSinceMs'], ['handedAddresses'], ['turn']],
+  secret: [['restoredId']],
+  config: [['restoredId']],
   backup: [
     ['run', 'sharesKey'],
     ['run', 'trustsStorage'],

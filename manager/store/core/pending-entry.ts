@@ -53,6 +53,11 @@ export const MAX_CHANGES_PER_ENTRY = 2_000;
 /** The size limit of a log entry. Writing and sending must take much less time than the interval of heartbeats. */
 export const MAX_ENTRY_BYTES = 1024 * 1024;
 
+/** Returns the changes that the limits apply to. A deploy has its own, so that it takes no room from its stack. */
+export function countedChanges(changes: readonly Change[]): readonly Change[] {
+  return changes.filter((change) => change.kind === 'remove' || change.object.kind !== 'deploy');
+}
+
 /** The promise of an update, which waits until its log entry is applied. */
 export interface Waiter {
   readonly resolve: (index: number) => void;

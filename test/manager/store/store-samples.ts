@@ -120,6 +120,26 @@ export function sampleObject(kind: StoreObject['kind'], id: string, note: string
       const flags = { selfHeal: false, prune: false, suspended: false };
       return { ...META, kind, id, spec: { ...spec, ...flags }, status: newStatus(0), syncRequests: 0 };
     }
+    case 'deploy':
+      return {
+        ...META,
+        kind,
+        id,
+        stack: 'shop',
+        number: 1,
+        scope: 'stack',
+        action: 'deploy',
+        author: note,
+        state: 'running',
+        message: '',
+        help: '',
+        parts: [{ kind: 'service', id: 's1', name: 'shop_web', change: 'created' }],
+        rollbackOnFailure: false,
+        warnings: [],
+        wayBack: 'first',
+        packedRecord: '',
+        heldFileIds: [],
+      };
     case 'alert': {
       const about = {
         key: id,

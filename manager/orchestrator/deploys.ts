@@ -1,0 +1,226 @@
+// The only place that decides how a deploy ends (docs/decisions/0054-stored-deploys.md).
+
+import { nodeName } from '../../lib/cluster/nodes.ts';
+import type { Deploy, DeployPart } from '../../lib/domain/objects.ts';
+import { shortList } from '../../lib/lists.ts';
+import { isHeldBack } from '../../lib/services/deploy-commands.ts';
+import { awaitedParts, hasEnded } from '../../lib/services/deploys.ts';
+import { formatDuration, MINUTE_MS } from '../../lib/text/units.ts';
+import { automaticRollback, surplusOf } from '../rules/deploys/history.ts';
+import { hasRemovalsLeft, lastRemovals, roomForTasks } from '../rules/deploys/last-removals.ts';
+import { historyAround } from '../rules/deploys/new-deploy.ts';
+import { createStandings, isTakenBack, progressOfPart, STABLE_MS } from '../rules/deploys/standing.ts';
+import { managersHave } from '../store/core/manager-formats.ts';
+import type { Decide, Focus, StoreView } from '../store/store.ts';
+import { addChanges, createPass, isFull, put, remove, toDecision, waitsUntil, wakeAt } from './pass.ts';
+import { beginTurns, type DeployPass } from './rollout/turns.ts';
+
+/** The limit for a deploy in which nothing is at work, as when a task finds no node. */
+const MAX_IDLE_MS = 60 * MINUTE_MS;
+const MAX_APPLY_MS = MINUTE_MS;
+const MIN_POLL_MS = 20;
+const MAX_NAMED_FAILURES = 10;
+const MAX_REASON_LENGTH = 2_000;
+
+function deploysIn(view: StoreView, focus: Focus | undefined): Iterable<Deploy> {
+  if (focus?.isWide !== false) return view.deploys.values();
+  return new Set([...focus.services].flatMap((id) => view.deploys.get(id) ?? view.deploysBy.ofService(id)));
+}
+
+/** Lets the services of deploys begin in their order, ends deploys, and deletes those that are no longer kept. */
+export const decideDeploys: Decide = (view, context, focus) => {
+  const pass = createPass();
+  const mayWrite = managersHave(view, 'deploys');
+  const tidied = new Set<Deploy | undefined>();
+  let hasOtherChanges = false;
+  for (const deploy of deploysIn(view, focus)) {
+    pass.currentId = deploy.id;
+    const history = historyAround(view, deploy);
+    if (hasEnded(deploy) && tidied.has(history[0])) continue;
+    // Two deploys can concern the same service, so a pass ends with the first change of one.
+    if (hasOtherChanges || isFull(pass)) pass.unfinished.push(deploy.id);
+    else if (hasEnded(deploy)) {
+      tidied.add(history[0]);
+      for (const old of hasOwner(view, history) ? surplusOf(history) : history.filter(hasEnded))
+        remove(pass, old);
+    } else if (mayWrite) {
+      const { length } = pass.budget.changes;
+      advance({ pass, view, context, deploy, standingOf: createStandings(view, deploy) });
+      hasOtherChanges = pass.budget.changes
+        .slice(length)
+        .some((change) => change.kind === 'remove' || change.object.id !== deploy.id);
+    }
+  }
+  return toDecision(pass);
+};
+
+function hasOwner({ services, stacks }: StoreView, history: readonly Deploy[]): boolean {
+  if (history.some(({ parts }) => parts.some(({ id }) => services.has(id)))) return true;
+  return [...stacks.values()].some(({ name, removing }) => name === history[0]?.stack && !removing);
+}
+
+/** A later deploy of the whole stack says what is to be there, so this one no longer removes or takes back anything. */
+function isOvertaken({ view, deploy }: DeployPass): boolean {
+  const isRemoved = [...view.stacks.values()].some(({ name, removing }) => name === deploy.stack && removing);
+  return (
+    isRemoved ||
+    historyAround(view, deploy).some(({ number, scope }) => number > deploy.number && scope === 'stack')
+  );
+}
+
+function advance(scope: DeployPass): void {
+  const { pass, view, deploy, standingOf } = scope;
+  const parts = awaitedParts(deploy);
+  const those = (...kinds: readonly string[]) =>
+    parts.filter((part) => kinds.includes(standingOf(part).kind));
+  const failed = those('failed', 'replaced');
+  if (failed.length > 0) {
+    failFor(scope, failed);
+    return;
+  }
+  const isReturning = those('returning').length > 0;
+  if (!isReturning && beginTurns(scope)) return;
+  const busy = those('working', 'starting', 'returning').filter(
+    ({ id }) => view.services.get(id)?.turn?.deployId !== deploy.id,
+  );
+  const stableAtMs = parts.reduce((atMs, part) => {
+    const standing = standingOf(part);
+    return standing.kind === 'running' ? Math.max(atMs, standing.stableAtMs) : atMs;
+  }, deploy.createdAtMs + STABLE_MS);
+  const isUnstable = waitsUntil(scope, stableAtMs);
+  if (busy.length > 0 || isUnstable) {
+    if (deploy.state !== 'running') put(pass, { ...deploy, state: 'running' });
+    else if (!endsLate(scope, busy) && !isOvertaken(scope)) addChanges(pass, roomForTasks(view, deploy));
+  } else if (those('refused').length > 0) failFor(scope, those('refused'));
+  else if (those('awaiting-promotion').length > 0) {
+    const { timeoutMs: _, ...unlimited } = deploy;
+    if (deploy.state === 'running') put(pass, { ...unlimited, state: 'awaiting-promotion' });
+  } else if (those('working').length > 0) endsLate(scope, those('working'));
+  else finish(scope, stableAtMs);
+}
+
+/** Fails the deploy if its time is over. */
+function endsLate(scope: DeployPass, busy: readonly DeployPart[]): boolean {
+  const { view, deploy, standingOf } = scope;
+  const { timeoutMs, createdAtMs } = deploy;
+  if (timeoutMs === undefined && busy.some((part) => standingOf(part).kind !== 'starting')) return false;
+  const lastStepAtMs = Math.max(
+    createdAtMs,
+    ...awaitedParts(deploy).map(({ id }) => view.services.get(id)?.updatedAtMs ?? 0),
+  );
+  if (waitsUntil(scope, timeoutMs === undefined ? lastStepAtMs + MAX_IDLE_MS : createdAtMs + timeoutMs))
+    return false;
+  // After a long job, the last second of a deploy is no idleness.
+  if (timeoutMs === undefined && busy.length === 0) return false;
+  const reasons = busy.slice(0, MAX_NAMED_FAILURES).map((part) => {
+    const { note = '', slots = [] } = progressOfPart(view, deploy, part) ?? {};
+    const reason = note || slots.find((slot) => !slot.done && slot.reason !== '')?.reason;
+    return reason ? `${part.name} (${reason.slice(0, MAX_REASON_LENGTH)})` : part.name;
+  });
+  const message = `timeout after ${formatDuration(timeoutMs ?? MAX_IDLE_MS)}, waiting for ${reasons.join(', ') || 'stable tasks'}`;
+  end(scope, { state: 'failed', message });
+  return true;
+}
+
+function failFor(scope: DeployPass, parts: readonly DeployPart[]): void {
+  const failures = parts.slice(0, MAX_NAMED_FAILURES).flatMap((part) => {
+    const standing = scope.standingOf(part);
+    if (!('message' in standing)) return [];
+    const subject = scope.deploy.scope === 'stack' ? `service ${part.name}: ` : '';
+    return { ...standing, message: subject + standing.message.slice(0, MAX_REASON_LENGTH) };
+  });
+  end(scope, {
+    state: failures.every(({ kind }) => kind === 'replaced') ? 'replaced' : 'failed',
+    message: failures.map(({ message }) => message).join('; '),
+    help:
+      scope.deploy.scope === 'service' && !scope.deploy.rollbackOnFailure ? (failures[0]?.help ?? '') : '',
+  });
+}
+
+/** Returns the index of the log from which on the nodes have all that the deploy changed. */
+function lastIndexOf(view: StoreView, deploy: Deploy): number {
+  let index = deploy.version;
+  for (const { id, change } of awaitedParts(deploy)) {
+    if (change === 'unchanged') continue;
+    index = Math.max(index, view.services.get(id)?.version ?? 0);
+    for (const { version } of view.tasksOfService(id)) index = Math.max(index, version);
+  }
+  return index;
+}
+
+/** All services run. What remains is that the nodes serve them, then the removals, and that the nodes have those. */
+function finish(scope: DeployPass, stableAtMs: number): void {
+  const { pass, view, context, deploy } = scope;
+  const {
+    behind = [],
+    absent = [],
+    refusals = [],
+    unserved = [],
+  } = context.applied?.at(lastIndexOf(view, deploy)) ?? {};
+  const nameOf = (id: string) => {
+    const node = view.nodes.get(id);
+    return node === undefined ? id : nodeName(node);
+  };
+  const names = new Map(awaitedParts(deploy).map(({ id, name }) => [id, name]));
+  const describe = (all: typeof refusals) =>
+    all
+      .filter(({ serviceId }) => names.has(serviceId))
+      .slice(0, MAX_NAMED_FAILURES)
+      .map(
+        ({ nodeId, serviceId, reason }) =>
+          `service ${names.get(serviceId)} on node ${nameOf(nodeId)}: ${reason}`,
+      );
+  if (behind.length > 0) {
+    const changedAtMs = [...names.keys()].flatMap((id) =>
+      [view.services.get(id) ?? [], view.tasksOfService(id).slice(-1)].flat(),
+    );
+    const waitedMs =
+      context.nowMs - Math.max(stableAtMs, deploy.updatedAtMs, ...changedAtMs.map((one) => one.updatedAtMs));
+    if (waitedMs < MAX_APPLY_MS) wakeAt(pass, context.nowMs + Math.max(MIN_POLL_MS, waitedMs / 10));
+    else {
+      const message = `node ${shortList(behind.map(nameOf))} has not applied it after ${formatDuration(MAX_APPLY_MS)}`;
+      end(scope, { state: 'failed', message, help: 'skep system check on that node, and its log, show why' });
+    }
+  } else if (describe(refusals).length > 0)
+    end(scope, { state: 'failed', message: describe(refusals).join('; ') });
+  else if (hasRemovalsLeft(deploy)) prune(scope);
+  else {
+    const away = `not reachable, and without this deploy until they return: node ${shortList(absent.map(nameOf))}`;
+    const warnings = [...deploy.warnings, ...describe(unserved), ...(absent.length === 0 ? [] : [away])];
+    end(scope, { state: 'succeeded', warnings });
+  }
+}
+
+function prune(scope: DeployPass): void {
+  const { pass, view, deploy } = scope;
+  if (isOvertaken(scope))
+    end(scope, { state: 'replaced', message: 'another deploy began before this one had removed anything' });
+  else addChanges(pass, lastRemovals(view, deploy));
+}
+
+function resultOf({ view, standingOf }: DeployPass, part: DeployPart): NonNullable<DeployPart['result']> {
+  const service = view.services.get(part.id);
+  const { kind } = standingOf(part);
+  if (service === undefined || kind === 'replaced') return 'replaced';
+  if (kind === 'running') return 'new';
+  if (kind === 'refused' || service.turn !== undefined || isTakenBack(service, part)) return 'old';
+  if (kind !== 'failed') return 'changing';
+  return isHeldBack(service) && part.change !== 'created' ? 'old' : 'failed';
+}
+
+function end(scope: DeployPass, result: Pick<Deploy, 'state'> & Partial<Deploy>): void {
+  const { pass, view, context, deploy } = scope;
+  const awaited = new Set(awaitedParts(deploy));
+  const parts = deploy.parts.map((part) =>
+    awaited.has(part) ? { ...part, result: resultOf(scope, part) } : part,
+  );
+  const ended = { ...deploy, ...result, parts, endedAtMs: context.nowMs };
+  if (ended.state === 'succeeded' || !deploy.rollbackOnFailure || isOvertaken(scope)) put(pass, ended);
+  // A rollback may fill a log entry by itself.
+  else if (pass.budget.changes.length > 0) pass.unfinished.push(deploy.id);
+  else {
+    const rollback = automaticRollback(view, context, ended);
+    put(pass, rollback.result);
+    addChanges(pass, rollback.changes);
+  }
+}

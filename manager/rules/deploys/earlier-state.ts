@@ -1,0 +1,94 @@
+// What a stack would be without some of its deploys. Changes that came in other ways stay, such as scaling.
+
+import type {
+  Deploy,
+  DeployRecord,
+  RecordedService,
+  Service,
+  ServiceSpec,
+} from '../../../lib/domain/objects.ts';
+import { isSameData } from '../../../lib/same-data.ts';
+import { changedContents, fileIdOf, filesOfSpec } from '../../../lib/services/file-versions.ts';
+import { settingKeyOf } from '../../../lib/services/previous-version.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
+import { withChanges } from '../../../lib/with-changes.ts';
+import { unpackRecord } from '../../../proto/packed-spec.ts';
+
+export interface EarlierService {
+  /** Undefined if the service did not exist. */
+  readonly spec: ServiceSpec | undefined;
+  /** The secrets and configs whose earlier content returns. */
+  readonly undoneFileIds: readonly string[];
+  /** Set if a deploy has removed the service. */
+  readonly removed?: RecordedService;
+}
+
+export interface EarlierState extends Omit<DeployRecord, 'services'> {
+  /** Only the services that the deploys changed, by their names in lowercase. */
+  readonly services: ReadonlyMap<string, EarlierService>;
+}
+
+function withoutChange(current: ServiceSpec, before: ServiceSpec, after: ServiceSpec): ServiceSpec {
+  if (isSameData(current, after)) return before;
+  const merged = withChanges(current, after, before);
+  const settingsOf = ({ ingress, endpoint }: ServiceSpec) => ({ ...(ingress && { ingress }), endpoint });
+  const settings = withChanges(settingsOf(current), settingsOf(after), settingsOf(before), {
+    keyOf: settingKeyOf,
+  });
+  const [own, old, asked] = [
+    mainContainerOf(current.task),
+    mainContainerOf(before.task),
+    mainContainerOf(after.task),
+  ];
+  const env = withChanges(own.env, asked.env, old.env, { keyOf: (item) => String(item).split('=')[0] ?? '' });
+  return {
+    ...merged,
+    ...settings,
+    task: { ...merged.task, container: { ...mainContainerOf(merged.task), env } },
+  };
+}
+
+/** A secret returns only from content that never worked, and that nobody has replaced since. */
+function undoneFiles(
+  before: ServiceSpec,
+  after: ServiceSpec,
+  current: ServiceSpec,
+  hasWorked: boolean,
+): string[] {
+  const secretIds = filesOfSpec(mainContainerOf(after.task), 'secret').map(({ id = '' }) => fileIdOf(id));
+  const rotated = changedContents(after.task, current.task).filter((id) =>
+    changedContents(before.task, current.task).includes(id),
+  );
+  return changedContents(before.task, after.task).filter(
+    (id) => !secretIds.includes(id) || (!hasWorked && !rotated.includes(id)),
+  );
+}
+
+/** `undone` is sorted oldest first. `members` has the services of today, by their names in lowercase. */
+export function earlierState(undone: readonly Deploy[], members: ReadonlyMap<string, Service>): EarlierState {
+  const services = new Map<string, EarlierService>();
+  const records: DeployRecord[] = [];
+  const hasWorked = undone.some(({ state }) => state === 'succeeded');
+  for (const { packedRecord } of undone.toReversed()) {
+    const record = unpackRecord(packedRecord);
+    records.push(record);
+    for (const recorded of record.services) {
+      const { name, change, before, after } = recorded;
+      const key = name.toLowerCase();
+      const later = services.get(key) ?? { spec: members.get(key)?.spec, undoneFileIds: [] };
+      const { spec } = later;
+      if (change === 'created') services.set(key, { spec: undefined, undoneFileIds: [] });
+      else if (change === 'removed') services.set(key, { ...later, spec: spec ?? before, removed: recorded });
+      else if (spec !== undefined && before !== undefined && after !== undefined) {
+        const undoneFileIds = [...later.undoneFileIds, ...undoneFiles(before, after, spec, hasWorked)];
+        services.set(key, { ...later, spec: withoutChange(spec, before, after), undoneFileIds });
+      }
+    }
+  }
+  return {
+    services,
+    networks: records.flatMap(({ networks }) => networks),
+    configs: records.flatMap(({ configs }) => configs),
+    backups: records.flatMap(({ backups }) => backups),
+  };
+}

@@ -1,0 +1,204 @@
+// What users ask about deploys, and the choice of those that a rollback takes back.
+
+import type { Change, Deploy } from '../../../lib/domain/objects.ts';
+import { failedPrecondition, notFound, SkepError } from '../../../lib/errors.ts';
+import { awaitedParts, hasChanges, hasEnded } from '../../../lib/services/deploys.ts';
+import type {
+  DeployReport,
+  ListDeploysRequest,
+  RollBackStackRequest,
+  StackPart,
+  StackRollback,
+} from '../../../proto/messages.ts';
+import { asReadFromLog } from '../../store/core/logged-changes.ts';
+import { requireAbility } from '../../store/core/manager-formats.ts';
+import { countedChanges, MAX_CHANGES_PER_ENTRY, MAX_ENTRY_BYTES } from '../../store/core/pending-entry.ts';
+import type { StoreView } from '../../store/store.ts';
+import { findService } from '../find.ts';
+import type { Outcome, RuleContext } from '../rule.ts';
+import { servicesOfStack } from '../stacks/stack-services.ts';
+import { historyAround } from './new-deploy.ts';
+import { createStandings, progressOfPart } from './standing.ts';
+import { undoRule } from './undo.ts';
+
+const MAX_DEPLOYS_OF_STACK = 50;
+const MAX_DEPLOYS_OF_SERVICE = 10;
+const MAX_HISTORY_BYTES = 4 * 1_024 * 1_024;
+/** About what a part takes in the log. */
+const PART_BYTES = 100;
+const MAX_SHOWN_SERVICES = 20;
+/** Each one costs the leader another try. */
+const MAX_REFUSED_SERVICES = 20;
+
+/** Returns the ended deploys for which the history has no room. */
+export function surplusOf(history: readonly Deploy[]): readonly Deploy[] {
+  let bytes = 0;
+  return history.toReversed().filter((deploy, age) => {
+    bytes += deploy.packedRecord.length + deploy.parts.length * PART_BYTES;
+    const limit = deploy.stack === '' ? MAX_DEPLOYS_OF_SERVICE : MAX_DEPLOYS_OF_STACK;
+    return hasEnded(deploy) && (age >= limit || bytes > MAX_HISTORY_BYTES);
+  });
+}
+
+/** The record has logins and the contents of configs. */
+function shown(deploy: Deploy): Deploy {
+  return { ...deploy, packedRecord: '', heldFileIds: [] };
+}
+
+export function listDeploys(view: StoreView, { of, reference }: ListDeploysRequest): readonly Deploy[] {
+  const { deploysBy } = view;
+  return (
+    of === 'stack' ? deploysBy.ofStack(reference) : deploysBy.ofService(findService(view, reference).id)
+  ).map(shown);
+}
+
+export function reportDeploy(view: StoreView, id: string): DeployReport {
+  const deploy = view.deploys.get(id);
+  if (deploy === undefined)
+    throw notFound(`No such deploy: ${id}`, { help: 'a deploy is removed with its stack or service' });
+  const parts = awaitedParts(deploy);
+  const standingOf = createStandings(view, deploy);
+  const isUp = ({ kind }: ReturnType<typeof standingOf>) =>
+    kind === 'running' || kind === 'awaiting-promotion';
+  const waiting = deploy.state === 'succeeded' ? [] : parts.filter((part) => !isUp(standingOf(part)));
+  const listed = deploy.scope === 'service' ? parts : waiting.slice(0, MAX_SHOWN_SERVICES);
+  const progress = listed.flatMap((part) => progressOfPart(view, deploy, part) ?? []);
+  return { deploy: shown(deploy), progress, running: parts.length - waiting.length, total: parts.length };
+}
+
+/** Returns the number of the last success before the current version. After a user's rollback, it goes further back. */
+function defaultTarget(history: readonly Deploy[], isPast = false): number {
+  const last = history.findLast((deploy) => hasChanges(deploy) || deploy.returnsTo !== undefined);
+  if (last === undefined) return -1;
+  const { returnsTo } = last;
+  if (returnsTo === undefined) {
+    const earlier = history.findLast(({ number, state }) => number < last.number && state === 'succeeded');
+    return earlier?.number ?? (history[0]?.number ?? 0) - 1;
+  }
+  const isAutomatic = history.some(({ rollbackId }) => rollbackId === last.id);
+  if (!isPast && (isAutomatic || last.state !== 'succeeded')) return returnsTo;
+  return defaultTarget(
+    history.filter(({ number }) => number <= returnsTo),
+    true,
+  );
+}
+
+/** Returns the deploys after `to`. Throws unless all of them can be taken back. */
+function deploysAfter(name: string, history: readonly Deploy[], to: number): readonly Deploy[] {
+  const help = `skep stack history ${name} lists its deploys`;
+  const undone = history.filter(({ number }) => number > to);
+  if (to < 0 || undone.some(({ wayBack }) => wayBack === 'first'))
+    throw failedPrecondition(`stack "${name}" has no earlier deploy that succeeded`, { help });
+  if (to + undone.length !== history.at(-1)?.number)
+    throw notFound(`stack "${name}" has no deploy ${to}`, { help });
+  const large = undone.find(({ wayBack }) => wayBack !== 'recorded');
+  if (large !== undefined) {
+    throw failedPrecondition(
+      `stack "${name}": deploy ${large.number} was too large to record what it changed`,
+      {
+        help: 'deploy the earlier files',
+      },
+    );
+  }
+  return undone;
+}
+
+export function rollBackStackRule(
+  view: StoreView,
+  context: RuleContext,
+  { name, to: asked, newest }: RollBackStackRequest,
+): Outcome<StackRollback> {
+  requireAbility(view, 'deploys', 'the history of stacks');
+  const history = view.deploysBy.ofStack(name);
+  const last = history.at(-1);
+  const help = `skep stack history ${name} lists its deploys`;
+  if (servicesOfStack(view, last?.stack ?? name).size === 0 && last === undefined)
+    throw notFound(`Nothing found in stack: ${name}`, { help: 'skep stack ls lists the stacks' });
+  if (last === undefined) {
+    throw failedPrecondition(`stack "${name}" has had no deploy since the upgrade or restore of the swarm`, {
+      help: 'deploy the earlier files, or use skep service rollback',
+    });
+  }
+  if (newest !== undefined && newest !== last.number)
+    throw failedPrecondition(`stack "${name}" has got deploy ${last.number} since the plan`, { help });
+  if (history.some(({ number, state }) => number === asked && state !== 'succeeded'))
+    throw failedPrecondition(`stack "${name}" does not return to deploy ${asked}, which has not succeeded`, {
+      help,
+    });
+  const to = asked ?? defaultTarget(history);
+  const undo = {
+    last,
+    undone: deploysAfter(name, history, to),
+    returnsTo: to,
+    isAutomatic: false,
+    skipped: new Map(),
+  };
+  const { changes, result } = undoRule(view, context, undo);
+  const { deploy, warnings } = result;
+  const parts = deploy.parts.flatMap(({ kind, id, name, change }): StackPart[] =>
+    kind === 'backup' || change === 'unchanged'
+      ? []
+      : [{ kind, id, name, outcome: change === 'pruned' ? 'removed' : change }],
+  );
+  const written = new Map(
+    changes.flatMap((change) =>
+      change.kind === 'put' && change.object.kind === 'service'
+        ? [[change.object.id, change.object.spec] as const]
+        : [],
+    ),
+  );
+  const services = awaitedParts(deploy).flatMap(({ id }) => written.get(id) ?? []);
+  return { changes, result: { to, newest: last.number, parts, services, warnings, deployId: deploy.id } };
+}
+
+/** Returns the deploy with those before it that asked for a rollback, and whose place it took before they had one. */
+function withOvertaken(view: StoreView, failed: Deploy): readonly Deploy[] {
+  const earlier = historyAround(view, failed).filter(({ number }) => number < failed.number);
+  const isOvertaken = ({ scope, rollbackOnFailure, wayBack, state, rollbackId }: Deploy) =>
+    scope === 'stack' &&
+    rollbackOnFailure &&
+    wayBack === 'recorded' &&
+    state !== 'succeeded' &&
+    rollbackId === undefined;
+  if (failed.scope === 'service') return [failed];
+  return [...earlier.slice(earlier.findLastIndex((one) => !isOvertaken(one)) + 1), failed];
+}
+
+function fitsInEntry(view: StoreView, changes: readonly Change[]): boolean {
+  const counted = countedChanges(changes);
+  return (
+    counted.length <= MAX_CHANGES_PER_ENTRY && asReadFromLog(counted, view, false).bytes <= MAX_ENTRY_BYTES
+  );
+}
+
+/** Takes back as much of a failed deploy as can return. The result is that deploy, with its rollback or the obstacle. */
+export function automaticRollback(view: StoreView, context: RuleContext, failed: Deploy): Outcome<Deploy> {
+  const staying = (reason: string) => ({
+    changes: [],
+    result: { ...failed, warnings: [...failed.warnings, `nothing is rolled back: ${reason}`] },
+  });
+  if (failed.wayBack === 'first') return staying('this is the first deploy');
+  if (failed.wayBack !== 'recorded') return staying('the deploy is too large');
+  const undone = withOvertaken(view, failed);
+  const replaced = failed.parts.filter(({ result }) => result === 'replaced');
+  const skipped = new Map<string, string | undefined>(
+    replaced.map(({ name }) => [name.toLowerCase(), undefined]),
+  );
+  if (failed.scope === 'service' && replaced.length > 0)
+    return staying('another change has replaced this one');
+  const undo = { last: failed, undone, returnsTo: failed.number - undone.length, isAutomatic: true, skipped };
+  for (;;) {
+    try {
+      const { changes, result } = undoRule(view, { ...context, author: 'automatic rollback' }, undo);
+      if (!fitsInEntry(view, changes)) return staying('the deploy is too large');
+      const warnings = [...failed.warnings, ...result.warnings.slice(0, MAX_SHOWN_SERVICES)];
+      return { changes, result: { ...failed, rollbackId: result.deploy.id, warnings } };
+    } catch (thrown) {
+      if (!(thrown instanceof SkepError)) throw thrown;
+      const key = thrown.subject?.toLowerCase();
+      if (key === undefined || skipped.has(key) || skipped.size >= MAX_REFUSED_SERVICES)
+        return staying(thrown.message);
+      skipped.set(key, thrown.message);
+    }
+  }
+}

@@ -1,0 +1,222 @@
+// The deploy that is stored in the transaction of a change (docs/decisions/0054-stored-deploys.md).
+
+import { newObject } from '../../../lib/domain/new-object.ts';
+import type {
+  Deploy,
+  DeployPart,
+  DeployRecord,
+  RecordedService,
+  Service,
+  ServiceSpec,
+} from '../../../lib/domain/objects.ts';
+import { invalidArgument } from '../../../lib/errors.ts';
+import { isSameData } from '../../../lib/same-data.ts';
+import { withStateOf } from '../../../lib/services/autoscale.ts';
+import { hasEnded } from '../../../lib/services/deploys.ts';
+import { filesOfSpec } from '../../../lib/services/file-versions.ts';
+import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
+import { REFERENCES } from '../../../lib/services/references.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
+import type { RollbackOnFailure, ServiceResponse } from '../../../proto/messages.ts';
+import { packRecord } from '../../../proto/packed-spec.ts';
+import { managersHave } from '../../store/core/manager-formats.ts';
+import type { StoreView } from '../../store/store.ts';
+import { withStoredDeploy } from '../check/check-write.ts';
+import { newestFiles } from '../files/file-users.ts';
+import type { Outcome, RuleContext } from '../rule.ts';
+import { phaseOf } from '../versions/phase.ts';
+import { isUnproven, outcomeOf } from '../versions/service-revisions.ts';
+
+/** A deploy comes on top of the limit of a log entry, and both have to fit into a request to etcd. */
+const MAX_RECORD_BYTES = 192 * 1_024;
+
+export interface DeployRequest extends Pick<Deploy, 'stack' | 'scope' | 'action' | 'parts' | 'returnsTo'> {
+  /** Returns a service as the transaction stores it. */
+  readonly serviceAfter: (id: string) => Service | undefined;
+  readonly rollbackOnFailure?: RollbackOnFailure | undefined;
+}
+
+/** Returns the deploys that are numbered together with this one, oldest first. */
+export function historyAround(
+  { deploysBy }: StoreView,
+  { stack, parts }: Pick<Deploy, 'stack' | 'parts'>,
+): readonly Deploy[] {
+  if (stack !== '') return deploysBy.ofStack(stack);
+  return deploysBy.ofService(parts[0]?.id ?? '').filter((deploy) => deploy.stack === '');
+}
+
+function describedPart(
+  view: StoreView,
+  { buildOf }: RuleContext,
+  part: DeployPart,
+  service: Service,
+): DeployPart {
+  const { spec, specVersion, updateStatus } = service;
+  const { image, imageId } = mainContainerOf(spec.task);
+  const before = view.services.get(part.id);
+  const old = before && mainContainerOf(before.spec.task);
+  const isNewImage = image !== old?.image || imageId !== old.imageId;
+  return {
+    ...part,
+    specVersion,
+    ...(updateStatus?.state.startsWith('rollback') && { earlierRollbackAtMs: updateStatus.startedAtMs }),
+    ...(isNewImage && { image }),
+    ...(isNewImage && buildOf?.(spec.name) !== undefined && { isBuilt: true }),
+  };
+}
+
+/** A version whose update has failed or is not over is nothing to return to. */
+function workingSpecOf(view: StoreView, service: Service): ServiceSpec {
+  if (!isUnproven(service) || !canFallBack(service)) return service.spec;
+  const isOpen = phaseOf(service).kind !== 'steady' || outcomeOf(view, service) === 'failed';
+  return isOpen ? specBefore(service) : service.spec;
+}
+
+function recordedService(
+  view: StoreView,
+  { serviceAfter }: DeployRequest,
+  part: DeployPart,
+): RecordedService[] {
+  const { id, name, change } = part;
+  const [stored, next] = [view.services.get(id), serviceAfter(id)];
+  if (stored === undefined) return [{ name, change: 'created' }];
+  if (change === 'unchanged') return [];
+  const before = workingSpecOf(view, stored);
+  if (change === 'updated' && next !== undefined) return [{ name, change, before, after: next.spec }];
+  const { registryLogin, hasSeparateVolumes } = stored;
+  return [
+    {
+      name,
+      change: 'removed',
+      before,
+      ...(registryLogin && { registryLogin }),
+      ...(hasSeparateVolumes && { hasSeparateVolumes }),
+    },
+  ];
+}
+
+function recordOf(view: StoreView, request: DeployRequest): DeployRecord {
+  const { parts, stack } = request;
+  const services = parts.flatMap((part) =>
+    part.kind === 'service' ? recordedService(view, request, part) : [],
+  );
+  const networkIds = new Set(services.flatMap(({ before }) => (before ? REFERENCES.network(before) : [])));
+  const removedIds = (wanted: DeployPart['kind']) =>
+    parts.flatMap(({ kind, id, change }) =>
+      kind === wanted && (change === 'removed' || change === 'pruned') ? id : [],
+    );
+  return {
+    services,
+    networks: [...networkIds]
+      .flatMap((id) => view.networks.get(id) ?? [])
+      .filter((one) => stackOf(one) === stack),
+    configs: removedIds('config').flatMap(
+      (id) => view.configs.get(newestFiles(view.configs).get(id)?.id ?? '') ?? [],
+    ),
+    backups: removedIds('backup').flatMap((id) => view.backups.get(id) ?? []),
+  };
+}
+
+function wayBackOf(
+  view: StoreView,
+  request: DeployRequest,
+): Pick<Deploy, 'wayBack' | 'packedRecord' | 'heldFileIds'> {
+  const { stack, parts, rollbackOnFailure } = request;
+  const none = { packedRecord: '', heldFileIds: [] };
+  // A service outside of stacks has its revisions.
+  if (stack === '' && rollbackOnFailure === undefined) return { wayBack: 'unrecorded', ...none };
+  const hasPast =
+    parts.some(({ id }) => view.services.has(id)) ||
+    historyAround(view, request).length > 0 ||
+    [...view.services.values()].some((service) => stackOf(service) === stack);
+  if (!hasPast) return { wayBack: 'first', ...none };
+  const record = recordOf(view, request);
+  let packedRecord = packRecord(record);
+  if (packedRecord.length > MAX_RECORD_BYTES) packedRecord = packRecord({ ...record, configs: [] });
+  if (packedRecord.length > MAX_RECORD_BYTES) return { wayBack: 'too-large', ...none };
+  const files = record.services
+    .flatMap(({ before }) => (before === undefined ? [] : mainContainerOf(before.task)))
+    .flatMap((container) => [
+      ...filesOfSpec(container, 'config'),
+      ...filesOfSpec(container, 'secret').filter(({ fixed }) => fixed === true),
+    ]);
+  return {
+    wayBack: 'recorded',
+    packedRecord,
+    heldFileIds: [...new Set(files.flatMap(({ id }) => id ?? []))],
+  };
+}
+
+/** `view` is the state before the change. */
+export function newDeploy(view: StoreView, context: RuleContext, request: DeployRequest): Deploy {
+  const { serviceAfter, rollbackOnFailure, parts, ...fields } = request;
+  const { author = '', commit } = context;
+  const timeoutMs = rollbackOnFailure?.timeoutMs ?? 0;
+  if (!Number.isFinite(timeoutMs) || timeoutMs < 0)
+    throw invalidArgument(`the timeout of a deploy must be a duration, not ${timeoutMs}`);
+  return {
+    kind: 'deploy',
+    ...newObject(context),
+    ...fields,
+    number: (historyAround(view, request).at(-1)?.number ?? 0) + 1,
+    author,
+    ...(commit !== undefined && { commit }),
+    state: 'running',
+    message: '',
+    help: '',
+    warnings: [],
+    parts: parts.map((part) => {
+      const service = part.kind === 'service' ? serviceAfter(part.id) : undefined;
+      return service === undefined ? part : describedPart(view, context, part, service);
+    }),
+    rollbackOnFailure: rollbackOnFailure !== undefined,
+    ...(timeoutMs > 0 && { timeoutMs }),
+    ...wayBackOf(view, request),
+  };
+}
+
+function isScaling(before: ServiceSpec, after: ServiceSpec): boolean {
+  return (
+    !isSameData(before, after) && isSameData(before, withStateOf(before, { ...after, mode: before.mode }))
+  );
+}
+
+/** Adds the deploy to the change of one service. Scaling is none, and neither is a request for what has succeeded. */
+export function withDeploy(
+  view: StoreView,
+  context: RuleContext,
+  outcome: Outcome<ServiceResponse>,
+  asked: Pick<DeployRequest, 'action' | 'rollbackOnFailure'>,
+): Outcome<ServiceResponse> {
+  if (!managersHave(view, 'deploys')) return outcome;
+  const { changes, result } = outcome;
+  const { service, revision } = result;
+  const { id, spec } = service;
+  const before = view.services.get(id);
+  if (before !== undefined && isScaling(before.spec, spec)) return outcome;
+  const isSame = isSameData(before?.spec, spec);
+  if (isSame && before?.updateStatus?.state.endsWith('paused') !== true) {
+    const last = view.deploysBy.ofService(id).at(-1);
+    if (last === undefined || last.state === 'succeeded') return outcome;
+    if (!hasEnded(last) && last.scope === 'service' && last.parts[0]?.specVersion === service.specVersion)
+      return { changes, result: { ...result, deployId: last.id } };
+  }
+  const change = before === undefined ? 'created' : 'updated';
+  const part: DeployPart = {
+    kind: 'service',
+    id,
+    name: spec.name,
+    change: isSame && changes.length === 0 ? 'unchanged' : change,
+    ...(revision !== undefined && { revision }),
+  };
+  const stack = stackOf(service) ?? '';
+  const deploy = newDeploy(view, context, {
+    ...asked,
+    stack,
+    scope: 'service',
+    parts: [part],
+    serviceAfter: () => service,
+  });
+  return { changes: withStoredDeploy(changes, deploy), result: { ...result, deployId: deploy.id } };
+}

@@ -1,0 +1,180 @@
+// How far each service of a deploy has come. manager/orchestrator/deploys.ts makes the result from this.
+
+import {
+  type Deploy,
+  type DeployPart,
+  isWanted,
+  type Service,
+  type Task,
+} from '../../../lib/domain/objects.ts';
+import { taskName } from '../../../lib/identifiers.ts';
+import { jobOf } from '../../../lib/schedules/schedule.ts';
+import { awaitedParts } from '../../../lib/services/deploys.ts';
+import { hasFailed } from '../../../lib/services/restart-rule.ts';
+import { taskReason } from '../../../lib/services/task-reason.ts';
+import type { ServiceProgress } from '../../../proto/messages.ts';
+import type { StoreView } from '../../store/store.ts';
+import { isUnderWay, phaseOf } from '../versions/phase.ts';
+import { progressOfServices } from '../versions/service-progress.ts';
+
+/** A task counts once it has run for this long. */
+export const STABLE_MS = 1_000;
+
+export type Standing =
+  /** `stableAtMs` may be in the future. */
+  | { readonly kind: 'running'; readonly stableAtMs: number }
+  /** An update or a program is at work, with limits of its own. */
+  | { readonly kind: 'working' }
+  /** Tasks wait for a node, start, or start again. */
+  | { readonly kind: 'starting' }
+  | { readonly kind: 'awaiting-promotion' }
+  /** The version has failed, which is reported when its rollback has ended. */
+  | { readonly kind: 'returning' }
+  | { readonly kind: 'failed' | 'replaced' | 'refused'; readonly message: string; readonly help: string };
+
+export function progressOfPart(
+  view: StoreView,
+  deploy: Deploy,
+  part: DeployPart,
+): ServiceProgress | undefined {
+  const { id: serviceId, revision, specVersion, earlierRollbackAtMs: startedAtMs } = part;
+  const hasOtherVersion = view.services.get(serviceId)?.specVersion !== specVersion;
+  const [progress] = progressOfServices(view, [
+    {
+      serviceId,
+      operation: deploy.action === 'rollback' ? 'rollback' : 'update',
+      ...(startedAtMs !== undefined && {
+        earlierStatus: { state: 'rollback_completed', startedAtMs, message: '' },
+      }),
+      ...(hasOtherVersion && revision !== undefined && { revision, isWholeSpec: deploy.scope === 'stack' }),
+    },
+  ]);
+  return progress;
+}
+
+/** Reports whether a rollback has begun since the deploy. */
+export function isTakenBack({ updateStatus }: Service, part: DeployPart): boolean {
+  return (
+    updateStatus?.state.startsWith('rollback') === true &&
+    updateStatus.startedAtMs !== part.earlierRollbackAtMs
+  );
+}
+
+function isRunning(task: Task): boolean {
+  return isWanted(task) && task.status.state === 'RUNNING';
+}
+
+/** Answers without sorting the tasks into slots, because the leader asks after each report of a task. */
+function obviousStanding(service: Service, part: DeployPart, tasks: readonly Task[]): Standing | undefined {
+  if (service.specVersion !== part.specVersion) return undefined;
+  const { kind } = phaseOf(service);
+  if (kind === 'updating' || kind === 'preparing') return { kind: 'working' };
+  const { spec, updateStatus } = service;
+  if (updateStatus !== undefined || spec.mode.kind !== 'replicated' || jobOf(spec) !== undefined)
+    return undefined;
+  const isPlain = tasks.every((task) => isWanted(task) && task.standsInFor === undefined && !hasFailed(task));
+  const isStarting = ({ status }: Task) => status.state !== 'RUNNING' && status.state !== 'COMPLETE';
+  return isPlain && tasks.some(isStarting) ? { kind: 'starting' } : undefined;
+}
+
+function isWatched({ unproven, spec }: Service): boolean {
+  const { failureAction, maxFailureRatio } = spec.update;
+  return unproven === 'spec' && failureAction !== 'continue' && maxFailureRatio === 0;
+}
+
+/** Finds the crash of a version that has never run for its monitor time, and that no update watches. */
+function crashSince(sinceMs: number, service: Service, tasks: readonly Task[]): Task | undefined {
+  const mayEnd = jobOf(service.spec) !== undefined || service.spec.task.restart.condition !== 'any';
+  if (mayEnd || !isWatched(service) || isUnderWay(service)) return undefined;
+  const fromMs = Math.max(sinceMs, service.updateStatus?.completedAtMs ?? 0);
+  return tasks.findLast(
+    ({ specVersion, status, statusAppliedAtMs, runningSinceMs }) =>
+      specVersion === service.specVersion &&
+      status.state === 'FAILED' &&
+      status.lostWithNode !== true &&
+      runningSinceMs !== undefined &&
+      statusAppliedAtMs > fromMs,
+  );
+}
+
+/** A task that follows a crash may only be on its way to the next one. */
+function stableAtMsOf({ spec }: Service, tasks: readonly Task[]): number {
+  let atMs = 0;
+  if (jobOf(spec) !== undefined) return atMs;
+  for (const { runningSinceMs = 0, restarts } of tasks.filter(isRunning)) {
+    const watchMs = restarts?.failingSinceMs === undefined ? 0 : spec.update.monitorMs;
+    atMs = Math.max(atMs, runningSinceMs + Math.max(STABLE_MS, watchMs));
+  }
+  return atMs;
+}
+
+function namesAwaitedAsCompleted({ services }: StoreView, deploy: Deploy): ReadonlySet<string> {
+  return new Set(
+    awaitedParts(deploy)
+      .flatMap(({ id }) => services.get(id)?.spec.dependsOn?.items ?? [])
+      .flatMap(({ service, condition }) => (condition === 'completed' ? service.toLowerCase() : [])),
+  );
+}
+
+function standingOf(
+  view: StoreView,
+  deploy: Deploy,
+  part: DeployPart,
+  mustComplete: (name: string) => boolean,
+): Standing {
+  if (part.refusal !== undefined) return { kind: 'refused', message: part.refusal, help: '' };
+  const service = view.services.get(part.id);
+  const removed = {
+    kind: 'replaced',
+    message: 'it was removed while waiting for its tasks',
+    help: '',
+  } as const;
+  if (service === undefined) return removed;
+  const tasks = view.tasksOfService(service.id);
+  const obvious = obviousStanding(service, part, tasks);
+  if (obvious !== undefined) return obvious;
+  const progress = progressOfPart(view, deploy, part);
+  if (progress === undefined) return removed;
+  const { outcome, message, help } = progress;
+  if (outcome === 'failed')
+    return { kind: progress.isReplaced === true ? 'replaced' : 'failed', message, help };
+  if (isTakenBack(service, part) && deploy.action === 'deploy' && jobOf(service.spec) === undefined)
+    return { kind: 'returning' };
+  const crashed = crashSince(deploy.createdAtMs, service, tasks);
+  if (crashed !== undefined)
+    return { kind: 'failed', message: `task ${taskName(crashed)} failed: ${taskReason(crashed)}`, help: '' };
+  const { spec, release, deployment } = service;
+  const isOneTime = jobOf(spec) !== undefined;
+  if (outcome === 'waiting') {
+    const isAtWork =
+      isUnderWay(service) || deployment?.phase === 'after' || (isOneTime && tasks.some(isRunning));
+    return { kind: isAtWork ? 'working' : 'starting' };
+  }
+  if (release?.state === 'watching' && release.policy.promote === 'manual')
+    return { kind: 'awaiting-promotion' };
+  if (service.turn !== undefined) return { kind: 'working' };
+  if (!isOneTime && spec.task.restart.condition !== 'any' && tasks.some(isRunning) && mustComplete(spec.name))
+    return { kind: 'working' };
+  return { kind: 'running', stableAtMs: stableAtMsOf(service, tasks) };
+}
+
+export type Standings = (part: DeployPart) => Standing;
+
+/** Returns a function that examines each service once. It is valid until the next change. */
+export function createStandings(view: StoreView, deploy: Deploy): Standings {
+  const known = new Map<string, Standing>();
+  let completing: ReadonlySet<string> | undefined;
+  const mustComplete = (name: string): boolean => {
+    completing ??= namesAwaitedAsCompleted(view, deploy);
+    return completing.has(name.toLowerCase());
+  };
+  return (part) => {
+    const standing = known.get(part.id) ?? standingOf(view, deploy, part, mustComplete);
+    known.set(part.id, standing);
+    return standing;
+  };
+}
+
+export function isStable(standing: Standing, nowMs: number): boolean {
+  return standing.kind === 'running' && standing.stableAtMs <= nowMs;
+}

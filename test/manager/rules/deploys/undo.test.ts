@@ -1,0 +1,149 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { withDeploy } from '../../../../manager/rules/deploys/new-deploy.ts';
+import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
+import { removeStackRule } from '../../../../manager/rules/stacks/stack-rules.ts';
+import { OR_BACK, openApplication } from './application.ts';
+
+const PRUNE = { prune: true };
+
+function fileOf(tag: string, secret = 'one') {
+  const files = { configs: ['settings'], secrets: ['key'] };
+  return {
+    services: {
+      db: { image: 'db:1' },
+      api: { image: `api:${tag}`, 'x-before-deploy': 'migrate', ...files },
+      web: { image: `web:${tag}`, depends_on: ['api'], ...files },
+      worker: { image: `worker:${tag}`, ...files },
+    },
+    configs: { settings: { content: tag } },
+    secrets: { key: { file: secret } },
+  };
+}
+
+function site(name: string, clients: string) {
+  const labels = {
+    'traefik.enable': 'true',
+    [`traefik.http.routers.${name}.rule`]: 'Host(`shop.test`)',
+    [`traefik.http.routers.${name}.middlewares`]: name,
+    [`traefik.http.middlewares.${name}.ipallowlist.sourcerange`]: clients,
+    [`traefik.http.services.${name}.loadbalancer.server.port`]: '80',
+  };
+  return { services: { [name]: { image: `${name}:1`, deploy: { labels } } } };
+}
+
+describe('the rollback of a stack', () => {
+  it('gives the state of the earlier file, without a migration or a restart of what had not changed', async () => {
+    const app = openApplication();
+    for (const tag of ['1', '2', '3']) await app.deploy(fileOf(tag));
+    for (const tag of ['2', '1']) {
+      app.starts.length = 0;
+      assert.equal(app.rollBack().state, 'succeeded');
+      assert.deepEqual(app.starts.sort(), [`api:${tag}`, `web:${tag}`, `worker:${tag}`]);
+      assert.deepEqual(await app.plan(fileOf(tag)), []);
+    }
+    assert.throws(() => app.rollBack(), /no earlier deploy that succeeded/);
+    app.rollBack(3);
+    assert.deepEqual(await app.plan(fileOf('3')), []);
+  });
+
+  it('keeps a rotated secret and scaling', async () => {
+    const app = openApplication();
+    await app.deploy(fileOf('1'));
+    await app.deploy(fileOf('2', 'two'));
+    const spec = { ...app.service('worker').spec, mode: { kind: 'replicated', replicas: 3 } } as const;
+    const request = { reference: 'app_worker', version: 0, rollback: false, spec };
+    app.ask((view, context) =>
+      withDeploy(view, context, updateServiceRule(view, context, request), { action: 'deploy' }),
+    );
+    assert.equal(app.rollBack().number, 3);
+    assert.deepEqual(await app.plan(fileOf('1', 'two')), ['app_worker updated']);
+    assert.deepEqual(app.service('worker').spec.mode, spec.mode);
+  });
+
+  it('brings back pruned services with their networks and configs, and removes the new ones', async () => {
+    const app = openApplication();
+    const only = (name: string) => ({
+      services: {
+        [name]: {
+          image: `${name}:1`,
+          networks: [name],
+          configs: ['of-old'].filter((one) => one.endsWith(name)),
+        },
+      },
+      networks: { [name]: {} },
+      ...(name === 'old' && { configs: { 'of-old': { content: name } } }),
+    });
+    await app.deploy(only('old'));
+    await app.deploy(only('next'), PRUNE);
+    assert.equal(app.view.configs.size, 0);
+    assert.equal(app.rollBack().state, 'succeeded');
+    assert.deepEqual([await app.plan(only('old')), app.running()], [[], ['old:1']]);
+  });
+
+  it('does not let in whom the successor of a pruned service keeps out', async () => {
+    const app = openApplication();
+    await app.deploy(site('old', '10.0.0.0/8'));
+    await app.deploy(site('next', '10.1.0.0/16'), PRUNE);
+    assert.equal(app.rollBack().state, 'succeeded');
+    assert.deepEqual(app.running(), ['old:1']);
+    assert.match(JSON.stringify(app.service('old').spec.labels), /10\.1\.0\.0\/16/);
+  });
+
+  it('reaches 50 deploys back, and the history ends with the stack', async () => {
+    const app = openApplication();
+    const file = (number: number) => ({
+      services: { web: { image: `web:${number}`, configs: ['settings'] } },
+      configs: { settings: { content: `${number}` } },
+    });
+    for (let number = 1; number <= 53; number++) await app.deploy(file(number));
+    assert.equal(app.view.deploys.size, 50);
+    for (const number of [2, 54]) assert.throws(() => app.rollBack(number), /has no deploy/);
+    app.rollBack(4);
+    assert.deepEqual(await app.plan(file(4)), []);
+    app.ask((view, context) => removeStackRule(view, context, 'app'));
+    assert.equal(app.view.deploys.size + app.view.configs.size, 0);
+  });
+});
+
+describe('a failed deploy that asked for a rollback', () => {
+  it('is taken back with its secrets, configs and new services, each time', async () => {
+    const app = openApplication();
+    await app.deploy(fileOf('1'));
+    const bad = fileOf('unmigrated', 'two');
+    for (let tries = 0; tries < 2; tries++) {
+      app.starts.length = 0;
+      const { state, rollbackId = '' } = await app.deploy(
+        { ...bad, services: { ...bad.services, extra: { image: 'extra:1' } } },
+        OR_BACK,
+      );
+      assert.deepEqual([state, app.view.deploys.get(rollbackId)?.state], ['failed', 'succeeded']);
+      assert.deepEqual(await app.plan(fileOf('1')), []);
+      assert.deepEqual(
+        app.starts.filter((start) => /api|web/.test(start)),
+        ['migrate api:unmigrated'],
+      );
+    }
+    const request = { reference: 'app_worker', version: 0, rollback: true };
+    assert.throws(
+      () => app.ask((view, context) => updateServiceRule(view, context, request)),
+      /previous version, which failed/,
+    );
+  });
+
+  it('returns a port that went from one service to another', async () => {
+    const app = openApplication();
+    const ports = ['8080:80'];
+    const good = { services: { one: { image: 'one:1', ports }, two: { image: 'two:1' } } };
+    await app.deploy(good);
+    await app.deploy({ services: { one: { image: 'one:1' }, two: { image: 'two:crash', ports } } }, OR_BACK);
+    assert.deepEqual(await app.plan(good), []);
+  });
+
+  it('stays if it is the first', async () => {
+    const app = openApplication();
+    const { warnings } = await app.deploy(fileOf('unmigrated'), OR_BACK);
+    assert.deepEqual(warnings, ['nothing is rolled back: this is the first deploy']);
+    assert.ok(app.running().includes('db:1'));
+  });
+});
