@@ -47,6 +47,7 @@ export const ABILITIES = {
   contextLeases: 9,
   deploys: 9,
   imagePlatforms: 9,
+  lateNodes: 9,
   ownProxies: 9,
   repositoryKeys: 9,
 } as const;

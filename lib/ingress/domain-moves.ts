@@ -7,7 +7,7 @@ import { claimedAddresses, ingressOf, isBlankIngress } from './ingress.ts';
 
 /** How long a service that gets a domain has to become ready. */
 export const MOVE_LIMIT_MS = 15 * 60_000;
-/** How long the old service keeps its route after the switch. A node may need a reload of HAProxy to follow. */
+/** How long the old service keeps its route after the switch, if a node does not confirm that it has followed. */
 export const LINGER_MS = 10_000;
 /** The time limit of a move after it has passed. */
 export const GIVEN_UP = 0;

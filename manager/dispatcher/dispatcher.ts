@@ -40,6 +40,7 @@ import {
 } from './core/session-table.ts';
 import { applyReports } from './core/task-status.ts';
 import { createDrainTracker, type DrainTracker } from './drain-tracker.ts';
+import { startMarkingLateNodes, waitForNodes } from './late-nodes.ts';
 import {
   admitNode,
   type CallingNode,
@@ -60,9 +61,6 @@ import { createReportQueue } from './report-queue.ts';
 
 /** The interval between messages about a service's connections. */
 const CONNECTIONS_PERIOD_MS = 1_000;
-/** A call must still end in time if it has waited for a leader before. */
-const APPLY_TIMEOUT_MS = 4_000;
-const APPLY_POLL_MS = 10;
 
 /** The leader's side of all agent streams, created when a manager becomes leader. */
 export interface Dispatcher {
@@ -152,6 +150,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       cleanUp.push(
         store.watch(() => rounds.request()),
         restoreDescriptionsAfterUpgrade(sessions, store),
+        startMarkingLateNodes(options, applied),
         startLivenessCheck(sessions, options, clock.nowMs()),
       );
       await store.update((view) =>
@@ -228,16 +227,6 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
     lateNodes: () => waitForNodes(options, applied),
     requireSession: (nodeId, sessionId) => void requireOpenSession(sessions, nodeId, sessionId),
   };
-}
-
-async function waitForNodes(
-  { store, clock }: DispatcherOptions,
-  applied: AppliedStates,
-): Promise<readonly Node[]> {
-  const { index } = store.view();
-  const untilMs = clock.nowMs() + APPLY_TIMEOUT_MS;
-  while (applied.at(index).behind.length > 0 && clock.nowMs() < untilMs) await pause(clock, APPLY_POLL_MS);
-  return applied.at(index).behind.flatMap((id) => store.view().nodes.get(id) ?? []);
 }
 
 /** Starts a task of each service that was scaled to zero. Nodes repeat the request, so a failure does not matter. */

@@ -35,6 +35,7 @@ import {
   type ServicePass,
   toDecision,
   waitsUntil,
+  wakeAt,
 } from './pass.ts';
 
 /**
@@ -87,9 +88,15 @@ function changeSpecs(
   addChanges(pass, revisionChanges(view, service, next, { nowMs: context.nowMs, author }));
 }
 
-/** Reports whether the nodes had time to switch. A time that is too far away comes from a clock that was set back. */
+const CONFIRMATION_POLL_MS = 100;
+
+/** Reports whether the nodes have switched, or had the time. One that is too far away comes from a clock that was set back. */
 function hasLingered(servicePass: ServicePass, untilMs: number): boolean {
-  return untilMs > servicePass.context.nowMs + 2 * LINGER_MS || !waitsUntil(servicePass, untilMs);
+  const { pass, context, service } = servicePass;
+  if (context.applied?.at(service.version).behind.length === 0) return true;
+  if (untilMs > context.nowMs + 2 * LINGER_MS || !waitsUntil(servicePass, untilMs)) return true;
+  if (context.applied !== undefined) wakeAt(pass, context.nowMs + CONFIRMATION_POLL_MS);
+  return false;
 }
 
 /** Ends the routes whose domain has moved. One stays if the other service has given the domain up meanwhile. */

@@ -179,7 +179,7 @@ export function siteWarnings(
 }
 
 function accessSettingsOf({ ingress, labels, endpoint }: ServiceSpec): unknown {
-  return [ingress, traefikLabelsOf(labels), endpoint.ports.filter(({ access }) => access !== undefined)];
+  return [ingress, traefikLabelsOf(labels), endpoint.ports];
 }
 
 /** A new service can protect a path that another service has served to everybody. */
@@ -194,14 +194,10 @@ function addsProtectingService(view: StoreView, changes: readonly Change[]): boo
   return addsWebService && lostProtections(routesOf(view, changes), routesOf(view)).length > 0;
 }
 
-function isOpenToClients(service: Service | undefined): boolean {
-  return service !== undefined && (service.spec.endpoint.ports.length > 0 || isWebService(service.spec));
-}
-
-/** Reports whether the changes may affect who can open an existing site or port. */
+/** Reports whether the changes remove a service, or may affect who can open an existing site or port. */
 export function changesAccess(view: StoreView, changes: readonly Change[]): boolean {
   const changesSettings = changes.some((change) => {
-    if (change.kind === 'remove') return isOpenToClients(view.services.get(change.id));
+    if (change.kind === 'remove') return change.objectKind === 'service';
     const { object } = change;
     if (object.kind === 'cluster') return !isSameData(object.spec.ingress, view.cluster?.spec.ingress);
     if (object.kind !== 'service') return false;

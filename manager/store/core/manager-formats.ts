@@ -136,6 +136,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['recovery', 'backups', 'lastGood', 'keys'],
   ],
   node: [
+    ['behindSinceMs'],
     ['description', 'images', 'runsTraefik'],
     ['description', 'emulatedPlatforms'],
     ['description', 'images', 'platform'],

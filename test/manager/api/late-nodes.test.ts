@@ -15,13 +15,13 @@ describe('a removal', () => {
     );
 
   for (const call of ['removeService', 'removeStack'] as const) {
-    it(`by ${call} waits for the nodes only if it closes something`, async () => {
+    it(`by ${call} waits for the nodes, also without published ports`, async () => {
       const warningsWith = async (ports: readonly PortConfig[]) => {
         const { api } = await open(ports);
         return (await api[call]({ reference: 'web' })).warnings?.join() ?? '';
       };
       assert.match(await warningsWith([port(8080)]), /has not reached .*w3/);
-      assert.equal(await warningsWith([]), '');
+      assert.match(await warningsWith([]), /has not reached .*w3/);
     });
   }
 });

@@ -4,6 +4,7 @@ import type { AssignmentMessage } from '../../../lib/domain/assignment.ts';
 import type { Task } from '../../../lib/domain/objects.ts';
 import { BLANK_INGRESS } from '../../../lib/ingress/ingress.ts';
 import { createDispatcher, type Dispatcher } from '../../../manager/dispatcher/dispatcher.ts';
+import { findProblems } from '../../../manager/operations/alerts/core/problems.ts';
 import type { ReplicatedStore } from '../../../manager/store/memory-store.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
@@ -47,6 +48,7 @@ async function joinNode(dispatcher: Dispatcher, nodeId: string) {
   })().catch(() => undefined);
   return {
     messages,
+    heartbeat: () => dispatcher.heartbeat({ sessionId, serviceRates: [] }, caller),
     leave: () => abort.abort(),
     confirm: (ingress?: IngressOutcome) =>
       dispatcher.confirm(
@@ -183,11 +185,16 @@ it('a change waits until the nodes confirm it, and names those that do not in ti
     await time.advance(100);
     assert.equal(late, undefined);
     for (const node of confirming) await node.confirm();
-    for (let turn = 0; turn < 500 && late === undefined; turn++) await time.advance(10);
+    for (let turn = 0; turn < 500 && late === undefined; turn++) {
+      for (const node of [own, second, third]) await node.heartbeat();
+      await time.advance(10);
+    }
     return late;
   };
   assert.deepEqual(await lateAfter('10.0.0.10', own, second, third), []);
-  assert.deepEqual(await lateAfter('10.0.0.11', own, third), ['n2']);
+  await put(store, describedNode('n4', 'down'));
+  assert.deepEqual(await lateAfter('10.0.0.12', own, second, third), ['n4']);
+  assert.deepEqual(await lateAfter('10.0.0.11', own, third), ['n2', 'n4']);
   dispatcher.stop();
 });
 
@@ -223,6 +230,24 @@ describe('the state of a log entry', () => {
     for (const node of nodes) await node.confirm();
     await put(store, describedNode('n4'), describedNode('n5', 'down'));
     assert.deepEqual(state(), { behind: ['n4'], absent: ['n5'], refusals: [], unserved: [] });
+    dispatcher.stop();
+  });
+
+  it('is a problem of a node while that answers and does not confirm it', async () => {
+    const { time, store, dispatcher, nodes, own, third } = await startWithSite();
+    await put(store, sampleManager('m', LOG_FORMAT));
+    const lateAfter = async (seconds: number, confirming: typeof nodes) => {
+      for (let second = 0; second < seconds; second++) {
+        for (const node of nodes) await node.heartbeat();
+        for (const node of confirming) await node.confirm();
+        await time.advance(1_000);
+      }
+      const { problems } = findProblems(store.view(), time.clock.nowMs());
+      return problems.flatMap(({ kind, object }) => (kind === 'node-behind' ? object : []));
+    };
+    assert.deepEqual(await lateAfter(50, [own, third]), []);
+    assert.deepEqual(await lateAfter(50, [own, third]), ['node/n2']);
+    assert.deepEqual(await lateAfter(30, nodes), []);
     dispatcher.stop();
   });
 

@@ -78,6 +78,23 @@ function nodeCondition(node: Node): Condition | undefined {
   };
 }
 
+function behindCondition(node: Node): Condition | undefined {
+  const { id, behindSinceMs: sinceMs } = node;
+  if (sinceMs === undefined || isSilent(node)) return undefined;
+  const name = nodeName(node);
+  return {
+    ...about('node', name),
+    key: `behind/${id}`,
+    kind: 'node-behind',
+    severity: 'critical',
+    summary: `node ${name} does not apply changes of domains, ports and tasks`,
+    cause: 'it answers, but its kernel or HAProxy keeps an earlier state',
+    help: `on ${name}: journalctl -u skepd`,
+    sinceMs,
+    dueAtMs: sinceMs + NODE_MS,
+  };
+}
+
 /** A drained manager counts too, because it votes. */
 function quorumCondition({ nodes, cluster }: StoreView): Condition | undefined {
   const managers = [...nodes.values()].filter(({ manager }) => manager !== undefined);
@@ -264,6 +281,7 @@ function conditionsOf(view: StoreView, nowMs: number): readonly Condition[] {
   const services = [...view.services.values()].filter((service) => !isCommandJob(service));
   return [
     ...[...view.nodes.values()].map(nodeCondition),
+    ...[...view.nodes.values()].map(behindCondition),
     quorumCondition(view),
     ...[...view.volumes.values()].map((volume) => volumeCondition(view, volume)),
     ...services.flatMap((service) => serviceConditions(view, service, nowMs)),

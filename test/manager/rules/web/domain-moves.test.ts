@@ -85,6 +85,23 @@ describe('a domain that is taken', () => {
     assert.equal(get('new').spec.ingress?.routes[0]?.move, undefined);
   });
 
+  it('leaves its service as soon as the nodes have switched', async () => {
+    const { create, start, put, get, view } = await open();
+    await create('old', SITE);
+    await create('new', TAKE);
+    await start('new');
+    const keptWith = async (behind: readonly string[]) => {
+      const applied = { at: () => ({ behind, absent: [], refusals: [], unserved: [] }) };
+      const { changes } = decideDomains(view(), { nowMs: NOW_MS, newId: counter('id'), applied });
+      for (const change of changes) if (change.kind === 'put') await put(change.object);
+      return claimedAddresses(get('old').spec).join();
+    };
+    assert.deepEqual(
+      [await keptWith([]), await keptWith(['w1']), await keptWith([])],
+      ['m.test', 'm.test', ''],
+    );
+  });
+
   it('waits while a release of the new service can be aborted', async () => {
     const { create, start, settle, put, get } = await open();
     await create('old', SITE);
