@@ -176,5 +176,6 @@ const ITEM_FIELDS: { readonly [Kind in AssignmentItemKind]: Readonly<Record<Sent
     ready: true,
     weight: true,
     isNew: true,
+    ownTargets: true,
   },
 };

@@ -50,6 +50,7 @@ export const ABILITIES = {
   lateNodes: 9,
   ownProxies: 9,
   repositoryKeys: 9,
+  versionPorts: 9,
 } as const;
 
 export type Ability = keyof typeof ABILITIES;

@@ -7,6 +7,7 @@ import type {
   TaskAttachment,
   VirtualAddress,
   WebRoutes,
+  WebTarget,
 } from './objects.ts';
 
 /** The addresses of another node, on the underlying network and in the overlay. */
@@ -143,10 +144,18 @@ export interface BackendItem {
   readonly weight?: number;
   /** True when the task belongs to the new version of a {@link TrafficSplit}. */
   readonly isNew?: boolean;
+  /** Absent or empty if the task listens where the routes of its service say. Nodes up to 0.4.0 ignore this. */
+  readonly ownTargets?: readonly OwnTarget[];
   /** Aliases for other containers, as `NAME:ALIAS`; absent = none. Known only to the container's node. */
   readonly links?: readonly string[];
   /** The MAC address set by the user; absent = generated. Known only to the node itself. */
   readonly macAddress?: string;
+}
+
+/** The port and protocol of routes, and those that a task of another version has in their place. */
+export interface OwnTarget extends Pick<WebTarget, 'port' | 'protocol'> {
+  readonly ownPort: number;
+  readonly ownProtocol: WebTarget['protocol'];
 }
 
 export interface TaskItem {

@@ -1,6 +1,6 @@
 // The domains of one service, as far as its specification tells them. route-table.ts decides what nodes serve.
 
-import type { Ingress, IngressRoute, Labels, PortConfig, ServiceSpec } from '../domain/objects.ts';
+import type { Ingress, IngressRoute, Labels, PortConfig, ServiceSpec, WebTarget } from '../domain/objects.ts';
 import { isSameData } from '../same-data.ts';
 import { addressOf, claimOf } from './domain.ts';
 import { flatRoutes } from './flat-routes.ts';
@@ -77,6 +77,28 @@ export function ingressOf(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): Ingres
     [...(labelled[name] ?? []), ...(ingress[name] ?? [])],
   ]);
   return { ...base, ...ingress, ...Object.fromEntries(lists) };
+}
+
+export interface NamedTarget extends Pick<WebTarget, 'port' | 'protocol'> {
+  /** The address of a domain, or the name of a router. */
+  readonly name: string;
+}
+
+/** Returns where the routes of a service expect its tasks to listen. */
+export function targetsOf(spec: ServiceSpec): readonly NamedTarget[] {
+  const { routes = [], protocol } = spec.ingress ?? {};
+  const labels = usesLabels(spec) ? traefikLabelsOf(spec.labels) : undefined;
+  const routers = labels?.isEnabled === true ? labelledRoutes(labels, WILLING_SWARM).routes : [];
+  return [
+    ...routes.map((route) => ({
+      name: claimOf(route),
+      port: route.port,
+      protocol: route.settings?.protocol ?? protocol ?? 'http',
+    })),
+    ...routers.flatMap(({ name, target }) =>
+      target === undefined ? [] : { name, port: target.port, protocol: protocol ?? target.protocol },
+    ),
+  ];
 }
 
 /** HAProxy keeps this much room in each answer for the headers of a service. */

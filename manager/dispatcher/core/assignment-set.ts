@@ -43,6 +43,7 @@ import { expandTemplate } from '../../../lib/services/task-template.ts';
 import { servedRoutesOf } from '../../rules/web/web-routes.ts';
 import type { Changed } from '../../store/core/journal.ts';
 import type { StoreView } from '../../store/store.ts';
+import { ownTargetsOf } from './own-targets.ts';
 import { createTrafficShares, splitOf, type TrafficShare } from './traffic-shares.ts';
 
 /** Assignment items by `itemKey`. */
@@ -94,7 +95,7 @@ function backendOf(
 ): BackendItem | undefined {
   if (waitsForPredecessor(task) && siblingsOf(task).some((sibling) => sharesAddress(task, sibling)))
     return undefined;
-  return backendItem(task, view.nodes.get(task.nodeId), shareOf);
+  return backendItem(view, task, shareOf);
 }
 
 /** Returns the items that may have changed, by key; undefined if calling {@link networkItems} is cheaper. */
@@ -138,6 +139,12 @@ export function changedItems(
     const isInRelease = service !== undefined && isReleasing(service);
     const mayHaveEnded = service?.release !== undefined && changed.services.has(id);
     if (isInRelease || mayHaveEnded) for (const task of view.tasksOfService(id)) tasks.set(task.id, task);
+  }
+  // The ports of a task of another version are given in relation to the current routes.
+  for (const id of changed.services) {
+    const specVersion = view.services.get(id)?.specVersion;
+    for (const task of view.tasksOfService(id))
+      if (task.specVersion !== specVersion) tasks.set(task.id, task);
   }
   const siblingsOf = createSiblingsOf((serviceId) => view.tasksOfService(serviceId));
   const shareOf = createTrafficShares(view);
@@ -291,8 +298,8 @@ function sharesAddress(task: Task, sibling: Task): boolean {
 }
 
 function backendItem(
+  view: StoreView,
   task: Task,
-  node: Node | undefined,
   shareOf: (task: Task) => TrafficShare,
 ): BackendItem | undefined {
   const { state } = task.status;
@@ -306,7 +313,8 @@ function backendItem(
     taskName: taskName(task),
     attachments: task.attachments,
     ...shareOf(task),
-    ...hostnameOf(task, node),
+    ...ownTargetsOf(view, task),
+    ...hostnameOf(task, view.nodes.get(task.nodeId)),
   };
 }
 

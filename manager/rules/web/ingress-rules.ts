@@ -1,3 +1,4 @@
+import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Ingress, PortConfig, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
@@ -8,10 +9,12 @@ import {
   isBlankIngress,
   keepsDomainSettings,
   MAX_ADDED_HEADER_BYTES,
+  targetsOf,
   WEB_PORTS,
   webPortsOf,
 } from '../../../lib/ingress/ingress.ts';
 import { unusedProtections } from '../../../lib/ingress/protection.ts';
+import { portChanges } from '../../../lib/ingress/version-ports.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { mayBeOwnProxy } from '../../../lib/services/own-proxies.ts';
@@ -115,16 +118,23 @@ export function requireEffectiveBarriers(
   });
 }
 
-/** Domains apply to both versions of an update at once. */
-function portWarnings(spec: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
+/** Warns about the routes that cannot reach the running version at its own port. */
+function portWarnings(
+  view: StoreView,
+  spec: ServiceSpec,
+  before: ServiceSpec | undefined,
+): readonly string[] {
   if (before === undefined || isSameData(before.task, spec.task)) return [];
   const end = spec.release === undefined ? 'runs, or a failed update is rolled back' : 'is promoted';
-  const ports = new Map(ingressOf(before)?.routes.map((route) => [claimOf(route), route.port]));
-  return (ingressOf(spec)?.routes ?? []).flatMap((route) => {
-    const old = ports.get(claimOf(route)) ?? route.port;
-    return old === route.port
+  const ports = new Map(targetsOf(before).map(({ name, port }) => [name, port]));
+  const hasEarlierNode = [...view.nodes.values()].some(
+    (node) => node.description?.webServer !== undefined && !nodeHas(node, 'versionPorts'),
+  );
+  return (hasEarlierNode ? targetsOf(spec) : portChanges(spec, before).unclear).flatMap(({ name, port }) => {
+    const old = ports.get(name) ?? port;
+    return old === port
       ? []
-      : `${claimOf(route)} uses port ${route.port} at once: if the running version only listens on ${old}, its requests get the status 503 until the new one ${end}`;
+      : `${name} uses port ${port} at once: if the running version only listens on ${old}, its requests get the status 503 until the new one ${end}`;
   });
 }
 
@@ -161,7 +171,7 @@ export function ingressWarnings(view: StoreView, spec: ServiceSpec, before?: Ser
   const warnings = [
     ...unusedProtections(spec, before),
     ...headerWarnings(spec),
-    ...portWarnings(spec, before),
+    ...portWarnings(view, spec, before),
     ...takenPortWarnings(view, spec, before),
   ];
   if (ingressOf(spec) === undefined) return warnings;

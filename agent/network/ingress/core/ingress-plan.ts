@@ -9,6 +9,7 @@ import type { WebMatch, WebStep, WebTarget } from '../../../../lib/domain/object
 import { digestOf } from '../../../../lib/images/digest.ts';
 import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
 import { SAFE_CONDITIONS } from '../../../../lib/ingress/matches.ts';
+import { targetForTask } from '../../../../lib/ingress/version-ports.ts';
 import { namedSection } from './access-steps.ts';
 import { isAddressBlock, needsPattern } from './conditions.ts';
 import { dashboardBalancer } from './dashboard-route.ts';
@@ -174,6 +175,7 @@ interface ReadyTask {
   /** In relation to the other tasks. */
   readonly weight: number;
   readonly isNew: boolean;
+  readonly ownTargets?: BackendItem['ownTargets'];
 }
 
 function tasksByService({ backends, networkId }: IngressState): ReadonlyMap<string, readonly ReadyTask[]> {
@@ -189,30 +191,28 @@ function tasksByService({ backends, networkId }: IngressState): ReadonlyMap<stri
 }
 
 function readyTask(
-  { ready, attachments, taskName, weight = FULL_WEIGHT, isNew = false }: BackendItem,
+  { ready, attachments, taskName, weight = FULL_WEIGHT, isNew = false, ownTargets }: BackendItem,
   networkId: string,
 ): ReadyTask | undefined {
   const attachment = attachments.find((candidate) => candidate.networkId === networkId);
   if (!ready || attachment === undefined || attachment.address === '') return undefined;
-  return { name: taskName, address: attachment.address, weight, isNew };
+  return { name: taskName, address: attachment.address, weight, isNew, ownTargets };
 }
 
-function serversFor(
-  tasks: readonly ReadyTask[],
-  { port, protocol, stickyCookie }: WebTarget,
-): PlannedServers {
+function serversFor(tasks: readonly ReadyTask[], target: WebTarget): PlannedServers {
   const largest = tasks.reduce((max, { weight }) => Math.max(max, weight), FULL_WEIGHT);
   return new Map(
-    tasks.map(({ name, address, weight }) => [
-      name,
-      {
+    tasks.map(({ name, address, weight, ownTargets }) => {
+      const { port, protocol, stickyCookie } = targetForTask(target, ownTargets);
+      const server: PlannedServer = {
         address,
         port,
         weight: Math.max(1, Math.round((weight / largest) * 100)),
         ...(stickyCookie !== undefined && { isSticky: true }),
         ...(protocol !== 'http' && { protocol }),
-      },
-    ]),
+      };
+      return [name, server];
+    }),
   );
 }
 

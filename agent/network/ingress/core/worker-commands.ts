@@ -68,6 +68,7 @@ function openCommands(
     ];
   }
   return [
+    ...(actual.port === server.port ? [] : [`set server ${name} addr ${server.address} port ${server.port}`]),
     ...(actual.weight === server.weight ? [] : [`set server ${name} weight ${server.weight}`]),
     ...(actual.isOpen ? [] : [`set server ${name} state ready`]),
   ];

@@ -9,6 +9,7 @@ import type {
 } from '../../../../lib/domain/assignment.ts';
 import type { Task } from '../../../../lib/domain/objects.ts';
 import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
+import { targetForTask } from '../../../../lib/ingress/version-ports.ts';
 
 /** The node's assignments, as the managers last sent them. */
 export interface AssignmentState {
@@ -69,7 +70,10 @@ export function webPortsOf(
   for (const { id, task } of state.tasks.values()) {
     const balancer = byId.get(task.serviceId);
     if (balancer === undefined) continue;
-    ports.set(id, [...new Set(routesOfBalancer(balancer).flatMap(({ target }) => target?.port ?? []))]);
+    const backend = state.network.get(keyOf({ kind: 'backend', id }));
+    const ownTargets = backend?.kind === 'backend' ? backend.ownTargets : undefined;
+    const targets = routesOfBalancer(balancer).flatMap(({ target }) => target ?? []);
+    ports.set(id, [...new Set(targets.map((target) => targetForTask(target, ownTargets).port))]);
   }
   return ports;
 }

@@ -22,18 +22,20 @@ describe('a site that stops answering', () => {
       assert.match(await swarm.skep('service', 'rollback', '--detach', 'web'), /no longer serves b\.test:/);
     }));
 
-  it('is named by a release that changes its port', () =>
+  it('is not one whose port changes with its version', () =>
     withWebSwarm({}, async (swarm) => {
       await swarm.create('web', '--domain', 'a.test:8080', '--blue-green');
-      const warnings = await update(swarm, '--domain-add', 'a.test:9000', '--env-add', 'PORT=9000');
-      assert.match(warnings, /a\.test uses port 9000 at once: .* only listens on 8080/);
+      assert.doesNotMatch(
+        await update(swarm, '--domain-add', 'a.test:9000', '--env-add', 'PORT=9000'),
+        /at once/,
+      );
     }));
 
-  it('is named by a rolling update that changes its port', () =>
+  it('is named by an update that gives it the port of another domain', () =>
     withWebSwarm({}, async (swarm) => {
-      await swarm.create('web', '--domain', 'a.test:8080');
+      await swarm.create('web', '--domain', 'a.test:8080', '--domain', 'b.test:9000');
       const warnings = await update(swarm, '--domain-add', 'a.test:9000', '--env-add', 'PORT=9000');
-      assert.match(warnings, /a\.test uses port 9000 at once: .* until the new one runs/);
+      assert.match(warnings, /a\.test uses port 9000 at once: .* on 8080, .* until the new one runs/);
     }));
 });
 
