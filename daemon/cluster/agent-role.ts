@@ -365,7 +365,9 @@ async function readLoad(
     }));
     return {
       serviceId,
-      ...(counted === undefined ? {} : { countedForMs: counted.countedForMs }),
+      ...(counted === undefined
+        ? {}
+        : { countedForMs: counted.countedForMs, lastAnswers: { items: counted.lastAnswers } }),
       tasks: [...usages, ...counts],
     };
   });

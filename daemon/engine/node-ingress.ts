@@ -10,7 +10,7 @@ import { idInTaskName } from '../../lib/identifiers.ts';
 import { createListeners } from '../../lib/listeners.ts';
 import { isSameData } from '../../lib/same-data.ts';
 import type { Clock, Seams } from '../../lib/seams.ts';
-import { NO_REQUESTS, type RequestCounts } from '../../lib/services/load-windows.ts';
+import { type LastAnswers, NO_REQUESTS, type RequestCounts } from '../../lib/services/load-windows.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { createRootAuthority } from '../../manager/ca/root-authority.ts';
 import type { IngressFacts } from '../../metrics/ingress.ts';
@@ -56,6 +56,7 @@ export interface NodeIngress {
 export interface IngressLoad {
   readonly countedForMs: number;
   readonly tasks: ReadonlyMap<string, TaskRequests>;
+  readonly lastAnswers: readonly LastAnswers[];
 }
 
 export interface NodeIngressOptions extends Seams {
@@ -219,7 +220,10 @@ async function loadOf(
         const taskId = idInTaskName(task);
         load.set(taskId, { ...(load.get(taskId) ?? NO_REQUESTS), open: count });
       }
-      return [id, { countedForMs: clock.nowMs() - sinceMs, tasks: load }];
+      return [
+        id,
+        { countedForMs: clock.nowMs() - sinceMs, tasks: load, lastAnswers: accessLog.lastAnswers(name) },
+      ];
     }),
   );
 }

@@ -1,4 +1,5 @@
 import type { Service } from '../domain/objects.ts';
+import { ingressOf } from '../ingress/ingress.ts';
 import { isReleasing } from './release.ts';
 
 /** The upper bounds of the response time buckets, ascending. An additional bucket counts slower responses. */
@@ -14,6 +15,13 @@ export interface RequestCounts {
   readonly errors: number;
   /** The number of requests for each of {@link RESPONSE_BOUNDS_MS}, and for longer times. */
   readonly responseTimes: readonly number[];
+}
+
+export type Answers = Pick<RequestCounts, 'requests' | 'errors'>;
+
+/** The last few requests that one node has sent to a task, also before the leader began to count. */
+export interface LastAnswers extends Answers {
+  readonly taskId: string;
 }
 
 /** The cumulative request counts of a task at one time, since the leader began to count. */
@@ -52,6 +60,8 @@ export interface LoadWindow {
   readonly silentNodes: readonly string[];
   /** By task ID. The empty ID stands for requests that found no task. */
   readonly tasks: ReadonlyMap<string, TaskWindow>;
+  /** By the ID of the node. */
+  readonly lastAnswers?: ReadonlyMap<string, readonly LastAnswers[]>;
   /** One for each second, oldest first. */
   readonly samples: readonly LoadSample[];
 }
@@ -59,8 +69,14 @@ export interface LoadWindow {
 /** The leader's load statistics by service ID. A new leader starts with none. */
 export type LoadWindows = ReadonlyMap<string, LoadWindow>;
 
+/** Reports whether the service is in an update that failing requests would stop. */
+export function isWatchedUpdate({ spec, updateStatus }: Service): boolean {
+  if (updateStatus?.state !== 'updating' || ingressOf(spec) === undefined) return false;
+  return spec.update.failureAction !== 'continue' && spec.update.maxFailureRatio < 1;
+}
+
 export function needsLoad(service: Service): boolean {
-  return service.spec.autoscale !== undefined || isReleasing(service);
+  return service.spec.autoscale !== undefined || isReleasing(service) || isWatchedUpdate(service);
 }
 
 export const NO_REQUESTS: RequestCounts = {

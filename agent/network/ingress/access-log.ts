@@ -52,6 +52,7 @@ export async function followAccessLog(path: string, clock: Clock) {
       reader.counts.countTasks(services, clock.nowMs());
       return reader.counts.readTasks(isLive);
     },
+    lastAnswers: reader.counts.lastAnswers,
     judge: reader.counts.judge,
     async close() {
       stop();

@@ -2,6 +2,7 @@ import { isSilent } from '../../../lib/cluster/nodes.ts';
 import type { Task } from '../../../lib/domain/objects.ts';
 import {
   addCounts,
+  type LastAnswers,
   LOAD_WINDOW_MS,
   type LoadSample,
   type LoadWindow,
@@ -73,6 +74,7 @@ interface ServiceRecord extends LoadWindow {
   completeSinceMs: number | undefined;
   silentNodes: readonly string[];
   readonly tasks: Map<string, TaskRecord>;
+  readonly lastAnswers: Map<string, readonly LastAnswers[]>;
   readonly samples: LoadSample[];
 }
 
@@ -113,6 +115,7 @@ function newWindow(nowMs: number): ServiceRecord {
     completeSinceMs: undefined,
     silentNodes: [],
     tasks: new Map(),
+    lastAnswers: new Map(),
     samples: [],
   };
 }
@@ -138,6 +141,7 @@ function recordService(
     known === undefined && countedForMs > nowMs - window.requestedAtMs + TRANSPORT_MS;
   const report = known ?? newReport(window, source, isFromEarlierLeader);
   window.nodes.set(nodeId, report);
+  window.lastAnswers.set(nodeId, load.lastAnswers?.items ?? []);
   // After a restart, a daemon counts from zero. The counts of a task also start at zero if the last report omitted it.
   const before = countedForMs < report.countedForMs ? new Map<string, RequestCounts>() : report.requests;
   report.requests = new Map();
@@ -219,6 +223,8 @@ function recordRates(report: NodeReport, sampledAtMs: number, { tasks }: Service
 }
 
 function takeSample(window: ServiceRecord, view: StoreView, serviceId: string, nowMs: number): void {
+  for (const id of window.lastAnswers.keys())
+    if (nowMs - (window.nodes.get(id)?.receivedAtMs ?? 0) > LATE_MS) window.lastAnswers.delete(id);
   const silent: string[] = [];
   let requests = 0;
   let connections = 0;

@@ -11,7 +11,15 @@ import { taskPlace } from '../../../lib/identifiers.ts';
 import { endedByItself, mayRestart } from '../../../lib/services/restart-rule.ts';
 import { stopGraceMsOf } from '../../../lib/services/sidecars.ts';
 import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
-import { createdAtMsOf, endedWithin, groupSlots, isRunning, type Slot, slotPhase } from '../slots.ts';
+import {
+  createdAtMsOf,
+  endedWithin,
+  groupSlots,
+  isRunning,
+  mustListen,
+  type Slot,
+  slotPhase,
+} from '../slots.ts';
 
 /**
  * The update state of a slot. `up-to-date`: nothing to do. `outdated`: still to be updated. `changing`: the new task is
@@ -65,9 +73,14 @@ export function measureProgress(
 ): readonly SlotProgress[] {
   const policy = activePolicy(service);
   const progress: SlotProgress[] = [];
+  const isFromZero =
+    mustListen(service) &&
+    tasks.every(
+      ({ specVersion, desiredState }) => specVersion === service.specVersion || desiredState === 'REMOVE',
+    );
   for (const slot of groupSlots(tasks).values()) {
     if (slot.tasks.length > 0 && !shouldSkip(slot))
-      progress.push(measureSlot(service, policy, slot, isOutdated, nowMs));
+      progress.push(measureSlot(service, policy, slot, isOutdated, { nowMs, isFromZero }));
   }
   return progress;
 }
@@ -77,14 +90,16 @@ function measureSlot(
   policy: UpdatePolicy,
   slot: Slot,
   isOutdated: OutdatedCheck,
-  nowMs: number,
+  { nowMs, isFromZero }: { readonly nowMs: number; readonly isFromZero: boolean },
 ): SlotProgress {
   const attempts = attemptsInSlot(service, slot);
-  const isChanged = attempts.length > 0 && predecessorInSlot(service, slot) !== undefined;
+  // A slot that is only added does not hold an update up, unless all are.
+  const isJudged = isFromZero || predecessorInSlot(service, slot) !== undefined;
+  const isChanged = attempts.length > 0 && isJudged;
   const decisive = decisiveAttempt(attempts);
   const settledAtMs =
     decisive === undefined ? undefined : (decisive.runningSinceMs ?? decisive.statusAppliedAtMs);
-  const starting = startingTask(slot, isOutdated);
+  const starting = startingTask(slot, isOutdated, isFromZero);
   // Replacing a task that never ran does not extend the deadline.
   const awaited = decisive === undefined && isChanged ? attempts[0] : starting;
   const deadlineAtMs = awaited === undefined ? undefined : deadlineOf(service, policy, slot, awaited);
@@ -125,7 +140,7 @@ function deadlineOf(service: Service, policy: UpdatePolicy, slot: Slot, awaited:
 
 /** Returns the time that a deadline allows for tasks that wait for a port, and then run without it. */
 export function listenWaitMs(tasks: readonly Task[]): number {
-  const isWaiting = tasks.some(({ status, mustListen }) => status.waitsFor === 'port' && mustListen !== true);
+  const isWaiting = tasks.some((task) => task.status.waitsFor === 'port' && task.mustListen !== true);
   return isWaiting ? MAX_LISTEN_WAIT_MS : 0;
 }
 
@@ -167,14 +182,14 @@ function stateOfSlot(slot: Slot, isOutdated: OutdatedCheck, facts: SlotFacts): S
  * Returns the first up-to-date task that is still starting, even if it is older than the update. That happens when
  * scaling restarts the update, or when a rollback reuses a task from the start of the update.
  */
-function startingTask(slot: Slot, isOutdated: OutdatedCheck): Task | undefined {
+function startingTask(slot: Slot, isOutdated: OutdatedCheck, isFromZero: boolean): Task | undefined {
   return slot.wanted.find(
     (task) =>
       task.runningSinceMs === undefined &&
       task.restarts === undefined &&
       !isTerminal(task.status.state) &&
       !isOutdated(task) &&
-      slot.tasks.some(({ specVersion }) => specVersion !== task.specVersion),
+      (isFromZero || slot.tasks.some(({ specVersion }) => specVersion !== task.specVersion)),
   );
 }
 

@@ -7,6 +7,7 @@ import {
   type UpdateStatus,
 } from '../../../lib/domain/objects.ts';
 import { taskPlace } from '../../../lib/identifiers.ts';
+import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { stopBudget } from '../../../lib/services/disruption-budget.ts';
 import { canFallBack, takeBack } from '../../../lib/services/previous-version.ts';
@@ -45,6 +46,7 @@ import {
   slotPhase,
   withListening,
 } from '../slots.ts';
+import { judgeRequests } from './failing-requests.ts';
 import { countLateStarts, replaceOldTasks } from './handover.ts';
 import { beginRelease } from './releases.ts';
 import { startsBeside } from './succession.ts';
@@ -119,7 +121,7 @@ function startIfDue(
   const isDue =
     tasks.some(isOutdated) &&
     [...groupSlots(tasks).values()].some((slot) => !shouldSkip(slot) && isSlotOutdated(slot, isOutdated));
-  if (!isDue) {
+  if (!isDue && !startsFromZero(service, tasks)) {
     markProven(scope, isOutdated);
     return;
   }
@@ -128,8 +130,31 @@ function startIfDue(
     startedAtMs: context.nowMs,
     message: 'update in progress',
   };
+  if (!isDue) {
+    // The tasks follow in this log entry and get its time, which may be before now.
+    const startedAtMs = Math.min(context.nowMs, service.updatedAtMs);
+    put(pass, { ...service, updateStatus: { ...updateStatus, startedAtMs } });
+    return;
+  }
   const recorded = withListening(service, tasks);
   put(pass, beginRelease(view, context, recorded, isOutdated) ?? { ...recorded, updateStatus });
+}
+
+/** Reports whether a site that has worked gets the first tasks of a new version, without any to replace. */
+function startsFromZero(service: Service, tasks: readonly Task[]): boolean {
+  const { spec, specVersion, unproven, updateStatus, hasListened } = service;
+  if (unproven !== 'spec' || updateStatus !== undefined || hasListened !== true) return false;
+  if (!wantsReplicas(service) || ingressOf(spec) === undefined || phaseOf(service).kind !== 'steady')
+    return false;
+  return tasks.every(
+    (task) =>
+      task.desiredState === 'REMOVE' ||
+      (task.specVersion === specVersion && task.runningSinceMs === undefined),
+  );
+}
+
+function wantsReplicas({ spec: { mode } }: Service): boolean {
+  return mode.kind === 'replicated' && mode.replicas > 0;
 }
 
 function isSlotOutdated(slot: Slot, isOutdated: OutdatedCheck): boolean {
@@ -147,7 +172,13 @@ function advance(
   const { pass, view, context, service } = scope;
   const tasks = view.tasksOfService(service.id);
   const progress = measureProgress(service, tasks, isOutdated, context.nowMs, shouldSkip);
-  if (stopOnFailures(scope, progress)) return;
+  // An update from zero waits for `decideReplicated` to create its tasks.
+  if (progress.length === 0 && wantsReplicas(service) && mustListen(service)) return;
+  const cause = judgeTasks(service, progress) ?? judgeRequests(scope, isOutdated);
+  if (cause !== undefined) {
+    applyFailureAction(scope, cause);
+    return;
+  }
   const changing = progress.filter((entry) => entry.state === 'changing');
   const outdated = progress.filter((entry) => entry.state === 'outdated');
   const { parallelism, delayMs } = activePolicy(service);
@@ -220,18 +251,18 @@ function replaceSlot({ pass, view, context, service }: ServicePass, { key, all, 
   put(pass, createTask({ ...request, mustListen: mustListen(service) }, context));
 }
 
-/** Applies the failure action after too many failures. Returns true when the update was stopped. */
-function stopOnFailures(
-  { pass, view, context, service }: ServicePass,
-  progress: readonly SlotProgress[],
-): boolean {
+/** Returns why the update has failed, if too many of its tasks have. */
+function judgeTasks(service: Service, progress: readonly SlotProgress[]): string | undefined {
   const policy = activePolicy(service);
   const failures = progress.filter((entry) => entry.failed !== undefined);
   const failed = failures[0]?.failed;
   const total = progress.filter((entry) => entry.isInUpdate).length;
-  if (policy.failureAction === 'continue' || failed === undefined) return false;
-  if (failures.length / total <= policy.maxFailureRatio) return false;
-  const cause = causeOf(failed);
+  if (policy.failureAction === 'continue' || failed === undefined) return undefined;
+  return failures.length / total <= policy.maxFailureRatio ? undefined : causeOf(failed);
+}
+
+function applyFailureAction({ pass, view, context, service }: ServicePass, cause: string): void {
+  const policy = activePolicy(service);
   const isRollback = service.updateStatus?.state === 'rollback_started';
   if (isRollback) {
     pause(pass, service, `rollback paused: ${cause}`);
@@ -248,7 +279,6 @@ function stopOnFailures(
     const authorship = { nowMs: context.nowMs, author: 'automatic rollback' };
     addChanges(pass, revisionChanges(view, service, next, authorship, 'failed'));
   }
-  return true;
 }
 
 function causeOf(failed: Task): string {

@@ -1,5 +1,9 @@
 import { idInTaskName } from '../../../../lib/identifiers.ts';
-import { RESPONSE_BOUNDS_MS, type RequestCounts } from '../../../../lib/services/load-windows.ts';
+import {
+  type LastAnswers,
+  RESPONSE_BOUNDS_MS,
+  type RequestCounts,
+} from '../../../../lib/services/load-windows.ts';
 import { MS_PER_SECOND } from '../../../../lib/text/units.ts';
 import { createHistogram, type Distribution, type Histogram } from '../../../../lib/time/histogram.ts';
 import { isServerFault } from './grpc-status.ts';
@@ -70,10 +74,34 @@ interface TaskRecord {
   readonly waitedMs: number | undefined;
 }
 
-function countTask(
-  { tasks }: CountersByTask,
-  { task, status, grpcStatus, error, waitedMs }: TaskRecord,
-): void {
+function isFailure({ status, grpcStatus, error }: TaskRecord): boolean {
+  // A call that its client has left has no status.
+  const isFailedCall = error !== 'client' && isServerFault(grpcStatus);
+  return status >= 500 || isFailedCall || SERVER_ERRORS.has(error);
+}
+
+const REMEMBERED_ANSWERS = 10;
+/** For each service. */
+const REMEMBERED_TASKS = 100;
+
+/** Whether each of the last requests has failed, by the name of the task. */
+type LastFailures = Map<string, boolean[]>;
+
+function rememberAnswer(tasks: LastFailures, record: TaskRecord): void {
+  if (record.task.startsWith('<') || record.error === 'client') return;
+  let failures = tasks.get(record.task);
+  if (failures === undefined) {
+    const [oldest = ''] = tasks.keys();
+    if (tasks.size >= REMEMBERED_TASKS) tasks.delete(oldest);
+    failures = [];
+    // A copy, because a part of a string keeps the whole piece of the log in memory.
+    tasks.set([...record.task].join(''), failures);
+  }
+  if (failures.push(isFailure(record)) > REMEMBERED_ANSWERS) failures.shift();
+}
+
+function countTask({ tasks }: CountersByTask, record: TaskRecord): void {
+  const { task, error, waitedMs } = record;
   // Skip requests that HAProxy answered itself, for example with a redirect.
   if (task.startsWith('<') && error !== 'no_task') return;
   const id = task === NO_TASK ? '' : idInTaskName(task);
@@ -85,9 +113,7 @@ function countTask(
   };
   tasks.set(id, counters);
   counters.requests += 1;
-  // A call that its client has left has no status.
-  const isFailedCall = error !== 'client' && isServerFault(grpcStatus);
-  if (status >= 500 || isFailedCall || SERVER_ERRORS.has(error)) counters.errors += 1;
+  if (isFailure(record)) counters.errors += 1;
   if (waitedMs !== undefined) counters.responseMs.observe(waitedMs);
   counters.isChanged = true;
 }
@@ -107,6 +133,7 @@ function readTaskCounters({ tasks }: CountersByTask, isLive: (taskId: string) =>
 }
 
 interface ServiceCounters {
+  readonly lastFailures: LastFailures;
   readonly statuses: Map<string, number>;
   readonly errors: Map<RequestError, number>;
   readonly responseSeconds: ReturnType<typeof createHistogram>;
@@ -127,6 +154,7 @@ export function createAccessCounts() {
     const existing = services.get(service);
     if (existing !== undefined) return existing;
     const fresh = {
+      lastFailures: new Map(),
       statuses: new Map(),
       errors: new Map(),
       responseSeconds: createHistogram(BOUNDS_SECONDS),
@@ -139,7 +167,9 @@ export function createAccessCounts() {
       for (const [, service = '', task = '', status = '', end = '', ...rest] of lines.matchAll(RECORD)) {
         const [connectMs, responseMs, grpcStatus] = rest;
         if (grpcStatus !== undefined) grpcServices.add(service);
-        const { statuses, errors, responseSeconds } = countersOf(service === NO_SERVICE ? '' : service);
+        const { statuses, errors, responseSeconds, lastFailures } = countersOf(
+          service === NO_SERVICE ? '' : service,
+        );
         if (status !== ABSENT) increase(statuses, `${status.charAt(0)}xx`);
         const error = end === CUT_END ? CUT_ERRORS[status] : errorOf(end, task);
         if (error !== undefined) increase(errors, error);
@@ -149,16 +179,25 @@ export function createAccessCounts() {
         // Until HAProxy reads their status, calls say nothing in favour of a new version.
         const isUnread =
           grpcStatus === ABSENT && status === '200' && error === undefined && judged.includes(service);
-        if (tasks !== undefined && !isUnread)
-          countTask(tasks, {
-            task,
-            status: Number(status),
-            grpcStatus: Number(grpcStatus ?? ABSENT),
-            error,
-            waitedMs,
-          });
+        if (isUnread) continue;
+        const record = {
+          task,
+          status: Number(status),
+          grpcStatus: Number(grpcStatus ?? ABSENT),
+          error,
+          waitedMs,
+        };
+        rememberAnswer(lastFailures, record);
+        if (tasks !== undefined) countTask(tasks, record);
       }
     },
+    /** These are always kept, because an update may stop the old tasks before the leader asks about them. */
+    lastAnswers: (service: string): readonly LastAnswers[] =>
+      [...(services.get(service)?.lastFailures ?? [])].map(([task, failures]) => ({
+        taskId: idInTaskName(task),
+        requests: failures.length,
+        errors: failures.filter(Boolean).length,
+      })),
     /** Sets the services whose answers are judged, and returns those of them that have had calls of gRPC. */
     judge(names: readonly string[]): readonly string[] {
       judged = names;

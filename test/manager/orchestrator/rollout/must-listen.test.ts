@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { BLANK_INGRESS } from '../../../../lib/ingress/ingress.ts';
 import { replaceSpec } from '../../../../manager/rules/versions/service-revisions.ts';
 import {
   type ModelStore,
@@ -77,6 +78,23 @@ describe('a new version must also listen when no task runs', () => {
       assert.deepEqual(mustListenOf(store, 'web:2'), [true]);
     });
   }
+
+  it('after a user has stopped it, and again when the paused update is continued', () => {
+    const store = listeningStore({ update: { deadlineMs: 8_000 } });
+    const ingress = { ...BLANK_INGRESS, routes: [{ host: 'a.test', path: '', port: 80 }] };
+    const stateAfter = (image: string, replicas: number, labels = {}) => {
+      const spec = { ...withImage(webOf(store).spec, image), ingress, labels };
+      setObject(store, replaceSpec(webOf(store), { ...spec, mode: { kind: 'replicated', replicas } }));
+      settle(store);
+      store.nowMs += 60_000;
+      settle(store);
+      return webOf(store).updateStatus?.state;
+    };
+    stateAfter(webOf(store).spec.task.container.image, 0);
+    assert.equal(stateAfter('web:2', 1), 'paused');
+    assert.deepEqual(mustListenOf(store, 'web:2'), [true]);
+    assert.equal(stateAfter('web:2', 1, { again: '' }), 'paused');
+  });
 
   it('after another update has stopped the old task', () => {
     const store = listeningStore({ update: { order: 'stop-first' } });

@@ -1,0 +1,78 @@
+// A rolling update has no limits of its own for requests, so only a clear contrast between the versions fails it.
+
+import type { Task } from '../../../lib/domain/objects.ts';
+import {
+  type Answers,
+  isWatchedUpdate,
+  type LoadWindow,
+  requestsSince,
+} from '../../../lib/services/load-windows.ts';
+import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
+import { type ServicePass, wakeAt } from '../pass.ts';
+import { isRunning } from '../slots.ts';
+import { monitorMs } from './update-progress.ts';
+
+/** For each of the two versions. */
+const MIN_REQUESTS = 10;
+const FAILING_SHARE = 0.9;
+const WORKING_SHARE = 0.25;
+/** A program may answer with errors while it starts: for this time, or for half of a longer monitor time. */
+const WARM_UP_MS = 5_000;
+const CHECK_PERIOD_MS = 1_000;
+
+function isFailing({ requests, errors }: Answers): boolean {
+  return errors >= requests * FAILING_SHARE;
+}
+
+function isWorking({ requests, errors }: Answers): boolean {
+  return errors <= requests * WORKING_SHARE;
+}
+
+function lastAnswersOf({ lastAnswers }: LoadWindow, tasks: readonly Task[]): Answers {
+  const ids = new Set(tasks.map(({ id }) => id));
+  const sum = { requests: 0, errors: 0 };
+  for (const { taskId, requests, errors } of [...(lastAnswers?.values() ?? [])].flat()) {
+    if (!ids.has(taskId)) continue;
+    sum.requests += requests;
+    sum.errors += errors;
+  }
+  return sum;
+}
+
+/** Old tasks that still run count by themselves, because they share a fault that began during the update. */
+function hasWorked(window: LoadWindow, outdated: readonly Task[], sinceMs: number): boolean {
+  const specVersion = outdated.findLast(({ runningSinceMs }) => runningSinceMs !== undefined)?.specVersion;
+  if (specVersion === undefined) return false;
+  const last = lastAnswersOf(
+    window,
+    outdated.filter((task) => task.specVersion === specVersion),
+  );
+  const ofRunning = lastAnswersOf(window, outdated.filter(isRunning));
+  const meanwhile = requestsSince(window, { sinceMs, specVersion });
+  return last.requests >= MIN_REQUESTS && [last, ofRunning, meanwhile].every(isWorking);
+}
+
+/** Returns why the update has failed, if the new version fails nearly all requests and the old one did not. */
+export function judgeRequests(
+  { pass, view, context, service }: ServicePass,
+  isOutdated: OutdatedCheck,
+): string | undefined {
+  const { loads, nowMs } = context;
+  if (loads === undefined || !isWatchedUpdate(service)) return undefined;
+  const { id, spec, specVersion } = service;
+  const tasks = view.tasksOfService(id);
+  const started = tasks.filter((task) => task.specVersion === specVersion && isRunning(task));
+  if (started.length === 0) return undefined;
+  wakeAt(pass, nowMs + CHECK_PERIOD_MS);
+  const monitorTimeMs = monitorMs(spec.update);
+  const warmUpMs = Math.min(monitorTimeMs, Math.max(WARM_UP_MS, monitorTimeMs / 2));
+  const sinceMs = started.reduce((firstMs, task) => Math.min(firstMs, task.runningSinceMs ?? nowMs), nowMs);
+  const window = loads.get(id);
+  if (window === undefined || nowMs < sinceMs + warmUpMs) return undefined;
+  const warm = started.filter(({ runningSinceMs = nowMs }) => nowMs >= runningSinceMs + warmUpMs);
+  const last = lastAnswersOf(window, warm);
+  const all = requestsSince(window, { sinceMs: 0, specVersion });
+  if (last.requests < MIN_REQUESTS || !isFailing(last) || !isFailing(all)) return undefined;
+  if (!hasWorked(window, tasks.filter(isOutdated), sinceMs)) return undefined;
+  return `the new version failed ${last.errors} of its last ${last.requests} requests, and the old one did not`;
+}

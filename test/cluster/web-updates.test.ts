@@ -1,0 +1,91 @@
+import assert from 'node:assert/strict';
+import { after, before, describe, it } from 'node:test';
+import { execInHost } from '../../playground/playground.ts';
+import { bringUp, eventually, pause, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
+
+/** Listens on $PORT, and gives every request the status $STATUS. */
+const SERVER = [
+  'mkdir -p /tmp/site/cgi-bin && cd /tmp/site',
+  'echo -e \'#!/bin/sh\\necho -en "HTTP/1.1 $STATUS X\\\\r\\\\nConnection: close\\\\r\\\\n\\\\r\\\\n"\' > cgi-bin/index.cgi',
+  'busybox chmod +x cgi-bin/index.cgi',
+  'exec httpd -f -p $PORT',
+].join(' && ');
+
+let cluster: TestCluster;
+
+const service = (...words: readonly string[]) => requireSkep(cluster, 'h1', 'service', ...words);
+
+async function statusesOf(name: string): Promise<readonly string[]> {
+  const curl = ['curl', '-s', '--noproxy', '*', '-w', 'status=%{http_code}\n', '-H', `Host: ${name}.test`];
+  const { stdout } = await execInHost(cluster.name, 'h1', [...curl, 'http://127.0.0.1/?[1-10]'], {
+    timeoutMs: 60_000,
+  });
+  return stdout.match(/(?<=status=)\d+/g) ?? ['no answer'];
+}
+
+function awaitServed(name: string): Promise<unknown> {
+  return eventually(`${name} is served`, async () =>
+    (await statusesOf(name)).filter((one) => one !== '200').join(),
+  );
+}
+
+async function createSite(name: string, ...flags: readonly string[]): Promise<void> {
+  const site = [`--name=${name}`, `--domain=${name}.test:8080`, '--domain-http', '--stop-grace-period=1s'];
+  const program = ['--env=PORT=8080', '--env=STATUS=200', '--entrypoint=sh', 'hello-web:1', '-c', SERVER];
+  await service('create', ...site, ...flags, ...program);
+  await awaitServed(name);
+}
+
+/** Returns the statuses that visitors get during the work. */
+async function statusesDuring(name: string, work: () => Promise<unknown>): Promise<readonly string[]> {
+  const statuses = new Set<string>();
+  let isOver = false;
+  const visit = async () => {
+    while (!isOver) {
+      for (const status of await statusesOf(name)) statuses.add(status);
+      await pause(100);
+    }
+  };
+  await Promise.all([visit(), work().finally(() => (isOver = true))]);
+  return [...statuses];
+}
+
+async function failedUpdate(name: string, ...flags: readonly string[]): Promise<string> {
+  const { exitCode, stderr } = await skep(cluster, 'h1', 'service', 'update', ...flags, name);
+  assert.equal(exitCode, 1);
+  return stderr;
+}
+
+describe('the update of a site', { skip, concurrency: true }, () => {
+  before(async () => {
+    cluster = await bringUp('web-updates', { managers: 1, workers: 0 });
+  });
+  after(() => cluster?.close());
+
+  it('loses no request when it changes the port, and neither does its rollback', async () => {
+    await createSite('port', '--replicas=2');
+    const statuses = await statusesDuring('port', async () => {
+      await service('update', '--domain-add=port.test:9000', '--env-add=PORT=9000', 'port');
+      await service('rollback', 'port');
+    });
+    assert.deepEqual(statuses, ['200']);
+  });
+
+  it('fails from zero tasks if the new version does not listen', async () => {
+    await createSite('zero');
+    await service('scale', 'zero=0');
+    const error = await failedUpdate('zero', '--update-deadline=3s', '--replicas=1', '--env-add=PORT=9999');
+    assert.match(error, /update paused: zero\.1 did not start in time/);
+    await service('update', '--update-deadline=1m', '--env-add=PORT=8080', 'zero');
+    await awaitServed('zero');
+  });
+
+  it('is rolled back if the new version fails its requests', async () => {
+    await createSite('errors', '--update-failure-action=rollback');
+    await statusesDuring('errors', async () => {
+      const error = await failedUpdate('errors', '--update-monitor=20s', '--env-add=STATUS=500');
+      assert.match(error, /rolled back: the new version failed 10 of its last 10 requests/);
+    });
+    await awaitServed('errors');
+  });
+});

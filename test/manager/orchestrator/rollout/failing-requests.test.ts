@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { UpdatePolicy } from '../../../../lib/domain/objects.ts';
+import { BLANK_INGRESS } from '../../../../lib/ingress/ingress.ts';
+import { createLoadRecorder } from '../../../../manager/dispatcher/core/load-recorder.ts';
+import { decideUpdate } from '../../../../manager/orchestrator/rollout/update.ts';
+import { replaceSpec } from '../../../../manager/rules/versions/service-revisions.ts';
+import { apply, modelStore, newId, webOf } from '../model-store.ts';
+import { node, service, task } from '../objects.ts';
+import { withImage } from './shop.ts';
+
+const START_MS = 100_000;
+
+/** By task: `replaced` has stopped for `new`, and `old` still runs. */
+type Counts = Readonly<Record<string, readonly [errors: number, requests: number]>>;
+
+interface Trial {
+  readonly last?: Counts;
+  readonly duringUpdate?: Counts;
+  readonly afterMs?: number;
+  readonly update?: Partial<UpdatePolicy>;
+}
+
+function listOf(counts: Counts) {
+  return Object.entries(counts).map(([taskId, [errors, requests]]) => ({ taskId, errors, requests }));
+}
+
+function stateAfter({ last, duringUpdate = {}, afterMs = 5_000, update }: Trial): string | undefined {
+  const first = service({
+    mode: { kind: 'replicated', replicas: 2 },
+    update: { monitorMs: 5_000, ...update },
+  });
+  const ingress = { ...BLANK_INGRESS, routes: [{ host: 'a.test', path: '', port: 80 }] };
+  const web = replaceSpec(first, { ...withImage(first.spec, 'web:2'), ingress });
+  const store = modelStore([
+    node('n1'),
+    { ...web, updateStatus: { state: 'updating', startedAtMs: START_MS, message: '' } },
+    { ...task('replaced', first, { slot: 1, nodeId: 'n1' }), runningSinceMs: 1, desiredState: 'SHUTDOWN' },
+    { ...task('old', first, { slot: 2, nodeId: 'n1' }), runningSinceMs: 1 },
+    { ...task('new', web, { slot: 1, nodeId: 'n1' }), createdAtMs: START_MS, runningSinceMs: START_MS },
+  ]);
+  const nowMs = START_MS + afterMs;
+  const recorder = createLoadRecorder();
+  const services = recorder.services(store.view, START_MS).map((serviceId) => ({
+    serviceId,
+    tasks: listOf(duringUpdate).map(({ taskId, ...counts }) => ({
+      taskId,
+      requests: { ...counts, open: 0, responseTimes: [] },
+    })),
+    lastAnswers: { items: listOf({ new: [10, 10], replaced: [0, 10], ...last }) },
+  }));
+  recorder.record(store.view, 'n1', { sampledAtMs: nowMs, services }, nowMs);
+  apply(store, decideUpdate(store.view, { nowMs, newId, loads: recorder.windows }).changes);
+  return webOf(store).updateStatus?.state;
+}
+
+const HARMLESS: Readonly<Record<string, Trial>> = {
+  'they are few': { last: { new: [9, 9] } },
+  'others succeed': { last: { new: [8, 10] } },
+  'it may still be starting': { afterMs: 20_000, update: { monitorMs: 60_000 } },
+  'it has recovered': { last: { new: [0, 10] }, duringUpdate: { new: [990, 1_000] } },
+  'it worked at first': { duringUpdate: { new: [20, 100] } },
+  'the old version had hardly any': { last: { replaced: [0, 2] } },
+  'the old version failed before the update': { last: { replaced: [5, 10] } },
+  'the remaining old task begins to fail': { last: { old: [4, 10] } },
+  'the old version fails the few that it gets': { last: { old: [2, 10] }, duringUpdate: { old: [2, 2] } },
+  'failures are to be ignored': { update: { failureAction: 'continue' } },
+  'all tasks may fail': { update: { maxFailureRatio: 1 } },
+};
+
+describe('a rolling update whose version fails requests', () => {
+  it('takes its failure action', () => {
+    assert.equal(stateAfter({}), 'paused');
+    assert.equal(stateAfter({ update: { failureAction: 'rollback' } }), 'rollback_started');
+  });
+
+  for (const [name, trial] of Object.entries(HARMLESS))
+    it(`goes on if ${name}`, () => assert.equal(stateAfter(trial), 'updating'));
+});
