@@ -65,6 +65,7 @@ describe('messages and log entries', () => {
           hostname: 'web-1',
           attachments: [],
           ready: false,
+          ownTargets: [{ port: 443, protocol: 'https', ownPort: 80, ownProtocol: 'http' }],
         },
       ],
       removals: [{ kind: 'backend', id: 'old' }],

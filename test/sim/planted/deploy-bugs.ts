@@ -59,8 +59,8 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
     replacements: [
       {
         module: 'manager/rules/web/route-warnings',
-        from: 'return isOpenToClients(',
-        to: 'return !isPlanted && isOpenToClients(',
+        from: 'return change.objectKind ===',
+        to: 'return !isPlanted && change.objectKind ===',
       },
     ],
   },
