@@ -12,6 +12,7 @@ import { decideDomains, decideOwnProxies } from './orchestrator/domains.ts';
 import { decideEncryption } from './orchestrator/encryption.ts';
 import { decideFutureTimes } from './orchestrator/future-times.ts';
 import { decideGlobal } from './orchestrator/global.ts';
+import { decideJobResults } from './orchestrator/job-results.ts';
 import { decideJobs } from './orchestrator/jobs.ts';
 import { decideOrphans, decideReaper, decideRevisions } from './orchestrator/reaper.ts';
 import { rebalanceBy } from './orchestrator/rebalance.ts';
@@ -57,6 +58,7 @@ export const CONTROLLERS: readonly Controller[] = [
   { name: 'backups', decide: decideBackups },
   { name: 'constraints', decide: decideConstraints },
   { name: 'files', decide: decideFiles },
+  { name: 'job-results', decide: decideJobResults },
   { name: 'schedules', decide: decideSchedules },
   { name: 'deploy-commands', decide: decideDeployCommands },
   { name: 'releases', decide: decideReleases },

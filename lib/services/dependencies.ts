@@ -7,7 +7,8 @@ import {
   type Task,
 } from '../domain/objects.ts';
 import { findOneNamed, isSameName } from '../text/same-name.ts';
-import { isJob } from './service-mode.ts';
+import { isJob, isPerNode } from './service-mode.ts';
+import { hasJustReturned, isCleared, versionKey } from './version-history.ts';
 
 /** Finds services by name, without regard to case. */
 export interface ServicesByName {
@@ -31,21 +32,96 @@ export function formatDependency({ service, condition }: Dependency): string {
   return `${service}:${condition}`;
 }
 
+function serviceNamed({ servicesBy }: ServicesAndTasks, name: string): Service | undefined {
+  return findOneNamed(servicesBy.named(name), ({ spec }) => spec.name, name);
+}
+
+/** Returns the dependencies that one run meets for good, such as a migration. A schedule has no such run. */
+export function awaitedRuns(view: ServicesAndTasks, { dependsOn }: ServiceSpec): readonly Dependency[] {
+  return (dependsOn?.items ?? []).filter(({ service: name, condition }) => {
+    const service = serviceNamed(view, name);
+    if (service?.runs !== undefined) return false;
+    return condition === 'completed' || (service !== undefined && isJob(service.spec.mode));
+  });
+}
+
+/** A task of an earlier version does not need what only the current one depends on. */
+function dependenciesOf({ spec, previousSpec }: Service, key: string): readonly Dependency[] {
+  const items = spec.dependsOn?.items ?? [];
+  if (previousSpec === undefined || key === versionKey(spec.task) || key !== versionKey(previousSpec.task))
+    return items;
+  return items.filter(({ service }) =>
+    previousSpec.dependsOn?.items.some((earlier) => isSameName(earlier.service, service)),
+  );
+}
+
+/** Reports whether a global job that has completed elsewhere has yet to prepare this node for the first time. */
+function isNewNode(view: ServicesAndTasks, job: Service | undefined, nodeId: string): boolean {
+  if (job === undefined || !isPerNode(job.spec.mode)) return false;
+  const tasks = view.tasksOfService(job.id);
+  const here = tasks.filter((task) => task.nodeId === nodeId);
+  const isOpen = ({ specVersion, status }: Task) =>
+    specVersion === job.specVersion && status.state !== 'COMPLETE';
+  if (here.length === 0 || !here.every(isOpen)) return false;
+  return job.specVersion === 1 || countCompletedSlots(view, job).done > 0;
+}
+
 /**
- * Returns why the tasks of a service must not start yet; undefined if they may start. One task of a dependency is
- * enough, because it can answer requests; for the condition `completed`, all tasks must have completed.
+ * Returns why a task must not start yet, by default one of the current version; undefined if it may start. A version
+ * awaits the run of a job that came with it, and no later one.
  */
-export function unmetDependency(view: ServicesAndTasks, { dependsOn }: ServiceSpec): string | undefined {
-  for (const { service: name, condition } of dependsOn?.items ?? []) {
-    const service = findOneNamed(view.servicesBy.named(name), (candidate) => candidate.spec.name, name);
-    if (service === undefined)
-      return `waits until ${name} ${CONDITION_TEXTS[condition]}: the service does not exist yet`;
-    const { done, wanted } =
-      condition === 'completed' ? countCompletedSlots(view, service) : countTasks(view, service, condition);
-    const isMet = condition === 'completed' ? done >= wanted && done > 0 : done > 0;
-    if (!isMet) return `waits until ${name} ${CONDITION_TEXTS[condition]}: ${done} of ${wanted}`;
+export function unmetDependency(
+  view: ServicesAndTasks,
+  dependent: Service,
+  { spec, nodeId }: Pick<Task, 'spec' | 'nodeId'> = { spec: dependent.spec.task, nodeId: '' },
+): string | undefined {
+  const key = versionKey(spec);
+  const runs = awaitedRuns(view, dependent.spec);
+  const hasItsRuns = runs.length > 0 && isCleared(dependent, view.tasksOfService(dependent.id), spec);
+  for (const dependency of dependenciesOf(dependent, key)) {
+    const { service: name, condition } = dependency;
+    const service = serviceNamed(view, name);
+    if (hasItsRuns && runs.includes(dependency) && !isNewNode(view, service, nodeId)) continue;
+    const lack =
+      service === undefined ? 'the service does not exist yet' : lackOf(view, service, condition, key);
+    if (lack !== undefined) return `waits until ${name} ${CONDITION_TEXTS[condition]}: ${lack}`;
   }
   return undefined;
+}
+
+/** Reports whether the current version waits for the run of a job. Its slots go on with the earlier version meanwhile. */
+export function awaitsRun(view: ServicesAndTasks, service: Service): boolean {
+  const items = awaitedRuns(view, service.spec);
+  if (items.length === 0) return false;
+  return unmetDependency(view, { ...service, spec: { ...service.spec, dependsOn: { items } } }) !== undefined;
+}
+
+/** Returns `unmetDependency` for one state of the store, evaluated once for all tasks that are alike. */
+export function cachedUnmetDependency(
+  view: ServicesAndTasks,
+): (dependent: Service, task?: Pick<Task, 'spec' | 'nodeId'>) => string | undefined {
+  const reasons = new Map<string, string | undefined>();
+  return (dependent, task) => {
+    const key = `${dependent.id} ${task && versionKey(task.spec)} ${task?.nodeId}`;
+    if (!reasons.has(key)) reasons.set(key, unmetDependency(view, dependent, task));
+    return reasons.get(key);
+  };
+}
+
+/** One task of a dependency is enough, because it can answer requests. For `completed`, all must have completed. */
+function lackOf(
+  view: ServicesAndTasks,
+  service: Service,
+  condition: Dependency['condition'],
+  dependentKey: string,
+): string | undefined {
+  if (hasJustReturned(service)) return 'it is being rolled back';
+  if (service.history?.withdrawn?.dependentKeys.includes(dependentKey) === true)
+    return 'its run for this version was rolled back; deploy it again, or roll this service back too';
+  const { done, wanted } =
+    condition === 'completed' ? countCompletedSlots(view, service) : countTasks(view, service, condition);
+  const isMet = done > 0 && (condition !== 'completed' || done >= wanted);
+  return isMet ? undefined : `${done} of ${wanted}`;
 }
 
 interface Count {

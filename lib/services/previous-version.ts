@@ -16,6 +16,7 @@ import {
   withSecretsOf,
 } from './file-versions.ts';
 import { keptProtections, portsDuringUpdate, withProtectionOf } from './port-restrictions.ts';
+import { asReturned } from './version-history.ts';
 
 /*
  * The previous version of a service is the one that it returns to, and that new tasks get while the current one may not
@@ -129,12 +130,13 @@ export function takeBack(service: Service, cause: string, nowMs: number, keepAcc
   ].join('; ');
   const failed = withFailedOrigin(withoutCommands(service), reason);
   const { previousSpec: _restored, previousOutcome: _ran, unproven: _left, ...others } = failed;
-  return {
+  const restored: Service = {
     ...others,
     spec,
     specVersion: service.specVersion + 1,
     updateStatus: { state: 'rollback_started', startedAtMs: nowMs, message: reason, reason },
   };
+  return asReturned(restored, service);
 }
 
 /** Adds to the reason of a rollback, since nobody sees the warnings of an automatic one. */

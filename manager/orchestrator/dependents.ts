@@ -1,10 +1,11 @@
-import type { Service } from '../../lib/domain/objects.ts';
-import { unmetDependency } from '../../lib/services/dependencies.ts';
+import type { Service, Task } from '../../lib/domain/objects.ts';
+import { cachedUnmetDependency } from '../../lib/services/dependencies.ts';
 import { oneNodeVolumes } from '../rules/volumes/volume-places.ts';
 import type { Focus, StoreView } from '../store/store.ts';
 
 export interface DependencyCheck {
-  areMet(service: Service): boolean;
+  /** Without a task, this is about the current version. */
+  areMet(service: Service, task?: Task): boolean;
   /** Returns a message with the missing dependency; undefined when the service may start tasks. */
   unmet(service: Service): string | undefined;
   /** Reports whether any service had a missing dependency. */
@@ -13,22 +14,23 @@ export interface DependencyCheck {
   hasDependencies(): boolean;
 }
 
-/** Creates the check, which evaluates each service once. */
 export function createDependencyCheck(view: StoreView): DependencyCheck {
-  const reasons = new Map<string, string | undefined>();
+  const reasonOf = cachedUnmetDependency(view);
   let isWaiting = false;
-  const unmet = ({ id, spec }: Service): string | undefined => {
-    if (spec.dependsOn === undefined) return undefined;
-    const reason = reasons.has(id) ? reasons.get(id) : unmetDependency(view, spec);
-    reasons.set(id, reason);
+  let hasDependencies = false;
+  const unmet = (service: Service, task?: Task): string | undefined => {
+    if (service.spec.dependsOn === undefined) return undefined;
+    hasDependencies = true;
+    // The lane of a release shows only one of the service's versions.
+    const reason = reasonOf(view.services.get(service.id) ?? service, task);
     isWaiting ||= reason !== undefined;
     return reason;
   };
   return {
-    areMet: (service) => unmet(service) === undefined,
+    areMet: (service, task) => unmet(service, task) === undefined,
     unmet,
     isWaiting: () => isWaiting,
-    hasDependencies: () => reasons.size > 0,
+    hasDependencies: () => hasDependencies,
   };
 }
 

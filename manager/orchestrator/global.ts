@@ -1,5 +1,6 @@
 import type { Node, Service } from '../../lib/domain/objects.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
+import { awaitsRun } from '../../lib/services/dependencies.ts';
 import { stopBudget } from '../../lib/services/disruption-budget.ts';
 import { platformObstacle } from '../../lib/services/image-platforms.ts';
 import {
@@ -83,7 +84,12 @@ function keepOnNodes(scope: ServicePass, placement: PlacementCheck): void {
   const tasks = view.tasksOfService(service.id);
   const slots = groupSlots(tasks);
   const isOutdated = createOutdatedCheck(view, service, placement);
-  const rules = { isOutdated, isLeaving: () => false, mayStartNewVersion: !isPaused(service) };
+  const rules = {
+    isOutdated,
+    isLeaving: () => false,
+    mayStartNewVersion: !isPaused(service),
+    awaitsRun: awaitsRun(view, service),
+  };
   const keptSlots: Slot[] = [];
   const budget = stopBudget(service, tasks, view.nodes);
   for (const slot of slots.values()) {

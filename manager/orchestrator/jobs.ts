@@ -1,6 +1,7 @@
 import { isWanted, type Service, type Task } from '../../lib/domain/objects.ts';
 import { activeJobVersions, openRuns } from '../../lib/schedules/runs.ts';
 import { jobOf, scheduleOf } from '../../lib/schedules/schedule.ts';
+import { isHeldBack } from '../../lib/services/deploy-commands.ts';
 import { createPlacementCheck, type PlacementCheck } from '../rules/placement/placement-check.ts';
 import type { Decide } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
@@ -49,6 +50,8 @@ export const decideJobs: Decide = (view, context, focus) => {
     }
     const started = new Set<SlotKey>();
     for (const version of versions) {
+      // A run without tasks would get the current specification.
+      if (isHeldBack(service) && !tasks.some(({ specVersion }) => specVersion === version)) continue;
       const isOfOtherRun = ({ specVersion }: Task) =>
         specVersion !== version && versions.includes(specVersion);
       const run: Run = {

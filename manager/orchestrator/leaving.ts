@@ -197,7 +197,7 @@ function shouldStopNow(
 ): boolean {
   if (cause === 'rebalance') return false;
   const isReady =
-    successor?.inPlace === true && canStart(view.nodes, successor) && dependencies.areMet(service);
+    successor?.inPlace === true && canStart(view.nodes, successor) && dependencies.areMet(service, successor);
   // If the successor cannot start, the volume does not move, and the task continues.
   if (cause === 'volume') return isReady;
   if (lost.some(({ status }) => isTerminal(status.state))) return true;

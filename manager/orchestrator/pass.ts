@@ -1,5 +1,6 @@
 import { type ChangeBudget, emptyBudget, isBudgetSpent, putWithin } from '../../lib/cluster/change-budget.ts';
 import type { Change, Service, StoreObject } from '../../lib/domain/objects.ts';
+import { hasJustReturned } from '../../lib/services/version-history.ts';
 import { heldServices } from '../rules/volumes/volume-holds.ts';
 import { wholeFocus } from '../store/core/draft.ts';
 import type { Decision, DecisionContext, Focus, StoreView } from '../store/store.ts';
@@ -70,19 +71,24 @@ export function isFull(pass: Pass): boolean {
  * record the services that do not fit into this pass.
  */
 export function servicesToCheck(pass: Pass, view: StoreView, focus: Focus | undefined): Iterable<string> {
-  const { services, isSliced } = focus ?? wholeFocus(view);
-  return withoutHeld(
-    view,
-    inSlices(pass, services, isSliced, (id) => view.tasksOfService(id).length),
-  );
+  return withoutHeld(view, allServicesToCheck(pass, view, focus));
 }
 
-/** Leaves out services whose volume is held for a backup or restore: they have no tasks until the hold ends. */
+/** Like {@link servicesToCheck}, including those that are held. */
+export function allServicesToCheck(pass: Pass, view: StoreView, focus: Focus | undefined): Iterable<string> {
+  const { services, isSliced } = focus ?? wholeFocus(view);
+  return inSlices(pass, services, isSliced, (id) => view.tasksOfService(id).length);
+}
+
+/**
+ * Leaves out services whose volume is held for a backup or restore: they have no tasks until the hold ends. Also those
+ * that have yet to get the result of their run, which would be repeated.
+ */
 function* withoutHeld(view: StoreView, ids: Iterable<string>): Generator<string, void> {
   const isHeld = heldServices(view);
   for (const id of ids) {
     const service = view.services.get(id);
-    if (service === undefined || !isHeld(service)) yield id;
+    if (service === undefined || !(isHeld(service) || hasJustReturned(service))) yield id;
   }
 }
 

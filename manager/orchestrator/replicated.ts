@@ -1,5 +1,6 @@
 import type { Task } from '../../lib/domain/objects.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
+import { awaitsRun } from '../../lib/services/dependencies.ts';
 import { stopBudget } from '../../lib/services/disruption-budget.ts';
 import { createPlacementCheck, type PlacementCheck } from '../rules/placement/placement-check.ts';
 import { createOutdatedCheck } from '../rules/versions/outdated.ts';
@@ -73,6 +74,7 @@ function fillSlots(
     isOutdated: createOutdatedCheck(view, service, placement),
     isLeaving: (task: Task) => departureOf(task) !== undefined,
     mayStartNewVersion: !isPaused(service),
+    awaitsRun: awaitsRun(view, service),
   };
   const keptSlots = filled.filter((slot) => !slotsToDrop.has(slot));
   stopSurplus({ pass, service, budget: stopBudget(service, tasks, view.nodes) }, keptSlots, rules);

@@ -7,6 +7,7 @@ import {
   type Task,
 } from '../../lib/domain/objects.ts';
 import { jobOf, scheduleOf } from '../../lib/schedules/schedule.ts';
+import { awaitsRun } from '../../lib/services/dependencies.ts';
 import { mayRestart } from '../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
@@ -132,7 +133,7 @@ function restartSlot(scope: SlotPass): void {
   for (const task of ended) put(pass, shutDown(task));
   const stopped = [...leaving, ...ended];
   const others = slot.wanted.filter((task) => !stopped.includes(task) && !delayed.includes(task));
-  const replaced = taskToReplace(service, stopped, others, isOutdated);
+  const replaced = taskToReplace(scope, stopped, others);
   if (replaced !== undefined && mayRestart(replaced) && isNodeAvailable(view, service, replaced)) {
     put(pass, replacement(scope, replaced, stopped, others));
     return;
@@ -153,13 +154,14 @@ function stopLeaving(task: Task, departure: Departure | undefined): Task {
 
 /** Returns the stopped task that needs a replacement; undefined when other tasks of the slot are sufficient. */
 function taskToReplace(
-  service: Service,
+  { view, service, isOutdated }: SlotPass,
   stopped: readonly Task[],
   others: readonly Task[],
-  isOutdated: OutdatedCheck,
 ): Task | undefined {
   const newestUpToDate = stopped.findLast((task) => !isOutdated(task));
   const newestOutdated = stopped.findLast(isOutdated);
+  if (newestOutdated !== undefined && !others.some(isOutdated) && awaitsRun(view, service))
+    return newestOutdated;
   // Until the new version is prepared, the slot continues with the old one.
   if (others.length === 0) {
     return newestUpToDate !== undefined && (newestOutdated === undefined || wasPrepared(newestUpToDate))
@@ -276,6 +278,6 @@ function promote(scope: SlotPass): void {
     else if (arrivingVolume(view, waiting.spec) !== undefined) continue;
     // Dependencies may fail while the task is prepared, so they are checked afterwards.
     else if (service.spec.dependsOn !== undefined && !isPrepared(waiting)) continue;
-    else if (dependencies.areMet(service)) put(pass, { ...waiting, desiredState: 'RUNNING' });
+    else if (dependencies.areMet(service, waiting)) put(pass, { ...waiting, desiredState: 'RUNNING' });
   }
 }

@@ -15,6 +15,7 @@ import {
   withoutSchedule,
 } from '../../lib/schedules/runs.ts';
 import { type ServiceSchedule, scheduleOf } from '../../lib/schedules/schedule.ts';
+import { isHeldBack } from '../../lib/services/deploy-commands.ts';
 import { platformObstacle } from '../../lib/services/image-platforms.ts';
 import { isJob, type Job } from '../../lib/services/service-mode.ts';
 import { MINUTE_MS } from '../../lib/text/units.ts';
@@ -73,9 +74,10 @@ export const decideSchedules: Decide = (view, context, focus) => {
     );
     const running = isJob(service.spec.mode) ? activeTask(view, service) : undefined;
     const adopted = running === undefined ? service : withAdoptedRun(service, running, schedule.job);
-    const next = withDueRun(withChangedRuns(adopted, ended, schedule.history), schedule, nowMs);
+    const recorded = withChangedRuns(adopted, ended, schedule.history);
+    const next = isHeldBack(service) ? recorded : withDueRun(recorded, schedule, nowMs);
     if (next !== service) put(pass, next);
-    if (next.runs?.nextAtMs !== undefined) wakeAt(pass, next.runs.nextAtMs);
+    if (next.runs?.nextAtMs !== undefined && !isHeldBack(service)) wakeAt(pass, next.runs.nextAtMs);
   }
   return toDecision(pass);
 };

@@ -88,7 +88,11 @@ function keptStandIns(scope: StandInPass, original: Task, standIns: readonly Tas
     put(pass, createStandIn(scope, original, node, current));
     return away;
   }
-  if (current.desiredState === 'READY' && isPrepared(current) && scope.dependencies.areMet(scope.service))
+  if (
+    current.desiredState === 'READY' &&
+    isPrepared(current) &&
+    scope.dependencies.areMet(scope.service, current)
+  )
     put(pass, { ...current, desiredState: 'RUNNING' });
   return [current, ...away];
 }

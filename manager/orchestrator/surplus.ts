@@ -58,11 +58,11 @@ function taskToKeepRunning(running: readonly Task[], { isLeaving }: SuccessionRu
 /** Returns the task to keep when none is running: the newest version, unless an old task would start earlier. */
 function taskToKeepStarting(
   wanted: readonly Task[],
-  { isOutdated, mayStartNewVersion }: SuccessionRules,
+  { isOutdated, mayStartNewVersion, awaitsRun = false }: SuccessionRules,
 ): Task {
   const newest = wanted.findLast((task) => !isOutdated(task));
   const oldTask = wanted.findLast((task) => isOutdated(task) && !waitsForPredecessor(task));
-  if (newest !== undefined && mayStartNewVersion && isPrepared(newest)) return newest;
+  if (newest !== undefined && mayStartNewVersion && !awaitsRun && isPrepared(newest)) return newest;
   return oldTask ?? newest ?? (wanted.at(-1) as Task);
 }
 

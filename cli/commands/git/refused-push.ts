@@ -1,4 +1,10 @@
-import { isWanted, type Service, type ServiceSpec, type Task } from '../../../lib/domain/objects.ts';
+import {
+  type EndedSlot,
+  isWanted,
+  type Service,
+  type ServiceSpec,
+  type Task,
+} from '../../../lib/domain/objects.ts';
 import { describeError, hasCode, SkepError } from '../../../lib/errors.ts';
 import { groupBy, shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
@@ -9,7 +15,7 @@ import { keepsChanges } from '../../../lib/services/kept-changes.ts';
 import { pauseReasonOf } from '../../../lib/services/previous-version.ts';
 import { hasFailed, mayRestart } from '../../../lib/services/restart-rule.ts';
 import { MINUTE_MS } from '../../../lib/text/units.ts';
-import type { EndedSlot, StackPart } from '../../../proto/messages.ts';
+import type { StackPart } from '../../../proto/messages.ts';
 import type { Context, ControlClient } from '../../context.ts';
 import { awaitDone } from '../await-done.ts';
 import { queryProgress } from '../service/convergence.ts';

@@ -25,6 +25,7 @@ import {
   staysPausedForContents,
 } from '../../../lib/services/previous-version.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
+import { withHistory } from '../../../lib/services/version-history.ts';
 import { hasVersions, isNamedBy, isVersionNeeded, newestFiles } from '../../rules/files/file-users.ts';
 import { areObjectsArriving } from '../../rules/swarm/recovery.ts';
 import { differsBeyondConstraints } from '../../rules/versions/outdated.ts';
@@ -80,9 +81,9 @@ function withFile(spec: ServiceSpec, file: Secret | Config): ServiceSpec {
 }
 
 /** Returns the service with the version of the file; the same object if it has it. */
-function withVersion(service: Service, file: Secret | Config): Service {
+function withVersion(view: StoreView, service: Service, file: Secret | Config): Service {
   const spec = withFile(service.spec, file);
-  if (spec !== service.spec) return withContents(service, spec);
+  if (spec !== service.spec) return withContents(view, service, spec);
   // A rollback must not restore the old content of a secret that only the previous version uses.
   const { previousSpec } = service;
   if (previousSpec === undefined || file.kind !== 'secret' || isNamedBy(mainContainerOf(spec.task), file))
@@ -92,9 +93,9 @@ function withVersion(service: Service, file: Secret | Config): Service {
 }
 
 /** Returns the service with new contents. If no task must be replaced, the status of the last update is kept. */
-function withContents(service: Service, spec: ServiceSpec): Service {
+function withContents(view: StoreView, service: Service, spec: ServiceSpec): Service {
   const { updateStatus, unproven } = service;
-  const next = replaceSpec(service, spec);
+  const next = withHistory(replaceSpec(service, spec), service, view.tasksOfService(service.id));
   // A command that is running is not started again.
   const isPreparing = phaseOf(service).kind === 'preparing';
   if (isPreparing || staysPausedForContents(service)) {
@@ -116,7 +117,7 @@ function applyVersion(pass: Pass, view: StoreView, nowMs: number, file: Secret |
   const author = `${kind} ${spec.name}, version ${versionOf(file)}`;
   let isDone = true;
   for (const service of view.services.values()) {
-    const next = withVersion(service, file);
+    const next = withVersion(view, service, file);
     if (next === service) continue;
     isDone = false;
     if (isFull(pass)) break;

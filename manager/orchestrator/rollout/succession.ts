@@ -40,6 +40,8 @@ export interface SuccessionRules {
   readonly isLeaving: (task: Task) => boolean;
   /** False while an update is paused. */
   readonly mayStartNewVersion: boolean;
+  /** True while the new version waits for the run of a job. */
+  readonly awaitsRun?: boolean;
 }
 
 /** Reports whether `next` replaces `current`: it has the new version, or only `current` must leave its node. */

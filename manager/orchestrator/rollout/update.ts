@@ -85,7 +85,9 @@ export const decideUpdate: Decide = (view, context, focus) => {
     const scope = { pass, view, context, service };
     if (jobOf(service.spec) !== undefined) {
       // Jobs have no rolling update: the next run starts at once.
-      markProven(scope, (task) => task.specVersion !== service.specVersion);
+      const { updateStatus, ...withoutStatus } = service;
+      if (updateStatus?.state === 'rollback_started') put(pass, withoutStatus);
+      else markProven(scope, (task) => task.specVersion !== service.specVersion);
       continue;
     }
     const step = STEPS[phaseOf(service).kind];

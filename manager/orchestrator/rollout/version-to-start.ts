@@ -1,7 +1,9 @@
 import type { Service, Task } from '../../../lib/domain/objects.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
+import { awaitsRun, type ServicesAndTasks } from '../../../lib/services/dependencies.ts';
 import { isSameTaskButForContents, withSecretsOf } from '../../../lib/services/file-versions.ts';
 import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
+import { knownVersion } from '../../../lib/services/version-history.ts';
 import { phaseOf } from '../../rules/versions/phase.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { TaskVersion } from '../slots.ts';
@@ -10,14 +12,12 @@ import type { TaskVersion } from '../slots.ts';
  * Returns the version for a task that fills an empty slot. A version that has failed, or has yet to pass its command or
  * its trial, only gets tasks from an update. Undefined = no task may start.
  */
-export function versionToStart(
-  view: Pick<StoreView, 'tasksOfService'>,
-  service: Service,
-): TaskVersion | undefined {
+export function versionToStart(view: ServicesAndTasks, service: Service): TaskVersion | undefined {
   const current = { spec: service.spec.task, specVersion: service.specVersion };
   switch (phaseOf(service).kind) {
-    case 'steady':
     case 'updating':
+      return awaitsRun(view, service) ? (versionWhileHeldBack(view, service) ?? current) : current;
+    case 'steady':
     case 'rolling-back':
     case 'rollback-paused':
       return current;
@@ -49,6 +49,8 @@ function versionWhileHeldBack(
     specVersion !== service.specVersion && runningSinceMs !== undefined && withdrawnBecause === undefined;
   const last = view.tasksOfService(service.id).findLast(hasRun);
   const previous = canFallBack(service) ? previousVersion(service) : undefined;
+  if (previous !== undefined && knownVersion(service, previous.spec)?.result?.isComplete === true)
+    return undefined;
   if (last === undefined) return spec.autoscale?.minReplicas === 0 ? previous : undefined;
   // The last task may belong to an update that failed. A job has no updates: it goes on with what it ran last.
   const prefersPrevious = previous !== undefined && jobOf(spec) === undefined;

@@ -17,6 +17,7 @@ import { filesOfSpec } from '../../../lib/services/file-versions.ts';
 import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
 import { REFERENCES } from '../../../lib/services/references.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
+import { currentHistory } from '../../../lib/services/version-history.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import type { RollbackOnFailure, ServiceResponse } from '../../../proto/messages.ts';
 import { packRecord } from '../../../proto/packed-spec.ts';
@@ -85,6 +86,7 @@ function recordedService(
   const before = workingSpecOf(view, stored);
   if (change === 'updated' && next !== undefined) return [{ name, change, before, after: next.spec }];
   const { registryLogin, hasSeparateVolumes } = stored;
+  const history = currentHistory(stored, view.tasksOfService(id));
   return [
     {
       name,
@@ -92,6 +94,7 @@ function recordedService(
       before,
       ...(registryLogin && { registryLogin }),
       ...(hasSeparateVolumes && { hasSeparateVolumes }),
+      ...(history && { history: { versions: history.versions } }),
     },
   ];
 }

@@ -18,6 +18,7 @@ import { withProtectionOf } from '../../../lib/services/port-restrictions.ts';
 import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
 import { REFERENCES } from '../../../lib/services/references.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
+import { asReturned } from '../../../lib/services/version-history.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
 import type { ServiceResponse } from '../../../proto/messages.ts';
@@ -157,7 +158,7 @@ function recreate(
   { removed }: EarlierService,
 ): Outcome<ServiceResponse> {
   const container = resolveFiles(draft.view, `service "${spec.name}"`, mainContainerOf(spec.task));
-  const { registryLogin, hasSeparateVolumes } = removed ?? {};
+  const { registryLogin, hasSeparateVolumes, history } = removed ?? {};
   const service: Service = {
     kind: 'service',
     ...newObject(context),
@@ -165,8 +166,9 @@ function recreate(
     specVersion: 1,
     ...(registryLogin && { registryLogin }),
     ...(hasSeparateVolumes && { hasSeparateVolumes }),
+    ...(history && { history }),
   };
-  return storeService(draft.view, context, undefined, { service, warnings: [] });
+  return storeService(draft.view, context, undefined, { service: asReturned(service), warnings: [] });
 }
 
 /** Marks the version that the changes leave as failed, so that no rollback of the service returns to it. */

@@ -15,6 +15,7 @@ import {
 } from '../../../lib/services/image-tracking.ts';
 import { awaitsTrial } from '../../../lib/services/previous-version.ts';
 import { containerNamed, mapContainers } from '../../../lib/services/sidecars.ts';
+import { withHistory } from '../../../lib/services/version-history.ts';
 import { counted } from '../../../lib/text/units.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
@@ -358,7 +359,12 @@ function withRegistryAnswer(
     const { imageId: _before, ...unpinned } = container;
     return outdated.includes(sidecar?.name) ? { ...unpinned, image } : container;
   });
-  const next = withPlatforms(view, replaceSpec(tracked, { ...spec, task }), platformsIn([answer]));
+  const replaced = withHistory(
+    replaceSpec(tracked, { ...spec, task }),
+    tracked,
+    view.tasksOfService(tracked.id),
+  );
+  const next = withPlatforms(view, replaced, platformsIn([answer]));
   // Leave the status unset: a canary, or the waking of an idle service, only begins if no update is in progress.
   if (spec.release !== undefined || awaitsTrial(next)) return next;
   const message = `${answer.reference} refers to a new image in its registry`;

@@ -1,6 +1,10 @@
 import type { ServiceSpec, Task } from '../../../lib/domain/objects.ts';
 import { invalidArgument } from '../../../lib/errors.ts';
-import { dependencyCycle, formatDependency, unmetDependency } from '../../../lib/services/dependencies.ts';
+import {
+  cachedUnmetDependency,
+  dependencyCycle,
+  formatDependency,
+} from '../../../lib/services/dependencies.ts';
 import { findOneNamed } from '../../../lib/text/same-name.ts';
 import type { StoreView } from '../../store/store.ts';
 import { volumeWaitReason } from '../volumes/mount-rules.ts';
@@ -33,7 +37,7 @@ export function dependencyWarnings(view: StoreView, { dependsOn }: ServiceSpec):
 
 /** Returns a function that adds to a task's status what the task waits for: a dependency, or the node of its volume. */
 export function withWaitingReason(view: StoreView): (task: Task) => Task {
-  const reasons = new Map<string, string | undefined>();
+  const reasonOf = cachedUnmetDependency(view);
   return (task) => {
     const volumeProblem = volumeWaitReason(view, task);
     if (volumeProblem !== undefined) return { ...task, status: { ...task.status, error: volumeProblem } };
@@ -41,8 +45,7 @@ export function withWaitingReason(view: StoreView): (task: Task) => Task {
     const { serviceId } = task;
     const service = view.services.get(serviceId);
     if (service?.spec.dependsOn === undefined) return task;
-    if (!reasons.has(serviceId)) reasons.set(serviceId, unmetDependency(view, service.spec));
-    const error = reasons.get(serviceId);
+    const error = reasonOf(service, task);
     return error === undefined ? task : { ...task, status: { ...task.status, error } };
   };
 }

@@ -19,6 +19,7 @@ import { knownPlatforms } from '../../../lib/services/image-platforms.ts';
 import { withoutStaleLookups } from '../../../lib/services/image-tracking.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
 import { containerNamed, mainContainerOf, mapContainers } from '../../../lib/services/sidecars.ts';
+import { withHistory } from '../../../lib/services/version-history.ts';
 import { formatChoice } from '../../../lib/specification/autoscale-text.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
@@ -261,7 +262,12 @@ function changeService(
     }
     return storeService(view, context, service, { service: next, warnings });
   }
-  const next = withAnsweredPlatforms(view, replaceSpec(withoutStaleLookups(service, spec), spec), answers);
+  const replaced = replaceSpec(withoutStaleLookups(service, spec), spec);
+  const next = withAnsweredPlatforms(
+    view,
+    withHistory(replaced, service, view.tasksOfService(service.id)),
+    answers,
+  );
   const scaled = chosen.isScaled ? { ...next, scaling: scalingByUser(service, spec, context.nowMs) } : next;
   if (writtenForm !== undefined && next.specVersion !== service.specVersion)
     warnings.push(...dockerWaitWarnings(spec));

@@ -27,6 +27,13 @@ import {
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { withServingRestrictions } from '../../../lib/services/serving-guards.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
+import {
+  asReturned,
+  hasJustReturned,
+  knownVersion,
+  withHistory,
+  withKnown,
+} from '../../../lib/services/version-history.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
 import type { ServiceResponse, UndoneFiles } from '../../../proto/messages.ts';
@@ -152,6 +159,24 @@ function stoppedCommandWarnings({ spec: { name }, deployment }: Service): readon
   ];
 }
 
+/** Lets the restored version keep the result of its run, unless the user asks for one that failed. */
+function withEarlierResult(
+  view: StoreView,
+  restored: Service,
+  before: Service,
+  outcome: RevisionOutcome,
+): Service {
+  const service = asReturned(withHistory(restored, before, view.tasksOfService(before.id)), before);
+  if (!hasJustReturned(service)) return service;
+  if (outcome === 'failed') return withKnown(service, { result: { isComplete: false, endedSlots: [] } });
+  // Earlier releases stored no results.
+  const isUnknown =
+    isJob(service.spec.mode) && knownVersion(service, service.spec.task)?.result === undefined;
+  return isUnknown && outcome === 'ran'
+    ? withKnown(service, { result: { isComplete: true, endedSlots: [] } })
+    : service;
+}
+
 /**
  * Returns to an earlier specification. One that never ran gets an ordinary update, with its commands and its canary.
  * Throws if the specification is no longer valid.
@@ -188,7 +213,9 @@ export function rollBackTo(
     ...removedVolumeWarnings(view, service.spec, spec),
   ];
   // A revision counts as a new version. If it fails, a rollback returns to the last version that ran.
-  const next = isPrevious && outcome === 'ran' ? swapSpecs(view, service, spec) : replaceSpec(service, spec);
+  const replaced =
+    isPrevious && outcome === 'ran' ? swapSpecs(view, service, spec) : replaceSpec(service, spec);
+  const next = withEarlierResult(view, replaced, service, outcome);
   const hasChecks = spec.deployCommands !== undefined || spec.release !== undefined;
   if (outcome === 'failed' || (outcome === 'untried' && hasChecks)) {
     const isNew = next.specVersion !== service.specVersion;

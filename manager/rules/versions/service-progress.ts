@@ -141,7 +141,10 @@ function compareSlots(left: string, right: string): number {
 
 function slotsOf(observation: Observation): readonly SlotWithFailure[] {
   const { service, nodes } = observation;
-  const groups = groupBySlot(observation.tasks);
+  // An earlier run of a job may have had other slots, or the same specification.
+  const counts = (task: Task) =>
+    !isJob(service.spec.mode) || task.specVersion === service.specVersion || isWanted(task);
+  const groups = groupBySlot(observation.tasks.filter(counts));
   const isFilled = (slotTasks: readonly Task[]) =>
     slotTasks.some(isWanted) || finalTaskOf(slotTasks) !== undefined;
   const live = [...groups.keys()].filter((key) => isFilled(groups.get(key) ?? [])).sort(compareSlots);

@@ -142,7 +142,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['description', 'images', 'platform'],
     ['description', 'images', 'programPlatform'],
   ],
-  service: [['imagePlatforms'], ['lookupsFailingSinceMs'], ['handedAddresses'], ['turn']],
+  service: [['imagePlatforms'], ['lookupsFailingSinceMs'], ['handedAddresses'], ['turn'], ['history']],
   secret: [['restoredId']],
   config: [['restoredId']],
   backup: [

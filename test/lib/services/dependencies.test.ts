@@ -19,10 +19,13 @@ function reason(condition: Dependency['condition'], db: Service | undefined, ...
   const view = {
     servicesBy: stored(...(db === undefined ? [] : [db])),
     nodes: new Map([['n1', node('n1')]]),
-    tasksOfService: () => tasks,
+    tasksOfService: (id: string) => (id === db?.id ? tasks : []),
   };
   const { spec } = service();
-  return unmetDependency(view, { ...spec, dependsOn: { items: [{ service: 'DB', condition }] } });
+  return unmetDependency(view, {
+    ...service({ id: 'dependent' }),
+    spec: { ...spec, dependsOn: { items: [{ service: 'DB', condition }] } },
+  });
 }
 
 describe('unmetDependency', () => {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import type { Change, Service, StoreObject, Task } from '../../../lib/domain/objects.ts';
 import { decideConstraints } from '../../../manager/orchestrator/constraint-enforcer.ts';
 import { decideGlobal } from '../../../manager/orchestrator/global.ts';
+import { decideJobResults } from '../../../manager/orchestrator/job-results.ts';
 import { decideOrphans, decideReaper } from '../../../manager/orchestrator/reaper.ts';
 import { decideReplicated } from '../../../manager/orchestrator/replicated.ts';
 import { decideRestart } from '../../../manager/orchestrator/restart.ts';
@@ -18,6 +19,7 @@ import type { Decide, StoreView } from '../../../manager/store/store.ts';
 
 /** The controllers in the order of manager/orchestrator/README.md. */
 export const CONTROLLERS: readonly Decide[] = [
+  decideJobResults,
   decideOrphans,
   decideConstraints,
   decideReleases,

@@ -15,14 +15,14 @@ import { isRunning } from '../../../manager/orchestrator/slots.ts';
 import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
 import { volumesOf } from '../cluster/mounts.ts';
 import { mayStart } from './dependencies.ts';
-import type { Moment } from './present.ts';
+import type { Moment, Present } from './present.ts';
 
 /**
  * Checks the cluster after a task was created or changed, and throws if a guarantee is broken. `entryTasks` has all
  * tasks that the same entry creates or changes, by ID. `services` has the services after the entry.
  */
 type ChangeRule = (
-  moment: Moment,
+  moment: Present,
   before: Task | undefined,
   task: Task,
   entryTasks: ReadonlyMap<string, Task>,
@@ -142,7 +142,7 @@ function checkPriority(
 
 /** A task only starts after the services that its service depends on. */
 function checkOrder(
-  moment: Moment,
+  moment: Present,
   before: Task | undefined,
   task: Task,
   entryTasks: ReadonlyMap<string, Task>,
@@ -161,8 +161,9 @@ function checkOrder(
             ? { ...one, desiredState: 'RUNNING' }
             : one,
       );
+  const awaiting = moment.runs.awaitedBy(moment, service, task);
   assert.ok(
-    mayStart(moment, service) || mayStart({ ...moment, tasksOfService }, service),
+    mayStart(moment, awaiting) || mayStart({ ...moment, tasksOfService }, awaiting),
     `task ${task.id} of ${service.spec.name} starts before its dependencies`,
   );
 }

@@ -1,19 +1,74 @@
-import { type Dependency, isWanted, type Service, type Task } from '../../../lib/domain/objects.ts';
+import {
+  type Dependency,
+  isWanted,
+  type Service,
+  type Task,
+  type TaskSpec,
+} from '../../../lib/domain/objects.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
+import { knownVersion } from '../../../lib/services/version-history.ts';
 import { slotKeyOf } from '../../../manager/orchestrator/slots.ts';
-import type { Moment } from './present.ts';
+import type { StoreView } from '../../../manager/store/store.ts';
+
+type Swarm = Pick<StoreView, 'services' | 'nodes' | 'tasksOfService'>;
 
 /** Returns whether all dependencies of a service are satisfied. Does not use the code of the product. */
-export function mayStart(moment: Omit<Moment, 'tasks'>, { spec }: Service): boolean {
+export function mayStart(moment: Swarm, { spec }: Service): boolean {
   return (spec.dependsOn?.items ?? []).every((dependency) => isSatisfied(moment, dependency));
 }
 
-function isSatisfied(moment: Omit<Moment, 'tasks'>, { service: name, condition }: Dependency): boolean {
+/** Remembers which jobs have run for which versions. */
+export interface RunMemory {
+  note(moment: Swarm, object: Service | Task): void;
+  /** Returns the service with only the dependencies for which this task has to wait. */
+  awaitedBy(moment: Swarm, service: Service, task: Task): Service;
+}
+
+export function createRunMemory(): RunMemory {
+  const met = new Set<string>();
+  const started = new Set<string>();
+  const nameOf = (service: string, { container, forceUpdate }: TaskSpec) =>
+    `${service} ${container.image} ${forceUpdate}`;
+  return {
+    note(moment, object) {
+      if (object.kind === 'task' && object.status.state === 'RUNNING')
+        started.add(nameOf(object.serviceName, object.spec));
+      if (object.kind === 'task' && object.status.state !== 'COMPLETE') return;
+      // A restored service has had its runs in another swarm.
+      if (object.kind === 'service' && moment.tasksOfService(object.id).length === 0) {
+        for (const { name, task } of [object.spec, object.previousSpec ?? object.spec])
+          if (knownVersion(object, task)?.isCleared === true) started.add(nameOf(name, task));
+      }
+      for (const { spec } of moment.services.values()) {
+        for (const dependency of spec.dependsOn?.items ?? [])
+          if (isSatisfied(moment, dependency))
+            met.add(`${nameOf(spec.name, spec.task)} ${dependency.service}`);
+      }
+    },
+    awaitedBy(moment, service, task) {
+      const { spec, previousSpec = spec } = service;
+      const version = nameOf(spec.name, task.spec);
+      const own = task.specVersion === service.specVersion ? spec : previousSpec;
+      const items = (spec.dependsOn?.items ?? []).filter(({ service: name, condition }) => {
+        if (!own.dependsOn?.items.some((one) => one.service === name)) return false;
+        const isRun =
+          condition === 'completed' ||
+          [...moment.services.values()].some((one) => one.spec.name === name && isJob(one.spec.mode));
+        return !isRun || !(started.has(version) || met.has(`${version} ${name}`));
+      });
+      return { ...service, spec: { ...spec, dependsOn: { items } } };
+    },
+  };
+}
+
+function isSatisfied(moment: Swarm, { service: name, condition }: Dependency): boolean {
   const service = [...moment.services.values()].find(({ spec }) => spec.name === name);
   if (service === undefined) return false;
   const tasks = moment.tasksOfService(service.id);
   const isDone = ({ specVersion, status }: Task): boolean =>
-    isJob(service.spec.mode) && specVersion === service.specVersion && status.state === 'COMPLETE';
+    (isJob(service.spec.mode) || condition === 'completed') &&
+    specVersion === service.specVersion &&
+    status.state === 'COMPLETE';
   if (condition === 'completed') {
     const { mode } = service.spec;
     const slots = new Set(tasks.filter(isWanted).map(slotKeyOf));

@@ -1,4 +1,5 @@
 import type { Change, Node, Service, Task, Volume } from '../../../lib/domain/objects.ts';
+import { createRunMemory, type RunMemory } from './dependencies.ts';
 
 /** The services, nodes, tasks and volumes of a cluster at one moment. */
 export interface Moment {
@@ -11,6 +12,7 @@ export interface Moment {
 
 /** The state after each single change of an entry, because an entry can combine several decisions. */
 export interface Present extends Moment {
+  readonly runs: RunMemory;
   /** Applies a change, and returns the previous version of the changed task. */
   apply(change: Change): Task | undefined;
 }
@@ -27,7 +29,8 @@ export function createPresent(): Present {
     tasks.delete(id);
     idsByService.get(task.serviceId)?.delete(id);
   };
-  return {
+  const present: Present = {
+    runs: createRunMemory(),
     services,
     nodes,
     tasks,
@@ -46,6 +49,7 @@ export function createPresent(): Present {
       if (object.kind === 'service') services.set(object.id, object);
       else if (object.kind === 'node') nodes.set(object.id, object);
       else if (object.kind === 'volume') volumes.set(object.id, object);
+      if (object.kind === 'service') present.runs.note(present, object);
       if (object.kind !== 'task') return undefined;
       const before = tasks.get(object.id);
       tasks.set(object.id, object);
@@ -53,7 +57,9 @@ export function createPresent(): Present {
         const ids = idsByService.get(object.serviceId) ?? new Set();
         idsByService.set(object.serviceId, ids.add(object.id));
       }
+      present.runs.note(present, object);
       return before;
     },
   };
+  return present;
 }

@@ -145,8 +145,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replacements: [
       {
         module: 'manager/orchestrator/dependents',
-        from: 'if (spec.dependsOn === undefined)',
-        to: 'if (isPlanted || spec.dependsOn === undefined)',
+        from: 'if (service.spec.dependsOn === undefined)',
+        to: 'if (isPlanted || service.spec.dependsOn === undefined)',
       },
     ],
   },

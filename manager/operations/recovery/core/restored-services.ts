@@ -27,6 +27,7 @@ import { hasAllTraffic, isReleasing } from '../../../../lib/services/release.ts'
 import { mayRestart } from '../../../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../../../lib/services/service-mode.ts';
 import { mapContainers } from '../../../../lib/services/sidecars.ts';
+import { hasJustReturned, knownVersion } from '../../../../lib/services/version-history.ts';
 import { mayMount } from '../../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
@@ -270,6 +271,8 @@ function endedTasks(old: Service, service: Service, tasks: readonly Task[]): rea
   }));
 }
 
+const EMPTY_SWARM = { servicesBy: { named: () => [] }, nodes: new Map(), tasksOfService: () => [] };
+
 /** Returns first tasks on the nodes that get their folders, because the scheduler only follows volumes that are bound. */
 function tasksAtTheirData(
   data: RestoredData,
@@ -289,7 +292,7 @@ function tasksAtTheirData(
   return [...slots].slice(0, Math.min(mode.replicas, MAX_JOB_TASKS)).flatMap(([slot, [first]]) => {
     const node = newNodeOf(data.nodes, first?.nodeId ?? '');
     if (node?.spec.availability !== 'active' || !nodeMatches(constraints, node)) return [];
-    const taskVersion = versionToStart({ tasksOfService: () => [] }, service);
+    const taskVersion = versionToStart(EMPTY_SWARM, service);
     const request = { service, slot, nodeId: node.id, desiredState: 'RUNNING', message: 'restored' } as const;
     return taskVersion === undefined ? [] : createTask({ ...request, taskVersion }, context);
   });
@@ -302,8 +305,9 @@ function changeWarnings(saved: Service, service: Service, ended: readonly Task[]
     ? []
     : task.placement.constraints.filter((text) => !before.includes(text));
   const isOneTime = jobOf(service.spec) !== undefined && scheduleOf(service.spec) === undefined;
-  const isDone =
-    mode.kind === 'replicated-job' && new Set(ended.map(({ slot }) => slot)).size >= mode.replicas;
+  const isDone = hasJustReturned(service)
+    ? knownVersion(service, task)?.result?.isComplete === true
+    : mode.kind === 'replicated-job' && new Set(ended.map(({ slot }) => slot)).size >= mode.replicas;
   const version =
     service.specVersion === saved.specVersion
       ? 'keeps its unfinished update, because its previous version lets more clients in'

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { DEFAULT_RESTART_POLICY } from '../../../../lib/defaults.ts';
 import {
+  type EndedSlot,
   isWanted,
   type RestartPolicy,
   type ServiceMode,
@@ -11,7 +12,6 @@ import { unmetDependency } from '../../../../lib/services/dependencies.ts';
 import { decideJobs } from '../../../../manager/orchestrator/jobs.ts';
 import { createServiceRule, updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
 import { rollBackServiceRule } from '../../../../manager/rules/versions/revision-rules.ts';
-import type { EndedSlot } from '../../../../proto/messages.ts';
 import { UPGRADED_CLUSTER } from '../../api/api-store.ts';
 import { serviceSpec } from '../../api/cluster-samples.ts';
 import {
@@ -64,6 +64,9 @@ function migration(mode: ServiceMode, policy: Partial<RestartPolicy> = { conditi
           ? updateServiceRule(store.view, context(), { ...asked, rollback: true })
           : rollBackServiceRule(store.view, context(), { ...asked, number });
       apply(store, changes);
+      // Beside a manager of an earlier release, no results are stored.
+      const { history: _history, ...stored } = store.view.services.get(id) ?? assert.fail();
+      setObject(store, stored);
       run();
       store.nowMs += 60_000;
       run();
@@ -71,8 +74,9 @@ function migration(mode: ServiceMode, policy: Partial<RestartPolicy> = { conditi
     starting: () => wanted().map(({ spec }) => spec.container.args.join()),
     unmet: () =>
       unmetDependency(store.view, {
-        ...base,
-        dependsOn: { items: [{ service: 'migrate', condition: 'completed' }] },
+        ...created.result.service,
+        id: 'web',
+        spec: { ...base, dependsOn: { items: [{ service: 'migrate', condition: 'completed' }] } },
       }),
   };
 }

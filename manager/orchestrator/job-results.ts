@@ -1,0 +1,117 @@
+import { type EndedSlot, isWanted, type Service, type VersionHistory } from '../../lib/domain/objects.ts';
+import { scheduleOf } from '../../lib/schedules/schedule.ts';
+import { awaitedRuns, awaitsRun } from '../../lib/services/dependencies.ts';
+import { isHeldBack } from '../../lib/services/deploy-commands.ts';
+import { isJob } from '../../lib/services/service-mode.ts';
+import {
+  hasJustReturned,
+  isCleared,
+  knownVersion,
+  resultOf,
+  versionKey,
+  withKnown,
+} from '../../lib/services/version-history.ts';
+import { isSameName } from '../../lib/text/same-name.ts';
+import { createPlacementCheck } from '../rules/placement/placement-check.ts';
+import { tasksForEndedSlots } from '../rules/versions/ended-slots.ts';
+import { managersHave } from '../store/core/manager-formats.ts';
+import type { Decide, StoreView } from '../store/store.ts';
+import { withDependents } from './dependents.ts';
+import {
+  allServicesToCheck,
+  createPass,
+  isFull,
+  put,
+  type ServicePass,
+  toDecision,
+  waitsUntil,
+} from './pass.ts';
+
+/** Docker's client sends a stack service by service, so a migration may arrive this long after the version that needs it. */
+const SAME_DEPLOY_MS = 30_000;
+
+/**
+ * Gives a version that a rollback has restored the stored result of its run, while other controllers leave the service
+ * alone. Also records for which versions the jobs that they await have run.
+ */
+export const decideJobResults: Decide = (view, context, focus) => {
+  const pass = createPass();
+  let isWaiting = false;
+  for (const id of allServicesToCheck(pass, view, withDependents(view, focus))) {
+    const service = view.services.get(id);
+    if (service === undefined) continue;
+    const scope = { pass, view, context, service };
+    if (hasJustReturned(service)) restoreResult(scope);
+    else if (awaitsClearance(view, service)) {
+      isWaiting = true;
+      if (mayClear(scope)) put(pass, withKnown(service, { isCleared: true }));
+    }
+  }
+  return isWaiting ? { ...toDecision(pass), waitsFor: 'anything' } : toDecision(pass);
+};
+
+function awaitsClearance(view: StoreView, service: Service): boolean {
+  const { spec } = service;
+  return awaitedRuns(view, spec).length > 0 && knownVersion(service, spec.task)?.isCleared !== true;
+}
+
+function mayClear(scope: ServicePass): boolean {
+  const { view, service } = scope;
+  const { spec } = service;
+  if (isHeldBack(service) || !managersHave(view, 'deploys')) return false;
+  if (isCleared(service, view.tasksOfService(service.id), spec.task)) return true;
+  // A version may get its first task much later, by scaling or by its schedule.
+  if (awaitsRun(view, service)) return false;
+  return !waitsUntil(scope, (service.updatedAtMs || scope.context.nowMs) + SAME_DEPLOY_MS);
+}
+
+function restoreResult({ pass, view, context, service }: ServicePass): void {
+  const dependents = [...view.services.values()].filter(({ spec }) =>
+    awaitedRuns(view, spec).some(({ service: name }) => isSameName(name, service.spec.name)),
+  );
+  // A program that failed and that nothing awaits may be a worker, which its user wants back.
+  const keepsFailures = isJob(service.spec.mode) || dependents.length > 0;
+  const ended = endedSlotsOf(view, service).filter(({ error }) => keepsFailures || error === undefined);
+  for (const task of tasksForEndedSlots(view, context, service, ended)) {
+    if (isFull(pass)) return;
+    put(pass, task);
+  }
+  const withdrawn = withdrawnRun(view, service, dependents);
+  const versions = service.history?.versions ?? [];
+  put(pass, { ...service, history: { versions, ...(withdrawn && { withdrawn }) } });
+}
+
+function endedSlotsOf(view: StoreView, service: Service): readonly EndedSlot[] {
+  const { mode, task } = service.spec;
+  const result = knownVersion(service, task)?.result;
+  if (result === undefined || isHeldBack(service) || scheduleOf(service.spec) !== undefined) return [];
+  if (!result.isComplete) return result.endedSlots;
+  if ('replicas' in mode)
+    return Array.from({ length: mode.replicas }, (_, index) => ({ slot: index + 1, nodeId: '' }));
+  const placement = createPlacementCheck();
+  return [...view.nodes.values()]
+    .filter((node) => placement(task.placement.constraints, node) === undefined)
+    .map(({ id }) => ({ slot: 0, nodeId: id }));
+}
+
+/** Returns the run that a rollback has left before it completed, with the versions that were waiting for it. */
+function withdrawnRun(
+  view: StoreView,
+  { id, spec, specVersion, history }: Service,
+  dependents: readonly Service[],
+): VersionHistory['withdrawn'] {
+  const earlier = history?.withdrawn?.key === versionKey(spec.task) ? undefined : history?.withdrawn;
+  const key = history?.returned?.leftKey;
+  const leftTasks = view.tasksOfService(id).filter((task) => task.specVersion === specVersion - 1);
+  if (key === undefined || resultOf(spec, leftTasks).isComplete) return earlier;
+  const dependentKeys = dependents.flatMap((dependent) => {
+    const tasks = view.tasksOfService(dependent.id);
+    const current = dependent.spec.task;
+    const returnsToo = dependent.updateStatus?.state === 'rollback_started' || hasJustReturned(dependent);
+    const versions = [current, ...tasks.filter(isWanted).map((task) => task.spec)];
+    return [...new Map(versions.map((version) => [versionKey(version), version]))]
+      .filter(([, version]) => !isCleared(dependent, tasks, version))
+      .flatMap(([waiting]) => (returnsToo && waiting === versionKey(current) ? [] : waiting));
+  });
+  return dependentKeys.length === 0 ? undefined : { key, dependentKeys };
+}
