@@ -14,6 +14,7 @@ import type { Handlers } from '../../proto/method.ts';
 import type { controlMethods } from '../../proto/services.ts';
 import { listDeploys, reportDeploy, rollBackStackRule } from '../rules/deploys/history.ts';
 import { withDeploy } from '../rules/deploys/new-deploy.ts';
+import { asAsked } from '../rules/deploys/shared-guards.ts';
 import {
   createFileRule,
   filesOf,
@@ -202,21 +203,13 @@ export type ApiCalls = ReturnType<typeof apiCalls>;
 
 const ROLLBACK = { action: 'rollback' } as const;
 
-function apiCalls(dependencies: ControlApiDependencies) {
-  const {
-    store,
-    nowMs,
-    newId,
-    newJoinToken,
-    newUnlockKey,
-    log,
-    checkPlan,
-    defer = setImmediate,
-  } = dependencies;
-  const context = (author = '', { commit, build, services }: DeploySource = {}): RuleContext => ({
-    ...{ nowMs: nowMs(), newId, author, commit },
-    buildOf: (name) => build ?? services?.find(({ spec }) => spec.name === name)?.build,
-  });
+/** Creates the calls that store a deploy, or plan one. */
+function deployCalls(
+  dependencies: ControlApiDependencies,
+  context: (author?: string, source?: DeploySource) => RuleContext,
+  asStored: (service: Service) => Service,
+) {
+  const { store, log, checkPlan, defer = setImmediate } = dependencies;
   const deploying =
     (
       asked: Parameters<typeof withDeploy>[3],
@@ -228,7 +221,6 @@ function apiCalls(dependencies: ControlApiDependencies) {
       const by = context(author, source);
       return withDeploy(view, by, rule(view, by), asked);
     };
-  const asStored = (service: Service) => withoutLogin(store.view().services.get(service.id) ?? service);
   const changeService = async (message: string, rule: Rule<ServiceResponse>, login?: RegistryLogin) => {
     const logins = login && checkPlan === undefined ? loginsOf(store.view()) : undefined;
     const response = await commitEverywhere(dependencies, (watched) => commit(watched, rule));
@@ -238,6 +230,80 @@ function apiCalls(dependencies: ControlApiDependencies) {
     const shared = await shareLogins(store, [serviceId], logins);
     return { ...response, service, warnings: [...response.warnings, ...shared] };
   };
+
+  return {
+    createService: async (spec: ServiceSpec, extras?: ServiceExtras, source?: DeploySource) => {
+      const rule = deploying({ action: 'deploy' }, extras?.author, source, (view, by) =>
+        createServiceRule(view, by, spec, extras),
+      );
+      return changeService('Created a service.', rule, extras?.registryLogin);
+    },
+    /** `answers` are the results of looking up the images. For `author`, see RuleContext. */
+    updateService: async (request: UpdateServiceRequest, answers?: ImageAnswers, author?: string) => {
+      const { rollback, rollbackOnFailure } = request;
+      const asked = rollback ? ROLLBACK : ({ action: 'deploy', rollbackOnFailure } as const);
+      const rule = deploying(asked, author, request, (view, by) =>
+        updateServiceRule(view, by, request, answers),
+      );
+      return changeService(
+        rollback ? 'Rolled back a service.' : 'Updated a service.',
+        rule,
+        request.registryLogin,
+      );
+    },
+    abortService: (reference: string, author: string) =>
+      changeService(
+        'Aborted an update.',
+        deploying(ROLLBACK, author, {}, (view, by) => abortServiceRule(view, by, reference)),
+      ),
+    rollBackService: (request: RollBackServiceRequest, author: string) =>
+      changeService(
+        'Rolled back a service.',
+        deploying(ROLLBACK, author, {}, (view, by) => rollBackServiceRule(view, by, request)),
+      ),
+    rollBackStack: async (request: RollBackStackRequest, author: string) => {
+      const response = await commitEverywhere(dependencies, (watched) =>
+        commit(watched, (view) => rollBackStackRule(view, context(author), request)),
+      );
+      log('info', 'Rolled back a stack.', { name: request.name, to: response.to });
+      return response;
+    },
+    /** `answers` are the results of looking up the stack's images in their registries. */
+    deployStack: async (request: DeployStackRequest, answers: StackAnswers, author: string) => {
+      const rule = (view: StoreView) => deployStackSteps(view, context(author, request), request, answers);
+      const withLogins = request.services.filter(({ registryLogin }) => registryLogin !== undefined);
+      const logins = withLogins.length === 0 || checkPlan !== undefined ? undefined : loginsOf(store.view());
+      const response = await commitEverywhere(dependencies, (watched) => commitInSteps(watched, rule, defer));
+      const changedParts = response.parts.filter(
+        ({ outcome }) => outcome !== 'unchanged' && outcome !== 'left',
+      );
+      log('info', 'Deployed a stack.', { name: request.name, changed: changedParts.length });
+      const names = new Set(withLogins.map(({ spec }) => spec.name));
+      const ids = response.parts.flatMap(({ kind, id, name }) =>
+        kind === 'service' && names.has(name) ? id : [],
+      );
+      return { ...response, warnings: [...response.warnings, ...(await shareLogins(store, ids, logins))] };
+    },
+    planStack: async (request: DeployStackRequest, answers: StackAnswers): Promise<StackPlan> => {
+      const steps = deployStackSteps(store.view(), context(), request, answers);
+      const { changes, result } = await finishSteps(steps, defer);
+      checkPlan?.(store.view(), changes);
+      const services = asAsked(changes).flatMap((change) =>
+        change.kind === 'put' && change.object.kind === 'service' ? [change.object.spec] : [],
+      );
+      const { deployId: _unstored, ...plan } = result;
+      return { ...plan, services };
+    },
+  };
+}
+
+function apiCalls(dependencies: ControlApiDependencies) {
+  const { store, nowMs, newId, newJoinToken, newUnlockKey, log, checkPlan } = dependencies;
+  const context = (author = '', { commit, build, services }: DeploySource = {}): RuleContext => ({
+    ...{ nowMs: nowMs(), newId, author, commit },
+    buildOf: (name) => build ?? services?.find(({ spec }) => spec.name === name)?.build,
+  });
+  const asStored = (service: Service) => withoutLogin(store.view().services.get(service.id) ?? service);
 
   const calls = {
     ...taskCalls(dependencies, context, asStored),
@@ -317,66 +383,7 @@ function apiCalls(dependencies: ControlApiDependencies) {
 
   return {
     ...calls,
-    createService: async (spec: ServiceSpec, extras?: ServiceExtras, source?: DeploySource) => {
-      const rule = deploying({ action: 'deploy' }, extras?.author, source, (view, by) =>
-        createServiceRule(view, by, spec, extras),
-      );
-      return changeService('Created a service.', rule, extras?.registryLogin);
-    },
-    /** `answers` are the results of looking up the images. For `author`, see RuleContext. */
-    updateService: async (request: UpdateServiceRequest, answers?: ImageAnswers, author?: string) => {
-      const { rollback, rollbackOnFailure } = request;
-      const asked = rollback ? ROLLBACK : ({ action: 'deploy', rollbackOnFailure } as const);
-      const rule = deploying(asked, author, request, (view, by) =>
-        updateServiceRule(view, by, request, answers),
-      );
-      return changeService(
-        rollback ? 'Rolled back a service.' : 'Updated a service.',
-        rule,
-        request.registryLogin,
-      );
-    },
-    abortService: (reference: string, author: string) =>
-      changeService(
-        'Aborted an update.',
-        deploying(ROLLBACK, author, {}, (view, by) => abortServiceRule(view, by, reference)),
-      ),
-    rollBackService: (request: RollBackServiceRequest, author: string) =>
-      changeService(
-        'Rolled back a service.',
-        deploying(ROLLBACK, author, {}, (view, by) => rollBackServiceRule(view, by, request)),
-      ),
-    rollBackStack: async (request: RollBackStackRequest, author: string) => {
-      const response = await commit(store, (view) => rollBackStackRule(view, context(author), request));
-      log('info', 'Rolled back a stack.', { name: request.name, to: response.to });
-      return response;
-    },
-    /** `answers` are the results of looking up the stack's images in their registries. */
-    deployStack: async (request: DeployStackRequest, answers: StackAnswers, author: string) => {
-      const rule = (view: StoreView) => deployStackSteps(view, context(author, request), request, answers);
-      const withLogins = request.services.filter(({ registryLogin }) => registryLogin !== undefined);
-      const logins = withLogins.length === 0 || checkPlan !== undefined ? undefined : loginsOf(store.view());
-      const response = await commitEverywhere(dependencies, (watched) => commitInSteps(watched, rule, defer));
-      const changedParts = response.parts.filter(
-        ({ outcome }) => outcome !== 'unchanged' && outcome !== 'left',
-      );
-      log('info', 'Deployed a stack.', { name: request.name, changed: changedParts.length });
-      const names = new Set(withLogins.map(({ spec }) => spec.name));
-      const ids = response.parts.flatMap(({ kind, id, name }) =>
-        kind === 'service' && names.has(name) ? id : [],
-      );
-      return { ...response, warnings: [...response.warnings, ...(await shareLogins(store, ids, logins))] };
-    },
-    planStack: async (request: DeployStackRequest, answers: StackAnswers): Promise<StackPlan> => {
-      const steps = deployStackSteps(store.view(), context(), request, answers);
-      const { changes, result } = await finishSteps(steps, defer);
-      checkPlan?.(store.view(), changes);
-      const services = changes.flatMap((change) =>
-        change.kind === 'put' && change.object.kind === 'service' ? [change.object.spec] : [],
-      );
-      const { deployId: _unstored, ...plan } = result;
-      return { ...plan, services };
-    },
+    ...deployCalls(dependencies, context, asStored),
   };
 }
 

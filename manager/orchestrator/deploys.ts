@@ -7,8 +7,14 @@ import { isHeldBack } from '../../lib/services/deploy-commands.ts';
 import { awaitedParts, hasEnded } from '../../lib/services/deploys.ts';
 import { formatDuration, MINUTE_MS } from '../../lib/text/units.ts';
 import { automaticRollback, surplusOf } from '../rules/deploys/history.ts';
-import { hasRemovalsLeft, lastRemovals, roomForTasks } from '../rules/deploys/last-removals.ts';
+import {
+  hasLastChanges,
+  hasRemovalsLeft,
+  lastRemovals,
+  roomForTasks,
+} from '../rules/deploys/last-removals.ts';
 import { historyAround } from '../rules/deploys/new-deploy.ts';
+import { lastLabelChanges } from '../rules/deploys/shared-guards.ts';
 import { createStandings, isTakenBack, progressOfPart, STABLE_MS } from '../rules/deploys/standing.ts';
 import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
@@ -183,7 +189,7 @@ function finish(scope: DeployPass, stableAtMs: number): void {
     }
   } else if (describe(refusals).length > 0)
     end(scope, { state: 'failed', message: describe(refusals).join('; ') });
-  else if (hasRemovalsLeft(deploy)) prune(scope);
+  else if (hasLastChanges(deploy)) makeLastChanges(scope);
   else {
     const away = `not reachable, and without this deploy until they return: node ${shortList(absent.map(nameOf))}`;
     const warnings = [...deploy.warnings, ...describe(unserved), ...(absent.length === 0 ? [] : [away])];
@@ -191,11 +197,15 @@ function finish(scope: DeployPass, stableAtMs: number): void {
   }
 }
 
-function prune(scope: DeployPass): void {
-  const { pass, view, deploy } = scope;
+function makeLastChanges(scope: DeployPass): void {
+  const { pass, view, context, deploy } = scope;
   if (isOvertaken(scope))
-    end(scope, { state: 'replaced', message: 'another deploy began before this one had removed anything' });
-  else addChanges(pass, lastRemovals(view, deploy));
+    end(scope, {
+      state: 'replaced',
+      message: 'another deploy began before this one had made its last changes',
+    });
+  else if (hasRemovalsLeft(deploy)) addChanges(pass, lastRemovals(view, deploy));
+  else addChanges(pass, lastLabelChanges(view, deploy, context.nowMs));
 }
 
 function resultOf({ view, standingOf }: DeployPass, part: DeployPart): NonNullable<DeployPart['result']> {
@@ -214,7 +224,16 @@ function end(scope: DeployPass, result: Pick<Deploy, 'state'> & Partial<Deploy>)
   const parts = deploy.parts.map((part) =>
     awaited.has(part) ? { ...part, result: resultOf(scope, part) } : part,
   );
-  const ended = { ...deploy, ...result, parts, endedAtMs: context.nowMs };
+  const unmade = parts.flatMap(({ name, lastLabels }) =>
+    lastLabels ? `the middlewares of ${name} let nobody new in, because the deploy has not succeeded` : [],
+  );
+  const ended = {
+    ...deploy,
+    warnings: [...deploy.warnings, ...unmade],
+    ...result,
+    parts,
+    endedAtMs: context.nowMs,
+  };
   if (ended.state === 'succeeded' || !deploy.rollbackOnFailure || isOvertaken(scope)) put(pass, ended);
   // A rollback may fill a log entry by itself.
   else if (pass.budget.changes.length > 0) pass.unfinished.push(deploy.id);

@@ -45,7 +45,7 @@ const FOR_VIEWERS = [
     `GetService ListRevisions GetRevision ExplainTask GetTask GetNode NetworkUse ListClusterVolumes
     ListStacks GetCertificate ListCertificates PlanRollBack ServiceConnections Events Logs
     ListServices ListTasks ListNodes ListNetworks GetNetwork ListFiles GetCluster Watch ListShares WhoAmI
-    GetRootRotation GetFile ListProblems`,
+    GetRootRotation GetFile ListProblems GetDeploy ListDeploys`,
   ),
   ...named('Holdings', 'NodeContainers NodeVolumes NodeNetworks NodeDisk NodeLoad ServiceHistory'),
   ...named('Containers', 'Inspect Stats List Top Logs'),
@@ -59,7 +59,7 @@ const FOR_DEPLOYERS = [
     'Control',
     `PlanChange CreateService UpdateService RollBackService RebalanceService RunService SuspendService PromoteService
     AbortService RemoveService CreateNetwork RemoveNetwork CreateFile UpdateFile RemoveFile
-    DeployStack PlanStack RemoveStack ReleasePath
+    DeployStack PlanStack RemoveStack ReleasePath RollBackStack PlanStackRollback
     FollowRepository ListRepositories RemoveRepository SuspendRepository SyncRepository`,
   ),
   ...named('Details', 'InspectDistribution FindLocalImage'),

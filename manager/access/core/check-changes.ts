@@ -28,7 +28,8 @@ import { isSameData } from '../../../lib/same-data.ts';
 import { mayMount } from '../../../lib/services/volume-mounts.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
-import { hasRemovalsLeft, plannedRemovals } from '../../rules/deploys/last-removals.ts';
+import { hasLastChanges, plannedRemovals } from '../../rules/deploys/last-removals.ts';
+import { asAsked } from '../../rules/deploys/shared-guards.ts';
 import { mayNeedFile, newestNamed } from '../../rules/files/file-users.ts';
 import { findObject } from '../../store/core/indexes.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -303,7 +304,7 @@ export function requireAllowedChanges(
   requireSameLabelUse({ view, caller, mayChange }, changes);
   if (touchesWeb) requireOwnRoutes({ view, caller, mayChange }, changes, candidates);
   const deploy = objects.find((object) => object.kind === 'deploy');
-  if (deploy === undefined || !hasRemovalsLeft(deploy)) return;
-  const others = changes.filter((change) => change.kind === 'remove' || change.object !== deploy);
+  if (deploy === undefined || !hasLastChanges(deploy)) return;
+  const others = asAsked(changes).filter((change) => change.kind === 'remove' || change.object !== deploy);
   requireAllowedChanges(view, caller, [...others, ...plannedRemovals(view, deploy)], provenImages);
 }

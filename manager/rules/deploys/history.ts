@@ -42,7 +42,8 @@ export function surplusOf(history: readonly Deploy[]): readonly Deploy[] {
 
 /** The record has logins and the contents of configs. */
 function shown(deploy: Deploy): Deploy {
-  return { ...deploy, packedRecord: '', heldFileIds: [] };
+  const parts = deploy.parts.map(({ lastLabels: _passwords, ...part }) => part);
+  return { ...deploy, parts, packedRecord: '', heldFileIds: [] };
 }
 
 export function listDeploys(view: StoreView, { of, reference }: ListDeploysRequest): readonly Deploy[] {

@@ -14,6 +14,10 @@ export function hasRemovalsLeft({ parts }: Deploy): boolean {
   return parts.some(({ change }) => change === 'pruned');
 }
 
+export function hasLastChanges(deploy: Deploy): boolean {
+  return hasRemovalsLeft(deploy) || deploy.parts.some(({ lastLabels }) => lastLabels !== undefined);
+}
+
 /** Returns nothing for a part that is gone, or that belongs to another stack by now. */
 function removalOfPart(view: StoreView, stack: string, { kind, id }: DeployPart): readonly Change[] {
   if (kind === 'secret' || kind === 'config') {

@@ -10,8 +10,10 @@ import { checkWrite, withStoredDeploy } from '../check/check-write.ts';
 import type { RuleContext } from '../rule.ts';
 import { canRunBeside } from '../stacks/stack-domains.ts';
 import { sortByDependencies } from '../stacks/stack-services.ts';
+import { isUnproven } from '../versions/service-revisions.ts';
 import { type DeployRequest, newDeploy } from './new-deploy.ts';
 import { withTurns } from './order.ts';
+import { withOldGuards } from './shared-guards.ts';
 import { createStandings, isStable } from './standing.ts';
 
 export interface StackChange extends Omit<DeployRequest, 'serviceAfter'> {
@@ -62,6 +64,7 @@ function isRepeated(last: Deploy, deploy: Deploy, isRunning: () => boolean): boo
   const prunedIds = ({ parts }: Deploy) => parts.flatMap(({ id, change }) => (change === 'pruned' ? id : []));
   if (last.scope !== 'stack' || deploy.action === 'rollback' || !isSameData(wishesOf(last), wishesOf(deploy)))
     return false;
+  if (last.parts.some(({ lastLabels }) => lastLabels !== undefined)) return false;
   if (hasEnded(last)) return last.state === 'succeeded' && last.warnings.length === 0 && isRunning();
   return (
     last.rollbackOnFailure === deploy.rollbackOnFailure && isSameData(prunedIds(last), prunedIds(deploy))
@@ -100,6 +103,20 @@ export function asDeploy(
   if (deploy.action === 'rollback') return { changes: withStoredDeploy(changes, deploy), deploy };
   const services = sortByDependencies([...awaited.keys()].flatMap((id) => serviceAfter(id) ?? []));
   const isUnfinished = ({ id }: Service) => !isDone(awaited.get(id));
-  const waiting = withTurns({ view, deployId: deploy.id, nowMs, isUnfinished }, services);
-  return { changes: withStoredDeploy(withServices(changes, waiting), deploy), deploy };
+  const hasOldCode = (service: Service) =>
+    service.specVersion !== view.services.get(service.id)?.specVersion || isUnproven(service);
+  const guarded = new Map(withOldGuards(view, services, hasOldCode).map((service) => [service.id, service]));
+  const waiting = withTurns(
+    { view, deployId: deploy.id, nowMs, isUnfinished },
+    services.map((one) => guarded.get(one.id) ?? one),
+  );
+  const ordered = {
+    ...deploy,
+    parts: parts.map((part) => {
+      const [held, last] = [guarded.get(part.id)?.spec.labels, serviceAfter(part.id)?.spec.labels];
+      return held && last ? { ...part, lastLabels: { held, asked: last } } : part;
+    }),
+  };
+  const stored = withServices(withServices(changes, [...guarded.values()]), waiting);
+  return { changes: withStoredDeploy(stored, ordered), deploy: ordered };
 }

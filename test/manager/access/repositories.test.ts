@@ -98,9 +98,9 @@ describe('the repositories of a deployer', () => {
   it('are refused while a manager would deploy them with all rights, and keep such managers out', async () => {
     const { admin, refuses, store, control } = await open();
     await admin(ADD);
-    assert.equal(formatOfObjects(store.view()), THIRD_FORMAT);
+    assert.equal(formatOfObjects({ ...store.view(), deploys: new Map() }), THIRD_FORMAT);
     await admin(`${ADD} --role deployer`);
-    assert.equal(formatOfObjects(store.view()), FOURTH_FORMAT);
+    assert.equal(formatOfObjects({ ...store.view(), deploys: new Map() }), FOURTH_FORMAT);
     const [limited] = store.view().repositories.values();
     assert.ok(limited);
     await store.update(() => [

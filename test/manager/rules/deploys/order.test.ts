@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { routesOf } from '../../../../manager/rules/web/web-routes.ts';
 import { openApplication, resultsOf } from './application.ts';
 
 const COMPLETED = { migrate: { condition: 'service_completed_successfully' } };
@@ -107,6 +108,45 @@ describe('a deploy', () => {
     await app.deploy({ services: { next: { ...api('slow'), volumes } } }, { prune: true });
     assert.deepEqual(app.running(), ['api:slow']);
   });
+
+  for (const [what, old, asked] of [
+    [
+      'widens an allow list',
+      { 'ipallowlist.sourcerange': '10.1.0.0/16' },
+      { 'ipallowlist.sourcerange': '10.0.0.0/8' },
+    ],
+    ['gives up a guard', { 'ipallowlist.sourcerange': '10.1.0.0/16' }, { compress: 'true' }],
+    ['shortens a chain', { 'chain.middlewares': 'office,zip' }, { 'chain.middlewares': 'zip' }],
+  ] as const) {
+    it(`${what} of another service only when it has succeeded`, async () => {
+      const app = openApplication();
+      const fileOf = (image: string, options: object) => {
+        const middlewares = {
+          'traefik.enable': 'true',
+          'traefik.http.middlewares.office.ipallowlist.sourcerange': '10.1.0.0/16',
+          'traefik.http.middlewares.zip.compress': 'true',
+          ...Object.fromEntries(
+            Object.entries(options).map(([key, value]) => [`traefik.http.middlewares.guard.${key}`, value]),
+          ),
+        };
+        const labels = {
+          'traefik.enable': 'true',
+          'traefik.http.routers.web.rule': 'Host(`shop.test`)',
+          'traefik.http.routers.web.middlewares': 'guard',
+          'traefik.http.services.web.loadbalancer.server.port': '80',
+        };
+        const web = { image, deploy: { labels, update_config: { failure_action: 'rollback' } } };
+        return { services: { web, guard: { image: 'guard:1', deploy: { labels: middlewares } } } };
+      };
+      const routes = () => JSON.stringify(routesOf(app.view).get(app.service('web').id)?.web.routes);
+      await app.deploy(fileOf('web:1', old));
+      assert.equal((await app.deploy(fileOf('web:crash', asked))).state, 'failed');
+      assert.match(routes(), /10\.1\.0\.0\/16/);
+      assert.equal((await app.deploy(fileOf('web:2', asked))).state, 'succeeded');
+      assert.doesNotMatch(routes(), /10\.1\.0\.0\/16/);
+      assert.deepEqual(await app.plan(fileOf('web:2', asked)), []);
+    });
+  }
 
   it('ends if a task finds no node for an hour', async () => {
     const app = openApplication();

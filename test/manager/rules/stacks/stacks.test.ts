@@ -108,9 +108,13 @@ describe('deployStack', () => {
     await store.update((view) => [
       { kind: 'put', object: { ...(view.services.get(web.id) ?? assert.fail()), updateStatus } },
     ]);
-    const before = contentOf(store);
+    const services = [...store.view().services.values()];
     const { outcomes } = await deploy(request);
     assert.deepEqual(outcomes, ['shop_default unchanged', 'shop_web unchanged', 'shop_db unchanged']);
+    assert.deepEqual([...store.view().services.values()], services);
+    // The deploy that waits for the forced update also answers the next request.
+    const before = contentOf(store);
+    await deploy(request);
     assert.equal(contentOf(store), before);
   });
 
@@ -258,7 +262,11 @@ describe('deployStack', () => {
   it('reports parts that are no longer in the file, and removes them with prune', async () => {
     const { store, deploy } = await openShop();
     await deploy(shop([ofShop('web'), ofShop('old')]));
-    const withoutNetwork = { ...ofShop('web'), task: serviceSpec().task };
+    // Without replicas, the deploy has nothing to wait for before it prunes.
+    const withoutNetwork = {
+      ...ofShop('web', { mode: { kind: 'replicated', replicas: 0 } }),
+      task: serviceSpec().task,
+    };
     const { outcomes } = await deploy(shop([withoutNetwork], { networks: [] }));
     assert.deepEqual(outcomes, ['shop_web updated', 'shop_old left', 'shop_default left']);
     const pruned = await deploy(shop([withoutNetwork], { networks: [], prune: true }));

@@ -85,8 +85,8 @@ describe('the revisions of a service', () => {
     const entries: number[] = [];
     store.watch((changes) => entries.push(changes.length));
     await change(api, withArgs('last'));
-    // The service, its new revision, and the removal of the oldest one.
-    assert.deepEqual(entries, [3]);
+    // The service, its new revision, the removal of the oldest one, and the deploy.
+    assert.deepEqual(entries, [4]);
     const { revisions } = await api.listRevisions({ reference: 'web' });
     assert.deepEqual(
       revisions.map(({ number }) => number),

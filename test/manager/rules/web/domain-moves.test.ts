@@ -196,6 +196,7 @@ describe('a deploy', () => {
       await put({ ...earlier, version: get('b').version });
       for (const nowMs of [NOW_MS, NOW_MS + 2 * MOVE_LIMIT_MS])
         assert.deepEqual(await settle(nowMs), { a: 'm.test', b: '' });
+      await start('b');
       await deploy({ b: {} });
       assert.deepEqual(await settle(), { b: '' });
     });
