@@ -40,7 +40,7 @@ export interface NodeRow {
 }
 
 /** Why a service does not run the version that was last deployed, or why that deploy is incomplete. */
-export type Setback = 'before-failed' | 'after-failed' | 'paused' | 'withdrawn';
+export type Setback = 'before-failed' | 'after-failed' | 'paused' | 'withdrawn' | 'failed' | 'kept-back';
 
 export interface ServiceRow {
   readonly id: string;

@@ -74,7 +74,7 @@ export function removeValue<K, V>(map: Multimap<K, V>, key: K, value: V): void {
 const MAX_NAMES = 5;
 
 /** Returns the first names and the number of the others: `a, b, c, d, e and 3 more`; empty without names. */
-export function shortList(names: readonly string[]): string {
-  const more = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : '';
-  return `${names.slice(0, MAX_NAMES).join(', ')}${more}`;
+export function shortList(names: readonly string[], limit = MAX_NAMES): string {
+  const more = names.length > limit ? ` and ${names.length - limit} more` : '';
+  return `${names.slice(0, limit).join(', ')}${more}`;
 }

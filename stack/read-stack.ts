@@ -7,6 +7,7 @@ import { ownEntry } from '../lib/same-data.ts';
 import { requireSchedule } from '../lib/schedules/cron.ts';
 import { requireName } from '../lib/text/names.ts';
 import { quote } from '../lib/text/requirements.ts';
+import { parseDurationMs } from '../lib/text/units.ts';
 import { type ComposedStack, type ComposeRequest, composeStack } from './compose/compose-stack.ts';
 import { readVariableFiles } from './compose/load-file.ts';
 import { resolveFrom } from './compose/paths.ts';
@@ -107,6 +108,20 @@ function desiredBuilds(scope: Scope, request: ComposeRequest, contents: Contents
   }));
 }
 
+function desiredRollback({ content, findings }: Scope): Pick<DesiredStack, 'rollbackOnFailure'> {
+  const value = valueAt(content, 'x-rollback-on-failure');
+  if (isTrue(value)) return { rollbackOnFailure: {} };
+  const timeoutMs = parseDurationMs(textOf(value) ?? '');
+  if (value === undefined || timeoutMs === undefined) return {};
+  if (timeoutMs === 0)
+    findings.error(
+      value.place,
+      'x-rollback-on-failure leaves no time for a deploy',
+      'use true, or a duration such as 30m',
+    );
+  return { rollbackOnFailure: { timeoutMs } };
+}
+
 /** Reads the files of a stack as the objects of a cluster. */
 export function readStack(
   name: string,
@@ -127,6 +142,7 @@ export function readStack(
       secrets: desiredFiles(scope, 'secrets'),
       configs: desiredFiles(scope, 'configs'),
       backups: desiredBackups(scope),
+      ...desiredRollback(scope),
     };
   });
 }
@@ -141,6 +157,7 @@ export function readChecked(request: ComposeRequest, contents: Contents): StackA
     desiredBuilds(scope, request, contents);
     desiredNetworks(scope);
     desiredBackups(scope);
+    desiredRollback(scope);
     return { content: scope.content, project: scope.project };
   });
 }

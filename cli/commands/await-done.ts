@@ -1,11 +1,27 @@
+import { SkepError } from '../../lib/errors.ts';
 import { pause, systemClock } from '../../platform/system-clock.ts';
 import type { Context } from '../context.ts';
 import { INTERRUPTED_EXIT_CODE } from '../usage.ts';
-import { HINT_DELAY_MS, ignoreBriefOutage, POLL_MS } from './service/convergence.ts';
+
+export const POLL_MS = 1_000;
+const FINAL_POLL_MS = 200;
+/** The time without progress before the user is told how to stop waiting. */
+export const HINT_DELAY_MS = 30_000;
+/** How long an unavailable daemon is retried. This is enough for a restart. */
+export const MAX_OUTAGE_MS = 30_000;
+
+/** Rethrows the error, unless the daemon has been unavailable only briefly and may be restarting. */
+export function ignoreBriefOutage(thrown: unknown, outageMs: number): undefined {
+  const code = thrown instanceof SkepError ? thrown.code : undefined;
+  if (code !== 'UNAVAILABLE' || outageMs > MAX_OUTAGE_MS) throw thrown;
+}
 
 export interface OperationState {
+  /** Empty = nothing to print. */
   readonly line: string;
   readonly isDone: boolean;
+  /** True makes the next check come sooner. */
+  readonly isNearlyDone?: boolean;
 }
 
 /** An operation of the managers that a user waits for. */
@@ -34,11 +50,13 @@ export async function awaitDone(
   let isHintPrinted = false;
   try {
     while (!interrupted.signal.aborted) {
+      let pauseMs = POLL_MS;
       try {
-        const { line, isDone } = await check();
+        const { line, isDone, isNearlyDone } = await check();
+        if (isNearlyDone === true) pauseMs = FINAL_POLL_MS;
         lastResponseAtMs = terminal.nowMs();
         if (line !== printedLine) {
-          print(`${isDone ? 'verify: ' : ''}${line}`);
+          if (line !== '') print(`${isDone ? 'verify: ' : ''}${line}`);
           printedLine = line;
           printedAtMs = lastResponseAtMs;
         } else if (!isHintPrinted && lastResponseAtMs - printedAtMs >= HINT_DELAY_MS) {
@@ -49,7 +67,7 @@ export async function awaitDone(
       } catch (thrown) {
         ignoreBriefOutage(thrown, terminal.nowMs() - lastResponseAtMs);
       }
-      await pause(systemClock, POLL_MS, interrupted.signal);
+      await pause(systemClock, pauseMs, interrupted.signal);
     }
     print(`The ${name} continues in the background.`);
     context.exitWith(INTERRUPTED_EXIT_CODE);

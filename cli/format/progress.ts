@@ -1,61 +1,7 @@
-import { isWanted, type Service, type Task, type UpdateStatus } from '../../lib/domain/objects.ts';
-import { taskName } from '../../lib/identifiers.ts';
-import { withoutConstraints } from '../../lib/placement/placement.ts';
-import { isSameTaskSpec } from '../../lib/services/file-versions.ts';
-import { mayRestart } from '../../lib/services/restart-rule.ts';
-import { taskReason } from '../../lib/services/task-reason.ts';
-import type { ProgressQuestion, ServiceProgress } from '../../proto/messages.ts';
+import type { DeployReport, ServiceProgress } from '../../proto/messages.ts';
 
 /** A service has converged once its outcome has been `settled` for this long. */
 export const STABILITY_MS = 1_000;
-
-const STATES_OF_RUNNING_UPDATE: readonly (UpdateStatus['state'] | undefined)[] = [
-  'updating',
-  'rollback_started',
-];
-
-/** Computes the progress from the tasks. Only needed for managers of earlier versions, which do not report it. */
-export function countProgress(
-  { earlierStatus }: Pick<ProgressQuestion, 'earlierStatus'>,
-  service: Service,
-  tasks: readonly Task[],
-): ServiceProgress {
-  const { mode, task: spec } = service.spec;
-  const isCurrent = (task: Task) => isSameTaskSpec(withoutConstraints(task.spec), withoutConstraints(spec));
-  const isDone = (task: Task) => {
-    const { state } = task.status;
-    return (state === 'RUNNING' && isWanted(task)) || (state === 'COMPLETE' && !mayRestart(task));
-  };
-  const countSlots = (selected: readonly Task[]) =>
-    new Set(selected.map(({ slot, nodeId }) => slot || nodeId)).size;
-  const running = countSlots(tasks.filter((task) => isCurrent(task) && isDone(task)));
-  const desired = 'replicas' in mode ? mode.replicas : countSlots(tasks.filter(isWanted));
-  const { state, startedAtMs, message = '' } = service.updateStatus ?? {};
-  const isPaused = state?.endsWith('paused') === true && startedAtMs !== earlierStatus?.startedAtMs;
-  const isUpdating = STATES_OF_RUNNING_UPDATE.includes(state);
-  const counted = {
-    serviceId: service.id,
-    running: Math.min(running, desired),
-    desired,
-    slots: [],
-    note: '',
-  };
-  if (isPaused) return { ...counted, outcome: 'failed', message: `service ${message}`, help: '' };
-  const hasFailedForGood = (task: Task) =>
-    task.status.state === 'FAILED' && isCurrent(task) && !mayRestart(task);
-  // During an update, the update's failure action decides what a failed task means.
-  const failedTask = isUpdating ? undefined : tasks.find(hasFailedForGood);
-  if (failedTask !== undefined) {
-    const reason = `task ${taskName(failedTask)} failed: ${taskReason(failedTask)}`;
-    return { ...counted, outcome: 'failed', message: reason, help: '' };
-  }
-  return {
-    ...counted,
-    outcome: desired === running && !isUpdating ? 'settled' : 'waiting',
-    message: '',
-    help: '',
-  };
-}
 
 /** The state between two observations of a service. */
 export interface ProgressState {
@@ -80,4 +26,36 @@ export function stepProgress(
   const stableSinceMs = state.stableSinceMs ?? nowMs;
   const verdict = nowMs - stableSinceMs >= STABILITY_MS ? 'converged' : 'verifying';
   return { state: { stableSinceMs }, verdict };
+}
+
+export function serviceLine(name: string, { running, desired, slots, note }: ServiceProgress): string {
+  const reason = note || slots.find((slot) => !slot.done && slot.reason !== '')?.reason || '';
+  return `${name} ${running}/${desired}${reason === '' ? '' : ` (${reason})`}`;
+}
+
+/** Returns a line for each service that a deploy waits for. */
+export function waitingServices({ deploy, progress }: DeployReport): readonly string[] {
+  return progress
+    .filter(({ outcome }) => deploy.scope === 'stack' || outcome !== 'settled')
+    .map((one) =>
+      serviceLine(deploy.parts.find(({ id }) => id === one.serviceId)?.name ?? one.serviceId, one),
+    );
+}
+
+const MAX_SHOWN = 3;
+
+/** `waiting` has the lines of at least some of the services that do not run. */
+export function stackLine(
+  running: number,
+  total: number,
+  waiting: readonly string[],
+  isDone: boolean,
+): string {
+  const count = `${running} of ${total} services running`;
+  if (running === total && !isDone)
+    return `${count}; waiting ${STABILITY_MS / 1_000} seconds to verify that tasks are stable`;
+  if (waiting.length === 0) return count;
+  const shown = waiting.slice(0, MAX_SHOWN);
+  const more = total - running - shown.length;
+  return `${count}; waiting for ${shown.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
 }

@@ -72,6 +72,8 @@ export const FILE_NOTES: Notes = {
   name: 'The name of the project. `skep stack deploy` takes the name from its argument instead',
   version: NO_EFFECT,
   models: 'Ignored with a warning: run them as services',
+  'x-rollback-on-failure':
+    '`true` [takes a deploy back](../run/stacks.md#history-and-rollback) that fails or lasts over 10 minutes; a duration sets another limit',
 };
 
 const OF_ALL_OBJECTS: Notes = {

@@ -223,6 +223,7 @@ function nextChange(store: Store, serviceIds: ReadonlySet<string>, signal: Abort
       const isAffected = changes.some((change) => {
         if (change.kind === 'remove') return serviceIds.size === 0 || serviceIds.has(change.id);
         const { object } = change;
+        if (object.kind === 'deploy' && object.parts.some(({ id }) => serviceIds.has(id))) return true;
         const serviceId = object.kind === 'task' ? object.serviceId : object.id;
         return serviceIds.size === 0 || serviceIds.has(serviceId);
       });

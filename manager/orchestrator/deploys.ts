@@ -221,8 +221,12 @@ function resultOf({ view, standingOf }: DeployPass, part: DeployPart): NonNullab
 function end(scope: DeployPass, result: Pick<Deploy, 'state'> & Partial<Deploy>): void {
   const { pass, view, context, deploy } = scope;
   const awaited = new Set(awaitedParts(deploy));
+  const isCause = (part: DeployPart) =>
+    ['failed', 'refused', 'returning'].includes(scope.standingOf(part).kind);
   const parts = deploy.parts.map((part) =>
-    awaited.has(part) ? { ...part, result: resultOf(scope, part) } : part,
+    awaited.has(part)
+      ? { ...part, result: resultOf(scope, part), ...(isCause(part) && { isCause: true }) }
+      : part,
   );
   const unmade = parts.flatMap(({ name, lastLabels }) =>
     lastLabels ? `the middlewares of ${name} let nobody new in, because the deploy has not succeeded` : [],

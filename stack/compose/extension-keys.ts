@@ -17,6 +17,7 @@ const PLACES: Readonly<Record<string, string>> = {
   'x-blue-green': IN_DEPLOY,
   'x-autoscale': IN_DEPLOY,
   'x-backup': 'below a volume in the top-level volumes:',
+  'x-rollback-on-failure': 'at the top level, beside services:',
   'x-allow': 'beside target: in the ports of a service',
   'x-on-change': 'beside source: in the secrets or configs of a service',
 };

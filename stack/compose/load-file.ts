@@ -17,7 +17,7 @@ import { readEnvironmentText } from '../variables/environment-text.ts';
 import type { LookUp } from '../variables/substitute.ts';
 import { type OpenFile, openFile, type Project, readContextOf } from './open-file.ts';
 import { folderOf, resolveFrom, shownPath } from './paths.ts';
-import { boolean, filePath, keyValues, text } from './scalars.ts';
+import { boolean, duration, filePath, keyValues, text } from './scalars.ts';
 import {
   anything,
   emptyMapping,
@@ -127,6 +127,10 @@ const RESOURCES = {
   configs: resources(config),
 };
 
+const booleanOrDuration: Schema = schema((value, path, context) =>
+  (/^\d/.test(textOf(value) ?? '') ? duration : boolean).read(value, path, context),
+);
+
 /** The fields of a file except for services, which are read after `extends` is resolved. */
 const fileFields: Schema = fields({
   ...RESOURCES,
@@ -135,6 +139,7 @@ const fileFields: Schema = fields({
   services: anything,
   include: anything,
   models: anything,
+  'x-rollback-on-failure': booleanOrDuration,
 });
 
 /** For the reference of keys. */

@@ -97,4 +97,6 @@ export interface DesiredStack {
   readonly secrets: readonly DesiredFile[];
   readonly configs: readonly DesiredFile[];
   readonly backups: readonly BackupSpec[];
+  /** Set if a deploy that fails or takes too long is to be taken back. */
+  readonly rollbackOnFailure?: { readonly timeoutMs?: number };
 }

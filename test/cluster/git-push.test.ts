@@ -145,7 +145,7 @@ describe('git push to a node', { skip }, () => {
     await commit({ Dockerfile: DOCKERFILE, note: 'broken' });
     const { exitCode, stderr } = await push(['skep', 'main']);
     assert.equal(exitCode, 1);
-    assert.match(stderr, /^remote: Service shop returns to its previous version/m);
+    assert.match(stderr, /^remote: Deploy \d+ was rolled back/m);
     assert.deepEqual((await serviceOf(cluster, 'shop')).spec, spec);
     const head = await requireCommand(['git', '-C', folder, 'rev-parse', '--short=7', 'main']);
     const history = await requireSkep(cluster, 'h1', 'service', 'history', 'shop');
@@ -204,7 +204,7 @@ describe('git push to a node', { skip }, () => {
     assert.match(await runs('seed'), /^1\n2\n(?:3\n)?$/);
   });
 
-  it('rolls back a push whose client is gone, and names what a killed push has left', async () => {
+  it('rolls back a push whose client is gone, or whose hook is killed', async () => {
     const stack = join(cluster.folder, 'lost');
     await requireCommand(['git', 'init', '--quiet', '--initial-branch=main', stack]);
     await client([ssh.client, `root@${ssh.address}`, 'skep git init lost && mkdir /run/lost']);
@@ -240,11 +240,7 @@ describe('git push to a node', { skip }, () => {
     await interrupt(2, `kill -INT ${deploy}; kill ${git}`);
     await eventually('web is rolled back', async () => ((await variables()) === 'V=1' ? '' : 'not yet'));
     await interrupt(3, `kill -KILL ${deploy}`);
-    assert.match(
-      (await again()).stderr,
-      /service lost_web keeps the version of commit \w{7} from an earlier push/,
-    );
-    assert.equal(await variables(), 'V=3');
+    await eventually('web is rolled back', async () => ((await variables()) === 'V=1' ? '' : 'not yet'));
   });
 
   it('takes back the secrets and configs of a refused commit', async () => {

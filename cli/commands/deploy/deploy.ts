@@ -9,7 +9,7 @@ import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { hasPort } from '../../../lib/settings/route-text.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { pathExists } from '../../../platform/files.ts';
-import type { ServiceResponse } from '../../../proto/messages.ts';
+import type { ServiceResponse, UpdateServiceRequest } from '../../../proto/messages.ts';
 import type { Context, ControlClient, Terminal } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
@@ -23,7 +23,7 @@ import { createService } from '../service/create.ts';
 import { withOutputOfFailure } from '../service/deploy-output.ts';
 import { updateService } from '../service/update.ts';
 import { buildSettingsOf } from '../stack/build-images.ts';
-import { deployStack } from '../stack/deploy.ts';
+import { deployStack, rollbackFields } from '../stack/deploy.ts';
 import { COMPOSE_FILE_NAMES, warnOfOverrideFile } from '../stack/read-files.ts';
 import { type SuggestedDockerfile, suggestDockerfile } from './dockerfile.ts';
 import { withRepeatedWarnings } from './repeated-warnings.ts';
@@ -48,6 +48,7 @@ export interface DeployFolderOptions {
   readonly mayWriteDockerfile?: boolean;
   readonly isDetached?: boolean;
   readonly isQuiet?: boolean;
+  readonly rollsBackOnFailure?: boolean | undefined;
 }
 
 export function stackFileIn(names: readonly string[]): string | undefined {
@@ -258,28 +259,34 @@ async function rollOut(
     });
   }
   if (isDetached) return;
-  const { service, revision } = stored;
+  const { service, revision, deployId } = stored;
   const earlierStatus = before?.updateStatus;
   await awaitConvergence(context, {
     serviceId: service.id,
     serviceName: name,
     operation: before === undefined ? 'create' : 'update',
     quiet: isQuiet,
+    deployId,
     check: () => check(service.id),
     ...(earlierStatus === undefined ? {} : { earlierStatus }),
     ...(revision === undefined ? {} : { revision }),
   });
 }
 
-/** Returns a context whose changes of a service tell the managers about the build of its image. */
-function withBuild(context: Context, build: BuildRecord | undefined): Context {
-  if (build === undefined) return context;
+/** Returns a context whose changes of a service tell the managers about its build, and what to do if it fails. */
+function withDeployFields(
+  context: Context,
+  build: BuildRecord | undefined,
+  rollback: Pick<UpdateServiceRequest, 'rollbackOnFailure'>,
+): Context {
+  const built = build === undefined ? {} : { build };
   const control = (): ControlClient => {
     const client = context.control();
     return {
       ...client,
-      createService: (request, options) => client.createService({ ...request, build }, options),
-      updateService: (request, options) => client.updateService({ ...request, build }, options),
+      createService: (request, options) => client.createService({ ...request, ...built }, options),
+      updateService: (request, options) =>
+        client.updateService({ ...request, ...built, ...rollback }, options),
     };
   };
   return { ...context, control };
@@ -317,10 +324,17 @@ async function deployDockerfile(
     ...(await withVariablesOfFiles(context, options.serviceFlags ?? {}, environmentFiles)),
     ...(before === undefined && stack !== undefined ? { label: [`${STACK_LABEL}=${stack}`] } : {}),
   };
+  const rollback = await rollbackFields(context, options.rollsBackOnFailure === true);
   const builds: BuildRecord[] = [];
   await buildFolder({ ...context, onBuilt: (_, build) => builds.push(build) }, folder, name, options);
   await withOutputOfFailure(context, before, (check) =>
-    rollOut(withBuild(context, builds[0]), name, before, { ...options, serviceFlags }, check),
+    rollOut(
+      withDeployFields(context, builds[0], rollback),
+      name,
+      before,
+      { ...options, serviceFlags },
+      check,
+    ),
   );
   const { services } = await context.control().listServices({});
   const service = services.find(({ spec }) => spec.name === name);
@@ -345,7 +359,12 @@ async function deployStackFile(
     requireNameOfFolder(folder);
   await warnOfOverrideFile(context, join(folder, file));
   warnOfOtherStackFiles(context, await readdir(folder));
-  await deployStack(context, name, { ...files, isDetached, isQuiet });
+  await deployStack(context, name, {
+    ...files,
+    isDetached,
+    isQuiet,
+    rollsBackOnFailure: options.rollsBackOnFailure,
+  });
   const { services } = await context.control().listServices({});
   for (const service of services) {
     if (stackOf(service) === name) await printAddresses(context, service);
@@ -376,6 +395,7 @@ function folderOptionsOf(flags: Flags): DeployFolderOptions {
     serviceFlags: Object.fromEntries(Object.entries(flags).filter(([flag]) => SERVICE_FLAGS.includes(flag))),
     environmentFiles: listFlag(flags, 'envFile'),
     mayWriteDockerfile: booleanFlag(flags, 'init') === true,
+    rollsBackOnFailure: booleanFlag(flags, 'rollbackOnFailure'),
     isDetached: booleanFlag(flags, 'detach') === true,
     isQuiet: booleanFlag(flags, 'quiet') === true,
   };
@@ -414,6 +434,7 @@ export function addDeployFolder(parent: SkepCommand, context: Context): void {
       'Name of the service or stack (default: name: in the stack file, or the name of the folder)',
     )
     .option('--init', 'Write a Dockerfile for a Node.js, Python or static application that has none')
+    .option('--rollback-on-failure', 'Take the whole deploy back if it fails')
     .option('-d, --detach', 'Exit immediately instead of waiting')
     .option('-q, --quiet', 'Suppress progress output');
   addServiceFlags(command);

@@ -1,5 +1,3 @@
-import { nodeName } from '../../../lib/cluster/nodes.ts';
-import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Repository } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
@@ -16,6 +14,7 @@ import {
 import type { SkepCommand } from '../../usage.ts';
 import { awaitDone } from '../await-done.ts';
 import { forEachReference } from '../each.ts';
+import { requireOfManagers } from '../earlier-releases/managers.ts';
 import { addListCommand, type ListOptions } from '../options.ts';
 import { CHANGES_EXIT_CODE, TROUBLE_EXIT_CODE } from '../print-plan.ts';
 import { waitForStack } from '../stack/wait.ts';
@@ -68,24 +67,10 @@ async function awaitSync(context: Context, { spec, syncRequests }: Repository): 
   throw new SkepError('FAILED_PRECONDITION', `stack ${spec.name}: ${current.status.message}`);
 }
 
-/** An earlier manager would ignore the role, and deploy the commits with all rights. */
-async function requireRolesKnown(context: Context): Promise<void> {
-  const { nodes } = await context.control().listNodes({});
-  const earlier = nodes.find(
-    ({ spec, description }) => spec.role === 'manager' && !nodeHas({ description }, 'roles'),
-  );
-  if (earlier === undefined) return;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
-    `manager "${nodeName(earlier)}" runs an earlier version of Skep without support for repositories with a role`,
-    { help: 'upgrade all managers first' },
-  );
-}
-
 async function add(context: Context, url: string, flags: Flags): Promise<void> {
   const name = textFlag(flags, 'name') ?? nameOfUrl(url);
   const role = wordFlag(flags, 'role', ['deployer', 'admin']);
-  if (role === 'deployer') await requireRolesKnown(context);
+  if (role === 'deployer') await requireOfManagers(context, 'roles', 'repositories with a role');
   const repository = await context.control().followRepository({
     ...(role === undefined ? {} : { role }),
     name,

@@ -1,27 +1,29 @@
+import type { Deploy } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import type { ProgressQuestion, ServiceProgress } from '../../../proto/messages.ts';
 import type { Context, ControlClient } from '../../context.ts';
 import {
-  countProgress,
   type ProgressState,
   STABILITY_MS,
   stepProgress,
   untilStableMs,
+  type Verdict,
 } from '../../format/progress.ts';
 import { drawProgress, progressChanges } from '../../format/progress-view.ts';
 import { INTERRUPTED_EXIT_CODE } from '../../usage.ts';
+import { HINT_DELAY_MS, ignoreBriefOutage, POLL_MS } from '../await-done.ts';
+import { isAccepted, readDeploy, reportResult } from '../deploy/result.ts';
+import { countProgress } from '../earlier-releases/count-progress.ts';
 import { reportFailedCommands } from './deploy-output.ts';
 
-/** The polling interval while the watch stream reports no changes. */
-export const POLL_MS = 1_000;
 /** The minimum time between polls, so that a burst of changes causes only one poll. */
 const MIN_PAUSE_MS = 100;
-/** How long an unavailable daemon is retried. This is enough for a restart. */
-export const MAX_OUTAGE_MS = 30_000;
 
 export interface ServiceWait extends ProgressQuestion {
   readonly serviceName: string;
   readonly quiet: boolean;
+  /** Absent for scaling, and from managers of earlier releases: the tasks then decide. */
+  readonly deployId?: string | undefined;
   /** Called after each poll; can throw to end the wait. */
   readonly check?: () => Promise<void>;
 }
@@ -50,12 +52,6 @@ function createNotifier() {
         else wakeUp = finish;
       }),
   };
-}
-
-/** Rethrows the error, unless the daemon has been unavailable only briefly and may be restarting. */
-export function ignoreBriefOutage(thrown: unknown, outageMs: number): undefined {
-  const code = thrown instanceof SkepError ? thrown.code : undefined;
-  if (code !== 'UNAVAILABLE' || outageMs > MAX_OUTAGE_MS) throw thrown;
 }
 
 /** Calls `notify` whenever the daemon reports a change of the service. Reopens a broken stream. */
@@ -144,10 +140,41 @@ export async function queryProgress(
 }
 
 async function fetchProgress(context: Context, wait: ServiceWait): Promise<ServiceProgress> {
-  const { serviceName, quiet: _, check: _check, ...question } = wait;
+  const { serviceName, quiet: _, check: _check, deployId: _id, ...question } = wait;
   const [progress] = await queryProgress(context.control(), [question]);
   if (progress !== undefined) return progress;
   throw new SkepError('NOT_FOUND', `service ${serviceName} was removed while waiting for its tasks`);
+}
+
+interface Observation {
+  readonly progress: ServiceProgress | undefined;
+  readonly verdict: Verdict;
+  readonly state: ProgressState;
+  readonly deploy?: Deploy;
+}
+
+async function observe(context: Context, wait: ServiceWait, state: ProgressState): Promise<Observation> {
+  if (wait.deployId === undefined) {
+    const progress = await fetchProgress(context, wait);
+    return { progress, ...stepProgress(state, progress, context.terminal.nowMs()) };
+  }
+  const { deploy, progress: all } = await readDeploy(context, wait.deployId, `service ${wait.serviceName}`);
+  const progress = all.find(({ serviceId }) => serviceId === wait.serviceId);
+  const whileRunning = progress?.outcome === 'settled' ? 'verifying' : 'waiting';
+  const atEnd = isAccepted(deploy) ? 'converged' : 'failed';
+  return { progress, deploy, state, verdict: deploy.state === 'running' ? whileRunning : atEnd };
+}
+
+/** Throws if the operation has failed. */
+async function reportEnd(
+  context: Context,
+  wait: ServiceWait,
+  { deploy, progress }: Observation,
+): Promise<void> {
+  if (deploy !== undefined) return reportResult(context, deploy, wait.quiet);
+  await reportFailedCommands(context, [await context.control().getService({ reference: wait.serviceId })]);
+  if (progress?.outcome === 'failed')
+    throw new SkepError('FAILED_PRECONDITION', progress.message, { help: progress.help });
 }
 
 /**
@@ -167,32 +194,26 @@ export async function awaitConvergence(context: Context, wait: ServiceWait): Pro
   let state: ProgressState = { stableSinceMs: undefined };
   let lastProgress: LastProgress | undefined;
   let answeredAtMs = context.terminal.nowMs();
-  const reportCommands = async () => {
-    const service = await context.control().getService({ reference: wait.serviceId });
-    await reportFailedCommands(context, [service]);
-  };
+  const rideOut = (thrown: unknown) => ignoreBriefOutage(thrown, context.terminal.nowMs() - answeredAtMs);
   try {
     for (;;) {
-      const progress = await fetchProgress(context, wait).catch((thrown: unknown) =>
-        ignoreBriefOutage(thrown, context.terminal.nowMs() - answeredAtMs),
-      );
-      if (progress !== undefined) {
+      const seen: Observation | undefined = await observe(context, wait, state).catch(rideOut);
+      if (seen !== undefined) {
+        const { progress, verdict, deploy } = seen;
         answeredAtMs = context.terminal.nowMs();
-        const step = stepProgress(state, progress, answeredAtMs);
-        state = step.state;
-        lastProgress = trackProgress(lastProgress, progress, answeredAtMs);
-        const isVerifying = step.verdict === 'verifying' || step.verdict === 'converged';
-        painter.paint(progress, isVerifying, isVerifying ? '' : waitingHint(lastProgress, answeredAtMs));
-        if (step.verdict === 'converged') {
-          painter.finish(`verify: Service ${wait.serviceName} converged`);
-          await reportCommands();
+        state = seen.state;
+        if (progress !== undefined) {
+          lastProgress = trackProgress(lastProgress, progress, answeredAtMs);
+          const isVerifying = verdict === 'verifying' || verdict === 'converged';
+          painter.paint(progress, isVerifying, isVerifying ? '' : waitingHint(lastProgress, answeredAtMs));
+        }
+        if (verdict === 'converged') painter.finish(`verify: Service ${wait.serviceName} converged`);
+        if (verdict === 'converged' || verdict === 'failed') {
+          await reportEnd(context, wait, seen);
           return true;
         }
-        if (progress.outcome === 'failed') {
-          await reportCommands();
-          throw new SkepError('FAILED_PRECONDITION', progress.message, { help: progress.help });
-        }
-        await wait.check?.();
+        // Giving up here would report a failure that the leader has not taken back.
+        if (deploy?.rollbackOnFailure !== true) await wait.check?.().catch(rideOut);
       }
       const stableInMs = untilStableMs(state, context.terminal.nowMs());
       if (!abort.signal.aborted) await notifier.wait(Math.max(0, Math.min(POLL_MS, stableInMs)));
@@ -209,9 +230,6 @@ export async function awaitConvergence(context: Context, wait: ServiceWait): Pro
     abort.abort();
   }
 }
-
-/** The time without a new running replica before the user is told how to stop waiting. */
-export const HINT_DELAY_MS = 30_000;
 
 const STOP_HINT = 'press Ctrl-C to stop waiting, and the service continues';
 

@@ -34,7 +34,7 @@ export async function createService(
   const request = await prepareCreate(context, image, args, flags);
   const answer = context.control().createService(request, SERVICE_CALL);
   const stored = await withRegistryNotice(context, request, answer);
-  const { service, warnings, revision } = stored;
+  const { service, warnings, revision, deployId } = stored;
   for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
   context.terminal.writeOut(`${service.id}\n`);
   const isQuiet = booleanFlag(flags, 'quiet') === true;
@@ -49,6 +49,7 @@ export async function createService(
     serviceName: service.spec.name,
     operation: 'create',
     quiet: isQuiet,
+    deployId,
     ...(revision === undefined ? {} : { revision }),
   });
   await warnAboutHiddenVolumes(context, [service], warnings);

@@ -3,6 +3,7 @@ import { SkepError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { scheduleSentence } from '../../../lib/schedules/run-text.ts';
 import { forcedUpdateWarnings } from '../../../lib/schedules/schedule.ts';
+import { hasEnded } from '../../../lib/services/deploys.ts';
 import { hasAllTraffic, isReleasing, releaseText } from '../../../lib/services/release.ts';
 import { shownDifferences } from '../../../lib/services/shown-differences.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
@@ -16,6 +17,7 @@ import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.t
 import { formatRevisionDifference } from '../../format/plan.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { awaitDone, type OperationState } from '../await-done.ts';
+import { awaitDeploy, listDeploys } from '../deploy/result.ts';
 import { actOnEach, forEachReference } from '../each.ts';
 import { warnAboutHiddenVolumes } from '../hidden-volumes.ts';
 import { CHANGES_EXIT_CODE, planWith } from '../print-plan.ts';
@@ -41,7 +43,7 @@ async function awaitUpdate(
   before: Service,
   operation: ProgressQuestion['operation'],
   { detach, quiet }: WaitOptions,
-  { service: after, revision }: Omit<ServiceResponse, 'warnings'> = { service: before },
+  { service: after, revision, deployId }: Omit<ServiceResponse, 'warnings'> = { service: before },
 ): Promise<boolean> {
   if (detach) return true;
   const schedule = scheduleSentence(after, context.terminal.nowMs());
@@ -52,7 +54,7 @@ async function awaitUpdate(
   const { id: serviceId, spec, updateStatus: earlierStatus } = before;
   const question = { serviceId, operation, ...(earlierStatus === undefined ? {} : { earlierStatus }) };
   const asked = revision === undefined ? {} : { revision };
-  return awaitConvergence(context, { ...question, ...asked, serviceName: spec.name, quiet });
+  return awaitConvergence(context, { ...question, ...asked, serviceName: spec.name, quiet, deployId });
 }
 
 async function networkIds(context: Context, flags: Flags): Promise<NetworkIds> {
@@ -306,11 +308,23 @@ function releaseLine(service: Service, promoted: Service): OperationState {
 
 async function promote(context: Context, reference: string, flags: Flags): Promise<void> {
   const control = context.control();
+  const deploy = (await listDeploys(context, 'service', reference)).findLast((one) => !hasEnded(one));
   const promoted = await control.promoteService({ reference, full: flags.full === true });
   context.terminal.writeOut(`${reference}\n`);
   if (flags.detach === true) return;
-  const check = async () => releaseLine(await control.getService({ reference: promoted.id }), promoted);
-  await awaitDone(context, { name: 'update', check });
+  let service = promoted;
+  const check = async () => {
+    service = await control.getService({ reference: promoted.id });
+    return releaseLine(service, promoted);
+  };
+  const isDone = await awaitDone(context, { name: 'update', check });
+  // After the last step, the deploy goes on with what has waited for this version.
+  if (isDone && deploy !== undefined && !isReleasing(service))
+    await awaitDeploy(context, {
+      id: deploy.id,
+      subject: `service ${reference}`,
+      isQuiet: deploy.scope === 'service',
+    });
 }
 
 export function addReleases(parent: SkepCommand, context: Context): void {

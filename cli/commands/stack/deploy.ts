@@ -1,5 +1,5 @@
 import { relative } from 'node:path';
-import type { BuildRecord, FileReferences, ServiceSpec } from '../../../lib/domain/objects.ts';
+import type { BuildRecord, FileReferences, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import type { DataDifference } from '../../../lib/same-data.ts';
 import { shownDifferences } from '../../../lib/services/shown-differences.ts';
@@ -18,6 +18,8 @@ import { booleanFlag, type Flags, textFlag, wordFlag } from '../../flag-values.t
 import { formatInspection } from '../../format/list.ts';
 import { formatDifferences } from '../../format/plan.ts';
 import type { SkepCommand } from '../../usage.ts';
+import { DEPLOY_TIMEOUT_MS } from '../deploy/result.ts';
+import { requireOfManagers } from '../earlier-releases/managers.ts';
 import { warnAboutHiddenVolumesOf } from '../hidden-volumes.ts';
 import { CHANGES_EXIT_CODE, planWith } from '../print-plan.ts';
 import { reportDefaultPorts } from '../service/default-ports.ts';
@@ -61,6 +63,8 @@ export interface RequestOptions {
 
 export interface DeployStackOptions extends StackFiles, RequestOptions, StackBuildOptions {
   readonly isDetached?: boolean;
+  /** Absent = as the stack file says. */
+  readonly rollsBackOnFailure?: boolean | undefined;
   readonly waitTimeoutMs?: number | undefined;
 }
 
@@ -136,6 +140,17 @@ function withBuilds(
   return { ...request, services };
 }
 
+/** Returns the fields of a request that have the leader take a failed deploy back. Throws if it would not. */
+export async function rollbackFields(
+  context: Context,
+  isWanted: boolean,
+  timeoutMs = DEPLOY_TIMEOUT_MS,
+): Promise<Pick<DeployStackRequest, 'rollbackOnFailure'>> {
+  if (!isWanted) return {};
+  await requireOfManagers(context, 'deploys', 'the rollback of a failed deploy');
+  return { rollbackOnFailure: { timeoutMs } };
+}
+
 /** Deploys a stack, and waits until it runs. */
 export async function deployStack(
   context: Context,
@@ -145,13 +160,20 @@ export async function deployStack(
   const { terminal } = context;
   const builds = new Map<string, BuildRecord>();
   const building: Context = { ...context, onBuilt: (imageId, build) => builds.set(imageId, build) };
-  const stack = await withBuiltImages(building, options, await loadStack(context, name, options));
+  const loaded = await loadStack(context, name, options);
+  const rollback = await rollbackFields(
+    context,
+    options.rollsBackOnFailure ?? loaded.rollbackOnFailure !== undefined,
+    options.waitTimeoutMs ?? loaded.rollbackOnFailure?.timeoutMs,
+  );
+  const stack = await withBuiltImages(building, options, loaded);
   const {
     parts,
     warnings,
     changedBackups = [],
+    deployId,
   } = await sendStack(context, options, stack, (request) =>
-    context.control().deployStack(withBuilds(request, builds), SERVICE_CALL),
+    context.control().deployStack({ ...withBuilds(request, builds), ...rollback }, SERVICE_CALL),
   );
   const checkTime = deadlineOf(context, options.waitTimeoutMs);
   for (const warning of warnings) {
@@ -163,7 +185,7 @@ export async function deployStack(
   if (changedBackups.length === 0 && parts.every(({ outcome }) => VERBS[outcome] === undefined))
     terminal.writeOut(`No changes in ${name}\n`);
   if (options.isDetached === true) return;
-  await awaitStack(context, name, parts, { checkTime, isQuiet: options.isQuiet === true });
+  await awaitStack(context, name, parts, { checkTime, deployId, isQuiet: options.isQuiet === true });
   await warnAboutHiddenVolumesOf(context, ({ id }) => parts.some((part) => part.id === id), warnings);
   const created = new Set(parts.flatMap((part) => (part.outcome === 'created' ? part.name : [])));
   await reportDefaultPorts(
@@ -182,6 +204,7 @@ export function addDeploy(parent: SkepCommand, context: Context): void {
   command
     .option('--build', 'Build all images with a build section, even when the image exists')
     .option('--no-build', 'Do not build images')
+    .option('--rollback-on-failure', 'Take the whole deploy back if it fails or exceeds --wait-timeout')
     .option('-q, --quiet', 'Suppress progress output');
   addWaitOptions(command);
   command.action((name: string, flags: Flags) =>
@@ -190,6 +213,7 @@ export function addDeploy(parent: SkepCommand, context: Context): void {
       builds: booleanFlag(flags, 'build'),
       isQuiet: booleanFlag(flags, 'quiet') === true,
       isDetached: booleanFlag(flags, 'detach') === true,
+      rollsBackOnFailure: booleanFlag(flags, 'rollbackOnFailure'),
       waitTimeoutMs: waitTimeoutMsOf(flags),
     }),
   );
@@ -292,6 +316,25 @@ export interface StackChange {
   readonly differences: readonly DataDifference[];
 }
 
+/** Returns the parts that change, with the differences between the current services and the planned ones. */
+export function changesOfParts(
+  parts: readonly StackPart[],
+  services: readonly Service[],
+  planned: readonly ServiceSpec[],
+): readonly StackChange[] {
+  const changed = parts.filter(({ outcome }) => outcome !== 'unchanged');
+  return changed.map(({ kind, id, name: part, outcome }) => {
+    const before = services.find((service) => service.id === id)?.spec;
+    const after = kind === 'service' ? planned.find((spec) => spec.name === part) : undefined;
+    let differences: readonly DataDifference[] = [];
+    if (after !== undefined) {
+      differences =
+        before === undefined ? shownDifferences({}, mainProperties(after)) : shownDifferences(before, after);
+    }
+    return { kind, name: part, outcome, differences };
+  });
+}
+
 /** Returns what a deploy would change. */
 export async function compareStack(
   context: Context,
@@ -307,21 +350,10 @@ export async function compareStack(
   } = await sendStack(context, options, stack, (request) =>
     context.control().planStack(request, SERVICE_CALL),
   );
-  const changed = parts.filter(({ outcome }) => outcome !== 'unchanged');
-  const changes = changed.map(({ kind, id, name: part, outcome }) => {
-    const before = services.find((service) => service.id === id)?.spec;
-    const after = kind === 'service' ? planned.find((spec) => spec.name === part) : undefined;
-    let differences: readonly DataDifference[] = [];
-    if (after !== undefined) {
-      differences =
-        before === undefined ? shownDifferences({}, mainProperties(after)) : shownDifferences(before, after);
-    }
-    return { kind, name: part, outcome, differences };
-  });
   const backups = changedBackups.map(
     (name): StackChange => ({ kind: 'backup', name, outcome: 'updated', differences: [] }),
   );
-  return { changes: [...changes, ...backups], warnings };
+  return { changes: [...changesOfParts(parts, services, planned), ...backups], warnings };
 }
 
 export function changesText(changes: readonly StackChange[]): string {

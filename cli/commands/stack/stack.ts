@@ -8,6 +8,7 @@ const PARTS: readonly CommandPart[] = [
     load: async () => (await import('./inspect.ts')).addReadCommands,
   },
   { names: ['wait', 'logs'], load: async () => (await import('./wait.ts')).addFollowing },
+  { names: ['history', 'rollback'], load: async () => (await import('./history.ts')).addHistory },
   { names: ['rm', 'remove', 'down'], load: async () => (await import('./remove.ts')).addRemove },
   { names: ['config'], load: async () => (await import('./deploy.ts')).addConfig },
 ];

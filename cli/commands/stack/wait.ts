@@ -1,16 +1,38 @@
+import type { Deploy, Service } from '../../../lib/domain/objects.ts';
 import { hasCode, SkepError } from '../../../lib/errors.ts';
-import type { ProgressQuestion, ServiceProgress, StackPart } from '../../../proto/messages.ts';
+import {
+  isClearedBy,
+  lastDeploys,
+  reasonText,
+  standingFailure,
+} from '../../../lib/services/deploy-results.ts';
+import type { DeployReport, ProgressQuestion, ServiceProgress, StackPart } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, durationFlag, type Flags } from '../../flag-values.ts';
-import { type ProgressState, STABILITY_MS, stepProgress } from '../../format/progress.ts';
+import {
+  type ProgressState,
+  serviceLine,
+  stackLine,
+  stepProgress,
+  waitingServices,
+} from '../../format/progress.ts';
 import type { SkepCommand } from '../../usage.ts';
-import { awaitDone } from '../await-done.ts';
+import { awaitDone, type OperationState } from '../await-done.ts';
+import {
+  awaitDeploy,
+  DEPLOY_TIMEOUT_MS,
+  isAccepted,
+  listDeploys,
+  readDeploy,
+  reportResult,
+} from '../deploy/result.ts';
 import { queryProgress } from '../service/convergence.ts';
 import { reportFailedCommands } from '../service/deploy-output.ts';
 import { addTaskLogOptions, printTaskLogs, type ServiceLogFlags } from '../service/logs.ts';
 import { namedServices, servicesOf } from './inspect.ts';
 
-const DEFAULT_TIMEOUT_MS = 10 * 60_000;
+/** A deploy whose services all run at the timeout gets this long for its result. */
+const VERIFY_GRACE_MS = 10_000;
 
 /** The managers have accepted the change and continue. That is unknown after the timeout of a call. */
 class WaitTimeoutError extends SkepError {}
@@ -39,23 +61,48 @@ export function waitTimeoutMsOf(flags: Flags): number | undefined {
 /** Returns a function that throws DEADLINE_EXCEEDED, with the given progress line, once `--wait-timeout` has passed. */
 export function deadlineOf(
   { terminal }: Context,
-  timeoutMs = DEFAULT_TIMEOUT_MS,
-): (stack: string, line: string) => void {
+  timeoutMs = DEPLOY_TIMEOUT_MS,
+): (stack: string, line: string, isVerifying?: boolean) => void {
   const deadlineMs = terminal.nowMs() + timeoutMs;
-  return (stack, line) => {
-    if (terminal.nowMs() < deadlineMs) return;
+  return (stack, line, isVerifying = false) => {
+    if (terminal.nowMs() < deadlineMs + (isVerifying ? VERIFY_GRACE_MS : 0)) return;
     throw new WaitTimeoutError('DEADLINE_EXCEEDED', `timeout while waiting for the stack ${stack}: ${line}`, {
       help: `it continues in the background; check its state with skep stack ps ${stack}`,
     });
   };
 }
 
-/** Waits until all services of a stack are running or completed. Throws when a service fails, or after the timeout. */
-export async function awaitStack(
+interface StackWait {
+  readonly checkTime: ReturnType<typeof deadlineOf>;
+  readonly isQuiet: boolean;
+  /** Absent from managers of earlier releases. */
+  readonly deployId?: string | undefined;
+}
+
+/** Waits for the deploy of a stack. Throws when it fails, or after the timeout. */
+export function awaitStack(
   context: Context,
   stack: string,
   parts: readonly StackPart[],
-  { checkTime, isQuiet }: { readonly checkTime: ReturnType<typeof deadlineOf>; readonly isQuiet: boolean },
+  wait: StackWait,
+): Promise<void> {
+  const { deployId: id, isQuiet, checkTime } = wait;
+  if (id === undefined) return awaitTasks(context, stack, parts, wait);
+  return awaitDeploy(context, {
+    id,
+    subject: `stack ${stack}`,
+    isQuiet,
+    checkTime: (line, isVerifying) => checkTime(stack, line, isVerifying),
+  });
+}
+
+/** Waits until services are running or completed. `stable` has the IDs of those that a deploy has just verified. */
+async function awaitTasks(
+  context: Context,
+  stack: string,
+  parts: readonly StackPart[],
+  { checkTime, isQuiet }: StackWait,
+  stable: ReadonlySet<string> = new Set(),
 ): Promise<void> {
   const services = parts.filter(
     ({ kind, outcome }) => kind === 'service' && !['left', 'removed'].includes(outcome),
@@ -65,7 +112,7 @@ export async function awaitStack(
   const existing = new Map((await control.listServices({})).services.map((service) => [service.id, service]));
   let progress: StackProgress = {
     pending: services.map(({ id, name, outcome, revision }) => {
-      const state = { stableSinceMs: undefined };
+      const state = { stableSinceMs: stable.has(id) ? 0 : undefined };
       const asked = { serviceId: id, ...(revision === undefined ? {} : { revision, isWholeSpec: true }) };
       if (outcome === 'created') return { ...asked, name, state, operation: 'create' };
       // `earlierStatus` marks the last update of an unchanged service as old, so that it cannot fail this deploy.
@@ -98,14 +145,70 @@ export async function awaitStack(
   }
 }
 
+interface StackState {
+  readonly services: readonly Service[];
+  readonly deploys: readonly Deploy[];
+  /** The deploys that were running during the wait. */
+  readonly awaited: readonly Deploy[];
+  readonly failure: Deploy | undefined;
+}
+
+/**
+ * Waits until a deploy of the stack has failed, or none is running. Docker's client makes one for each service. Returns
+ * undefined after Ctrl-C.
+ */
+async function awaitAllDeploys(
+  context: Context,
+  stack: string,
+  { checkTime, isQuiet }: StackWait,
+): Promise<StackState | undefined> {
+  const awaitedIds = new Set<string>();
+  let result: StackState | undefined;
+  const check = async (): Promise<OperationState> => {
+    const deploys = await listDeploys(context, 'stack', stack);
+    const services = await servicesOf(context, stack);
+    const failure = standingFailure(deploys, (id) => services.some((service) => service.id === id));
+    const open = deploys.filter(({ state }) => state === 'running');
+    if (failure !== undefined || open.length === 0) {
+      result = { services, deploys, failure, awaited: deploys.filter(({ id }) => awaitedIds.has(id)) };
+      return { line: '', isDone: true };
+    }
+    const reports: DeployReport[] = [];
+    for (const { id } of open) {
+      awaitedIds.add(id);
+      reports.push(await readDeploy(context, id, `a service of the stack ${stack}`));
+    }
+    const missing = reports.reduce((sum, { running, total }) => sum + total - running, 0);
+    const waiting = [...new Set(reports.flatMap(waitingServices))];
+    const line = stackLine(Math.max(0, services.length - missing), services.length, waiting, false);
+    checkTime(stack, line, missing === 0);
+    return { line, isDone: false, isNearlyDone: missing === 0 };
+  };
+  await awaitDone(context, { name: 'deploy', check, isQuiet });
+  return result;
+}
+
+/** Waits for the deploys of a stack, and then for its tasks, which may have stopped since. */
 export async function waitForStack(context: Context, stack: string, flags: Flags): Promise<void> {
-  const checkTime = deadlineOf(context, waitTimeoutMsOf(flags));
-  const services = await servicesOf(context, stack);
-  // Treats all services as updated, so that a failure of their last update is reported.
-  const parts = services.map(
-    ({ id, spec }): StackPart => ({ kind: 'service', id, name: spec.name, outcome: 'updated' }),
-  );
-  await awaitStack(context, stack, parts, { checkTime, isQuiet: booleanFlag(flags, 'quiet') === true });
+  const isQuiet = booleanFlag(flags, 'quiet') === true;
+  const wait = { checkTime: deadlineOf(context, waitTimeoutMsOf(flags)), isQuiet };
+  const state = await awaitAllDeploys(context, stack, wait);
+  if (state === undefined) return;
+  const { services, deploys, awaited, failure } = state;
+  if (failure !== undefined) return reportResult(context, failure, isQuiet, reasonText(failure));
+  const accepted = awaited.filter(isAccepted);
+  for (const deploy of accepted) await reportResult(context, deploy, isQuiet);
+  const last = lastDeploys(deploys);
+  const parts = services.map((service): StackPart => {
+    const { id, spec } = service;
+    return {
+      kind: 'service',
+      id,
+      name: spec.name,
+      outcome: isClearedBy(last.get(id), service) ? 'unchanged' : 'updated',
+    };
+  });
+  await awaitTasks(context, stack, parts, wait, new Set(lastDeploys(accepted).keys()));
 }
 
 async function logs(
@@ -133,7 +236,6 @@ export function addFollowing(parent: SkepCommand, context: Context): void {
 
 /** The maximum number of services polled at a time. The rest are polled as the first services converge. */
 const MAX_AT_ONCE = 100;
-const MAX_SHOWN = 3;
 
 interface AwaitedService extends ProgressQuestion {
   readonly name: string;
@@ -153,11 +255,6 @@ interface StackProgress {
 
 function servicesToAwait({ pending }: StackProgress): readonly AwaitedService[] {
   return pending.slice(0, MAX_AT_ONCE);
-}
-
-export function serviceLine(name: string, { running, desired, slots, note }: ServiceProgress): string {
-  const reason = note || slots.find((slot) => !slot.done && slot.reason !== '')?.reason || '';
-  return `${name} ${running}/${desired}${reason === '' ? '' : ` (${reason})`}`;
 }
 
 function updateProgress(
@@ -182,17 +279,13 @@ function updateProgress(
     if (verdict === 'waiting') waiting.push(serviceLine(name, progress));
   }
   const all = [...pending, ...before.pending.slice(polled.length)];
-  const more = waiting.length > MAX_SHOWN ? ` and ${waiting.length - MAX_SHOWN} more` : '';
-  const shown = waiting.length === 0 ? '' : `; waiting for ${waiting.slice(0, MAX_SHOWN).join(', ')}${more}`;
   const { total } = before;
   const running = total - waiting.length - (before.pending.length - polled.length);
-  const isVerifying = running === total && all.length > 0;
-  const verification = `; waiting ${STABILITY_MS / 1_000} seconds to verify that tasks are stable`;
   return {
     pending: all,
     total,
     running,
     failure: failures.join('; '),
-    line: `${running} of ${total} services running${isVerifying ? verification : shown}`,
+    line: stackLine(running, total, waiting, all.length === 0),
   };
 }

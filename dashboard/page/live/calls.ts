@@ -24,6 +24,8 @@ import type {
   ListBackupsResponse,
   ListCertificatesResponse,
   ListClusterVolumesResponse,
+  ListDeploysRequest,
+  ListDeploysResponse,
   ListGrantsResponse,
   ListRevisionsResponse,
   ListStacksRequest,
@@ -80,6 +82,7 @@ type Nothing = Readonly<Record<string, never>>;
 /** The unary methods, each as `[request, response]`. */
 export interface Calls {
   getService: [ObjectRequest, Service];
+  listDeploys: [ListDeploysRequest, ListDeploysResponse];
   listRevisions: [ObjectRequest, ListRevisionsResponse];
   getRevision: [RevisionRequest, ServiceRevision];
   explainTask: [ObjectRequest, TaskExplanation];

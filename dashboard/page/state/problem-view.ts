@@ -24,7 +24,7 @@ export function hrefOfProblem({ object, kind }: Problem, isAdmin: boolean): stri
   }
   if (type === 'node') return hrefOf('nodes', name);
   if (type === 'swarm') return MANAGER_KINDS.includes(kind) ? hrefOf('nodes') : undefined;
-  if (type === 'repository') return hrefOf('stacks', name);
+  if (type === 'repository' || type === 'stack') return hrefOf('stacks', name);
   if (type === 'volume' || type === 'certificate') return hrefOf(`${type}s`);
   if (!isAdmin) return undefined;
   if (type === 'backup') return hrefOf('backups', name);

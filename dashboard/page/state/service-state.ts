@@ -16,6 +16,8 @@ const SETBACKS: Readonly<Record<Setback, string>> = {
   'after-failed': 'the command after the deploy failed',
   paused: 'update paused',
   withdrawn: 'update withdrawn',
+  failed: 'the deploy failed',
+  'kept-back': 'keeps its old version',
 };
 
 export function isJob({ mode }: ServiceRow): boolean {

@@ -1,7 +1,9 @@
-import { groupBy } from '../../../lib/lists.ts';
+import type { Deploy } from '../../../lib/domain/objects.ts';
+import { groupBy, shortList } from '../../../lib/lists.ts';
+import { actionText, changeTexts, failureText } from '../../../lib/services/deploy-results.ts';
 import type { StackSummary } from '../../../proto/generated/skep.js';
 import type { ServiceRow } from '../../protocol.ts';
-import { useLive } from '../live/live.ts';
+import { useFreshAnswer, useLive } from '../live/live.ts';
 import { Ago } from '../parts/ago.tsx';
 import { Empty, Refused } from '../parts/notices.tsx';
 import { Problems } from '../parts/problems.tsx';
@@ -11,7 +13,7 @@ import { type Column, Facts, Table } from '../parts/tables.tsx';
 import { State } from '../parts/task-signs.tsx';
 import { byName } from '../state/cluster.ts';
 import { hrefOf } from '../state/route.ts';
-import { shortCommit, stackStandings } from '../state/service-state.ts';
+import { type Standing, shortCommit, stackStandings } from '../state/service-state.ts';
 import { FileTable } from './files.tsx';
 import { NetworkTable } from './networks.tsx';
 
@@ -103,6 +105,48 @@ function GitCells({
   );
 }
 
+const STANDINGS: Readonly<Record<Deploy['state'], Standing>> = {
+  running: { tone: 'starting', text: 'running' },
+  'awaiting-promotion': { tone: 'waiting', text: 'awaits promotion' },
+  succeeded: { tone: 'running', text: 'succeeded' },
+  failed: { tone: 'failed', text: 'failed' },
+  replaced: { tone: 'ended', text: 'replaced' },
+};
+
+function History({ stack, services }: { readonly stack: string; readonly services: readonly ServiceRow[] }) {
+  const { answer } = useFreshAnswer(
+    (connection) => connection.call('listDeploys', { of: 'stack', reference: stack }),
+    stack,
+    [Math.max(0, ...services.map(({ version }) => version))],
+  );
+  if (answer === undefined || answer.deploys.length === 0) return null;
+  return (
+    <Table
+      label="Deploys"
+      columns={[['Deploy'], ['State'], ['Changes'], ['Commit'], ['By'], ['Created']]}
+      rows={[...answer.deploys].reverse()}
+    >
+      {(deploy) => (
+        <tr key={deploy.id}>
+          <th scope="row">
+            {deploy.number} {deploy.action === 'rollback' && `(${actionText(deploy)})`}
+          </th>
+          <td class="long">
+            <State of={STANDINGS[deploy.state]} />
+            {deploy.message !== '' && <div class="faint">{failureText(deploy)}</div>}
+          </td>
+          <td class="long">{shortList(changeTexts(deploy))}</td>
+          <td>{deploy.commit && <code>{shortCommit(deploy.commit)}</code>}</td>
+          <td>{deploy.author}</td>
+          <td>
+            <Ago ms={deploy.createdAtMs} />
+          </td>
+        </tr>
+      )}
+    </Table>
+  );
+}
+
 export function StackView({ name }: { readonly name: string }) {
   const { cluster, problems = [] } = useLive();
   const { answer, refusal, refresh } = useStacks();
@@ -141,6 +185,7 @@ export function StackView({ name }: { readonly name: string }) {
       </div>
       <Problems of={problems.filter(({ problem }) => ofStack(problem) && problem.kind !== 'commit-failed')} />
       {services.length > 0 && <ServiceTable services={services} />}
+      <History stack={name} services={services} />
       {networks.length > 0 && <NetworkTable networks={networks} />}
       {files.length > 0 && <FileTable files={files} />}
     </>

@@ -1,5 +1,6 @@
 import { isWanted, type Service } from '../../../lib/domain/objects.ts';
 import { imageWithoutDigest } from '../../../lib/images/image-reference.ts';
+import { isClearedBy, isSetBack, lastRequested } from '../../../lib/services/deploy-results.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
@@ -7,13 +8,22 @@ import { createOutdatedCheck } from '../../../manager/rules/versions/outdated.ts
 import type { StoreView } from '../../../manager/store/store.ts';
 import type { ServiceRow, Setback } from '../../protocol.ts';
 
-function setbackOf({ deployment, updateStatus }: Service): Setback | undefined {
+function setbackOfUpdate({ deployment, updateStatus }: Service): Setback | undefined {
   const { state = '', reason } = updateStatus ?? {};
   if (deployment?.phase === 'failed') return 'before-failed';
   if (state.endsWith('paused')) return 'paused';
   // A rollback that a user has asked for has no reason.
   if (state.startsWith('rollback') && reason !== undefined) return 'withdrawn';
   return deployment?.result?.problem === undefined ? undefined : 'after-failed';
+}
+
+function setbackOf(view: StoreView, service: Service): Setback | undefined {
+  const deploy = lastRequested(view.deploysBy.ofService(service.id));
+  const part = deploy?.parts.find(({ id }) => id === service.id);
+  const ofUpdate = setbackOfUpdate(service);
+  if (deploy?.state === 'failed' && part !== undefined && isSetBack(deploy, part))
+    return part.isCause === true || deploy.scope === 'service' ? (ofUpdate ?? 'failed') : 'kept-back';
+  return ofUpdate === 'withdrawn' && isClearedBy(deploy, service) ? undefined : ofUpdate;
 }
 
 function outdatedVersions(view: StoreView, service: Service) {
@@ -34,7 +44,7 @@ export function deployStateOf(
   hasOutdated: boolean,
 ): Pick<ServiceRow, 'setback' | 'isFirstVersion' | 'release' | 'awaitsCommand' | 'outdatedVersions'> {
   const { release, deployment } = service;
-  const setback = setbackOf(service);
+  const setback = setbackOf(view, service);
   return {
     ...(setback && { setback }),
     ...(setback && setback !== 'withdrawn' && service.previousSpec === undefined && { isFirstVersion: true }),

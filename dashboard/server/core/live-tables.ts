@@ -99,6 +99,10 @@ function markObject(
       dirty.services.add(id);
       for (const task of view.tasksOfService(id)) if (mayBeWaiting(task)) dirty.tasks.add(task.id);
       return;
+    case 'deploy':
+      for (const part of view.deploys.get(id)?.parts ?? [])
+        if (part.kind === 'service') dirty.services.add(part.id);
+      return;
     case 'node':
       dirty.nodes.add(id);
       // The task counts of services may change too, because tasks on a lost node do not count as running.

@@ -3,11 +3,9 @@ import { describeError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { createSlots } from '../../../platform/slots.ts';
 import { findFile } from '../../rules/find.ts';
-import { failureOfOrigin } from '../../rules/stacks/repository-deploy.ts';
-import { servicesOfStack } from '../../rules/stacks/stack-services.ts';
-import { isUnderWay } from '../../rules/versions/phase.ts';
 import type { Store, StoreView } from '../../store/store.ts';
 import { type Job, type RunnerOptions, startRunner } from '../runner.ts';
+import { statusWithRollout } from './core/rollout.ts';
 import {
   afterDeploy,
   beforeDeploy,
@@ -17,7 +15,6 @@ import {
   type Finding,
   nextCheckMs,
   nextStep,
-  withRollout,
 } from './core/sync-step.ts';
 import type { WorkingCopies } from './working-copies.ts';
 
@@ -80,22 +77,6 @@ async function writeStatus(
     const status = change(current, view);
     return isSameData(status, current.status) ? [] : [{ kind: 'put', object: { ...current, status } }];
   });
-}
-
-/** Returns the status of a repository with the state of the updates that its last deploy began. */
-function statusWithRollout(view: StoreView, repository: Repository, nowMs: number): Repository['status'] {
-  const { spec, status } = repository;
-  if (status.attempt === undefined) return status;
-  const { fingerprint } = status.attempt;
-  const services = [...servicesOfStack(view, spec.name).values()].filter(
-    ({ origin }) => origin?.fingerprint === fingerprint,
-  );
-  const [failure] = services.flatMap((service) => {
-    const reason = failureOfOrigin(service, fingerprint);
-    return reason === undefined ? [] : { service: service.spec.name, reason };
-  });
-  const updating = services.filter((service) => service.origin?.failure === undefined && isUnderWay(service));
-  return withRollout(repository, { failure, updating: updating.map((service) => service.spec.name) }, nowMs);
 }
 
 export interface RepositoryLoop {
@@ -211,7 +192,7 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
   ];
   const runner = startRunner(options, {
     failure: 'Cannot check a repository, or remove its working copy.',
-    kinds: ['repository', 'service'],
+    kinds: ['repository', 'service', 'deploy'],
     retryMs: RETRY_MS,
     pending: (view) => (isReady ? pending(view) : []),
   });

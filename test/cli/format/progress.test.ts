@@ -1,12 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import {
-  HINT_DELAY_MS,
-  quietWaitingHint,
-  trackProgress,
-  waitingHint,
-} from '../../../cli/commands/service/convergence.ts';
-import { countProgress, STABILITY_MS, stepProgress, untilStableMs } from '../../../cli/format/progress.ts';
+import { HINT_DELAY_MS } from '../../../cli/commands/await-done.ts';
+import { countProgress } from '../../../cli/commands/earlier-releases/count-progress.ts';
+import { quietWaitingHint, trackProgress, waitingHint } from '../../../cli/commands/service/convergence.ts';
+import { STABILITY_MS, stepProgress, untilStableMs } from '../../../cli/format/progress.ts';
 import { drawProgress, progressChanges } from '../../../cli/format/progress-view.ts';
 import type { Service, Task } from '../../../lib/domain/objects.ts';
 import type { ServiceProgress } from '../../../proto/messages.ts';

@@ -102,6 +102,7 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
     const grant = { grantee: { kind: 'user', name: 'linus' }, right: { role: 'viewer' } };
     const requests: Readonly<Record<string, unknown>> = {
       getService: of('web'),
+      listDeploys: { of: 'service', reference: 'web' },
       listRevisions: of('web'),
       getRevision: { reference: 'web', number: 1 },
       explainTask: of(task.id),

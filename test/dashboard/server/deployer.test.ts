@@ -98,6 +98,7 @@ describe('a deployer of one stack on the dashboard', { skip: skipReason }, () =>
       ...each('runService suspendService promoteService abortService', of(id)),
       ...each('getRevision planRollBack rollBackService', { reference: id, number: 1 }),
       ...each('serviceHistory', { reference: id, spanMs: 3_600_000 }),
+      ...each('listDeploys', { of: 'service', reference: id }),
       ...each('updateService', update),
       ...each('planChange', { updateService: update }),
       ...each('createService', { spec: { ...spec, name: 'blog_x' }, noResolveImage }),

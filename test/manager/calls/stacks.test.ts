@@ -4,6 +4,7 @@ import type { Change, StoreObject } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { createRootControl } from '../../../manager/ca/rotate-root.ts';
 import { controlHandlers } from '../../../manager/calls/control-handlers.ts';
+import { decideDeploys } from '../../../manager/orchestrator/deploys.ts';
 import { decideStacks } from '../../../manager/orchestrator/stacks.ts';
 import type { ReplicatedStore } from '../../../manager/store/memory-store.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
@@ -35,6 +36,8 @@ function simulateCluster(store: ReplicatedStore): void {
   store.watch(() => {
     step(simulateNodes);
     step((view) => decideStacks(view, { nowMs: NOW_MS, newId: counter('new') }).changes);
+    // By then, the tasks count as stable.
+    step((view) => decideDeploys(view, { nowMs: NOW_MS + 10_000, newId: counter('later') }).changes);
   });
 }
 

@@ -8,6 +8,7 @@ import { listRoutes, obstacleFor, unreachableServices } from '../../../../lib/in
 import { whyLabelsUnserved } from '../../../../lib/ingress/unserved-labels.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
 import { isCommandJob } from '../../../../lib/services/deploy-commands.ts';
+import { failureText, standingFailure } from '../../../../lib/services/deploy-results.ts';
 import { isScaledToZero, labelOwner } from '../../../../lib/services/own-proxies.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
@@ -17,7 +18,7 @@ import { heirServices } from '../../../rules/web/closed-path-rules.ts';
 import { closedPathsOf, proxyFactsOf } from '../../../rules/web/web-routes.ts';
 import type { StoreView } from '../../../store/store.ts';
 import { backupConditions } from './backup-problems.ts';
-import { aboutService, type Condition, serviceConditions } from './service-problems.ts';
+import { aboutService, type Condition, REPOSITORY_MS, serviceConditions } from './service-problems.ts';
 
 /** Tasks move after seconds, but a reboot should wake nobody. */
 const NODE_MS = MINUTE_MS;
@@ -26,6 +27,12 @@ const ROUTE_MS = MINUTE_MS;
 const OUTSIDE_MS = 5 * MINUTE_MS;
 const CERTIFICATE_WARNING_MS = 14 * DAY_MS;
 const ACCESS_WARNING_MS = 7 * DAY_MS;
+const FAILED_UPDATES: readonly Problem['kind'][] = [
+  'update-paused',
+  'update-withdrawn',
+  'command-failed',
+  'run-failed',
+];
 const SHORT_COMMIT_LENGTH = 7;
 const CRITICAL_DISK_PERCENT = 95;
 /** Longer causes are cut off; the next command shows all of it. */
@@ -135,6 +142,31 @@ function repositoryCondition({ spec, status }: Repository): Condition | undefine
       : `stack ${spec.name} cannot follow its repository`,
     ...{ help: 'skep gitops ls', sinceMs: status.sinceMs },
     ...(commit ? { occurrence: commit } : { dueAtMs: status.sinceMs + OUTSIDE_MS }),
+  };
+}
+
+/** A failure that a repository or a service reports too gets no message of its own. */
+function stackCondition(view: StoreView, stack: string, others: readonly Condition[]): Condition | undefined {
+  const deploy = standingFailure(view.deploysBy.ofStack(stack), (id) => view.services.has(id));
+  if (deploy?.scope !== 'stack') return undefined;
+  const { number, parts, endedAtMs: sinceMs = deploy.updatedAtMs } = deploy;
+  const origin = others.find(({ kind, serviceId, stack: name }) =>
+    kind === 'commit-failed'
+      ? name === stack && deploy.commit !== undefined
+      : FAILED_UPDATES.includes(kind) && parts.some(({ id, isCause }) => id === serviceId && isCause),
+  );
+  return {
+    ...about('stack', stack),
+    ...(origin && { causedBy: origin.key }),
+    stack,
+    kind: 'deploy-failed',
+    severity: 'warning',
+    summary: `deploy ${number} of stack ${stack} has failed`,
+    cause: failureText(deploy),
+    help: `skep stack history --no-trunc ${stack}`,
+    occurrence: String(number),
+    sinceMs,
+    dueAtMs: sinceMs + (deploy.commit === undefined ? 0 : REPOSITORY_MS),
   };
 }
 
@@ -279,14 +311,19 @@ function overflowCondition({ alerts }: StoreView): Condition | undefined {
 
 function conditionsOf(view: StoreView, nowMs: number): readonly Condition[] {
   const services = [...view.services.values()].filter((service) => !isCommandJob(service));
+  const stacks = new Set(services.flatMap((service) => stackOf(service) ?? []));
+  const reported = [
+    ...[...view.repositories.values()].flatMap((repository) => repositoryCondition(repository) ?? []),
+    ...services.flatMap((service) => serviceConditions(view, service, nowMs)),
+  ];
   return [
     ...[...view.nodes.values()].map(nodeCondition),
     ...[...view.nodes.values()].map(behindCondition),
     quorumCondition(view),
     ...[...view.volumes.values()].map((volume) => volumeCondition(view, volume)),
-    ...services.flatMap((service) => serviceConditions(view, service, nowMs)),
+    ...reported,
+    ...[...stacks].map((stack) => stackCondition(view, stack, reported)),
     ...backupConditions(view),
-    ...[...view.repositories.values()].map(repositoryCondition),
     ...routeConditions(view),
     ...closedPathConditions(view),
     ...[...view.certificates.values()].flatMap(certificateConditions),

@@ -13,6 +13,7 @@ import { runReason } from '../../../../lib/schedules/run-text.ts';
 import { lastResult } from '../../../../lib/schedules/runs.ts';
 import { DEFAULT_RUN_HISTORY, jobOf, scheduleOf } from '../../../../lib/schedules/schedule.ts';
 import { commandProblem } from '../../../../lib/services/deploy-commands.ts';
+import { isClearedBy, lastRequested } from '../../../../lib/services/deploy-results.ts';
 import { noPlatformReason } from '../../../../lib/services/image-platforms.ts';
 import { failedLookup } from '../../../../lib/services/image-tracking.ts';
 import { DEFAULT_PAUSE_MS, releaseText } from '../../../../lib/services/release.ts';
@@ -51,7 +52,7 @@ const CRASHES = 3;
 const PROMOTION_MS = MINUTE_MS;
 const STUCK_RELEASE_MS = 15 * MINUTE_MS;
 /** The time in which a repository takes over the failure of an update that it began. */
-const REPOSITORY_MS = MINUTE_MS;
+export const REPOSITORY_MS = MINUTE_MS;
 /** A schedule is overdue after this many runs in a row were skipped because an earlier one had not ended. */
 const OVERLAPS = 3;
 /** Several lookups, so that a short outage of a registry wakes nobody. */
@@ -297,7 +298,7 @@ function unplacedService(view: StoreView, service: Service, tasks: readonly Task
 
 type Finding = Pick<Condition, 'kind' | 'summary' | 'cause' | 'help' | 'sinceMs' | 'dueAtMs' | 'occurrence'>;
 
-function failedDeploy({
+function failedUpdate({
   spec: { name },
   updateStatus: status,
   release,
@@ -350,8 +351,10 @@ function deployProblem(view: StoreView, service: Service): Condition | undefined
       occurrence: `${specVersion}.${release.step}`,
     };
   }
-  const failure = failedDeploy(service);
+  const failure = failedUpdate(service);
   if (failure === undefined) return undefined;
+  const deploy = lastRequested(view.deploysBy.ofService(service.id));
+  if (failure.kind === 'update-withdrawn' && isClearedBy(deploy, service)) return undefined;
   const problem = { ...about, ...failure, occurrence: String(specVersion) };
   const repository = origin && [...view.repositories.values()].find((one) => one.spec.name === about.stack);
   if (repository === undefined) return problem;

@@ -146,7 +146,8 @@ export function beforeDeploy(
 
 function failedUpdateMessage(stack: string, commit: string, { service, reason }: FailedUpdate): string {
   const help = `push a fix, or try again with skep gitops sync ${stack}`;
-  return `commit ${commit.slice(0, 7)} failed: service ${service}: ${reason} (${help})`;
+  const cause = service === '' ? reason : `service ${service}: ${reason}`;
+  return `commit ${commit.slice(0, 7)} failed: ${cause} (${help})`;
 }
 
 /** How the updates that a deploy began are doing. */
