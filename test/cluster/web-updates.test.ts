@@ -88,4 +88,38 @@ describe('the update of a site', { skip, concurrency: true }, () => {
     });
     await awaitServed('errors');
   });
+
+  it('fails again when it is repeated with a version that fails its requests', async () => {
+    await createSite('again');
+    await statusesDuring('again', async () => {
+      for (let attempt = 0; attempt < 2; attempt++) {
+        const error = await failedUpdate(
+          'again',
+          '--update-monitor=20s',
+          `--label-add=try=${attempt}`,
+          '--env-add=STATUS=500',
+        );
+        assert.match(error, /update paused: the new version failed/);
+      }
+    });
+  });
+});
+
+describe('the deploy of a site', { skip }, () => {
+  before(async () => {
+    cluster = await bringUp('taken-port', { managers: 1, workers: 0 });
+  });
+  after(() => cluster?.close());
+
+  it('fails while HAProxy cannot start, and succeeds once it runs', async () => {
+    const holder = ['--name=holder', '--network=host', '--entrypoint=httpd', 'hello-web:1', '-f', '-p', '80'];
+    await requireSkep(cluster, 'h1', 'run', '--detach', ...holder);
+    await eventually('the port is taken', async () =>
+      (await statusesOf('site')).includes('404') ? '' : 'free',
+    );
+    await assert.rejects(createSite('site'), /ended with 1: .*its domains are not served/s);
+    await requireSkep(cluster, 'h1', 'rm', '--force', 'holder');
+    await awaitServed('site');
+    await service('update', '--label-add=again=1', 'site');
+  });
 });

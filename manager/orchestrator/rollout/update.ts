@@ -10,6 +10,7 @@ import { taskPlace } from '../../../lib/identifiers.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { stopBudget } from '../../../lib/services/disruption-budget.ts';
+import { isWatchedUpdate } from '../../../lib/services/load-windows.ts';
 import { canFallBack, takeBack } from '../../../lib/services/previous-version.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../../lib/services/sibling-tasks.ts';
@@ -123,7 +124,7 @@ function startIfDue(
   const isDue =
     tasks.some(isOutdated) &&
     [...groupSlots(tasks).values()].some((slot) => !shouldSkip(slot) && isSlotOutdated(slot, isOutdated));
-  if (!isDue && !startsFromZero(service, tasks)) {
+  if (!isDue && !needsMonitoring(service, tasks, isOutdated)) {
     markProven(scope, isOutdated);
     return;
   }
@@ -133,7 +134,7 @@ function startIfDue(
     message: 'update in progress',
   };
   if (!isDue) {
-    // The tasks follow in this log entry and get its time, which may be before now.
+    // Tasks that follow in this log entry get its time, which may be before now.
     const startedAtMs = Math.min(context.nowMs, service.updatedAtMs);
     put(pass, { ...service, updateStatus: { ...updateStatus, startedAtMs } });
     return;
@@ -142,16 +143,20 @@ function startIfDue(
   put(pass, beginRelease(view, context, recorded, isOutdated) ?? { ...recorded, updateStatus });
 }
 
-/** Reports whether a site that has worked gets the first tasks of a new version, without any to replace. */
-function startsFromZero(service: Service, tasks: readonly Task[]): boolean {
+/**
+ * Reports whether the new version of a site that has worked needs an update, although no task is left to replace: it
+ * starts from zero tasks, or its update was continued after failing requests had paused it.
+ */
+function needsMonitoring(service: Service, all: readonly Task[], isOutdated: OutdatedCheck): boolean {
   const { spec, specVersion, unproven, updateStatus, hasListened } = service;
   if (unproven !== 'spec' || updateStatus !== undefined || hasListened !== true) return false;
-  if (!wantsReplicas(service) || ingressOf(spec) === undefined || phaseOf(service).kind !== 'steady')
-    return false;
-  return tasks.every(
-    (task) =>
-      task.desiredState === 'REMOVE' ||
-      (task.specVersion === specVersion && task.runningSinceMs === undefined),
+  if (ingressOf(spec) === undefined || phaseOf(service).kind !== 'steady') return false;
+  const tasks = all.filter(({ desiredState }) => desiredState !== 'REMOVE');
+  const current = tasks.filter((task) => task.specVersion === specVersion);
+  if (current.length === tasks.length)
+    return wantsReplicas(service) && current.every(({ runningSinceMs }) => runningSinceMs === undefined);
+  return (
+    spec.release === undefined && current.length > 0 && current.every(isRunning) && tasks.some(isOutdated)
   );
 }
 
@@ -314,6 +319,9 @@ function finish(
     return;
   }
   const settled = progress.flatMap((entry) => (entry.settledAtMs === undefined ? [] : [entry.settledAtMs]));
+  // An update that was continued with nothing left to replace still watches the requests.
+  if (settled.length === 0 && progress.length > 0 && isWatchedUpdate(service))
+    settled.push(service.updateStatus?.startedAtMs ?? 0);
   const monitorTimeMs = policy.failureAction === 'continue' ? 0 : monitorMs(policy);
   const doneAtMs = Math.max(0, ...settled) + monitorTimeMs;
   if (settled.length > 0 && context.nowMs < doneAtMs) {
