@@ -139,13 +139,14 @@ describe('git push to a node', { skip }, () => {
   });
 
   it('takes back a version whose migration fails, and names commits in the history', async () => {
-    const migration = "sh -c '! grep -q broken /note'";
+    const migration = "sh -c '! grep broken /note'";
     await requireSkep(cluster, 'h1', 'service', 'update', '--detach', '--before-deploy', migration, 'shop');
     const { spec } = await serviceOf(cluster, 'shop');
     await commit({ Dockerfile: DOCKERFILE, note: 'broken' });
     const { exitCode, stderr } = await push(['skep', 'main']);
     assert.equal(exitCode, 1);
     assert.match(stderr, /^remote: Deploy \d+ was rolled back/m);
+    assert.match(stderr, /^remote: {3}\| broken/m);
     assert.deepEqual((await serviceOf(cluster, 'shop')).spec, spec);
     const head = await requireCommand(['git', '-C', folder, 'rev-parse', '--short=7', 'main']);
     const history = await requireSkep(cluster, 'h1', 'service', 'history', 'shop');
@@ -265,12 +266,17 @@ secrets: {s: {file: ./content}}`;
     }
     const outside = ['--name', 'outside', '--replicas', '0', '--secret', 'files_s', 'hello-web:1'];
     await requireSkep(cluster, 'h1', 'service', 'create', '--detach', ...outside);
-    const names = ['files_web', 'files_job', 'files_api', 'outside'];
+    const names = ['files_web', 'files_job', 'files_api'];
     const specs = () => Promise.all(names.map(async (name) => (await serviceOf(cluster, name)).spec));
     const earlier = await specs();
     const { exitCode, stderr } = await pushVersion(3, 'broken');
     assert.equal(exitCode, 1);
     assert.deepEqual(await specs(), earlier, stderr);
+    await requireSkep(cluster, 'h1', 'service', 'scale', 'outside=1');
+    assert.equal(
+      await requireSkep(cluster, 'h1', 'exec', 'outside.1', 'cat', '/run/secrets/files_s'),
+      'good',
+    );
     await eventually('web has the earlier content', async () => {
       const { stdout } = await skep(cluster, 'h1', 'exec', 'files_web.1', 'cat', '/c', '/run/secrets/s');
       return stdout === 'goodgood' ? '' : stdout || 'no task';

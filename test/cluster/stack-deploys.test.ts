@@ -7,7 +7,7 @@ import { execInHost, killDaemon } from '../../playground/playground.ts';
 import { type Load, startLoad, steadyServer } from './steady-load.ts';
 import { ask, bringUp, eventually, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
 
-const REASON = /service shop_migrate: .*shop_migrate\.1.* code 1/;
+const REASON = /service shop_migrate: .*shop_migrate\.1.*(?:code 1|exit \(1\))/;
 const VERSIONS = /failed: shop_migrate; old version: shop_api, shop_web, shop_worker/;
 
 /** Each program notes its version in the file `started`. The migration ends when the file `endVERSION` has its exit code. */

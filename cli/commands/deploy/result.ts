@@ -8,7 +8,7 @@ import type { DeployReport } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { stackLine, waitingServices } from '../../format/progress.ts';
 import { awaitDone, type OperationState } from '../await-done.ts';
-import { reportFailedCommands } from '../service/deploy-output.ts';
+import { reportCommandsOfRevision, reportFailedCommands } from '../service/deploy-output.ts';
 
 /** How long a deploy may take, unless its user says otherwise. */
 export const DEPLOY_TIMEOUT_MS = 10 * MINUTE_MS;
@@ -55,6 +55,11 @@ async function reportCommands(context: Context, deploy: Deploy): Promise<void> {
   const [reference] = ids;
   if (reference === undefined) return;
   try {
+    if (deploy.rollbackId !== undefined) {
+      for (const part of deploy.parts)
+        if (part.isCause === true) await reportCommandsOfRevision(context, part);
+      return;
+    }
     const services =
       ids.length === 1
         ? [await control.getService({ reference })]
@@ -106,17 +111,13 @@ export async function reportResult(
   message = deploy.message,
 ): Promise<void> {
   const { terminal } = context;
-  const { number, state, rollbackId, rollbackOnFailure, wayBack, help } = deploy;
+  const { number, rollbackId, help } = deploy;
   await reportCommands(context, deploy);
   printWarnings(context, deploy);
   if (isAccepted(deploy)) return;
   const versions = versionsText(deploy);
   if (versions !== '') terminal.writeError(`Deploy ${number} has stopped; ${versions}\n`);
   if (rollbackId !== undefined) await awaitRollback(context, deploy, rollbackId, isQuiet);
-  else if (rollbackOnFailure && state === 'failed') {
-    const reason = wayBack === 'first' ? ', because nothing was there before it' : '';
-    terminal.writeError(`Deploy ${number} was not rolled back${reason}\n`);
-  }
   throw new SkepError('FAILED_PRECONDITION', message, rollbackId === undefined ? { help } : {});
 }
 

@@ -1,4 +1,4 @@
-import type { Service, Task } from '../../../lib/domain/objects.ts';
+import type { DeployPart, Service, Task } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { taskName } from '../../../lib/identifiers.ts';
 import { commandProblem } from '../../../lib/services/deploy-commands.ts';
@@ -109,5 +109,20 @@ export async function reportFailedCommands(context: Context, services: readonly 
       const taskId = result?.taskId ?? (await tasksOf(context, jobId))[0]?.id;
       return taskId === undefined ? [] : lastLines(context, taskId);
     });
+  }
+}
+
+/** Like {@link reportFailedCommands}, for a version that has been taken back. */
+export async function reportCommandsOfRevision(
+  context: Context,
+  { id, name, revision }: DeployPart,
+): Promise<void> {
+  const { revisions } = await context.control().listRevisions({ reference: id });
+  for (const result of revisions.find(({ number }) => number === revision)?.course?.commands ?? []) {
+    const { taskId } = result;
+    const problem = commandProblem(result);
+    if (problem === undefined) continue;
+    context.terminal.writeError(`${name}: ${problem}\n`);
+    if (taskId !== undefined) await printLastLines(context, () => lastLines(context, taskId));
   }
 }
