@@ -129,6 +129,11 @@ describe('deploys in the dashboard', { skip }, () => {
     await open('stacks/shop');
     await button('Resume shop').waitFor();
     await page.locator('.count.troubled').waitFor();
+    await page
+      .getByRole('row', {
+        name: new RegExp(`failed.*old version: shop_web.*built from ${second.slice(0, 7)}`),
+      })
+      .waitFor();
     await fits('stack');
 
     await open('services/shop_web.deploy');
