@@ -20,7 +20,7 @@ export async function startMeasuredSwarm(
 ): Promise<PlaygroundState> {
   const group = `/${hostPaths(name, '{host}').cgroup}/containers`;
   const daemon = [measuredProgram('bin/skepd'), '--hostname', '{host}', '--cgroup-parent', group];
-  const state = await up({ name, managers, workers, daemon: [...daemon, ...daemonOptions] });
+  const state = await up({ name, isOffline: true, managers, workers, daemon: [...daemon, ...daemonOptions] });
   const hosts = state.hosts.filter(({ role }) => role !== 'client').map(({ host }) => host);
   await formSwarm({ name, layout: state, hosts, managers });
   return state;

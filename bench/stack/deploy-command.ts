@@ -1,6 +1,9 @@
 // The duration of `skep stack deploy --detach` with three managers and running tasks.
+
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { projectRoot } from '../../platform/project.ts';
+import { requireCommand } from '../../playground/command.ts';
 import { connectControl } from '../../playground/form.ts';
 import { eventually } from '../../test/harness/eventually.ts';
 import { BENCH_PLAYGROUND, skepIn, withBenchCluster } from '../playground-hosts.ts';
@@ -21,6 +24,14 @@ async function taskIds(): Promise<readonly string[]> {
 /** Alternates between deploys without a change and with one changed service, and prints their duration. */
 export async function benchDeployCommand(services: number, configs: number): Promise<void> {
   await withBenchCluster(3, 0, async (folder) => {
+    const archive = join(folder, 'hello-web.tar');
+    await requireCommand([
+      'sh',
+      join(projectRoot(), 'cluster-examples', 'hello-web', 'build-rootfs.sh'),
+      archive,
+      '1',
+    ]);
+    for (const host of ['h1', 'h2', 'h3']) await skepIn(host, ['image', 'import', archive, 'hello-web:1']);
     const fileWith = async (replicas: number): Promise<string> => {
       const path = join(folder, `${replicas}.yml`);
       const sample = { services, configs, replicas, otherReplicas: 0, image: 'hello-web:1' };

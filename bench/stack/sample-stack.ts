@@ -36,8 +36,6 @@ function stackFile(sample: SampleStack, from: number): string {
       `  s${place}:`,
       `    image: ${image}`,
       `    command: ["sleep", "86400"]`,
-      // The check of the image asks for its web server, and would replace the task.
-      '    healthcheck: { disable: true }',
       `    environment: { LEVEL: info, PEER: "s${(place + 1) % services}" }`,
       `    networks: { n${Math.floor(place / SERVICES_IN_NETWORK)}: { aliases: [alias${place}] } }`,
       `    deploy: { replicas: ${place === 0 ? replicas : otherReplicas} }`,
