@@ -193,4 +193,19 @@ describe('a stack whose migration fails under load', { skip }, () => {
     );
     assert.doesNotMatch((await run('alert ls')).stdout, /blog/);
   });
+
+  it('goes on after a promotion, whose command reports the result', async () => {
+    for (const version of [1, 2]) {
+      const keys = `image: "hello-web:1", stop_grace_period: 0s, environment: {V: ${version}}`;
+      const text = `services:
+  api: {${keys}, deploy: {x-canary: {steps: [50%], promote: manual}, update_config: {monitor: 500ms}}}
+  web: {${keys}, depends_on: [api], x-before-deploy: test ${version} = 1}`;
+      await writeFile(join(work, 'wiki.yml'), text);
+      await output(`stack deploy -c ${work}/wiki.yml wiki`);
+    }
+    await output('stack wait --wait-timeout 1m wiki');
+    const { exitCode, stderr } = await run('service promote wiki_api');
+    assert.equal(exitCode, 1, stderr);
+    assert.match(stderr, /new version: wiki_api; old version: wiki_web\nError: service wiki_web: /);
+  });
 });

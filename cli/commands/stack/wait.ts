@@ -199,7 +199,11 @@ export async function waitForStack(context: Context, stack: string, flags: Flags
   const accepted = awaited.filter(isAccepted);
   for (const deploy of accepted) await reportResult(context, deploy, isQuiet);
   const last = lastDeploys(deploys);
-  const parts = services.map((service): StackPart => {
+  // These wait for a user to promote another service.
+  const begun = services.filter(
+    ({ id, turn }) => turn === undefined || last.get(id)?.state !== 'awaiting-promotion',
+  );
+  const parts = begun.map((service): StackPart => {
     const { id, spec } = service;
     return {
       kind: 'service',
