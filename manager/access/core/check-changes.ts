@@ -167,7 +167,10 @@ function checkDeploy({ view, caller }: Check, { stack, scope, parts, rollbackOnF
     if (service === undefined) continue;
     requireDeployer(caller, placeOfService(view, service), `change the service "${name}"`);
     // It would return with whatever the caller has put into its secrets meanwhile.
-    const special = rollbackOnFailure && change === 'removed' ? serviceWayToHost(view, service) : undefined;
+    const special =
+      rollbackOnFailure && (change === 'removed' || change === 'pruned')
+        ? serviceWayToHost(view, service)
+        : undefined;
     if (special !== undefined)
       throw denied(
         caller,

@@ -64,23 +64,64 @@ function undoneFiles(
   );
 }
 
-/** `undone` is sorted oldest first. `members` has the services of today, by their names in lowercase. */
-export function earlierState(undone: readonly Deploy[], members: ReadonlyMap<string, Service>): EarlierState {
+/** Returns the names of the services that these deploys have left in their stack, in lowercase. */
+export function namesAfter(deploys: readonly Deploy[]): ReadonlySet<string> {
+  const names = new Set<string>();
+  for (const { scope, action, state, parts } of deploys) {
+    if (state !== 'succeeded') continue;
+    if (scope === 'stack' && action === 'deploy') names.clear();
+    for (const { name, change } of parts.filter(({ kind }) => kind === 'service')) {
+      if (change === 'removed') names.delete(name.toLowerCase());
+      else names.add(name.toLowerCase());
+    }
+  }
+  return names;
+}
+
+/**
+ * `undone` is sorted oldest first. `members` has the services of today, by their names in lowercase. Those that
+ * `existed` before stay, even if they were removed by hand and deployed again. With `keepsSecrets`, only a
+ * service that has not run with the new content of a secret gets the old one.
+ */
+export function earlierState(
+  undone: readonly Deploy[],
+  members: ReadonlyMap<string, Service>,
+  existed: ReadonlySet<string>,
+  keepsSecrets: boolean,
+): EarlierState {
   const services = new Map<string, EarlierService>();
+  const recreated = new Set<string>();
   const records: DeployRecord[] = [];
-  const hasWorked = undone.some(({ state }) => state === 'succeeded');
-  for (const { packedRecord } of undone.toReversed()) {
+  const working = new Set(
+    undone
+      .flatMap(({ parts }) => parts)
+      .flatMap(({ name, result }) => (keepsSecrets && result !== 'failed' && result !== 'old' ? name : [])),
+  );
+  for (const { packedRecord, parts } of undone.toReversed()) {
     const record = unpackRecord(packedRecord);
     records.push(record);
+    const removedNames = new Set(
+      parts.flatMap(({ kind, name, change }) => (kind === 'service' && change === 'removed' ? name : [])),
+    );
     for (const recorded of record.services) {
       const { name, change, before, after } = recorded;
       const key = name.toLowerCase();
       const later = services.get(key) ?? { spec: members.get(key)?.spec, undoneFileIds: [] };
       const { spec } = later;
+      if (change === 'created') recreated.add(key);
+      if (change === 'created' ? existed.has(key) : change === 'removed' && !removedNames.has(name)) continue;
       if (change === 'created') services.set(key, { spec: undefined, undoneFileIds: [] });
-      else if (change === 'removed') services.set(key, { ...later, spec: spec ?? before, removed: recorded });
+      else if (change === 'removed')
+        services.set(key, {
+          ...later,
+          spec: recreated.has(key) ? before : (spec ?? before),
+          removed: recorded,
+        });
       else if (spec !== undefined && before !== undefined && after !== undefined) {
-        const undoneFileIds = [...later.undoneFileIds, ...undoneFiles(before, after, spec, hasWorked)];
+        const undoneFileIds = [
+          ...later.undoneFileIds,
+          ...undoneFiles(before, after, spec, working.has(name)),
+        ];
         services.set(key, { ...later, spec: withoutChange(spec, before, after), undoneFileIds });
       }
     }

@@ -4,6 +4,7 @@ import type { Change, Deploy, DeployPart, Service } from '../../../lib/domain/ob
 import { isSameData } from '../../../lib/same-data.ts';
 import { awaitedParts, hasEnded } from '../../../lib/services/deploys.ts';
 import { fileIdOf } from '../../../lib/services/file-versions.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
 import type { Draft } from '../../store/core/draft.ts';
 import type { StoreView } from '../../store/store.ts';
 import { checkWrite, withStoredDeploy } from '../check/check-write.ts';
@@ -57,6 +58,28 @@ function withServices(changes: readonly Change[], services: readonly Service[]):
   ];
 }
 
+/** Reports whether a waiting service has the port or the place of another one, which only a rollback can give back. */
+function takesBeforeItsTurn(
+  view: StoreView,
+  changes: readonly Change[],
+  services: readonly Service[],
+): boolean {
+  const waiting = services.filter(({ turn }) => turn !== undefined);
+  const specs = waiting.map(({ spec }) => spec);
+  const removed = changes.flatMap((change) =>
+    change.kind === 'remove' ? (view.services.get(change.id) ?? []) : [],
+  );
+  const takesPort = ({ id, spec }: Service) =>
+    spec.endpoint.ports.some((port) => {
+      const holders = port.publishedPort === 0 ? [] : view.servicesBy.onPort(port);
+      return (
+        holders.length > 0 &&
+        holders.every((holder) => holder.id !== id && stackOf(holder) === stackOf({ spec }))
+      );
+    });
+  return waiting.some(takesPort) || removed.some((service) => !canRunBeside(view, service, specs));
+}
+
 /** Reports whether `last` already answers a request that changes nothing. */
 function isRepeated(last: Deploy, deploy: Deploy, isRunning: () => boolean): boolean {
   const wishesOf = (one: Deploy) =>
@@ -67,7 +90,7 @@ function isRepeated(last: Deploy, deploy: Deploy, isRunning: () => boolean): boo
   if (last.parts.some(({ lastLabels }) => lastLabels !== undefined)) return false;
   if (hasEnded(last)) return last.state === 'succeeded' && last.warnings.length === 0 && isRunning();
   return (
-    last.rollbackOnFailure === deploy.rollbackOnFailure && isSameData(prunedIds(last), prunedIds(deploy))
+    (last.rollbackOnFailure || !deploy.rollbackOnFailure) && isSameData(prunedIds(last), prunedIds(deploy))
   );
 }
 
@@ -112,6 +135,7 @@ export function asDeploy(
   );
   const ordered = {
     ...deploy,
+    rollbackOnFailure: deploy.rollbackOnFailure || takesBeforeItsTurn(view, changes, waiting),
     parts: parts.map((part) => {
       const [held, last] = [guarded.get(part.id)?.spec.labels, serviceAfter(part.id)?.spec.labels];
       return held && last ? { ...part, lastLabels: { held, asked: last } } : part;

@@ -9,6 +9,7 @@ import type {
   Service,
   ServiceSpec,
 } from '../../../lib/domain/objects.ts';
+import { failedPrecondition } from '../../../lib/errors.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
 import { leavingRoutes, movingRoutes, withoutDomain } from '../../../lib/ingress/domain-moves.ts';
 import { isSameData } from '../../../lib/same-data.ts';
@@ -16,7 +17,7 @@ import { awaitedParts } from '../../../lib/services/deploys.ts';
 import { fileIdOf, filesOfSpec, versionOf, withSecretsOf } from '../../../lib/services/file-versions.ts';
 import { withProtectionOf } from '../../../lib/services/port-restrictions.ts';
 import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
-import { REFERENCES } from '../../../lib/services/references.ts';
+import { portReference, REFERENCES } from '../../../lib/services/references.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { asReturned } from '../../../lib/services/version-history.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
@@ -39,7 +40,7 @@ import { abortRelease, canAbort } from '../versions/release-rules.ts';
 import { rollBackTo } from '../versions/rollback-rules.ts';
 import { withMoves } from '../web/domain-moves.ts';
 import { requireKeptTogether, withAccessOfHolders } from '../web/rollback-access.ts';
-import { type EarlierService, type EarlierState, earlierState } from './earlier-state.ts';
+import { type EarlierService, type EarlierState, earlierState, namesAfter } from './earlier-state.ts';
 import { beforeItsTurn } from './order.ts';
 import { asDeploy } from './stack-deploy.ts';
 
@@ -152,6 +153,27 @@ function withTakenProtection(
     );
 }
 
+/** While a service is gone, those who may not change it can change its files. So only a user brings it back then. */
+function requireOwnFiles(
+  { view, draft, isAutomatic, undone, members }: Undoing,
+  { name, task }: ServiceSpec,
+): void {
+  for (const kind of ['secret', 'config'] as const) {
+    for (const reference of filesOfSpec(mainContainerOf(task), kind)) {
+      const files = filesOf(draft.view, kind);
+      const file = files.get(reference.id ?? '') ?? newestNamed(files, reference.name);
+      const subject = `service "${name}" cannot return: its ${kind} ${reference.name}`;
+      if (file === undefined)
+        throw failedPrecondition(`${subject} was removed`, {
+          help: `create it again with skep ${kind} create, or deploy the earlier files`,
+        });
+      const isNewer = view[`${kind}s`].has(file.id) && file.createdAtMs > (undone[0]?.createdAtMs ?? 0);
+      if (isAutomatic && isNewer && !members.has(name.toLowerCase()))
+        throw failedPrecondition(`${subject} has changed meanwhile; skep stack rollback accepts that`);
+    }
+  }
+}
+
 function recreate(
   { draft, context }: Undoing,
   spec: ServiceSpec,
@@ -206,11 +228,23 @@ function returnChanges(
     isPrevious && current.turn && beforeItsTurn(view, current, 'its deploy was taken back', context.nowMs);
   if (unbegun) return unbegun;
   const hasFailed = undone.every(({ state }) => state !== 'succeeded');
+  const taken = [...undoing.members.values()].flatMap((other) =>
+    other.id === current.id ? [] : REFERENCES.port(other.spec),
+  );
+  const movedPorts = spec.endpoint.ports.filter(
+    (port) => port.publishedPort !== 0 && taken.includes(portReference(port)),
+  );
   const undoneFiles = { ids: earlier.undoneFileIds };
   const { changes, result } =
     isPrevious && canAbort(current) && hasFailed
       ? abortRelease(view, context, current, true)
-      : rollBackTo(view, context, current, { spec, outcome: 'ran', isPrevious: hasFailed, undoneFiles });
+      : rollBackTo(view, context, current, {
+          spec,
+          outcome: 'ran',
+          isPrevious: hasFailed,
+          undoneFiles,
+          movedPorts,
+        });
   warnings.push(...result.warnings);
   if (isSameData(result.service.spec, current.spec))
     return current.turn === undefined && !canAbort(current) ? [] : changes;
@@ -223,6 +257,7 @@ function returnService(undoing: Undoing, wanted: ServiceSpec): void {
   const earlier = undoing.earlier.services.get(name.toLowerCase());
   const stored = members.get(name.toLowerCase());
   if (earlier === undefined) return;
+  requireOwnFiles(undoing, wanted);
   const spec = withMoves(draft.view, wanted, stored, context.nowMs);
   if (stored === undefined) {
     const { changes, result } = recreate(undoing, spec, earlier);
@@ -319,7 +354,10 @@ export function undoRule(
 ): Outcome<{ readonly deploy: Deploy; readonly warnings: readonly string[] }> {
   const { last, undone, returnsTo, isAutomatic, skipped } = undo;
   const members = membersOf(view, last);
-  const whole = earlierState(undone, members);
+  const kept = isAutomatic
+    ? []
+    : view.deploysBy.ofStack(last.stack).filter(({ number }) => number <= returnsTo);
+  const whole = earlierState(undone, members, namesAfter(kept), !isAutomatic);
   const earlier = { ...whole, services: new Map([...whole.services].filter(([key]) => !skipped.has(key))) };
   const draft = createDraft(view);
   const inStack = { ...context, isInStack: true, isRollback: true };
@@ -337,8 +375,10 @@ export function undoRule(
   restoreRemoved(undoing);
   returnServices(undoing);
   returnNetworks(undoing);
-  for (const service of earlier.services.values())
-    for (const kind of ['secret', 'config'] as const) restoreContents(undoing, kind, service);
+  for (const service of earlier.services.values()) {
+    restoreContents(undoing, 'config', service);
+    if (isAutomatic) restoreContents(undoing, 'secret', service);
+  }
   const sent = awaitedParts({ parts }).flatMap(({ id, change }) =>
     change === 'unchanged' ? [] : (draft.view.services.get(id) ?? []),
   );

@@ -96,7 +96,7 @@ function referredNames({ labels, task }: ServiceSpec): readonly string[] {
 
 /** Reports whether a pruned service can go on as it is, beside the requested ones, until their deploy has succeeded. */
 export function canRunBeside(
-  { networks }: StoreView,
+  { networks, servicesBy }: StoreView,
   { spec }: Service,
   requested: readonly ServiceSpec[],
 ): boolean {
@@ -108,7 +108,10 @@ export function canRunBeside(
       ? ['network of the host']
       : []),
   ];
-  const claims = new Set(claimsOf(spec));
+  const shared = new Set(
+    requested.flatMap(({ name }) => servicesBy.named(name)).flatMap((one) => exclusiveParts(one.spec)),
+  );
+  const claims = new Set(claimsOf(spec).filter((claim) => !shared.has(claim)));
   return !requested.flatMap(claimsOf).some((claim) => claims.has(claim));
 }
 

@@ -1,4 +1,10 @@
-import type { Service, ServiceSpec, TaskSpec, UpdateStatus } from '../../../lib/domain/objects.ts';
+import type {
+  PortConfig,
+  Service,
+  ServiceSpec,
+  TaskSpec,
+  UpdateStatus,
+} from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
 import { heldAddresses } from '../../../lib/ingress/domain-moves.ts';
 import { claimedAddresses } from '../../../lib/ingress/ingress.ts';
@@ -93,6 +99,8 @@ interface RollbackTarget {
   /** True for `previousSpec`, false for a revision. */
   readonly isPrevious: boolean;
   readonly undoneFiles: UndoneFiles | undefined;
+  /** The ports that the service did not close, but gave to another one. */
+  readonly movedPorts?: readonly PortConfig[];
 }
 
 /** Gives an earlier version the secrets with which the service works, unless the user takes back a rotation. */
@@ -185,7 +193,7 @@ export function rollBackTo(
   view: StoreView,
   context: RuleContext,
   current: Service,
-  { spec: earlier, outcome, isPrevious, undoneFiles }: RollbackTarget,
+  { spec: earlier, outcome, isPrevious, undoneFiles, movedPorts = [] }: RollbackTarget,
 ): Outcome<ServiceResponse> {
   // Who takes back an update that has not succeeded does not ask for the ports that it removed.
   const keepsClosed =
@@ -193,7 +201,7 @@ export function rollBackTo(
   const { endpoint } = current.spec;
   const served = {
     ...current.spec,
-    endpoint: { ...endpoint, ports: withServingRestrictions(current, endpoint.ports) },
+    endpoint: { ...endpoint, ports: [...withServingRestrictions(current, endpoint.ports), ...movedPorts] },
   };
   const binding = isPrevious ? served : withRemovedPorts(served, historyOf(view, current.id));
   const spec = restoredSpec(

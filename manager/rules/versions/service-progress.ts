@@ -98,7 +98,9 @@ function slotKey(task: Task): string {
 /** Groups tasks by slot, newest first, without those being removed. */
 function groupBySlot(tasks: readonly Task[]): ReadonlyMap<string, readonly Task[]> {
   const remaining = tasks.filter(({ desiredState }) => desiredState !== 'REMOVE');
-  remaining.sort((left, right) => right.createdAtMs - left.createdAtMs);
+  remaining.sort(
+    (left, right) => right.createdAtMs - left.createdAtMs || right.specVersion - left.specVersion,
+  );
   return groupBy(remaining, slotKey);
 }
 

@@ -148,6 +148,31 @@ describe('a deploy', () => {
     });
   }
 
+  it('prunes last a service that shared its volume before', async () => {
+    const app = openApplication();
+    const volumes = ['/srv/uploads:/uploads'];
+    await app.deploy({ services: { api: { ...api('1'), volumes }, worker: { image: 'worker:1', volumes } } });
+    await app.deploy({ services: { api: { ...api('unmigrated'), volumes } } }, { prune: true });
+    assert.deepEqual(app.running(), ['api:1', 'worker:1']);
+  });
+
+  for (const [giver, rest] of Object.entries({
+    pruned: {},
+    changed: { web: { image: 'web:2', depends_on: ['api'] } },
+  })) {
+    it(`gives a ${giver} service its port back if the taker misses its turn`, async () => {
+      const app = openApplication();
+      const site = { depends_on: ['api'], ports: ['8080:80'] };
+      const good = { services: { api: api('1'), web: { image: 'web:1', ...site } } };
+      await app.deploy(good);
+      await app.deploy(
+        { services: { api: api('unmigrated'), front: { image: 'front:2', ...site }, ...rest } },
+        { prune: true },
+      );
+      assert.deepEqual([await app.plan(good), app.running()], [[], ['api:1', 'web:1']]);
+    });
+  }
+
   it('ends if a task finds no node for an hour', async () => {
     const app = openApplication();
     const deploy = { placement: { constraints: ['node.hostname==none'] } };

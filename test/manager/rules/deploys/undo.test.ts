@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { withDeploy } from '../../../../manager/rules/deploys/new-deploy.ts';
-import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
+import { updateFileRule } from '../../../../manager/rules/files/file-rules.ts';
+import { removeServiceRule, updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
 import { removeStackRule } from '../../../../manager/rules/stacks/stack-rules.ts';
 import { OR_BACK, openApplication } from './application.ts';
 
@@ -61,6 +62,17 @@ describe('the rollback of a stack', () => {
     assert.deepEqual(app.service('worker').spec.mode, spec.mode);
   });
 
+  it('keeps a secret that a failed deploy has rotated, wherever it works', async () => {
+    const app = openApplication();
+    await app.deploy(fileOf('1'));
+    await app.deploy({
+      ...fileOf('2', 'two'),
+      services: { ...fileOf('2').services, web: fileOf('crash').services.web },
+    });
+    app.rollBack();
+    assert.deepEqual(await app.plan(fileOf('1', 'two')), ['app_web updated']);
+  });
+
   it('brings back pruned services with their networks and configs, and removes the new ones', async () => {
     const app = openApplication();
     const only = (name: string) => ({
@@ -88,6 +100,15 @@ describe('the rollback of a stack', () => {
     assert.equal(app.rollBack().state, 'succeeded');
     assert.deepEqual(app.running(), ['old:1']);
     assert.match(JSON.stringify(app.service('old').spec.labels), /10\.1\.0\.0\/16/);
+  });
+
+  it('keeps a service of that deploy that was removed by hand and deployed again', async () => {
+    const app = openApplication();
+    await app.deploy(fileOf('1'));
+    app.ask((view) => removeServiceRule(view, 'app_db'));
+    await app.deploy(fileOf('2'));
+    app.rollBack(1);
+    assert.deepEqual(await app.plan(fileOf('1')), []);
   });
 
   it('reaches 50 deploys back, and the history ends with the stack', async () => {
@@ -139,6 +160,28 @@ describe('a failed deploy that asked for a rollback', () => {
     await app.deploy({ services: { one: { image: 'one:1' }, two: { image: 'two:crash', ports } } }, OR_BACK);
     assert.deepEqual(await app.plan(good), []);
   });
+
+  for (const ports of [[], ['8080:80']]) {
+    it(`does not create a service whose secret has changed since ${ports.length > 0 ? 'it' : 'a user'} removed it`, async () => {
+      const app = openApplication();
+      const secrets = { key: { file: 'one' } };
+      await app.deploy({ services: { agent: { image: 'agent:1', secrets: ['key'], ports } }, secrets });
+      const api = { image: 'api:slow', 'x-before-deploy': 'migrate', ports };
+      const { id } = await app.deploy({ services: { api }, secrets }, { ...PRUNE, ...OR_BACK });
+      if (ports.length === 0) app.ask((view) => removeServiceRule(view, 'app_agent'));
+      const update = {
+        kind: 'secret',
+        reference: 'app_key',
+        addLabels: {},
+        removeLabels: [],
+        data: Buffer.from('x'),
+      } as const;
+      app.ask((view, context) => updateFileRule(view, context, update));
+      app.moveClock(600_000);
+      app.wait();
+      assert.deepEqual([app.view.deploys.get(id)?.state, app.running()], ['failed', []]);
+    });
+  }
 
   it('stays if it is the first', async () => {
     const app = openApplication();
