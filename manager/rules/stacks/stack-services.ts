@@ -16,6 +16,7 @@ import {
   mainContainerOf,
   mapContainers,
 } from '../../../lib/services/sidecars.ts';
+import { withHistory } from '../../../lib/services/version-history.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { requireShortList } from '../../../lib/text/requirements.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
@@ -253,7 +254,9 @@ function withNewTry(
   const forced = { ...spec, task: { ...spec.task, forceUpdate: spec.task.forceUpdate + 1 } };
   return storeService(view, context, before, {
     ...asked,
-    service: hasRecovered ? service : replaceSpec(asked.service, forced),
+    service: hasRecovered
+      ? service
+      : withHistory(replaceSpec(asked.service, forced), asked.service, view.tasksOfService(service.id)),
   });
 }
 

@@ -138,7 +138,8 @@ function slotProgress(label: string, slotTasks: readonly Task[], observation: Ob
 }
 
 function compareSlots(left: string, right: string): number {
-  return left.localeCompare(right, 'en', { numeric: true });
+  // Sorts numbers by value. `localeCompare` is too slow for the leader, which asks at each step of a deploy.
+  return left.length - right.length || (left < right ? -1 : 1);
 }
 
 function slotsOf(observation: Observation): readonly SlotWithFailure[] {

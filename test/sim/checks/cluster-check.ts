@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { type Change, hasReached, isTerminal, type Service, type Task } from '../../../lib/domain/objects.ts';
+import { mayRestart } from '../../../lib/services/restart-rule.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { mayKeepGlobalTask, needsGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { isPrepared } from '../../../manager/orchestrator/rollout/succession.ts';
@@ -219,6 +220,8 @@ function checkSuccessor(view: StoreView, task: Task): void {
   if (isPlacedByNode && !mayKeepGlobalTask(service, node, createPlacementCheck())) return;
   if (task.status.message.startsWith('stopped by the managers')) return;
   const slot = groupSlots(view.tasksOfService(service.id)).get(task.slot > 0 ? task.slot : task.nodeId);
+  // A rollback to a version that has run to its end starts nothing.
+  if (slot?.tasks.some((other) => other.specVersion > task.specVersion && !mayRestart(other))) return;
   // One entry can stop both, if a task with a higher priority replaces the successor.
   const isEvicted = (other: Task) => other.id !== task.id && other.slot === task.slot && isPrepared(other);
   const evicted = view

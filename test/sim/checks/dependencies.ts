@@ -9,12 +9,25 @@ import { isJob } from '../../../lib/services/service-mode.ts';
 import { knownVersion } from '../../../lib/services/version-history.ts';
 import { slotKeyOf } from '../../../manager/orchestrator/slots.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
+import { versionOf } from '../cluster/versions.ts';
 
 type Swarm = Pick<StoreView, 'services' | 'nodes' | 'tasksOfService'>;
 
 /** Returns whether all dependencies of a service are satisfied. Does not use the code of the product. */
 export function mayStart(moment: Swarm, { spec }: Service): boolean {
   return (spec.dependsOn?.items ?? []).every((dependency) => isSatisfied(moment, dependency));
+}
+
+/** Reports whether a job that the task awaits was rolled back to a version before the task's own. */
+export function lacksItsRun({ services }: Swarm, { spec }: Service, task: Task): boolean {
+  const isAwaited = ({ spec: { name } }: Service) =>
+    spec.dependsOn?.items.some(({ service }) => service === name);
+  return [...services.values()].some(
+    (job) =>
+      isAwaited(job) &&
+      job.history?.withdrawn !== undefined &&
+      !(versionOf(job.spec.task) >= versionOf(task.spec)),
+  );
 }
 
 /** Remembers which jobs have run for which versions. */

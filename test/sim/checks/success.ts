@@ -6,7 +6,7 @@ import { isRunning } from '../../../manager/orchestrator/slots.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import type { CommandResult } from '../cluster/command-line.ts';
 import { whileWatching } from '../cluster/command-line.ts';
-import { versionOf } from '../cluster/versions.ts';
+import { isMigration, versionOf } from '../cluster/versions.ts';
 import type { World } from '../cluster/world.ts';
 import { members, serviceNamed } from '../cluster/world.ts';
 import type { NodeMachine } from '../node/machine.ts';
@@ -54,7 +54,8 @@ function runsVersion(view: StoreView, service: Service, version: number): boolea
   const { id, spec, release } = service;
   if (versionOf(spec.task) !== version) return false;
   const tasks = view.tasksOfService(id).filter((task) => versionOf(task.spec) === version);
-  if (isJob(spec.mode)) return tasks.some(({ status }) => status.state === 'COMPLETE');
+  if (isJob(spec.mode) || isMigration(spec.task))
+    return tasks.some(({ status }) => status.state === 'COMPLETE');
   const isTried = release?.state === 'watching' && release.policy.promote === 'manual';
   return (
     tasks.filter(isRunning).length >= Math.min(replicasOf(spec.mode), isTried ? 1 : Number.POSITIVE_INFINITY)
@@ -65,11 +66,8 @@ function checkServed(world: World, service: Service, { readyNodes }: CommandResu
   if (replicasOf(service.spec.mode) === 0) return;
   for (const machine of readyNodes) {
     const problem = findUnserved(world, machine, service);
-    if (problem === undefined) continue;
-    if (machine.proxy.served !== machine.proxy.received)
-      world.inputs.failKnown('a command succeeds before all nodes have its routes', problem);
-    // Otherwise, a fault or another user may just have ended a task.
-    else assert.ok(!world.isCalm, `success: ${problem}`);
+    // A fault or another user may just have ended a task. deploy-check.ts looks at the moment of the success.
+    assert.ok(problem === undefined || !world.isCalm, `success: ${problem}`);
   }
 }
 
@@ -80,12 +78,6 @@ export async function expectRunning(
   command: () => Promise<CommandResult>,
 ): Promise<CommandResult> {
   const missing = new Map(versions);
-  const repeated = [...versions]
-    .filter(([name, version]) => {
-      const service = serviceNamed(world, name);
-      return service !== undefined && versionOf(service.spec.task) === version;
-    })
-    .map(([name]) => name);
   const look = (view: StoreView): void => {
     for (const service of view.services.values()) {
       const version = missing.get(service.spec.name);
@@ -96,12 +88,8 @@ export async function expectRunning(
   if (!result.isSuccess) return result;
   for (const [name, version] of versions) {
     const service = serviceNamed(world, name);
-    if (missing.has(name)) {
-      const problem = `success: version ${version} of ${name} has not run`;
-      if (repeated.includes(name))
-        world.inputs.failKnown('a repeated deploy succeeds although its version has failed', problem);
-      else assert.fail(problem);
-    } else if (service !== undefined && world.versions.flawOf(service.spec.task) !== 'crashes')
+    assert.ok(!missing.has(name), `success: version ${version} of ${name} has not run`);
+    if (service !== undefined && world.versions.flawOf(service.spec.task) !== 'crashes')
       checkServed(world, service, result);
     else if (world.isCalm && service !== undefined && replicasOf(service.spec.mode) > 0)
       world.inputs.failKnown(
@@ -112,7 +100,7 @@ export async function expectRunning(
   return result;
 }
 
-/** Checks that no node admits a request that a successful command has shut out from a service. */
+/** Checks that no node admits a request that a successful command has shut out from a service, unless it says so. */
 export function checkShutOut(
   world: World,
   result: CommandResult,
@@ -124,6 +112,5 @@ export function checkShutOut(
     if (answer?.serviceId !== serviceId || !answer.isAdmitted) continue;
     const problem = `success: ${machine.name} still admits ${JSON.stringify(request)}`;
     assert.ok(!result.readyNodes.includes(machine) || result.output.includes('has not reached'), problem);
-    world.inputs.failKnown('a command succeeds before all nodes have its routes', problem);
   }
 }

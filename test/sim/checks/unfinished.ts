@@ -1,6 +1,6 @@
 import { isWanted, type Service, type Task } from '../../../lib/domain/objects.ts';
 import { activeJobVersions } from '../../../lib/schedules/runs.ts';
-import { isJob, replicasOf } from '../../../lib/services/service-mode.ts';
+import { isJob, isPerNode, replicasOf } from '../../../lib/services/service-mode.ts';
 import { needsGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { groupSlots, isRunning, type Slot } from '../../../manager/orchestrator/slots.ts';
 import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
@@ -13,6 +13,7 @@ import { WORK } from '../cluster/versions.ts';
 import type { World } from '../cluster/world.ts';
 import { members } from '../cluster/world.ts';
 import { runningContainers } from '../node/machine.ts';
+import { unfinishedDeploy } from './deploy-check.ts';
 import { hasValidReason } from './waiting-reasons.ts';
 
 /** Describes the first thing that a cluster still has to do after the faults. Undefined if nothing is left. */
@@ -44,6 +45,13 @@ export function findUnfinished(world: World): string | undefined {
       : unfinishedService(view, service);
     if (unfinished !== undefined) return unfinished;
   }
+  const cannotRun = (service: Service) =>
+    crashes(world, view, service) ||
+    world.parts.some((part) => part.excuses?.(view, service)) ||
+    (isPerNode(service.spec.mode) && countNodes(view, service) === 0) ||
+    view.tasksOfService(service.id).some((task) => isWanted(task) && hasValidReason(view, service, task));
+  const open = unfinishedDeploy(view, cannotRun);
+  if (open !== undefined) return open;
   // Comes last, because serializing every state is much slower than the other checks.
   return wrongContainer(world, view) ?? findDifference(present, leader);
 }
@@ -61,6 +69,7 @@ function stateOf({ store }: RunningManager): Buffer {
 }
 
 function waitsForUser(service: Service): boolean {
+  if (service.turn?.isStopped === true) return true;
   const phase = phaseOf(service);
   const { mode, autoscale } = service.spec;
   if (phase.kind === 'awaiting-trial') return replicasOf(mode) === 0 && autoscale === undefined;

@@ -13,11 +13,12 @@ import {
 } from '../../../lib/placement/placement.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { fits } from '../../manager/scheduler/reference-scheduler.ts';
-import { mayStart } from './dependencies.ts';
+import { lacksItsRun, mayStart } from './dependencies.ts';
 
 /** Returns whether a task may wait forever: it must show a reason, and no node could run it. */
 export function hasValidReason(view: StoreView, service: Service, task: Task): boolean {
-  if (task.status.state === 'READY') return task.desiredState === 'READY' && !mayStart(view, service);
+  if (task.status.state === 'READY')
+    return task.desiredState === 'READY' && (!mayStart(view, service) || lacksItsRun(view, service, task));
   if (task.status.state !== 'PENDING' || task.status.error === undefined) return false;
   const nodes = [...view.nodes.values()].filter(({ id }) => task.nodeId === '' || task.nodeId === id);
   return !nodes.some((node) => hasRoom(view, service, task, node) && keepsRules(view, service, task, node));

@@ -5,6 +5,7 @@ import { checkRule } from '../cluster/inputs.ts';
 import { mountedIn, ON_STORAGE } from '../cluster/mounts.ts';
 import { versionOf } from '../cluster/versions.ts';
 import type { World } from '../cluster/world.ts';
+import { createDeployCheck } from './deploy-check.ts';
 
 /** Returns a function for each applied entry. It tells the oracles what users can list, and counts the results. */
 export function watchStore(
@@ -13,6 +14,7 @@ export function watchStore(
   const { counts, oracle, backupOracle, inputs } = world;
   const volumes = new Map<string, Volume>();
   const backups = new Map<string, Backup>();
+  const checkDeploys = createDeployCheck(world);
   let lastIndex = 0;
 
   const noteVolume = (volume: Volume): void => {
@@ -91,6 +93,7 @@ export function watchStore(
         });
       }
     }
+    checkRule(inputs, () => checkDeploys(view, changes));
     world.entries.call(view);
     for (const part of world.parts) checkRule(inputs, () => part.onEntry?.(view, changes));
   };

@@ -8,6 +8,7 @@ import { CONSENSUS } from './consensus/consensus.ts';
 import { DEPLOYERS } from './deployers.ts';
 import { EDITS } from './edits/edits.ts';
 import { ENCRYPTION } from './encryption.ts';
+import { MIGRATIONS } from './migrations/migrations.ts';
 import { PROTECTION } from './protection.ts';
 import { PUSHES } from './pushes.ts';
 import { RECOVERY } from './recovery/recovery.ts';
@@ -30,6 +31,7 @@ export const FEATURES: readonly Feature[] = [
   PUSHES,
   PROTECTION,
   DEPLOYERS,
+  MIGRATIONS,
   EDITS,
   RECOVERY,
 ];

@@ -5,7 +5,7 @@ import { isSameData } from '../../../lib/same-data.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { filesOfSpec } from '../../../lib/services/file-versions.ts';
 import { phaseOf } from '../../../manager/rules/versions/phase.ts';
-import type { CommandResult } from '../cluster/command-line.ts';
+import { pause } from '../../../platform/system-clock.ts';
 import { versionOf } from '../cluster/versions.ts';
 import type { Feature, World } from '../cluster/world.ts';
 import { serviceNamed, servicesOf } from '../cluster/world.ts';
@@ -13,6 +13,9 @@ import type { Way } from './stacks/deploys.ts';
 import { deployAndWait, ownerIn, runDeploy } from './stacks/deploys.ts';
 import { isOfBlog, JOB } from './stacks/stack-file.ts';
 import { STACKS } from './stacks/stacks.ts';
+
+const POLL_MS = 500;
+const MAX_POLLS = 40;
 
 /** What a push can change in a service. Who may open it is never taken back. */
 function shapeOf({ spec: { task, ingress } }: Service) {
@@ -29,10 +32,12 @@ function servicesOfBlog(world: World): readonly Service[] {
 }
 
 /** Checks that a refused push has left the stack as it was. */
-function checkUndone(world: World, before: readonly Service[], { output, hasLostCall }: CommandResult): void {
+function checkUndone(world: World, before: readonly Service[], output: string): void {
   const { failKnown } = world.inputs;
   const now = servicesOfBlog(world);
-  const added = now.find(({ id }) => before.every((earlier) => earlier.id !== id));
+  const added = now.find(
+    ({ id, prunedUntilMs }) => prunedUntilMs === undefined && before.every((earlier) => earlier.id !== id),
+  );
   if (added !== undefined) failKnown('a refused push keeps its new services', added.spec.name);
   // A version that was still on its way is nothing to return to.
   for (const earlier of before.filter(
@@ -42,15 +47,14 @@ function checkUndone(world: World, before: readonly Service[], { output, hasLost
       (one.leavesAtMs ?? one.prunedUntilMs) === undefined,
   )) {
     const { name } = earlier.spec;
-    const service = now.find(({ id }) => id === earlier.id);
+    const service = now.find(({ spec }) => spec.name === name);
     const [was, is] = [shapeOf(earlier), service && shapeOf(service)];
     if (isSameData(was, is)) continue;
     const problem = `undo: after a refused push, ${name} is ${JSON.stringify(is)} instead of ${JSON.stringify(was)}`;
     const refusal = output
       .split('\n')
       .find((line) => line.includes(`${name} keeps the version of this push`));
-    if (hasLostCall) failKnown('a push is not taken back if its client loses the leader', problem);
-    else if (
+    if (
       was.addresses?.some((address) => refusal?.includes(address)) ||
       service?.updateStatus?.reason?.includes('another service keeps')
     )
@@ -84,14 +88,23 @@ export const PUSHES: Feature = {
         job && world.view?.tasksOfService(job.id).some(isDone) ? versionOf(job.spec.task) : undefined;
       const commit = String(counts['accepted pushes'] + counts['refused pushes']).padEnd(40, 'a');
       const pushed = { commit, requireWanted: () => undefined, isInBranch: async () => true };
+      let deployId = '';
       const result = await runDeploy(world, 'git push', request, (context) =>
-        orRollBack(context, pushed, (marked) => deployAndWait(marked, request)),
+        orRollBack(context, pushed, (marked) =>
+          deployAndWait(marked, request, (id = '') => {
+            deployId = id;
+          }),
+        ),
       );
+      // The leader goes on without the client.
+      const stored = () => world.view?.deploys.get(deployId);
+      for (let count = 0; count < MAX_POLLS && stored()?.state === 'running'; count++)
+        await pause(world.inputs.clock, POLL_MS);
       completed = undefined;
       counts[result.isSuccess ? 'accepted pushes' : 'refused pushes']++;
       // The changes of other users stay.
-      if (result.error !== undefined && world.shell.isIdleSince(startedAtMs))
-        checkUndone(world, before, result);
+      if (stored()?.state === 'failed' && world.shell.isIdleSince(startedAtMs))
+        checkUndone(world, before, result.output);
       return result;
     };
     ownerIn(world).ways.push([10, push]);

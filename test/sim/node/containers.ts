@@ -72,7 +72,12 @@ function write(world: World, { mounts, state }: Container): void {
   }
 }
 
-function end({ inputs, schedule }: World, keeper: Keeper, container: Container, exitCode: number): void {
+export function endContainer(
+  { inputs, schedule }: World,
+  keeper: Keeper,
+  container: Container,
+  exitCode: number,
+): void {
   const exit = { exitCode, signal: null, oomKilled: false, finishedAtMs: inputs.clock.nowMs() };
   container.state = { ...container.state, exit };
   inputs.log('info', 'A container ends.', { id: container.state.id, exitCode });
@@ -125,10 +130,10 @@ export function connectToKeeper(
     whileRunning(container, chance.below(MAX_LISTEN_MS), () => listen(world, machine, state.pid));
     const ending = world.versions.endOf(task.spec);
     if (ending !== undefined)
-      whileRunning(container, ending.afterMs, () => end(world, keeper, container, ending.exitCode));
+      whileRunning(container, ending.afterMs, () => endContainer(world, keeper, container, ending.exitCode));
     if (!world.isHealed && chance.happens(FAILURE_RATE))
       whileRunning(container, chance.below(MAX_FAILURE_MS), () => {
-        if (!world.isCalm) end(world, keeper, container, 1);
+        if (!world.isCalm) endContainer(world, keeper, container, 1);
       });
     await pause(clock, chance.below(MAX_START_MS));
     return container.state;
@@ -149,14 +154,14 @@ export function connectToKeeper(
         chance.fraction() ** 2 * 1.2 * container.task.spec.container.stopGracePeriodMs,
         () => {
           write(world, container);
-          if (container.state.paused !== true) end(world, keeper, container, 0);
+          if (container.state.paused !== true) endContainer(world, keeper, container, 0);
         },
       );
     },
     kill: async (id) => {
       const container = find(id);
       container.isToldToStop = true;
-      whileRunning(container, 5, () => end(world, keeper, container, 137));
+      whileRunning(container, 5, () => endContainer(world, keeper, container, 137));
     },
     list: async () => [...keeper.containers.values()].map(({ state }) => state),
     remove: async (id) => void keeper.containers.delete(id),

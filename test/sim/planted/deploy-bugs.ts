@@ -95,4 +95,100 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
       },
     ],
   },
+  {
+    name: 'calls a deploy a success while its migration still runs',
+    firstSeed: 1,
+    features: ['migrations'],
+    rule: 'success: ',
+    replacements: [
+      {
+        module: 'manager/rules/deploys/standing',
+        from: 'mustComplete(spec.name)',
+        to: '!isPlanted && mustComplete(spec.name)',
+      },
+    ],
+  },
+  {
+    name: 'turns a failed deploy green when it is repeated',
+    firstSeed: 1,
+    features: ['migrations'],
+    rule: 'success: ',
+    replacements: [
+      {
+        module: 'manager/rules/stacks/stack-rules',
+        from: "return progress?.outcome === 'failed'",
+        to: "return !isPlanted && progress?.outcome === 'failed'",
+      },
+      {
+        module: 'manager/rules/deploys/standing',
+        from: "if (outcome === 'failed')",
+        to: "if (outcome === 'failed' && !(isPlanted && part.change === 'unchanged'))",
+      },
+    ],
+  },
+  {
+    name: 'starts new code before the migration of its stack',
+    firstSeed: 1,
+    features: ['migrations'],
+    rule: 'order: ',
+    replacements: [
+      {
+        module: 'manager/rules/deploys/order',
+        from: 'if (begins && awaited.length',
+        to: 'if (!isPlanted && begins && awaited.length',
+      },
+    ],
+  },
+  {
+    name: 'lets an old version wait for a later migration',
+    firstSeed: 1,
+    features: ['migrations'],
+    rule: 'restart: ',
+    replacements: [
+      {
+        module: 'lib/services/dependencies',
+        from: 'if (hasItsRuns &&',
+        to: 'if (!isPlanted && hasItsRuns &&',
+      },
+    ],
+  },
+  {
+    name: 'starts a new version when its migration is rolled back',
+    firstSeed: 1,
+    features: ['migrations'],
+    rule: 'order: ',
+    replacements: [
+      {
+        module: 'lib/services/dependencies',
+        from: 'if (service.history?.withdrawn',
+        to: 'if (!isPlanted && service.history?.withdrawn',
+      },
+    ],
+  },
+  {
+    name: 'repeats a migration with a rollback',
+    firstSeed: 1,
+    features: ['migrations'],
+    rule: 'once: ',
+    replacements: [
+      {
+        module: 'manager/orchestrator/job-results',
+        from: 'if (result === undefined',
+        to: 'if (isPlanted || result === undefined',
+      },
+    ],
+  },
+  {
+    name: 'rolls a service back to the version of a refused push',
+    firstSeed: 1,
+    features: ['migrations'],
+    rule: 'undo: ',
+    replacements: [
+      {
+        module: 'manager/rules/deploys/undo',
+        from: 'return hasFailed ? asFailed',
+        to: 'return hasFailed && !isPlanted ? asFailed',
+      },
+    ],
+  },
 ];

@@ -36,12 +36,18 @@ export function ownerIn(world: World): Owner {
 }
 
 /** Does what `skep stack deploy` does after it has read the file. */
-export async function deployAndWait(context: Context, request: DeployStackRequest): Promise<void> {
-  const { parts, warnings } = await context.control().deployStack(request);
+export async function deployAndWait(
+  context: Context,
+  request: DeployStackRequest,
+  onStored?: (deployId: string | undefined) => void,
+): Promise<void> {
+  const { parts, warnings, deployId } = await context.control().deployStack(request);
+  onStored?.(deployId);
   for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
   await awaitStack(context, request.name, parts, {
     checkTime: deadlineOf(context, WAIT_TIMEOUT_MS),
     isQuiet: false,
+    deployId,
   });
 }
 
