@@ -1,6 +1,7 @@
 // The only place that decides how a deploy ends (docs/decisions/0054-stored-deploys.md).
 
 import { nodeName } from '../../lib/cluster/nodes.ts';
+import { MAX_CLOCK_SKEW_MS } from '../../lib/defaults.ts';
 import type { Deploy, DeployPart } from '../../lib/domain/objects.ts';
 import { shortList } from '../../lib/lists.ts';
 import { isHeldBack } from '../../lib/services/deploy-commands.ts';
@@ -15,7 +16,13 @@ import {
 } from '../rules/deploys/last-removals.ts';
 import { historyAround } from '../rules/deploys/new-deploy.ts';
 import { lastLabelChanges } from '../rules/deploys/shared-guards.ts';
-import { createStandings, isTakenBack, progressOfPart, STABLE_MS } from '../rules/deploys/standing.ts';
+import {
+  createStandings,
+  isTakenBack,
+  progressOfPart,
+  STABLE_MS,
+  startedAtMsOf,
+} from '../rules/deploys/standing.ts';
 import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
 import { addChanges, createPass, isFull, put, remove, toDecision, waitsUntil, wakeAt } from './pass.ts';
@@ -49,6 +56,9 @@ export const decideDeploys: Decide = (view, context, focus) => {
       tidied.add(history[0]);
       for (const old of hasOwner(view, history) ? surplusOf(history) : history.filter(hasEnded))
         remove(pass, old);
+    } else if (mayWrite && deploy.updatedAtMs > context.nowMs + MAX_CLOCK_SKEW_MS) {
+      // A clock was ahead. Any write corrects the time from which the deploy counts.
+      put(pass, { ...deploy, updatedAtMs: context.nowMs });
     } else if (mayWrite) {
       const { length } = pass.budget.changes;
       advance({ pass, view, context, deploy, standingOf: createStandings(view, deploy) });
@@ -92,7 +102,7 @@ function advance(scope: DeployPass): void {
   const stableAtMs = parts.reduce((atMs, part) => {
     const standing = standingOf(part);
     return standing.kind === 'running' ? Math.max(atMs, standing.stableAtMs) : atMs;
-  }, deploy.createdAtMs + STABLE_MS);
+  }, startedAtMsOf(deploy) + STABLE_MS);
   const isUnstable = waitsUntil(scope, stableAtMs);
   if (busy.length > 0 || isUnstable) {
     if (deploy.state !== 'running') put(pass, { ...deploy, state: 'running' });
@@ -108,13 +118,14 @@ function advance(scope: DeployPass): void {
 /** Fails the deploy if its time is over. */
 function endsLate(scope: DeployPass, busy: readonly DeployPart[]): boolean {
   const { view, deploy, standingOf } = scope;
-  const { timeoutMs, createdAtMs } = deploy;
+  const { timeoutMs } = deploy;
+  const startedAtMs = startedAtMsOf(deploy);
   if (timeoutMs === undefined && busy.some((part) => standingOf(part).kind !== 'starting')) return false;
   const lastStepAtMs = Math.max(
-    createdAtMs,
+    startedAtMs,
     ...awaitedParts(deploy).map(({ id }) => view.services.get(id)?.updatedAtMs ?? 0),
   );
-  if (waitsUntil(scope, timeoutMs === undefined ? lastStepAtMs + MAX_IDLE_MS : createdAtMs + timeoutMs))
+  if (waitsUntil(scope, timeoutMs === undefined ? lastStepAtMs + MAX_IDLE_MS : startedAtMs + timeoutMs))
     return false;
   // After a long job, the last second of a deploy is no idleness.
   if (timeoutMs === undefined && busy.length === 0) return false;

@@ -32,12 +32,27 @@ export type Standing =
   | { readonly kind: 'returning' }
   | { readonly kind: 'failed' | 'replaced' | 'refused'; readonly message: string; readonly help: string };
 
+/** Returns when the deploy was created, or the time of its last change if the clock was ahead then. */
+export function startedAtMsOf({ createdAtMs, updatedAtMs }: Deploy): number {
+  return Math.min(createdAtMs, updatedAtMs || createdAtMs);
+}
+
+/** Returns the start of the rollback from before the deploy, which `decideFutureTimes` may have set back since. */
+function earlierRollbackAtMsOf(
+  service: Service | undefined,
+  { earlierRollbackAtMs, specVersion }: DeployPart,
+): number | undefined {
+  if (earlierRollbackAtMs === undefined || service?.specVersion !== specVersion) return earlierRollbackAtMs;
+  return Math.min(earlierRollbackAtMs, service?.updateStatus?.startedAtMs ?? earlierRollbackAtMs);
+}
+
 export function progressOfPart(
   view: StoreView,
   deploy: Deploy,
   part: DeployPart,
 ): ServiceProgress | undefined {
-  const { id: serviceId, revision, specVersion, earlierRollbackAtMs: startedAtMs } = part;
+  const { id: serviceId, revision, specVersion } = part;
+  const startedAtMs = earlierRollbackAtMsOf(view.services.get(serviceId), part);
   const hasOtherVersion = view.services.get(serviceId)?.specVersion !== specVersion;
   const [progress] = progressOfServices(view, [
     {
@@ -53,10 +68,11 @@ export function progressOfPart(
 }
 
 /** Reports whether a rollback has begun since the deploy. */
-export function isTakenBack({ updateStatus }: Service, part: DeployPart): boolean {
+export function isTakenBack(service: Service, part: DeployPart): boolean {
+  const { updateStatus } = service;
   return (
     updateStatus?.state.startsWith('rollback') === true &&
-    updateStatus.startedAtMs !== part.earlierRollbackAtMs
+    updateStatus.startedAtMs !== earlierRollbackAtMsOf(service, part)
   );
 }
 
@@ -140,7 +156,7 @@ function standingOf(
     return { kind: progress.isReplaced === true ? 'replaced' : 'failed', message, help };
   if (isTakenBack(service, part) && deploy.action === 'deploy' && jobOf(service.spec) === undefined)
     return { kind: 'returning' };
-  const crashed = crashSince(deploy.createdAtMs, service, tasks);
+  const crashed = crashSince(startedAtMsOf(deploy), service, tasks);
   if (crashed !== undefined)
     return { kind: 'failed', message: `task ${taskName(crashed)} failed: ${taskReason(crashed)}`, help: '' };
   const { spec, release, deployment } = service;

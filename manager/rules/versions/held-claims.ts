@@ -8,10 +8,12 @@ import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { withoutRouters } from '../../../lib/ingress/mixed-routes.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { dependencyCycle } from '../../../lib/services/dependencies.ts';
+import { hasEnded } from '../../../lib/services/deploys.ts';
 import { isPortLabel } from '../../../lib/services/port-restrictions.ts';
 import { specBefore, withReasons } from '../../../lib/services/previous-version.ts';
 import { heldPortsOf, mayRollBack, portReference, REFERENCES } from '../../../lib/services/references.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
+import { unpackRecord } from '../../../proto/packed-spec.ts';
 import type { StoreView } from '../../store/store.ts';
 import { portsCollide, rivalForPort } from '../services/service-checks.ts';
 import { asWebService, canShare, othersOn } from '../web/domain-claims.ts';
@@ -22,6 +24,48 @@ interface HeldClaim {
   readonly holder: Service;
   /** True for a domain that both services may have. */
   readonly isShared: boolean;
+}
+
+/** Returns the services of other stacks as they would be if the leader took back their open deploys. */
+function afterOpenDeploys(view: StoreView, spec: ServiceSpec): readonly Service[] {
+  return [...view.deploys.values()]
+    .filter(
+      (deploy) =>
+        deploy.rollbackOnFailure &&
+        !hasEnded(deploy) &&
+        deploy.wayBack === 'recorded' &&
+        deploy.stack !== stackOf({ spec }),
+    )
+    .flatMap(({ packedRecord }) => unpackRecord(packedRecord).services)
+    .flatMap(({ name, before }) =>
+      before === undefined
+        ? []
+        : view.servicesBy.named(name).map((service) => ({ ...service, spec: before })),
+    );
+}
+
+/** A deploy that is taken back as a whole needs what its services have dropped, even after their own updates. */
+function* claimsOfDeploys(
+  view: StoreView,
+  spec: ServiceSpec,
+  before: Service | undefined,
+): Generator<HeldClaim, void> {
+  const lacks = (service: Service | undefined, kind: 'port' | 'domain', key: string) =>
+    service === undefined || !REFERENCES[kind](service.spec).includes(key);
+  const ports = spec.endpoint.ports.filter(
+    (port) => port.publishedPort !== 0 && lacks(before, 'port', portReference(port)),
+  );
+  const addresses = heldAddresses(spec).filter((address) => lacks(before, 'domain', address));
+  if (ports.length + addresses.length === 0) return;
+  for (const holder of afterOpenDeploys(view, spec).filter(({ id }) => id !== before?.id)) {
+    const today = view.services.get(holder.id);
+    for (const port of ports.filter((one) => lacks(today, 'port', portReference(one)))) {
+      if (holder.spec.endpoint.ports.some((held) => portsCollide(port, held)))
+        yield { what: `port ${portReference(port)}`, holder, isShared: false };
+    }
+    for (const what of addresses.filter((one) => lacks(today, 'domain', one) && holds(holder, one)))
+      yield { what, holder, isShared: canShare(view, what, asWebService(spec, before), holder) };
+  }
 }
 
 function* heldClaims(
@@ -59,7 +103,10 @@ function* heldClaims(
  */
 export function requireNotHeld(view: StoreView, spec: ServiceSpec, before: Service | undefined): void {
   const stack = stackOf({ spec });
-  for (const { what, holder, isShared } of heldClaims(view, spec, before)) {
+  for (const { what, holder, isShared } of [
+    ...heldClaims(view, spec, before),
+    ...claimsOfDeploys(view, spec, before),
+  ]) {
     if (isShared || (stack !== undefined && stack === stackOf(holder))) continue;
     const { name } = holder.spec;
     throw failedPrecondition(

@@ -33,7 +33,7 @@ import { revisionsOf, triedSpecs } from './service-revisions.ts';
 export interface Observation {
   readonly question: Pick<ProgressQuestion, 'operation' | 'earlierStatus' | 'revision'>;
   readonly service: Service;
-  /** Every task of the service, including old ones. */
+  /** Every task of the service, including old ones, oldest first. */
   readonly tasks: readonly Task[];
   readonly nodes: readonly Node[];
   readonly isOutdated: OutdatedCheck;
@@ -98,10 +98,8 @@ function slotKey(task: Task): string {
 /** Groups tasks by slot, newest first, without those being removed. */
 function groupBySlot(tasks: readonly Task[]): ReadonlyMap<string, readonly Task[]> {
   const remaining = tasks.filter(({ desiredState }) => desiredState !== 'REMOVE');
-  remaining.sort(
-    (left, right) => right.createdAtMs - left.createdAtMs || right.specVersion - left.specVersion,
-  );
-  return groupBy(remaining, slotKey);
+  // The order of the store also holds if the clock of a leader was wrong.
+  return groupBy(remaining.reverse(), slotKey);
 }
 
 /**

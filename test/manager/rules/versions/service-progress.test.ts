@@ -19,10 +19,12 @@ function observation(service: Service, fields: Fields = {}): Observation {
   return {
     question: { operation, ...(earlierStatus === undefined ? {} : { earlierStatus }) },
     service,
-    tasks: [1, 2, 3].map((slot) => sampleTask(service, slot)),
     nodes: [sampleNode('node1', 'h1'), sampleNode('node2', 'h2')],
     isOutdated: (task) => differsBeyondConstraints(service, task),
     ...others,
+    tasks: (others.tasks ?? [1, 2, 3].map((slot) => sampleTask(service, slot))).toSorted(
+      (left, right) => left.createdAtMs - right.createdAtMs,
+    ),
   };
 }
 
