@@ -115,7 +115,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
     rule: 'success: ',
     replacements: [
       {
-        module: 'manager/rules/stacks/stack-rules',
+        module: 'manager/rules/stacks/stack-services',
         from: "return progress?.outcome === 'failed'",
         to: "return !isPlanted && progress?.outcome === 'failed'",
       },
