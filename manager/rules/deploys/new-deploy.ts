@@ -13,8 +13,8 @@ import { invalidArgument } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { withStateOf } from '../../../lib/services/autoscale.ts';
 import { hasEnded } from '../../../lib/services/deploys.ts';
-import { filesOfSpec } from '../../../lib/services/file-versions.ts';
-import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
+import { filesOfSpec, isSameTaskButForContents, withSecretsOf } from '../../../lib/services/file-versions.ts';
+import { canFallBack, pauseReasonOf, specBefore } from '../../../lib/services/previous-version.ts';
 import { REFERENCES } from '../../../lib/services/references.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { currentHistory } from '../../../lib/services/version-history.ts';
@@ -71,7 +71,11 @@ function describedPart(
 function workingSpecOf(view: StoreView, service: Service): ServiceSpec {
   if (!isUnproven(service) || !canFallBack(service)) return service.spec;
   const isOpen = phaseOf(service).kind !== 'steady' || outcomeOf(view, service) === 'failed';
-  return isOpen ? specBefore(service) : service.spec;
+  if (!isOpen) return service.spec;
+  const [before, { task }] = [specBefore(service), service.spec];
+  // A rotation that is on its way is no part of the deploy, and must not be taken back with it.
+  const isRotating = isSameTaskButForContents(before.task, task) && pauseReasonOf(service) === undefined;
+  return isRotating ? { ...before, task: withSecretsOf(task, before.task) } : before;
 }
 
 function recordedService(
