@@ -36,7 +36,7 @@ import { outlastingPrune, withStackMoves } from '../stacks/stack-domains.ts';
 import { fitInOneEntry } from '../stacks/stack-rules.ts';
 import { servicesOfStack, sortByDependencies } from '../stacks/stack-services.ts';
 import { withoutTakenClaims } from '../versions/held-claims.ts';
-import { abortRelease, canAbort } from '../versions/release-rules.ts';
+import { abortRelease, canAbort, contentWarnings } from '../versions/release-rules.ts';
 import { rollBackTo } from '../versions/rollback-rules.ts';
 import { withMoves } from '../web/domain-moves.ts';
 import { requireKeptTogether, withAccessOfHolders } from '../web/rollback-access.ts';
@@ -103,7 +103,7 @@ function restoreRemoved({ draft, context, earlier, parts }: Undoing): void {
 
 /** Makes the content that returns the newest again, so that no service gets the other one later. */
 function restoreContents(
-  { draft, context, undone, parts }: Undoing,
+  { draft, context, undone, parts, warnings }: Undoing,
   kind: FileKind,
   earlier: EarlierService,
 ): void {
@@ -119,6 +119,7 @@ function restoreContents(
       continue;
     draft.add([{ kind: 'put', object: { ...change.object, restoredId: file.id } }]);
     parts.push({ kind, id: fileId, name: file.spec.name, change: 'updated' });
+    if (kind === 'secret') warnings.push(`the secret ${file.spec.name} has its earlier content again`);
   }
 }
 
@@ -245,7 +246,9 @@ function returnChanges(
           undoneFiles,
           movedPorts,
         });
-  warnings.push(...result.warnings);
+  // An automatic rollback makes the earlier content of a secret its newest.
+  const needless = undoing.isAutomatic ? contentWarnings(current.spec, result.service.spec) : [];
+  warnings.push(...result.warnings.filter((warning) => !needless.includes(warning)));
   if (isSameData(result.service.spec, current.spec))
     return current.turn === undefined && !canAbort(current) ? [] : changes;
   return hasFailed ? asFailed(changes, current) : changes;
