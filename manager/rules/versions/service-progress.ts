@@ -325,7 +325,8 @@ function verdictOf(
   const { updateStatus, deployment } = observation.service;
   const isDeploying =
     ['before', 'rolling', 'after'].includes(deployment?.phase ?? '') || isAboutToBeTried(observation.service);
-  const paused = isComplete || status !== undefined ? undefined : failureOf(observation, updateStatus);
+  const wasPaused = status === undefined && updateStatus?.state.endsWith('paused') === true;
+  const paused = wasPaused && !isComplete ? failureOf(observation, updateStatus) : undefined;
   if (paused !== undefined && staysStopped(observation))
     return { ...paused, message: `no task starts, and the service stays stopped: ${updateStatus?.message}` };
   if (paused !== undefined && slots.some(({ reason }) => reason !== '')) return paused;

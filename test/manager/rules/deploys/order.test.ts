@@ -53,6 +53,19 @@ for (const [form, settings] of Object.entries(MIGRATIONS)) {
       assert.deepEqual(app.running(), ['api:3', 'web:3']);
     });
 
+    it('never runs that of a first deploy which it has replaced', async () => {
+      const app = openApplication();
+      const withDatabase = (tag: string, constraints: readonly string[]) => ({
+        services: {
+          db: { image: `server:${tag}`, deploy: { placement: { constraints } } },
+          migrate: { ...fileOf(tag).services.migrate, depends_on: ['db'] },
+        },
+      });
+      await app.deploy(withDatabase('1', ['node.hostname==none']));
+      assert.equal((await app.deploy(withDatabase('2', []))).state, 'succeeded');
+      assert.deepEqual(app.starts, ['server:2', 'migrate db:2']);
+    });
+
     it('hands its waiting services to a deploy that takes its place', async () => {
       const app = await deployed();
       const { id } = await app.deploy(fileOf('slow'));

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { withDeploy } from '../../../../manager/rules/deploys/new-deploy.ts';
+import { createStandings } from '../../../../manager/rules/deploys/standing.ts';
 import { updateFileRule } from '../../../../manager/rules/files/file-rules.ts';
 import { removeServiceRule, updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
 import { removeStackRule } from '../../../../manager/rules/stacks/stack-rules.ts';
@@ -182,6 +183,18 @@ describe('a failed deploy that asked for a rollback', () => {
       assert.deepEqual([app.view.deploys.get(id)?.state, app.running()], ['failed', []]);
     });
   }
+
+  it('has a rollback that succeeds although a task restarts meanwhile', async () => {
+    const app = openApplication();
+    await app.deploy(fileOf('1'));
+    const { rollbackId = '' } = await app.deploy(fileOf('unmigrated'), OR_BACK);
+    const rollback = app.view.deploys.get(rollbackId) ?? assert.fail();
+    const web = rollback.parts.find(({ name }) => name === 'app_web') ?? assert.fail();
+    const task = app.view.tasksOfService(web.id).at(-1) ?? assert.fail();
+    const status = { state: 'PENDING', timestampMs: 0, message: 'no suitable node' } as const;
+    app.store(() => ({ changes: [{ kind: 'put', object: { ...task, status } }], result: undefined }));
+    assert.equal(createStandings(app.view, rollback)(web).kind, 'starting');
+  });
 
   it('stays if it is the first', async () => {
     const app = openApplication();
