@@ -7,6 +7,7 @@ import type { StoreView } from '../../../manager/store/store.ts';
 import type { World } from '../cluster/world.ts';
 import { members } from '../cluster/world.ts';
 import { visit } from '../node/proxy.ts';
+import { isTakenByTwin } from './success.ts';
 
 /* The rules of stored deploys, whoever has asked for them. */
 
@@ -46,14 +47,15 @@ function checkServed(world: World, view: StoreView, deploy: Deploy, { id, spec }
   if (tasks.length === 0 || tasks.some(({ version }) => version === deploy.version)) return;
   const isCurrent = (taskId: string) =>
     view.tasks.get(taskId)?.spec.container.image === spec.task.container.image;
-  for (const machine of members(world)) {
+  for (const machine of members(world).filter(({ nodeId }) => view.nodes.has(nodeId))) {
     const isNamed = deploy.warnings.some((text) => text.includes(machine.name) || text.includes(' more'));
     // A machine may have lost its power since it confirmed.
     if (isNamed || (machine.proxy.served === undefined && !world.isCalm)) continue;
     for (const { host, path, move } of spec.ingress?.routes ?? []) {
+      if (move !== undefined || isTakenByTwin(world, machine, { id, spec }, { host, path })) continue;
       const answer = visit(machine, { host, path });
       assert.ok(
-        move !== undefined || (answer?.serviceId === id && answer.taskIds.some(isCurrent)),
+        answer?.serviceId === id && answer.taskIds.some(isCurrent),
         `success: ${nameOf(deploy)} has succeeded, but ${host}${path} on ${machine.name} does not lead to its ${spec.name}`,
       );
     }

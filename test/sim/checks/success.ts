@@ -19,28 +19,32 @@ function hasContainer({ nodes }: World, taskId: string): boolean {
   return nodes.some(({ keeper }) => keeper.containers.get(taskId)?.state.exit === null);
 }
 
+/** Reports and counts the known fault that another service of the stack has the same address, and gets its requests. */
+export function isTakenByTwin(
+  world: World,
+  machine: NodeMachine,
+  { id, spec }: Pick<Service, 'id' | 'spec'>,
+  { host, path }: WebRequest,
+): boolean {
+  const other = world.view?.services.get(visit(machine, { host, path })?.serviceId ?? '');
+  if (other === undefined || other.id === id || other.prunedUntilMs !== undefined) return false;
+  const isTwin = other.spec.ingress?.routes.some(
+    (route) => route.host === host && route.path === path && route.move === undefined,
+  );
+  if (!isTwin || stackOf(other) !== stackOf({ spec })) return false;
+  world.inputs.failKnown(
+    'a pruned service that is deployed again shares its address with its successor',
+    `${host}${path} on ${machine.name}`,
+  );
+  return true;
+}
+
 /** Describes the first address of a service at which the node does not lead to its running containers. */
 export function findUnserved(world: World, machine: NodeMachine, { id, spec }: Service): string | undefined {
   for (const { host, path, move } of spec.ingress?.routes ?? []) {
-    if (move !== undefined) continue;
+    if (move !== undefined || isTakenByTwin(world, machine, { id, spec }, { host, path })) continue;
     const answer = visit(machine, { host, path });
     const address = `${host}${path} on ${machine.name}`;
-    const other = answer?.serviceId === id ? undefined : world.view?.services.get(answer?.serviceId ?? '');
-    const isTwin = other?.spec.ingress?.routes.some(
-      (route) => route.host === host && route.path === path && route.move === undefined,
-    );
-    if (
-      other !== undefined &&
-      isTwin &&
-      stackOf(other) === stackOf({ spec }) &&
-      other.prunedUntilMs === undefined
-    ) {
-      world.inputs.failKnown(
-        'a pruned service that is deployed again shares its address with its successor',
-        address,
-      );
-      continue;
-    }
     if (answer?.serviceId !== id) return `${address} does not lead to ${spec.name}`;
     if (answer.taskIds.length === 0) return `${address} has no task of ${spec.name}`;
     if (!answer.taskIds.every((taskId) => hasContainer(world, taskId)))
@@ -92,10 +96,7 @@ export async function expectRunning(
     if (service !== undefined && world.versions.flawOf(service.spec.task) !== 'crashes')
       checkServed(world, service, result);
     else if (world.isCalm && service !== undefined && replicasOf(service.spec.mode) > 0)
-      world.inputs.failKnown(
-        'a deploy succeeds between two crashes of its version',
-        `version ${version} of ${name}`,
-      );
+      assert.fail(`success: version ${version} of ${name} is between two crashes`);
   }
   return result;
 }

@@ -11,7 +11,7 @@ import type { Feature, World } from '../cluster/world.ts';
 import { serviceNamed, servicesOf } from '../cluster/world.ts';
 import type { Way } from './stacks/deploys.ts';
 import { deployAndWait, ownerIn, runDeploy } from './stacks/deploys.ts';
-import { isOfBlog, JOB } from './stacks/stack-file.ts';
+import { BLOG, isOfBlog, JOB } from './stacks/stack-file.ts';
 import { STACKS } from './stacks/stacks.ts';
 
 const POLL_MS = 500;
@@ -32,13 +32,12 @@ function servicesOfBlog(world: World): readonly Service[] {
 }
 
 /** Checks that a refused push has left the stack as it was. */
-function checkUndone(world: World, before: readonly Service[], output: string): void {
-  const { failKnown } = world.inputs;
+function checkUndone(world: World, before: readonly Service[]): void {
   const now = servicesOfBlog(world);
   const added = now.find(
     ({ id, prunedUntilMs }) => prunedUntilMs === undefined && before.every((earlier) => earlier.id !== id),
   );
-  if (added !== undefined) failKnown('a refused push keeps its new services', added.spec.name);
+  assert.ok(added === undefined, `undo: a refused push keeps ${added?.spec.name}`);
   // A version that was still on its way is nothing to return to.
   for (const earlier of before.filter(
     (one) =>
@@ -49,24 +48,8 @@ function checkUndone(world: World, before: readonly Service[], output: string): 
     const { name } = earlier.spec;
     const service = now.find(({ spec }) => spec.name === name);
     const [was, is] = [shapeOf(earlier), service && shapeOf(service)];
-    if (isSameData(was, is)) continue;
     const problem = `undo: after a refused push, ${name} is ${JSON.stringify(is)} instead of ${JSON.stringify(was)}`;
-    const refusal = output
-      .split('\n')
-      .find((line) => line.includes(`${name} keeps the version of this push`));
-    if (
-      was.addresses?.some((address) => refusal?.includes(address)) ||
-      service?.updateStatus?.reason?.includes('another service keeps')
-    )
-      failKnown('a refused push cannot return to what another service has taken', problem);
-    else if (refusal?.includes('that needs a share'))
-      failKnown("a deployer's refused push cannot return to what only an admin may give", problem);
-    else if (
-      isSameData({ ...is, configs: was.configs }, was) &&
-      !output.includes('the newest version of the config')
-    )
-      failKnown('a refused push keeps the config of an earlier refused one', problem);
-    else assert.fail(problem);
+    assert.ok(isSameData(was, is), problem);
   }
 }
 
@@ -78,9 +61,12 @@ export const PUSHES: Feature = {
     const counts = { 'accepted pushes': 0, 'refused pushes': 0 };
     /** The version of the job that had completed before the running push. */
     let completed: number | undefined;
+    /** The stack before each push, by the number of its deploy. */
+    const starts = new Map<number, { before: readonly Service[]; startedAtMs: number }>();
     const push: Way[1] = async (request) => {
       const before = servicesOfBlog(world);
       const startedAtMs = world.schedule.nowMs();
+      const lastNumber = world.view?.deploysBy.ofStack(BLOG).at(-1)?.number ?? 0;
       const job = serviceNamed(world, JOB);
       const isDone = ({ specVersion, status }: Task) =>
         specVersion === job?.specVersion && status.state === 'COMPLETE';
@@ -102,9 +88,12 @@ export const PUSHES: Feature = {
         await pause(world.inputs.clock, POLL_MS);
       completed = undefined;
       counts[result.isSuccess ? 'accepted pushes' : 'refused pushes']++;
-      // The changes of other users stay.
-      if (stored()?.state === 'failed' && world.shell.isIdleSince(startedAtMs))
-        checkUndone(world, before, result.output);
+      const { state, number = 0, rollbackId = '' } = stored() ?? {};
+      if (number > lastNumber) starts.set(number, { before, startedAtMs });
+      // Earlier pushes that never had a result are taken back too. The changes of other users stay.
+      const start = starts.get((world.view?.deploys.get(rollbackId)?.returnsTo ?? number - 1) + 1);
+      if (state === 'failed' && start !== undefined && world.shell.isIdleSince(start.startedAtMs))
+        checkUndone(world, start.before);
       return result;
     };
     ownerIn(world).ways.push([10, push]);
