@@ -15,7 +15,7 @@ const RESULTS: Readonly<Record<NonNullable<DeployPart['result']>, string>> = {
 
 function resultOf({ change, result, isCause }: DeployPart): string | undefined {
   if (change === 'pruned') return 'not removed';
-  if (change === 'removed') return 'removed';
+  if (change === 'removed') return result === 'old' ? 'not removed' : 'removed';
   if (change === 'unchanged' && isCause !== true) return undefined;
   return change === 'created' && result === 'old' ? 'not created' : result && RESULTS[result];
 }

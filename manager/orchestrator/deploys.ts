@@ -234,11 +234,11 @@ function end(scope: DeployPass, result: Pick<Deploy, 'state'> & Partial<Deploy>)
   const awaited = new Set(awaitedParts(deploy));
   const isCause = (part: DeployPart) =>
     ['failed', 'refused', 'returning'].includes(scope.standingOf(part).kind);
-  const parts = deploy.parts.map((part) =>
-    awaited.has(part)
-      ? { ...part, result: resultOf(scope, part), ...(isCause(part) && { isCause: true }) }
-      : part,
-  );
+  const parts = deploy.parts.map((part): DeployPart => {
+    if (awaited.has(part))
+      return { ...part, result: resultOf(scope, part), ...(isCause(part) && { isCause: true }) };
+    return result.state !== 'succeeded' && view.services.has(part.id) ? { ...part, result: 'old' } : part;
+  });
   const unmade = parts.flatMap(({ name, lastLabels }) =>
     lastLabels ? `the middlewares of ${name} let nobody new in, because the deploy has not succeeded` : [],
   );

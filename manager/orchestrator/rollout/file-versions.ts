@@ -164,7 +164,8 @@ function updateTaskFiles(pass: Pass, view: StoreView, service: Service): void {
   for (const task of view.tasksOfService(service.id)) {
     if (isFull(pass)) return;
     if (isTerminal(task.status.state) || hasReached(task.desiredState, 'SHUTDOWN')) continue;
-    const spec = differsBeyondConstraints(service, task) ? previousSpecOf(service, task) : service.spec.task;
+    const isOld = service.turn !== undefined || differsBeyondConstraints(service, task);
+    const spec = isOld ? previousSpecOf(service, task) : service.spec.task;
     if (spec === undefined) continue;
     const secrets = filesFor(task, spec, 'secret');
     const configs = filesFor(task, spec, 'config');

@@ -3,6 +3,7 @@
 import type { Change, Service } from '../../../lib/domain/objects.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
+import { changedContents } from '../../../lib/services/file-versions.ts';
 import { canFallBack, takeBack } from '../../../lib/services/previous-version.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -24,10 +25,16 @@ export function withoutTurn(service: Service): Service {
   return others;
 }
 
+function reloadsFiles(before: Service, { spec }: Service): boolean {
+  return jobOf(spec) === undefined && changedContents(before.spec.task, spec.task).length > 0;
+}
+
 interface Order {
   /** The state before the deploy. */
   readonly view: StoreView;
   readonly deployId: string;
+  /** True for the deploy that creates the stack. */
+  readonly isFirst: boolean;
   readonly nowMs: number;
   /** Reports whether a service that gets no new version has yet to reach the one that it has. */
   readonly isUnfinished: (service: Service) => boolean;
@@ -35,7 +42,7 @@ interface Order {
 
 /** Returns those of the deployed services whose turn changes. Each of `deployed` comes after its dependencies. */
 export function withTurns(
-  { view, deployId, nowMs, isUnfinished }: Order,
+  { view, deployId, nowMs, isFirst, isUnfinished }: Order,
   deployed: readonly Service[],
 ): Service[] {
   /** What the dependents of a service wait for, by its name: itself, or what it would wait for. */
@@ -60,8 +67,16 @@ export function withTurns(
     const areAllNew =
       before === undefined && awaited.every((one) => !view.services.has(one.id) && !changed.has(one.id));
     const isDirect = awaited.every((one) => dependencies.some((item) => item.service === one.spec.name));
-    if (begins && awaited.length > 0 && !(areAllNew && isDirect)) {
-      const waiting = { ...service, turn: { deployId, serviceIds: awaited.map((one) => one.id) } };
+    const startsByItself =
+      areAllNew && isDirect && (isFirst || dependencies.every(({ condition }) => condition !== 'completed'));
+    const reloads = !begins && before !== undefined && reloadsFiles(before, service);
+    if ((begins || reloads) && awaited.length > 0 && !startsByItself) {
+      const waiting: Service = {
+        ...service,
+        // Only a version can be held back. Its tasks stay, because they differ in nothing that needs a restart.
+        ...(reloads && { specVersion: specVersion + 1, unproven: 'spec' }),
+        turn: { deployId, serviceIds: awaited.map((one) => one.id) },
+      };
       const names = awaited.map((one) => one.spec.name);
       changed.set(id, withWaitingStatus(waiting, names, nowMs));
     } else if (turn !== undefined) changed.set(id, withoutTurn(service));

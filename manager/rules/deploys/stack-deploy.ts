@@ -130,7 +130,7 @@ export function asDeploy(
     service.specVersion !== view.services.get(service.id)?.specVersion || isUnproven(service);
   const guarded = new Map(withOldGuards(view, services, hasOldCode).map((service) => [service.id, service]));
   const waiting = withTurns(
-    { view, deployId: deploy.id, nowMs, isUnfinished },
+    { view, deployId: deploy.id, nowMs, isFirst: deploy.wayBack === 'first', isUnfinished },
     services.map((one) => guarded.get(one.id) ?? one),
   );
   const ordered = {

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { versionsText } from '../../../../lib/services/deploy-results.ts';
+import { filesOfTask } from '../../../../lib/services/file-versions.ts';
 import { routesOf } from '../../../../manager/rules/web/web-routes.ts';
 import { openApplication, resultsOf } from './application.ts';
 
@@ -94,6 +96,43 @@ describe('a deploy', () => {
       assert.deepEqual(app.starts, Array(runs).fill('migrate api:unmigrated'));
       assert.throws(() => app.service('worker'), { code: 'NOT_FOUND' });
     }
+  });
+
+  it('reloads a config only after the migration', async () => {
+    const app = openApplication();
+    const deploy = async (tag: string) => {
+      const web = {
+        image: 'web:1',
+        depends_on: ['api'],
+        configs: [{ source: 'site', 'x-on-change': 'signal=HUP' }],
+      };
+      const { state } = await app.deploy({
+        services: { api: api(tag), web },
+        configs: { site: { content: tag } },
+      });
+      return [
+        state,
+        ...app.view
+          .tasksOfService(app.service('web').id)
+          .map((task) => filesOfTask(task, 'config')[0]?.version ?? 1),
+      ];
+    };
+    await deploy('1');
+    assert.deepEqual(await deploy('unmigrated'), ['failed', 1]);
+    assert.deepEqual(await deploy('3'), ['succeeded', 3]);
+  });
+
+  it('says that a site stays with its service after the migration of its successor has failed', async () => {
+    const app = openApplication();
+    const site = { image: 'web:1', 'x-ingress': { domains: ['shop.test:80'] } };
+    await app.deploy({ services: { old: site } });
+    const migrate = { image: 'db:unmigrated', command: ['migrate'], restart: 'no' };
+    const deploy = await app.deploy(
+      { services: { migrate, next: { ...site, depends_on: COMPLETED } } },
+      { prune: true },
+    );
+    assert.equal(versionsText(deploy), 'failed: app_migrate; not created: app_next; not removed: app_old');
+    assert.deepEqual(app.running(), ['web:1']);
   });
 
   it('fails again for a version that has failed', async () => {
