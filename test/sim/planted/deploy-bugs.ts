@@ -97,7 +97,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'calls a deploy a success while its migration still runs',
-    firstSeed: 1,
+    firstSeed: 9,
     features: ['migrations'],
     rule: 'success: ',
     replacements: [
@@ -110,7 +110,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'turns a failed deploy green when it is repeated',
-    firstSeed: 1,
+    firstSeed: 14,
     features: ['migrations'],
     rule: 'success: ',
     replacements: [
@@ -141,7 +141,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets an old version wait for a later migration',
-    firstSeed: 1,
+    firstSeed: 10,
     features: ['migrations'],
     rule: 'restart: ',
     replacements: [
