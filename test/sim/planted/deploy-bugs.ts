@@ -134,8 +134,8 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
     replacements: [
       {
         module: 'manager/rules/deploys/order',
-        from: 'if (begins && awaited.length',
-        to: 'if (!isPlanted && begins && awaited.length',
+        from: 'awaited.length > 0',
+        to: '!isPlanted && awaited.length > 0',
       },
     ],
   },

@@ -4,11 +4,12 @@ import { rollBackStack } from '../../../../cli/commands/stack/history.ts';
 import type { Context } from '../../../../cli/context.ts';
 import { isRunning } from '../../../../manager/orchestrator/slots.ts';
 import type { StoreView } from '../../../../manager/store/store.ts';
+import { pause } from '../../../../platform/system-clock.ts';
 import type { DeployStackRequest } from '../../../../proto/messages.ts';
 import { expectRunning } from '../../checks/success.ts';
 import { runClient } from '../../cluster/command-line.ts';
 import { pickByWeight } from '../../cluster/users.ts';
-import { versionOf } from '../../cluster/versions.ts';
+import { MIGRATION_MS, versionOf } from '../../cluster/versions.ts';
 import type { Command, Feature, World } from '../../cluster/world.ts';
 import { members, serviceNamed } from '../../cluster/world.ts';
 import { endContainer } from '../../node/containers.ts';
@@ -64,6 +65,11 @@ async function deploy(bank: Bank, file: BankFile, way: (typeof WAYS)[number]): P
   oracle.noteOrder(file);
   if (way === 'one by one' && file.migratesBy !== 'command') {
     await runClient(world, text, (context) => updateOneByOne(context, request));
+    const fails = request.services.some(({ spec }) => world.versions.flawOf(spec.task) === 'unmigratable');
+    if (fails && world.inputs.chance.happens(0.7)) {
+      await pause(world.inputs.clock, world.inputs.chance.below(2 * MIGRATION_MS));
+      await rollBackService(world, MIGRATION);
+    }
     return;
   }
   if (way === 'detach') {
