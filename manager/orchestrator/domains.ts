@@ -17,6 +17,7 @@ import { exposedPortsOf } from '../../lib/services/exposed-ports.ts';
 import { ownProxies } from '../../lib/services/own-proxies.ts';
 import { stackOf } from '../../lib/text/labels.ts';
 import { withoutRefused } from '../rules/check/refused-decisions.ts';
+import { successionAtMs } from '../rules/deploys/standing.ts';
 import { sitesNeeding } from '../rules/stacks/stack-domains.ts';
 
 import { areObjectsArriving } from '../rules/swarm/recovery.ts';
@@ -130,6 +131,11 @@ function choosePorts(servicePass: ServicePass): boolean {
   return true;
 }
 
+function mayTakeOver(servicePass: ServicePass, taker: Service): boolean {
+  const { view } = servicePass;
+  return isReadyForDomains(view, taker) && !waitsUntil(servicePass, successionAtMs(view, taker));
+}
+
 /** Returns true if it changed something. */
 function decideMove(servicePass: ServicePass, route: IngressRoute): boolean {
   const { view, service } = servicePass;
@@ -149,7 +155,7 @@ function decideMove(servicePass: ServicePass, route: IngressRoute): boolean {
   if (untilMs === GIVEN_UP) return false;
   // A site from labels only ends with its pruned service.
   const isOwn = holder.spec.ingress?.routes.some((other) => claimOf(other) === address) === true;
-  if (isOwn && isReadyForDomains(view, service)) {
+  if (isOwn && mayTakeOver(servicePass, service)) {
     const move = { fromServiceId, untilMs: servicePass.context.nowMs + LINGER_MS, isLeaving: true };
     changeSpecs(servicePass, holder, (spec) =>
       mapRoutes(spec, (other) => (claimOf(other) === address ? { ...other, move } : other)),
@@ -182,7 +188,7 @@ function decidePruned(servicePass: ServicePass, untilMs: number): void {
   const isWaiting = untilMs !== GIVEN_UP;
   // After the time limit, only a successor whose own move was started again ends the service.
   const isDone = (other: Service) =>
-    isReadyForDomains(view, other) && (isWaiting || takesFrom(other, service));
+    mayTakeOver(servicePass, other) && (isWaiting || takesFrom(other, service));
   const successors = successorsOf(view, service);
   const isTaken = (address: string) =>
     !holds(service, address) || successors.some((other) => holds(other, address));

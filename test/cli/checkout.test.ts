@@ -45,6 +45,7 @@ function withRepository(
   const answers: Answers = {
     control: {
       listServices: async () => ({ services: [], statuses: [] }),
+      listNodes: async () => ({ nodes: [] }),
       planStack: async () => ({ parts: [], warnings: ['from the manager'], services: [] }),
       async deployStack(request) {
         deployed.push(request);

@@ -114,6 +114,10 @@ export async function reportResult(
   const { number, rollbackId, help } = deploy;
   await reportCommands(context, deploy);
   printWarnings(context, deploy);
+  if (deploy.state === 'awaiting-promotion' && deploy.scope === 'stack')
+    terminal.writeError(
+      `Deploy ${number} awaits skep service promote; dependent services and removals follow then\n`,
+    );
   if (isAccepted(deploy)) return;
   const versions = versionsText(deploy);
   if (versions !== '') terminal.writeError(`Deploy ${number} has stopped; ${versions}\n`);

@@ -73,6 +73,7 @@ export function judgeRequests(
   const last = lastAnswersOf(window, warm);
   const all = requestsSince(window, { sinceMs: 0, specVersion });
   if (last.requests < MIN_REQUESTS || !isFailing(last) || !isFailing(all)) return undefined;
-  if (!hasWorked(window, tasks.filter(isOutdated), sinceMs)) return undefined;
+  if (service.hasFailedRequests !== true && !hasWorked(window, tasks.filter(isOutdated), sinceMs))
+    return undefined;
   return `the new version failed ${last.errors} of its last ${last.requests} requests, and the old one did not`;
 }

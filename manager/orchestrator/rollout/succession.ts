@@ -27,11 +27,14 @@ export function wasPrepared(task: Task): boolean {
  * new task is prepared. That is always the case when only one task may use a volume, and while a volume moves.
  */
 export function startsBeside(
-  view: Pick<StoreView, 'volumes'>,
+  view: Pick<StoreView, 'volumes' | 'deploysBy'>,
   service: Service,
   others: readonly Task[],
 ): boolean {
-  if (activePolicy(service).order !== 'start-first' || !others.some(isRunning)) return false;
+  // Taking back a deploy must not open a gap that deploying the earlier file would not.
+  const isTakenBack = view.deploysBy.ofService(service.id).at(-1)?.returnsTo !== undefined;
+  const policies = [activePolicy(service), ...(isTakenBack ? [service.spec.update] : [])];
+  if (policies.every(({ order }) => order !== 'start-first') || !others.some(isRunning)) return false;
   return (exclusiveVolume(view, service.spec) ?? arrivingVolume(view, service.spec.task)) === undefined;
 }
 

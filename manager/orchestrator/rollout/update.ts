@@ -181,9 +181,13 @@ function advance(
   const progress = measureProgress(service, tasks, isOutdated, context.nowMs, shouldSkip);
   // An update from zero waits for `decideReplicated` to create its tasks.
   if (progress.length === 0 && wantsReplicas(service) && mustListen(service)) return;
-  const cause = judgeTasks(service, progress) ?? judgeRequests(scope, isOutdated);
+  const ofTasks = judgeTasks(service, progress);
+  const cause = ofTasks ?? judgeRequests(scope, isOutdated);
   if (cause !== undefined) {
-    applyFailureAction(scope, cause);
+    applyFailureAction(
+      ofTasks === undefined ? { ...scope, service: { ...service, hasFailedRequests: true } } : scope,
+      cause,
+    );
     return;
   }
   const changing = progress.filter((entry) => entry.state === 'changing');
@@ -332,7 +336,8 @@ function finish(
   const state = kind === 'rollback' ? 'rollback_completed' : 'completed';
   // After an automatic rollback, the status keeps the reason, because nothing else shows the failed update.
   const reason = kind === 'rollback' ? service.updateStatus?.reason : undefined;
-  setStatus(pass, service, state, reason ?? `${kind} completed`, context.nowMs);
+  const { hasFailedRequests: _over, ...working } = service;
+  setStatus(pass, working, state, reason ?? `${kind} completed`, context.nowMs);
 }
 
 function showProgress(pass: Pass, service: Service, blocker: string | undefined): void {

@@ -114,14 +114,30 @@ function crashSince(sinceMs: number, service: Service, tasks: readonly Task[]): 
 }
 
 /** A task that follows a crash may only be on its way to the next one. */
-function stableAtMsOf({ spec }: Service, tasks: readonly Task[]): number {
+function stableAtMsOf({ spec }: Service, tasks: readonly Task[], isMonitored: boolean): number {
   let atMs = 0;
   if (jobOf(spec) !== undefined) return atMs;
   for (const { runningSinceMs = 0, restarts } of tasks.filter(isRunning)) {
-    const watchMs = restarts?.failingSinceMs === undefined ? 0 : spec.update.monitorMs;
+    const watchMs = restarts?.failingSinceMs === undefined && !isMonitored ? 0 : spec.update.monitorMs;
     atMs = Math.max(atMs, runningSinceMs + Math.max(STABLE_MS, watchMs));
   }
   return atMs;
+}
+
+/** A new service may be the next version of one that the deploy removes, and no update monitors it. */
+function maySucceedAnother({ action, parts }: Deploy, { specVersion }: DeployPart): boolean {
+  const isRemoval = ({ kind, change }: DeployPart) =>
+    kind === 'service' && (change === 'pruned' || change === 'removed');
+  return action === 'deploy' && specVersion === 1 && parts.some(isRemoval);
+}
+
+/** Returns from when on a service may take the domains of one that its deploy removes. */
+export function successionAtMs(view: StoreView, service: Service): number {
+  const deploy = view.deploysBy.ofService(service.id).findLast(({ scope }) => scope === 'stack');
+  const part = deploy?.parts.find(({ id }) => id === service.id);
+  return deploy && part && maySucceedAnother(deploy, part)
+    ? stableAtMsOf(service, view.tasksOfService(service.id), true)
+    : 0;
 }
 
 function namesAwaitedAsCompleted({ services }: StoreView, deploy: Deploy): ReadonlySet<string> {
@@ -171,7 +187,7 @@ function standingOf(
   if (service.turn !== undefined) return { kind: 'working' };
   if (!isOneTime && spec.task.restart.condition !== 'any' && tasks.some(isRunning) && mustComplete(spec.name))
     return { kind: 'working' };
-  return { kind: 'running', stableAtMs: stableAtMsOf(service, tasks) };
+  return { kind: 'running', stableAtMs: stableAtMsOf(service, tasks, maySucceedAnother(deploy, part)) };
 }
 
 export type Standings = (part: DeployPart) => Standing;

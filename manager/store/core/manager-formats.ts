@@ -142,7 +142,14 @@ const FIFTH_FIELDS: FieldPaths = {
     ['description', 'images', 'platform'],
     ['description', 'images', 'programPlatform'],
   ],
-  service: [['imagePlatforms'], ['lookupsFailingSinceMs'], ['handedAddresses'], ['turn'], ['history']],
+  service: [
+    ['imagePlatforms'],
+    ['lookupsFailingSinceMs'],
+    ['handedAddresses'],
+    ['turn'],
+    ['hasFailedRequests'],
+    ['history'],
+  ],
   secret: [['restoredId']],
   config: [['restoredId']],
   backup: [

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { UpdatePolicy } from '../../../../lib/domain/objects.ts';
+import type { Service, UpdatePolicy } from '../../../../lib/domain/objects.ts';
 import { BLANK_INGRESS } from '../../../../lib/ingress/ingress.ts';
 import { createLoadRecorder } from '../../../../manager/dispatcher/core/load-recorder.ts';
 import { decideUpdate } from '../../../../manager/orchestrator/rollout/update.ts';
@@ -25,13 +25,18 @@ function listOf(counts: Counts) {
   return Object.entries(counts).map(([taskId, [errors, requests]]) => ({ taskId, errors, requests }));
 }
 
-function stateAfter({ last, duringUpdate = {}, afterMs = 5_000, update }: Trial): string | undefined {
-  const first = service({
-    mode: { kind: 'replicated', replicas: 2 },
-    update: { monitorMs: 5_000, ...update },
-  });
+function serviceAfter(
+  { last, duringUpdate = {}, afterMs = 5_000, update }: Trial,
+  earlier?: Service,
+): Service {
+  const first =
+    earlier ??
+    service({
+      mode: { kind: 'replicated', replicas: 2 },
+      update: { monitorMs: 5_000, ...update },
+    });
   const ingress = { ...BLANK_INGRESS, routes: [{ host: 'a.test', path: '', port: 80 }] };
-  const web = replaceSpec(first, { ...withImage(first.spec, 'web:2'), ingress });
+  const web = replaceSpec(first, { ...withImage(first.spec, `web:${first.specVersion + 1}`), ingress });
   const store = modelStore([
     node('n1'),
     { ...web, updateStatus: { state: 'updating', startedAtMs: START_MS, message: '' } },
@@ -51,8 +56,10 @@ function stateAfter({ last, duringUpdate = {}, afterMs = 5_000, update }: Trial)
   }));
   recorder.record(store.view, 'n1', { sampledAtMs: nowMs, services }, nowMs);
   apply(store, decideUpdate(store.view, { nowMs, newId, loads: recorder.windows }).changes);
-  return webOf(store).updateStatus?.state;
+  return webOf(store);
 }
+
+const stateAfter = (trial: Trial, earlier?: Service) => serviceAfter(trial, earlier).updateStatus?.state;
 
 const HARMLESS: Readonly<Record<string, Trial>> = {
   'they are few': { last: { new: [9, 9] } },
@@ -72,6 +79,10 @@ describe('a rolling update whose version fails requests', () => {
   it('takes its failure action', () => {
     assert.equal(stateAfter({}), 'paused');
     assert.equal(stateAfter({ update: { failureAction: 'rollback' } }), 'rollback_started');
+  });
+
+  it('fails also if it replaces a version that has failed so', () => {
+    assert.equal(stateAfter({ last: { replaced: [10, 10] } }, serviceAfter({})), 'paused');
   });
 
   for (const [name, trial] of Object.entries(HARMLESS))

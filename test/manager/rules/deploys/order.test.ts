@@ -153,6 +153,22 @@ describe('a deploy', () => {
     assert.deepEqual([good.state, app.running()], ['succeeded', ['api:2']]);
   });
 
+  for (const [what, settings] of Object.entries({
+    worker: {},
+    site: { 'x-ingress': { domains: ['shop.test:80'] } },
+  })) {
+    it(`prunes a ${what} only after the monitor time of its successor`, async () => {
+      const app = openApplication();
+      await app.deploy({ services: { old: { image: 'old:1', ...settings } } });
+      const next = { image: 'next:1', ...settings, deploy: { update_config: { monitor: '5m' } } };
+      const { id, state } = await app.deploy({ services: { next } }, { prune: true });
+      assert.deepEqual([state, app.running()], ['running', ['next:1', 'old:1']]);
+      app.moveClock(300_000);
+      app.wait();
+      assert.deepEqual([app.view.deploys.get(id)?.state, app.running()], ['succeeded', ['next:1']]);
+    });
+  }
+
   it('prunes at once a service whose volume another one gets', async () => {
     const app = openApplication();
     const volumes = ['/srv/data:/data'];

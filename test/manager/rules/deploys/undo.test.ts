@@ -112,6 +112,15 @@ describe('the rollback of a stack', () => {
     assert.deepEqual(await app.plan(fileOf('1')), []);
   });
 
+  it('starts the earlier version first where an update would', async () => {
+    const app = openApplication();
+    for (const image of ['web:1', 'web:2'])
+      await app.deploy({ services: { web: { image, deploy: { update_config: { order: 'start-first' } } } } });
+    app.rollBack();
+    const { spec, inPlace = false } = app.view.tasksOfService(app.service('web').id).at(-1) ?? assert.fail();
+    assert.deepEqual([spec.container.image, inPlace], ['web:1', false]);
+  });
+
   it('reaches 50 deploys back, and the history ends with the stack', async () => {
     const app = openApplication();
     const file = (number: number) => ({
