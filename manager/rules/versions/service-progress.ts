@@ -140,12 +140,19 @@ function compareSlots(left: string, right: string): number {
   return left.length - right.length || (left < right ? -1 : 1);
 }
 
+/** Leaves out earlier runs, and the replacement of a task that turned out to have completed. */
+function tasksOfJob({ service, tasks }: Observation): readonly Task[] {
+  const isCurrent = ({ specVersion }: Task) => specVersion === service.specVersion;
+  const isDone = (task: Task) => isCurrent(task) && task.status.state === 'COMPLETE';
+  const doneSlots = new Set(tasks.filter(isDone).map(slotKey));
+  return tasks.filter((task) =>
+    doneSlots.has(slotKey(task)) ? isDone(task) : isCurrent(task) || isWanted(task),
+  );
+}
+
 function slotsOf(observation: Observation): readonly SlotWithFailure[] {
   const { service, nodes } = observation;
-  // An earlier run of a job may have had other slots, or the same specification.
-  const counts = (task: Task) =>
-    !isJob(service.spec.mode) || task.specVersion === service.specVersion || isWanted(task);
-  const groups = groupBySlot(observation.tasks.filter(counts));
+  const groups = groupBySlot(isJob(service.spec.mode) ? tasksOfJob(observation) : observation.tasks);
   const isFilled = (slotTasks: readonly Task[]) =>
     slotTasks.some(isWanted) || finalTaskOf(slotTasks) !== undefined;
   const live = [...groups.keys()].filter((key) => isFilled(groups.get(key) ?? [])).sort(compareSlots);
@@ -275,7 +282,8 @@ export function assessProgress(observation: Observation): ServiceProgress {
   const running = slots.filter((slot) => slot.done).length;
   const status = currentStatus(observation);
   const waitsForTasks = isPerNode(mode) && slots.length === 0;
-  const isComplete = running === desired && slots.length === desired && !waitsForTasks;
+  // A job that is scaled down keeps the slots that have completed.
+  const isComplete = running === slots.length && (running === desired || isJob(mode)) && !waitsForTasks;
   return {
     serviceId: service.id,
     // While a service is scaled down, more replicas run than are wanted.

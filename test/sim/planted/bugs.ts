@@ -104,7 +104,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops a task before its successor has its image',
-    firstSeed: 1,
+    firstSeed: 2,
     features: ['scheduling'],
     replacements: [
       {

@@ -4,7 +4,7 @@ import type { PlantedBug } from './planted-bug.ts';
 export const GAP_BUGS: readonly PlantedBug[] = [
   {
     name: 'replaces the tasks of a silent node at once',
-    firstSeed: 4,
+    firstSeed: 5,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -30,7 +30,7 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops a task that can only run on its node',
-    firstSeed: 14,
+    firstSeed: 18,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [

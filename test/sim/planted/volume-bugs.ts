@@ -33,7 +33,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets the backups of a new volume push out those of an earlier one',
-    firstSeed: 13,
+    firstSeed: 14,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
@@ -46,7 +46,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'backs up the mount point of storage that is not mounted',
-    firstSeed: 10,
+    firstSeed: 12,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [

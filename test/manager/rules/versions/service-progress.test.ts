@@ -288,6 +288,13 @@ describe('assessProgress', () => {
     assert.match(noteOf(GLOBAL, [drained]), /all suitable nodes are down, paused or drained/);
   });
 
+  it('settles a job with more completed slots than replicas, or with a replacement that was not needed', () => {
+    const job: Service = { ...ONCE, spec: { ...ONCE.spec, mode: { kind: 'replicated-job', replicas: 2 } } };
+    const done = [1, 2].map((slot) => endedTask(job, slot, 'COMPLETE'));
+    for (const last of [endedTask(job, 3, 'COMPLETE'), endedTask(job, 2, 'SHUTDOWN', { id: 'later' })])
+      assert.equal(assessProgress(observation(job, { tasks: [...done, last] })).outcome, 'settled');
+  });
+
   it('returns a reason for every replica that does not run', () => {
     const tasks = [
       sampleTask(THREE, 1, { nodeId: '', status: { state: 'PENDING', message: 'no suitable node' } }),
