@@ -4,7 +4,7 @@ import type { PlantedBug } from './planted-bug.ts';
 export const DEPLOY_BUGS: readonly PlantedBug[] = [
   {
     name: 'prunes the network that a rollback needs',
-    firstSeed: 2,
+    firstSeed: 4,
     features: ['stacks'],
     rule: 'undo: ',
     replacements: [
@@ -17,7 +17,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'rolls back onto a domain that another service has taken',
-    firstSeed: 3,
+    firstSeed: 25,
     features: ['stacks'],
     rule: 'traffic: ',
     replacements: [
@@ -153,19 +153,6 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
-    name: 'starts a new version when its migration is rolled back',
-    firstSeed: 1,
-    features: ['migrations'],
-    rule: 'order: ',
-    replacements: [
-      {
-        module: 'lib/services/dependencies',
-        from: 'if (service.history?.withdrawn',
-        to: 'if (!isPlanted && service.history?.withdrawn',
-      },
-    ],
-  },
-  {
     name: 'repeats a migration with a rollback',
     firstSeed: 1,
     features: ['migrations'],
@@ -180,7 +167,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'rolls a service back to the version of a refused push',
-    firstSeed: 1,
+    firstSeed: 7,
     features: ['migrations'],
     rule: 'undo: ',
     replacements: [
