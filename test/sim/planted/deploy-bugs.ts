@@ -53,7 +53,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'removes a site without waiting for the nodes',
-    firstSeed: 2,
+    firstSeed: 3,
     features: ['stacks'],
     rule: 'success: ',
     replacements: [
