@@ -76,7 +76,7 @@ function isReadableList(option: string, items: readonly string[]): boolean {
 }
 
 /** Takes those out of each list of users or clients whom the newest one at its place lacks. */
-function withNewestLists(spec: ServiceSpec, newestFirst: readonly ServiceSpec[]): ServiceSpec {
+export function withNewestLists(spec: ServiceSpec, newestFirst: readonly ServiceSpec[]): ServiceSpec {
   let { labels } = spec;
   for (const [name, options] of traefikLabelsOf(spec.labels)?.middlewares ?? []) {
     for (const [option, narrow] of Object.entries(LABEL_LISTS)) {

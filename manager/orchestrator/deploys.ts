@@ -22,10 +22,13 @@ import {
   progressOfPart,
   STABLE_MS,
   startedAtMsOf,
+  succeedingSites,
+  successionAtMs,
 } from '../rules/deploys/standing.ts';
 import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
 import { addChanges, createPass, isFull, put, remove, toDecision, waitsUntil, wakeAt } from './pass.ts';
+import { judgeNewSite } from './rollout/failing-requests.ts';
 import { beginTurns, type DeployPass } from './rollout/turns.ts';
 
 /** The limit for a deploy in which nothing is at work, as when a task finds no node. */
@@ -112,7 +115,26 @@ function advance(scope: DeployPass): void {
     const { timeoutMs: _, ...unlimited } = deploy;
     if (deploy.state === 'running') put(pass, { ...unlimited, state: 'awaiting-promotion' });
   } else if (those('working').length > 0) endsLate(scope, those('working'));
-  else finish(scope, stableAtMs);
+  else if (haveSitesPassed(scope)) finish(scope, stableAtMs);
+}
+
+/** Fails the deploy if a renamed site fails its requests. Returns false also while one is watched. */
+function haveSitesPassed(scope: DeployPass): boolean {
+  let isOver = true;
+  for (const service of succeedingSites(scope.view, scope.deploy)) {
+    const { isWatching, failure } = judgeNewSite({ ...scope, service }, successionAtMs(scope.view, service));
+    if (failure !== undefined) {
+      const failed = { kind: 'failed', message: failure, help: '' } as const;
+      const standingOf = (part: DeployPart) => (part.id === service.id ? failed : scope.standingOf(part));
+      failFor(
+        { ...scope, standingOf },
+        scope.deploy.parts.filter(({ id }) => id === service.id),
+      );
+      return false;
+    }
+    isOver &&= !isWatching;
+  }
+  return isOver;
 }
 
 /** Fails the deploy if its time is over. */

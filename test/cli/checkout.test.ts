@@ -10,6 +10,7 @@ import { runGit } from '../../platform/git.ts';
 import { projectRoot } from '../../platform/project.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import type { DeployStackRequest } from '../../proto/messages.ts';
+import { node } from '../manager/api/cluster-samples.ts';
 import { type Answers, type CommandOutcome, type DaemonDouble, withDaemon } from './daemon-double.ts';
 
 /** The content of each file by its path. `-> TARGET` is a symbolic link; `SERVER` is a folder beside the repository. */
@@ -45,7 +46,9 @@ function withRepository(
   const answers: Answers = {
     control: {
       listServices: async () => ({ services: [], statuses: [] }),
-      listNodes: async () => ({ nodes: [] }),
+      listNodes: async () => ({
+        nodes: [node('m1', { spec: { role: 'manager' }, description: { logFormat: 8 } })],
+      }),
       planStack: async () => ({ parts: [], warnings: ['from the manager'], services: [] }),
       async deployStack(request) {
         deployed.push(request);

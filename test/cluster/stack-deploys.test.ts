@@ -198,7 +198,7 @@ describe('a stack whose migration fails under load', { skip }, () => {
     for (const version of [1, 2]) {
       const keys = `image: "hello-web:1", stop_grace_period: 0s, environment: {V: ${version}}`;
       const text = `services:
-  api: {${keys}, deploy: {x-canary: {steps: [50%], promote: manual}, update_config: {monitor: 500ms}}}
+  api: {${keys}, deploy: {x-canary: {steps: [50%], promote: manual}, update_config: {monitor: 3s}}}
   web: {${keys}, depends_on: [api], x-before-deploy: test ${version} = 1}`;
       await writeFile(join(work, 'wiki.yml'), text);
       await output(`stack deploy -c ${work}/wiki.yml wiki`);

@@ -319,7 +319,8 @@ async function promote(context: Context, reference: string, flags: Flags): Promi
   };
   const isDone = await awaitDone(context, { name: 'update', check });
   // After the last step, the deploy goes on with what has waited for this version.
-  if (isDone && deploy !== undefined && !isReleasing(service))
+  const isLast = !isReleasing(service) || (hasAllTraffic(service) && deploy?.scope === 'stack');
+  if (isDone && deploy !== undefined && isLast)
     await awaitDeploy(context, {
       id: deploy.id,
       subject: `service ${reference}`,

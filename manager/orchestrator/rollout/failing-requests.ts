@@ -77,3 +77,17 @@ export function judgeRequests(
     return undefined;
   return `the new version failed ${last.errors} of its last ${last.requests} requests, and the old one did not`;
 }
+
+/** Watches a site for its monitor time from `sinceMs` on, without an old version to compare it with. */
+export function judgeNewSite(
+  { pass, view, context, service }: ServicePass,
+  sinceMs: number,
+): { readonly isWatching: boolean; readonly failure?: string } {
+  const untilMs = sinceMs + service.spec.update.monitorMs;
+  const isWatching = context.nowMs < untilMs;
+  if (isWatching) wakeAt(pass, Math.min(untilMs, context.nowMs + CHECK_PERIOD_MS));
+  const window = context.loads?.get(service.id);
+  const last = window && lastAnswersOf(window, view.tasksOfService(service.id).filter(isRunning));
+  if (last === undefined || last.requests < MIN_REQUESTS || !isFailing(last)) return { isWatching };
+  return { isWatching, failure: `it failed ${last.errors} of its last ${last.requests} requests` };
+}

@@ -7,6 +7,7 @@ import type {
   Service,
   ServiceSpec,
 } from '../../../lib/domain/objects.ts';
+import { groupBy } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { changedContents, fileIdOf, filesOfSpec } from '../../../lib/services/file-versions.ts';
 import { settingKeyOf } from '../../../lib/services/previous-version.ts';
@@ -26,6 +27,8 @@ export interface EarlierService {
 export interface EarlierState extends Omit<DeployRecord, 'services'> {
   /** Only the services that the deploys changed, by their names in lowercase. */
   readonly services: ReadonlyMap<string, EarlierService>;
+  /** For each of them, the specifications that it has had since, newest first. */
+  readonly pasts: readonly (readonly ServiceSpec[])[];
 }
 
 function withoutChange(current: ServiceSpec, before: ServiceSpec, after: ServiceSpec): ServiceSpec {
@@ -126,8 +129,19 @@ export function earlierState(
       }
     }
   }
+  const pasts = [
+    ...groupBy(
+      records.flatMap((record) => record.services),
+      ({ name }) => name.toLowerCase(),
+    ),
+  ].map(([key, changes]) =>
+    [members.get(key)?.spec, ...changes.flatMap(({ after, before }) => [after, before])].filter(
+      (spec) => spec !== undefined,
+    ),
+  );
   return {
     services,
+    pasts,
     networks: records.flatMap(({ networks }) => networks),
     configs: records.flatMap(({ configs }) => configs),
     backups: records.flatMap(({ backups }) => backups),

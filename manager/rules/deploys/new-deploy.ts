@@ -96,6 +96,7 @@ function recordedService(
       name,
       change: 'removed',
       before,
+      after: stored.spec,
       ...(registryLogin && { registryLogin }),
       ...(hasSeparateVolumes && { hasSeparateVolumes }),
       ...(history && { history: { versions: history.versions } }),

@@ -8,8 +8,9 @@ import {
   type Task,
 } from '../../../lib/domain/objects.ts';
 import { taskName } from '../../../lib/identifiers.ts';
+import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
-import { awaitedParts } from '../../../lib/services/deploys.ts';
+import { awaitedParts, hasEnded } from '../../../lib/services/deploys.ts';
 import { hasFailed } from '../../../lib/services/restart-rule.ts';
 import { taskReason } from '../../../lib/services/task-reason.ts';
 import type { ServiceProgress } from '../../../proto/messages.ts';
@@ -138,6 +139,16 @@ export function successionAtMs(view: StoreView, service: Service): number {
   return deploy && part && maySucceedAnother(deploy, part)
     ? stableAtMsOf(service, view.tasksOfService(service.id), true)
     : 0;
+}
+
+/** Returns the new sites that may have the domains of a removed service. They get requests only from then on. */
+export function succeedingSites({ services }: StoreView, deploy: Deploy): readonly Service[] {
+  const { action, parts } = deploy;
+  if (hasEnded(deploy) || action !== 'deploy') return [];
+  if (!parts.some(({ kind, change }) => kind === 'service' && change === 'removed')) return [];
+  return parts
+    .flatMap(({ id, change }) => (change === 'created' ? (services.get(id) ?? []) : []))
+    .filter(({ spec }) => ingressOf(spec) !== undefined && spec.update.failureAction !== 'continue');
 }
 
 function namesAwaitedAsCompleted({ services }: StoreView, deploy: Deploy): ReadonlySet<string> {

@@ -12,6 +12,8 @@ import type {
 import { failedPrecondition } from '../../../lib/errors.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
 import { leavingRoutes, movingRoutes, withoutDomain } from '../../../lib/ingress/domain-moves.ts';
+import { isWebService } from '../../../lib/ingress/ingress.ts';
+import { withNewestLists } from '../../../lib/ingress/kept-access.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { awaitedParts } from '../../../lib/services/deploys.ts';
 import { fileIdOf, filesOfSpec, versionOf, withSecretsOf } from '../../../lib/services/file-versions.ts';
@@ -39,7 +41,12 @@ import { withoutTakenClaims } from '../versions/held-claims.ts';
 import { abortRelease, canAbort, contentWarnings } from '../versions/release-rules.ts';
 import { rollBackTo } from '../versions/rollback-rules.ts';
 import { withMoves } from '../web/domain-moves.ts';
-import { requireKeptTogether, withAccessOfHolders } from '../web/rollback-access.ts';
+import {
+  keptAccessWarnings,
+  requireKeptTogether,
+  withAccessOfHolders,
+  withLastAccess,
+} from '../web/rollback-access.ts';
 import { type EarlierService, type EarlierState, earlierState, namesAfter } from './earlier-state.ts';
 import { beforeItsTurn } from './order.ts';
 import { asDeploy } from './stack-deploy.ts';
@@ -138,20 +145,32 @@ function withTodaysSecrets(
   return { ...spec, task };
 }
 
-/** Returns the specification with the protection that its ports and domains have at other services today. */
+/** Returns the specification with the protection that its ports and domains had last, at whichever service. */
 function withTakenProtection(
-  { view, members }: Undoing,
+  undoing: Undoing,
   earlier: ServiceSpec,
   current: Service | undefined,
 ): ServiceSpec {
+  const { view, members, warnings } = undoing;
+  const { pasts } = undoing.earlier;
   const others = [...members.values()].filter(({ id }) => id !== current?.id);
-  const ports = REFERENCES.port(earlier).filter((_, at) => earlier.endpoint.ports[at]?.publishedPort !== 0);
-  return others
-    .filter(({ spec }) => REFERENCES.port(spec).some((port) => ports.includes(port)))
-    .reduce(
-      (spec, holder) => withProtectionOf(holder.spec, spec, { keepsClosed: false }),
-      withAccessOfHolders(view, others, earlier, current),
-    );
+  const ofGone = pasts.filter(([last]) => !members.has(last?.name.toLowerCase() ?? ''));
+  const own = ofGone.find(([last]) => last?.name === earlier.name) ?? [];
+  const narrowed = own.length === 0 || !isWebService(earlier) ? earlier : withNewestLists(earlier, own);
+  const guarded = withAccessOfHolders(
+    view,
+    others,
+    pasts.reduceRight((spec, past) => withLastAccess(view, past, spec), narrowed),
+    current,
+  );
+  warnings.push(...keptAccessWarnings(earlier, guarded));
+  const ports = earlier.endpoint.ports.filter(({ publishedPort }) => publishedPort !== 0).map(portReference);
+  const hasPort = (spec: ServiceSpec) => REFERENCES.port(spec).some((port) => ports.includes(port));
+  const ofOthers = [...pasts.filter(([last]) => last !== current?.spec), ...others.map(({ spec }) => [spec])];
+  return [...own.slice(0, 1), ...ofOthers.flatMap((past) => past.find(hasPort) ?? [])].reduce(
+    (spec, holder) => withProtectionOf(holder, spec, { keepsClosed: false }),
+    guarded,
+  );
 }
 
 /** While a service is gone, those who may not change it can change its files. So only a user brings it back then. */

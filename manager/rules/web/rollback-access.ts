@@ -6,7 +6,12 @@ import { heirsOf, withLostGuards } from '../../../lib/ingress/closed-paths.ts';
 import { heldAddresses } from '../../../lib/ingress/domain-moves.ts';
 import { claimedAddresses, isWebService, webSettingsOf } from '../../../lib/ingress/ingress.ts';
 import type { AccessKeeper, Rollback } from '../../../lib/ingress/kept-access.ts';
-import { keptAccess, whyOpening, withTodaysAccess } from '../../../lib/ingress/kept-access.ts';
+import {
+  keptAccess,
+  whyOpening,
+  withNewestLists,
+  withTodaysAccess,
+} from '../../../lib/ingress/kept-access.ts';
 import { hostsCovering } from '../../../lib/ingress/priorities.ts';
 import { refusedOnlyIn, routeTable } from '../../../lib/ingress/route-table.ts';
 import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
@@ -16,6 +21,7 @@ import { mayServePrevious } from '../../../lib/services/release.ts';
 import { servingSpecOf } from '../../../lib/services/serving-guards.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import type { ObjectTables } from '../../store/core/indexes.ts';
+import { createOverlay } from '../../store/core/overlay.ts';
 import type { StoreView } from '../../store/store.ts';
 import { historyOf } from '../versions/service-revisions.ts';
 import { closedPathsAfter, closedRoutesOf } from './closed-path-rules.ts';
@@ -111,6 +117,39 @@ export function withAccessOfHolders(
       requireKeptAccess(view, holder, kept);
       return kept;
     }, earlier);
+}
+
+/**
+ * Returns an earlier version with the access that its addresses had last at a service that no longer has them. `past`
+ * has the versions of that service, newest first. Throws like {@link requireKeptAccess}.
+ */
+export function withLastAccess(
+  view: StoreView,
+  past: readonly ServiceSpec[],
+  earlier: ServiceSpec,
+): ServiceSpec {
+  const vacant = claimedAddresses(earlier).filter((address) =>
+    view.servicesBy
+      .onDomain(address)
+      .every(({ spec }) => spec.name !== past[0]?.name && spec.name !== earlier.name),
+  );
+  const lasts = vacant.flatMap(
+    (address) => past.find((spec) => claimedAddresses(spec).includes(address)) ?? [],
+  );
+  return [...new Set(lasts)].reduce((spec, last) => {
+    const meta = { id: last.name, version: 0, createdAtMs: 0, updatedAtMs: 0 };
+    const holder: Service = { kind: 'service', ...meta, spec: withNewestLists(last, past), specVersion: 1 };
+    const overlay = createOverlay(view, []);
+    const rivals = [
+      ...view.servicesBy.named(last.name),
+      ...vacant.flatMap((one) => view.servicesBy.onDomain(one)),
+    ];
+    for (const { id } of rivals) overlay.setService(id, undefined);
+    overlay.setService(holder.id, holder);
+    const kept = accessKeeperOf(overlay.view, holder)(spec);
+    requireKeptAccess(overlay.view, holder, kept);
+    return kept;
+  }, earlier);
 }
 
 /** Throws like {@link requireKeptAccess} if services that return together admit somebody through a shared middleware. */

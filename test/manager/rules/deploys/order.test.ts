@@ -2,8 +2,10 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { versionsText } from '../../../../lib/services/deploy-results.ts';
 import { filesOfTask } from '../../../../lib/services/file-versions.ts';
+import { createLoadRecorder } from '../../../../manager/dispatcher/core/load-recorder.ts';
+import { decideDeploys } from '../../../../manager/orchestrator/deploys.ts';
 import { routesOf } from '../../../../manager/rules/web/web-routes.ts';
-import { openApplication, resultsOf } from './application.ts';
+import { OR_BACK, openApplication, resultsOf } from './application.ts';
 
 const COMPLETED = { migrate: { condition: 'service_completed_successfully' } };
 const MIGRATIONS = {
@@ -163,11 +165,39 @@ describe('a deploy', () => {
       const next = { image: 'next:1', ...settings, deploy: { update_config: { monitor: '5m' } } };
       const { id, state } = await app.deploy({ services: { next } }, { prune: true });
       assert.deepEqual([state, app.running()], ['running', ['next:1', 'old:1']]);
-      app.moveClock(300_000);
-      app.wait();
+      for (let monitors = 0; monitors < 2; monitors++) {
+        app.moveClock(300_000);
+        app.wait();
+      }
       assert.deepEqual([app.view.deploys.get(id)?.state, app.running()], ['succeeded', ['next:1']]);
     });
   }
+
+  it('fails if a renamed site fails its requests', async () => {
+    const app = openApplication();
+    const site = {
+      'x-ingress': { domains: ['shop.test:80'] },
+      deploy: { update_config: { monitor: '40s' } },
+    };
+    await app.deploy({ services: { old: { image: 'old:1', ...site } } });
+    const { id } = await app.deploy(
+      { services: { next: { image: 'next:1', ...site } } },
+      { prune: true, ...OR_BACK },
+    );
+    app.ask((view, context) => {
+      const recorder = createLoadRecorder();
+      const services = recorder.services(view, context.nowMs).map((serviceId) => {
+        const items = view
+          .tasksOfService(serviceId)
+          .map((task) => ({ taskId: task.id, requests: 10, errors: 10 }));
+        return { serviceId, tasks: [], lastAnswers: { items } };
+      });
+      recorder.record(view, 'n1', { sampledAtMs: context.nowMs, services }, context.nowMs);
+      return { ...decideDeploys(view, { ...context, loads: recorder.windows }), result: undefined };
+    });
+    assert.match(app.view.deploys.get(id)?.message ?? '', /app_next: it failed 10 of its last 10 requests/);
+    assert.deepEqual(app.running(), ['old:1']);
+  });
 
   it('prunes at once a service whose volume another one gets', async () => {
     const app = openApplication();

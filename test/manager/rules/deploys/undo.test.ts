@@ -121,6 +121,29 @@ describe('the rollback of a stack', () => {
     assert.deepEqual([spec.container.image, inPlace], ['web:1', false]);
   });
 
+  const guarded = (name: string, host: string, ...users: readonly string[]) => ({
+    [name]: {
+      image: 'web:1',
+      'x-ingress': { domains: [`${host}:80`], auth: users.map((user) => `${user}:pw`) },
+    },
+  });
+  for (const [how, files] of Object.entries({
+    pruned: [guarded('admin', 'a.test', 'ann'), { other: { image: 'other:1' } }],
+    'renamed and moved': [guarded('next', 'a.test', 'ann', 'bob'), guarded('next', 'b.test', 'ann')],
+  })) {
+    it(`does not bring back the removed user of a site that was ${how}`, async () => {
+      const app = openApplication();
+      for (const services of [guarded('admin', 'a.test', 'ann', 'bob'), ...files])
+        await app.deploy({ services }, PRUNE);
+      assert.equal(app.rollBack(1).state, 'succeeded');
+      const { users, routes } = app.service('admin').spec.ingress ?? assert.fail();
+      assert.deepEqual(
+        [users.map(({ name }) => name), routes.map(({ host }) => host)],
+        [['ann'], ['a.test']],
+      );
+    });
+  }
+
   it('reaches 50 deploys back, and the history ends with the stack', async () => {
     const app = openApplication();
     const file = (number: number) => ({
