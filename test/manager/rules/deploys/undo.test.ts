@@ -136,7 +136,7 @@ describe('the rollback of a stack', () => {
       for (const services of [guarded('admin', 'a.test', 'ann', 'bob'), ...files])
         await app.deploy({ services }, PRUNE);
       assert.equal(app.rollBack(1).state, 'succeeded');
-      const { users, routes } = app.service('admin').spec.ingress ?? assert.fail();
+      const { users = [], routes } = app.service('admin').spec.ingress ?? assert.fail();
       assert.deepEqual(
         [users.map(({ name }) => name), routes.map(({ host }) => host)],
         [['ann'], ['a.test']],
