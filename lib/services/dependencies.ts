@@ -8,7 +8,7 @@ import {
 } from '../domain/objects.ts';
 import { findOneNamed, isSameName } from '../text/same-name.ts';
 import { isJob, isPerNode } from './service-mode.ts';
-import { hasJustReturned, isCleared, runsOnce, versionKey } from './version-history.ts';
+import { hasJustReturned, isCleared, versionKey } from './version-history.ts';
 
 /** Finds services by name, without regard to case. */
 export interface ServicesByName {
@@ -76,12 +76,13 @@ export function unmetDependency(
   { spec, nodeId }: Pick<Task, 'spec' | 'nodeId'> = { spec: dependent.spec.task, nodeId: '' },
 ): string | undefined {
   const key = versionKey(spec);
-  const isReplacedRun =
-    dependent.spec.dependsOn !== undefined &&
-    runsOnce(dependent.spec) &&
+  const isReplaced =
+    dependenciesOf(dependent, key).length > 0 &&
+    // These try a new version beside the previous one, which an earlier release may have left without tasks.
+    (dependent.spec.autoscale ?? dependent.spec.release) === undefined &&
     dependent.runs === undefined &&
     key !== versionKey(dependent.spec.task);
-  if (isReplacedRun && !isCleared(dependent, view.tasksOfService(dependent.id), spec))
+  if (isReplaced && !isCleared(dependent, view.tasksOfService(dependent.id), spec))
     return 'waits for its replacement: this version has never run';
   const runs = awaitedRuns(view, dependent.spec);
   const hasItsRuns = runs.length > 0 && isCleared(dependent, view.tasksOfService(dependent.id), spec);

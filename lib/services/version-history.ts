@@ -81,7 +81,7 @@ export function withKnown(service: Service, facts: Omit<KnownVersion, 'key'>): S
 }
 
 /** Reports whether the program is meant to end. One with ports or domains is a server, whatever its restart policy. */
-export function runsOnce(spec: ServiceSpec): boolean {
+function runsOnce(spec: ServiceSpec): boolean {
   if (isJob(spec.mode)) return spec.schedule === undefined;
   const isServer = spec.endpoint.ports.length > 0 || ingressOf(spec) !== undefined;
   return spec.task.restart.condition !== 'any' && !isServer;

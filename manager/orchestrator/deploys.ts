@@ -7,7 +7,7 @@ import { shortList } from '../../lib/lists.ts';
 import { isHeldBack } from '../../lib/services/deploy-commands.ts';
 import { awaitedParts, hasEnded } from '../../lib/services/deploys.ts';
 import { formatDuration, MINUTE_MS } from '../../lib/text/units.ts';
-import { automaticRollback, surplusOf } from '../rules/deploys/history.ts';
+import { automaticRollback, returnHandovers, surplusOf } from '../rules/deploys/history.ts';
 import {
   hasLastChanges,
   hasRemovalsLeft,
@@ -271,11 +271,11 @@ function end(scope: DeployPass, result: Pick<Deploy, 'state'> & Partial<Deploy>)
     parts,
     endedAtMs: context.nowMs,
   };
-  if (ended.state === 'succeeded' || !deploy.rollbackOnFailure || isOvertaken(scope)) put(pass, ended);
+  if (ended.state === 'succeeded' || isOvertaken(scope)) put(pass, ended);
   // A rollback may fill a log entry by itself.
   else if (pass.budget.changes.length > 0) pass.unfinished.push(deploy.id);
   else {
-    const rollback = automaticRollback(view, context, ended);
+    const rollback = (deploy.rollbackOnFailure ? automaticRollback : returnHandovers)(view, context, ended);
     put(pass, rollback.result);
     addChanges(pass, rollback.changes);
   }

@@ -13,6 +13,7 @@ import {
   withoutMove,
 } from '../../lib/ingress/domain-moves.ts';
 import { isSameData } from '../../lib/same-data.ts';
+import { hasEnded } from '../../lib/services/deploys.ts';
 import { exposedPortsOf } from '../../lib/services/exposed-ports.ts';
 import { ownProxies } from '../../lib/services/own-proxies.ts';
 import { stackOf } from '../../lib/text/labels.ts';
@@ -131,6 +132,15 @@ function choosePorts(servicePass: ServicePass): boolean {
   return true;
 }
 
+/** The limit of a move is for a taker that does not become ready, not for one that its deploy holds up. */
+function hasTimeLeft(servicePass: ServicePass, untilMs: number, takers: readonly Service[]): boolean {
+  const { view } = servicePass;
+  const isHeldUp = (taker: Service) =>
+    (taker.spec.dependsOn !== undefined && !view.deploysBy.ofService(taker.id).every(hasEnded)) ||
+    (isReadyForDomains(view, taker) && !mayTakeOver(servicePass, taker));
+  return waitsUntil(servicePass, untilMs) || takers.some(isHeldUp);
+}
+
 function mayTakeOver(servicePass: ServicePass, taker: Service): boolean {
   const { view } = servicePass;
   return isReadyForDomains(view, taker) && !waitsUntil(servicePass, successionAtMs(view, taker));
@@ -163,7 +173,7 @@ function decideMove(servicePass: ServicePass, route: IngressRoute): boolean {
     changeRoute(withoutMove);
     return true;
   }
-  if (waitsUntil(servicePass, untilMs)) return false;
+  if (hasTimeLeft(servicePass, untilMs, [service])) return false;
   changeRoute((other) => ({ ...other, move: { fromServiceId, untilMs: GIVEN_UP } }));
   return true;
 }
@@ -196,7 +206,8 @@ function decidePruned(servicePass: ServicePass, untilMs: number): void {
   // Leaving ranks its routes last. A login without a successor still needs them for its pages.
   if (hasHandedOver && (successors.length > 0 || !isNeeded()))
     put(pass, { ...service, leavesAtMs: servicePass.context.nowMs + LINGER_MS });
-  else if (isWaiting && !waitsUntil(servicePass, untilMs)) put(pass, { ...service, prunedUntilMs: GIVEN_UP });
+  else if (isWaiting && !hasTimeLeft(servicePass, untilMs, successors))
+    put(pass, { ...service, prunedUntilMs: GIVEN_UP });
 }
 
 /** Stores the roles of the swarm's own proxies, which decide about Traefik's labels once a proxy changes or is gone. */

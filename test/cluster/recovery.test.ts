@@ -37,7 +37,10 @@ describe('the page about recovery', { skip }, () => {
   const manage = (...words: string[]) => requireSkep(cluster, 'h1', ...words);
 
   async function run(host: string, line: string): Promise<string> {
-    const { code, output } = await runLine(cluster, host, line, { environment: { STORAGE: storage.to } });
+    const { code, output } = await runLine(cluster, host, line, {
+      environment: { STORAGE: storage.to },
+      timeoutMs: 240_000,
+    });
     assert.equal(code, 0, `${line}: ${output}`);
     return output;
   }

@@ -4,7 +4,6 @@ import type { Change, Deploy, DeployPart, Service } from '../../../lib/domain/ob
 import { isSameData } from '../../../lib/same-data.ts';
 import { awaitedParts, hasEnded } from '../../../lib/services/deploys.ts';
 import { fileIdOf } from '../../../lib/services/file-versions.ts';
-import { stackOf } from '../../../lib/text/labels.ts';
 import type { Draft } from '../../store/core/draft.ts';
 import type { StoreView } from '../../store/store.ts';
 import { checkWrite, withStoredDeploy } from '../check/check-write.ts';
@@ -58,26 +57,24 @@ function withServices(changes: readonly Change[], services: readonly Service[]):
   ];
 }
 
-/** Reports whether a waiting service has the port or the place of another one, which only a rollback can give back. */
-function takesBeforeItsTurn(
+/** Returns the waiting services that have the port or the place of another one, by the ID of that one. */
+function takersOf(
   view: StoreView,
   changes: readonly Change[],
   services: readonly Service[],
-): boolean {
-  const waiting = services.filter(({ turn }) => turn !== undefined);
-  const specs = waiting.map(({ spec }) => spec);
+): ReadonlyMap<string, string> {
   const removed = changes.flatMap((change) =>
     change.kind === 'remove' ? (view.services.get(change.id) ?? []) : [],
   );
-  const takesPort = ({ id, spec }: Service) =>
-    spec.endpoint.ports.some((port) => {
-      const holders = port.publishedPort === 0 ? [] : view.servicesBy.onPort(port);
-      return (
-        holders.length > 0 &&
-        holders.every((holder) => holder.id !== id && stackOf(holder) === stackOf({ spec }))
-      );
-    });
-  return waiting.some(takesPort) || removed.some((service) => !canRunBeside(view, service, specs));
+  const takers = new Map<string, string>();
+  for (const { id, spec } of services.filter(({ turn }) => turn !== undefined)) {
+    const holders = spec.endpoint.ports
+      .map((port) => (port.publishedPort === 0 ? [] : view.servicesBy.onPort(port)))
+      .filter((ofPort) => ofPort.every((holder) => holder.id !== id));
+    for (const giver of [...holders.flat(), ...removed.filter((one) => !canRunBeside(view, one, [spec]))])
+      takers.set(giver.id, id);
+  }
+  return takers;
 }
 
 /** Reports whether `last` already answers a request that changes nothing. */
@@ -133,12 +130,17 @@ export function asDeploy(
     { view, deployId: deploy.id, nowMs, isFirst: deploy.wayBack === 'first', isUnfinished },
     services.map((one) => guarded.get(one.id) ?? one),
   );
+  const takers = takersOf(view, changes, waiting);
   const ordered = {
     ...deploy,
-    rollbackOnFailure: deploy.rollbackOnFailure || takesBeforeItsTurn(view, changes, waiting),
     parts: parts.map((part) => {
       const [held, last] = [guarded.get(part.id)?.spec.labels, serviceAfter(part.id)?.spec.labels];
-      return held && last ? { ...part, lastLabels: { held, asked: last } } : part;
+      const takerId = takers.get(part.id);
+      return {
+        ...part,
+        ...(held && last && { lastLabels: { held, asked: last } }),
+        ...(takerId && { takerId }),
+      };
     }),
   };
   const stored = withServices(withServices(changes, [...guarded.values()]), waiting);

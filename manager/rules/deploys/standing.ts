@@ -8,6 +8,7 @@ import {
   type Task,
 } from '../../../lib/domain/objects.ts';
 import { taskName } from '../../../lib/identifiers.ts';
+import { movingRoutes } from '../../../lib/ingress/domain-moves.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { awaitedParts, hasEnded } from '../../../lib/services/deploys.ts';
@@ -94,6 +95,27 @@ function obviousStanding(service: Service, part: DeployPart, tasks: readonly Tas
   return isPlain && tasks.some(isStarting) ? { kind: 'starting' } : undefined;
 }
 
+/** Recognizes the usual service of a large stack, for the same reason. */
+function isPlainlyRunning(service: Service, part: DeployPart, tasks: readonly Task[]): boolean {
+  const { spec, specVersion, unproven, deployment, turn, release, updateStatus } = service;
+  if ((unproven ?? deployment ?? turn ?? release) !== undefined || specVersion !== part.specVersion)
+    return false;
+  if (updateStatus !== undefined && updateStatus.state !== 'completed') return false;
+  const { condition, maxAttempts } = spec.task.restart;
+  if (
+    spec.mode.kind !== 'replicated' ||
+    condition !== 'any' ||
+    maxAttempts > 0 ||
+    movingRoutes(spec).length > 0
+  )
+    return false;
+  const wanted = tasks.filter(isWanted);
+  return (
+    wanted.every((task) => task.specVersion === specVersion && isRunning(task)) &&
+    new Set(wanted.map(({ slot }) => slot)).size === spec.mode.replicas
+  );
+}
+
 function isWatched({ unproven, spec }: Service): boolean {
   const { failureAction, maxFailureRatio } = spec.update;
   return unproven === 'spec' && failureAction !== 'continue' && maxFailureRatio === 0;
@@ -125,11 +147,17 @@ function stableAtMsOf({ spec }: Service, tasks: readonly Task[], isMonitored: bo
   return atMs;
 }
 
+/** A cache, because each part of a deploy asks. */
+const removingParts = new WeakMap<readonly DeployPart[], boolean>();
+
 /** A new service may be the next version of one that the deploy removes, and no update monitors it. */
 function maySucceedAnother({ action, parts }: Deploy, { specVersion }: DeployPart): boolean {
   const isRemoval = ({ kind, change }: DeployPart) =>
     kind === 'service' && (change === 'pruned' || change === 'removed');
-  return action === 'deploy' && specVersion === 1 && parts.some(isRemoval);
+  if (action !== 'deploy' || specVersion !== 1) return false;
+  const removes = removingParts.get(parts) ?? parts.some(isRemoval);
+  removingParts.set(parts, removes);
+  return removes;
 }
 
 /** Returns from when on a service may take the domains of one that its deploy removes. */
@@ -174,6 +202,8 @@ function standingOf(
   } as const;
   if (service === undefined) return removed;
   const tasks = view.tasksOfService(service.id);
+  if (isPlainlyRunning(service, part, tasks))
+    return { kind: 'running', stableAtMs: stableAtMsOf(service, tasks, maySucceedAnother(deploy, part)) };
   const obvious = obviousStanding(service, part, tasks);
   if (obvious !== undefined) return obvious;
   const progress = progressOfPart(view, deploy, part);

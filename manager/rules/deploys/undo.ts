@@ -17,8 +17,8 @@ import { withNewestLists } from '../../../lib/ingress/kept-access.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { awaitedParts } from '../../../lib/services/deploys.ts';
 import { fileIdOf, filesOfSpec, versionOf, withSecretsOf } from '../../../lib/services/file-versions.ts';
-import { withProtectionOf } from '../../../lib/services/port-restrictions.ts';
-import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
+import { isPortLabel, withProtectionOf } from '../../../lib/services/port-restrictions.ts';
+import { canFallBack, pauseReasonOf, specBefore } from '../../../lib/services/previous-version.ts';
 import { portReference, REFERENCES } from '../../../lib/services/references.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { asReturned } from '../../../lib/services/version-history.ts';
@@ -40,6 +40,7 @@ import { servicesOfStack, sortByDependencies } from '../stacks/stack-services.ts
 import { withoutTakenClaims } from '../versions/held-claims.ts';
 import { abortRelease, canAbort, contentWarnings } from '../versions/release-rules.ts';
 import { rollBackTo } from '../versions/rollback-rules.ts';
+import { replaceSpec } from '../versions/service-revisions.ts';
 import { withMoves } from '../web/domain-moves.ts';
 import {
   keptAccessWarnings,
@@ -60,6 +61,8 @@ export interface Undo {
   readonly isAutomatic: boolean;
   /** The services that stay as they are, by their names in lowercase, with the reason if that is a failure. */
   readonly skipped: ReadonlyMap<string, string | undefined>;
+  /** True if versions that have begun stay, with their files, and only get their ports back. */
+  readonly keepsVersions?: boolean;
 }
 
 interface Undoing extends Undo {
@@ -243,6 +246,11 @@ function returnChanges(
   const { draft, context, undone, warnings } = undoing;
   const { view } = draft;
   if (current.turn === undefined && isSameButForRestarts(current.spec, spec)) return [];
+  if (undoing.keepsVersions && current.turn === undefined) {
+    // A version that has failed must not be tried again for a port.
+    const service = pauseReasonOf(current) === undefined ? replaceSpec(current, spec) : { ...current, spec };
+    return storeService(view, context, current, { service, warnings: [] }).changes;
+  }
   const isPrevious = canFallBack(current) && isSameData(specBefore(current), spec);
   const unbegun =
     isPrevious && current.turn && beforeItsTurn(view, current, 'its deploy was taken back', context.nowMs);
@@ -362,6 +370,33 @@ function returnNetworks({ draft, undone, last, parts }: Undoing): void {
     draft.add([{ kind: 'put', object: { ...stack, leavingNetworks } }]);
 }
 
+function returningServices(
+  { skipped, keepsVersions }: Undo,
+  { services }: EarlierState,
+  members: ReadonlyMap<string, Service>,
+): EarlierState['services'] {
+  const returning = new Map([...services].filter(([key]) => !skipped.has(key)));
+  for (const [key, { spec }] of keepsVersions ? returning : []) {
+    const current = members.get(key);
+    if (current === undefined || current.turn !== undefined || spec === undefined) continue;
+    const labels = {
+      ...Object.fromEntries(Object.entries(spec.labels).filter(([label]) => isPortLabel(label))),
+      ...current.spec.labels,
+    };
+    const taken = [...members.values()].flatMap((other) => (other.turn ? REFERENCES.port(other.spec) : []));
+    const { endpoint } = current.spec;
+    const ports = [
+      ...endpoint.ports,
+      ...spec.endpoint.ports.filter((port) => taken.includes(portReference(port))),
+    ];
+    returning.set(key, {
+      spec: { ...current.spec, labels, endpoint: { ...endpoint, ports } },
+      undoneFileIds: [],
+    });
+  }
+  return returning;
+}
+
 function membersOf(view: StoreView, last: Deploy): ReadonlyMap<string, Service> {
   if (last.stack !== '') return servicesOfStack(view, last.stack);
   const services = awaitedParts(last).flatMap(({ id }) => view.services.get(id) ?? []);
@@ -380,7 +415,7 @@ export function undoRule(
     ? []
     : view.deploysBy.ofStack(last.stack).filter(({ number }) => number <= returnsTo);
   const whole = earlierState(undone, members, namesAfter(kept), !isAutomatic);
-  const earlier = { ...whole, services: new Map([...whole.services].filter(([key]) => !skipped.has(key))) };
+  const earlier = { ...whole, services: returningServices(undo, whole, members) };
   const draft = createDraft(view);
   const inStack = { ...context, isInStack: true, isRollback: true };
   const undoing: Undoing = {
@@ -397,7 +432,7 @@ export function undoRule(
   restoreRemoved(undoing);
   returnServices(undoing);
   returnNetworks(undoing);
-  for (const service of earlier.services.values()) {
+  for (const service of undo.keepsVersions ? [] : earlier.services.values()) {
     restoreContents(undoing, 'config', service);
     if (isAutomatic) restoreContents(undoing, 'secret', service);
   }

@@ -70,6 +70,13 @@ for (const [form, settings] of Object.entries(MIGRATIONS)) {
       assert.deepEqual(app.starts, ['server:2', 'migrate db:2']);
     });
 
+    it('starts no version of a first deploy in which it has failed', async () => {
+      const app = openApplication();
+      await app.deploy(fileOf('unmigrated'));
+      assert.equal((await app.deploy(fileOf('2'))).state, 'succeeded');
+      assert.deepEqual(app.starts, ['migrate db:unmigrated', 'migrate db:2', 'api:2', 'web:2']);
+    });
+
     it('hands its waiting services to a deploy that takes its place', async () => {
       const app = await deployed();
       const { id } = await app.deploy(fileOf('slow'));
@@ -162,10 +169,10 @@ describe('a deploy', () => {
     it(`prunes a ${what} only after the monitor time of its successor`, async () => {
       const app = openApplication();
       await app.deploy({ services: { old: { image: 'old:1', ...settings } } });
-      const next = { image: 'next:1', ...settings, deploy: { update_config: { monitor: '5m' } } };
+      const next = { image: 'next:1', ...settings, deploy: { update_config: { monitor: '20m' } } };
       const { id, state } = await app.deploy({ services: { next } }, { prune: true });
       assert.deepEqual([state, app.running()], ['running', ['next:1', 'old:1']]);
-      for (let monitors = 0; monitors < 2; monitors++) {
+      for (let monitors = 0; monitors < 8; monitors++) {
         app.moveClock(300_000);
         app.wait();
       }
@@ -267,9 +274,20 @@ describe('a deploy', () => {
         { services: { api: api('unmigrated'), front: { image: 'front:2', ...site }, ...rest } },
         { prune: true },
       );
-      assert.deepEqual([await app.plan(good), app.running()], [[], ['api:1', 'web:1']]);
+      assert.deepEqual([await app.plan(good), app.running()], [['app_api updated'], ['api:1', 'web:1']]);
     });
   }
+
+  it('gives a port back without taking back the version of its service', async () => {
+    const app = openApplication();
+    const ports = ['5432:5432'];
+    await app.deploy({ services: { api: api('1'), db: { image: 'db:1', ports } } });
+    const pool = { image: 'pool:1', depends_on: ['api'], ports };
+    await app.deploy({
+      services: { api: { ...api('unmigrated'), depends_on: ['db'] }, db: { image: 'db:2' }, pool },
+    });
+    assert.deepEqual([app.running(), app.service('db').spec.endpoint.ports.length], [['api:1', 'db:2'], 1]);
+  });
 
   it('ends if a task finds no node for an hour', async () => {
     const app = openApplication();
