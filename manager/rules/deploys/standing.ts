@@ -48,6 +48,14 @@ function earlierRollbackAtMsOf(
   return Math.min(earlierRollbackAtMs, service?.updateStatus?.startedAtMs ?? earlierRollbackAtMs);
 }
 
+/** Reports whether a changed service only runs where it gets neither the change nor requests. */
+function isOutOfReach(view: StoreView, { id, change }: DeployPart): boolean {
+  const running = change === 'unchanged' ? [] : view.tasksOfService(id).filter(isRunning);
+  return (
+    running.length > 0 && running.every(({ nodeId }) => view.nodes.get(nodeId)?.status.state !== 'ready')
+  );
+}
+
 export function progressOfPart(
   view: StoreView,
   deploy: Deploy,
@@ -66,7 +74,8 @@ export function progressOfPart(
       ...(hasOtherVersion && revision !== undefined && { revision, isWholeSpec: deploy.scope === 'stack' }),
     },
   ]);
-  return progress;
+  if (progress?.outcome !== 'settled' || !isOutOfReach(view, part)) return progress;
+  return { ...progress, outcome: 'waiting', note: 'its tasks are on nodes that cannot be reached' };
 }
 
 /** Reports whether a rollback has begun since the deploy. */
@@ -202,7 +211,7 @@ function standingOf(
   } as const;
   if (service === undefined) return removed;
   const tasks = view.tasksOfService(service.id);
-  if (isPlainlyRunning(service, part, tasks))
+  if (isPlainlyRunning(service, part, tasks) && !isOutOfReach(view, part))
     return { kind: 'running', stableAtMs: stableAtMsOf(service, tasks, maySucceedAnother(deploy, part)) };
   const obvious = obviousStanding(service, part, tasks);
   if (obvious !== undefined) return obvious;
