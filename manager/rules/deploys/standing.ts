@@ -67,7 +67,10 @@ export function progressOfPart(
   const [progress] = progressOfServices(view, [
     {
       serviceId,
-      operation: deploy.action === 'rollback' ? 'rollback' : 'update',
+      operation:
+        deploy.action === 'rollback' || (startedAtMs !== undefined && hasOtherVersion)
+          ? 'rollback'
+          : 'update',
       ...(startedAtMs !== undefined && {
         earlierStatus: { state: 'rollback_completed', startedAtMs, message: '' },
       }),
@@ -220,7 +223,12 @@ function standingOf(
   const { outcome, message, help } = progress;
   if (outcome === 'failed')
     return { kind: progress.isReplaced === true ? 'replaced' : 'failed', message, help };
-  if (isTakenBack(service, part) && deploy.action === 'deploy' && jobOf(service.spec) === undefined)
+  if (
+    outcome === 'waiting' &&
+    isTakenBack(service, part) &&
+    deploy.action === 'deploy' &&
+    jobOf(service.spec) === undefined
+  )
     return { kind: 'returning' };
   const crashed = crashSince(startedAtMsOf(deploy), service, tasks);
   if (crashed !== undefined)

@@ -15,6 +15,8 @@ interface Update {
   failedTaskId?: string;
   /** The task of its command before the deploy, while nothing but the managers could interrupt it. */
   commandTaskId?: string | undefined;
+  /** True if an earlier version ran the same image. Its tasks may be deleted before the command ends. */
+  isKnownImage?: boolean;
 }
 
 function hasFailedEarly({ spec }: Service, task: Task): boolean {
@@ -41,8 +43,9 @@ function checkCommand(view: StoreView, { id, spec, deployment }: Service, update
     .tasksOfService(id)
     .filter((task) => task.spec.container.image === command.spec.container.image);
   const isEarly = (task: Task) => task.specVersion === update.specVersion && task.createdAtMs < untilMs;
+  update.isKnownImage ||= !tasks.every(isEarly);
   assert.ok(
-    tasks.length === 0 || !tasks.every(isEarly),
+    tasks.length === 0 || update.isKnownImage,
     `updates: ${spec.name} gets a new task while its command is running`,
   );
 }
@@ -71,8 +74,13 @@ export function createUpdateCheck(madeByUpdate: ReadonlySet<string>) {
         const failed = view.tasks.get(update.failedTaskId ?? '');
         const tasks = view.tasksOfService(id).filter(({ specVersion }) => specVersion === update.specVersion);
         const state = service.updateStatus?.state;
+        // A stand-in runs before the managers hear of the failure.
         const isReplaced = tasks.some(
-          (task) => task.slot === failed?.slot && task.status.state === 'RUNNING' && isWanted(task),
+          (task) =>
+            task.slot === failed?.slot &&
+            task.status.state === 'RUNNING' &&
+            isWanted(task) &&
+            task.createdAtMs >= failed.statusAppliedAtMs,
         );
         assert.ok(
           failed === undefined || failed.desiredState === 'REMOVE' || (state !== 'completed' && !isReplaced),

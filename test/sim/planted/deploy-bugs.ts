@@ -49,6 +49,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
         from: 'isReplaced ? !hasAllTraffic(promoted)',
         to: 'isPlanted ? false : isReplaced ? !hasAllTraffic(promoted)',
       },
+      { module: 'cli/commands/service/update', from: '&& isLast)', to: '&& isLast && !isPlanted)' },
     ],
   },
   {

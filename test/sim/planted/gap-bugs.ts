@@ -43,7 +43,7 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'keeps a stand-in after the return of the node',
-    firstSeed: 61,
+    firstSeed: 72,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [

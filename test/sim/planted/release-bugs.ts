@@ -24,7 +24,7 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'takes back a secret together with an image',
-    firstSeed: 1,
+    firstSeed: 2,
     features: ['releases'],
     rule: 'rule 2: ',
     replacements: [
@@ -37,7 +37,7 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'rolls back to a version that failed',
-    firstSeed: 3,
+    firstSeed: 4,
     features: ['releases'],
     rule: 'rule 1: ',
     replacements: [
@@ -50,7 +50,7 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'gives a service without tasks a new version without its canary',
-    firstSeed: 15,
+    firstSeed: 22,
     features: ['releases'],
     rule: 'rule 1: ',
     replacements: [

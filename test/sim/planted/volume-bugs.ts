@@ -59,7 +59,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'restores a backup below the mount of other storage',
-    firstSeed: 20,
+    firstSeed: 96,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
@@ -78,7 +78,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'prunes the volume of a service without tasks',
-    firstSeed: 2,
+    firstSeed: 4,
     features: ['volumes'],
     rule: 'rule 3: ',
     replacements: [
@@ -91,7 +91,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'removes the data of a volume instead of a leftover with its name',
-    firstSeed: 25,
+    firstSeed: 58,
     features: ['volumes'],
     rule: 'rule 3: ',
     replacements: [
