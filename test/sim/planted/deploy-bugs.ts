@@ -80,7 +80,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'brings back an old password with a rollback',
-    firstSeed: 2,
+    firstSeed: 7,
     features: ['protection'],
     rule: 'protection: ',
     replacements: [
@@ -111,7 +111,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'turns a failed deploy green when it is repeated',
-    firstSeed: 14,
+    firstSeed: 71,
     features: ['migrations'],
     rule: 'success: ',
     replacements: [
