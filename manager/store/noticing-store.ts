@@ -3,13 +3,13 @@ import type { ObjectChange } from '../../proto/method.ts';
 import { findObject } from './core/indexes.ts';
 import type { Store, StoreView } from './store.ts';
 
-/** Leaves out tasks, revisions and attachments, which follow from other changes and are many. */
+/** Leaves out tasks, revisions, deploys and attachments, which follow from other changes and are many. */
 function withEarlierObjects(view: StoreView, changes: readonly Change[]): readonly ObjectChange[] {
   const found: ObjectChange[] = [];
   for (const change of changes) {
     const after = change.kind === 'put' ? change.object : undefined;
     const kind = change.kind === 'put' ? change.object.kind : change.objectKind;
-    if (kind === 'task' || kind === 'revision' || kind === 'attachment') continue;
+    if (kind === 'task' || kind === 'revision' || kind === 'deploy' || kind === 'attachment') continue;
     found.push({
       before: findObject(view, kind, change.kind === 'put' ? change.object.id : change.id),
       after,
