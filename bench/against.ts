@@ -28,11 +28,14 @@ export async function buildCommit(revision: string): Promise<Release> {
   return buildRelease(stdout.trim(), 'whole');
 }
 
+/** The benchmarks of earlier commits connect their hosts to the outside, where they would ask a registry for images. */
+const WITHOUT_NETWORK = ['--net', 'sh', '-ec', 'ip link set lo up; exec "$@"', 'sh'];
+
 function runOnce(name: string, subject: Subject, build: Release): string {
   const root = subject === 'programs' ? projectRoot() : build.root;
   const { status, signal, stdout } = spawnSync(
-    process.execPath,
-    [join(root, 'dist', 'bench', 'main.js'), name],
+    'unshare',
+    [...WITHOUT_NETWORK, process.execPath, join(root, 'dist', 'bench', 'main.js'), name],
     {
       cwd: root,
       env: { ...process.env, [PROGRAMS_VARIABLE]: build.root },
