@@ -12,6 +12,8 @@ const JOB_TIMEOUT_MS = 2_400_000 * PATIENCE;
 const QUIET_AFTER_FAILURE_MS = 240_000 * PATIENCE;
 /** Long enough to measure the load of a new process. */
 const LOOK_EVERY_MS = 500;
+/** A cluster that is idle for a moment will be busy again, long before another job has ended. */
+const LOOK_AT_CLUSTERS_MS = 4_000;
 
 export interface JobEnd {
   readonly job: Job;
@@ -59,8 +61,8 @@ function watchProcessors() {
     since = processorTimes();
     sinceMs = Date.now();
   };
-  const busyShare = () => {
-    if (Date.now() - sinceMs < LOOK_EVERY_MS) return undefined;
+  const busyShare = (periodMs: number) => {
+    if (Date.now() - sinceMs < periodMs) return undefined;
     const before = since;
     restart();
     return (since.busy - before.busy) / Math.max(1, since.all - before.all);
@@ -87,7 +89,11 @@ export async function runJobs(
     load.restart();
   };
   while (waiting.length > 0) {
-    const job = nextJob(waiting, { processors, running: [...running.keys()], busyShare: load.busyShare() });
+    const others = [...running.keys()];
+    const busyShare = load.busyShare(
+      others.some(({ isCluster }) => isCluster) ? LOOK_AT_CLUSTERS_MS : LOOK_EVERY_MS,
+    );
+    const job = nextJob(waiting, { processors, running: others, busyShare });
     if (job !== undefined) begin(job);
     else await Promise.race([...running.values(), pause(LOOK_EVERY_MS)]);
   }

@@ -43,6 +43,7 @@ describe('the next test file', () => {
     const running = [cluster, cluster];
     assert.equal(nextJob([cluster, alone], moment(running, 0.3)), cluster);
     assert.equal(nextJob([cluster, alone], moment(running, 0.9)), undefined);
+    assert.equal(nextJob([cluster], moment([...running, cluster], 0)), undefined);
     assert.equal(nextJob([cluster, job('next')], moment(running, 0.9)), undefined);
   });
 

@@ -16,6 +16,8 @@ export interface Job {
 const MAX_JOBS_PER_PROCESSOR = 2;
 /** Clusters use processor time even while their tests wait, so other jobs are preferred beyond this limit. */
 const MAX_CLUSTERS_PER_PROCESSOR = 1;
+/** The limit when only clusters are left. With more, daemons wait so long that they take each other for lost. */
+const MAX_LAST_CLUSTERS_PER_PROCESSOR = 1.5;
 /** If the processors are busier than this, another job would only slow down the others. */
 const BUSY_SHARE = 0.75;
 
@@ -64,7 +66,7 @@ export function nextJob(waiting: readonly Job[], moment: Moment): Job | undefine
   const next = waiting.find((job) => mayBegin(job, moment, MAX_CLUSTERS_PER_PROCESSOR));
   if (next !== undefined || waiting.some(({ isCluster, alone }) => !isCluster && !alone)) return next;
   // Only clusters and exclusive jobs are left, so more clusters may run.
-  return waiting.find((job) => mayBegin(job, moment, MAX_JOBS_PER_PROCESSOR));
+  return waiting.find((job) => mayBegin(job, moment, MAX_LAST_CLUSTERS_PER_PROCESSOR));
 }
 
 /** Distributes files over this number of lists with similar total durations. */

@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
+import { readFile } from 'node:fs/promises';
+import { isDeepStrictEqual } from 'node:util';
 
+import { hostPaths } from '../../../playground/core/names.ts';
 import type { SteadyReport } from '../steady-client.ts';
 import { startLoad, steadyServer } from '../steady-load.ts';
 import {
@@ -17,6 +20,7 @@ import type { Release } from './release.ts';
 /** Long enough for responses from each task through each host. */
 const SAMPLE_MS = 1_000;
 const STEADY_REPLICAS = 3;
+const SHOWN_WARNINGS = 8;
 
 /** A cluster under load whose hosts can change their release. */
 export interface Rolling {
@@ -41,7 +45,9 @@ export async function startRolling(cluster: MixedCluster): Promise<Rolling> {
       await cluster.install(host, release);
       await pause(SAMPLE_MS);
       assertAnswered(await load.report());
-      assert.deepEqual(await steadyContainers(cluster), containers, `after ${release.name} came to ${host}`);
+      const now = await steadyContainers(cluster);
+      const story = isDeepStrictEqual(now, containers) ? '' : await storyOf(cluster);
+      assert.deepEqual(now, containers, `after ${release.name} came to ${host}\n${story}`);
     },
     async tryService(host) {
       await tryService(cluster, host);
@@ -62,6 +68,20 @@ async function steadyContainers(cluster: MixedCluster): Promise<readonly string[
   const ids = new Set((await tasksOf(cluster, 'web')).map(({ id }) => id));
   const containers = (await containersOf(cluster)).filter(({ id }) => ids.has(id));
   return containers.map(formatContainer).sort();
+}
+
+/** Returns what has happened to the tasks of `web`, and the last warnings of each daemon. */
+async function storyOf(cluster: MixedCluster): Promise<string> {
+  const lines = (await tasksOf(cluster, 'web')).map(
+    ({ id, slot, createdAtMs, desiredState, standsInFor, status }) =>
+      JSON.stringify({ id, slot, createdAt: new Date(createdAtMs), desiredState, standsInFor, status }),
+  );
+  for (const host of cluster.hosts) {
+    const log = await readFile(hostPaths(cluster.name, host).log, 'utf8');
+    const warnings = log.split('\n').filter((line) => /warn|error/i.test(line));
+    lines.push(...warnings.slice(-SHOWN_WARNINGS).map((line) => `${host}: ${line}`));
+  }
+  return lines.join('\n');
 }
 
 async function tryService(cluster: MixedCluster, host: string): Promise<void> {
