@@ -1,7 +1,6 @@
 // Deploying a large stack: first the decisions in this process, then the complete command with three managers.
 
 import { createControlApi } from '../manager/api/control-api.ts';
-import { HOSTILE_TEXTS } from '../test/stack/hostile-texts.ts';
 import { findingsOf } from '../test/stack/reading.ts';
 import { type Effort, effortOf, nextId, startCluster } from './control-plane/cluster-in-memory.ts';
 import { threadMs } from './control-plane/thread-time.ts';
@@ -50,7 +49,9 @@ async function benchDecisions(services: number): Promise<void> {
   cluster.close();
 }
 
-function benchHostileFiles(): void {
+async function benchHostileFiles(): Promise<void> {
+  // Loaded last, so that the other figures are measured without these texts on the heap.
+  const { HOSTILE_TEXTS } = await import('../test/stack/hostile-texts.ts');
   const timesMs = HOSTILE_TEXTS.map(({ text }) => {
     const startedAtMs = threadMs();
     findingsOf(text);
@@ -62,5 +63,5 @@ function benchHostileFiles(): void {
 export async function benchStack(): Promise<void> {
   for (const services of SIZES) await benchDecisions(services);
   await benchDeployCommand(SIZES[0], CONFIGS);
-  benchHostileFiles();
+  await benchHostileFiles();
 }
