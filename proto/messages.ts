@@ -116,6 +116,7 @@ const OPTIONAL_LISTS: ReadonlySet<string> = new Set([
   'moreSubnets',
   'privatePorts',
   'heldPorts',
+  'ownPorts',
 ]);
 
 /** The fields that managers send for an item of this kind. */
@@ -177,5 +178,6 @@ const ITEM_FIELDS: { readonly [Kind in AssignmentItemKind]: Readonly<Record<Sent
     weight: true,
     isNew: true,
     ownTargets: true,
+    ownPorts: true,
   },
 };

@@ -146,6 +146,8 @@ export interface BackendItem {
   readonly isNew?: boolean;
   /** Absent or empty if the task listens where the routes of its service say. Nodes up to 0.4.0 ignore this. */
   readonly ownTargets?: readonly OwnTarget[];
+  /** The published ports that have another target in the task's version. Nodes up to 0.4.0 ignore this. */
+  readonly ownPorts?: readonly PortConfig[];
   /** Aliases for other containers, as `NAME:ALIAS`; absent = none. Known only to the container's node. */
   readonly links?: readonly string[];
   /** The MAC address set by the user; absent = generated. Known only to the node itself. */

@@ -35,6 +35,11 @@ export function canFallBack(service: Service): boolean {
   return service.previousSpec !== undefined && previousOutcomeOf(service) === 'ran';
 }
 
+/** Reports whether the previous version serves in place of one that may not begin. */
+export function servesPreviousOnly(service: Service): boolean {
+  return isHeldBack(service) && service.unproven === 'spec' && canFallBack(service);
+}
+
 /** Returns the previous specification, with today's runtime state. It opens no port that is private or closed today. */
 export function specBefore({ spec, previousSpec = spec, unproven }: Service): ServiceSpec {
   const { endpoint } = spec;

@@ -28,6 +28,7 @@ import {
   isBlockedByStartFirst,
   nonOverlappingSiblings,
 } from '../../lib/services/sibling-tasks.ts';
+import { keptPortsOf } from '../rules/versions/served-ports.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import {
   type AllocationPass,
@@ -296,7 +297,10 @@ function attachmentRequests(
     if (network.spec.driver === 'host') return { value: [] };
     requests.push({ network, aliases, address, address6, holder });
   }
-  const isPublished = (service.endpoint?.ports.length ?? 0) > 0 || ingressOf(service.spec) !== undefined;
+  const isPublished =
+    (service.endpoint?.ports.length ?? 0) > 0 ||
+    ingressOf(service.spec) !== undefined ||
+    keptPortsOf(pass.view, service).length > 0;
   if (!isPublished || requests.some(({ network }) => network.spec.ingress)) return { value: requests };
   const ingress = findIngress(pass);
   if (ingress === undefined) {

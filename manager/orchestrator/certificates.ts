@@ -7,6 +7,7 @@ import {
   type ManagedSource,
   sourceFor,
 } from '../../lib/ingress/site-certificates.ts';
+import { withKeptRoutes } from '../../lib/services/kept-routes.ts';
 import { DAY_MS } from '../../lib/text/units.ts';
 import { areObjectsArriving } from '../rules/swarm/recovery.ts';
 import { whyLabelsUnservedIn } from '../rules/web/web-routes.ts';
@@ -92,7 +93,7 @@ function wantedHosts(
   uploadedNames: readonly string[],
   issuedNames: ReadonlySet<string>,
 ): Map<string, ManagedSource> {
-  const { services, cluster } = view;
+  const { servicesBy, cluster } = view;
   const servesLabels = whyLabelsUnservedIn(view) === undefined;
   const acme = cluster?.spec.acme;
   const hosts = new Map<string, ManagedSource>();
@@ -100,7 +101,8 @@ function wantedHosts(
     if (!hosts.has(host) && !uploadedNames.some((name) => isNameFor(name, host)))
       hosts.set(host, sourceFor(host, acme));
   };
-  for (const { web, rules } of routeTable(services.values(), cluster?.spec.ingress).values()) {
+  const [sites, settings] = [servicesBy.onWeb(), cluster?.spec.ingress];
+  for (const { web, rules } of withKeptRoutes(routeTable(sites, settings), sites, settings).values()) {
     for (const { name, matches, refusal } of web.routes) {
       const isServed = refusal === undefined && (servesLabels || !rules.has(name));
       // A route that is not served may be internal, so no authority hears of its host.

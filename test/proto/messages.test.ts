@@ -65,6 +65,7 @@ describe('messages and log entries', () => {
           hostname: 'web-1',
           attachments: [],
           ready: false,
+          ownPorts: [{ protocol: 'tcp', publishedPort: 81, targetPort: 80, publishMode: 'ingress' }],
           ownTargets: [{ port: 443, protocol: 'https', ownPort: 80, ownProtocol: 'http' }],
         },
       ],

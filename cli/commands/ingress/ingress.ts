@@ -6,6 +6,7 @@ import { routeTable } from '../../../lib/ingress/route-table.ts';
 import { isNameFor } from '../../../lib/ingress/site-certificates.ts';
 import { absentNodeWarnings } from '../../../lib/ingress/swarm-settings.ts';
 import { shortList } from '../../../lib/lists.ts';
+import { withKeptRoutes } from '../../../lib/services/kept-routes.ts';
 import { mayBeOwnProxy } from '../../../lib/services/own-proxies.ts';
 import { withServingGuards } from '../../../lib/services/serving-guards.ts';
 import type { CertificateSummary } from '../../../proto/messages.ts';
@@ -123,7 +124,7 @@ async function list(context: Context, options: ListOptions): Promise<void> {
     closedPaths: closedPaths?.items,
   };
   const table = withServingGuards(routeTable(services, spec.ingress), services, spec.ingress);
-  const { routes, warnings } = listRoutes(facts, table);
+  const { routes, warnings } = listRoutes(facts, withKeptRoutes(table, services, spec.ingress));
   const all = routes.map((route) => ({ ...route, certificate: certificateOf(certificates, route) }));
   const rows = filterRows(all, options.filter ?? [], FILTERS);
   context.terminal.writeOut(formatList(isTable(options) ? COLUMNS : FIELDS, rows, options, urlOf));

@@ -29,10 +29,8 @@ import { earlierRouting } from '../../../lib/ingress/flat-routes.ts';
 import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { dashboardServer } from '../../../lib/ingress/swarm-settings.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { noWiderThan } from '../../../lib/services/port-restrictions.ts';
 import { heldPortsOf } from '../../../lib/services/references.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
-import { withServingRestrictions } from '../../../lib/services/serving-guards.ts';
 import {
   createSiblingsOf,
   type SiblingsOf,
@@ -40,6 +38,7 @@ import {
 } from '../../../lib/services/sibling-tasks.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
+import { mayHandOverPorts, servedPortsOf } from '../../rules/versions/served-ports.ts';
 import { servedRoutesOf } from '../../rules/web/web-routes.ts';
 import type { Changed } from '../../store/core/journal.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -75,7 +74,7 @@ export function networkItems(view: StoreView): AssignmentSet {
   for (const node of view.nodes.values()) add(peerItem(view, node));
   for (const network of view.networks.values()) add(networkItem(network));
   const routes = servedRoutesOf(view);
-  for (const service of view.services.values()) add(balancerItem(service, routes));
+  for (const service of view.services.values()) add(balancerItem(view, service, routes));
   add(ingressItem(view));
   for (const item of containerItems(view)) add(item);
   for (const certificate of view.certificates.values())
@@ -154,16 +153,18 @@ export function changedItems(
   return items;
 }
 
-/** The routes of a service can depend on the settings of the swarm, and on any other service. */
+/** The routes and ports of a service can depend on the settings of the swarm, and on any other service. */
 function changedBalancers(
   view: StoreView,
   changed: Changed,
 ): readonly (readonly [string, BalancerItem | undefined])[] {
   if (changed.services.size === 0 && !changed.isClusterChanged) return [];
   const routes = servedRoutesOf(view);
-  return [...new Set([...changed.services, ...routes.keys()])].map((id) => {
+  const ids = new Set([...changed.services, ...routes.keys()]);
+  for (const service of view.services.values()) if (mayHandOverPorts(service)) ids.add(service.id);
+  return [...ids].map((id) => {
     const service = view.services.get(id);
-    return [id, service && balancerItem(service, routes)];
+    return [id, service && balancerItem(view, service, routes)];
   });
 }
 
@@ -223,16 +224,15 @@ function networkItem(network: Network): NetworkItem | undefined {
 /** Unchanged items stay the same objects, because those of all web services are compared after each change. */
 const balancers = new WeakMap<Service, BalancerItem>();
 
-function balancerItem(service: Service, routes: RouteTable): BalancerItem | undefined {
+function balancerItem(view: StoreView, service: Service, routes: RouteTable): BalancerItem | undefined {
   const { web: all } = routes.get(service.id) ?? {};
   const web = all?.routes.some(({ matches }) => matches.length > 0) ? all : undefined;
   // Routes do not wait for the allocator, because a wider route would get the requests of a protected path meanwhile.
   if (service.endpoint === undefined && web === undefined) return undefined;
   const known = balancers.get(service);
-  if (known !== undefined && known.web === web) return known;
-  const { mode = service.spec.endpoint.mode, vips = [], ports: granted = [] } = service.endpoint ?? {};
-  // The endpoint stays behind the specification while the allocator cannot grant it.
-  const ports = withServingRestrictions(service, noWiderThan(service.spec.endpoint.ports, granted));
+  if (known !== undefined && known.web === web && !mayHandOverPorts(service)) return known;
+  const { mode = service.spec.endpoint.mode, vips = [] } = service.endpoint ?? {};
+  const ports = servedPortsOf(view, service);
   const privatePorts = ports.filter(({ access }) => access !== undefined);
   const heldPorts = heldPortsOf(service);
   const routing = web && earlierRouting(web.routes);

@@ -2,6 +2,7 @@
 
 import type { Change, Deploy, DeployPart, Service } from '../../../lib/domain/objects.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { isHeldBack } from '../../../lib/services/deploy-commands.ts';
 import { awaitedParts, hasEnded } from '../../../lib/services/deploys.ts';
 import { fileIdOf } from '../../../lib/services/file-versions.ts';
 import type { Draft } from '../../store/core/draft.ts';
@@ -67,12 +68,12 @@ function takersOf(
     change.kind === 'remove' ? (view.services.get(change.id) ?? []) : [],
   );
   const takers = new Map<string, string>();
-  for (const { id, spec } of services.filter(({ turn }) => turn !== undefined)) {
+  for (const { id, spec, turn } of services.filter(isHeldBack)) {
     const holders = spec.endpoint.ports
       .map((port) => (port.publishedPort === 0 ? [] : view.servicesBy.onPort(port)))
       .filter((ofPort) => ofPort.every((holder) => holder.id !== id));
     for (const giver of [...holders.flat(), ...removed.filter((one) => !canRunBeside(view, one, [spec]))])
-      takers.set(giver.id, id);
+      if (turn !== undefined || !removed.includes(giver)) takers.set(giver.id, id);
   }
   return takers;
 }
@@ -130,7 +131,7 @@ export function asDeploy(
     { view, deployId: deploy.id, nowMs, isFirst: deploy.wayBack === 'first', isUnfinished },
     services.map((one) => guarded.get(one.id) ?? one),
   );
-  const takers = takersOf(view, changes, waiting);
+  const takers = takersOf(view, changes, [...services.filter(({ turn }) => turn === undefined), ...waiting]);
   const ordered = {
     ...deploy,
     parts: parts.map((part) => {

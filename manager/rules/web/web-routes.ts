@@ -5,6 +5,7 @@ import { holds, mapRoutes, movingRoutes, withoutMove } from '../../../lib/ingres
 import { LOWEST_PRIORITY } from '../../../lib/ingress/own-routes.ts';
 import { type RouteTable, routeTable, type ServiceRoutes } from '../../../lib/ingress/route-table.ts';
 import { whyLabelsUnserved, withoutLabelRoutes } from '../../../lib/ingress/unserved-labels.ts';
+import { withKeptRoutes } from '../../../lib/services/kept-routes.ts';
 import {
   isInAny,
   labelOwner,
@@ -134,13 +135,17 @@ export function servingRoutesOf(view: StoreView, changes: readonly Change[] = []
   return withServingGuards(routesOf(view, changes), services, view.cluster?.spec.ingress);
 }
 
-/** Returns the routes that nodes get, before paths are closed. */
-export function guardedRoutesOf(view: StoreView): RouteTable {
-  const table = servingRoutesOf(view);
+function withoutUnserved(view: StoreView, table: RouteTable): RouteTable {
   return whyLabelsUnservedIn(view) === undefined ? table : withoutLabelRoutes(table);
+}
+
+/** Returns the routes that nodes get, without kept routes and closed paths. */
+export function guardedRoutesOf(view: StoreView): RouteTable {
+  return withoutUnserved(view, servingRoutesOf(view));
 }
 
 /** Returns the routes that nodes get. */
 export function servedRoutesOf(view: StoreView): RouteTable {
-  return withClosedPaths(guardedRoutesOf(view), closedPathsOf(view));
+  const table = withKeptRoutes(servingRoutesOf(view), view.servicesBy.onWeb(), view.cluster?.spec.ingress);
+  return withClosedPaths(withoutUnserved(view, table), closedPathsOf(view));
 }

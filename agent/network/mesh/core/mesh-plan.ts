@@ -22,13 +22,12 @@ import { type NodeFacts, peerMark, routerAddress } from '../../core/node-plan.ts
 import { acceptedSenders, encryptionStage } from '../../core/underlay.ts';
 import { subnetsOf, usableNetworks } from '../../core/usable-networks.ts';
 import { canonicalAddress, MESH_FAMILIES, type MeshFamily, routerIn } from './mesh-family.ts';
+import { hashedBuckets, type Share, weightedBuckets } from './mesh-shares.ts';
 
 /** Protocol numbers, because nft lists names only if /etc/protocols exists. */
 const PROTOCOL_NUMBERS: Readonly<Record<PortProtocol, number>> = { tcp: 6, udp: 17, sctp: 132 };
 /** The weight of backends that do not specify one. */
 const DEFAULT_WEIGHT = 4;
-/** Large enough to give two versions of a service very different shares of the traffic. */
-const LARGEST_WEIGHT = 400;
 
 /**
  * The sets and maps of the ruleset. Their number does not depend on the number of services. `counters` is not a set: it
@@ -225,7 +224,9 @@ function sharesOn(family: MeshFamily, tasks: readonly BackendItem[], networkId: 
   return tasks.flatMap((task) =>
     task.attachments.flatMap((attachment) => {
       const address = attachment.networkId === networkId ? addressIn(family, attachment) : null;
-      return address === null ? [] : [{ id: task.id, address, weight: task.weight ?? DEFAULT_WEIGHT }];
+      return address === null
+        ? []
+        : [{ id: task.id, address, weight: task.weight ?? DEFAULT_WEIGHT, ownPorts: task.ownPorts }];
     }),
   );
 }
@@ -287,6 +288,10 @@ function keyOfPort({ protocol, publishedPort }: PortConfig): string {
   return `${PROTOCOL_NUMBERS[protocol]} . ${publishedPort}`;
 }
 
+function targetOf(port: PortConfig, { ownPorts }: Pick<Share, 'ownPorts'>): number {
+  return (ownPorts?.find((own) => keyOfPort(own) === keyOfPort(port)) ?? port).targetPort;
+}
+
 function addPort(
   { elements, access }: FamilyView,
   port: PortConfig,
@@ -303,8 +308,9 @@ function addPort(
   const buckets = hashed ? hashedBuckets(shares) : weightedBuckets(shares);
   elements.ports.set(published, `goto ${hashed ? 'port_hash' : 'port'}_${buckets.length}`);
   elements.port_counters.set(published, counter);
+  const targets = new Map(shares.map((share) => [share.address, targetOf(port, share)]));
   for (const [index, address] of buckets.entries()) {
-    elements.port_backends.set(`${published} . ${index}`, `${address} . ${port.targetPort}`);
+    elements.port_backends.set(`${published} . ${index}`, `${address} . ${targets.get(address)}`);
   }
 }
 
@@ -331,8 +337,11 @@ function addIngressTasks(
     if (balancer === undefined) continue;
     const shares = sharesOn(family, [backend], ingress);
     for (const { address } of shares) {
-      for (const { protocol, targetPort } of publicTargets(balancer))
-        elements.public_targets.set(`${address} . ${PROTOCOL_NUMBERS[protocol]} . ${targetPort}`, '');
+      for (const port of publicTargets(balancer))
+        elements.public_targets.set(
+          `${address} . ${PROTOCOL_NUMBERS[port.protocol]} . ${targetOf(port, backend)}`,
+          '',
+        );
     }
     if (backend.nodeId !== nodeId) continue;
     for (const port of balancer.privatePorts ?? [])
@@ -373,105 +382,6 @@ function addLocalPorts({ family, elements }: FamilyView, ports: readonly LocalPo
     else continue;
     elements.hairpin.set(`${address} . ${address}`, '');
   }
-}
-
-/** Up to this many shares, a table has one bucket for each, so that connections are distributed exactly by weight. */
-export const MAX_EXACT_SHARES = 32;
-/** With more shares, the addresses repeat in the smallest of these tables that has `MIN_BUCKETS_PER_SHARE` each. */
-export const TABLE_SIZES = [512, 1_024, 2_048, 4_096, 8_192, 16_384] as const;
-/** Table sizes for the policy `source-hash`. */
-export const HASH_SIZES = [512, 4_096, 16_384] as const;
-const MIN_BUCKETS_PER_SHARE = 8;
-
-/** A task that receives a share of the connections. */
-export interface Share {
-  /** The task's ID. It is the same on every node. */
-  readonly id: string;
-  readonly address: string;
-  /** The weight in relation to other shares, from 1 to `LARGEST_WEIGHT`. */
-  readonly weight: number;
-}
-
-export function tableSize(shares: number): number {
-  if (shares <= MAX_EXACT_SHARES) return shares;
-  return (
-    TABLE_SIZES.find((size) => size >= shares * MIN_BUCKETS_PER_SHARE) ??
-    TABLE_SIZES[TABLE_SIZES.length - 1] ??
-    shares
-  );
-}
-
-/**
- * Returns a task's address for each bucket. Each new connection goes to a random bucket, and each task gets buckets in
- * proportion to its weight.
- */
-export function weightedBuckets(shares: readonly Share[]): readonly string[] {
-  const weights = shares.map(weightOf);
-  const divisor = weights.reduce(greatestCommonDivisor, 0);
-  const repeats = divisor === 0 ? [] : weights.map((weight) => weight / divisor);
-  // Interleave the tasks, so that the buckets left over at the end of the table go to different tasks.
-  const sequence: string[] = [];
-  const rounds = repeats.reduce((most, count) => Math.max(most, count), 0);
-  for (let round = 0; round < rounds; round++) {
-    for (const [index, share] of shares.entries()) {
-      if ((repeats[index] ?? 0) > round) sequence.push(share.address);
-    }
-  }
-  return Array.from(
-    { length: tableSize(sequence.length) },
-    (_, index) => sequence[index % sequence.length] ?? '',
-  );
-}
-
-/**
- * Returns a task's address for each bucket. The hash of the client's address selects the bucket. Each bucket gets the
- * task with the highest score (weighted rendezvous hashing), so that a task that leaves affects only its own clients.
- * The result is the same on every node.
- */
-export function hashedBuckets(shares: readonly Share[]): readonly string[] {
-  const size = hashSize(shares.length);
-  const seeds = shares.map(({ id }) => hashText(id));
-  return Array.from({ length: size }, (_, bucket) => {
-    let best = { score: -1, address: '' };
-    for (const [index, share] of shares.entries()) {
-      const uniform = (mix((seeds[index] ?? 0) ^ Math.imul(bucket + 1, 0x9e37_79b1)) + 0.5) / 2 ** 32;
-      const score = weightOf(share) / -Math.log(uniform);
-      if (score > best.score) best = { score, address: share.address };
-    }
-    return best.address;
-  });
-}
-
-function hashSize(tasks: number): number {
-  return (
-    HASH_SIZES.find((size) => size >= tasks * MIN_BUCKETS_PER_SHARE) ?? HASH_SIZES[HASH_SIZES.length - 1] ?? 1
-  );
-}
-
-function weightOf({ weight }: Share): number {
-  return Math.min(Math.max(Math.trunc(weight), 1), LARGEST_WEIGHT);
-}
-
-function greatestCommonDivisor(a: number, b: number): number {
-  return b === 0 ? a : greatestCommonDivisor(b, a % b);
-}
-
-/** Returns the 32-bit FNV-1a hash. */
-function hashText(text: string): number {
-  let hash = 0x811c_9dc5;
-  for (let position = 0; position < text.length; position++) {
-    hash = Math.imul(hash ^ text.charCodeAt(position), 0x0100_0193);
-  }
-  return hash >>> 0;
-}
-
-/** Spreads the bits of a hash evenly, like the last step of MurmurHash3. */
-function mix(value: number): number {
-  let mixed = value ^ (value >>> 16);
-  mixed = Math.imul(mixed, 0x85eb_ca6b);
-  mixed ^= mixed >>> 13;
-  mixed = Math.imul(mixed, 0xc2b2_ae35);
-  return (mixed ^ (mixed >>> 16)) >>> 0;
 }
 
 /** The subnets of one network in one family, in canonical form. */

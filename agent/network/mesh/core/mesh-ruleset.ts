@@ -14,11 +14,9 @@ import {
   type ElementName,
   emptyElements,
   type FamilyPlan,
-  HASH_SIZES,
-  MAX_EXACT_SHARES,
   type MeshElements,
-  TABLE_SIZES,
 } from './mesh-plan.ts';
+import { HASH_SIZES, MAX_EXACT_SHARES, TABLE_SIZES } from './mesh-shares.ts';
 import {
   foreignLoopbackRules,
   otherAddressRule,

@@ -10,7 +10,6 @@ import {
   type FamilyPlan,
   type MeshElements,
   planMesh,
-  tableSize,
 } from '../../../../agent/network/mesh/core/mesh-plan.ts';
 import {
   elementDifference,
@@ -19,6 +18,7 @@ import {
   renderDifference,
   renderTable,
 } from '../../../../agent/network/mesh/core/mesh-ruleset.ts';
+import { tableSize } from '../../../../agent/network/mesh/core/mesh-shares.ts';
 import type { NetworkState } from '../../../../lib/domain/assignment.ts';
 import type { PortConfig } from '../../../../lib/domain/objects.ts';
 import { networkStateArbitrary } from '../network-state-arbitrary.ts';

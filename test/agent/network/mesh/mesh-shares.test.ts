@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { hashedBuckets, type Share, weightedBuckets } from '../../../../agent/network/mesh/core/mesh-plan.ts';
+import {
+  hashedBuckets,
+  type Share,
+  weightedBuckets,
+} from '../../../../agent/network/mesh/core/mesh-shares.ts';
 
 const sharesArbitrary = (most: number): fc.Arbitrary<readonly Share[]> =>
   fc

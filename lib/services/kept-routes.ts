@@ -1,0 +1,100 @@
+// While a new version is held back, the previous one keeps the addresses that the new one lacks.
+
+import type { IngressSpec, Service, ServiceSpec, WebMatch, WebRoute } from '../domain/objects.ts';
+import { candidatesOf, type Handover } from '../ingress/changed-requests.ts';
+import { guardedHandovers } from '../ingress/guarded-requests.ts';
+import { admitsMore, GUARDS, isProtected, withGuardsOf } from '../ingress/guards.ts';
+import { webSettingsOf } from '../ingress/ingress.ts';
+import { withNewestLists } from '../ingress/kept-access.ts';
+import { covers, isSameAddress, siteOf } from '../ingress/matches.ts';
+import { type RouteTable, routeTable } from '../ingress/route-table.ts';
+import { isSameData } from '../same-data.ts';
+import { servesPreviousOnly, specBefore } from './previous-version.ts';
+
+/** A cache, because the route table recognizes specifications by their identity. */
+const keptSpecs = new WeakMap<Service, ServiceSpec>();
+
+function keptSpecOf(service: Service): ServiceSpec {
+  const spec = keptSpecs.get(service) ?? withNewestLists(specBefore(service), [service.spec]);
+  keptSpecs.set(service, spec);
+  return spec;
+}
+
+function routesAt(routes: readonly WebRoute[], match: WebMatch): readonly WebRoute[] {
+  return routes.filter(({ matches }) => matches.some((other) => isSameAddress(match, other)));
+}
+
+/** Reports whether a route keeps out somebody whom those let in that it may continue, also under another host name. */
+function isStricter(route: WebRoute, old: readonly WebRoute[], dropped: readonly WebRoute[]): boolean {
+  return route.matches.some((match) => {
+    const renamed = dropped.filter(({ matches }) =>
+      matches.some((other) => isSameAddress({ ...other, host: match.host }, match)),
+    );
+    const models = [routesAt(old, match), renamed].find(({ length }) => length > 0) ?? dropped;
+    return models.some((model) => admitsMore(route, model));
+  });
+}
+
+/** A new condition or a refusal may be meant to keep clients out, and is no guard that another route could get. */
+function mayHideGuard({ refusal, matches }: WebRoute, old: readonly WebRoute[]): boolean {
+  const isNew = (match: WebMatch) => match.conditions.length > 0 && routesAt(old, match).length === 0;
+  return refusal !== undefined || matches.some(isNew);
+}
+
+function guardedAlsoLike(route: WebRoute, model: WebRoute): WebRoute {
+  if (route.target === undefined || !admitsMore(model, route)) return route;
+  const redirects = [...model.steps, ...route.steps].filter(({ https }) => https !== undefined);
+  return { ...route, steps: [...redirects, ...withGuardsOf(model, GUARDS, route).steps] };
+}
+
+/** The wider route of another service leads to other tasks, so its guards do not count. */
+function passesGuard({ before, after }: Handover): boolean {
+  if (after.route.target === undefined || !isProtected(before.route)) return false;
+  const match = { ...after.match, scheme: before.match.scheme };
+  if (before.serviceId !== after.serviceId && covers(before.match, match)) return false;
+  return before.route.target === undefined || admitsMore(before.route, after.route);
+}
+
+/** `earlier` has the previous version of the service. Nothing is kept if a request could get past a guard by it. */
+function withRoutesFrom(earlier: RouteTable, table: RouteTable, id: string): RouteTable {
+  const [previous, entry] = [earlier.get(id), table.get(id)];
+  if (previous === undefined || entry === undefined) return table;
+  const [old, current] = [previous.web.routes, entry.web.routes];
+  const isVacant = (match: WebMatch) =>
+    (candidatesOf(table).get(match.host) ?? []).every((other) => siteOf(other.match) !== siteOf(match));
+  const dropped = old
+    .map((route) => ({ ...route, matches: route.matches.filter(isVacant) }))
+    .filter(({ matches }) => matches.length > 0);
+  if (dropped.length === 0 || current.some((route) => mayHideGuard(route, old))) return table;
+  const stricter = current.filter((route) => isStricter(route, old, dropped));
+  const rules = new Map(entry.rules);
+  const kept = dropped.map((route) => {
+    const [name, rule] = [`${route.name} (previous)`, previous.rules.get(route.name)];
+    if (rule !== undefined) rules.set(name, rule);
+    return stricter.reduce(guardedAlsoLike, { ...route, name });
+  });
+  const web = { ...entry.web, routes: [...current, ...kept] };
+  const result = new Map(table).set(id, { ...entry, web, rules });
+  const isKept = ({ after }: Handover) =>
+    after.serviceId === id && kept.some(({ name }) => name === after.route.name);
+  const isSafe = [table, earlier].every((from) => {
+    const { handovers, isWhole } = guardedHandovers(from, result);
+    return isWhole && !handovers.filter(isKept).some(passesGuard);
+  });
+  return isSafe ? result : table;
+}
+
+/** Adds the kept routes to the table of `services`. They have their own guards, and those that the new version adds. */
+export function withKeptRoutes(
+  table: RouteTable,
+  services: readonly Service[],
+  settings: IngressSpec | undefined,
+): RouteTable {
+  return services.filter(servesPreviousOnly).reduce((result, service) => {
+    const { id, spec, previousSpec = spec, leavesAtMs } = service;
+    if (leavesAtMs !== undefined || isSameData(webSettingsOf(spec), webSettingsOf(previousSpec)))
+      return result;
+    const versions = services.map((one) => (one === service ? { ...one, spec: keptSpecOf(one) } : one));
+    return withRoutesFrom(routeTable(versions, settings), result, id);
+  }, table);
+}

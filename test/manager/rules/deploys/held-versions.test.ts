@@ -1,0 +1,159 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { planMesh } from '../../../../agent/network/mesh/core/mesh-plan.ts';
+import { allPortsOf } from '../../../../lib/domain/assignment.ts';
+import { siteOf } from '../../../../lib/ingress/matches.ts';
+import { networkItems } from '../../../../manager/dispatcher/core/assignment-set.ts';
+import { createNetworkStates } from '../../../../manager/dispatcher/core/network-state.ts';
+import { openApplication } from './application.ts';
+
+const [ANN, BOB] = ['ann', 'bob'].map((name) => `${name}:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=`);
+const COMMAND = { 'x-before-deploy': 'migrate' };
+const HOLDS = {
+  'waits for its turn': ['slow', { depends_on: ['api'] }],
+  'waits for its command': ['slow', COMMAND],
+  'has failed its command': ['unmigrated', COMMAND],
+} as const;
+
+/** Returns a function that deploys services with a tag, and describes what the nodes serve then. */
+function openStack(hold: object) {
+  const app = openApplication();
+  const states = createNetworkStates();
+  return async (tag: string, settings: Readonly<Record<string, object>>) => {
+    const services = Object.entries(settings).map(([name, own]) => [
+      name,
+      { image: `${name}:${tag}`, ...hold, ...own },
+    ]);
+    await app.deploy({
+      services: { api: { image: `api:${tag}`, ...COMMAND }, ...Object.fromEntries(services) },
+    });
+    assert.deepEqual(states.update(app.view), networkItems(app.view));
+    const items = [...states.update(app.view).values()];
+    const balancers = items.filter((item) => item.kind === 'balancer');
+    const backends = items.filter((item) => item.kind === 'backend');
+    const networks = items.filter((item) => item.kind === 'network');
+    const { elements } = planMesh(
+      { peers: [], networks, balancers, backends },
+      { nodeId: 'n1', dataPathPort: 4789 },
+    ).ip;
+    const ports = balancers.flatMap(allPortsOf).map(({ publishedPort, access }) => {
+      const [address, target] = elements.port_backends.get(`6 . ${publishedPort} . 0`)?.split(' . ') ?? [];
+      const backend = backends.find(({ attachments }) => attachments.some((one) => one.address === address));
+      const image = app.view.tasks.get(backend?.id ?? '')?.spec.container.image;
+      return [publishedPort, image, target, ...(access?.addresses ?? [])].join(' ');
+    });
+    const sites = balancers
+      .flatMap(({ web }) => web?.routes ?? [])
+      .flatMap(({ matches, steps, target }) => {
+        const guards = steps.flatMap(
+          ({ password, allow }) => password?.users.map(({ name }) => name) ?? allow?.blocks ?? [],
+        );
+        return matches.map((match) => [siteOf(match), ...(target ? guards : ['closed'])].join(' '));
+      });
+    const certified = [...app.view.certificates.values()].flatMap(({ names }) => names);
+    return { ports: ports.sort(), sites: [...new Set(sites)].sort(), certified: certified.sort() };
+  };
+}
+
+const site = (domain: string, settings = {}) => ({ 'x-ingress': { domains: [`${domain}:80`], ...settings } });
+
+for (const [state, [tag, hold]] of Object.entries(HOLDS)) {
+  describe(`while a new version ${state}`, () => {
+    for (const [what, old, asked, served] of [
+      ['a port keeps its target', ['81:80'], ['81:90'], ['81 web:1 80']],
+      ['a port keeps its number', ['81:80'], ['82:80'], ['81 web:1 80', '82 web:1 80']],
+      ['a removed port is closed', ['81:80', '82:90'], ['81:80'], ['81 web:1 80']],
+      ['a kept target becomes private', ['81:80'], ['127.0.0.1:81:90'], ['81 web:1 80 127.0.0.1']],
+      [
+        'a kept number becomes private',
+        ['81:80'],
+        ['127.0.0.1:82:80'],
+        ['81 web:1 80 127.0.0.1', '82 web:1 80 127.0.0.1'],
+      ],
+      [
+        'no public port leads to a private target',
+        ['81:80'],
+        ['81:90', '127.0.0.1:82:80'],
+        ['81 web:1 90', '82 web:1 80 127.0.0.1'],
+      ],
+    ] as const) {
+      it(what, async () => {
+        const deploy = openStack(hold);
+        await deploy('1', { web: { ports: old } });
+        assert.deepEqual((await deploy(tag, { web: { ports: asked } })).ports, served);
+      });
+    }
+
+    it('a port that it takes stays with its service, and gets the new restriction', async () => {
+      const deploy = openStack(hold);
+      await deploy('1', { web: { ports: ['81:80'] } });
+      const { ports } = await deploy(tag, { web: {}, front: { ports: ['127.0.0.1:81:90'] } });
+      assert.deepEqual(ports, ['81 web:1 80 127.0.0.1']);
+    });
+
+    it('a replaced domain stays with its certificate, and without a removed user', async () => {
+      const deploy = openStack(hold);
+      await deploy('1', { web: site('a.test', { auth: [ANN, BOB] }) });
+      const { sites, certified } = await deploy(tag, { web: site('b.test', { auth: [ANN] }) });
+      assert.deepEqual(sites, ['a.test ann', 'b.test ann']);
+      assert.deepEqual(certified, ['a.test', 'b.test']);
+    });
+  });
+}
+
+describe('what a previous version keeps', () => {
+  /** The routers of the `guarded` rules have an allow list. */
+  const routers = (open: readonly string[], guarded: readonly string[] = []) => {
+    const labels = [
+      'traefik.enable=true',
+      'traefik.http.services.web.loadbalancer.server.port=80',
+      'traefik.http.middlewares.office.ipallowlist.sourcerange=10.1.0.0/16',
+      ...[...guarded, ...open].map((rule, at) => `traefik.http.routers.r${at}.rule=${rule}`),
+      ...guarded.map((_, at) => `traefik.http.routers.r${at}.middlewares=office`),
+    ];
+    return { deploy: { labels } };
+  };
+  const [A, B, ADMIN] = ['Host(`a.test`)', 'Host(`b.test`)', ' && PathPrefix(`/admin`)'];
+  for (const [what, old, asked, kept] of [
+    ['has a guard that is dropped', routers([], [A]), routers([B]), ['a.test 10.1.0.0/16']],
+    ['gets a new guard in another form', site('a.test'), routers([], [B]), ['a.test 10.1.0.0/16']],
+    ['gets the guard of a new path', routers([A]), routers([B], [B + ADMIN]), ['a.test 10.1.0.0/16']],
+    [
+      'has its guards where they were',
+      routers([A], [A + ADMIN]),
+      routers([B], [B + ADMIN]),
+      ['a.test', 'a.test/admin 10.1.0.0/16'],
+    ],
+    ['is nothing beside a new condition', routers([A]), routers([`${B} && ClientIP(\`10.1.0.1\`)`]), []],
+  ] as const) {
+    it(what, async () => {
+      const deploy = openStack(COMMAND);
+      await deploy('1', { web: old });
+      const { sites } = await deploy('slow', { web: asked });
+      assert.deepEqual(
+        sites.filter((one) => one.startsWith('a.test')),
+        kept,
+      );
+    });
+  }
+
+  it('ends when the new version runs', async () => {
+    const deploy = openStack(COMMAND);
+    await deploy('1', { web: { ...site('a.test'), ports: ['81:80'] }, db: { ports: ['83:80'] } });
+    const next = { web: { ...site('b.test'), ports: ['82:90', '83:90'] }, db: { image: 'db:1' } };
+    assert.ok((await deploy('unmigrated', next)).ports.includes('83 db:1 80'));
+    assert.deepEqual(await deploy('3', next), {
+      ports: ['82 web:3 90', '83 web:3 90'],
+      sites: ['b.test'],
+      certified: ['b.test'],
+    });
+  });
+
+  it('is no port that was closed by an earlier deploy', async () => {
+    const deploy = openStack(COMMAND);
+    await deploy('1', { db: { ports: ['81:80'] } });
+    await deploy('1', { db: {} });
+    const { ports } = await deploy('slow', { db: { image: 'db:1' }, web: { ports: ['81:80'] } });
+    assert.doesNotMatch(ports.join(), /db/);
+  });
+});
