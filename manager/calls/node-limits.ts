@@ -15,10 +15,10 @@ import type {
 } from '../../proto/services.ts';
 import { OCI_CONFIG } from '../../registry/core/manifest.ts';
 import { requireUsableImage } from '../access/core/images.ts';
-import { wayToHost } from '../access/core/ordinary-fields.ts';
 import { placeOfService } from '../access/core/owners.ts';
 import { seesTask, visibleEvents, visibleView } from '../access/core/visible.ts';
 import { findService } from '../rules/find.ts';
+import { wayToHost } from '../rules/services/ordinary-fields.ts';
 import type { StoreView } from '../store/store.ts';
 import { allSidecars, findTaskOfContainer } from '../tunnel/core/find-task.ts';
 import type { Limits } from './limit-callers.ts';

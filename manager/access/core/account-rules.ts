@@ -26,9 +26,9 @@ import { requireName, requireVolumeName } from '../../../lib/text/names.ts';
 import { invalid, quote } from '../../../lib/text/requirements.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
 import type { GrantRequest, ShareRequest } from '../../../proto/messages.ts';
+import { versionsInPlay } from '../../rules/services/ordinary-fields.ts';
 import type { StoreView } from '../../store/store.ts';
 import { MAX_RIGHTS } from './callers.ts';
-import { versionsInPlay } from './ordinary-fields.ts';
 
 /** All accounts are stored in a single object, the cluster, which must fit in one log entry. */
 const MAX_ACCOUNTS = 500;

@@ -3,9 +3,9 @@
 import { allows, denied, type Holder, may, rightsOf, SWARM_OPERATOR } from '../../../lib/access/rights.ts';
 import type { NodeImage } from '../../../lib/domain/objects.ts';
 import { imagesOf } from '../../../lib/services/sidecars.ts';
+import { serviceWayToHost, versionsInPlay } from '../../rules/services/ordinary-fields.ts';
 import type { StoreView } from '../../store/store.ts';
 import { createImageRule, repositoryOfImage } from './images.ts';
-import { serviceWayToHost, versionsInPlay } from './ordinary-fields.ts';
 import { isSameStack, isShared, knownStacks, placeOfService, stackOfName } from './owners.ts';
 
 type Names = Pick<NodeImage, 'references' | 'digests' | 'localReferences'>;

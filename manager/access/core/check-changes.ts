@@ -31,10 +31,15 @@ import { isSameName } from '../../../lib/text/same-name.ts';
 import { hasLastChanges, plannedRemovals } from '../../rules/deploys/last-removals.ts';
 import { asAsked } from '../../rules/deploys/shared-guards.ts';
 import { mayNeedFile, newestNamed } from '../../rules/files/file-users.ts';
+import {
+  serviceWayToHost,
+  specialSettingOf,
+  specialSettingOfNetwork,
+  wayToHost,
+} from '../../rules/services/ordinary-fields.ts';
 import { findObject } from '../../store/core/indexes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { requireOwnImages } from './images.ts';
-import { serviceWayToHost, specialSettingOf, specialSettingOfNetwork, wayToHost } from './ordinary-fields.ts';
 import { isSameStack, knownStacks, placeOfService, stackOfName } from './owners.ts';
 import { type Candidate, requireOwnReferences } from './references.ts';
 import { requireLimitedRepository, requireOwnRepository } from './repositories.ts';

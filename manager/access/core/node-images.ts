@@ -6,10 +6,10 @@ import { formatReference, parseReferenceOrNull } from '../../../lib/images/image
 import { blankTaskSpec } from '../../../lib/services/blank-service.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import type { BuildHeader, Caller } from '../../../proto/messages.ts';
+import { wayToHost } from '../../rules/services/ordinary-fields.ts';
 import type { StoreView } from '../../store/store.ts';
 import { createNameFilter, deployedStacks, requireOwnImageName } from './built-images.ts';
 import { refusalOfImage, requireUsableImage } from './images.ts';
-import { wayToHost } from './ordinary-fields.ts';
 
 /** Clients use an image without a name only right after its build. */
 const MAX_REMEMBERED_BUILDS = 1_000;

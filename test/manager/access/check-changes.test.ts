@@ -8,7 +8,7 @@ import {
   NETWORK_FIELDS,
   SERVICE_FIELDS,
   specialSettingOf,
-} from '../../../manager/access/core/ordinary-fields.ts';
+} from '../../../manager/rules/services/ordinary-fields.ts';
 import { projectRoot } from '../../../platform/project.ts';
 import { readContract } from '../../../proto/generator/contract.ts';
 import type { Caller } from '../../../proto/messages.ts';
