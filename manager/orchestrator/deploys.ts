@@ -7,7 +7,8 @@ import { shortList } from '../../lib/lists.ts';
 import { isHeldBack } from '../../lib/services/deploy-commands.ts';
 import { awaitedParts, hasEnded } from '../../lib/services/deploys.ts';
 import { formatDuration, MINUTE_MS } from '../../lib/text/units.ts';
-import { automaticRollback, returnHandovers, surplusOf } from '../rules/deploys/history.ts';
+import { returnHandovers } from '../rules/deploys/handovers.ts';
+import { automaticRollback, surplusOf } from '../rules/deploys/history.ts';
 import {
   hasLastChanges,
   hasRemovalsLeft,

@@ -2,8 +2,6 @@
  * The reasons for which the product is known to break a rule. Such a violation is counted and printed, and only fails a
  * seed with `--strict`. The change that removes a reason removes its row.
  */
-export const KNOWN_FAULTS = [
-  'a pruned service that is deployed again shares its address with its successor',
-] as const;
+export const KNOWN_FAULTS = [] as const;
 
 export type KnownFault = (typeof KNOWN_FAULTS)[number];

@@ -7,6 +7,7 @@ import type {
   Service,
   ServiceSpec,
 } from '../../../lib/domain/objects.ts';
+import { heldAddresses } from '../../../lib/ingress/domain-moves.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { changedContents, fileIdOf, filesOfSpec } from '../../../lib/services/file-versions.ts';
@@ -67,6 +68,11 @@ function undoneFiles(
   );
 }
 
+/** Reports whether a pruned service that still runs has lost a domain to its successor. */
+function hasHandedOver(service: Service | undefined): boolean {
+  return service?.handedAddresses?.items.some((one) => !heldAddresses(service.spec).includes(one)) === true;
+}
+
 /** Returns the names of the services that these deploys have left in their stack, in lowercase. */
 export function namesAfter(deploys: readonly Deploy[]): ReadonlySet<string> {
   const names = new Set<string>();
@@ -117,7 +123,7 @@ export function earlierState(
       else if (change === 'removed')
         services.set(key, {
           ...later,
-          spec: recreated.has(key) ? before : (spec ?? before),
+          spec: recreated.has(key) || hasHandedOver(members.get(key)) ? before : (spec ?? before),
           removed: recorded,
         });
       else if (spec !== undefined && before !== undefined && after !== undefined) {

@@ -2,7 +2,6 @@
 
 import type { Change, Deploy } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound, SkepError } from '../../../lib/errors.ts';
-import { shortList } from '../../../lib/lists.ts';
 import { awaitedParts, hasChanges, hasEnded } from '../../../lib/services/deploys.ts';
 import type {
   DeployReport,
@@ -202,42 +201,5 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
         return staying(thrown.message);
       skipped.set(key, thrown.message);
     }
-  }
-}
-
-/** Undoes only the handovers to services that have missed their turn. The rest of the failed deploy stays. */
-export function returnHandovers(view: StoreView, context: RuleContext, failed: Deploy): Outcome<Deploy> {
-  const givers = failed.parts.filter(
-    ({ takerId = '' }) => view.services.get(takerId)?.turn?.deployId === failed.id,
-  );
-  if (givers.length === 0 || failed.wayBack !== 'recorded') return { changes: [], result: failed };
-  const ids = new Set(givers.flatMap(({ id, takerId }) => [id, takerId]));
-  const others = failed.parts.filter(({ kind, id }) => kind === 'service' && !ids.has(id));
-  const skipped = new Map(others.map(({ name }) => [name.toLowerCase(), undefined]));
-  const undo = {
-    last: failed,
-    undone: [failed],
-    returnsTo: failed.number - 1,
-    isAutomatic: true,
-    skipped,
-    keepsVersions: true,
-  };
-  const subject = `service ${shortList(givers.map(({ name }) => name))}`;
-  const saying = (warning: string) => ({ ...failed, warnings: [...failed.warnings, warning] });
-  try {
-    const { changes } = undoRule(view, { ...context, author: 'automatic rollback' }, undo);
-    const parts = failed.parts.map((part) =>
-      givers.includes(part) && part.change === 'removed' ? { ...part, result: 'old' as const } : part,
-    );
-    return {
-      changes: countedChanges(changes),
-      result: { ...saying(`${subject} gets back what it gave to one that has not begun`), parts },
-    };
-  } catch (thrown) {
-    if (!(thrown instanceof SkepError)) throw thrown;
-    return {
-      changes: [],
-      result: saying(`${subject} cannot get back what it gave to another: ${thrown.message}`),
-    };
   }
 }

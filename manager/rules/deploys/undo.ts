@@ -34,7 +34,7 @@ import { createNetworkRule } from '../networks/network-rules.ts';
 import { decideAbout, type Outcome, type RuleContext } from '../rule.ts';
 import { serviceRemoval } from '../services/service-rules.ts';
 import { revisionAfter, storeService } from '../services/store-service.ts';
-import { outlastingPrune, withStackMoves } from '../stacks/stack-domains.ts';
+import { outlastingPrune, requireFreeAfterPrune, withStackMoves } from '../stacks/stack-domains.ts';
 import { fitInOneEntry } from '../stacks/stack-rules.ts';
 import { servicesOfStack, sortByDependencies } from '../stacks/stack-services.ts';
 import { withoutTakenClaims } from '../versions/held-claims.ts';
@@ -431,6 +431,7 @@ export function undoRule(
   const { parts } = undoing;
   restoreRemoved(undoing);
   returnServices(undoing);
+  requireFreeAfterPrune(members, draft.view);
   returnNetworks(undoing);
   for (const service of undo.keepsVersions ? [] : earlier.services.values()) {
     restoreContents(undoing, 'config', service);

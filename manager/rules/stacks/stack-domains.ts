@@ -21,8 +21,10 @@ import { mountsOf } from '../../../lib/services/sidecars.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
 import type { StoreView } from '../../store/store.ts';
+import { decideAbout } from '../rule.ts';
 import { isUnproven } from '../versions/service-revisions.ts';
 import { closedPathsAfter, closedRoutesOf } from '../web/closed-path-rules.ts';
+import { requireFreeDomains } from '../web/domain-claims.ts';
 import { closedWarnings } from '../web/route-warnings.ts';
 import { canMoveDomains, servesRequests } from '../web/web-readiness.ts';
 
@@ -97,7 +99,7 @@ function referredNames({ labels, task }: ServiceSpec): readonly string[] {
 /** Reports whether a pruned service can go on as it is, beside the requested ones, until their deploy has succeeded. */
 export function canRunBeside(
   { networks, servicesBy }: StoreView,
-  { spec }: Service,
+  { spec }: Pick<Service, 'spec'>,
   requested: readonly ServiceSpec[],
 ): boolean {
   const claimsOf = (one: ServiceSpec) => [
@@ -145,6 +147,21 @@ export function outlastingPrune(
     prunedUntilMs: renewedLimitMs(service.prunedUntilMs, nowMs),
     handedAddresses: { items: [...new Set(successors.flatMap(takenBy))] },
   };
+}
+
+/** Throws FAILED_PRECONDITION if a service that is no longer pruned has a domain that another one got meanwhile. */
+export function requireFreeAfterPrune(
+  members: Members,
+  after: StoreView,
+  hintFor?: (holder: Service) => string | undefined,
+): void {
+  for (const { id, prunedUntilMs } of members.values()) {
+    const service = prunedUntilMs === undefined ? undefined : after.services.get(id);
+    if (service === undefined || service.prunedUntilMs !== undefined) continue;
+    const { spec } = service;
+    const withoutClaims = { ...service, spec: { ...spec, ingress: BLANK_INGRESS, labels: {} } };
+    decideAbout(spec.name, () => requireFreeDomains(after, spec, withoutClaims, hintFor));
+  }
 }
 
 function prunedWarning(view: StoreView, service: Service): string {

@@ -27,7 +27,7 @@ import { createNetworkRule } from '../networks/network-rules.ts';
 import { decideAbout, type Outcome, type RuleContext, type SteppedOutcome, type Steps } from '../rule.ts';
 import { serviceRemoval } from '../services/service-rules.ts';
 import { stackBackupsRule } from '../volumes/backup-rules.ts';
-import { outlastingPrune, stackMoveWarnings } from './stack-domains.ts';
+import { outlastingPrune, requireFreeAfterPrune, stackMoveWarnings } from './stack-domains.ts';
 import {
   deployFiles,
   deployServices,
@@ -278,11 +278,14 @@ export function* deployStackSteps(
   draft.add(stackChanges(before, context, deployedState(name, before, [...networks, ...remaining])));
   const deployed = parts.flatMap(({ id }) => draft.view.services.get(id) ?? []);
   const changes = fitInOneEntry(draft.changes);
+  const members = servicesOfStack(view, name);
+  const hintFor = (holder: Service) => leftoverHint(remaining, holder);
+  requireFreeAfterPrune(members, draft.view, hintFor);
   const findings = yield* checkInSteps(view, changes, {
     writer: 'user',
     sent: deployed,
     namesServices: true,
-    hintFor: (holder) => leftoverHint(remaining, holder),
+    hintFor,
   });
   const checked = warningsOf(findings, warnings);
   const all = [...networks, ...files, ...parts, ...remaining, ...remainingFiles];
@@ -304,7 +307,7 @@ export function* deployStackSteps(
       ...(stored && { deployId: stored.deploy.id }),
       warnings: [
         ...checked,
-        ...stackMoveWarnings(view, servicesOfStack(view, name), draft.view),
+        ...stackMoveWarnings(view, members, draft.view),
         ...backups.result.warnings,
         ...keyWarnings,
       ],

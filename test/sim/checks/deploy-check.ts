@@ -7,7 +7,6 @@ import type { StoreView } from '../../../manager/store/store.ts';
 import type { World } from '../cluster/world.ts';
 import { members } from '../cluster/world.ts';
 import { visit } from '../node/proxy.ts';
-import { isTakenByTwin } from './success.ts';
 
 /* The rules of stored deploys, whoever has asked for them. */
 
@@ -52,7 +51,7 @@ function checkServed(world: World, view: StoreView, deploy: Deploy, { id, spec }
     // A machine may have lost its power since it confirmed.
     if (isNamed || (machine.proxy.served === undefined && !world.isCalm)) continue;
     for (const { host, path, move } of spec.ingress?.routes ?? []) {
-      if (move !== undefined || isTakenByTwin(world, machine, { id, spec }, { host, path })) continue;
+      if (move !== undefined) continue;
       const answer = visit(machine, { host, path });
       assert.ok(
         answer?.serviceId === id && answer.taskIds.some(isCurrent),

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Service } from '../../../lib/domain/objects.ts';
 import { isJob, replicasOf } from '../../../lib/services/service-mode.ts';
-import { stackOf } from '../../../lib/text/labels.ts';
 import { isRunning } from '../../../manager/orchestrator/slots.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import type { CommandResult } from '../cluster/command-line.ts';
@@ -19,30 +18,10 @@ function hasContainer({ nodes }: World, taskId: string): boolean {
   return nodes.some(({ keeper }) => keeper.containers.get(taskId)?.state.exit === null);
 }
 
-/** Reports and counts the known fault that another service of the stack has the same address, and gets its requests. */
-export function isTakenByTwin(
-  world: World,
-  machine: NodeMachine,
-  { id, spec }: Pick<Service, 'id' | 'spec'>,
-  { host, path }: WebRequest,
-): boolean {
-  const other = world.view?.services.get(visit(machine, { host, path })?.serviceId ?? '');
-  if (other === undefined || other.id === id || other.prunedUntilMs !== undefined) return false;
-  const isTwin = other.spec.ingress?.routes.some(
-    (route) => route.host === host && route.path === path && route.move === undefined,
-  );
-  if (!isTwin || stackOf(other) !== stackOf({ spec })) return false;
-  world.inputs.failKnown(
-    'a pruned service that is deployed again shares its address with its successor',
-    `${host}${path} on ${machine.name}`,
-  );
-  return true;
-}
-
 /** Describes the first address of a service at which the node does not lead to its running containers. */
 export function findUnserved(world: World, machine: NodeMachine, { id, spec }: Service): string | undefined {
   for (const { host, path, move } of spec.ingress?.routes ?? []) {
-    if (move !== undefined || isTakenByTwin(world, machine, { id, spec }, { host, path })) continue;
+    if (move !== undefined) continue;
     const answer = visit(machine, { host, path });
     const address = `${host}${path} on ${machine.name}`;
     if (answer?.serviceId !== id) return `${address} does not lead to ${spec.name}`;

@@ -180,31 +180,34 @@ describe('a deploy', () => {
     });
   }
 
-  it('fails if a renamed site fails its requests', async () => {
-    const app = openApplication();
-    const site = {
-      'x-ingress': { domains: ['shop.test:80'] },
-      deploy: { update_config: { monitor: '40s' } },
-    };
-    await app.deploy({ services: { old: { image: 'old:1', ...site } } });
-    const { id } = await app.deploy(
-      { services: { next: { image: 'next:1', ...site } } },
-      { prune: true, ...OR_BACK },
-    );
-    app.ask((view, context) => {
-      const recorder = createLoadRecorder();
-      const services = recorder.services(view, context.nowMs).map((serviceId) => {
-        const items = view
-          .tasksOfService(serviceId)
-          .map((task) => ({ taskId: task.id, requests: 10, errors: 10 }));
-        return { serviceId, tasks: [], lastAnswers: { items } };
+  for (const [how, options] of Object.entries({ 'with a rollback': OR_BACK, 'by itself': {} })) {
+    it(`returns ${how} from a renamed site that fails its requests`, async () => {
+      const app = openApplication();
+      const site = {
+        'x-ingress': { domains: ['shop.test:80'] },
+        deploy: { update_config: { monitor: '40s' } },
+      };
+      await app.deploy({ services: { old: { image: 'old:1', ...site } } });
+      const { id } = await app.deploy(
+        { services: { next: { image: 'next:1', ...site } } },
+        { prune: true, ...options },
+      );
+      app.ask((view, context) => {
+        const recorder = createLoadRecorder();
+        const services = recorder.services(view, context.nowMs).map((serviceId) => {
+          const items = view
+            .tasksOfService(serviceId)
+            .map((task) => ({ taskId: task.id, requests: 10, errors: 10 }));
+          return { serviceId, tasks: [], lastAnswers: { items } };
+        });
+        recorder.record(view, 'n1', { sampledAtMs: context.nowMs, services }, context.nowMs);
+        return { ...decideDeploys(view, { ...context, loads: recorder.windows }), result: undefined };
       });
-      recorder.record(view, 'n1', { sampledAtMs: context.nowMs, services }, context.nowMs);
-      return { ...decideDeploys(view, { ...context, loads: recorder.windows }), result: undefined };
+      assert.match(app.view.deploys.get(id)?.message ?? '', /app_next: it failed 10 of its last 10 requests/);
+      assert.deepEqual(app.running(), ['old:1']);
+      assert.deepEqual(await app.plan({ services: { old: { image: 'old:1', ...site } } }), []);
     });
-    assert.match(app.view.deploys.get(id)?.message ?? '', /app_next: it failed 10 of its last 10 requests/);
-    assert.deepEqual(app.running(), ['old:1']);
-  });
+  }
 
   it('prunes at once a service whose volume another one gets', async () => {
     const app = openApplication();
