@@ -19,7 +19,7 @@ import { API, BANK, type BankFile, editFile, firstFile, MIGRATION, requestOf, WE
 import { createBankOracle } from './oracle.ts';
 
 const REPEAT_RATE = 0.25;
-const WAYS = ['wait', 'wait', 'rollback-on-failure', 'push', 'push', 'detach', 'one by one'] as const;
+const WAYS = ['wait', 'gitops', 'rollback-on-failure', 'push', 'push', 'detach', 'one by one'] as const;
 const OR_BACK = { rollbackOnFailure: { timeoutMs: 60_000 } };
 
 interface Bank {
@@ -32,6 +32,11 @@ interface Bank {
 async function updateOneByOne({ control }: Context, { services }: DeployStackRequest): Promise<void> {
   for (const { spec } of services.filter((one) => one.spec.name !== WEB))
     await control().updateService({ reference: spec.name, version: 0, spec, rollback: false });
+}
+
+/** Returns what the leader sends for a new commit of a repository that it follows. */
+function asCommit(file: BankFile): DeployStackRequest {
+  return { ...requestOf(file), repository: { fingerprint: String(file.schema), failedVersions: 'skip' } };
 }
 
 function rollBackService(world: World, reference: string): Promise<unknown> {
@@ -53,7 +58,7 @@ async function checkStaysRefused(world: World, { code }: BankFile): Promise<void
 
 async function deploy(bank: Bank, file: BankFile, way: (typeof WAYS)[number]): Promise<void> {
   const { world, oracle } = bank;
-  const request = requestOf(file);
+  const request = way === 'gitops' ? asCommit(file) : requestOf(file);
   const versions = new Map(request.services.map(({ spec }) => [spec.name, versionOf(spec.task)]));
   const text = `deploy (${way}, by ${file.migratesBy}) ${[...versions].join(' ')}`;
   let deployId = '';
