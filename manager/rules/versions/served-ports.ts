@@ -1,6 +1,6 @@
 // The published ports that nodes serve. A version that is held back takes no port from the one that runs.
 
-import type { PortConfig, Service } from '../../../lib/domain/objects.ts';
+import type { DeployPart, PortConfig, Service } from '../../../lib/domain/objects.ts';
 import { WEB_PORTS } from '../../../lib/ingress/ingress.ts';
 import { isHeldBack } from '../../../lib/services/deploy-commands.ts';
 import { noWiderThan, portsDuringUpdate } from '../../../lib/services/port-restrictions.ts';
@@ -19,16 +19,18 @@ function droppedPorts({ spec, previousSpec }: Service): readonly PortConfig[] {
   );
 }
 
-/** Reports whether the version that a deploy gave a port of `giver` has yet to begin. */
-function waitsToTake({ deploysBy }: StoreView, taker: Service, giver: Service): boolean {
+/** Reports whether a deploy has moved the port from `giver`, and no version of `taker` has run with it since. */
+function waitsToTake({ deploysBy }: StoreView, taker: Service, giver: Service, port: PortConfig): boolean {
   if (!isHeldBack(taker) || !canFallBack(giver)) return false;
-  return deploysBy
-    .ofService(taker.id)
-    .some(
-      ({ parts }) =>
-        parts.some(({ id, takerId }) => id === giver.id && takerId === taker.id) &&
-        parts.some(({ id, specVersion }) => id === taker.id && specVersion === taker.specVersion),
-    );
+  if (canFallBack(taker) && numberedLike(port, taker.previousSpec?.endpoint.ports ?? []).length > 0)
+    return false;
+  const deploys = deploysBy.ofService(taker.id);
+  const lastWith = (fits: (part: DeployPart) => boolean) =>
+    deploys.findLastIndex(({ parts }) => parts.some(fits));
+  return (
+    lastWith(({ id, takerId }) => id === giver.id && takerId === taker.id) >
+    lastWith(({ id, result }) => id === taker.id && result === 'new')
+  );
 }
 
 /** Returns the dropped port with the restrictions of both versions, if the service has a reason to serve it. */
@@ -43,7 +45,7 @@ function claimTo(view: StoreView, service: Service, port: PortConfig): readonly 
       ? numberedLike(port, specBefore(service).endpoint.ports)
       : [];
   }
-  if (second !== undefined || !waitsToTake(view, taker, service)) return [];
+  if (second !== undefined || !waitsToTake(view, taker, service, port)) return [];
   return [service, taker].reduce(
     (ports, { spec }) => portsDuringUpdate(ports, noWiderThan(spec.endpoint.ports, ports)),
     old,

@@ -141,7 +141,8 @@ describe('what a previous version keeps', () => {
     const deploy = openStack(COMMAND);
     await deploy('1', { web: { ...site('a.test'), ports: ['81:80'] }, db: { ports: ['83:80'] } });
     const next = { web: { ...site('b.test'), ports: ['82:90', '83:90'] }, db: { image: 'db:1' } };
-    assert.ok((await deploy('unmigrated', next)).ports.includes('83 db:1 80'));
+    for (const tag of ['unmigrated', 'unmigrated2'])
+      assert.ok((await deploy(tag, next)).ports.includes('83 db:1 80'));
     assert.deepEqual(await deploy('3', next), {
       ports: ['82 web:3 90', '83 web:3 90'],
       sites: ['b.test'],
