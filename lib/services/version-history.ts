@@ -81,10 +81,10 @@ export function withKnown(service: Service, facts: Omit<KnownVersion, 'key'>): S
 }
 
 /** Reports whether the program is meant to end. One with ports or domains is a server, whatever its restart policy. */
-function runsOnce(spec: ServiceSpec): boolean {
+export function runsOnce(spec: ServiceSpec): boolean {
   if (isJob(spec.mode)) return spec.schedule === undefined;
-  const isServer = spec.endpoint.ports.length > 0 || ingressOf(spec) !== undefined;
-  return spec.task.restart.condition !== 'any' && !isServer;
+  if (spec.task.restart.condition === 'any') return false;
+  return spec.endpoint.ports.length === 0 && ingressOf(spec) === undefined;
 }
 
 /** Returns how far these tasks of one version have got. */
@@ -141,6 +141,22 @@ function withResult(service: Service, tasks: readonly Task[]): Service {
   // A second attempt, as with new content of a config, does not undo the run that completed.
   const keepsEarlier = unproven === 'spec' && knownVersion(service, spec.task)?.result?.isComplete === true;
   return keepsEarlier ? service : withKnown(service, { result });
+}
+
+/** Records a run that has just completed, after the service had left its version. Otherwise returns the same object. */
+export function withLateResult(service: Service, tasks: readonly Task[]): Service {
+  const { history, spec, specVersion } = service;
+  if (history === undefined || !runsOnce(spec)) return service;
+  const last = tasks.findLast(
+    (task) => task.specVersion !== specVersion && isWanted(task) && task.status.state === 'COMPLETE',
+  );
+  const known = last && knownVersion(service, last.spec);
+  if (known?.result?.isComplete !== false) return service;
+  const ofRun = tasks.filter((task) => task.specVersion === last?.specVersion);
+  const result = resultOf(spec, ofRun);
+  if (!result.isComplete) return service;
+  const versions = history.versions.map((version) => (version === known ? { ...known, result } : version));
+  return { ...service, history: { ...history, versions } };
 }
 
 /** Returns the history with what the tasks tell about the current version; undefined if there is nothing to remember. */

@@ -1,6 +1,7 @@
 import { type ChangeBudget, emptyBudget, isBudgetSpent, putWithin } from '../../lib/cluster/change-budget.ts';
 import type { Change, Service, StoreObject } from '../../lib/domain/objects.ts';
 import { hasJustReturned } from '../../lib/services/version-history.ts';
+import { earlierRunOf } from '../rules/versions/earlier-run.ts';
 import { heldServices } from '../rules/volumes/volume-holds.ts';
 import { wholeFocus } from '../store/core/draft.ts';
 import type { Decision, DecisionContext, Focus, StoreView } from '../store/store.ts';
@@ -82,13 +83,15 @@ export function allServicesToCheck(pass: Pass, view: StoreView, focus: Focus | u
 
 /**
  * Leaves out services whose volume is held for a backup or restore: they have no tasks until the hold ends. Also those
- * that have yet to get the result of their run, which would be repeated.
+ * that have yet to get the result of their run, which would be repeated, and those that wait for an earlier run.
  */
 function* withoutHeld(view: StoreView, ids: Iterable<string>): Generator<string, void> {
   const isHeld = heldServices(view);
   for (const id of ids) {
     const service = view.services.get(id);
-    if (service === undefined || !(isHeld(service) || hasJustReturned(service))) yield id;
+    if (service === undefined) yield id;
+    else if (!isHeld(service) && !hasJustReturned(service) && earlierRunOf(view, service).length === 0)
+      yield id;
   }
 }
 

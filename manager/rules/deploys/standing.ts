@@ -16,6 +16,7 @@ import { hasFailed } from '../../../lib/services/restart-rule.ts';
 import { taskReason } from '../../../lib/services/task-reason.ts';
 import type { ServiceProgress } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
+import { earlierRunOf } from '../versions/earlier-run.ts';
 import { isUnderWay, phaseOf } from '../versions/phase.ts';
 import { progressOfServices } from '../versions/service-progress.ts';
 
@@ -237,7 +238,10 @@ function standingOf(
   const isOneTime = jobOf(spec) !== undefined;
   if (outcome === 'waiting') {
     const isAtWork =
-      isUnderWay(service) || deployment?.phase === 'after' || (isOneTime && tasks.some(isRunning));
+      isUnderWay(service) ||
+      deployment?.phase === 'after' ||
+      (isOneTime && tasks.some(isRunning)) ||
+      earlierRunOf(view, service).length > 0;
     return { kind: isAtWork ? 'working' : 'starting' };
   }
   if (release?.state === 'watching' && release.policy.promote === 'manual')

@@ -25,6 +25,7 @@ import type { ProgressQuestion, ServiceProgress, SlotProgress } from '../../../p
 import type { StoreView } from '../../store/store.ts';
 import { createPlacementCheck } from '../placement/placement-check.ts';
 import { withWaitingReason } from '../services/dependency-rules.ts';
+import { earlierRunReason } from './earlier-run.ts';
 import { createOutdatedCheck, type OutdatedCheck } from './outdated.ts';
 import { phaseOf } from './phase.ts';
 import { revisionsOf, triedSpecs } from './service-revisions.ts';
@@ -59,7 +60,8 @@ export function progressOfServices(
     const tasks = [...view.tasksOfService(service.id)].map(withWaitingReason(view));
     const isOutdated = createOutdatedCheck(view, service, placement);
     const isReplaced = wasReplaced(view, service, question);
-    return [assessProgress({ question, service, tasks, nodes, isOutdated, isReplaced })];
+    const progress = assessProgress({ question, service, tasks, nodes, isOutdated, isReplaced });
+    return { ...progress, note: earlierRunReason(view, service) ?? progress.note };
   });
 }
 

@@ -80,6 +80,7 @@ for (const mode of MODES) {
         );
         shop.starts.length = 0;
         shop.rollBackJob();
+        shop.moveClock(600_000);
         shop.wait();
         assert.deepEqual([shop.starts, shop.outcome()], [[], 'settled']);
         shop.migrate('app:2');

@@ -68,6 +68,15 @@ export function openApplication() {
         ).deployId,
       ),
     service: (name: string) => findService(view, `app_${name}`),
+    stateOf: (id: string) => ended(id).state,
+    /** Ends the newest task of a service. */
+    endTask: (name: string, state: 'COMPLETE' | 'FAILED') =>
+      shop.ask((_view, { nowMs }) => {
+        const task = view.tasksOfService(findService(view, `app_${name}`).id).at(-1) ?? assert.fail();
+        const status = { state, timestampMs: nowMs, message: '' };
+        const object = { ...task, status, statusAppliedAtMs: nowMs };
+        return { changes: [{ kind: 'put', object }], result: undefined };
+      }),
     running: () =>
       [
         ...new Set(

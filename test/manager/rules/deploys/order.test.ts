@@ -4,6 +4,7 @@ import { versionsText } from '../../../../lib/services/deploy-results.ts';
 import { filesOfTask } from '../../../../lib/services/file-versions.ts';
 import { createLoadRecorder } from '../../../../manager/dispatcher/core/load-recorder.ts';
 import { decideDeploys } from '../../../../manager/orchestrator/deploys.ts';
+import { reportDeploy } from '../../../../manager/rules/deploys/history.ts';
 import { routesOf } from '../../../../manager/rules/web/web-routes.ts';
 import { OR_BACK, openApplication, resultsOf } from './application.ts';
 
@@ -81,9 +82,43 @@ for (const [form, settings] of Object.entries(MIGRATIONS)) {
       const app = await deployed();
       const { id } = await app.deploy(fileOf('slow'));
       assert.equal((await app.deploy(fileOf('slow'))).id, id);
-      assert.equal((await app.deploy(fileOf('3'))).state, 'succeeded');
-      assert.equal(app.view.deploys.get(id)?.state, 'replaced');
+      const next = await app.deploy(fileOf('3'));
+      assert.deepEqual(app.running(), ['api:1', 'db:slow', 'web:1']);
+      const notes = reportDeploy(app.view, next.id).progress.map(({ note }) => note);
+      assert.match(notes.join(), /waiting up to 10m.* skep kill app_migrate\.1 ends it/);
+      app.endTask('migrate', 'COMPLETE');
+      assert.deepEqual([app.stateOf(id), app.stateOf(next.id)], ['replaced', 'succeeded']);
       assert.deepEqual(app.starts, ['migrate db:slow', 'migrate db:3', 'api:3', 'web:3']);
+      assert.ok(app.service('migrate').history?.versions.every(({ result }) => result?.isComplete));
+    });
+
+    for (const end of ['COMPLETE', 'FAILED'] as const) {
+      it(`is rolled back only when its run is ${end}`, async () => {
+        const app = await deployed();
+        await app.deploy(fileOf('slow'));
+        const { id, state } = app.rollBack();
+        assert.deepEqual([state, app.running()], ['running', ['api:1', 'db:slow', 'web:1']]);
+        app.endTask('migrate', end);
+        assert.deepEqual([app.stateOf(id), app.starts], ['succeeded', ['migrate db:slow']]);
+      });
+    }
+
+    it('stops an earlier run at the deadline, which further deploys do not extend', async () => {
+      const app = await deployed();
+      await app.deploy(fileOf('slow'));
+      for (const tag of ['3', '4']) {
+        assert.equal((await app.deploy(fileOf(tag))).state, 'running');
+        app.moveClock(300_000);
+      }
+      app.wait();
+      assert.deepEqual(app.starts, ['migrate db:slow', 'migrate db:4', 'api:4', 'web:4']);
+    });
+
+    it('stops an earlier run at once if nothing awaits it', async () => {
+      const app = openApplication();
+      for (const tag of ['slow', '2'])
+        await app.deploy({ services: { migrate: fileOf(tag).services.migrate } });
+      assert.deepEqual([app.starts.at(-1), app.running()], ['migrate db:2', []]);
     });
   });
 }
