@@ -30,7 +30,10 @@ function recordOf(context: DecisionContext, service: Service, { slot, nodeId, er
     { length: windowMs > 0 ? Math.min(count, MAX_REMEMBERED_RESTARTS) : 0 },
     () => nowMs,
   );
-  const status = { timestampMs: nowMs, message: 'ended before the rollback, and was not run again' };
+  const status = {
+    timestampMs: nowMs,
+    message: 'ended before the rollback or restore, and was not run again',
+  };
   return {
     kind: 'task',
     ...newObject(context),

@@ -27,7 +27,13 @@ import { hasAllTraffic, isReleasing } from '../../../../lib/services/release.ts'
 import { mayRestart } from '../../../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../../../lib/services/service-mode.ts';
 import { mapContainers } from '../../../../lib/services/sidecars.ts';
-import { hasJustReturned, knownVersion } from '../../../../lib/services/version-history.ts';
+import {
+  asReturned,
+  currentHistory,
+  hasJustReturned,
+  knownVersion,
+  withKnown,
+} from '../../../../lib/services/version-history.ts';
 import { mayMount } from '../../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
@@ -41,6 +47,7 @@ import { isSuspended } from '../../../rules/swarm/recovery.ts';
 import { differsBeyondConstraints } from '../../../rules/versions/outdated.ts';
 import { phaseOf } from '../../../rules/versions/phase.ts';
 import { takeBackSaved } from '../../../rules/web/rollback-access.ts';
+import { managersHave } from '../../../store/core/manager-formats.ts';
 import type { DecisionContext, StoreView } from '../../../store/store.ts';
 import { servicesOfUsers } from './coverage.ts';
 import { type NodeMap, renamedConstraint } from './node-map.ts';
@@ -271,6 +278,24 @@ function endedTasks(old: Service, service: Service, tasks: readonly Task[]): rea
   }));
 }
 
+/** The tasks of a global service belong to the old nodes, so it keeps the result of its run as in a rollback. */
+function withGlobalResult(nodes: NodeMap, old: Service, service: Service, tasks: readonly Task[]): Service {
+  if (!isPerNode(service.spec.mode) || isUndecided(old) || scheduleOf(service.spec) !== undefined)
+    return service;
+  const history = currentHistory(old, tasks);
+  const result = history && knownVersion({ ...old, history }, old.spec.task)?.result;
+  if (result === undefined) return service;
+  const endedSlots = result.endedSlots.flatMap((slot) => {
+    const node = newNodeOf(nodes, slot.nodeId);
+    return node === undefined ? [] : { ...slot, nodeId: node.id };
+  });
+  return asReturned(withKnown(service, { result: { ...result, endedSlots } }));
+}
+
+function hasCompleteResult(service: Service): boolean {
+  return hasJustReturned(service) && knownVersion(service, service.spec.task)?.result?.isComplete === true;
+}
+
 const EMPTY_SWARM = { servicesBy: { named: () => [] }, nodes: new Map(), tasksOfService: () => [] };
 
 /** Returns first tasks on the nodes that get their folders, because the scheduler only follows volumes that are bound. */
@@ -306,7 +331,7 @@ function changeWarnings(saved: Service, service: Service, ended: readonly Task[]
     : task.placement.constraints.filter((text) => !before.includes(text));
   const isOneTime = jobOf(service.spec) !== undefined && scheduleOf(service.spec) === undefined;
   const isDone = hasJustReturned(service)
-    ? knownVersion(service, task)?.result?.isComplete === true
+    ? hasCompleteResult(service)
     : mode.kind === 'replicated-job' && new Set(ended.map(({ slot }) => slot)).size >= mode.replicas;
   const version =
     service.specVersion === saved.specVersion
@@ -332,10 +357,15 @@ function changeWarnings(saved: Service, service: Service, ended: readonly Task[]
 function endedWarnings(
   { restore }: Restoring,
   old: Service,
+  service: Service,
   tasks: readonly Task[],
   kept: readonly Task[],
 ): readonly string[] {
-  const { name } = old.spec;
+  const { name, mode } = old.spec;
+  if (isPerNode(mode) && hasCompleteResult(service))
+    return [
+      `service ${name} had completed, and does not run on the new nodes; to run it: skep service update --force ${name}`,
+    ];
   if (kept.length === 0)
     return finishedTasks(old, tasks).length === 0 ? [] : [`service ${name} had ended, and runs again`];
   return restore.choices.emptyVolumes
@@ -365,6 +395,7 @@ export function planServices(
     nodes: data.nodes,
   };
   const oldTasks = groupBy(saved.tasks.values(), ({ serviceId }) => serviceId);
+  const keepsResults = managersHave(restoring.view, 'deploys');
   const suspendedIds: string[] = [];
   const warnings = files.flatMap((plan) => plan.warnings);
   const services = data.services.map((old) => {
@@ -374,12 +405,16 @@ export function planServices(
       spec: replacedIn(spec, replacements),
       ...(previousSpec && { previousSpec: replacedIn(previousSpec, replacements) }),
     };
-    const service = withSuspension(replaced, true, context.nowMs);
-    if (service !== replaced && (old.runs?.suspended !== true || isSuspended(saved, old.id)))
+    const suspended = withSuspension(replaced, true, context.nowMs);
+    if (suspended !== replaced && (old.runs?.suspended !== true || isSuspended(saved, old.id)))
       suspendedIds.push(old.id);
     const tasks = oldTasks.get(old.id) ?? [];
+    const service = keepsResults ? withGlobalResult(data.nodes, old, suspended, tasks) : suspended;
     const ended = endedTasks(old, service, tasks);
-    warnings.push(...changeWarnings(old, service, ended), ...endedWarnings(restoring, old, tasks, ended));
+    warnings.push(
+      ...changeWarnings(old, service, ended),
+      ...endedWarnings(restoring, old, service, tasks, ended),
+    );
     const unfinished = tasks.filter(({ slot }) => ended.every((task) => task.slot !== slot));
     if (ended.length <= MAX_JOB_TASKS)
       return { service, tasks: [...ended, ...tasksAtTheirData(data, service, unfinished, context)] };

@@ -9,6 +9,8 @@ import {
 import { batchesOf, type Plan } from '../../../../manager/operations/recovery/core/restore-plan.ts';
 import { servicesWithoutTasks } from '../../../../manager/operations/recovery/core/restored-services.ts';
 import { decideOwnProxies } from '../../../../manager/orchestrator/domains.ts';
+import { decideGlobal } from '../../../../manager/orchestrator/global.ts';
+import { decideJobResults } from '../../../../manager/orchestrator/job-results.ts';
 import { decideJobs } from '../../../../manager/orchestrator/jobs.ts';
 import { decideReplicated } from '../../../../manager/orchestrator/replicated.ts';
 import { whyLost } from '../../../../manager/rules/volumes/volume-places.ts';
@@ -302,18 +304,19 @@ describe('the services of a restore', () => {
     assert.deepEqual([...view.tasks.keys()], ['done']);
   });
 
-  it('do not repeat a service that had ended for good, and warn of a global one', () => {
-    const restore = (kind: 'replicated' | 'global', emptyVolumes: string[] = []) => {
+  it('do not repeat a service that had ended for good, nor a global job', () => {
+    const restore = (kind: 'replicated' | 'global' | 'global-job', emptyVolumes: string[] = []) => {
       const { spec, ...others } = app('seed', emptyVolumes, {
-        mode: kind === 'global' ? { kind } : { kind, replicas: 1 },
+        mode: kind === 'replicated' ? { kind, replicas: 1 } : { kind },
       });
       const once = { ...spec.task, restart: { ...spec.task.restart, condition: 'on-failure' } } as const;
-      const slot = kind === 'global' ? 0 : 1;
+      const slot = kind === 'replicated' ? 1 : 0;
       const done = task('done', 'seed', 'COMPLETE', {
         nodeId: 'a',
         slot,
         desiredState: 'SHUTDOWN',
         spec: once,
+        ...(kind === 'global-job' && { specVersion: 9 }),
       });
       return plan(
         oldWith({}, { ...others, specVersion: 9, spec: { ...spec, task: { ...once } } }, done),
@@ -323,7 +326,18 @@ describe('the services of a restore', () => {
     };
     const { view } = settle(decideReplicated, after(ONE_NEW, restore('replicated')));
     assert.deepEqual([...view.tasks.keys()], ['done']);
-    assert.match(restore('global').shown.warnings.join(), /service seed had ended, and runs again/);
+    for (const kind of ['global', 'global-job'] as const) {
+      const planned = restore(kind);
+      const restored = settle(decideJobResults, after(ONE_NEW, planned)).view;
+      const objects = [...restored.nodes.values(), ...restored.services.values(), ...restored.tasks.values()];
+      const { tasks } = settle(kind === 'global' ? decideGlobal : decideJobs, objects).view;
+      const ofSeed = [...tasks.values()].filter(({ serviceId }) => serviceId === 'seed');
+      assert.deepEqual(
+        ofSeed.map(({ status }) => status.state),
+        ['COMPLETE'],
+      );
+      assert.match(planned.shown.warnings.join(), /seed had completed, and does not run on the new nodes/);
+    }
     assert.match(
       restore('replicated', ['assets']).shown.warnings.join(),
       /does not fill volume assets again/,
