@@ -20,7 +20,7 @@ import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { currentHistory } from '../../../lib/services/version-history.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import type { RollbackOnFailure, ServiceResponse } from '../../../proto/messages.ts';
-import { packRecord } from '../../../proto/packed-spec.ts';
+import { packRecord, unpackRecord } from '../../../proto/packed-spec.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { withStoredDeploy } from '../check/check-write.ts';
@@ -124,6 +124,23 @@ function recordOf(view: StoreView, request: DeployRequest): DeployRecord {
     ),
     backups: removedIds('backup').flatMap((id) => view.backups.get(id) ?? []),
   };
+}
+
+/**
+ * Returns the IDs of the secrets that a rollback may need after the next deploy of the stack. Records have no copies
+ * of them, so that `secret rm` is final.
+ */
+export function secretsOfPast(view: StoreView, stack: string): ReadonlySet<string> {
+  if (!managersHave(view, 'deploys')) return new Set();
+  const current = [...view.services.values()]
+    .filter((service) => stackOf(service) === stack)
+    .map((service) => workingSpecOf(view, service));
+  const recorded = view.deploysBy
+    .ofStack(stack)
+    .filter(({ wayBack }) => wayBack === 'recorded')
+    .flatMap(({ packedRecord }) => unpackRecord(packedRecord).services)
+    .flatMap(({ before }) => before ?? []);
+  return new Set([...current, ...recorded].flatMap(REFERENCES.secret));
 }
 
 function wayBackOf(

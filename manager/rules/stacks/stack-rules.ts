@@ -270,7 +270,7 @@ export function* deployStackSteps(
     answers,
     files,
   });
-  const remainingFiles = leftoverFiles(draft, request);
+  const remainingFiles = leftoverFiles(view, draft, request);
   const backups = stackBackupsRule(draft.view, context, name, request.backups?.items ?? []);
   draft.add(backups.changes);
   const changedBackups = backups.result.changedVolumes;

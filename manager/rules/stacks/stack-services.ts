@@ -30,6 +30,7 @@ import type { Draft } from '../../store/core/draft.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { usersOfObject } from '../check/users.ts';
+import { secretsOfPast } from '../deploys/new-deploy.ts';
 import { deployFileRule, filesOf, removalOf } from '../files/file-rules.ts';
 import { newestFiles } from '../files/file-users.ts';
 import type { RegistryAnswer } from '../images/image-pinning.ts';
@@ -415,9 +416,10 @@ export function deployFiles(
 
 /**
  * Returns the secrets and configs that the request no longer contains. `prune` removes them, unless they are in use
- * or a rollback by hand needs them.
+ * or a rollback by hand needs them. `view` is the state before the deploy.
  */
 export function leftoverFiles(
+  view: StoreView,
   draft: Draft,
   { name, files, prune }: DeployStackRequest,
 ): readonly StackPart[] {
@@ -428,12 +430,13 @@ export function leftoverFiles(
   const remaining = filesOfStack(draft.view, name).filter(
     ({ kind, spec }) => !requested.has(`${kind} ${spec.name.toLowerCase()}`),
   );
+  const keptIds = prune && remaining.length > 0 ? secretsOfPast(view, name) : new Set();
   return remaining.map((file) => {
     const { kind, id, spec } = file;
     const part = { kind, id: fileIdOf(id), name: spec.name };
     if (!prune) return { ...part, outcome: 'left' };
     const users = [...draft.view.servicesBy.referringTo(kind, part.id), ...usersOfObject(draft.view, file)];
-    if (users.length > 0) return { ...part, outcome: 'unchanged' };
+    if (users.length > 0 || keptIds.has(part.id)) return { ...part, outcome: 'unchanged' };
     draft.add(removalOf(draft.view, file));
     return { ...part, outcome: 'removed' };
   });

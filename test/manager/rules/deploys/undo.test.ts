@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { withDeploy } from '../../../../manager/rules/deploys/new-deploy.ts';
 import { createStandings } from '../../../../manager/rules/deploys/standing.ts';
-import { updateFileRule } from '../../../../manager/rules/files/file-rules.ts';
+import { removeFileRule, updateFileRule } from '../../../../manager/rules/files/file-rules.ts';
 import { removeServiceRule, updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
 import { removeStackRule } from '../../../../manager/rules/stacks/stack-rules.ts';
 import { OR_BACK, openApplication } from './application.ts';
@@ -92,6 +92,30 @@ describe('the rollback of a stack', () => {
     assert.equal(app.view.configs.size, 0);
     assert.equal(app.rollBack().state, 'succeeded');
     assert.deepEqual([await app.plan(only('old')), app.running()], [[], ['old:1']]);
+  });
+
+  const withAdmin = (file: string) => ({
+    services: { db: { image: 'db:1' }, admin: { image: 'admin:1', secrets: ['key'] } },
+    secrets: { key: { file } },
+  });
+  const withoutAdmin = (tag: number) => ({ services: { db: { image: `db:${tag}` } } });
+
+  it('finds the last secret of a pruned service, unless a user has removed it', async () => {
+    const app = openApplication();
+    for (const file of [withAdmin('one'), withAdmin('two'), withoutAdmin(1), withoutAdmin(2)])
+      await app.deploy(file, PRUNE);
+    assert.equal(app.rollBack(1).state, 'succeeded');
+    assert.deepEqual(await app.plan(withAdmin('two')), []);
+    await app.deploy(withoutAdmin(1), PRUNE);
+    app.ask((view) => removeFileRule(view, { kind: 'secret', reference: 'app_key' }));
+    assert.throws(() => app.rollBack(1), /its secret app_key was removed/);
+  });
+
+  it('leaves that secret to a prune when the history no longer needs it', async () => {
+    const app = openApplication();
+    await app.deploy(withAdmin('one'));
+    for (let tag = 1; tag <= 52; tag++) await app.deploy(withoutAdmin(tag), PRUNE);
+    assert.ok([...app.view.secrets.values()].every(({ spec }) => spec.name !== 'app_key'));
   });
 
   it('does not let in whom the successor of a pruned service keeps out', async () => {
