@@ -19,6 +19,7 @@ export const TASK: readonly Setting[] = [
     title: 'Drain',
     flag: '--drain <duration>',
     help: 'Maximum time for open connections to finish before the stop signal (default 2s)',
+    key: 'x-drain',
   }),
   // The container, limits and reservations of a sidecar have the rows of the task.
   shown('task.sidecars', {

@@ -58,6 +58,7 @@ function policySettings(side: 'update' | 'rollback', { tasks, actions, watched }
       title: 'Deadline',
       flag: `--${side}-deadline <duration>`,
       help: 'Maximum time for a new task to start (default 10m, 0 = unlimited)',
+      key: `${key}.x-deadline`,
       format: formatDuration,
       since: 6,
       feature: null,

@@ -40,6 +40,10 @@ const MEANINGS: ReadonlyMap<string, string> = new Map([
 /** Keys that users take from Skep's flags. Other tools may have the same, so they only cause a warning. */
 const FLAG_KEYS: ReadonlyMap<string, string> = new Map([
   ...['domain', 'domains'].map((word) => [word, `did you mean x-ingress? It belongs ${IN_SERVICE}`] as const),
+  ['drain', `x-drain belongs ${IN_SERVICE}`],
+  ...['deadline', 'updatedeadline', 'rollbackdeadline'].map(
+    (word) => [word, 'x-deadline belongs below update_config: or rollback_config:'] as const,
+  ),
   ['cron', `did you mean x-schedule? It belongs ${IN_SERVICE}`],
   ...[
     'image-policy',

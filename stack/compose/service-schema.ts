@@ -36,6 +36,7 @@ const updatePolicy = fields({
   monitor: duration,
   max_failure_ratio: number,
   order: word,
+  'x-deadline': duration,
 });
 
 const genericResource = fields({
@@ -399,6 +400,7 @@ export const SERVICE_FIELDS: Readonly<Record<string, Schema>> = {
   ...CONTAINER_FIELDS,
   'x-ingress': ingress,
   'x-schedule': schedule,
+  'x-drain': duration,
   'x-before-deploy': beforeDeploy,
   'x-after-deploy': afterDeploy,
   'x-sidecars': record(fields(CONTAINER_FIELDS), { names: NAMES }),

@@ -20,6 +20,7 @@ function updatePolicy(side: 'update' | 'rollback'): Readonly<Record<string, KeyH
     monitor: valueHandler(fields.monitor),
     max_failure_ratio: valueHandler(fields.maxFailureRatio),
     order: valueHandler(fields.order),
+    'x-deadline': valueHandler(fields.deadline),
   };
 }
 

@@ -360,6 +360,7 @@ export function projectService(scope: Scope, key: string, entry: Entry): Project
 const NOT_ON_NODE: Readonly<Record<string, string>> = {
   'x-ingress': 'publish a port, or deploy the file with skep stack deploy',
   'x-schedule': 'deploy the file with skep stack deploy',
+  'x-drain': 'use stop_grace_period, or skep stack deploy',
   'x-before-deploy': 'use a service that others depend on, or skep stack deploy',
   'x-after-deploy': 'use a service that depends on this one, or skep stack deploy',
   'x-sidecars': 'use services with network_mode: service:NAME, or skep stack deploy',

@@ -29,13 +29,14 @@ import { attempt, type KeyContext, type KeyHandler, listHandler } from './key-ha
 import { tmpfs, volumeLabelsOf, volumes } from './mounts.ts';
 import type { DesiredService } from './objects.ts';
 import type { Scope } from './scope.ts';
-import { extensionHandlers } from './setting-keys.ts';
+import { extensionHandler, extensionHandlers } from './setting-keys.ts';
 import { checkJoined, containingService, withSidecars } from './sidecars.ts';
 import { buildSpec, type Step } from './steps.ts';
 
 const EXTENSION_HANDLERS = {
   'x-ingress': extensionHandlers('x-ingress'),
   'x-schedule': extensionHandlers('x-schedule'),
+  'x-drain': extensionHandler('x-drain'),
   'x-before-deploy': extensionHandlers('x-before-deploy'),
   'x-after-deploy': extensionHandlers('x-after-deploy'),
   // Autoscaling comes after `x-ingress`, because targets for requests and connections need a domain.

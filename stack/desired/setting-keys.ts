@@ -1,6 +1,6 @@
 import type { ServiceSpec } from '../../lib/domain/objects.ts';
 import type { Setting } from '../../lib/settings/setting.ts';
-import { settingsBelow } from '../../lib/settings/table.ts';
+import { SETTINGS, settingsBelow } from '../../lib/settings/table.ts';
 import type { Field } from '../../lib/specification/field.ts';
 import { shellOperatorWarning } from '../../lib/specification/shell-operators.ts';
 import { textListOf } from '../text/tree.ts';
@@ -30,6 +30,13 @@ function handlerOf({ input, yaml, path }: Setting): KeyHandler {
     if (warning !== undefined) warnAt(value, context, warning, '');
     return command(input.field as Field<ServiceSpec, readonly string[]>)(value, context);
   };
+}
+
+/** Returns the handler for one of Skep's extensions that is a single value. */
+export function extensionHandler(key: string): KeyHandler {
+  const setting = SETTINGS.find((one) => one.key === key);
+  if (setting === undefined) throw new Error(`no setting has the key ${key}`);
+  return handlerOf(setting);
 }
 
 /** Returns the handlers for the keys of one of Skep's extensions, in the order of the table of settings. */

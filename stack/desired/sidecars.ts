@@ -47,6 +47,7 @@ const TASK_KEYS: Readonly<Record<string, string>> = {
   'x-ingress': 'set the domains on the main service',
   'x-sidecars': 'add them to the main service',
   'x-schedule': 'set it on the main service',
+  'x-drain': 'set it on the main service',
   'x-before-deploy': 'set it on the main service',
   'x-after-deploy': 'set it on the main service',
 };

@@ -34,6 +34,7 @@ const KNOWN_KEYS: ReadonlySet<string> = new Set([
   'label_file',
   'x-ingress',
   'x-schedule',
+  'x-drain',
   'x-before-deploy',
   'x-after-deploy',
   'x-sidecars',

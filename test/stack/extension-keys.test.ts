@@ -41,6 +41,8 @@ describe("Skep's keys", () => {
     [web('deploy: {x-on-partition: keep}'), /no key for --on-partition/],
     [web('x-ingress: {domains: [a.test], allow: []}'), /allow: is empty, so it keeps nobody out/],
     [web('x-ingress: {domains: [a.test], auth: []}'), /auth: is empty, so it keeps nobody out/],
+    [web('deploy: {x-drain: 1m}'), /x-drain belongs directly below a service/],
+    [web('x-update-deadline: 1m'), /x-deadline belongs below update_config/],
     [web('x-egress: none'), /did you mean x-ingress\?/],
     [web('init: true', 'x-backup: {to: /b}'), /the file has the key "x-backup"/],
     [
@@ -57,6 +59,17 @@ describe("Skep's keys", () => {
       assert.match(findingsOf(file).join('\n'), warning);
     });
   }
+
+  it('set the drain time and the deadlines', () => {
+    const file = web(
+      'x-drain: 1m, deploy: {update_config: {x-deadline: 30s}, rollback_config: {x-deadline: 0s}}',
+    );
+    const { task, update, rollback } = desired(file).result?.services[0]?.spec ?? assert.fail();
+    assert.deepEqual(
+      [task.drainMs, update.deadlineMs, rollback.deadlineMs, findingsOf(file)],
+      [60_000, 30_000, 0, []],
+    );
+  });
 
   it('leave the keys of other tools, blocks with an anchor, and exact values alone', () => {
     const keys = `x-schedule: *nightly, x-logging: a, x-backend: b, x-bake: c`;
