@@ -41,6 +41,8 @@ import {
   withKnown,
 } from '../../../lib/services/version-history.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
+import { isSameName } from '../../../lib/text/same-name.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
 import type { ServiceResponse, UndoneFiles } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -167,6 +169,18 @@ function stoppedCommandWarnings({ spec: { name }, deployment }: Service): readon
   ];
 }
 
+/** A repository leaves out a version that has failed, but deploys one that has run again. */
+function selfHealWarnings({ repositories }: StoreView, service: Service): readonly string[] {
+  const stack = stackOf(service) ?? '';
+  const heals = [...repositories.values()].some(
+    ({ spec }) => isSameName(spec.name, stack) && spec.selfHeal && !spec.suspended,
+  );
+  if (!heals || isUnproven(service)) return [];
+  return [
+    `stack ${stack} follows a repository, which undoes this rollback at its next check; skep gitops suspend ${stack} prevents that`,
+  ];
+}
+
 /** Lets the restored version keep the result of its run, unless the user asks for one that failed. */
 function withEarlierResult(
   view: StoreView,
@@ -219,6 +233,7 @@ export function rollBackTo(
     ...stoppedCommandWarnings(service),
     ...endedDomainWarnings(service.spec, spec),
     ...removedVolumeWarnings(view, service.spec, spec),
+    ...(context.isInStack === true ? [] : selfHealWarnings(view, current)),
   ];
   // A revision counts as a new version. If it fails, a rollback returns to the last version that ran.
   const replaced =

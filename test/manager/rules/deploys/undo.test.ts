@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { newObject } from '../../../../lib/domain/new-object.ts';
 import { withDeploy } from '../../../../manager/rules/deploys/new-deploy.ts';
 import { createStandings } from '../../../../manager/rules/deploys/standing.ts';
 import { removeFileRule, updateFileRule } from '../../../../manager/rules/files/file-rules.ts';
@@ -182,6 +183,21 @@ describe('the rollback of a stack', () => {
     app.ask((view, context) => removeStackRule(view, context, 'app'));
     assert.equal(app.view.deploys.size + app.view.configs.size, 0);
   });
+});
+
+it('the rollback of a service warns of a repository that would undo it', async () => {
+  const app = openApplication();
+  for (const image of ['web:1', 'web:2']) await app.deploy({ services: { web: { image } } });
+  const warningsWith = (suspended: boolean) => {
+    const source = { name: 'app', url: '/app.git', branch: '', path: '', secret: '', intervalMs: 60_000 };
+    const spec = { ...source, selfHeal: true, prune: false, suspended };
+    const object = { kind: 'repository', ...newObject({ nowMs: 0, newId: () => 'r1' }), spec } as const;
+    app.store(() => ({ changes: [{ kind: 'put', object }], result: undefined }));
+    const request = { reference: 'app_web', version: 0, rollback: true };
+    return app.ask((view, context) => updateServiceRule(view, context, request)).warnings.join();
+  };
+  assert.match(warningsWith(false), /skep gitops suspend app/);
+  assert.equal(warningsWith(true), '');
 });
 
 describe('a failed deploy that asked for a rollback', () => {
