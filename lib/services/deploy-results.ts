@@ -87,8 +87,9 @@ export function standingFailure(
 }
 
 /** All builds of a service have the same name, so their commit or time tells them apart. */
-function imageText({ commit, createdAtMs }: Deploy, { image = '', isBuilt }: DeployPart): string {
-  if (isBuilt !== true) return imageWithoutDigest(image);
+function imageText(deploy: Deploy, { image = '', isBuilt, origin }: DeployPart): string {
+  if (isBuilt !== true && origin === undefined) return imageWithoutDigest(image);
+  const { commit, createdAtMs } = origin ?? deploy;
   if (commit) return `built from ${commit.slice(0, 7)}`;
   return `built ${new Date(createdAtMs).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
 }

@@ -5,6 +5,7 @@ import type {
   Deploy,
   DeployPart,
   DeployRecord,
+  ImageOrigin,
   RecordedService,
   Service,
   ServiceSpec,
@@ -47,9 +48,24 @@ export function historyAround(
   return deploysBy.ofService(parts[0]?.id ?? '').filter((deploy) => deploy.stack === '');
 }
 
+function originOf(
+  view: StoreView,
+  { buildOf, commit, nowMs }: RuleContext,
+  service: Service,
+): ImageOrigin | undefined {
+  const { imageId } = mainContainerOf(service.spec.task);
+  if (imageId === undefined) return undefined;
+  if (buildOf?.(service.spec.name) !== undefined)
+    return { imageId, createdAtMs: nowMs, ...(commit && { commit }) };
+  const stack = stackOf(service);
+  const history = stack === undefined ? view.deploysBy.ofService(service.id) : view.deploysBy.ofStack(stack);
+  const hasImage = ({ origin }: DeployPart) => origin?.imageId === imageId;
+  return history.findLast(({ parts }) => parts.some(hasImage))?.parts.find(hasImage)?.origin;
+}
+
 function describedPart(
   view: StoreView,
-  { buildOf }: RuleContext,
+  context: RuleContext,
   part: DeployPart,
   service: Service,
 ): DeployPart {
@@ -58,12 +74,14 @@ function describedPart(
   const before = view.services.get(part.id);
   const old = before && mainContainerOf(before.spec.task);
   const isNewImage = image !== old?.image || imageId !== old.imageId;
+  const origin = isNewImage ? originOf(view, context, service) : undefined;
   return {
     ...part,
     specVersion,
     ...(updateStatus?.state.startsWith('rollback') && { earlierRollbackAtMs: updateStatus.startedAtMs }),
     ...(isNewImage && { image }),
-    ...(isNewImage && buildOf?.(spec.name) !== undefined && { isBuilt: true }),
+    ...(isNewImage && context.buildOf?.(spec.name) !== undefined && { isBuilt: true }),
+    ...(origin && { origin }),
   };
 }
 

@@ -1,11 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { newObject } from '../../../../lib/domain/new-object.ts';
+import { changeTexts } from '../../../../lib/services/deploy-results.ts';
 import { withDeploy } from '../../../../manager/rules/deploys/new-deploy.ts';
 import { createStandings } from '../../../../manager/rules/deploys/standing.ts';
 import { removeFileRule, updateFileRule } from '../../../../manager/rules/files/file-rules.ts';
 import { removeServiceRule, updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
+import { storeService } from '../../../../manager/rules/services/store-service.ts';
 import { removeStackRule } from '../../../../manager/rules/stacks/stack-rules.ts';
+import { replaceSpec } from '../../../../manager/rules/versions/service-revisions.ts';
 import { OR_BACK, openApplication } from './application.ts';
 
 const PRUNE = { prune: true };
@@ -48,6 +51,22 @@ describe('the rollback of a stack', () => {
     assert.throws(() => app.rollBack(), /no earlier deploy that succeeded/);
     app.rollBack(3);
     assert.deepEqual(await app.plan(fileOf('3')), []);
+  });
+
+  it('names the commit of the built image to which it returns', async () => {
+    const app = openApplication();
+    await app.deploy({ services: { web: { image: 'web:latest' } } });
+    for (const digit of ['a', 'b']) {
+      const { spec } = app.service('web');
+      const container = { ...spec.task.container, imageId: `sha256:${digit.repeat(64)}` };
+      const service = replaceSpec(app.service('web'), { ...spec, task: { ...spec.task, container } });
+      const build = { commit: digit.repeat(40), buildOf: () => ({ durationMs: 1, log: '', isCut: false }) };
+      app.ask((view, context) => {
+        const stored = storeService(view, context, app.service('web'), { service, warnings: [] });
+        return withDeploy(view, { ...context, ...build }, stored, { action: 'deploy' });
+      });
+    }
+    assert.deepEqual(changeTexts(app.rollBack()), ['web (built from aaaaaaa)']);
   });
 
   it('keeps a rotated secret and scaling', async () => {
