@@ -301,6 +301,7 @@ function apiCalls(dependencies: ControlApiDependencies) {
   const { store, nowMs, newId, newJoinToken, newUnlockKey, log, checkPlan } = dependencies;
   const context = (author = '', { commit, build, services }: DeploySource = {}): RuleContext => ({
     ...{ nowMs: nowMs(), newId, author, commit },
+    isLimited: checkPlan !== undefined,
     buildOf: (name) => build ?? services?.find(({ spec }) => spec.name === name)?.build,
   });
   const asStored = (service: Service) => withoutLogin(store.view().services.get(service.id) ?? service);

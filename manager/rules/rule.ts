@@ -24,6 +24,8 @@ export interface RuleContext {
   readonly newId: () => string;
   /** The name of the node that sent the request, if known. */
   readonly author?: string;
+  /** True if the changes are checked against the rights of the caller. */
+  readonly isLimited?: boolean;
   /** The git commit that the request deploys. */
   readonly commit?: string | undefined;
   /** Returns the build that the client made for the service with this name. */

@@ -155,7 +155,9 @@ export function rollBackStackRule(
 /** Returns the deploy with those before it that asked for a rollback, and whose place it took before they had one. */
 function withOvertaken(view: StoreView, failed: Deploy): readonly Deploy[] {
   const earlier = historyAround(view, failed).filter(({ number }) => number < failed.number);
-  const isOvertaken = ({ scope, rollbackOnFailure, wayBack, state, rollbackId }: Deploy) =>
+  const isOvertaken = ({ scope, rollbackOnFailure, wayBack, state, rollbackId, isLimited }: Deploy) =>
+    // An operator may have changed what a deployer must not change back.
+    (isLimited === true || failed.isLimited !== true) &&
     scope === 'stack' &&
     rollbackOnFailure &&
     wayBack === 'recorded' &&

@@ -205,6 +205,7 @@ export function newDeploy(view: StoreView, context: RuleContext, request: Deploy
     number: (historyAround(view, request).at(-1)?.number ?? 0) + 1,
     author,
     ...(commit !== undefined && { commit }),
+    ...(context.isLimited === true && { isLimited: true }),
     state: 'running',
     message: '',
     help: '',

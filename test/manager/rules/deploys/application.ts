@@ -40,10 +40,14 @@ export function openApplication() {
     wait();
     return view.deploys.get(id) ?? assert.fail('there is no deploy');
   };
-  const ruleOf = async (file: object, options: Partial<DeployStackRequest>) => {
+  const ruleOf = async (
+    file: object,
+    options: Partial<DeployStackRequest>,
+    by: Partial<RuleContext> = {},
+  ) => {
     const request = { ...(await requestOf(file)), ...options };
     return (current: StoreView, context: RuleContext) => {
-      const steps = deployStackSteps(current, context, request, new Map());
+      const steps = deployStackSteps(current, { ...context, ...by }, request, new Map());
       for (;;) {
         const { done, value } = steps.next();
         if (done) return value;
@@ -54,8 +58,8 @@ export function openApplication() {
     ...shop,
     wait,
     /** Returns the deploy as it is a minute later. */
-    deploy: async (file: object, options: Partial<DeployStackRequest> = {}) =>
-      ended(shop.ask(await ruleOf(file, options)).deployId),
+    deploy: async (file: object, options: Partial<DeployStackRequest> = {}, by?: Partial<RuleContext>) =>
+      ended(shop.ask(await ruleOf(file, options, by)).deployId),
     /** Returns what deploying the file would change. */
     plan: async (file: object) =>
       (await ruleOf(file, {}))(view, { nowMs: 0, newId: () => 'unstored' })

@@ -287,6 +287,17 @@ describe('a failed deploy that asked for a rollback', () => {
     assert.equal(createStandings(app.view, rollback)(web).kind, 'starting');
   });
 
+  for (const isLimited of [false, true]) {
+    it(`of ${isLimited ? 'a deployer leaves' : 'an operator takes back'} an operator's deploy that it has overtaken`, async () => {
+      const app = openApplication();
+      const web = (image: string, monitor = '5s') => ({ image, deploy: { update_config: { monitor } } });
+      await app.deploy({ services: { web: web('web:1'), agent: { image: 'agent:1', privileged: true } } });
+      await app.deploy({ services: { web: web('web:2', '5m'), agent: { image: 'agent:2' } } }, OR_BACK);
+      await app.deploy({ services: { web: web('web:crash') } }, OR_BACK, { isLimited });
+      assert.deepEqual(app.running(), [isLimited ? 'agent:2' : 'agent:1', 'web:1']);
+    });
+  }
+
   it('stays if it is the first', async () => {
     const app = openApplication();
     const { warnings } = await app.deploy(fileOf('unmigrated'), OR_BACK);
