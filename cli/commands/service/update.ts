@@ -179,6 +179,10 @@ async function scaleOne(context: Context, wanted: Scale): Promise<Service> {
   const { mode, autoscale } = service.spec;
   const replicas = autoscale !== undefined && 'replicas' in mode ? mode.replicas : wanted.replicas;
   context.terminal.writeOut(`${wanted.reference} scaled to ${replicas}\n`);
+  if (service.turn !== undefined)
+    context.terminal.writeError(
+      `${wanted.reference} gets its new version only after the services that it depends on\n`,
+    );
   if (autoscale !== undefined) {
     const sentence = formatChoice(autoscale, wanted.replicas, replicas);
     context.terminal.writeError(`${wanted.reference} ${sentence}\n`);

@@ -61,8 +61,20 @@ export function progressOfServices(
     const isOutdated = createOutdatedCheck(view, service, placement);
     const isReplaced = wasReplaced(view, service, question);
     const progress = assessProgress({ question, service, tasks, nodes, isOutdated, isReplaced });
+    if (view.deploys.get(service.turn?.deployId ?? '')?.state === 'awaiting-promotion')
+      return behindPromotion(progress, tasks);
     return { ...progress, note: earlierRunReason(view, service) ?? progress.note };
   });
+}
+
+/** Only a user ends the wait for a promotion, so the service has settled once its old version has its tasks. */
+function behindPromotion(progress: ServiceProgress, tasks: readonly Task[]): ServiceProgress {
+  if (progress.outcome !== 'waiting') return progress;
+  const wanted = tasks.filter(isWanted);
+  const running = wanted.filter(({ status }) => status.state === 'RUNNING').length;
+  const note = `${progress.note}; the deploy waits for skep service promote`;
+  const isSettled = wanted.length === 0 || running === progress.desired;
+  return isSettled ? { ...progress, note, running, outcome: 'settled' } : { ...progress, note };
 }
 
 /** Reports whether the service has lost what the operation changed in its tasks, before a version with that ran. */

@@ -5,6 +5,8 @@ import { filesOfTask } from '../../../../lib/services/file-versions.ts';
 import { createLoadRecorder } from '../../../../manager/dispatcher/core/load-recorder.ts';
 import { decideDeploys } from '../../../../manager/orchestrator/deploys.ts';
 import { reportDeploy } from '../../../../manager/rules/deploys/history.ts';
+import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
+import { progressOfServices } from '../../../../manager/rules/versions/service-progress.ts';
 import { routesOf } from '../../../../manager/rules/web/web-routes.ts';
 import { OR_BACK, openApplication, resultsOf } from './application.ts';
 
@@ -140,6 +142,27 @@ describe('a deploy', () => {
       assert.deepEqual(app.starts, Array(runs).fill('migrate api:unmigrated'));
       assert.throws(() => app.service('worker'), { code: 'NOT_FOUND' });
     }
+  });
+
+  it('lets the scaling of a service end that waits behind a promotion', async () => {
+    const app = openApplication();
+    const deploy = { 'x-canary': { steps: '50%', promote: 'manual' } };
+    const fileOf = (tag: string) => ({
+      services: { api: { image: `api:${tag}`, deploy }, web: { image: `web:${tag}`, depends_on: ['api'] } },
+    });
+    await app.deploy(fileOf('1'));
+    const { id } = await app.deploy(fileOf('2'));
+    const spec = { ...app.service('web').spec, mode: { kind: 'replicated', replicas: 2 } } as const;
+    const request = { reference: 'app_web', version: 0, rollback: false, spec };
+    const progress = () =>
+      progressOfServices(app.view, [{ serviceId: app.service('web').id, operation: 'update' }])[0];
+    app.store((view, context) => updateServiceRule(view, context, request));
+    assert.equal(progress()?.outcome, 'waiting');
+    assert.deepEqual(
+      [app.stateOf(id), progress()?.outcome, progress()?.running],
+      ['awaiting-promotion', 'settled', 2],
+    );
+    assert.match(progress()?.note ?? '', /app_api.*skep service promote/);
   });
 
   it('reloads a config only after the migration', async () => {
