@@ -7,6 +7,7 @@ import { createStandings } from '../../../../manager/rules/deploys/standing.ts';
 import { removeFileRule, updateFileRule } from '../../../../manager/rules/files/file-rules.ts';
 import { removeServiceRule, updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
 import { storeService } from '../../../../manager/rules/services/store-service.ts';
+import { newStatus } from '../../../../manager/rules/stacks/repository-rules.ts';
 import { removeStackRule } from '../../../../manager/rules/stacks/stack-rules.ts';
 import { replaceSpec } from '../../../../manager/rules/versions/service-revisions.ts';
 import { OR_BACK, openApplication } from './application.ts';
@@ -210,7 +211,13 @@ it('the rollback of a service warns of a repository that would undo it', async (
   const warningsWith = (suspended: boolean) => {
     const source = { name: 'app', url: '/app.git', branch: '', path: '', secret: '', intervalMs: 60_000 };
     const spec = { ...source, selfHeal: true, prune: false, suspended };
-    const object = { kind: 'repository', ...newObject({ nowMs: 0, newId: () => 'r1' }), spec } as const;
+    const object = {
+      kind: 'repository',
+      ...newObject({ nowMs: 0, newId: () => 'r1' }),
+      spec,
+      status: newStatus(0),
+      syncRequests: 0,
+    } as const;
     app.store(() => ({ changes: [{ kind: 'put', object }], result: undefined }));
     const request = { reference: 'app_web', version: 0, rollback: true };
     return app.ask((view, context) => updateServiceRule(view, context, request)).warnings.join();
