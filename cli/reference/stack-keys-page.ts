@@ -78,11 +78,9 @@ function meaningOf({ note, help = '', input }: Setting): string {
 }
 
 function composeKeys(): string {
-  const rows = SETTINGS.filter(({ key, yaml }) => key !== undefined && yaml === undefined).map((setting) => [
-    code(setting.key ?? ''),
-    flagCell(setting),
-    meaningOf(setting),
-  ]);
+  const rows = SETTINGS.filter(
+    ({ key, yaml }) => key !== undefined && (yaml === undefined || !key.includes('.')),
+  ).map((setting) => [code(setting.key ?? ''), flagCell(setting), meaningOf(setting)]);
   const older = Object.entries(OLDER_LIMITS).map(([key, [, instead]]) => [
     code(key),
     '',

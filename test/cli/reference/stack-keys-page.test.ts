@@ -22,9 +22,10 @@ describe('the page with the keys of stack files', () => {
         names.reduce<Schema | undefined>((outer, name) => outer?.keys?.[name], service),
         key,
       );
-      const heading = yaml === undefined ? '## Services' : `### ${names.slice(0, -1).join('.')}`;
+      const isInServices = yaml === undefined || names.length === 1;
+      const heading = isInServices ? '## Services' : `### ${names.slice(0, -1).join('.')}`;
       const section = page.split(/^(?=#)/m).find((text) => text.startsWith(`${heading}\n`));
-      assert.ok(section?.includes(`| \`${yaml === undefined ? key : names.at(-1)}\` |`), key);
+      assert.ok(section?.includes(`| \`${isInServices ? key : names.at(-1)}\` |`), key);
     }
   });
 });
