@@ -320,7 +320,7 @@ describe('the services of a restore', () => {
       });
       return plan(
         oldWith({}, { ...others, specVersion: 9, spec: { ...spec, task: { ...once } } }, done),
-        ONE_NEW,
+        [...NEW, host('x', [], { spec: { role: 'manager' } })],
         { emptyVolumes },
       );
     };

@@ -10,6 +10,7 @@ import { storeService } from '../../../../manager/rules/services/store-service.t
 import { newStatus } from '../../../../manager/rules/stacks/repository-rules.ts';
 import { removeStackRule } from '../../../../manager/rules/stacks/stack-rules.ts';
 import { replaceSpec } from '../../../../manager/rules/versions/service-revisions.ts';
+import { nodeImage } from '../../api/cluster-samples.ts';
 import { OR_BACK, openApplication } from './application.ts';
 
 const PRUNE = { prune: true };
@@ -57,9 +58,14 @@ describe('the rollback of a stack', () => {
   it('names the commit of the built image to which it returns', async () => {
     const app = openApplication();
     await app.deploy({ services: { web: { image: 'web:latest' } } });
+    const idOf = (digit: string) => `sha256:${digit.repeat(64)}`;
+    const node = app.view.nodes.get('n1') ?? assert.fail();
+    const images = ['a', 'b'].map((digit) => nodeImage(idOf(digit)));
+    const object = { ...node, description: { ...(node.description ?? assert.fail()), images } };
+    app.store(() => ({ changes: [{ kind: 'put', object }], result: undefined }));
     for (const digit of ['a', 'b']) {
       const { spec } = app.service('web');
-      const container = { ...spec.task.container, imageId: `sha256:${digit.repeat(64)}` };
+      const container = { ...spec.task.container, imageId: idOf(digit) };
       const service = replaceSpec(app.service('web'), { ...spec, task: { ...spec.task, container } });
       const build = { commit: digit.repeat(40), buildOf: () => ({ durationMs: 1, log: '', isCut: false }) };
       app.ask((view, context) => {

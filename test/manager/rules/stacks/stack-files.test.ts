@@ -79,7 +79,7 @@ describe('the secrets and configs of a stack', () => {
     );
   });
 
-  it('are removed with prune when no service can roll back to them', async () => {
+  it('are removed with prune when no rollback needs them', async () => {
     const { deploy } = await openShop();
     const key = secret('shop_key', 'sesame');
     await deploy(shop([withSecret('shop_web', 'shop_key')], [key]));
@@ -89,9 +89,11 @@ describe('the secrets and configs of a stack', () => {
       'service shop_web unchanged',
       'secret shop_key unchanged',
     ]);
+    await deploy(shop(without, [secret('shop_unused', 'mine')]));
     assert.deepEqual(await deploy(shop([], [], true)), [
       'service shop_web removed',
-      'secret shop_key removed',
+      'secret shop_key unchanged',
+      'secret shop_unused removed',
     ]);
   });
 
