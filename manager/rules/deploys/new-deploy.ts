@@ -2,10 +2,10 @@
 
 import { newObject } from '../../../lib/domain/new-object.ts';
 import type {
+  BuildOrigin,
   Deploy,
   DeployPart,
   DeployRecord,
-  ImageOrigin,
   RecordedService,
   Service,
   ServiceSpec,
@@ -52,7 +52,7 @@ function originOf(
   view: StoreView,
   { buildOf, commit, nowMs }: RuleContext,
   service: Service,
-): ImageOrigin | undefined {
+): BuildOrigin | undefined {
   const { imageId } = mainContainerOf(service.spec.task);
   if (imageId === undefined) return undefined;
   if (buildOf?.(service.spec.name) !== undefined)
