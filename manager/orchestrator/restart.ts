@@ -12,6 +12,7 @@ import { mayRestart } from '../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { createPlacementCheck } from '../rules/placement/placement-check.ts';
+import { isLastOfEarlierRun } from '../rules/versions/earlier-run.ts';
 import {
   createOutdatedCheck,
   differsBeyondConstraints,
@@ -135,11 +136,12 @@ function restartSlot(scope: SlotPass): void {
   const others = slot.wanted.filter((task) => !stopped.includes(task) && !delayed.includes(task));
   const replaced = taskToReplace(scope, stopped, others);
   if (replaced !== undefined && mayRestart(replaced) && isNodeAvailable(view, service, replaced)) {
-    put(pass, replacement(scope, replaced, stopped, others));
+    if (!isLastOfEarlierRun(view, service, replaced))
+      put(pass, replacement(scope, replaced, stopped, others));
     return;
   }
   const [current] = others;
-  if (current === undefined || !others.every(isLeaving)) return;
+  if (current === undefined || !others.every(isLeaving) || isLastOfEarlierRun(view, service, current)) return;
   // A failed successor is retried with increasing delays while the current task must leave its node.
   const failed = lost.findLast((task) => isOutdated(task) === isOutdated(current));
   if (failed !== undefined || moves.mayBegin())

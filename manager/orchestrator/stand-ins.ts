@@ -3,6 +3,7 @@ import { hasReached, isTerminal, isWanted, type Node, type Task } from '../../li
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { mayRestart } from '../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
+import { isLastOfEarlierRun } from '../rules/versions/earlier-run.ts';
 import { differsBeyondConstraints } from '../rules/versions/outdated.ts';
 import type { Decide } from '../store/store.ts';
 import { isAbsent, isGivenUp, isReplacedEarly, mayHaveStandIn, outlastsNode } from './absent-nodes.ts';
@@ -119,7 +120,7 @@ function takesOver(scope: ServicePass, original: Task, standIn: Task): boolean {
 
 function needsStandIn(scope: ServicePass, task: Task, node: Node, hasStandIn: boolean): boolean {
   const { view, service } = scope;
-  if (!isAbsent(node)) return false;
+  if (!isAbsent(node) || isLastOfEarlierRun(view, service, task)) return false;
   if (isGivenUp(scope, node)) return outlastsNode(scope, task, node);
   if (!isReplacedEarly(view, service, task, node)) return false;
   if (hasStandIn) return true;

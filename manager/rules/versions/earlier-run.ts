@@ -10,6 +10,7 @@ import { isSameName } from '../../../lib/text/same-name.ts';
 import { formatDuration } from '../../../lib/text/units.ts';
 import type { StoreView } from '../../store/store.ts';
 import { differsBeyondConstraints } from './outdated.ts';
+import { phaseOf } from './phase.ts';
 
 /** The change may also have removed the dependency, so previous specifications count. */
 function isAwaited({ services }: StoreView, name: string): boolean {
@@ -20,7 +21,9 @@ function isAwaited({ services }: StoreView, name: string): boolean {
   return [...services.values()].some(({ spec, previousSpec }) => awaits(spec) || awaits(previousSpec));
 }
 
-function isAtWork({ nodes }: StoreView, { desiredState, status, nodeId }: Task): boolean {
+function isAtWork({ nodes }: StoreView, { desiredState, status, nodeId, standsInFor }: Task): boolean {
+  // A stand-in counts once it has taken over its slot, which the wait would prevent.
+  if (standsInFor !== undefined) return false;
   if (desiredState !== 'RUNNING' || (status.state !== 'STARTING' && status.state !== 'RUNNING')) return false;
   const node = nodes.get(nodeId);
   return node !== undefined && node.status.state !== 'down' && node.spec.availability !== 'drain';
@@ -38,6 +41,17 @@ export function earlierRunOf(view: StoreView, service: Service): readonly Task[]
       : task.spec.restart.condition !== 'any' && differsBeyondConstraints(service, task);
   const tasks = view.tasksOfService(id).filter((task) => isAtWork(view, task) && isEarlier(task));
   return tasks.length > 0 && isAwaited(view, spec.name) ? tasks : [];
+}
+
+/** Reports whether the current version follows this task of an earlier run, which therefore does not start again. */
+export function isLastOfEarlierRun(view: StoreView, service: Service, task: Task): boolean {
+  const { spec, runs } = service;
+  if (!runsOnce(spec) || runs !== undefined || task.runningSinceMs === undefined) return false;
+  return (
+    differsBeyondConstraints(service, task) &&
+    ['steady', 'updating', 'rolling-back'].includes(phaseOf(service).kind) &&
+    isAwaited(view, spec.name)
+  );
 }
 
 /** Returns when such a task is stopped after all; undefined for never. Further deploys do not extend its time. */

@@ -28,7 +28,11 @@ function migratedShop(mode: ServiceMode, settings: Partial<ServiceSpec> = {}) {
   const blank = blankServiceSpec('migrate', mode, 'app:1');
   const container = { ...blank.task.container, args: ['migrate'] };
   const restart = { ...blank.task.restart, condition: 'none' } as const;
-  const first = { ...blank, task: { ...blank.task, container, restart } };
+  const first = {
+    ...blank,
+    update: { ...blank.update, deadlineMs: 20_000 },
+    task: { ...blank.task, container, restart },
+  };
   shop.create(first);
   shop.create(
     shopSpec({ dependsOn: { items: [{ service: 'migrate', condition: 'completed' }] }, ...settings }),
@@ -80,7 +84,6 @@ for (const mode of MODES) {
         );
         shop.starts.length = 0;
         shop.rollBackJob();
-        shop.moveClock(600_000);
         shop.wait();
         assert.deepEqual([shop.starts, shop.outcome()], [[], 'settled']);
         shop.migrate('app:2');

@@ -116,6 +116,26 @@ for (const [form, settings] of Object.entries(MIGRATIONS)) {
       assert.deepEqual(app.starts, ['migrate db:slow', 'migrate db:4', 'api:4', 'web:4']);
     });
 
+    for (const loss of ['down', 'drained']) {
+      it(`neither awaits nor repeats an earlier run whose node is ${loss}`, async () => {
+        const app = await deployed();
+        await app.deploy(fileOf('slow'));
+        const { id } = await app.deploy(fileOf('3'));
+        const { nodeId } = app.view.tasksOfService(app.service('migrate').id).at(-1) ?? assert.fail();
+        const node = app.view.nodes.get(nodeId) ?? assert.fail();
+        const object: typeof node =
+          loss === 'down'
+            ? { ...node, status: { ...node.status, state: 'down' } }
+            : { ...node, spec: { ...node.spec, availability: 'drain' } };
+        app.ask(() => ({ changes: [{ kind: 'put', object }], result: undefined }));
+        assert.equal(app.stateOf(id), 'succeeded');
+        assert.deepEqual(
+          app.starts.filter((start) => start.startsWith('migrate')),
+          ['migrate db:slow', 'migrate db:3'],
+        );
+      });
+    }
+
     it('stops an earlier run at once if nothing awaits it', async () => {
       const app = openApplication();
       for (const tag of ['slow', '2'])
