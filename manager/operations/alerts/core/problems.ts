@@ -8,9 +8,10 @@ import { listRoutes, obstacleFor, unreachableServices } from '../../../../lib/in
 import { whyLabelsUnserved } from '../../../../lib/ingress/unserved-labels.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
 import { isCommandJob } from '../../../../lib/services/deploy-commands.ts';
-import { failureText, standingFailure } from '../../../../lib/services/deploy-results.ts';
+import { failureText, lastRequested, standingFailure } from '../../../../lib/services/deploy-results.ts';
 import { isScaledToZero, labelOwner } from '../../../../lib/services/own-proxies.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
+import { isSameName } from '../../../../lib/text/same-name.ts';
 import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { waysOut, whyLost } from '../../../rules/volumes/volume-places.ts';
 import { nameOfCertificate } from '../../../rules/web/certificate-rules.ts';
@@ -170,6 +171,26 @@ function stackCondition(view: StoreView, stack: string, others: readonly Conditi
   };
 }
 
+function isAwaitedAsCompleted({ services }: StoreView, name: string): boolean {
+  return [...services.values()].some(({ spec }) =>
+    spec.dependsOn?.items.some(
+      ({ service, condition }) => condition === 'completed' && isSameName(service, name),
+    ),
+  );
+}
+
+/** A failed deploy explains the versions that it kept from starting, and why its migration has no task. */
+function withDeployAsCause(view: StoreView, condition: Condition): Condition {
+  const { kind, serviceId = '', causedBy } = condition;
+  const deploy = lastRequested(view.deploysBy.ofService(serviceId));
+  if (causedBy !== undefined || deploy?.state !== 'failed' || deploy.scope !== 'stack') return condition;
+  const part = deploy.parts.find(({ id }) => id === serviceId);
+  const isExplained = part?.isCause
+    ? kind === 'no-tasks' && isAwaitedAsCompleted(view, part.name)
+    : kind === 'update-withdrawn' && part?.result === 'old';
+  return isExplained ? { ...condition, causedBy: about('stack', deploy.stack).key } : condition;
+}
+
 /** Routes that are left to another proxy are no problem, unless that proxy is gone or scaled to zero. */
 function routeConditions(view: StoreView): readonly Condition[] {
   const onWeb = view.servicesBy.onWeb();
@@ -321,7 +342,7 @@ function conditionsOf(view: StoreView, nowMs: number): readonly Condition[] {
     ...[...view.nodes.values()].map(behindCondition),
     quorumCondition(view),
     ...[...view.volumes.values()].map((volume) => volumeCondition(view, volume)),
-    ...reported,
+    ...reported.map((condition) => withDeployAsCause(view, condition)),
     ...[...stacks].map((stack) => stackCondition(view, stack, reported)),
     ...backupConditions(view),
     ...routeConditions(view),

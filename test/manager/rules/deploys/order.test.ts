@@ -3,6 +3,7 @@ import { describe, it } from 'node:test';
 import { versionsText } from '../../../../lib/services/deploy-results.ts';
 import { filesOfTask } from '../../../../lib/services/file-versions.ts';
 import { createLoadRecorder } from '../../../../manager/dispatcher/core/load-recorder.ts';
+import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
 import { decideDeploys } from '../../../../manager/orchestrator/deploys.ts';
 import { reportDeploy } from '../../../../manager/rules/deploys/history.ts';
 import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
@@ -36,6 +37,14 @@ for (const [form, settings] of Object.entries(MIGRATIONS)) {
       const app = await deployed();
       assert.equal((await app.deploy(fileOf('2'))).state, 'succeeded');
       assert.deepEqual(app.starts, ['migrate db:2', 'api:2', 'web:2']);
+    });
+
+    it('gives one message if it fails', async () => {
+      const app = await deployed();
+      const { endedAtMs = 0 } = await app.deploy(fileOf('unmigrated'));
+      const { problems } = findProblems(app.view, endedAtMs + 600_000);
+      const told = problems.filter(({ causedBy, stack }) => causedBy === undefined && stack === 'app');
+      assert.equal(told.length, 1, told.map(({ summary }) => summary).join());
     });
 
     it('waits for it through a service that does not change', async () => {
