@@ -19,6 +19,8 @@ const WORKING_SHARE = 0.25;
 /** A program may answer with errors while it starts: for this time, or for half of a longer monitor time. */
 const WARM_UP_MS = 5_000;
 const CHECK_PERIOD_MS = 1_000;
+/** The time after the monitor time in which a version whose first requests have failed may get enough for a verdict. */
+const MAX_DOUBT_MS = 60_000;
 
 function isFailing({ requests, errors }: Answers): boolean {
   return errors >= requests * FAILING_SHARE;
@@ -78,16 +80,42 @@ export function judgeRequests(
   return `the new version failed ${last.errors} of its last ${last.requests} requests, and the old one did not`;
 }
 
+function isInDoubt(last: Answers): boolean {
+  return last.requests > 0 && last.requests < MIN_REQUESTS && isFailing(last);
+}
+
+/** Reports whether an update whose monitor time ended at `doneAtMs` has to go on for {@link judgeRequests}. */
+export function needsMoreRequests(
+  { pass, view, context: { loads, nowMs }, service }: ServicePass,
+  isOutdated: OutdatedCheck,
+  doneAtMs: number,
+): boolean {
+  const window = isWatchedUpdate(service) ? loads?.get(service.id) : undefined;
+  if (window === undefined || nowMs >= doneAtMs + MAX_DOUBT_MS) return false;
+  const tasks = view.tasksOfService(service.id);
+  if (
+    !isInDoubt(
+      lastAnswersOf(
+        window,
+        tasks.filter((task) => !isOutdated(task) && isRunning(task)),
+      ),
+    )
+  )
+    return false;
+  wakeAt(pass, nowMs + CHECK_PERIOD_MS);
+  return service.hasFailedRequests === true || hasWorked(window, tasks.filter(isOutdated), doneAtMs);
+}
+
 /** Watches a site for its monitor time from `sinceMs` on, without an old version to compare it with. */
 export function judgeNewSite(
   { pass, view, context, service }: ServicePass,
   sinceMs: number,
 ): { readonly isWatching: boolean; readonly failure?: string } {
-  const untilMs = sinceMs + service.spec.update.monitorMs;
-  const isWatching = context.nowMs < untilMs;
-  if (isWatching) wakeAt(pass, Math.min(untilMs, context.nowMs + CHECK_PERIOD_MS));
   const window = context.loads?.get(service.id);
   const last = window && lastAnswersOf(window, view.tasksOfService(service.id).filter(isRunning));
+  const untilMs = sinceMs + service.spec.update.monitorMs + (last && isInDoubt(last) ? MAX_DOUBT_MS : 0);
+  const isWatching = context.nowMs < untilMs;
+  if (isWatching) wakeAt(pass, Math.min(untilMs, context.nowMs + CHECK_PERIOD_MS));
   if (last === undefined || last.requests < MIN_REQUESTS || !isFailing(last)) return { isWatching };
   return { isWatching, failure: `it failed ${last.errors} of its last ${last.requests} requests` };
 }

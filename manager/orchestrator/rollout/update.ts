@@ -47,7 +47,7 @@ import {
   slotPhase,
   withListening,
 } from '../slots.ts';
-import { judgeRequests } from './failing-requests.ts';
+import { judgeRequests, needsMoreRequests } from './failing-requests.ts';
 import { countLateStarts, replaceOldTasks } from './handover.ts';
 import { beginRelease } from './releases.ts';
 import { startsBeside } from './succession.ts';
@@ -304,11 +304,8 @@ function pause(pass: Pass, service: Service, message: string): void {
 }
 
 /** Monitors the last slots for one more monitor time, then completes the update. */
-function finish(
-  { pass, context, service }: ServicePass,
-  progress: readonly SlotProgress[],
-  isOutdated: OutdatedCheck,
-): void {
+function finish(scope: ServicePass, progress: readonly SlotProgress[], isOutdated: OutdatedCheck): void {
+  const { pass, context, service } = scope;
   const policy = activePolicy(service);
   const kind = service.updateStatus?.state === 'rollback_started' ? 'rollback' : 'update';
   if (progress.some((entry) => entry.state === 'retrying')) {
@@ -331,6 +328,10 @@ function finish(
   if (settled.length > 0 && context.nowMs < doneAtMs) {
     wakeAt(pass, doneAtMs);
     showProgress(pass, service, undefined);
+    return;
+  }
+  if (needsMoreRequests(scope, isOutdated, doneAtMs)) {
+    showProgress(pass, service, 'the first requests have failed; waiting for more');
     return;
   }
   const state = kind === 'rollback' ? 'rollback_completed' : 'completed';

@@ -18,6 +18,7 @@ interface Trial {
   readonly last?: Counts;
   readonly duringUpdate?: Counts;
   readonly afterMs?: number;
+  readonly replicas?: 1 | 2;
   readonly update?: Partial<UpdatePolicy>;
 }
 
@@ -26,13 +27,13 @@ function listOf(counts: Counts) {
 }
 
 function serviceAfter(
-  { last, duringUpdate = {}, afterMs = 5_000, update }: Trial,
+  { last, duringUpdate = {}, afterMs = 5_000, replicas = 2, update }: Trial,
   earlier?: Service,
 ): Service {
   const first =
     earlier ??
     service({
-      mode: { kind: 'replicated', replicas: 2 },
+      mode: { kind: 'replicated', replicas },
       update: { monitorMs: 5_000, ...update },
     });
   const ingress = { ...BLANK_INGRESS, routes: [{ host: 'a.test', path: '', port: 80 }] };
@@ -40,8 +41,12 @@ function serviceAfter(
   const store = modelStore([
     node('n1'),
     { ...web, updateStatus: { state: 'updating', startedAtMs: START_MS, message: '' } },
-    { ...task('replaced', first, { slot: 1, nodeId: 'n1' }), runningSinceMs: 1, desiredState: 'SHUTDOWN' },
-    { ...task('old', first, { slot: 2, nodeId: 'n1' }), runningSinceMs: 1 },
+    {
+      ...task('replaced', first, { slot: 1, nodeId: 'n1', state: 'SHUTDOWN' }),
+      runningSinceMs: 1,
+      desiredState: 'SHUTDOWN',
+    },
+    ...(replicas === 1 ? [] : [{ ...task('old', first, { slot: 2, nodeId: 'n1' }), runningSinceMs: 1 }]),
     { ...task('new', web, { slot: 1, nodeId: 'n1' }), createdAtMs: START_MS, runningSinceMs: START_MS },
   ]);
   const nowMs = START_MS + afterMs;
@@ -83,6 +88,15 @@ describe('a rolling update whose version fails requests', () => {
 
   it('fails also if it replaces a version that has failed so', () => {
     assert.equal(stateAfter({ last: { replaced: [10, 10] } }, serviceAfter({})), 'paused');
+  });
+
+  it('is watched for longer while its few requests have all failed', () => {
+    const stateWith = (errors: number, afterMs: number) =>
+      stateAfter({ replicas: 1, afterMs, last: { new: [errors, 4] } });
+    assert.deepEqual(
+      [stateWith(4, 6_000), stateWith(3, 6_000), stateWith(4, 70_000)],
+      ['updating', 'completed', 'completed'],
+    );
   });
 
   for (const [name, trial] of Object.entries(HARMLESS))
