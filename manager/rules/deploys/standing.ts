@@ -22,6 +22,8 @@ import { progressOfServices } from '../versions/service-progress.ts';
 
 /** A task counts once it has run for this long. */
 export const STABLE_MS = 1_000;
+/** The crashes in a row after which a new service no longer keeps a removed one away. */
+const MAX_SUCCESSOR_CRASHES = 4;
 
 export type Standing =
   /** `stableAtMs` may be in the future. */
@@ -149,6 +151,22 @@ function crashSince(sinceMs: number, service: Service, tasks: readonly Task[]): 
   );
 }
 
+/** Other new services get more time, because they may crash until their database has started. */
+function crashOfSuccessor(
+  { action, parts }: Deploy,
+  part: DeployPart,
+  tasks: readonly Task[],
+): Task | undefined {
+  if (action !== 'deploy' || part.change !== 'created') return undefined;
+  const isLooping = tasks.some(
+    (task) =>
+      isWanted(task) && !isRunning(task) && (task.restarts?.quickFailures ?? 0) >= MAX_SUCCESSOR_CRASHES,
+  );
+  return isLooping && parts.some(({ kind, change }) => kind === 'service' && change === 'removed')
+    ? tasks.findLast(hasFailed)
+    : undefined;
+}
+
 /** A task that follows a crash may only be on its way to the next one. */
 function stableAtMsOf({ spec }: Service, tasks: readonly Task[], isMonitored: boolean): number {
   let atMs = 0;
@@ -231,7 +249,7 @@ function standingOf(
     jobOf(service.spec) === undefined
   )
     return { kind: 'returning' };
-  const crashed = crashSince(startedAtMsOf(deploy), service, tasks);
+  const crashed = crashSince(startedAtMsOf(deploy), service, tasks) ?? crashOfSuccessor(deploy, part, tasks);
   if (crashed !== undefined)
     return { kind: 'failed', message: `task ${taskName(crashed)} failed: ${taskReason(crashed)}`, help: '' };
   const { spec, release, deployment } = service;

@@ -4,10 +4,9 @@ import { openApplication } from './application.ts';
 
 const SITE = { 'x-ingress': { domains: ['shop.test:80'] } };
 
-/** Returns the deploy after its time limit. */
+/** Returns the deploy after a few crashes. */
 async function pruneAndWait(app: ReturnType<typeof openApplication>, file: object) {
   const { id } = await app.deploy(file, { prune: true });
-  app.moveClock(3_600_000);
   app.wait();
   app.wait();
   return app.view.deploys.get(id) ?? assert.fail('there is no deploy');
