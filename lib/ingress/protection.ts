@@ -86,7 +86,7 @@ export function lostProtections(before: RouteTable, after: RouteTable): readonly
   return [...[...sites].map(([loss, names]) => `${loss} ${shortList([...names])}`), ...more];
 }
 
-function refusalOf({ rules }: ServiceRoutes, { name, matches, refusal }: WebRoute): string {
+export function refusalOf({ rules }: ServiceRoutes, { name, matches, refusal }: WebRoute): string {
   const sites = [...new Set(matches.map(siteOf))];
   const subject = sites.length > 0 ? shortList(sites) : rules.get(name) || 'a site';
   return `${subject} will not be served${rules.has(name) ? ` (router ${name})` : ''}: ${refusal}`;

@@ -22,10 +22,12 @@ import {
   isTakenBack,
   progressOfPart,
   STABLE_MS,
+  type Standings,
   startedAtMsOf,
   succeedingSites,
   successionAtMs,
 } from '../rules/deploys/standing.ts';
+import { whyStopped } from '../rules/deploys/stopped-routes.ts';
 import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
 import { addChanges, createPass, isFull, put, remove, toDecision, waitsUntil, wakeAt } from './pass.ts';
@@ -65,7 +67,7 @@ export const decideDeploys: Decide = (view, context, focus) => {
       put(pass, { ...deploy, updatedAtMs: context.nowMs });
     } else if (mayWrite) {
       const { length } = pass.budget.changes;
-      advance({ pass, view, context, deploy, standingOf: createStandings(view, deploy) });
+      advance({ pass, view, context, deploy, standingOf: standingsWithRoutes(view, deploy, context.nowMs) });
       hasOtherChanges = pass.budget.changes
         .slice(length)
         .some((change) => change.kind === 'remove' || change.object.id !== deploy.id);
@@ -73,6 +75,22 @@ export const decideDeploys: Decide = (view, context, focus) => {
   }
   return toDecision(pass);
 };
+
+/** Routes are judged when their service runs, because Docker's client may send a middleware with its next call. */
+function standingsWithRoutes(view: StoreView, deploy: Deploy, nowMs: number): Standings {
+  const standingOf = createStandings(view, deploy);
+  const reasons = new Map(
+    deploy.parts.flatMap((part) => (part.stoppedRoutes ? [[part.id, whyStopped(view, part)]] : [])),
+  );
+  return (part) => {
+    const [standing, message] = [standingOf(part), reasons.get(part.id)];
+    if (message === undefined || standing.kind !== 'running') return standing;
+    const stableAtMs = Math.max(standing.stableAtMs, startedAtMsOf(deploy) + STABLE_MS);
+    return nowMs < stableAtMs
+      ? { kind: 'running', stableAtMs }
+      : { kind: 'failed', message, help: 'skep ingress ls shows all routes' };
+  };
+}
 
 function hasOwner({ services, stacks }: StoreView, history: readonly Deploy[]): boolean {
   if (history.some(({ parts }) => parts.some(({ id }) => services.has(id)))) return true;

@@ -29,6 +29,7 @@ import { newestFiles } from '../files/file-users.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { phaseOf } from '../versions/phase.ts';
 import { isUnproven, outcomeOf } from '../versions/service-revisions.ts';
+import { withStoppedRoutes } from './stopped-routes.ts';
 
 /** A deploy comes on top of the limit of a log entry, and both have to fit into a request to etcd. */
 const MAX_RECORD_BYTES = 192 * 1_024;
@@ -198,6 +199,7 @@ export function newDeploy(view: StoreView, context: RuleContext, request: Deploy
   const timeoutMs = rollbackOnFailure?.timeoutMs ?? 0;
   if (!Number.isFinite(timeoutMs) || timeoutMs < 0)
     throw invalidArgument(`the timeout of a deploy must be a duration, not ${timeoutMs}`);
+  const judged = request.action === 'deploy' ? withStoppedRoutes(view, parts, serviceAfter) : parts;
   return {
     kind: 'deploy',
     ...newObject(context),
@@ -210,7 +212,7 @@ export function newDeploy(view: StoreView, context: RuleContext, request: Deploy
     message: '',
     help: '',
     warnings: [],
-    parts: parts.map((part) => {
+    parts: judged.map((part) => {
       const service = part.kind === 'service' ? serviceAfter(part.id) : undefined;
       return service === undefined ? part : describedPart(view, context, part, service);
     }),

@@ -108,7 +108,8 @@ export function asDeploy(
   const asked = newDeploy(view, context, { ...request, serviceAfter });
   const awaited = new Map(awaitedParts(asked).map((part) => [part.id, part]));
   const standingOf = createStandings(draft.view, asked);
-  const isDone = (part: DeployPart | undefined) => part === undefined || isStable(standingOf(part), nowMs);
+  const isDone = (part: DeployPart | undefined) =>
+    part === undefined || (part.stoppedRoutes === undefined && isStable(standingOf(part), nowMs));
   const isRunning = () => [...awaited.values()].every((part) => part.change === 'unchanged' && isDone(part));
   const hasRemovals = !removesAtOnce && request.parts.some((part) => part.change === 'removed');
   const staying = hasRemovals && !isRunning() ? stayingIds(view, change) : new Set<string>();

@@ -1,0 +1,60 @@
+// A route with a mistake is stored and gets no requests. That fails a deploy only if it takes a site away.
+
+import type { Change, DeployPart, Service } from '../../../lib/domain/objects.ts';
+import { isWebService } from '../../../lib/ingress/ingress.ts';
+import { refusalOf } from '../../../lib/ingress/protection.ts';
+import type { RouteTable, ServiceRoutes } from '../../../lib/ingress/route-table.ts';
+import type { StoreView } from '../../store/store.ts';
+import { routesOf, whyLabelsUnservedIn } from '../web/web-routes.ts';
+
+/** Labels that are meant for another proxy do not count. */
+function routeNamesOf(service: ServiceRoutes | undefined, servesLabels: boolean) {
+  const routes = service?.web.routes.filter(({ name }) => servesLabels || !service.rules.has(name)) ?? [];
+  return {
+    served: routes.flatMap(({ name, refusal }) => (refusal === undefined ? name : [])),
+    refused: routes.flatMap(({ name, refusal }) => (refusal === undefined ? [] : name)),
+  };
+}
+
+/** Returns the parts with the routes that they stop, or that an earlier deploy has stopped and they do not repair. */
+export function withStoppedRoutes(
+  view: StoreView,
+  parts: readonly DeployPart[],
+  serviceAfter: (id: string) => Service | undefined,
+): readonly DeployPart[] {
+  if (!parts.flatMap(({ id }) => view.services.get(id) ?? []).some(({ spec }) => isWebService(spec)))
+    return parts;
+  const changes = parts.flatMap(({ kind, id, change }): Change[] => {
+    const object = kind === 'service' && change !== 'unchanged' ? serviceAfter(id) : undefined;
+    if (object === undefined) return [];
+    return [change === 'removed' ? { kind: 'remove', objectKind: 'service', id } : { kind: 'put', object }];
+  });
+  const later = routesOf(view, changes);
+  const servesLabels = (whyLabelsUnservedIn(view) ?? whyLabelsUnservedIn(view, changes)) === undefined;
+  let earlier: RouteTable | undefined;
+  return parts.map((part) => {
+    const { served, refused } = routeNamesOf(later.get(part.id), servesLabels);
+    if (refused.length === 0) return part;
+    earlier ??= routesOf(view);
+    const last = view.deploysBy
+      .ofService(part.id)
+      .at(-1)
+      ?.parts.find(({ id }) => id === part.id);
+    const before = routeNamesOf(earlier.get(part.id), servesLabels);
+    const expected = [...before.served, ...(last?.stoppedRoutes?.items ?? [])];
+    const mayBeRenamed = expected.some((name) => !served.includes(name) && !refused.includes(name));
+    const items = refused.filter(
+      (name) => expected.includes(name) || (mayBeRenamed && !before.refused.includes(name)),
+    );
+    return items.length === 0 ? part : { ...part, stoppedRoutes: { items } };
+  });
+}
+
+/** Returns why one of these routes is not served; undefined if all are again, as when a middleware has arrived. */
+export function whyStopped(view: StoreView, { id, stoppedRoutes }: DeployPart): string | undefined {
+  const service = stoppedRoutes && routesOf(view).get(id);
+  const route = service?.web.routes.find(
+    ({ name, refusal }) => refusal !== undefined && stoppedRoutes?.items.includes(name),
+  );
+  return service && route && refusalOf(service, route);
+}

@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { OR_BACK, openApplication } from './application.ts';
+
+function fileOf(tag: string, middlewares: readonly string[] = [], domain = 'shop.test:80') {
+  return {
+    services: {
+      api: { image: `api:${tag}`, 'x-ingress': { domains: [domain], middlewares } },
+      web: { image: `web:${tag}`, depends_on: ['api'] },
+    },
+  };
+}
+
+describe('a deploy with a route that cannot be served', () => {
+  for (const domain of ['shop.test:80', 'other.test:80']) {
+    it(`fails if the site was served, until it is repaired at ${domain}`, async () => {
+      const app = openApplication();
+      await app.deploy(fileOf('1'));
+      for (const attempt of ['first', 'repeated']) {
+        const { state, message } = await app.deploy(fileOf('2', ['typo'], domain));
+        assert.equal(state, 'failed', attempt);
+        assert.match(message, /^service app_api: \w+\.test will not be served: .*typo/);
+      }
+      assert.ok(!app.starts.includes('web:2'));
+      assert.equal((await app.deploy(fileOf('2', [], domain))).state, 'succeeded');
+    });
+  }
+
+  it('is taken back on request', async () => {
+    const app = openApplication();
+    await app.deploy(fileOf('1'));
+    await app.deploy(fileOf('2', ['typo']), OR_BACK);
+    assert.deepEqual(await app.plan(fileOf('1')), []);
+  });
+
+  it('succeeds if the site never was', async () => {
+    const app = openApplication();
+    for (const tag of ['1', '2']) assert.equal((await app.deploy(fileOf(tag, ['later']))).state, 'succeeded');
+  });
+});
