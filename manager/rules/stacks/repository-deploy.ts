@@ -22,6 +22,16 @@ interface DeployedService {
   readonly hasNewContent: boolean;
 }
 
+/** A version that was scaled during its update has its failure on the revision of the scaling. */
+function withScaledFailures(tried: ReturnType<typeof triedSpecs>): ReturnType<typeof triedSpecs> {
+  return tried.map(({ spec, outcome }, index) => {
+    const decided = tried.slice(index).find((one) => one.outcome !== 'untried');
+    const hasFailed =
+      decided?.outcome === 'failed' && isSameButForContents({ ...decided.spec, mode: spec.mode }, spec);
+    return { spec, outcome: hasFailed ? 'failed' : outcome };
+  });
+}
+
 /** Returns why the deploy must not give the service this specification again; undefined if it may. */
 function earlierFailure(
   view: StoreView,
@@ -32,7 +42,7 @@ function earlierFailure(
   const failure = failedVersions === 'refuse' ? failureOfOrigin(before, fingerprint) : undefined;
   if (failure !== undefined || !isChanged || hasNewContent) return failure;
   const { spec } = service;
-  const same = triedSpecs(view, before).filter((tried) =>
+  const same = withScaledFailures(triedSpecs(view, before)).filter((tried) =>
     isSameButForContents(withReplicasOf(spec, tried.spec), spec),
   );
   // A rotation that failed says nothing about the same version with other contents.

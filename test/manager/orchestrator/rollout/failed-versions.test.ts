@@ -410,6 +410,17 @@ describe('a deploy from a repository', () => {
     }
   });
 
+  it('leaves out a version that was scaled before it failed', () => {
+    const shop = openShop();
+    const bad = withImage(shopSpec(CANARY), 'app:2');
+    deploy(shop, shopSpec(CANARY), 'good', 'skip');
+    deploy(shop, bad, 'bad', 'skip');
+    shop.scale(5);
+    shop.crash();
+    assert.equal(shop.service().spec.task.container.image, 'app:1');
+    assert.equal(deploy(shop, bad, 'another service changed', 'skip').parts[0]?.outcome, 'unchanged');
+  });
+
   it('reverts a change by hand that failed', () => {
     const shop = openShop();
     deploy(shop, shopSpec(MIGRATION), 'good', 'skip');
