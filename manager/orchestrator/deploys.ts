@@ -1,4 +1,4 @@
-// The only place that decides how a deploy ends (docs/decisions/0054-stored-deploys.md).
+// The only place that decides how a deploy ends (docs/decisions/0055-stored-deploys.md).
 
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import { MAX_CLOCK_SKEW_MS } from '../../lib/defaults.ts';

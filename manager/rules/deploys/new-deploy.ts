@@ -1,4 +1,4 @@
-// The deploy that is stored in the transaction of a change (docs/decisions/0054-stored-deploys.md).
+// The deploy that is stored in the transaction of a change (docs/decisions/0055-stored-deploys.md).
 
 import { newObject } from '../../../lib/domain/new-object.ts';
 import type {
