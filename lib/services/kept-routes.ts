@@ -84,17 +84,38 @@ function withRoutesFrom(earlier: RouteTable, table: RouteTable, id: string): Rou
   return isSafe ? result : table;
 }
 
+type TableOf = (services: readonly Service[], settings: IngressSpec | undefined) => RouteTable;
+
+/** A cache, because each service that is held back costs a table of all. */
+const lastResults = new WeakMap<
+  TableOf,
+  {
+    readonly services: readonly Service[];
+    readonly settings: IngressSpec | undefined;
+    readonly table: RouteTable;
+  }
+>();
+
 /** Adds the kept routes to the table of `services`. They have their own guards, and those that the new version adds. */
 export function withKeptRoutes(
-  table: RouteTable,
+  tableOf: TableOf,
   services: readonly Service[],
   settings: IngressSpec | undefined,
 ): RouteTable {
-  return services.filter(servesPreviousOnly).reduce((result, service) => {
-    const { id, spec, previousSpec = spec, leavesAtMs } = service;
-    if (leavesAtMs !== undefined || isSameData(webSettingsOf(spec), webSettingsOf(previousSpec)))
-      return result;
-    const versions = services.map((one) => (one === service ? { ...one, spec: keptSpecOf(one) } : one));
-    return withRoutesFrom(routeTable(versions, settings), result, id);
-  }, table);
+  const last = lastResults.get(tableOf);
+  const isSame =
+    last?.services.length === services.length && services.every((one, at) => one === last.services[at]);
+  if (isSame && last.settings === settings) return last.table;
+  const table = services.filter(servesPreviousOnly).reduce(
+    (result, service) => {
+      const { id, spec, previousSpec = spec, leavesAtMs } = service;
+      if (leavesAtMs !== undefined || isSameData(webSettingsOf(spec), webSettingsOf(previousSpec)))
+        return result;
+      const versions = services.map((one) => (one === service ? { ...one, spec: keptSpecOf(one) } : one));
+      return withRoutesFrom(routeTable(versions, settings), result, id);
+    },
+    tableOf(services, settings),
+  );
+  lastResults.set(tableOf, { services: [...services], settings, table });
+  return table;
 }

@@ -102,7 +102,7 @@ function wantedHosts(
       hosts.set(host, sourceFor(host, acme));
   };
   const [sites, settings] = [servicesBy.onWeb(), cluster?.spec.ingress];
-  for (const { web, rules } of withKeptRoutes(routeTable(sites, settings), sites, settings).values()) {
+  for (const { web, rules } of withKeptRoutes(routeTable, sites, settings).values()) {
     for (const { name, matches, refusal } of web.routes) {
       const isServed = refusal === undefined && (servesLabels || !rules.has(name));
       // A route that is not served may be internal, so no authority hears of its host.

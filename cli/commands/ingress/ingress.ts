@@ -124,7 +124,10 @@ async function list(context: Context, options: ListOptions): Promise<void> {
     closedPaths: closedPaths?.items,
   };
   const table = withServingGuards(routeTable(services, spec.ingress), services, spec.ingress);
-  const { routes, warnings } = listRoutes(facts, withKeptRoutes(table, services, spec.ingress));
+  const { routes, warnings } = listRoutes(
+    facts,
+    withKeptRoutes(() => table, services, spec.ingress),
+  );
   const all = routes.map((route) => ({ ...route, certificate: certificateOf(certificates, route) }));
   const rows = filterRows(all, options.filter ?? [], FILTERS);
   context.terminal.writeOut(formatList(isTable(options) ? COLUMNS : FIELDS, rows, options, urlOf));

@@ -167,13 +167,13 @@ function checkNetwork(check: Check, network: Network): void {
 /** The leader acts for a deploy without its caller, so what it will do has to be allowed now. */
 function checkDeploy({ view, caller }: Check, { stack, scope, parts, rollbackOnFailure }: Deploy): void {
   if (scope === 'stack') requireDeployer(caller, { stack }, `change the stack ${stack}`);
-  for (const { id, name, change, takerId } of parts) {
+  for (const { id, name, change, takers } of parts) {
     const service = view.services.get(id);
     if (service === undefined) continue;
     requireDeployer(caller, placeOfService(view, service), `change the service "${name}"`);
     // It would return with whatever the caller has put into its secrets meanwhile.
     const special =
-      (rollbackOnFailure || takerId !== undefined) && (change === 'removed' || change === 'pruned')
+      (rollbackOnFailure || takers?.hasTurn) && (change === 'removed' || change === 'pruned')
         ? serviceWayToHost(view, service)
         : undefined;
     if (special !== undefined)

@@ -1,19 +1,26 @@
 // What a failed deploy gives back although nobody asked for a rollback: the ports, domains and room of other services.
 
-import type { Deploy, DeployPart, ServiceSpec } from '../../../lib/domain/objects.ts';
+import type {
+  Deploy,
+  DeployPart,
+  RecordedService,
+  Service,
+  ServiceSpec,
+} from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { holds } from '../../../lib/ingress/domain-moves.ts';
 import { claimedAddresses } from '../../../lib/ingress/ingress.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { awaitedParts } from '../../../lib/services/deploys.ts';
-import { REFERENCES } from '../../../lib/services/references.ts';
+import { mountsOf } from '../../../lib/services/sidecars.ts';
 import { unpackRecord } from '../../../proto/packed-spec.ts';
 import { countedChanges } from '../../store/core/pending-entry.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { wayToHost } from '../services/ordinary-fields.ts';
 import { canRunBeside } from '../stacks/stack-domains.ts';
+import { fitsInEntry, MAX_SHOWN_SERVICES } from './history.ts';
 import { undoRule } from './undo.ts';
 
 interface Handover {
@@ -24,27 +31,47 @@ interface Handover {
   readonly obstacle?: string | undefined;
 }
 
-type DeployedPart = DeployPart & { readonly spec: ServiceSpec };
+interface DeployedPart extends DeployPart {
+  readonly spec: ServiceSpec;
+  readonly missedTurn: boolean;
+  /** False if no task or command of the new version can have run. */
+  readonly hasBegun: boolean;
+  readonly record: RecordedService | undefined;
+}
+
+function onlyWaits(view: StoreView, { id, deployment }: Service): boolean {
+  if (deployment !== undefined && deployment.phase !== 'before') return false;
+  return [id, deployment?.jobId ?? id]
+    .flatMap((one) => view.tasksOfService(one))
+    .every(({ desiredState, restarts }) => desiredState === 'READY' && !restarts?.count);
+}
 
 function reserves({ task }: ServiceSpec): boolean {
   return Object.values(task.reservations).some(Boolean);
 }
 
-/** Returns the new services that give way to a removed one; undefined if it has no reason to return. */
+/** Returns the services that give way to a removed one; undefined if it has no reason to return. */
 function takersOf(
   view: StoreView,
   deployed: readonly DeployedPart[],
-  { id, spec }: DeployedPart,
+  { id, takers }: DeployPart,
+  spec: ServiceSpec,
 ): readonly DeployedPart[] | undefined {
   const [stored, addresses] = [view.services.get(id), claimedAddresses(spec)];
   const created = deployed.filter(({ change }) => change === 'created');
-  const successors = created.filter((part) =>
-    claimedAddresses(part.spec).some((one) => addresses.includes(one)),
+  const successors = deployed.filter((part) =>
+    takers?.ids.includes(part.id)
+      ? part.change === 'created' || part.missedTurn
+      : part.change === 'created' && claimedAddresses(part.spec).some((one) => addresses.includes(one)),
   );
   // A timeout names no cause.
   const hasCause = deployed.some(({ isCause }) => isCause);
-  if (successors.some(({ isCause, result }) => (hasCause ? isCause : result !== 'new')))
-    return addresses.every((address) => holds(stored, address)) ? undefined : successors;
+  if (
+    successors.some(({ hasBegun, isCause, result }) => !hasBegun || (hasCause ? isCause : result !== 'new'))
+  ) {
+    const hasAll = takers === undefined && addresses.every((address) => holds(stored, address));
+    return hasAll ? undefined : successors;
+  }
   // Before all services run, such a service is only removed for its room.
   const isEarly = stored === undefined && reserves(spec) && deployed.some(({ result }) => result !== 'new');
   if (
@@ -61,30 +88,60 @@ function takersOf(
   );
 }
 
-function obstacleOf(view: StoreView, spec: ServiceSpec, takers: readonly DeployedPart[]): string | undefined {
+function storageOf(spec: ServiceSpec | undefined): readonly string[] {
+  return (spec === undefined ? [] : mountsOf(spec.task)).flatMap((mount) =>
+    mount.kind === 'tmpfs' || mount.readOnly || mount.source === '' ? [] : mount.source,
+  );
+}
+
+function obstacleOf(
+  view: StoreView,
+  deployed: readonly DeployedPart[],
+  { takers }: DeployPart,
+  spec: ServiceSpec,
+): string | undefined {
   // While it was gone, a deployer could change its files and images.
-  const special = wayToHost(view, spec.task);
+  const special = takers?.hasTurn ? undefined : wayToHost(view, spec.task);
   if (special !== undefined) return `it has ${special}`;
-  const used = takers.flatMap((taker) => REFERENCES.volume(taker.spec));
-  const volume = REFERENCES.volume(spec).find((one) => used.includes(one));
-  return volume && `its successor may have changed the volume ${volume}`;
+  for (const { name, hasBegun, record, spec: current } of deployed) {
+    if (!hasBegun || record === undefined) continue;
+    const [before, after] = [storageOf(record.before), [record.after, current].flatMap(storageOf)];
+    const source = storageOf(spec).find((one) => after.includes(one) && !before.includes(one));
+    if (source !== undefined) return `service ${name} may have changed its data in ${source}`;
+  }
+  return undefined;
 }
 
 function handoversOf(view: StoreView, failed: Deploy): readonly Handover[] {
   const { id, parts, state, action, packedRecord } = failed;
-  const records = state === 'failed' && action === 'deploy' ? unpackRecord(packedRecord).services : [];
-  const deployed = awaitedParts(failed).flatMap((part) => {
+  const records = action === 'deploy' ? unpackRecord(packedRecord).services : [];
+  const recordOf = ({ name }: DeployPart) => records.find((record) => record.name === name);
+  const deployed = awaitedParts(failed).flatMap((part): DeployedPart[] => {
     const service = view.services.get(part.id);
-    return service === undefined ? [] : { ...part, spec: service.spec };
+    if (service === undefined) return [];
+    const missedTurn = service.turn?.deployId === id;
+    const isWaiting = part.change === 'created' && part.result === 'changing' && onlyWaits(view, service);
+    return [
+      {
+        ...part,
+        spec: service.spec,
+        missedTurn,
+        hasBegun: !missedTurn && !isWaiting,
+        record: recordOf(part),
+      },
+    ];
   });
   return parts.flatMap((giver): Handover[] => {
-    const { takerId = '', kind, change, name } = giver;
-    if (view.services.get(takerId)?.turn?.deployId === id) return [{ giver, takerIds: [takerId] }];
-    if (kind !== 'service' || change !== 'removed') return [];
-    const spec = records.find((record) => record.name === name)?.before;
-    const takers = spec && takersOf(view, deployed, { ...giver, spec });
-    if (spec === undefined || takers === undefined) return [];
-    return [{ giver, takerIds: takers.map((taker) => taker.id), obstacle: obstacleOf(view, spec, takers) }];
+    const spec = giver.kind === 'service' && giver.change === 'removed' ? recordOf(giver)?.before : undefined;
+    if (spec === undefined) {
+      const takerIds = giver.takers?.ids.filter((one) => view.services.get(one)?.turn?.deployId === id) ?? [];
+      return takerIds.length === 0 ? [] : [{ giver, takerIds }];
+    }
+    // What has begun in a replaced deploy may still succeed.
+    const candidates = state === 'failed' ? deployed : deployed.filter(({ missedTurn }) => missedTurn);
+    const takerIds = takersOf(view, candidates, giver, spec)?.map((taker) => taker.id);
+    if (takerIds === undefined || (state !== 'failed' && takerIds.length === 0)) return [];
+    return [{ giver, takerIds, obstacle: obstacleOf(view, deployed, giver, spec) }];
   });
 }
 
@@ -113,20 +170,26 @@ export function returnHandovers(view: StoreView, context: RuleContext, failed: D
     keepsVersions: true,
   };
   const subject = `service ${shortList(givers.map(({ name }) => name))}`;
+  const staying = (reason: string) => ({
+    changes: [],
+    result: saying(`${subject} cannot get back what it gave to another: ${reason}`),
+  });
   try {
-    const { changes } = undoRule(view, { ...context, author: 'automatic rollback' }, undo);
+    const { changes, result } = undoRule(view, { ...context, author: 'automatic rollback' }, undo);
+    if (!fitsInEntry(view, changes)) return staying('the deploy is too large');
+    const warnings = result.warnings.slice(0, MAX_SHOWN_SERVICES);
     const parts = failed.parts.map((part) =>
       givers.includes(part) && part.change === 'removed' ? { ...part, result: 'old' as const } : part,
     );
     return {
       changes: countedChanges(changes),
-      result: { ...saying(`${subject} gets back what it gave to one that has failed or not begun`), parts },
+      result: {
+        ...saying(`${subject} gets back what it gave to one that has failed or not begun`, ...warnings),
+        parts,
+      },
     };
   } catch (thrown) {
     if (!(thrown instanceof SkepError)) throw thrown;
-    return {
-      changes: [],
-      result: saying(`${subject} cannot get back what it gave to another: ${thrown.message}`),
-    };
+    return staying(thrown.message);
   }
 }

@@ -26,7 +26,7 @@ const MAX_DEPLOYS_OF_SERVICE = 10;
 const MAX_HISTORY_BYTES = 4 * 1_024 * 1_024;
 /** About what a part takes in the log. */
 const PART_BYTES = 100;
-const MAX_SHOWN_SERVICES = 20;
+export const MAX_SHOWN_SERVICES = 20;
 /** Each one costs the leader another try. */
 const MAX_REFUSED_SERVICES = 20;
 
@@ -167,7 +167,7 @@ function withOvertaken(view: StoreView, failed: Deploy): readonly Deploy[] {
   return [...earlier.slice(earlier.findLastIndex((one) => !isOvertaken(one)) + 1), failed];
 }
 
-function fitsInEntry(view: StoreView, changes: readonly Change[]): boolean {
+export function fitsInEntry(view: StoreView, changes: readonly Change[]): boolean {
   const counted = countedChanges(changes);
   return (
     counted.length <= MAX_CHANGES_PER_ENTRY && asReadFromLog(counted, view, false).bytes <= MAX_ENTRY_BYTES

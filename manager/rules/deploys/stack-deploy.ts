@@ -5,6 +5,7 @@ import { isSameData } from '../../../lib/same-data.ts';
 import { isHeldBack } from '../../../lib/services/deploy-commands.ts';
 import { awaitedParts, hasEnded } from '../../../lib/services/deploys.ts';
 import { fileIdOf } from '../../../lib/services/file-versions.ts';
+import { REFERENCES } from '../../../lib/services/references.ts';
 import type { Draft } from '../../store/core/draft.ts';
 import type { StoreView } from '../../store/store.ts';
 import { checkWrite, withStoredDeploy } from '../check/check-write.ts';
@@ -58,22 +59,31 @@ function withServices(changes: readonly Change[], services: readonly Service[]):
   ];
 }
 
-/** Returns the waiting services that have the port or the place of another one, by the ID of that one. */
+/** Returns the new or waiting services that have the ports or the place of another one, by the ID of that one. */
 function takersOf(
   view: StoreView,
   changes: readonly Change[],
   services: readonly Service[],
-): ReadonlyMap<string, string> {
+): ReadonlyMap<string, DeployPart['takers']> {
   const removed = changes.flatMap((change) =>
     change.kind === 'remove' ? (view.services.get(change.id) ?? []) : [],
   );
-  const takers = new Map<string, string>();
-  for (const { id, spec, turn } of services.filter(isHeldBack)) {
-    const holders = spec.endpoint.ports
+  const takers = new Map<string, DeployPart['takers']>();
+  for (const service of services.filter((one) => isHeldBack(one) || !view.services.has(one.id))) {
+    const { id, spec, turn } = service;
+    const holders = (isHeldBack(service) ? spec.endpoint.ports : [])
       .map((port) => (port.publishedPort === 0 ? [] : view.servicesBy.onPort(port)))
       .filter((ofPort) => ofPort.every((holder) => holder.id !== id));
-    for (const giver of [...holders.flat(), ...removed.filter((one) => !canRunBeside(view, one, [spec]))])
-      if (turn !== undefined || !removed.includes(giver)) takers.set(giver.id, id);
+    const displaced = removed.filter((one) => !canRunBeside(view, one, [spec]));
+    for (const giver of new Set([...holders.flat(), ...displaced])) {
+      const { ids = [], ports = [], hasTurn = false } = takers.get(giver.id) ?? {};
+      const held = new Set(REFERENCES.port(giver.spec));
+      takers.set(giver.id, {
+        ids: [...ids, id],
+        ports: [...ports, ...REFERENCES.port(spec).filter((port) => held.has(port))],
+        hasTurn: hasTurn || turn !== undefined,
+      });
+    }
   }
   return takers;
 }
@@ -132,16 +142,17 @@ export function asDeploy(
     { view, deployId: deploy.id, nowMs, isFirst: deploy.wayBack === 'first', isUnfinished },
     services.map((one) => guarded.get(one.id) ?? one),
   );
-  const takers = takersOf(view, changes, [...services.filter(({ turn }) => turn === undefined), ...waiting]);
+  const latest = new Map([...services, ...waiting].map((service) => [service.id, service]));
+  const takersById = takersOf(view, changes, [...latest.values()]);
   const ordered = {
     ...deploy,
     parts: parts.map((part) => {
       const [held, last] = [guarded.get(part.id)?.spec.labels, serviceAfter(part.id)?.spec.labels];
-      const takerId = takers.get(part.id);
+      const takers = takersById.get(part.id);
       return {
         ...part,
         ...(held && last && { lastLabels: { held, asked: last } }),
-        ...(takerId && { takerId }),
+        ...(takers && { takers }),
       };
     }),
   };

@@ -379,6 +379,8 @@ function returningServices(
   for (const [key, { spec }] of keepsVersions ? returning : []) {
     const current = members.get(key);
     if (current === undefined || current.turn !== undefined || spec === undefined) continue;
+    // A pruned service has no new version, and may have lost some of its domains.
+    if (current.prunedUntilMs !== undefined) continue;
     const labels = {
       ...Object.fromEntries(Object.entries(spec.labels).filter(([label]) => isPortLabel(label))),
       ...current.spec.labels,

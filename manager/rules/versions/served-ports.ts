@@ -19,18 +19,18 @@ function droppedPorts({ spec, previousSpec }: Service): readonly PortConfig[] {
   );
 }
 
-/** Reports whether a deploy has moved the port from `giver`, and no version of `taker` has run with it since. */
-function waitsToTake({ deploysBy }: StoreView, taker: Service, giver: Service, port: PortConfig): boolean {
-  if (!isHeldBack(taker) || !canFallBack(giver)) return false;
+/** Reports whether a deploy has moved the port from `giver` or any service, and no version of `taker` has run with it since. */
+function waitsToTake({ deploysBy }: StoreView, taker: Service, port: PortConfig, giver?: Service): boolean {
+  if (!isHeldBack(taker)) return false;
   if (canFallBack(taker) && numberedLike(port, taker.previousSpec?.endpoint.ports ?? []).length > 0)
     return false;
   const deploys = deploysBy.ofService(taker.id);
   const lastWith = (fits: (part: DeployPart) => boolean) =>
     deploys.findLastIndex(({ parts }) => parts.some(fits));
-  return (
-    lastWith(({ id, takerId }) => id === giver.id && takerId === taker.id) >
-    lastWith(({ id, result }) => id === taker.id && result === 'new')
-  );
+  const isGiver = ({ id, takers }: DeployPart) =>
+    takers?.ids.includes(taker.id) === true &&
+    (giver === undefined ? takers.ports.includes(portReference(port)) : id === giver.id);
+  return lastWith(isGiver) > lastWith(({ id, result }) => id === taker.id && result === 'new');
 }
 
 /** Returns the dropped port with the restrictions of both versions, if the service has a reason to serve it. */
@@ -45,7 +45,7 @@ function claimTo(view: StoreView, service: Service, port: PortConfig): readonly 
       ? numberedLike(port, specBefore(service).endpoint.ports)
       : [];
   }
-  if (second !== undefined || !waitsToTake(view, taker, service, port)) return [];
+  if (second !== undefined || !canFallBack(service) || !waitsToTake(view, taker, port, service)) return [];
   return [service, taker].reduce(
     (ports, { spec }) => portsDuringUpdate(ports, noWiderThan(spec.endpoint.ports, ports)),
     old,
@@ -81,5 +81,8 @@ export function currentPortsOf(service: Service): readonly PortConfig[] {
 export function servedPortsOf(view: StoreView, service: Service): readonly PortConfig[] {
   const ports = currentPortsOf(service);
   if (!mayHandOverPorts(service)) return ports;
-  return [...ports.filter((port) => keeperOf(view, port) === undefined), ...keptPortsOf(view, service)];
+  // Even if its giver no longer serves a port, it must not lead to a version that never had it.
+  const isOwn = (port: PortConfig) =>
+    keeperOf(view, port) === undefined && !(canFallBack(service) && waitsToTake(view, service, port));
+  return [...ports.filter(isOwn), ...keptPortsOf(view, service)];
 }

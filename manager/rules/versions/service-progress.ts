@@ -70,10 +70,9 @@ export function progressOfServices(
 /** Only a user ends the wait for a promotion, so the service has settled once its old version has its tasks. */
 function behindPromotion(progress: ServiceProgress, tasks: readonly Task[]): ServiceProgress {
   if (progress.outcome !== 'waiting') return progress;
-  const wanted = tasks.filter(isWanted);
-  const running = wanted.filter(({ status }) => status.state === 'RUNNING').length;
+  const running = tasks.filter((task) => isWanted(task) && task.status.state === 'RUNNING').length;
   const note = `${progress.note}; the deploy waits for skep service promote`;
-  const isSettled = wanted.length === 0 || running === progress.desired;
+  const isSettled = running === progress.desired;
   return isSettled ? { ...progress, note, running, outcome: 'settled' } : { ...progress, note };
 }
 

@@ -1,4 +1,4 @@
-import type { Change, ClosedPath, Service } from '../../../lib/domain/objects.ts';
+import type { Change, ClosedPath, IngressSpec, Service } from '../../../lib/domain/objects.ts';
 import { withClosedPaths } from '../../../lib/ingress/closed-paths.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
 import { holds, mapRoutes, movingRoutes, withoutMove } from '../../../lib/ingress/domain-moves.ts';
@@ -68,10 +68,13 @@ export function routesOf(
   { servicesBy, cluster }: Pick<StoreView, 'servicesBy' | 'cluster'>,
   changes: readonly Change[] = [],
 ): RouteTable {
-  const services = webServicesAfter({ servicesBy }, changes);
+  return tableOf(webServicesAfter({ servicesBy }, changes), cluster?.spec.ingress);
+}
+
+function tableOf(services: ReadonlyMap<string, Service>, settings: IngressSpec | undefined): RouteTable {
   const table = routeTable(
     [...services.values()].map((service) => withoutEndedMoves(service, services)),
-    cluster?.spec.ingress,
+    settings,
   );
   if (![...services.values()].some(({ leavesAtMs }) => leavesAtMs !== undefined)) return table;
   return new Map(
@@ -131,8 +134,11 @@ export function closedPathsOf({ cluster }: Pick<StoreView, 'cluster'>): readonly
 
 /** Like {@link routesOf}, with the guards of the versions that may still answer. */
 export function servingRoutesOf(view: StoreView, changes: readonly Change[] = []): RouteTable {
-  const services = [...webServicesAfter(view, changes).values()];
-  return withServingGuards(routesOf(view, changes), services, view.cluster?.spec.ingress);
+  return servingTable([...webServicesAfter(view, changes).values()], view.cluster?.spec.ingress);
+}
+
+function servingTable(services: readonly Service[], settings: IngressSpec | undefined): RouteTable {
+  return withServingGuards(tableOf(servicesAfter(services, []), settings), services, settings);
 }
 
 function withoutUnserved(view: StoreView, table: RouteTable): RouteTable {
@@ -146,6 +152,6 @@ export function guardedRoutesOf(view: StoreView): RouteTable {
 
 /** Returns the routes that nodes get. */
 export function servedRoutesOf(view: StoreView): RouteTable {
-  const table = withKeptRoutes(servingRoutesOf(view), view.servicesBy.onWeb(), view.cluster?.spec.ingress);
+  const table = withKeptRoutes(servingTable, view.servicesBy.onWeb(), view.cluster?.spec.ingress);
   return withClosedPaths(withoutUnserved(view, table), closedPathsOf(view));
 }

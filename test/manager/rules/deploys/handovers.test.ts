@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { servedRoutesOf } from '../../../../manager/rules/web/web-routes.ts';
 import { openApplication } from './application.ts';
 
 const SITE = { 'x-ingress': { domains: ['shop.test:80'] } };
@@ -54,5 +55,76 @@ describe('a pruned service', () => {
     await assert.rejects(app.deploy(file), /shop\.test is already a domain of service "app_next"/);
     const { state } = await app.deploy(file, { prune: true });
     assert.deepEqual([state, app.running()], ['succeeded', ['old:1']]);
+  });
+});
+
+describe('a failed deploy that splits a service', () => {
+  const DATA = { volumes: ['data:/data'] };
+  const migrating = (image: string) => ({ image, 'x-before-deploy': 'migrate' });
+  const waiting = (port: number) => ({ image: 'next:1', ports: [`${port}:80`], depends_on: ['api'] });
+  const sites = (...hosts: string[]) => ({ 'x-ingress': { domains: hosts.map((host) => `${host}:80`) } });
+  const old = { image: 'old:1', ports: ['81:80', '82:90'] };
+  const api = migrating('api:1');
+  const halves = { api: migrating('api:unmigrated'), a: waiting(81), b: waiting(82) };
+
+  async function split(before: object, after: object) {
+    const app = openApplication();
+    await app.deploy({ services: before, volumes: { data: {} } });
+    const { warnings } = await pruneAndWait(app, { services: after, volumes: { data: {} } });
+    return { app, warnings: warnings.join() };
+  }
+
+  for (const [what, before, after] of [
+    ['two that missed their turn', { api, old }, halves],
+    ['two, to a service that stays', { api, old }, { ...halves, old: { image: 'old:1' } }],
+    ['two that wait for a new service', { old }, halves],
+    ['one whose command failed', { old }, { a: { ...old, ...migrating('a:unmigrated') } }],
+    ['one that crashes', { old }, { a: { ...old, image: 'a:crash' } }],
+  ] as const) {
+    it(`gives back the ports of ${what}`, async () => {
+      const { app } = await split(before, after);
+      assert.deepEqual(
+        app.service('old').endpoint?.ports.map((port) => port.publishedPort),
+        [81, 82],
+      );
+      assert.ok(app.running().includes('old:1'));
+    });
+  }
+
+  for (const [what, others] of [
+    ['crashes', { api, front: { image: 'front:crash', ...SITE } }],
+    ['misses its turn', halves],
+  ] as const) {
+    it(`starts no second writer of a volume if another successor ${what}`, async () => {
+      const { app, warnings } = await split(
+        { api, old: { ...old, ...SITE, ...DATA } },
+        { ...others, db: { image: 'db:2', ...DATA } },
+      );
+      assert.deepEqual(app.running(), ['api:1', 'db:2']);
+      assert.match(warnings, /service app_db may have changed its data in app_data/);
+    });
+  }
+
+  it('gives back a domain that had already moved', async () => {
+    const deploy = { placement: { constraints: ['node.labels.x==y'] } };
+    const { app } = await split(
+      { old: { image: 'old:1', ...sites('a.test', 'b.test') } },
+      { a: { image: 'a:1', ...sites('a.test') }, b: { image: 'b:1', ...sites('b.test'), deploy } },
+    );
+    app.moveClock(3_700_000);
+    app.wait();
+    app.wait();
+    const routes = servedRoutesOf(app.view).get(app.service('old').id)?.web.routes ?? [];
+    const hosts = routes.flatMap(({ matches }) => matches.map(({ host }) => host));
+    assert.deepEqual(new Set(hosts), new Set(['a.test', 'b.test']));
+  });
+
+  it('says which protection stays with a domain that returns', async () => {
+    const guarded = { 'x-ingress': { ...SITE['x-ingress'], allow: ['10.0.0.0/8'] } };
+    const { warnings } = await split(
+      { old: { ...old, ...SITE } },
+      { a: { ...old, image: 'a:crash', ...guarded } },
+    );
+    assert.match(warnings, /gets back.*keep their newer protection/);
   });
 });

@@ -5,6 +5,7 @@ import { allPortsOf } from '../../../../lib/domain/assignment.ts';
 import { siteOf } from '../../../../lib/ingress/matches.ts';
 import { networkItems } from '../../../../manager/dispatcher/core/assignment-set.ts';
 import { createNetworkStates } from '../../../../manager/dispatcher/core/network-state.ts';
+import { servedRoutesOf } from '../../../../manager/rules/web/web-routes.ts';
 import { openApplication } from './application.ts';
 
 const [ANN, BOB] = ['ann', 'bob'].map((name) => `${name}:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=`);
@@ -156,5 +157,22 @@ describe('what a previous version keeps', () => {
     await deploy('1', { db: {} });
     const { ports } = await deploy('slow', { db: { image: 'db:1' }, web: { ports: ['81:80'] } });
     assert.doesNotMatch(ports.join(), /db/);
+  });
+
+  it('is no port of another service, also after an update of that one', async () => {
+    const deploy = openStack(COMMAND);
+    await deploy('1', { db: { ports: ['83:80'] }, web: { ports: ['81:80'] } });
+    for (const image of ['db:1', 'db:2']) {
+      const { ports } = await deploy('unmigrated', { db: { image }, web: { ports: ['81:80', '83:80'] } });
+      assert.doesNotMatch(ports.join(), /83 web/);
+    }
+  });
+
+  it('is worked out once for the same services', async () => {
+    const app = openApplication();
+    for (const tag of ['1', 'slow'])
+      await app.deploy({ services: { web: { image: `web:${tag}`, ...COMMAND, ...site(`v${tag}.test`) } } });
+    const routes = () => servedRoutesOf(app.view).get(app.service('web').id);
+    assert.equal(routes(), routes());
   });
 });

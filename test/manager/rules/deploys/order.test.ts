@@ -194,6 +194,19 @@ describe('a deploy', () => {
     assert.match(progress()?.note ?? '', /app_api.*skep service promote/);
   });
 
+  it('does not call a service settled that has no task behind a promotion', async () => {
+    const app = openApplication();
+    const deploy = { 'x-canary': { steps: '50%', promote: 'manual' } };
+    await app.deploy({ services: { api: { image: 'api:1', deploy } } });
+    const { state } = await app.deploy({
+      services: { api: { image: 'api:2', deploy }, web: { image: 'web:1', depends_on: ['api'] } },
+    });
+    const [progress] = progressOfServices(app.view, [
+      { serviceId: app.service('web').id, operation: 'update' },
+    ]);
+    assert.deepEqual([state, progress?.outcome], ['awaiting-promotion', 'waiting']);
+  });
+
   it('reloads a config only after the migration', async () => {
     const app = openApplication();
     const deploy = async (tag: string) => {
