@@ -1,6 +1,6 @@
 // A route with a mistake is stored and gets no requests. That fails a deploy only if it takes a site away.
 
-import type { Change, DeployPart, Service } from '../../../lib/domain/objects.ts';
+import type { Change, DeployPart, Service, WebRoute } from '../../../lib/domain/objects.ts';
 import { isWebService } from '../../../lib/ingress/ingress.ts';
 import { refusalOf } from '../../../lib/ingress/protection.ts';
 import type { RouteTable, ServiceRoutes } from '../../../lib/ingress/route-table.ts';
@@ -14,6 +14,25 @@ function routeNamesOf(service: ServiceRoutes | undefined, servesLabels: boolean)
     served: routes.flatMap(({ name, refusal }) => (refusal === undefined ? name : [])),
     refused: routes.flatMap(({ name, refusal }) => (refusal === undefined ? [] : name)),
   };
+}
+
+function addressesOf({ matches }: WebRoute): readonly string[] {
+  return matches.map(({ host, path }) => `${host}${path}`);
+}
+
+/** Returns the addresses that the parts serve `earlier`, and no longer `later`. */
+function lostAddresses(
+  parts: readonly DeployPart[],
+  earlier: RouteTable,
+  later: RouteTable,
+): ReadonlySet<string> {
+  const servedIn = (table: RouteTable) =>
+    parts
+      .flatMap(({ id }) => table.get(id)?.web.routes ?? [])
+      .flatMap((route) => (route.refusal === undefined ? addressesOf(route) : []));
+  const lost = new Set(servedIn(earlier));
+  for (const address of servedIn(later)) lost.delete(address);
+  return lost;
 }
 
 /** Returns the parts with the routes that they stop, or that an earlier deploy has stopped and they do not repair. */
@@ -32,16 +51,21 @@ export function withStoppedRoutes(
   const later = routesOf(view, changes);
   const servesLabels = (whyLabelsUnservedIn(view) ?? whyLabelsUnservedIn(view, changes)) === undefined;
   let earlier: RouteTable | undefined;
+  let lost: ReadonlySet<string> | undefined;
   return parts.map((part) => {
     const { served, refused } = routeNamesOf(later.get(part.id), servesLabels);
     if (refused.length === 0) return part;
     earlier ??= routesOf(view);
+    lost ??= lostAddresses(parts, earlier, later);
+    const inherited = (later.get(part.id)?.web.routes ?? []).flatMap((route) =>
+      addressesOf(route).some((address) => lost?.has(address)) ? route.name : [],
+    );
     const last = view.deploysBy
       .ofService(part.id)
       .at(-1)
       ?.parts.find(({ id }) => id === part.id);
     const before = routeNamesOf(earlier.get(part.id), servesLabels);
-    const expected = [...before.served, ...(last?.stoppedRoutes?.items ?? [])];
+    const expected = [...before.served, ...inherited, ...(last?.stoppedRoutes?.items ?? [])];
     const mayBeRenamed = expected.some((name) => !served.includes(name) && !refused.includes(name));
     const items = refused.filter(
       (name) => expected.includes(name) || (mayBeRenamed && !before.refused.includes(name)),

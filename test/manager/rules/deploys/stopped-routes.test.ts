@@ -26,6 +26,25 @@ describe('a deploy with a route that cannot be served', () => {
     });
   }
 
+  for (const form of ['domains', 'labels']) {
+    it(`keeps the service that a renamed one with ${form} would replace`, async () => {
+      const siteOf = (name: string, middlewares: readonly string[]) => {
+        const labels = [
+          'traefik.enable=true',
+          `traefik.http.routers.${name}.rule=Host(\`shop.test\`)`,
+          `traefik.http.services.${name}.loadbalancer.server.port=80`,
+          ...middlewares.map((one) => `traefik.http.routers.${name}.middlewares=${one}`),
+        ];
+        const site = form === 'labels' ? { deploy: { labels } } : fileOf('1', middlewares).services.api;
+        return { services: { [name]: { ...site, image: `${name}:1` } } };
+      };
+      const app = openApplication();
+      await app.deploy(siteOf('old', []));
+      assert.equal((await app.deploy(siteOf('next', ['typo']), { prune: true })).state, 'failed');
+      assert.deepEqual(app.running(), ['old:1']);
+    });
+  }
+
   it('is taken back on request', async () => {
     const app = openApplication();
     await app.deploy(fileOf('1'));
