@@ -88,6 +88,8 @@ function mayClear(scope: ServicePass): boolean {
   if (isCleared(service, view.tasksOfService(service.id), spec.task)) return true;
   // A version may get its first task much later, by scaling or by its schedule.
   if (awaitsRun(view, service)) return false;
+  const deploy = view.deploysBy.ofService(service.id).at(-1);
+  if (deploy?.scope === 'stack' && deploy.state === 'succeeded') return true;
   return !waitsUntil(scope, (service.updatedAtMs || scope.context.nowMs) + SAME_DEPLOY_MS);
 }
 

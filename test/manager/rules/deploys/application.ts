@@ -60,6 +60,8 @@ export function openApplication() {
     /** Returns the deploy as it is a minute later. */
     deploy: async (file: object, options: Partial<DeployStackRequest> = {}, by?: Partial<RuleContext>) =>
       ended(shop.ask(await ruleOf(file, options, by)).deployId),
+    /** Returns the deploy as it is just under half a minute later. */
+    deployBriefly: async (file: object) => view.deploys.get(shop.ask(await ruleOf(file, {})).deployId ?? ''),
     /** Returns what deploying the file would change. */
     plan: async (file: object) =>
       (await ruleOf(file, {}))(view, { nowMs: 0, newId: () => 'unstored' })
