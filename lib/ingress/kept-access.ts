@@ -18,18 +18,29 @@ import {
   isProtected,
   widenedLists,
 } from './guards.ts';
-import { BLANK_INGRESS, isBlankIngress, isWebService, webSettingsOf, withMaintenanceOf } from './ingress.ts';
+import {
+  BLANK_INGRESS,
+  ingressOf,
+  isBlankIngress,
+  isWebService,
+  webSettingsOf,
+  withMaintenanceOf,
+} from './ingress.ts';
 import { covers, isSameAddress, siteOf } from './matches.ts';
 import {
+  addressesBehind,
+  hostOf,
   labelsOf,
   lostAddresses,
   replaceLabels,
   withDefinitionsOf,
   withLostSites,
+  withoutHosts,
   withRoutesOf,
 } from './mixed-routes.ts';
+import { hostsCovering } from './priorities.ts';
 import type { RouteTable } from './route-table.ts';
-import { listOf, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
+import { listOf, type Options, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
 
 type Access = Partial<Pick<RouteSettings, 'users' | 'allowed' | 'login' | 'loginHeaders' | 'middlewares'>>;
 
@@ -75,31 +86,93 @@ function isReadableList(option: string, items: readonly string[]): boolean {
   return tryOr(() => items.map((item) => parse(item)).length > 0, false);
 }
 
+interface NewestLists {
+  readonly spec: ServiceSpec;
+  /** The hosts that must not be served with `spec`: all of their clients were replaced by those of other hosts. */
+  readonly closedHosts: readonly string[];
+}
+
 /** Takes those out of each list of users or clients whom the newest one at its place lacks. */
-export function withNewestLists(spec: ServiceSpec, newestFirst: readonly ServiceSpec[]): ServiceSpec {
+export function newestLists(spec: ServiceSpec, newestFirst: readonly ServiceSpec[]): NewestLists {
+  const closedHosts: string[] = [];
+  /** A list brings nobody new to a host for which it was never written. */
+  const confined = <Item>(
+    list: readonly Item[],
+    wasAdmitted: (item: Item) => boolean,
+    addresses: readonly string[],
+    listIn: (version: ServiceSpec) => readonly Item[] | undefined,
+  ): readonly Item[] => {
+    const known = list.filter(wasAdmitted);
+    if (known.length === list.length) return list;
+    const meant = newestFirst
+      .filter((version, at) => at === 0 || isSameData(listIn(version), list))
+      .flatMap((version) => ingressOf(version)?.routes.map(({ host }) => host) ?? []);
+    const foreign = addresses
+      .map(hostOf)
+      .filter((host) => !hostsCovering(host).some((one) => meant.includes(one)));
+    if (foreign.length > 0 && known.length > 0) return known;
+    closedHosts.push(...foreign);
+    return list;
+  };
+
   let { labels } = spec;
   for (const [name, options] of traefikLabelsOf(spec.labels)?.middlewares ?? []) {
+    const optionsIn = (version: ServiceSpec): Options =>
+      traefikLabelsOf(version.labels)?.middlewares.get(name) ?? new Map();
     for (const [option, narrow] of Object.entries(LABEL_LISTS)) {
       const newest = newestFirst
-        .flatMap((other) => traefikLabelsOf(other.labels)?.middlewares.get(name) ?? [])
+        .map(optionsIn)
         .find((other) => isReadableList(option, listOf(other, option)));
       if (newest === undefined) continue;
       const [own, theirs] = [listOf(options, option), listOf(newest, option)];
-      const kept = narrow(own, theirs);
-      if (kept === own) continue;
+      const narrowed = narrow(own, theirs);
+      if (narrowed === own) continue;
+      const wasAdmitted = (item: string) =>
+        narrow === narrowClients
+          ? areClientsAmong([item], own)
+          : own.some((user) => user.split(':')[0] === item.split(':')[0]);
+      const kept = confined(narrowed, wasAdmitted, addressesBehind(spec, name), (version) =>
+        listOf(optionsIn(version), option),
+      );
       const label = options.get(option)?.label ?? `traefik.http.middlewares.${name}.${option}`;
       const added = kept === theirs ? labelsOf(newest, option) : { [label]: kept.join() };
       labels = replaceLabels(labels, labelsOf(options, option), added);
     }
   }
-  return mapAccess({ ...spec, labels }, newestFirst, (own, others) => {
+  const result = mapAccess({ ...spec, labels }, newestFirst, (own, others) => {
+    const { users: ownUsers = [], allowed: ownClients = [] } = own;
     const users = others.find((other) => other.users?.length)?.users;
     const allowed = others.find((other) => other.allowed?.length)?.allowed;
+    // The lists of a single domain only come from the same address.
+    const routes = own === spec.ingress ? (ingressOf(spec)?.routes ?? []) : [];
     return {
-      ...(users && !areUsersAmong(own.users ?? [], users) && { users }),
-      ...(allowed && own.allowed?.length && { allowed: narrowClients(own.allowed, allowed) }),
+      ...(users &&
+        !areUsersAmong(ownUsers, users) && {
+          users: confined(
+            users,
+            ({ name }) => ownUsers.length === 0 || ownUsers.some((user) => user.name === name),
+            routes.filter(({ settings }) => !settings?.users?.length).map(claimOf),
+            ({ ingress }) => ingress?.users,
+          ),
+        }),
+      ...(allowed &&
+        ownClients.length > 0 && {
+          allowed: confined(
+            narrowClients(ownClients, allowed),
+            (block) => areClientsAmong([block], ownClients),
+            routes.map(claimOf),
+            ({ ingress }) => ingress?.allowed,
+          ),
+        }),
     };
   });
+  return { spec: result, closedHosts };
+}
+
+/** Returns the specification of {@link newestLists} without its closed hosts. */
+export function withNewestLists(earlier: ServiceSpec, newestFirst: readonly ServiceSpec[]): ServiceSpec {
+  const { spec, closedHosts } = newestLists(earlier, newestFirst);
+  return withoutHosts(spec, closedHosts);
 }
 
 /** Adds the middlewares that the same routers have in `model`, with the definitions that are missing. */
@@ -268,15 +341,20 @@ export function whyOpening(rollback: Rollback, spec: ServiceSpec): string | unde
  * choice has those of both versions, {@link whyOpening} objects to the result.
  */
 export function withTodaysAccess(rollback: Rollback, stored: ServiceSpec): ServiceSpec {
-  const { serviceId, today, serving = today, history, tableWith } = rollback;
+  const { today, serving = today, history } = rollback;
   const earlier = withReleasesOf(today, stored);
   if ([today, serving].every((spec) => isSameData(webSettingsOf(spec), webSettingsOf(earlier))))
     return earlier;
-  const narrowed = withNewestLists(earlier, [today, ...history]);
+  const { spec, closedHosts } = newestLists(earlier, [today, ...history]);
+  return withoutHosts(withTodaysGuards(rollback, isSameData(spec, earlier) ? earlier : spec), closedHosts);
+}
+
+function withTodaysGuards(rollback: Rollback, narrowed: ServiceSpec): ServiceSpec {
+  const { serviceId, today, serving = today, history, tableWith } = rollback;
   const [current, own] = [tableWith(today), tableWith(narrowed)];
   const hasNo = (from: RouteTable, spec: ServiceSpec, isFault: (handover: Handover) => boolean) =>
     handoversTo(serviceId, from, tableWith(spec))?.some(isFault) === false;
-  if (whyOpening(rollback, narrowed) === undefined) return isSameData(narrowed, earlier) ? earlier : narrowed;
+  if (whyOpening(rollback, narrowed) === undefined) return narrowed;
 
   const keepsOwnGuards = (spec: ServiceSpec) =>
     hasNo(own, spec, ({ before, after }) => droppedKinds(before.route, after.route).length > 0);
@@ -294,7 +372,7 @@ export function withTodaysAccess(rollback: Rollback, stored: ServiceSpec): Servi
     if (inPlace !== undefined) return inPlace;
   }
 
-  const bare = withRoutesOf(today, earlier);
+  const bare = withRoutesOf(today, narrowed);
   const rerouted = [withGuardSettingsOf(narrowed, bare)].find(isFit) ?? [bare].find(keepsOwnGuards);
   if (rerouted === undefined) return narrowed;
   const whole = withLostSites(narrowed, rerouted);

@@ -2,7 +2,7 @@
 
 import type { Labels, ServiceSpec } from '../domain/objects.ts';
 import { claimOf } from './domain.ts';
-import { mapRoutes } from './domain-moves.ts';
+import { mapRoutes, withoutDomain } from './domain-moves.ts';
 import {
   BLANK_INGRESS,
   claimedAddresses,
@@ -11,7 +11,7 @@ import {
   usesLabels,
   webSettingsOf,
 } from './ingress.ts';
-import { type Options, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
+import { listOf, type Options, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
 import { formatRule, parseRule } from './traefik-rule.ts';
 
 export function labelsOf(options: Options | undefined, prefix = ''): Labels {
@@ -85,6 +85,39 @@ export function withoutRouters(spec: ServiceSpec, taken: readonly string[]): Ser
         : { ...labels, [rule.label]: ruleWithout(rule.value, taken) };
   }
   return { ...spec, labels };
+}
+
+export function hostOf(address: string): string {
+  return address.replace(/\/.*/s, '');
+}
+
+/** Takes out all addresses at these hosts. Routers that own domains had replaced do not begin to serve by that. */
+export function withoutHosts(spec: ServiceSpec, hosts: readonly string[]): ServiceSpec {
+  const addresses = claimedAddresses(spec).filter((address) => hosts.includes(hostOf(address)));
+  if (addresses.length === 0) return spec;
+  const rest = addresses.reduce(withoutDomain, withoutRouters(spec, addresses));
+  if (usesLabels(spec) || !usesLabels(rest)) return rest;
+  const labels = Object.entries(rest.labels).filter(([label]) => !/^traefik\.http\.routers\./i.test(label));
+  return { ...rest, labels: Object.fromEntries(labels) };
+}
+
+/** Returns the addresses that a middleware of the service may guard. Own domains get the guards of the routers. */
+export function addressesBehind(spec: ServiceSpec, middleware: string): readonly string[] {
+  const leadsThere = (references: readonly string[]) => {
+    const names = new Set(references.map((one) => referenceOf(one).name));
+    for (const name of names) {
+      const options = traefikLabelsOf(spec.labels)?.middlewares.get(name) ?? new Map();
+      for (const link of listOf(options, 'chain.middlewares')) names.add(referenceOf(link).name);
+    }
+    return names.has(middleware);
+  };
+  const { middlewares, routes } = spec.ingress ?? BLANK_INGRESS;
+  if (leadsThere(middlewares?.items ?? [])) return claimedAddresses(spec);
+  const routers = routersOf(spec).filter(({ options }) => leadsThere(listOf(options, 'middlewares')));
+  const own = routes.filter(
+    ({ settings }) => routers.length > 0 || leadsThere(settings?.middlewares?.items ?? []),
+  );
+  return [...routers.flatMap(({ addresses }) => addresses), ...own.map(claimOf)];
 }
 
 /** Returns the addresses of `earlier` that `spec` lacks. */

@@ -10,6 +10,7 @@ import { covers, isSameAddress, siteOf } from '../ingress/matches.ts';
 import { type RouteTable, routeTable } from '../ingress/route-table.ts';
 import { isSameData } from '../same-data.ts';
 import { servesPreviousOnly, specBefore } from './previous-version.ts';
+import { mayServePrevious } from './release.ts';
 
 /** A cache, because the route table recognizes specifications by their identity. */
 const keptSpecs = new WeakMap<Service, ServiceSpec>();
@@ -96,6 +97,17 @@ const lastResults = new WeakMap<
   }
 >();
 
+/** Compares all that a {@link TableOf} may read. Most writes, such as the progress of an update, change none of it. */
+function hasSameRoutes(one: Service, other: Service | undefined): boolean {
+  if (one === other) return true;
+  const fields = ['id', 'createdAtMs', 'leavesAtMs', 'spec', 'previousSpec'] as const;
+  return (
+    other !== undefined &&
+    fields.every((field) => isSameData(one[field], other[field])) &&
+    [mayServePrevious, servesPreviousOnly].every((holds) => holds(one) === holds(other))
+  );
+}
+
 /** Adds the kept routes to the table of `services`. They have their own guards, and those that the new version adds. */
 export function withKeptRoutes(
   tableOf: TableOf,
@@ -104,7 +116,8 @@ export function withKeptRoutes(
 ): RouteTable {
   const last = lastResults.get(tableOf);
   const isSame =
-    last?.services.length === services.length && services.every((one, at) => one === last.services[at]);
+    last?.services.length === services.length &&
+    services.every((one, at) => hasSameRoutes(one, last.services[at]));
   if (isSame && last.settings === settings) return last.table;
   const table = services.filter(servesPreviousOnly).reduce(
     (result, service) => {

@@ -56,6 +56,7 @@ function takersOf(
   deployed: readonly DeployedPart[],
   { id, takers }: DeployPart,
   spec: ServiceSpec,
+  yielding: ReadonlySet<string>,
 ): readonly DeployedPart[] | undefined {
   const [stored, addresses] = [view.services.get(id), claimedAddresses(spec)];
   const created = deployed.filter(({ change }) => change === 'created');
@@ -67,6 +68,7 @@ function takersOf(
   // A timeout names no cause.
   const hasCause = deployed.some(({ isCause }) => isCause);
   if (
+    successors.some((part) => yielding.has(part.id)) ||
     successors.some(({ hasBegun, isCause, result }) => !hasBegun || (hasCause ? isCause : result !== 'new'))
   ) {
     const hasAll = takers === undefined && addresses.every((address) => holds(stored, address));
@@ -112,7 +114,12 @@ function obstacleOf(
   return undefined;
 }
 
-function handoversOf(view: StoreView, failed: Deploy): readonly Handover[] {
+/** `yielding` has the services that are taken back for one giver, so that their other givers have to return too. */
+function handoversOf(
+  view: StoreView,
+  failed: Deploy,
+  yielding: ReadonlySet<string> = new Set(),
+): readonly Handover[] {
   const { id, parts, state, action, packedRecord } = failed;
   const records = action === 'deploy' ? unpackRecord(packedRecord).services : [];
   const recordOf = ({ name }: DeployPart) => records.find((record) => record.name === name);
@@ -131,18 +138,44 @@ function handoversOf(view: StoreView, failed: Deploy): readonly Handover[] {
       },
     ];
   });
-  return parts.flatMap((giver): Handover[] => {
+  const handovers = parts.flatMap((giver): Handover[] => {
     const spec = giver.kind === 'service' && giver.change === 'removed' ? recordOf(giver)?.before : undefined;
     if (spec === undefined) {
-      const takerIds = giver.takers?.ids.filter((one) => view.services.get(one)?.turn?.deployId === id) ?? [];
+      const takerIds =
+        giver.takers?.ids.filter(
+          (one) => yielding.has(one) || view.services.get(one)?.turn?.deployId === id,
+        ) ?? [];
       return takerIds.length === 0 ? [] : [{ giver, takerIds }];
     }
     // What has begun in a replaced deploy may still succeed.
     const candidates = state === 'failed' ? deployed : deployed.filter(({ missedTurn }) => missedTurn);
-    const takerIds = takersOf(view, candidates, giver, spec)?.map((taker) => taker.id);
+    const takerIds = takersOf(view, candidates, giver, spec, yielding)?.map((taker) => taker.id);
     if (takerIds === undefined || (state !== 'failed' && takerIds.length === 0)) return [];
     return [{ giver, takerIds, obstacle: obstacleOf(view, deployed, giver, spec) }];
   });
+  const all = new Set([
+    ...yielding,
+    ...handovers.flatMap(({ takerIds, obstacle }) => (obstacle === undefined ? takerIds : [])),
+  ]);
+  if (all.size > yielding.size) return handoversOf(view, failed, all);
+  return withSharedObstacles(
+    handovers,
+    deployed.filter(({ hasBegun, isCause }) => hasBegun && !isCause),
+  );
+}
+
+/** A service that works in place of one which cannot return stays, so its other givers cannot return either. */
+function withSharedObstacles(
+  handovers: readonly Handover[],
+  working: readonly DeployedPart[],
+): readonly Handover[] {
+  const needed = handovers.flatMap(({ takerIds, obstacle }) => (obstacle === undefined ? [] : takerIds));
+  const next = handovers.map((handover) => {
+    const taker = working.find(({ id }) => needed.includes(id) && handover.takerIds.includes(id));
+    if (taker === undefined || handover.obstacle !== undefined) return handover;
+    return { ...handover, obstacle: `service ${taker.name} also replaces one that cannot return` };
+  });
+  return next.every((one, at) => one === handovers[at]) ? handovers : withSharedObstacles(next, working);
 }
 
 /** Undoes only the handovers to services that have missed their turn or failed. The rest of the failed deploy stays. */

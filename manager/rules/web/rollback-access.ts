@@ -6,12 +6,8 @@ import { heirsOf, withLostGuards } from '../../../lib/ingress/closed-paths.ts';
 import { heldAddresses } from '../../../lib/ingress/domain-moves.ts';
 import { claimedAddresses, isWebService, webSettingsOf } from '../../../lib/ingress/ingress.ts';
 import type { AccessKeeper, Rollback } from '../../../lib/ingress/kept-access.ts';
-import {
-  keptAccess,
-  whyOpening,
-  withNewestLists,
-  withTodaysAccess,
-} from '../../../lib/ingress/kept-access.ts';
+import { keptAccess, newestLists, whyOpening, withTodaysAccess } from '../../../lib/ingress/kept-access.ts';
+import { hostOf, withoutHosts } from '../../../lib/ingress/mixed-routes.ts';
 import { hostsCovering } from '../../../lib/ingress/priorities.ts';
 import { refusedOnlyIn, routeTable } from '../../../lib/ingress/route-table.ts';
 import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
@@ -113,6 +109,10 @@ export function withAccessOfHolders(
       returning.some((address) => claimedAddresses(spec).some((wide) => covers(wide, address))),
     )
     .reduce((spec, holder) => {
+      // One list cannot serve both, so the hosts that the service still has come before those that would return.
+      const [ownHosts, taken] = [own.map(hostOf), returning.map(hostOf)];
+      const isTorn = newestLists(spec, [holder.spec]).closedHosts.some((host) => ownHosts.includes(host));
+      if (isTorn && !taken.some((host) => ownHosts.includes(host))) return withoutHosts(spec, taken);
       const kept = accessKeeperOf(view, holder)(spec);
       requireKeptAccess(view, holder, kept);
       return kept;
@@ -138,7 +138,8 @@ export function withLastAccess(
   );
   return [...new Set(lasts)].reduce((spec, last) => {
     const meta = { id: last.name, version: 0, createdAtMs: 0, updatedAtMs: 0 };
-    const holder: Service = { kind: 'service', ...meta, spec: withNewestLists(last, past), specVersion: 1 };
+    const newest = newestLists(last, past);
+    const holder: Service = { kind: 'service', ...meta, spec: newest.spec, specVersion: 1 };
     const overlay = createOverlay(view, []);
     const rivals = [
       ...view.servicesBy.named(last.name),
@@ -148,7 +149,7 @@ export function withLastAccess(
     overlay.setService(holder.id, holder);
     const kept = accessKeeperOf(overlay.view, holder)(spec);
     requireKeptAccess(overlay.view, holder, kept);
-    return kept;
+    return withoutHosts(kept, newest.closedHosts);
   }, earlier);
 }
 

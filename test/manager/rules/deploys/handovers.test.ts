@@ -105,6 +105,22 @@ describe('a failed deploy that splits a service', () => {
     });
   }
 
+  for (const [what, settings, running] of [
+    ['brings back all that gave to a service which gives way', {}, ['old:1', 'other:1']],
+    ['brings back none of them if one cannot return', DATA, ['b:1']],
+  ] as const) {
+    it(what, async () => {
+      const { app } = await split(
+        { old, other: { image: 'other:1', ports: ['83:80'], ...settings } },
+        {
+          a: { image: 'a:crash', ports: ['81:80'] },
+          b: { image: 'b:1', ports: ['82:80', '83:80'], ...settings },
+        },
+      );
+      assert.deepEqual(app.running(), running);
+    });
+  }
+
   it('gives back a domain that had already moved', async () => {
     const deploy = { placement: { constraints: ['node.labels.x==y'] } };
     const { app } = await split(

@@ -5,10 +5,11 @@ import { allPortsOf } from '../../../../lib/domain/assignment.ts';
 import { siteOf } from '../../../../lib/ingress/matches.ts';
 import { networkItems } from '../../../../manager/dispatcher/core/assignment-set.ts';
 import { createNetworkStates } from '../../../../manager/dispatcher/core/network-state.ts';
+import { rollBackStackRule } from '../../../../manager/rules/deploys/history.ts';
 import { servedRoutesOf } from '../../../../manager/rules/web/web-routes.ts';
 import { openApplication } from './application.ts';
 
-const [ANN, BOB] = ['ann', 'bob'].map((name) => `${name}:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=`);
+const [ANN, BOB, EVE] = ['ann', 'bob', 'eve'].map((name) => `${name}:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=`);
 const COMMAND = { 'x-before-deploy': 'migrate' };
 const HOLDS = {
   'waits for its turn': ['slow', { depends_on: ['api'] }],
@@ -173,6 +174,82 @@ describe('what a previous version keeps', () => {
     for (const tag of ['1', 'slow'])
       await app.deploy({ services: { web: { image: `web:${tag}`, ...COMMAND, ...site(`v${tag}.test`) } } });
     const routes = () => servedRoutesOf(app.view).get(app.service('web').id);
-    assert.equal(routes(), routes());
+    const first = routes();
+    app.store(() => ({ changes: [{ kind: 'put', object: { ...app.service('web') } }], result: undefined }));
+    assert.equal(routes(), first);
+  });
+});
+
+describe('a host that the newer version lacks', () => {
+  const labelled = (host: string, { auth, allow }: { auth?: unknown; allow?: unknown }) => {
+    const labels = [
+      'traefik.enable=true',
+      'traefik.http.services.web.loadbalancer.server.port=80',
+      `traefik.http.middlewares.m.${auth ? `basicauth.users=${auth}` : `ipallowlist.sourcerange=${allow}`}`,
+      `traefik.http.routers.r.rule=Host(\`${host}\`)`,
+      'traefik.http.routers.r.middlewares=m',
+    ];
+    return { deploy: { labels } };
+  };
+  for (const [what, old, asked, admitted] of [
+    ['is closed by other clients', { allow: ['10.1.0.0/16'] }, { allow: ['10.2.0.0/16'] }, []],
+    ['is closed by other users', { auth: [ANN] }, { auth: [EVE] }, []],
+    ['gets a first password', {}, { auth: [EVE] }, ['eve']],
+    ['admits the users of both', { auth: [ANN, BOB] }, { auth: [ANN, EVE] }, ['ann']],
+  ] as const) {
+    for (const [when, tag] of [
+      ['while it is kept', 'slow'],
+      ['after a missed turn', 'unmigrated'],
+      ['after a rollback', '2'],
+    ]) {
+      it(`${what} ${when}`, async () => {
+        for (const form of Object.keys(old).length === 0 ? [site] : [site, labelled]) {
+          const app = openApplication();
+          const fileOf = (version: unknown, settings: object) => ({
+            services: {
+              api: { image: `api:${version}`, ...COMMAND },
+              web: { image: `web:${version}`, depends_on: ['api'], ...settings },
+            },
+          });
+          const check = () => {
+            const lists = (servedRoutesOf(app.view).get(app.service('web').id)?.web.routes ?? [])
+              .filter(({ target, matches }) => target && matches.some(({ host }) => host === 'a.test'))
+              .map(({ steps }) =>
+                steps
+                  .flatMap(
+                    ({ password, allow }) => password?.users.map(({ name }) => name) ?? allow?.blocks ?? [],
+                  )
+                  .join(),
+              );
+            assert.deepEqual([...new Set(lists)], admitted, form.name);
+          };
+          await app.deploy(fileOf('1', form('a.test', old)));
+          await app.deploy(fileOf(tag, form('b.test', asked)));
+          const said =
+            tag === '2'
+              ? app.ask((view, context) => rollBackStackRule(view, context, { name: 'app' })).warnings.join()
+              : app.service('web').updateStatus?.message;
+          check();
+          if (tag === 'slow') continue;
+          if (admitted.length === 0) assert.match(said ?? '', /does not get a\.test back/);
+          if (tag === 'unmigrated') app.rollBack(1);
+          check();
+          assert.deepEqual(app.running(), ['api:1', 'web:1']);
+        }
+      });
+    }
+  }
+
+  it('does not return from another service at the cost of a host that stayed', async () => {
+    const app = openApplication();
+    const web = (user: unknown, ...domains: string[]) => ({
+      image: 'web:1',
+      'x-ingress': { domains, auth: [user] },
+    });
+    await app.deploy({ services: { web: web(ANN, 'a.test:80', 'b.test:80') } });
+    await app.deploy({ services: { web: web(ANN, 'b.test:80'), other: web(EVE, 'a.test:80') } });
+    app.rollBack();
+    const { routes = [], users = [] } = app.service('web').spec.ingress ?? {};
+    assert.deepEqual([routes.map(({ host }) => host), users.map(({ name }) => name)], [['b.test'], ['ann']]);
   });
 });
