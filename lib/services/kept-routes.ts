@@ -5,20 +5,32 @@ import { candidatesOf, type Handover } from '../ingress/changed-requests.ts';
 import { guardedHandovers } from '../ingress/guarded-requests.ts';
 import { admitsMore, GUARDS, isProtected, withGuardsOf } from '../ingress/guards.ts';
 import { webSettingsOf } from '../ingress/ingress.ts';
-import { withNewestLists } from '../ingress/kept-access.ts';
-import { covers, isSameAddress, siteOf } from '../ingress/matches.ts';
+import { newestLists } from '../ingress/kept-access.ts';
+import { commonRequests, covers, isSameAddress, siteOf } from '../ingress/matches.ts';
+import { withoutHosts } from '../ingress/mixed-routes.ts';
+import { hostsCovering } from '../ingress/priorities.ts';
 import { type RouteTable, routeTable } from '../ingress/route-table.ts';
 import { isSameData } from '../same-data.ts';
 import { servesPreviousOnly, specBefore } from './previous-version.ts';
 import { mayServePrevious } from './release.ts';
 
-/** A cache, because the route table recognizes specifications by their identity. */
-const keptSpecs = new WeakMap<Service, ServiceSpec>();
+/** The previous version with the newest lists. */
+interface KeptSpecs {
+  readonly whole: ServiceSpec;
+  /** Without the hosts that admit nobody. */
+  readonly served: ServiceSpec;
+}
 
-function keptSpecOf(service: Service): ServiceSpec {
-  const spec = keptSpecs.get(service) ?? withNewestLists(specBefore(service), [service.spec]);
-  keptSpecs.set(service, spec);
-  return spec;
+/** A cache, because the route table recognizes specifications by their identity. */
+const keptSpecs = new WeakMap<Service, KeptSpecs>();
+
+function keptSpecsOf(service: Service): KeptSpecs {
+  const known = keptSpecs.get(service);
+  if (known !== undefined) return known;
+  const { spec, closedHosts } = newestLists(specBefore(service), [service.spec]);
+  const specs = { whole: spec, served: withoutHosts(spec, closedHosts) };
+  keptSpecs.set(service, specs);
+  return specs;
 }
 
 function routesAt(routes: readonly WebRoute[], match: WebMatch): readonly WebRoute[] {
@@ -85,6 +97,40 @@ function withRoutesFrom(earlier: RouteTable, table: RouteTable, id: string): Rou
   return isSafe ? result : table;
 }
 
+/** A host that only the new version has leads to the old tasks, so it gets the guards that their pages have elsewhere. */
+function withGuardedNewHosts(earlier: RouteTable, table: RouteTable, id: string): RouteTable {
+  const entry = table.get(id);
+  if (entry === undefined) return table;
+  const old = (earlier.get(id)?.web.routes ?? []).filter(({ target }) => target !== undefined);
+  const hosts = new Set(old.flatMap(({ matches }) => matches.map(({ host }) => host)));
+  const isNew = ({ host }: WebMatch) => !hostsCovering(host).some((one) => hosts.has(one));
+  const reaches = (match: WebMatch, { matches }: WebRoute) =>
+    matches.some((other) => {
+      const moved = { ...other, host: match.host, scheme: match.scheme };
+      const takesThem = (one: WebMatch) => one.priority > match.priority && covers(one, moved);
+      return (
+        commonRequests(match, moved) !== undefined &&
+        !entry.web.routes.some((route) => route.matches.some(takesThem))
+      );
+    });
+  const rules = new Map(entry.rules);
+  const routes = entry.web.routes.flatMap((route) => {
+    const added = route.matches.filter(isNew);
+    const guarded = old
+      .filter((model) => isProtected(model) && added.some((match) => reaches(match, model)))
+      .reduce(guardedAlsoLike, route);
+    if (guarded === route || added.length === route.matches.length) return guarded;
+    const [name, rule] = [`${route.name} (new)`, rules.get(route.name)];
+    if (rule !== undefined) rules.set(name, rule);
+    return [
+      { ...route, matches: route.matches.filter((match) => !isNew(match)) },
+      { ...guarded, name, matches: added },
+    ];
+  });
+  if (routes.every((route, at) => route === entry.web.routes[at])) return table;
+  return new Map(table).set(id, { ...entry, web: { ...entry.web, routes }, rules });
+}
+
 type TableOf = (services: readonly Service[], settings: IngressSpec | undefined) => RouteTable;
 
 /** A cache, because each service that is held back costs a table of all. */
@@ -124,8 +170,13 @@ export function withKeptRoutes(
       const { id, spec, previousSpec = spec, leavesAtMs } = service;
       if (leavesAtMs !== undefined || isSameData(webSettingsOf(spec), webSettingsOf(previousSpec)))
         return result;
-      const versions = services.map((one) => (one === service ? { ...one, spec: keptSpecOf(one) } : one));
-      return withRoutesFrom(routeTable(versions, settings), result, id);
+      const tableWith = (version: ServiceSpec) =>
+        routeTable(
+          services.map((one) => (one === service ? { ...one, spec: version } : one)),
+          settings,
+        );
+      const { whole, served } = keptSpecsOf(service);
+      return withGuardedNewHosts(tableWith(whole), withRoutesFrom(tableWith(served), result, id), id);
     },
     tableOf(services, settings),
   );

@@ -139,6 +139,19 @@ describe('what a previous version keeps', () => {
     });
   }
 
+  for (const [what, asked, served] of [
+    ['lacks the path', routers([B]), ['b.test 10.1.0.0/16']],
+    ['has the path too', routers([B], [B + ADMIN]), ['b.test', 'b.test/admin 10.1.0.0/16']],
+    ['leads elsewhere', routers([`${B} && PathPrefix(\`/shop\`)`]), ['b.test/shop']],
+  ] as const) {
+    it(`is the guard of a path, at a new host that ${what}`, async () => {
+      const deploy = openStack(COMMAND);
+      await deploy('1', { web: routers([A], [A + ADMIN]) });
+      const { sites } = await deploy('slow', { web: asked });
+      assert.deepEqual(sites, ['a.test', 'a.test/admin 10.1.0.0/16', ...served]);
+    });
+  }
+
   it('ends when the new version runs', async () => {
     const deploy = openStack(COMMAND);
     await deploy('1', { web: { ...site('a.test'), ports: ['81:80'] }, db: { ports: ['83:80'] } });
