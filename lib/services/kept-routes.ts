@@ -165,21 +165,24 @@ export function withKeptRoutes(
     last?.services.length === services.length &&
     services.every((one, at) => hasSameRoutes(one, last.services[at]));
   if (isSame && last.settings === settings) return last.table;
-  const table = services.filter(servesPreviousOnly).reduce(
-    (result, service) => {
-      const { id, spec, previousSpec = spec, leavesAtMs } = service;
-      if (leavesAtMs !== undefined || isSameData(webSettingsOf(spec), webSettingsOf(previousSpec)))
-        return result;
-      const tableWith = (version: ServiceSpec) =>
-        routeTable(
-          services.map((one) => (one === service ? { ...one, spec: version } : one)),
-          settings,
-        );
-      const { whole, served } = keptSpecsOf(service);
-      return withGuardedNewHosts(tableWith(whole), withRoutesFrom(tableWith(served), result, id), id);
-    },
-    tableOf(services, settings),
-  );
+  const table = services
+    .filter((one) => mayServePrevious(one) || servesPreviousOnly(one))
+    .reduce(
+      (result, service) => {
+        const { id, spec, previousSpec = spec, leavesAtMs } = service;
+        if (leavesAtMs !== undefined || isSameData(webSettingsOf(spec), webSettingsOf(previousSpec)))
+          return result;
+        const tableWith = (version: ServiceSpec) =>
+          routeTable(
+            services.map((one) => (one === service ? { ...one, spec: version } : one)),
+            settings,
+          );
+        const { whole, served } = keptSpecsOf(service);
+        const kept = servesPreviousOnly(service) ? withRoutesFrom(tableWith(served), result, id) : result;
+        return withGuardedNewHosts(tableWith(whole), kept, id);
+      },
+      tableOf(services, settings),
+    );
   lastResults.set(tableOf, { services: [...services], settings, table });
   return table;
 }

@@ -152,6 +152,13 @@ describe('what a previous version keeps', () => {
     });
   }
 
+  it('is that guard also while an update has replaced only some tasks', async () => {
+    const deploy = openStack(COMMAND);
+    await deploy('1', { web: routers([A], [A + ADMIN]) });
+    assert.deepEqual((await deploy('crash', { web: routers([B]) })).sites, ['b.test 10.1.0.0/16']);
+    assert.deepEqual((await deploy('2', { web: routers([B]) })).sites, ['b.test']);
+  });
+
   it('ends when the new version runs', async () => {
     const deploy = openStack(COMMAND);
     await deploy('1', { web: { ...site('a.test'), ports: ['81:80'] }, db: { ports: ['83:80'] } });
