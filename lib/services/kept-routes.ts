@@ -97,6 +97,21 @@ function withRoutesFrom(earlier: RouteTable, table: RouteTable, id: string): Rou
   return isSafe ? result : table;
 }
 
+/** Reports whether the pages of `model` that `route` leads to were open to everybody at another host. */
+function isOpenElsewhere(old: readonly WebRoute[], model: WebRoute, route: WebRoute): boolean {
+  const ports = [model.target?.port, route.target?.port];
+  const open = old
+    .filter((one) => !isProtected(one) && ports.includes(one.target?.port))
+    .flatMap(({ matches }) => matches);
+  const guarded = old.filter(isProtected).flatMap(({ matches }) => matches);
+  return model.matches.every((match) =>
+    open.some((other) => {
+      const moved = { ...match, host: other.host, scheme: other.scheme };
+      return covers(other, moved) && guarded.every((one) => commonRequests(one, moved) === undefined);
+    }),
+  );
+}
+
 /** A host that only the new version has leads to the old tasks, so it gets the guards that their pages have elsewhere. */
 function withGuardedNewHosts(earlier: RouteTable, table: RouteTable, id: string): RouteTable {
   const entry = table.get(id);
@@ -118,6 +133,7 @@ function withGuardedNewHosts(earlier: RouteTable, table: RouteTable, id: string)
     const added = route.matches.filter(isNew);
     const guarded = old
       .filter((model) => isProtected(model) && added.some((match) => reaches(match, model)))
+      .filter((model) => !isOpenElsewhere(old, model, route))
       .reduce(guardedAlsoLike, route);
     if (guarded === route || added.length === route.matches.length) return guarded;
     const [name, rule] = [`${route.name} (new)`, rules.get(route.name)];

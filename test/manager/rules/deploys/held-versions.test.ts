@@ -159,6 +159,14 @@ describe('what a previous version keeps', () => {
     assert.deepEqual((await deploy('2', { web: routers([B]) })).sites, ['b.test']);
   });
 
+  it('is no guard of pages that another host has always shown', async () => {
+    const deploy = openStack(COMMAND);
+    const office = 'Host(`office.test`)';
+    await deploy('1', { web: routers([A], [office]) });
+    const { sites } = await deploy('crash', { web: routers([B], [office]) });
+    assert.deepEqual(sites, ['b.test', 'office.test 10.1.0.0/16']);
+  });
+
   it('ends when the new version runs', async () => {
     const deploy = openStack(COMMAND);
     await deploy('1', { web: { ...site('a.test'), ports: ['81:80'] }, db: { ports: ['83:80'] } });
