@@ -35,7 +35,6 @@ export function findUnserved(world: World, machine: NodeMachine, { id, spec }: S
 /** Reports whether a service runs in this version, as far as it can without its user. */
 function runsVersion(view: StoreView, service: Service, version: number): boolean {
   const { id, spec, release } = service;
-  if (versionOf(spec.task) !== version) return false;
   const tasks = view.tasksOfService(id).filter((task) => versionOf(task.spec) === version);
   if (isJob(spec.mode) || isMigration(spec.task))
     return tasks.some(({ status }) => status.state === 'COMPLETE');
@@ -61,10 +60,14 @@ export async function expectRunning(
   command: () => Promise<CommandResult>,
 ): Promise<CommandResult> {
   const missing = new Map(versions);
+  const isAsked = ({ spec }: Service) => versionOf(spec.task) === versions.get(spec.name);
+  // The command does not change these, so their tasks also count after another user has ordered the next version.
+  const unchangedIds = [...(world.view?.services.values() ?? [])].filter(isAsked).map(({ id }) => id);
   const look = (view: StoreView): void => {
     for (const service of view.services.values()) {
       const version = missing.get(service.spec.name);
-      if (version !== undefined && runsVersion(view, service, version)) missing.delete(service.spec.name);
+      if (version === undefined || !(isAsked(service) || unchangedIds.includes(service.id))) continue;
+      if (runsVersion(view, service, version)) missing.delete(service.spec.name);
     }
   };
   const result = await whileWatching(world, look, command);
