@@ -11,6 +11,8 @@ import type {
   ServiceSpec,
 } from '../../../lib/domain/objects.ts';
 import { invalidArgument } from '../../../lib/errors.ts';
+import { claimOf } from '../../../lib/ingress/domain.ts';
+import { movingRoutes, withoutDomain } from '../../../lib/ingress/domain-moves.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { withStateOf } from '../../../lib/services/autoscale.ts';
 import { hasEnded } from '../../../lib/services/deploys.ts';
@@ -97,17 +99,20 @@ function workingSpecOf(view: StoreView, service: Service): ServiceSpec {
   return isRotating ? { ...before, task: withSecretsOf(task, before.task) } : before;
 }
 
+/** The service keeps the domains that it has `given` to others until they are ready, but their loss is part of the deploy. */
 function recordedService(
   view: StoreView,
   { serviceAfter }: DeployRequest,
   part: DeployPart,
+  given: readonly string[],
 ): RecordedService[] {
   const { id, name, change } = part;
   const [stored, next] = [view.services.get(id), serviceAfter(id)];
   if (stored === undefined) return [{ name, change: 'created' }];
-  if (change === 'unchanged') return [];
-  const before = workingSpecOf(view, stored);
-  if (change === 'updated' && next !== undefined) return [{ name, change, before, after: next.spec }];
+  if (change === 'unchanged' && given.length === 0) return [];
+  const before = change === 'unchanged' ? stored.spec : workingSpecOf(view, stored);
+  if ((change === 'updated' || change === 'unchanged') && next !== undefined)
+    return [{ name, change: 'updated', before, after: given.reduce(withoutDomain, next.spec) }];
   const { registryLogin, hasSeparateVolumes } = stored;
   const history = currentHistory(stored, view.tasksOfService(id));
   return [
@@ -124,9 +129,12 @@ function recordedService(
 }
 
 function recordOf(view: StoreView, request: DeployRequest): DeployRecord {
-  const { parts, stack } = request;
+  const { parts, stack, serviceAfter } = request;
+  const moving = parts.flatMap(({ id }) => movingRoutes(serviceAfter(id)?.spec ?? {}));
+  const givenBy = ({ id }: DeployPart) =>
+    moving.filter(({ move }) => move?.fromServiceId === id).map(claimOf);
   const services = parts.flatMap((part) =>
-    part.kind === 'service' ? recordedService(view, request, part) : [],
+    part.kind === 'service' ? recordedService(view, request, part, givenBy(part)) : [],
   );
   const networkIds = new Set(services.flatMap(({ before }) => (before ? REFERENCES.network(before) : [])));
   const removedIds = (wanted: DeployPart['kind']) =>
