@@ -3,36 +3,16 @@
 import type { Change, DeployPart, Service, WebRoute } from '../../../lib/domain/objects.ts';
 import { isWebService } from '../../../lib/ingress/ingress.ts';
 import { refusalOf } from '../../../lib/ingress/protection.ts';
-import type { RouteTable, ServiceRoutes } from '../../../lib/ingress/route-table.ts';
+import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import type { StoreView } from '../../store/store.ts';
 import { routesOf, whyLabelsUnservedIn } from '../web/web-routes.ts';
-
-/** Labels that are meant for another proxy do not count. */
-function routeNamesOf(service: ServiceRoutes | undefined, servesLabels: boolean) {
-  const routes = service?.web.routes.filter(({ name }) => servesLabels || !service.rules.has(name)) ?? [];
-  return {
-    served: routes.flatMap(({ name, refusal }) => (refusal === undefined ? name : [])),
-    refused: routes.flatMap(({ name, refusal }) => (refusal === undefined ? [] : name)),
-  };
-}
 
 function addressesOf({ matches }: WebRoute): readonly string[] {
   return matches.map(({ host, path }) => `${host}${path}`);
 }
 
-/** Returns the addresses that the parts serve `earlier`, and no longer `later`. */
-function lostAddresses(
-  parts: readonly DeployPart[],
-  earlier: RouteTable,
-  later: RouteTable,
-): ReadonlySet<string> {
-  const servedIn = (table: RouteTable) =>
-    parts
-      .flatMap(({ id }) => table.get(id)?.web.routes ?? [])
-      .flatMap((route) => (route.refusal === undefined ? addressesOf(route) : []));
-  const lost = new Set(servedIn(earlier));
-  for (const address of servedIn(later)) lost.delete(address);
-  return lost;
+function isRefused({ refusal }: WebRoute): boolean {
+  return refusal !== undefined;
 }
 
 /** Returns the parts with the routes that they stop, or that an earlier deploy has stopped and they do not repair. */
@@ -50,26 +30,39 @@ export function withStoppedRoutes(
   });
   const later = routesOf(view, changes);
   const servesLabels = (whyLabelsUnservedIn(view) ?? whyLabelsUnservedIn(view, changes)) === undefined;
-  let earlier: RouteTable | undefined;
-  let lost: ReadonlySet<string> | undefined;
-  return parts.map((part) => {
-    const { served, refused } = routeNamesOf(later.get(part.id), servesLabels);
-    if (refused.length === 0) return part;
-    earlier ??= routesOf(view);
-    lost ??= lostAddresses(parts, earlier, later);
-    const inherited = (later.get(part.id)?.web.routes ?? []).flatMap((route) =>
-      addressesOf(route).some((address) => lost?.has(address)) ? route.name : [],
+  // Labels that are meant for another proxy do not count.
+  const routesIn = (table: RouteTable, { id }: DeployPart) =>
+    table.get(id)?.web.routes.filter(({ name }) => servesLabels || !table.get(id)?.rules.has(name)) ?? [];
+  if (!parts.some((part) => routesIn(later, part).some(isRefused))) return parts;
+  const earlier = routesOf(view);
+  const servedIn = (table: RouteTable) =>
+    new Set(
+      parts
+        .flatMap((part) => routesIn(table, part).filter((route) => !isRefused(route)))
+        .flatMap(addressesOf),
     );
+  const [before, after] = [servedIn(earlier), servedIn(later)];
+  // Any new route may be meant to replace an address that ends.
+  const endsAddress = [...before].some((address) => !after.has(address));
+  return parts.map((part) => {
     const last = view.deploysBy
       .ofService(part.id)
       .at(-1)
       ?.parts.find(({ id }) => id === part.id);
-    const before = routeNamesOf(earlier.get(part.id), servesLabels);
-    const expected = [...before.served, ...inherited, ...(last?.stoppedRoutes?.items ?? [])];
-    const mayBeRenamed = expected.some((name) => !served.includes(name) && !refused.includes(name));
-    const items = refused.filter(
-      (name) => expected.includes(name) || (mayBeRenamed && !before.refused.includes(name)),
+    const stopped = last?.stoppedRoutes?.items ?? [];
+    const known = new Set(
+      routesIn(earlier, part)
+        .filter(isRefused)
+        .map(({ name }) => name),
     );
+    const isStopped = (route: WebRoute) =>
+      known.has(route.name)
+        ? stopped.includes(route.name)
+        : endsAddress || stopped.length > 0 || addressesOf(route).some((address) => before.has(address));
+    const items = routesIn(later, part)
+      .filter(isRefused)
+      .filter(isStopped)
+      .map(({ name }) => name);
     return items.length === 0 ? part : { ...part, stoppedRoutes: { items } };
   });
 }

@@ -45,6 +45,20 @@ describe('a deploy with a route that cannot be served', () => {
     });
   }
 
+  const apiOf = (...settings: Parameters<typeof fileOf>) => fileOf(...settings).services.api;
+  for (const [how, services] of [
+    ['moves to another service', { old: apiOf('1', [], 'other.test:80'), next: apiOf('2', ['typo']) }],
+    ['is renamed with its service', { next: apiOf('2', ['typo'], 'other.test:80') }],
+  ] as const) {
+    it(`fails if the site ${how}`, async () => {
+      const app = openApplication();
+      const first = { services: { old: apiOf('1') } };
+      await app.deploy(first);
+      assert.equal((await app.deploy({ services }, { prune: true, ...OR_BACK })).state, 'failed');
+      assert.deepEqual(await app.plan(first), []);
+    });
+  }
+
   it('is taken back on request', async () => {
     const app = openApplication();
     await app.deploy(fileOf('1'));
