@@ -94,9 +94,9 @@ describe('the resources of a node', () => {
     await withFolder(async (folder) => {
       const data = dirname(fill(join(folder, 'data', 'file')));
       const volumes = [volume('first', data, ['db']), volume('second', data)];
-      // Each reading advances the clock by a second.
-      let nowMs = 0;
-      const node = nodeWith({ volumes }, { nowMs: () => (nowMs += 1_000) });
+      // The first volume has ten minutes, and then the time is over.
+      const readingsMs = [600_000, 0];
+      const node = nodeWith({ volumes }, { nowMs: () => readingsMs.shift() ?? 700_000 });
       const volumesOfNode = (await node.nodeVolumes(THIS_NODE, LOCAL_CALL)).volumes;
       assert.ok((volumesOfNode[0]?.usedBytes ?? 0) >= MIB);
       assert.deepEqual([volumesOfNode[0]?.users, volumesOfNode[1]?.usedBytes], [['db'], undefined]);
