@@ -29,6 +29,7 @@ import {
 import { covers, isSameAddress, siteOf } from './matches.ts';
 import {
   addressesBehind,
+  hasLostAllSites,
   hostOf,
   labelsOf,
   lostAddresses,
@@ -39,6 +40,7 @@ import {
   withRoutesOf,
 } from './mixed-routes.ts';
 import { hostsCovering } from './priorities.ts';
+import { leakingHosts, renamedDomain } from './renamed-hosts.ts';
 import type { RouteTable } from './route-table.ts';
 import { listOf, type Options, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
 
@@ -48,15 +50,21 @@ type Access = Partial<Pick<RouteSettings, 'users' | 'allowed' | 'login' | 'login
 function mapAccess(
   spec: ServiceSpec,
   others: readonly ServiceSpec[],
-  change: (own: Access, others: readonly Access[]) => Access,
+  change: (own: Access, others: readonly Access[], address?: string) => Access,
+  { followsRenames = true } = {},
 ): ServiceSpec {
   const { ingress: own = BLANK_INGRESS } = spec;
   const all = others.flatMap(({ ingress }) => ingress ?? []);
   const routes = own.routes.map((route) => {
-    const namesakes = all.flatMap((one) => one.routes.filter((other) => claimOf(other) === claimOf(route)));
+    const namesakes = others.flatMap(({ name, ingress = BLANK_INGRESS }) => {
+      const renamed =
+        followsRenames && name === spec.name && renamedDomain(route, own.routes, ingress.routes);
+      return renamed || ingress.routes.filter((other) => claimOf(other) === claimOf(route));
+    });
     const changed = change(
       route.settings ?? {},
       namesakes.flatMap(({ settings }) => settings ?? []),
+      claimOf(route),
     );
     if (Object.keys(changed).length === 0) return route;
     return { ...route, settings: { users: [], allowed: [], headers: [], ...route.settings, ...changed } };
@@ -139,20 +147,23 @@ export function newestLists(spec: ServiceSpec, newestFirst: readonly ServiceSpec
       labels = replaceLabels(labels, labelsOf(options, option), added);
     }
   }
-  const result = mapAccess({ ...spec, labels }, newestFirst, (own, others) => {
+  const result = mapAccess({ ...spec, labels }, newestFirst, (own, others, address) => {
     const { users: ownUsers = [], allowed: ownClients = [] } = own;
     const users = others.find((other) => other.users?.length)?.users;
     const allowed = others.find((other) => other.allowed?.length)?.allowed;
-    // The lists of a single domain only come from the same address.
-    const routes = own === spec.ingress ? (ingressOf(spec)?.routes ?? []) : [];
+    const routes = (ingressOf(spec)?.routes ?? []).filter(
+      (route) => address === undefined || claimOf(route) === address,
+    );
+    const accessIn = ({ ingress }: ServiceSpec) =>
+      address === undefined ? ingress : ingress?.routes.find((route) => claimOf(route) === address)?.settings;
     return {
       ...(users &&
         !areUsersAmong(ownUsers, users) && {
           users: confined(
             users,
             ({ name }) => ownUsers.length === 0 || ownUsers.some((user) => user.name === name),
-            routes.filter(({ settings }) => !settings?.users?.length).map(claimOf),
-            ({ ingress }) => ingress?.users,
+            routes.filter(({ settings }) => address !== undefined || !settings?.users?.length).map(claimOf),
+            (version) => accessIn(version)?.users,
           ),
         }),
       ...(allowed &&
@@ -161,7 +172,7 @@ export function newestLists(spec: ServiceSpec, newestFirst: readonly ServiceSpec
             narrowClients(ownClients, allowed),
             (block) => areClientsAmong([block], ownClients),
             routes.map(claimOf),
-            ({ ingress }) => ingress?.allowed,
+            (version) => accessIn(version)?.allowed,
           ),
         }),
     };
@@ -208,16 +219,21 @@ function withLoginsOf(model: ServiceSpec, spec: ServiceSpec): ServiceSpec {
 function withGuardSettingsOf(model: ServiceSpec, spec: ServiceSpec): ServiceSpec {
   if (!isWebService(spec)) return spec;
   const labels = withMiddlewaresOf(model.labels, spec.labels);
-  return mapAccess({ ...spec, labels }, [model], (own, [other = {}]) => {
-    const { users = [], allowed = [], login, loginHeaders, middlewares } = other;
-    const items = [...new Set([...(own.middlewares?.items ?? []), ...(middlewares?.items ?? [])])];
-    return {
-      ...(users.length > 0 && !own.users?.length && { users }),
-      ...(allowed.length > 0 && !own.allowed?.length && { allowed }),
-      ...(login && own.login === undefined && { login, ...(loginHeaders && { loginHeaders }) }),
-      ...(middlewares && { middlewares: { items } }),
-    };
-  });
+  return mapAccess(
+    { ...spec, labels },
+    [model],
+    (own, [other = {}]) => {
+      const { users = [], allowed = [], login, loginHeaders, middlewares } = other;
+      const items = [...new Set([...(own.middlewares?.items ?? []), ...(middlewares?.items ?? [])])];
+      return {
+        ...(users.length > 0 && !own.users?.length && { users }),
+        ...(allowed.length > 0 && !own.allowed?.length && { allowed }),
+        ...(login && own.login === undefined && { login, ...(loginHeaders && { loginHeaders }) }),
+        ...(middlewares && { middlewares: { items } }),
+      };
+    },
+    { followsRenames: false },
+  );
 }
 
 /** A path that comes back opens nothing of another service's wider route, because it leads to other tasks. */
@@ -297,7 +313,13 @@ function weakerReturn(
   return servedWith(spec).find((returning) => {
     if (returning.match.scheme === 'http' || answered.has(siteOf(returning.match))) return false;
     const last = lastServed(rollback, returning);
-    return last !== undefined && admitsMore(last, returning.route);
+    if (last === undefined || !admitsMore(last, returning.route)) return false;
+    // Its passwords may have been replaced since, under another host name.
+    const version = rollback.history.find((one) => lastServed({ ...rollback, history: [one] }, returning));
+    const renewed =
+      version &&
+      lastServed({ ...rollback, history: [withNewestLists(version, [rollback.today])] }, returning);
+    return renewed === undefined || admitsMore(renewed, returning.route);
   })?.match;
 }
 
@@ -346,7 +368,16 @@ export function withTodaysAccess(rollback: Rollback, stored: ServiceSpec): Servi
   if ([today, serving].every((spec) => isSameData(webSettingsOf(spec), webSettingsOf(earlier))))
     return earlier;
   const { spec, closedHosts } = newestLists(earlier, [today, ...history]);
-  return withoutHosts(withTodaysGuards(rollback, isSameData(spec, earlier) ? earlier : spec), closedHosts);
+  const narrowed = isSameData(spec, earlier) ? earlier : spec;
+  const guarded = withoutHosts(withTodaysGuards(rollback, narrowed), closedHosts);
+  // The other hosts of another service are no new names.
+  if (today.name !== earlier.name || !isWebService(earlier)) return guarded;
+  const routesWith = (version: ServiceSpec) =>
+    rollback.tableWith(version).get(rollback.serviceId)?.web.routes ?? [];
+  const withoutLeaks = (result: ServiceSpec) =>
+    withoutHosts(result, leakingHosts(routesWith(narrowed), routesWith(today), routesWith(result)));
+  const result = withoutLeaks(guarded);
+  return hasLostAllSites(earlier, result) ? withoutLeaks(withRoutesOf(today, narrowed)) : result;
 }
 
 function withTodaysGuards(rollback: Rollback, narrowed: ServiceSpec): ServiceSpec {

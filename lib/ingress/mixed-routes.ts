@@ -126,6 +126,10 @@ export function lostAddresses(earlier: ServiceSpec, spec: ServiceSpec): readonly
   return claimedAddresses(earlier).filter((address) => !kept.includes(address));
 }
 
+export function hasLostAllSites(earlier: ServiceSpec, spec: ServiceSpec): boolean {
+  return claimedAddresses(earlier).length > 0 && claimedAddresses(spec).length === 0;
+}
+
 /** Adds the middlewares of `model` that `own` does not define. */
 export function withDefinitionsOf(model: Labels, own: Labels): Labels {
   const defined = traefikLabelsOf(own)?.middlewares;

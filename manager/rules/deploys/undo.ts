@@ -47,6 +47,7 @@ import {
   requireKeptTogether,
   withAccessOfHolders,
   withLastAccess,
+  withSomeHost,
 } from '../web/rollback-access.ts';
 import { type EarlierService, type EarlierState, earlierState, namesAfter } from './earlier-state.ts';
 import { beforeItsTurn } from './order.ts';
@@ -160,12 +161,13 @@ function withTakenProtection(
   const ofGone = pasts.filter(([last]) => !members.has(last?.name.toLowerCase() ?? ''));
   const own = ofGone.find(([last]) => last?.name === earlier.name) ?? [];
   const narrowed = own.length === 0 || !isWebService(earlier) ? earlier : withNewestLists(earlier, own);
-  const guarded = withAccessOfHolders(
+  const returning = withAccessOfHolders(
     view,
     others,
     pasts.reduceRight((spec, past) => withLastAccess(view, past, spec), narrowed),
     current,
   );
+  const guarded = withSomeHost(view, current, earlier, returning);
   warnings.push(...keptAccessWarnings(earlier, guarded));
   const ports = earlier.endpoint.ports.filter(({ publishedPort }) => publishedPort !== 0).map(portReference);
   const hasPort = (spec: ServiceSpec) => REFERENCES.port(spec).some((port) => ports.includes(port));

@@ -7,7 +7,7 @@ import { heldAddresses } from '../../../lib/ingress/domain-moves.ts';
 import { claimedAddresses, isWebService, webSettingsOf } from '../../../lib/ingress/ingress.ts';
 import type { AccessKeeper, Rollback } from '../../../lib/ingress/kept-access.ts';
 import { keptAccess, newestLists, whyOpening, withTodaysAccess } from '../../../lib/ingress/kept-access.ts';
-import { hostOf, withoutHosts } from '../../../lib/ingress/mixed-routes.ts';
+import { hasLostAllSites, hostOf, withoutHosts } from '../../../lib/ingress/mixed-routes.ts';
 import { hostsCovering } from '../../../lib/ingress/priorities.ts';
 import { refusedOnlyIn, routeTable } from '../../../lib/ingress/route-table.ts';
 import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
@@ -151,6 +151,17 @@ export function withLastAccess(
     requireKeptAccess(overlay.view, holder, kept);
     return withoutHosts(kept, newest.closedHosts);
   }, earlier);
+}
+
+/** Returns `guarded`, or if no host of `earlier` may return, the version with the hosts that replaced them. */
+export function withSomeHost(
+  view: StoreView,
+  current: Service | undefined,
+  earlier: ServiceSpec,
+  guarded: ServiceSpec,
+): ServiceSpec {
+  if (current === undefined || !hasLostAllSites(earlier, guarded)) return guarded;
+  return withoutHosts(accessKeeperOf(view, current)(earlier), claimedAddresses(earlier).map(hostOf));
 }
 
 /** Throws like {@link requireKeptAccess} if services that return together admit somebody through a shared middleware. */
