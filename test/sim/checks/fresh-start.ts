@@ -38,7 +38,10 @@ export function createFreshStart(): FreshStart {
       if (service === undefined) return;
       begun.add(service.id);
       if (released.has(taskId) || before.get(service.id) !== dependenciesOf(service)) return;
+      const isEarlier = tasks.get(taskId)?.specVersion !== service.specVersion;
+      const own = (isEarlier && service.previousSpec) || service.spec;
       for (const { service: name, condition } of service.spec.dependsOn?.items ?? []) {
+        if (!own.dependsOn?.items.some((one) => one.service === name)) continue;
         const other = [...services.values()].find(({ spec }) => spec.name === name);
         if (condition === 'completed' || other === undefined || !before.has(other.id)) continue;
         assert.ok(begun.has(other.id), `after a power failure ${service.spec.name} starts before ${name}`);
