@@ -2,7 +2,7 @@
 
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import { MAX_CLOCK_SKEW_MS } from '../../lib/defaults.ts';
-import type { Deploy, DeployPart } from '../../lib/domain/objects.ts';
+import type { Deploy, DeployPart, Node } from '../../lib/domain/objects.ts';
 import { shortList } from '../../lib/lists.ts';
 import { isHeldBack } from '../../lib/services/deploy-commands.ts';
 import { awaitedParts, hasEnded } from '../../lib/services/deploys.ts';
@@ -195,9 +195,16 @@ function failFor(scope: DeployPass, parts: readonly DeployPart[]): void {
   });
 }
 
+/** A task whose node has just returned gets no requests until the other nodes know that. */
+function nodesOfChanges(view: StoreView, deploy: Deploy): readonly Node[] {
+  const changed = awaitedParts(deploy).filter(({ change }) => change !== 'unchanged');
+  const ids = new Set(changed.flatMap(({ id }) => view.tasksOfService(id).map(({ nodeId }) => nodeId)));
+  return [...ids].flatMap((id) => view.nodes.get(id) ?? []);
+}
+
 /** Returns the index of the log from which on the nodes have all that the deploy changed. */
 function lastIndexOf(view: StoreView, deploy: Deploy): number {
-  let index = deploy.version;
+  let index = Math.max(deploy.version, ...nodesOfChanges(view, deploy).map(({ version }) => version));
   for (const { id, change } of awaitedParts(deploy)) {
     if (change === 'unchanged') continue;
     index = Math.max(index, view.services.get(id)?.version ?? 0);
@@ -229,11 +236,14 @@ function finish(scope: DeployPass, stableAtMs: number): void {
           `service ${names.get(serviceId)} on node ${nameOf(nodeId)}: ${reason}`,
       );
   if (behind.length > 0) {
-    const changedAtMs = [...names.keys()].flatMap((id) =>
-      [view.services.get(id) ?? [], view.tasksOfService(id).slice(-1)].flat(),
-    );
+    const changed = [
+      ...[...names.keys()].flatMap((id) =>
+        [view.services.get(id) ?? [], view.tasksOfService(id).slice(-1)].flat(),
+      ),
+      ...nodesOfChanges(view, deploy),
+    ];
     const waitedMs =
-      context.nowMs - Math.max(stableAtMs, deploy.updatedAtMs, ...changedAtMs.map((one) => one.updatedAtMs));
+      context.nowMs - Math.max(stableAtMs, deploy.updatedAtMs, ...changed.map((one) => one.updatedAtMs));
     if (waitedMs < MAX_APPLY_MS) wakeAt(pass, context.nowMs + Math.max(MIN_POLL_MS, waitedMs / 10));
     else {
       const message = `node ${shortList(behind.map(nameOf))} has not applied it after ${formatDuration(MAX_APPLY_MS)}`;
