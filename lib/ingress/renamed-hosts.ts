@@ -34,22 +34,8 @@ export function renamedDomain(
   const isSame = (one: IngressRoute, other: IngressRoute) => isSameData(accessOf(one), accessOf(other));
   if ([ended, heirs].every((all) => all.every((one) => all.every((other) => isSame(one, other)))))
     return heirs[0];
-
-  // The hash of a password depends on its domain. So the order decides, unless lists or names speak against it.
-  const heir = heirs[ended.indexOf(route)];
-  if (heir !== undefined && isSame(route, heir)) return heir;
-  if (heir === undefined || heirs.length !== ended.length || ended.some((one) => isSame(one, heir)))
-    return undefined;
-  const likeness = commonWords(route, heir);
-  const hasRival =
-    heirs.some((one) => commonWords(route, one) > likeness) ||
-    ended.some((one) => commonWords(one, heir) > likeness);
-  return hasRival ? undefined : heir;
-}
-
-function commonWords(one: IngressRoute, other: IngressRoute): number {
-  const wordsOf = ({ host }: IngressRoute) => host.split(/[.-]/);
-  return wordsOf(one).filter((word) => wordsOf(other).includes(word)).length;
+  // The hash of a password depends on its domain, so nothing pairs different ones. A guess could swap them.
+  return heirs.find((heir) => isSame(route, heir));
 }
 
 interface Site {

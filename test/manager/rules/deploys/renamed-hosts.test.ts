@@ -24,10 +24,10 @@ function labelled(host: string, middleware: string, ...users: readonly string[])
 /** The earlier version, the newer one, and the sites afterwards with those whom they admit. */
 const CASES: Record<string, readonly [object, object, readonly string[]]> = {
   'nothing else': [own(at('a.test', 'ann:1')), own(at('b.test', 'ann:1')), ['a.test ann']],
-  'a second one': [
+  'a second one that cannot be told from it': [
     own(at('a.test', 'ann:1'), at('c.test', 'ann:2')),
-    own(at('b.test', 'ann:1'), at('d.test', 'ann:2')),
-    ['a.test ann', 'c.test ann'],
+    own(at('b.test', 'ann:2'), at('d.test', 'ann:1')),
+    ['b.test ann', 'd.test ann'],
   ],
   'a removed host instead': [
     own(at('a.test', ANN), at('c.test', BOB)),
