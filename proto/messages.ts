@@ -174,6 +174,8 @@ const ITEM_FIELDS: { readonly [Kind in AssignmentItemKind]: Readonly<Record<Sent
     taskName: true,
     attachments: true,
     hostname: true,
+    hostnameSlot: true,
+    presence: true,
     ready: true,
     weight: true,
     isNew: true,

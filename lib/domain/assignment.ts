@@ -134,6 +134,10 @@ export interface BackendItem {
   readonly attachments: readonly TaskAttachment[];
   /** The host name set with `--hostname`; absent = the first twelve characters of the ID. */
   readonly hostname?: string;
+  /** The slot that has the host name, ready or not; absent = the replicas share it. Nodes up to 0.4.0 ignore this. */
+  readonly hostnameSlot?: string;
+  /** Absent = started. Nodes up to 0.4.0 ignore this. */
+  readonly presence?: Presence;
   /** True if both the actual and the desired state of the task are RUNNING, and its node is up. */
   readonly ready: boolean;
   /**
@@ -179,6 +183,14 @@ export type AssignmentItem =
   | ChallengeItem
   | IngressItem;
 export type AssignmentItemKind = AssignmentItem['kind'];
+
+/**
+ * Whether a program is behind the address of a task, the most likely first. A task is `started` once its node may start
+ * it, so that it has its names before its first instruction. One that is `unreachable` is still wanted on a silent
+ * node; one that is `abandoned` is not wanted, and is on such a node or has never started.
+ */
+export const PRESENCES = ['started', 'stopping', 'unreachable', 'waiting', 'abandoned'] as const;
+export type Presence = (typeof PRESENCES)[number];
 
 export interface AssignmentKey {
   readonly kind: AssignmentItemKind;

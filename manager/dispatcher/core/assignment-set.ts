@@ -37,12 +37,12 @@ import {
   waitsForPredecessor,
 } from '../../../lib/services/sibling-tasks.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
-import { expandTemplate } from '../../../lib/services/task-template.ts';
 import { mayHandOverPorts, servedPortsOf } from '../../rules/versions/served-ports.ts';
 import { servedRoutesOf } from '../../rules/web/web-routes.ts';
 import type { Changed } from '../../store/core/journal.ts';
 import type { StoreView } from '../../store/store.ts';
 import { ownTargetsOf } from './own-targets.ts';
+import { namesOf } from './task-names.ts';
 import { createTrafficShares, splitOf, type TrafficShare } from './traffic-shares.ts';
 
 /** Assignment items by `itemKey`. */
@@ -139,11 +139,13 @@ export function changedItems(
     const mayHaveEnded = service?.release !== undefined && changed.services.has(id);
     if (isInRelease || mayHaveEnded) for (const task of view.tasksOfService(id)) tasks.set(task.id, task);
   }
-  // The ports of a task of another version are given in relation to the current routes.
+  // The ports of a task of another version are given in relation to the current routes, and the number of replicas
+  // decides whether a host name is shared.
   for (const id of changed.services) {
     const specVersion = view.services.get(id)?.specVersion;
     for (const task of view.tasksOfService(id))
-      if (task.specVersion !== specVersion) tasks.set(task.id, task);
+      if (task.specVersion !== specVersion || mainContainerOf(task.spec).hostname !== undefined)
+        tasks.set(task.id, task);
   }
   const siblingsOf = createSiblingsOf((serviceId) => view.tasksOfService(serviceId));
   const shareOf = createTrafficShares(view);
@@ -314,7 +316,7 @@ function backendItem(
     attachments: task.attachments,
     ...shareOf(task),
     ...ownTargetsOf(view, task),
-    ...hostnameOf(task, view.nodes.get(task.nodeId)),
+    ...namesOf(view, task),
   };
 }
 
@@ -343,18 +345,6 @@ function containerItems(view: StoreView): readonly BackendItem[] {
     });
   }
   return [...items.values()];
-}
-
-/** Returns the hostname of a task, from the service's template. */
-function hostnameOf(task: Task, node: Node | undefined): Pick<BackendItem, 'hostname'> {
-  const { hostname, utsMode } = mainContainerOf(task.spec);
-  if (hostname === undefined || utsMode === 'host') return {};
-  try {
-    return { hostname: expandTemplate(hostname, { task, nodeHostname: node?.description?.hostname ?? '' }) };
-  } catch {
-    // The node will report the invalid template in the task's status.
-    return {};
-  }
 }
 
 export interface AssignmentDelta {

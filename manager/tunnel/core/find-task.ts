@@ -53,7 +53,7 @@ function sidecarNamed(tasks: readonly Task[], text: string): Task | undefined {
       return text === spec.name || text === `${spec.name}.${sidecar.id}` ? [sidecar] : [];
     }),
   );
-  return found.findLast(isRunning) ?? found.at(-1);
+  return runningAmong(found).at(-1) ?? found.at(-1);
 }
 
 function serviceOf(view: StoreView, reference: string): Service | undefined {
@@ -71,8 +71,10 @@ function isAt(view: StoreView, task: Task, slotOrNode: string): boolean {
   );
 }
 
-function isRunning(task: Task): boolean {
-  return task.status.state === 'RUNNING';
+/** A task is STARTING until its health check passes. Its container counts unless another task is further. */
+function runningAmong(tasks: readonly Task[]): readonly Task[] {
+  const running = tasks.filter(({ status }) => status.state === 'RUNNING');
+  return running.length > 0 ? running : tasks.filter(({ status }) => status.state === 'STARTING');
 }
 
 /** Sorts by age, newest last, and by position in the store for equal times. */
@@ -87,7 +89,7 @@ function onlyOne(reference: string, tasks: readonly Task[]): Task | undefined {
 }
 
 function onlyRunning(reference: string, tasks: readonly Task[]): Task {
-  const running = tasks.filter(isRunning);
+  const running = runningAmong(tasks);
   if (running.length > 1) throw ambiguous(reference, running, 'of this service are running');
   const [found] = running;
   if (found === undefined) throw noRunningTask(reference, tasks);
@@ -96,7 +98,7 @@ function onlyRunning(reference: string, tasks: readonly Task[]): Task {
 
 function newestRunning(reference: string, tasks: readonly Task[]): Task | undefined {
   if (tasks.length === 0) return undefined;
-  const running = byAge(tasks.filter(isRunning));
+  const running = byAge(runningAmong(tasks));
   const nodes = new Set(running.filter(({ slot }) => slot === 0).map(({ nodeId }) => nodeId));
   if (nodes.size > 1) throw ambiguous(reference, running, 'match');
   const found = running.at(-1);

@@ -38,6 +38,8 @@ const VIEW = (() => {
     task('aab4', 'web', { slot: 2, createdAtMs: 4, nodeId: 'n2' }),
     task('bbb1', 'one', { slot: 1 }),
     task('bbb2', 'one', { slot: 1, state: 'FAILED' }),
+    task('bbb3', 'one', { slot: 1, state: 'STARTING', createdAtMs: 1 }),
+    task('eee1', 'slow', { state: 'STARTING' }),
     task('ccc1', 'all', { slot: 0, nodeId: 'n1' }),
     task('ccc2', 'all', { slot: 0, nodeId: 'n2' }),
     task('ddd1', 'bad', { slot: 1, state: 'FAILED', error: 'exit code 1', createdAtMs: 9 }),
@@ -46,7 +48,7 @@ const VIEW = (() => {
     task('ddd4', 'bad', { slot: 3, state: 'PENDING', nodeId: '', error: 'no suitable node' }),
     task('ddd5', 'bad', { slot: 4, state: 'REJECTED' }),
   ];
-  const services = ['web', 'one', 'all', 'bad', 'aa', 'none'].map(service);
+  const services = ['web', 'one', 'all', 'bad', 'aa', 'none', 'slow'].map(service);
   return viewOfState(stateFromObjects([...nodes, ...tasks, ...services], 1));
 })();
 
@@ -80,6 +82,10 @@ describe('findTaskOfContainer', () => {
     assert.equal(idOf('web.1'), 'aaa2');
     assert.equal(idOf('web.2'), 'aab4');
     assert.equal(idOf('id-of-web.2'), 'aab4');
+  });
+
+  it('finds a task that is starting, unless one is running', () => {
+    assert.deepEqual(['slow.1', 'slow', 'one.1'].map(idOf), ['eee1', 'eee1', 'bbb1']);
   });
 
   it('finds the task of a global service on a node', () => {

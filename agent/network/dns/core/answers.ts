@@ -2,13 +2,20 @@ import type { BackendItem, BalancerItem } from '../../../../lib/domain/assignmen
 import { isCutOff } from '../../../../lib/ingress/cut-off.ts';
 import { formatAddress, formatAddress6, parseAddress } from '../../../../lib/network/ip-address.ts';
 import { TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_PTR } from './message.ts';
+import { holdersAmong, isReady, mayRun } from './name-holders.ts';
 import { aliasKey, type IndexedNetwork, type NetworkStateIndex, networkOfAddress } from './name-index.ts';
 
 /** A VIP outlives its tasks, but the address of a task may be gone a second later. */
 export const VIP_TTL_SECONDS = 5;
 export const TASK_TTL_SECONDS = 1;
 
-const TASKS_PREFIX = 'tasks.';
+type TaskFilter = (task: BackendItem) => boolean;
+
+/** The labels that list tasks, if the name of a service follows. */
+const TASK_LISTS: ReadonlyMap<string, TaskFilter> = new Map([
+  ['tasks', isReady],
+  ['all-tasks', mayRun],
+]);
 
 export type AnswerRecord =
   | {
@@ -57,8 +64,8 @@ interface NamedAddresses {
 /**
  * Answers a question from the network state. Names are case-insensitive and may end with `.<network>`. A name can be:
  * - a service or an alias, which resolves to the VIP, or to the ready tasks if there is no VIP;
- * - `tasks.` followed by a service or an alias;
- * - the name, ID or short ID of a task or container.
+ * - `tasks.` or `all-tasks.` followed by a service or an alias;
+ * - the name, host name, ID or short ID of a task or container.
  * Other names are forwarded, unless they cannot exist outside the cluster or the client has only internal networks.
  */
 export function answerQuestion(index: NetworkStateIndex, question: DnsQuestion): Answer {
@@ -133,7 +140,9 @@ function isIsolated(index: NetworkStateIndex, client: string, attached: readonly
 function isClusterName(scope: Scope, name: string): boolean {
   const last = name.slice(name.lastIndexOf('.') + 1);
   if (!last.includes('_') || last.length === name.length) return false;
-  return name === `${TASKS_PREFIX}${last}` || scope.networks.some((network) => network.name === last);
+  return (
+    TASK_LISTS.has(name.slice(0, -last.length - 1)) || scope.networks.some((network) => network.name === last)
+  );
 }
 
 function recordsOf(found: NamedAddresses, type: number): readonly AnswerRecord[] {
@@ -160,9 +169,11 @@ function scopedAddresses(scope: Scope, name: string): NamedAddresses | null {
 
 function addressesOfName(scope: Scope, name: string): NamedAddresses | null {
   const service = serviceNamed(scope, name);
-  if (service !== null) return serviceAddresses(scope, service);
-  if (name.startsWith(TASKS_PREFIX)) {
-    const tasks = tasksOfName(scope, name.slice(TASKS_PREFIX.length));
+  if (service !== null) return serviceAddresses(scope, service, name);
+  const [label = ''] = name.split('.', 1);
+  const isListed = TASK_LISTS.get(label);
+  if (isListed !== undefined) {
+    const tasks = tasksOfName(scope, name.slice(label.length + 1), isListed);
     if (tasks !== null) return tasks;
   }
   const backends = sameSpellingFirst(scope, scope.index.backends.get(name), ({ taskName }) => taskName);
@@ -173,16 +184,16 @@ function addressesOfName(scope: Scope, name: string): NamedAddresses | null {
   return aliasAddresses(scope, name);
 }
 
-/** Returns the ready tasks of a service, or of all services with this alias. */
-function tasksOfName(scope: Scope, name: string): NamedAddresses | null {
+/** Returns tasks of a service, or of all services with this alias. */
+function tasksOfName(scope: Scope, name: string, isListed: TaskFilter): NamedAddresses | null {
   const service = serviceNamed(scope, name);
-  if (service !== null) return readyTasks(scope, service.id);
+  if (service !== null) return listedTasks(scope, service.id, isListed);
   for (const network of scope.networks) {
     const services = servicesWithAlias(network, scope.index, name);
     if (services.length === 0) continue;
     const networkScope = { ...scope, networks: [network] };
     return {
-      addresses: services.flatMap((id) => readyTasks(networkScope, id).addresses),
+      addresses: services.flatMap((id) => listedTasks(networkScope, id, isListed).addresses),
       ttl: TASK_TTL_SECONDS,
     };
   }
@@ -217,23 +228,23 @@ function serviceNamed(scope: Scope, name: string): BalancerItem | null {
   return null;
 }
 
-function serviceAddresses(scope: Scope, service: BalancerItem): NamedAddresses {
+function serviceAddresses(scope: Scope, service: BalancerItem, name: string): NamedAddresses {
   const addresses = service.mode === 'vip' ? inClientNetworks(scope, service.vips) : [];
-  return addresses.length > 0 ? { addresses, ttl: VIP_TTL_SECONDS } : readyTasks(scope, service.id);
+  if (addresses.length > 0) return { addresses, ttl: VIP_TTL_SECONDS };
+  // Without a VIP, the name of the service can also be the host name of its task.
+  const tasks = [...(scope.index.tasks.get(service.id)?.values() ?? [])];
+  const named = tasks.filter(({ ready, hostname }) => ready || hostname?.toLowerCase() === name);
+  return taskAddresses(scope, holdersAmong(named));
 }
 
-function readyTasks(scope: Scope, serviceId: string): NamedAddresses {
-  const tasks = scope.index.tasks.get(serviceId)?.values() ?? [];
-  return { addresses: readyAddresses(scope, tasks), ttl: TASK_TTL_SECONDS };
+function listedTasks(scope: Scope, serviceId: string, isListed: TaskFilter): NamedAddresses {
+  return taskAddresses(scope, [...(scope.index.tasks.get(serviceId)?.values() ?? [])].filter(isListed));
 }
 
-function readyAddresses(scope: Scope, backends: Iterable<BackendItem>): readonly NamedAddress[] {
-  const addresses: NamedAddress[] = [];
-  for (const backend of backends) {
-    if (backend.ready) addresses.push(...inClientNetworks(scope, backend.attachments));
-  }
+function taskAddresses(scope: Scope, backends: readonly BackendItem[]): NamedAddresses {
+  const addresses = backends.flatMap(({ attachments }) => inClientNetworks(scope, attachments));
   const start = addresses.length === 0 ? 0 : scope.rotation % addresses.length;
-  return [...addresses.slice(start), ...addresses.slice(0, start)];
+  return { addresses: [...addresses.slice(start), ...addresses.slice(0, start)], ttl: TASK_TTL_SECONDS };
 }
 
 /** An alias of a task resolves to its whole service; any other alias resolves to a single container. */
@@ -247,11 +258,11 @@ function aliasAddresses(scope: Scope, name: string): NamedAddresses | null {
     if (services.length === 0 && containers.length === 0) continue;
     const found = services.map((id): NamedAddresses => {
       const service = scope.index.servicesById.get(id);
-      return service === undefined ? readyTasks(networkScope, id) : serviceAddresses(networkScope, service);
+      return service === undefined
+        ? listedTasks(networkScope, id, isReady)
+        : serviceAddresses(networkScope, service, name);
     });
-    if (containers.length > 0) {
-      found.push({ addresses: readyAddresses(networkScope, containers), ttl: TASK_TTL_SECONDS });
-    }
+    if (containers.length > 0) found.push(taskAddresses(networkScope, holdersAmong(containers)));
     return {
       addresses: found.flatMap(({ addresses }) => addresses),
       ttl: Math.min(VIP_TTL_SECONDS, ...found.map(({ ttl }) => ttl)),
@@ -286,9 +297,20 @@ function nameOfAddress(scope: Scope, address: string): string | null {
     );
     const network = match && scope.index.networks.get(match.networkId);
     if (network === undefined) continue;
-    return `${owner.kind === 'backend' ? owner.taskName : owner.name}.${network.item.name}`;
+    const suffix = `.${network.item.name}`;
+    if (owner.kind !== 'backend') return `${owner.name}${suffix}`;
+    const { hostname, hostnameSlot, taskName } = owner;
+    const names =
+      hostname === undefined || hostnameSlot === undefined ? [] : [hostname, `${hostname}${suffix}`];
+    return names.find((name) => leadsOnlyTo(scope, name.toLowerCase(), address)) ?? `${taskName}${suffix}`;
   }
   return null;
+}
+
+/** Programs that admit peers by their names look up the reverse name again. */
+function leadsOnlyTo(scope: Scope, name: string, address: string): boolean {
+  const [found, ...others] = (addressesOfName(scope, name) ?? scopedAddresses(scope, name))?.addresses ?? [];
+  return others.length === 0 && [found?.address, found?.address6].includes(address);
 }
 
 const SUFFIX = '.in-addr.arpa';
