@@ -41,6 +41,12 @@ export function stopBudget(service: Service, tasks: readonly Task[], nodes: Node
   return budgetOf(ready, least, nodes, isServing);
 }
 
+/** Reports whether the service has a ready task for each of its slots. */
+export function isFullyAvailable(service: Service, tasks: readonly Task[], nodes: Nodes): boolean {
+  const ready = tasks.filter((task) => serves(task, nodes) && hasReported(task, nodes));
+  return new Set(ready.map(({ slot, nodeId }) => slot || nodeId)).size >= countSlots(service, tasks, nodes);
+}
+
 function budgetOf(
   readyNow: number,
   least: number,

@@ -126,7 +126,9 @@ export function withFailedOrigin(service: Service, failure: string): Service {
 
 /** Begins to roll back a version that failed. The service then has no previous version, so this happens only once. */
 export function takeBack(service: Service, cause: string, nowMs: number, keepAccess: AccessKeeper): Service {
-  const spec = keepAccess(specBefore(service));
+  // The other members have to learn of the failure, also if the failed version has brought the group.
+  const { updateGroup } = service.spec;
+  const spec = { ...keepAccess(specBefore(service)), ...(updateGroup !== undefined && { updateGroup }) };
   const reason = [
     cause,
     ...olderSecrets(service.spec.task, spec.task).map((secret) => `back at ${secret}`),

@@ -82,8 +82,10 @@ const block = 'Placement';
 function affinity(name: 'affinity' | 'antiAffinity', flag: string, label: string, help: string): Setting {
   return list(`task.placement.${name}`, affinities(name), {
     title: label,
-    flag,
+    flag: `--${flag} <rule>`,
     help,
+    key: `deploy.placement.x-${flag}`,
+    note: `Rules as for \`--${flag}\`: \`- service=db\`. Services of the file need no name of the stack`,
     pretty: { block, label, text: ({ task }) => task.placement[name]?.rules.join(' ') },
     holds: 'rules',
     items: ({ rules }: ServiceAffinities) => rules,
@@ -132,13 +134,13 @@ export const PLACEMENT: readonly Setting[] = [
   shown('task.placement.preferences.bounds', { title: 'Preferences', since: 6, feature: 'max-skew' }),
   affinity(
     'affinity',
-    '--affinity <rule>',
+    'affinity',
     'Affinity',
     'preference for nodes with tasks of another service: service=db, optionally with per=node.labels.zone and soft',
   ),
   affinity(
     'antiAffinity',
-    '--anti-affinity <rule>',
+    'anti-affinity',
     'Anti-Affinity',
     'preference against nodes with tasks of another service, in the format of --affinity',
   ),

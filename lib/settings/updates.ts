@@ -1,6 +1,6 @@
 import type { PartitionPolicy, ServiceSpec } from '../domain/objects.ts';
 import { parseMinAvailable } from '../services/disruption-budget.ts';
-import { readDuration } from '../specification/field.ts';
+import { lensesOf, readDuration, valueField } from '../specification/field.ts';
 import { serviceFields } from '../specification/service-fields.ts';
 import { formatDuration } from '../text/units.ts';
 import { type Kind, word } from './kinds.ts';
@@ -121,6 +121,18 @@ export const DISRUPTIONS: readonly Setting[] = [
     pretty: { block, label: 'Min available' },
     since: 6,
   }),
+  value(
+    'updateGroup',
+    valueField(lensesOf<ServiceSpec>()('updateGroup'), (name) => name, ''),
+    {
+      title: 'Update group',
+      flag: '--update-group <name>',
+      help: 'Group of services in a stack that are updated one after the other ("" = none)',
+      key: 'deploy.x-update-group',
+      pretty: { block, label: 'Update group', rank: 2 },
+      since: 9,
+    },
+  ),
   service.value('rebalance', {
     kind: word(['auto', 'off']),
     unset: 'off',

@@ -310,13 +310,21 @@ function validateFixedAddresses(subject: string, spec: ServiceSpec): void {
 
 /** Validates the options for stopping and moving tasks. Throws INVALID_ARGUMENT. */
 function validateAvailability(subject: string, spec: ServiceSpec): void {
-  const { minAvailable, rebalance, onPartition, mode } = spec;
+  const { minAvailable, rebalance, onPartition, updateGroup, mode } = spec;
   const [option] = [
     ...(minAvailable === undefined ? [] : ['min-available']),
     ...(rebalance === undefined ? [] : ['rebalance']),
     ...(onPartition === undefined ? [] : ['on-partition']),
+    ...(updateGroup === undefined ? [] : ['update-group']),
   ];
   if (isJob(mode) && option !== undefined) throw invalid(subject, `${option} cannot be used with jobs`);
+  if (updateGroup !== undefined) requireName('update group', updateGroup);
+  if (updateGroup !== undefined && spec.release !== undefined)
+    throw invalid(
+      subject,
+      `update-group cannot be used with ${spec.release.kind} updates`,
+      'remove one of them',
+    );
   if (minAvailable !== undefined && parseMinAvailable(minAvailable) === undefined) {
     const help = 'use a number of tasks such as 2, or a percentage such as 50%';
     throw invalid(subject, `invalid min-available ${quote(minAvailable)}`, help);

@@ -39,7 +39,8 @@ export function withDependents(view: StoreView, focus: Focus | undefined): Focus
   if (focus?.isWide !== true) return focus;
   const dependentIds: string[] = [];
   for (const { id, spec } of view.services.values()) {
-    const isDependent = spec.dependsOn !== undefined || oneNodeVolumes(view, spec.task).length > 0;
+    const isDependent =
+      (spec.dependsOn ?? spec.updateGroup) !== undefined || oneNodeVolumes(view, spec.task).length > 0;
     if (isDependent && !focus.services.has(id)) dependentIds.push(id);
   }
   if (dependentIds.length === 0) return focus;

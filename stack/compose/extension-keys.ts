@@ -44,16 +44,12 @@ const FLAG_KEYS: ReadonlyMap<string, string> = new Map([
   ...['deadline', 'updatedeadline', 'rollbackdeadline'].map(
     (word) => [word, 'x-deadline belongs below update_config: or rollback_config:'] as const,
   ),
+  ['updategroup', `x-update-group belongs ${IN_DEPLOY}`],
+  ...['x-affinity', 'x-anti-affinity'].map(
+    (key) => [lettersOf(key), `${key} belongs below placement:`] as const,
+  ),
   ['cron', `did you mean x-schedule? It belongs ${IN_SERVICE}`],
-  ...[
-    'image-policy',
-    'min-available',
-    'on-partition',
-    'priority',
-    'rebalance',
-    'affinity',
-    'anti-affinity',
-  ].map(
+  ...['image-policy', 'min-available', 'on-partition', 'priority', 'rebalance'].map(
     (flag) =>
       [lettersOf(`x-${flag}`), `stack files have no key for --${flag} of skep service update`] as const,
   ),

@@ -1,7 +1,7 @@
 import { serviceFields } from '../../lib/specification/service-fields.ts';
 import { itemsOf, list, scalar, textListOf, textOf, type Value, valueAt } from '../text/tree.ts';
 import { type KeyHandler, listHandler, valueHandler } from './key-handlers.ts';
-import { extensionHandlers } from './setting-keys.ts';
+import { extensionHandler, extensionHandlers } from './setting-keys.ts';
 
 const UNLIMITED = '-1';
 const GPU = 'GPU';
@@ -80,6 +80,26 @@ const preferences: KeyHandler = (value, context) => {
   return listHandler(serviceFields.placementPreferences)(list(items, value.place), context);
 };
 
+/** A rule names a service of the file by its key, and any other by its full name. */
+function affinities(key: string): KeyHandler {
+  const handler = extensionHandler(`deploy.placement.${key}`);
+  return (value, context) => {
+    const { stack, content } = context.scope;
+    const inStack = (name: string) =>
+      valueAt(content, 'services', name) === undefined ? name : `${stack}_${name}`;
+    const rules = itemsOf(value).map((item) =>
+      scalar(
+        (textOf(item) ?? '').replace(
+          /((?:^|,)\s*service\s*=\s*)([^,\s]+)/,
+          (_all, start: string, name: string) => start + inStack(name),
+        ),
+        item.place,
+      ),
+    );
+    return handler(list(rules, value.place), context);
+  };
+}
+
 /** The keys below `deploy`, except for the mode, which is read first. */
 export const DEPLOY_HANDLERS = {
   // These keys are read before `update_config`, because `update_config.order` may conflict with them.
@@ -113,7 +133,10 @@ export const DEPLOY_HANDLERS = {
     constraints: listHandler(serviceFields.constraints),
     preferences,
     max_replicas_per_node: valueHandler(serviceFields.maxReplicasPerNode),
+    'x-affinity': affinities('x-affinity'),
+    'x-anti-affinity': affinities('x-anti-affinity'),
   },
+  'x-update-group': extensionHandler('deploy.x-update-group'),
 };
 
 /** Service-level keys of Compose version 2, each with the key below `deploy.resources` that takes precedence. */

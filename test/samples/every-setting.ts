@@ -153,6 +153,7 @@ function fullService(image: string): ServiceSpec {
         },
       ],
     },
+    updateGroup: 'members',
     onPartition: { action: 'wait', waitMs: 60_000 },
     dependsOn: { items: [{ service: 'fixed', condition: 'started' }] },
   });

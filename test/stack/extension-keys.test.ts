@@ -71,6 +71,16 @@ describe("Skep's keys", () => {
     );
   });
 
+  it('set the update group and the affinities, with the names that services have in the file', () => {
+    const placement = `x-affinity: [service=other_db], x-anti-affinity: ['soft, service = web', service.labels.a=web]`;
+    const file = web(`deploy: {x-update-group: db, placement: {${placement}}}`);
+    const { name, task, updateGroup } = desired(file).result?.services[0]?.spec ?? assert.fail();
+    assert.deepEqual(
+      [updateGroup, task.placement.affinity?.rules, task.placement.antiAffinity?.rules, findingsOf(file)],
+      ['db', ['service=other_db'], [`soft,service=${name}`, 'service.labels.a=web'], []],
+    );
+  });
+
   it('leave the keys of other tools, blocks with an anchor, and exact values alone', () => {
     const keys = `x-schedule: *nightly, x-logging: a, x-backend: b, x-bake: c`;
     assert.deepEqual(findingsOf(`x-schedule: &nightly {cron: 0 3 * * *}\n${web(keys)}`), []);

@@ -51,6 +51,7 @@ import { judgeRequests, needsMoreRequests } from './failing-requests.ts';
 import { countLateStarts, replaceOldTasks } from './handover.ts';
 import { beginRelease } from './releases.ts';
 import { startsBeside } from './succession.ts';
+import { groupObstacle } from './update-groups.ts';
 import {
   activePolicy,
   blockingReason,
@@ -82,6 +83,7 @@ export const decideUpdate: Decide = (view, context, focus) => {
   const pass = createPass();
   const placement = createPlacementCheck();
   const dependencies = createDependencyCheck(view);
+  let hasGroups = false;
   for (const service of existingServices(pass, view, withDependents(view, focus))) {
     const scope = { pass, view, context, service };
     if (jobOf(service.spec) !== undefined) {
@@ -93,12 +95,15 @@ export const decideUpdate: Decide = (view, context, focus) => {
     }
     const step = STEPS[phaseOf(service).kind];
     if (step === 'leave') continue;
+    hasGroups ||= step === 'advance' && service.spec.updateGroup !== undefined;
     const isOutdated = createOutdatedCheck(view, service, placement);
     const shouldSkip = slotFilter(view, service, placement);
     if (step === 'advance') advance(scope, dependencies, isOutdated, shouldSkip);
     else startIfDue(scope, isOutdated, shouldSkip);
   }
-  return dependencies.hasDependencies() ? { ...toDecision(pass), waitsFor: 'anything' } : toDecision(pass);
+  return hasGroups || dependencies.hasDependencies()
+    ? { ...toDecision(pass), waitsFor: 'anything' }
+    : toDecision(pass);
 };
 
 /** Returns a function that tells which slots to skip: those on nodes that accept no new task of a global service. */
@@ -190,8 +195,16 @@ function advance(
     );
     return;
   }
+  const interrupts = ({ slot }: SlotProgress) =>
+    slot.wanted.some((task) => isRunning(task) && isOutdated(task));
+  const obstacle = progress.some(interrupts) ? groupObstacle(scope) : undefined;
+  if (obstacle?.kind === 'failure') {
+    applyFailureAction(scope, obstacle.reason);
+    return;
+  }
+  const allowed = progress.filter((entry) => obstacle === undefined || !interrupts(entry));
   const changing = progress.filter((entry) => entry.state === 'changing');
-  const outdated = progress.filter((entry) => entry.state === 'outdated');
+  const outdated = allowed.filter((entry) => entry.state === 'outdated');
   const { parallelism, delayMs } = activePolicy(service);
   const limit = parallelism === 0 ? Number.POSITIVE_INFINITY : parallelism;
   const moving = movingSlots(scope, isOutdated);
@@ -204,7 +217,7 @@ function advance(
     if (isFull(pass)) return;
     replaceSlot(scope, slot);
   }
-  replaceOldTasks(pass, progress, {
+  replaceOldTasks(pass, allowed, {
     service,
     isOutdated,
     nowMs: context.nowMs,
@@ -221,7 +234,8 @@ function advance(
     const delayEndMs = (settledAtMs ?? 0) + delayMs;
     if (delayEndMs > context.nowMs) wakeAt(pass, delayEndMs);
   }
-  if (outdated.length === 0 && changing.length === 0) finish(scope, progress, isOutdated);
+  if (obstacle !== undefined) showProgress(pass, service, obstacle.reason);
+  else if (outdated.length === 0 && changing.length === 0) finish(scope, progress, isOutdated);
   else showProgress(pass, service, blockingReason(progress, isOutdated) ?? dependencies.unmet(service));
 }
 
@@ -277,7 +291,7 @@ function applyFailureAction({ pass, view, context, service }: ServicePass, cause
   const isRollback = service.updateStatus?.state === 'rollback_started';
   if (isRollback) {
     pause(pass, service, `rollback paused: ${cause}`);
-  } else if (policy.failureAction === 'pause') {
+  } else if (policy.failureAction !== 'rollback') {
     pause(pass, service, `update paused: ${cause}`);
   } else if (!canFallBack(service)) {
     const problem = 'no earlier version of the service ran, so it cannot roll back';

@@ -158,7 +158,7 @@ const UPDATE = free('parallelism delayMs failureAction monitorMs maxFailureRatio
 const COMMAND = free('command timeoutMs');
 
 export const SERVICE_FIELDS: FieldTable = {
-  ...free('name labels minAvailable rebalance'),
+  ...free('name labels minAvailable rebalance updateGroup'),
   mode: free('kind replicas maxConcurrent'),
   task: TASK,
   update: UPDATE,

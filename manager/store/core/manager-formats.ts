@@ -147,6 +147,8 @@ const FIFTH_FIELDS: FieldPaths = {
     ['lookupsFailingSinceMs'],
     ['handedAddresses'],
     ['turn'],
+    ['spec', 'updateGroup'],
+    ['previousSpec', 'updateGroup'],
     ['hasFailedRequests'],
     ['history'],
   ],
