@@ -27,7 +27,7 @@ import { decideSchedules } from './orchestrator/schedules.ts';
 import { decideStacks } from './orchestrator/stacks.ts';
 import { decideStandIns } from './orchestrator/stand-ins.ts';
 import { decideBackups } from './orchestrator/volume-backups.ts';
-import { decideHolds, decideVolumes } from './orchestrator/volumes.ts';
+import { decideHolds, decideTaskVolumes, decideVolumes } from './orchestrator/volumes.ts';
 import { withCheckedChanges } from './rules/check/refused-decisions.ts';
 import { planRebalance } from './scheduler/rebalance-plan.ts';
 import { decideScheduling } from './scheduler/scheduling.ts';
@@ -77,6 +77,7 @@ export const CONTROLLERS: readonly Controller[] = [
   { name: 'certificates', decide: decideCertificates },
   { name: 'encryption', decide: decideEncryption },
   { name: 'own-proxies', decide: decideOwnProxies },
+  { name: 'task-volumes', decide: decideTaskVolumes },
   { name: 'allocation', decide: decideAllocation },
   { name: 'scheduling', decide: decideScheduling },
   { name: 'deploys', decide: decideDeploys },

@@ -1,9 +1,9 @@
 import type { Service } from '../../lib/domain/objects.ts';
-import { hiddenVolumeWarnings, mountsNamedVolume } from '../../lib/services/hidden-volumes.ts';
+import { imageVolumeWarnings } from '../../lib/services/hidden-volumes.ts';
 import type { Context } from '../context.ts';
 
 /**
- * Warns about files that the services seem to keep in a named volume, but do not. `shown` has the warnings of the
+ * Warns about files that the images of the services keep outside of named volumes. `shown` has the warnings of the
  * managers, which know nothing about an image before a node has pulled it.
  */
 export async function warnAboutHiddenVolumes(
@@ -11,15 +11,14 @@ export async function warnAboutHiddenVolumes(
   services: readonly Service[],
   shown: readonly string[] = [],
 ): Promise<void> {
-  const withVolumes = services.filter(({ spec }) => mountsNamedVolume(spec.task));
-  if (withVolumes.length === 0) return;
+  if (services.length === 0) return;
   // The command must not fail for the sake of a warning.
   const { nodes } = await context
     .control()
     .listNodes({})
     .catch(() => ({ nodes: [] }));
-  for (const { spec } of withVolumes) {
-    for (const warning of hiddenVolumeWarnings(nodes, spec.task)) {
+  for (const { spec } of services) {
+    for (const warning of imageVolumeWarnings(nodes, spec)) {
       const line = `${spec.name}: ${warning}`;
       if (!shown.includes(warning) && !shown.includes(line))
         context.terminal.writeError(`Warning: ${line}\n`);

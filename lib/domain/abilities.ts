@@ -51,6 +51,7 @@ export const ABILITIES = {
   ownProxies: 9,
   repositoryKeys: 9,
   versionPorts: 9,
+  volumesOfSlots: 9,
 } as const;
 
 export type Ability = keyof typeof ABILITIES;

@@ -1,10 +1,12 @@
 import { imageVolumeTargets } from '../containers/anonymous-volumes.ts';
 import type { ContainerSpec, Mount } from '../domain/container-spec.ts';
-import type { Node, NodeImage, Service, TaskSpec } from '../domain/objects.ts';
+import type { Node, NodeImage, Service, ServiceSpec, TaskSpec } from '../domain/objects.ts';
 import { tryOr } from '../errors.ts';
 import { formatReference, parseReference } from '../images/image-reference.ts';
 import { lastName, normalizePath } from '../text/normalize-path.ts';
+import { isJob } from './service-mode.ts';
 import { containersOf } from './sidecars.ts';
+import { slotsMounting, taskVolumes } from './task-volumes.ts';
 
 /** A path below a named volume that the image covers with an anonymous volume. */
 interface HiddenPath {
@@ -46,11 +48,6 @@ export function hasWritableMount(node: Node, task: TaskSpec): boolean {
   );
 }
 
-/** Reports whether a task mounts a named volume; with `name`, that volume. */
-export function mountsNamedVolume(task: TaskSpec, name?: string): boolean {
-  return containersOf(task).some((container) => hasNamedVolume(container, name));
-}
-
 function hasNamedVolume({ mounts }: ContainerSpec, name?: string): boolean {
   return mounts.some(
     (mount) =>
@@ -79,13 +76,44 @@ export function hiddenVolumeWarnings(
     );
 }
 
+/** Returns a warning for each VOLUME of an image that is in no named volume at all. A mount at the path itself is a choice. */
+function unkeptWarnings(nodes: readonly Node[], container: ContainerSpec): readonly string[] {
+  const { mounts } = container;
+  const volumes = declaredVolumes(nodes, container);
+  const hidden = hiddenPaths(mounts, volumes).map(({ path }) => path);
+  return imageVolumeTargets(mounts, { volumes })
+    .filter((path) => !hidden.includes(path))
+    .map((path) => {
+      const inner = mounts.find(
+        ({ kind, target, readOnly }) =>
+          kind !== 'tmpfs' && !readOnly && normalizePath(target).startsWith(`${path}/`),
+      );
+      const files = inner === undefined ? 'its files' : `its files outside of ${inner.target}`;
+      return `the image has VOLUME ${path}, and ${files} are deleted with each task; to keep them, mount a named volume there, or say that they are temporary with a volume without a name: target=${path}`;
+    });
+}
+
+/** Returns the warnings about all data of a service that lies outside of its named volumes. */
+export function imageVolumeWarnings(nodes: readonly Node[], spec: ServiceSpec): readonly string[] {
+  // A job that uses the image of a database as its client keeps nothing.
+  const lasting = isJob(spec.mode) ? [] : containersOf(spec.task);
+  return [
+    ...hiddenVolumeWarnings(nodes, spec.task),
+    ...new Set(lasting.flatMap((container) => unkeptWarnings(nodes, container))),
+  ];
+}
+
 /** Returns the warnings about the files that a backup of this volume lacks. */
 export function hiddenInVolume(
   cluster: { readonly nodes: ReadonlyMap<string, Node>; readonly services: ReadonlyMap<string, Service> },
   volumeName: string,
 ): readonly string[] {
-  const warnings = [...cluster.services.values()].flatMap(({ spec }) =>
-    hiddenVolumeWarnings(cluster.nodes.values(), spec.task, volumeName),
+  const warnings = [...cluster.services.values()].flatMap((service) =>
+    slotsMounting(service, volumeName)
+      .slice(0, 1)
+      .flatMap(taskVolumes)
+      .filter(({ name }) => name === volumeName)
+      .flatMap(({ mount }) => hiddenVolumeWarnings(cluster.nodes.values(), service.spec.task, mount.source)),
   );
   return [...new Set(warnings)];
 }

@@ -1,27 +1,20 @@
 import type { Mount } from '../domain/container-spec.ts';
-import {
-  hasReached,
-  isTerminal,
-  isWanted,
-  type Node,
-  type Service,
-  type ServiceSpec,
-  type Task,
-  type TaskSpec,
-} from '../domain/objects.ts';
+import type { Service, ServiceSpec, TaskSpec } from '../domain/objects.ts';
 import { maxReplicasOf } from './autoscale.ts';
 import { isPerNode } from './service-mode.ts';
 import { mountsOf } from './sidecars.ts';
 
 export type VolumeMount = Extract<Mount, { kind: 'volume' }>;
 
-function namedMounts(task: TaskSpec): readonly VolumeMount[] {
-  return mountsOf(task).filter(
-    (mount): mount is VolumeMount => mount.kind === 'volume' && mount.source !== '',
-  );
+const NO_MOUNTS: readonly VolumeMount[] = [];
+
+export function namedMounts(task: TaskSpec): readonly VolumeMount[] {
+  const mounts = mountsOf(task);
+  if (mounts.length === 0) return NO_MOUNTS;
+  return mounts.filter((mount): mount is VolumeMount => mount.kind === 'volume' && mount.source !== '');
 }
 
-/** Returns the mounts of named volumes. Leaves out names with a template (`{{`), which are different for each task. */
+/** Returns the mounts of volumes with plain names. task-volumes.ts also has those with a template. */
 export function volumeMounts(task: TaskSpec): readonly VolumeMount[] {
   return namedMounts(task).filter(({ source }) => !source.includes('{{'));
 }
@@ -30,11 +23,13 @@ export function hasVolumeTemplates(task: TaskSpec): boolean {
   return namedMounts(task).some(({ source }) => source.includes('{{'));
 }
 
-/** Returns the names of the mounted volumes that are folders of a node. One with options may be on shared storage. */
+/** Reports whether the volume is a folder of a node. One with options may be on shared storage. */
+export function isFolderMount({ driver }: VolumeMount): boolean {
+  return driver?.name === undefined && Object.keys(driver?.options ?? {}).length === 0;
+}
+
 export function folderVolumeNames(task: TaskSpec): readonly string[] {
-  const isFolder = ({ driver }: VolumeMount): boolean =>
-    driver?.name === undefined && Object.keys(driver?.options ?? {}).length === 0;
-  return [...new Set(volumeMounts(task).flatMap((mount) => (isFolder(mount) ? [mount.source] : [])))];
+  return [...new Set(volumeMounts(task).flatMap((mount) => (isFolderMount(mount) ? [mount.source] : [])))];
 }
 
 export function hasOneTask(spec: ServiceSpec): boolean {
@@ -70,23 +65,7 @@ function hasParts(name: string, [first = '', ...others]: readonly string[]): boo
   return name.slice(from).endsWith(last);
 }
 
-/**
- * Returns the nodes whose folder may be the data of a volume that the managers do not track: those where `tasks` run
- * or, if none runs, all nodes that had one of them or report the name.
- */
-export function copiesInUse(
-  name: string,
-  tasks: readonly Task[],
-  nodes: readonly Node[],
-): { readonly nodeIds: readonly string[]; readonly areRunning: boolean } {
-  const mounting = tasks.filter(({ spec }) => volumeMounts(spec).some(({ source }) => source === name));
-  const running = mounting.filter(
-    (task) => isWanted(task) && hasReached(task.status.state, 'STARTING') && !isTerminal(task.status.state),
-  );
-  const areRunning = running.length > 0;
-  const users = areRunning ? running : mounting.filter(({ runningSinceMs }) => runningSinceMs !== undefined);
-  const hasCopy = ({ id, description }: Node): boolean =>
-    users.some(({ nodeId }) => nodeId === id) ||
-    (!areRunning && description?.volumes?.includes(name) === true);
-  return { nodeIds: nodes.filter(hasCopy).map(({ id }) => id), areRunning };
+/** Copies that moves, snapshots and restores leave match the template of their volume too. */
+export function isCopyName(name: string): boolean {
+  return /_(moved|former|snapshot)_\d{8}-\d{6}$/.test(name);
 }

@@ -4,7 +4,7 @@ import { nodeHas } from '../domain/abilities.ts';
 import { isWanted, type Node, type Service, type Task, type Volume } from '../domain/objects.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from '../host-check/finding.ts';
 import { shortList } from '../lists.ts';
-import { copiesInUse, ownVolumeNames } from '../services/volume-mounts.ts';
+import { copiesInUse, ownVolumes, slotsOf } from '../services/task-volumes.ts';
 import { formatDuration } from '../text/units.ts';
 import { labelFindings } from './label-findings.ts';
 
@@ -160,10 +160,11 @@ function leaderVersionFinding({ nodes, target }: UpgradeFacts): Finding | undefi
   );
 }
 
-/** Returns the volumes of services with one task for which the managers cannot tell which node has the data. */
+/** Returns the volumes of slots and of single tasks for which the managers cannot tell which node has the data. */
 function volumeFindings({ services, tasks, nodes, volumes }: UpgradeFacts): readonly Finding[] {
   const decided = volumes.filter(({ nodeId, spec }) => nodeId !== '' || spec.scope === 'each-node');
-  const names = new Set(services.flatMap(ownVolumeNames));
+  const own = services.flatMap((service) => slotsOf(service).flatMap((slot) => ownVolumes(service, slot)));
+  const names = new Set(own.map(({ name }) => name));
   for (const { id } of decided) names.delete(id);
   return [...names].sort().flatMap((name) => {
     const { nodeIds, areRunning } = copiesInUse(name, tasks, nodes);

@@ -19,10 +19,10 @@ export function isAbsent({ status }: Node): boolean {
   return status.state === 'disconnected' || status.state === 'down';
 }
 
-/** Returns when the service's tasks on a silent node are replaced. On a drained node, that is at once. */
-function replacementTimeMs(view: StoreView, { spec }: Service, node: Node): number {
-  const { onPartition, mode, task } = spec;
-  const volumes = isPerNode(mode) ? [] : oneNodeVolumes(view, task);
+/** Returns when a task on a silent node is replaced. On a drained node, that is at once. */
+function replacementTimeMs(view: StoreView, { spec }: Service, node: Node, task: Task | undefined): number {
+  const { onPartition, mode } = spec;
+  const volumes = isPerNode(mode) || task === undefined ? [] : oneNodeVolumes(view, task);
   // The volume is on this node, so a replacement could not run anywhere else.
   if (volumes.some(({ nodeId }) => nodeId === node.id)) return Number.POSITIVE_INFINITY;
   // A user gave up on the node, and the volume is on another one now.
@@ -33,16 +33,23 @@ function replacementTimeMs(view: StoreView, { spec }: Service, node: Node): numb
 }
 
 /** Reports whether the service still waits for a silent node. If so, requests a pass for the end of the wait. */
-function waitsForNode({ pass, view, context: { nowMs }, service }: ServicePass, node: Node): boolean {
-  const atMs = replacementTimeMs(view, service, node);
+function waitsForNode(
+  { pass, view, context: { nowMs }, service }: ServicePass,
+  node: Node,
+  task?: Task,
+): boolean {
+  const atMs = replacementTimeMs(view, service, node, task);
   if (nowMs < atMs && Number.isFinite(atMs)) wakeAt(pass, atMs);
   return nowMs < atMs;
 }
 
-/** Reports whether the service no longer waits for the node. `--on-partition wait` may end before the node is down. */
-export function isGivenUp(scope: ServicePass, node: Node): boolean {
+/**
+ * Reports whether the service no longer waits for its task on the node; a global service need not name the task.
+ * `--on-partition wait` may end before the node is down.
+ */
+export function isGivenUp(scope: ServicePass, node: Node, task?: Task): boolean {
   const hasOwnLimit = scope.service.spec.onPartition?.action === 'wait';
-  return (hasOwnLimit ? isSilent(node) : node.status.state === 'down') && !waitsForNode(scope, node);
+  return (hasOwnLimit ? isSilent(node) : node.status.state === 'down') && !waitsForNode(scope, node, task);
 }
 
 /** Reports whether the task's container exists, as far as the managers know, and should continue. */
@@ -70,7 +77,7 @@ export function isReplacedEarly(view: StoreView, { spec }: Service, task: Task, 
   if (spec.mode.kind !== 'replicated' || jobOf(spec) !== undefined) return false;
   if ((spec.onPartition?.action ?? 'replace') !== 'replace') return false;
   if (spec.endpoint.ports.length === 0 && ingressOf(spec) === undefined) return false;
-  return !hasWritableMount(node, task.spec) && oneNodeVolumes(view, task.spec).length === 0;
+  return !hasWritableMount(node, task.spec) && oneNodeVolumes(view, task).length === 0;
 }
 
 /** Reports whether a successor waits for the node to report that this task has stopped. */

@@ -1,6 +1,6 @@
 import type { Service, Task } from '../../lib/domain/objects.ts';
 import { cachedUnmetDependency } from '../../lib/services/dependencies.ts';
-import { oneNodeVolumes } from '../rules/volumes/volume-places.ts';
+import { namedMounts } from '../../lib/services/volume-mounts.ts';
 import type { Focus, StoreView } from '../store/store.ts';
 
 export interface DependencyCheck {
@@ -38,9 +38,10 @@ export function createDependencyCheck(view: StoreView): DependencyCheck {
 export function withDependents(view: StoreView, focus: Focus | undefined): Focus | undefined {
   if (focus?.isWide !== true) return focus;
   const dependentIds: string[] = [];
-  for (const { id, spec } of view.services.values()) {
+  for (const { id, spec, previousSpec = spec } of view.services.values()) {
+    const hasVolumes = [spec, previousSpec].some(({ task }) => namedMounts(task).length > 0);
     const isDependent =
-      (spec.dependsOn ?? spec.updateGroup) !== undefined || oneNodeVolumes(view, spec.task).length > 0;
+      (spec.dependsOn ?? spec.updateGroup) !== undefined || (view.volumes.size > 0 && hasVolumes);
     if (isDependent && !focus.services.has(id)) dependentIds.push(id);
   }
   if (dependentIds.length === 0) return focus;

@@ -11,6 +11,7 @@ import {
 import { budgetReason, type StopBudget, stopBudget } from '../../lib/services/disruption-budget.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
+import { slotsOf } from '../../lib/services/task-volumes.ts';
 import type { PlacementCheck } from '../rules/placement/placement-check.ts';
 import { differsBeyondConstraints } from '../rules/versions/outdated.ts';
 import { arrivingVolume, volumeElsewhere, volumeHere } from '../rules/volumes/volume-places.ts';
@@ -102,7 +103,7 @@ export function createMoves(scope: MovesContext): Moves {
   const { view, service, placement } = scope;
   const departureOf = departuresOf(view, service, placement);
   // No task starts before all have left a volume that moves, so they cannot take turns.
-  const isAtOnce = arrivingVolume(view, service.spec.task) !== undefined;
+  const isAtOnce = slotsOf(service).every((slot) => arrivingVolume(view, slot) !== undefined);
   const turns = createTurns(scope, isAtOnce ? 0 : service.spec.update.parallelism);
   let budget: StopBudget | undefined;
   let remainingMoves: number | undefined;

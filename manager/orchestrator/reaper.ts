@@ -151,7 +151,7 @@ export const decideOrphans: Decide = (view, context, focus) => {
 function isKeptForReturn(scope: Omit<ServicePass, 'service'>, task: Task, node: Node): boolean {
   const service = scope.view.services.get(task.serviceId);
   if (service === undefined || !isWanted(task)) return false;
-  return !isGivenUp({ ...scope, service }, node) || outlastsNode({ ...scope, service }, task, node);
+  return !isGivenUp({ ...scope, service }, node, task) || outlastsNode({ ...scope, service }, task, node);
 }
 
 function orphaned(task: Task, nowMs: number, reason: string): Task {

@@ -1,7 +1,9 @@
-import type { Task } from '../../lib/domain/objects.ts';
+import type { Service, Task } from '../../lib/domain/objects.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { awaitsRun } from '../../lib/services/dependencies.ts';
 import { stopBudget } from '../../lib/services/disruption-budget.ts';
+import { mainContainerOf } from '../../lib/services/sidecars.ts';
+import { namingOf, slotMounts } from '../../lib/services/task-volumes.ts';
 import { createPlacementCheck, type PlacementCheck } from '../rules/placement/placement-check.ts';
 import { createOutdatedCheck } from '../rules/versions/outdated.ts';
 import type { Decide } from '../store/store.ts';
@@ -47,6 +49,11 @@ export const decideReplicated: Decide = (view, context, focus) => {
   return toDecision(pass);
 };
 
+/** Members that are known by their number leave from the highest, so that those with the numbers 1 to N stay. */
+function hasNumberedMembers({ spec: { task } }: Service): boolean {
+  return slotMounts(task).length > 0 || namingOf(mainContainerOf(task).hostname ?? '') === 'slot';
+}
+
 function fillSlots(
   scope: ServicePass,
   replicas: number,
@@ -62,7 +69,10 @@ function fillSlots(
     if (slotPhase(slot) !== 'vacant') filled.push(slot);
     else if (slot.tasks.length > 0) vacant.push(slot);
   }
-  const slotsToDrop = new Set(slotsToRemove(filled, filled.length - replicas));
+  const surplus = hasNumberedMembers(service)
+    ? filled.toSorted((left, right) => Number(left.key) - Number(right.key)).slice(replicas)
+    : slotsToRemove(filled, filled.length - replicas);
+  const slotsToDrop = new Set(surplus);
   const missing = Math.max(0, replicas - filled.length);
   // Reuse the numbers of empty slots before adding new ones.
   vacant.sort((left, right) => Number(left.key) - Number(right.key));

@@ -108,7 +108,7 @@ function isLost(scope: RestartPass, task: Task): boolean {
     return true;
   const node = view.nodes.get(task.nodeId);
   if (node === undefined) return true;
-  if (isGivenUp(scope, node)) return !outlastsNode(scope, task, node);
+  if (isGivenUp(scope, node, task)) return !outlastsNode(scope, task, node);
   if (node.status.state === 'down') return false;
   if (node.spec.availability !== 'drain' || moves.departureOf(task) !== undefined) return false;
   // A task that has started stays with its volume, until that moves or the deadline of the drain has passed.
@@ -277,7 +277,7 @@ function promote(scope: SlotPass): void {
     if (context.nowMs < atMs) wakeAt(pass, atMs);
     // The predecessor still holds the port or address. Stop this task; the next pass creates one with its own.
     else if (isPortOrAddressTaken(slot, waiting)) put(pass, shutDown(waiting));
-    else if (arrivingVolume(view, waiting.spec) !== undefined) continue;
+    else if (arrivingVolume(view, waiting) !== undefined) continue;
     // Dependencies may fail while the task is prepared, so they are checked afterwards.
     else if (service.spec.dependsOn !== undefined && !isPrepared(waiting)) continue;
     else if (dependencies.areMet(service, waiting)) put(pass, { ...waiting, desiredState: 'RUNNING' });

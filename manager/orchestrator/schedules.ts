@@ -199,7 +199,9 @@ function strandedResult(scope: RunPass): RunResult | undefined {
   const nodes = remaining.flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? []);
   if (remaining.length === 0 || nodes.some(({ status }) => status.state !== 'down')) return undefined;
   const hasOwnWait = (service.spec.onPartition?.action ?? 'replace') !== 'replace';
-  if (hasOwnWait && !nodes.every((node) => isGivenUp(scope, node))) return undefined;
+  const isAwaited = (task: Task) =>
+    nodes.some((node) => node.id === task.nodeId && !isGivenUp(scope, node, task));
+  if (hasOwnWait && remaining.some(isAwaited)) return undefined;
   const hasStarted = tasks.some(({ nodeId }) => nodeId !== '');
   const hasNode = (version: Service): boolean =>
     [...view.nodes.values()].some((node) => mayKeepGlobalTask(version, node, placement));

@@ -115,13 +115,13 @@ function takesOver(scope: ServicePass, original: Task, standIn: Task): boolean {
   // An update has stopped the original, and treats the stand-in in the same way.
   if (!isWanted(original)) return !isTerminal(state);
   const node = scope.view.nodes.get(original.nodeId);
-  return node === undefined || isGivenUp(scope, node);
+  return node === undefined || isGivenUp(scope, node, original);
 }
 
 function needsStandIn(scope: ServicePass, task: Task, node: Node, hasStandIn: boolean): boolean {
   const { view, service } = scope;
   if (!isAbsent(node) || isLastOfEarlierRun(view, service, task)) return false;
-  if (isGivenUp(scope, node)) return outlastsNode(scope, task, node);
+  if (isGivenUp(scope, node, task)) return outlastsNode(scope, task, node);
   if (!isReplacedEarly(view, service, task, node)) return false;
   if (hasStandIn) return true;
   if (node.spec.availability === 'drain' || !mayHaveStandIn(view, service, task)) return false;

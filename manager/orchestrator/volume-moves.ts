@@ -1,8 +1,10 @@
 import { nodeName } from '../../lib/cluster/nodes.ts';
-import { type Change, isTerminal, isWanted, type Task, type Volume } from '../../lib/domain/objects.ts';
+import { type Change, hasReached, isTerminal, isWanted, type Volume } from '../../lib/domain/objects.ts';
 import { isSwarmBackupRunning } from '../rules/swarm/recovery.ts';
+import { nodeVolumeId } from '../rules/volumes/node-volumes.ts';
 import { jobUsingVolume, runOfBackup } from '../rules/volumes/volume-holds.ts';
-import { oneNodeVolumes, servicesMounting, withFolder } from '../rules/volumes/volume-places.ts';
+import { oneNodeVolumes, withFolder } from '../rules/volumes/volume-places.ts';
+import { tasksMounting } from '../rules/volumes/volume-users.ts';
 import type { StoreView } from '../store/store.ts';
 
 /** A move fails if the tasks have not moved to the new node after this time. */
@@ -21,10 +23,6 @@ export type MoveStep =
 
 export function volumesOfMove({ volumes }: Pick<StoreView, 'volumes'>, moveId: string): readonly Volume[] {
   return [...volumes.values()].filter(({ move }) => move?.id === moveId);
-}
-
-function tasksMounting(view: StoreView, { spec }: Volume): readonly Task[] {
-  return servicesMounting(view, spec.name).flatMap(({ id }) => view.tasksOfService(id));
 }
 
 /** Returns why a node cannot continue with a move; undefined when it can. */
@@ -78,7 +76,7 @@ export function nextMoveStep(view: StoreView, volumes: readonly Volume[], nowMs:
   const problem = nodeProblem(view, move.toNodeId) ?? nodeProblem(view, first.nodeId);
   if (problem !== undefined) return { kind: 'fail', problem };
   if (move.phase === 'copying') return stepWhileCopying(view, volumes, move.startedAtMs, nowMs);
-  const tasks = volumes.flatMap((volume) => tasksMounting(view, volume));
+  const tasks = volumes.flatMap((volume) => tasksMounting(view, volume.spec.name));
   const failed = tasks.find(
     ({ nodeId, createdAtMs, status }) =>
       nodeId === move.toNodeId &&
@@ -89,10 +87,13 @@ export function nextMoveStep(view: StoreView, volumes: readonly Volume[], nowMs:
     const reason = failed.status.error ?? failed.status.message;
     return { kind: 'fail', problem: `${failed.serviceName} cannot start on the new node: ${reason}` };
   }
-  const staying = tasks.find(({ nodeId, status }) => nodeId === first.nodeId && !isTerminal(status.state));
+  const staying = tasks.find(
+    ({ nodeId, status }) =>
+      nodeId === first.nodeId && hasReached(status.state, 'ASSIGNED') && !isTerminal(status.state),
+  );
   if (staying === undefined) return { kind: 'finish' };
   // The service got this volume after the move had begun.
-  const anchor = oneNodeVolumes(view, staying.spec).find(
+  const anchor = oneNodeVolumes(view, staying).find(
     (one) => one.move === undefined && one.nodeId === first.nodeId,
   );
   if (anchor !== undefined && staying.slot !== 0 && isWanted(staying)) {
@@ -136,13 +137,17 @@ export function endMove(
   nowMs: number,
   outcome: MoveOutcome,
 ): readonly Change[] {
-  return volumesOfMove(view, moveId).flatMap(({ move, ...volume }) => {
+  return volumesOfMove(view, moveId).flatMap(({ move, ...volume }): readonly Change[] => {
     if (move === undefined) return [];
     const lastMove = { toNodeId: move.toNodeId, endedAtMs: nowMs };
     const object =
       'problem' in outcome
         ? { ...volume, lastMove: { ...lastMove, problem: outcome.problem } }
-        : withFolder({ ...volume, lastMove }, move.toNodeId, outcome.identities.get(volume.id));
-    return [{ kind: 'put', object }];
+        : withFolder({ ...volume, lastMove }, move.toNodeId, outcome.identities.get(volume.spec.name));
+    if (volume.isOfNode !== true || 'problem' in outcome) return [{ kind: 'put', object }];
+    return [
+      { kind: 'remove', objectKind: 'volume', id: volume.id },
+      { kind: 'put', object: { ...object, id: nodeVolumeId(volume.spec.name, move.toNodeId), version: 0 } },
+    ];
   });
 }

@@ -1,20 +1,30 @@
-import { isWanted, type Service, type Task, type Volume } from '../../lib/domain/objects.ts';
-import { isPerNode } from '../../lib/services/service-mode.ts';
-import { copiesInUse, ownVolumeNames } from '../../lib/services/volume-mounts.ts';
+import { hasReached, isWanted, type Service, type Task, type Volume } from '../../lib/domain/objects.ts';
+import { specsInUse } from '../../lib/services/references.ts';
+import { isJob } from '../../lib/services/service-mode.ts';
+import { copiesInUse, isUsingVolumes } from '../../lib/services/task-volumes.ts';
+import { namedMounts, ownVolumeNames } from '../../lib/services/volume-mounts.ts';
+import { stopReasonOf } from '../rules/volumes/volume-holds.ts';
 import {
   countsAsRemovedAtMs,
   holdersOf,
   isOnStorage,
   newVolume,
-  servicesMounting,
+  oneNodeVolumes,
   twinNodeOf,
   whyLost,
   withFolder,
 } from '../rules/volumes/volume-places.ts';
+import { missingNodeVolumes, slotRecords, undecidedNames } from '../rules/volumes/volume-tracking.ts';
+import {
+  createMountLookup,
+  createTaskLookup,
+  servicesMounting,
+  type TaskLookup,
+} from '../rules/volumes/volume-users.ts';
 import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
 import { stoppedByManagers } from './leaving.ts';
-import { createPass, put, remove, toDecision, wakeAt } from './pass.ts';
+import { createPass, isFull, put, remove, toDecision, wakeAt } from './pass.ts';
 import { isPrepared, wasPrepared } from './rollout/succession.ts';
 
 /**
@@ -24,15 +34,18 @@ import { isPrepared, wasPrepared } from './rollout/succession.ts';
  */
 export const decideVolumes: Decide = (view, { nowMs }, focus) => {
   const pass = createPass();
+  const [servicesOf, tasksOf] = [createMountLookup(view), createTaskLookup(view)];
   for (const volume of view.volumes.values()) {
+    if (isFull(pass)) break;
     if (volume.spec.scope !== 'one-node' || volume.move !== undefined) continue;
-    const untilMs = countsAsRemovedAtMs(view, volume);
+    const untilMs = isObsolete(view, volume) ? nowMs : countsAsRemovedAtMs(view, volume, servicesOf);
     if (untilMs !== undefined) {
       if (nowMs < untilMs) wakeAt(pass, untilMs);
       else remove(pass, volume);
       continue;
     }
-    const nodeId = newNodeOf(view, volume);
+    if (volume.isOfNode === true) continue;
+    const nodeId = newNodeOf(view, volume, tasksOf);
     if (nodeId !== undefined) put(pass, withFolder(volume, nodeId, volume.identity));
   }
   for (const name of untrackedNames(view, focus)) {
@@ -42,8 +55,47 @@ export const decideVolumes: Decide = (view, { nowMs }, focus) => {
   return toDecision(pass);
 };
 
-function newNodeOf(view: StoreView, volume: Volume): string | undefined {
-  if (volume.nodeId === '') return firstNodeOf(view, volume);
+/** A node's own volume ends with the node, and when a user declares it a cache, or the only data with its name. */
+function isObsolete({ nodes, volumes }: StoreView, { isOfNode, spec, nodeId }: Volume): boolean {
+  if (isOfNode !== true) return false;
+  const declared = volumes.get(spec.name);
+  const isTakenOver = declared?.nodeId === nodeId && declared.identity !== undefined;
+  return !nodes.has(nodeId) || declared?.spec.scope === 'each-node' || isTakenOver;
+}
+
+/**
+ * Gives the volumes of slots their records before their first tasks are placed, and also the folders that tasks of
+ * earlier releases use.
+ */
+export const decideTaskVolumes: Decide = (view, { nowMs }, focus) => {
+  const pass = createPass();
+  const tasksOf = createTaskLookup(view);
+  const ids = focus === undefined || focus.isWide ? view.services.keys() : focus.services;
+  const services = [...ids]
+    .flatMap((id) => view.services.get(id) ?? [])
+    .filter((service) => specsInUse(service).some(({ task }) => namedMounts(task).length > 0));
+  if (services.length === 0 || !managersHave(view, 'volumesOfSlots')) return toDecision(pass);
+  const decided = new Set<string>();
+  for (const service of services) {
+    for (const task of view.tasksOfService(service.id).filter(isWanted)) {
+      if (isFull(pass)) return toDecision(pass);
+      const records = [
+        ...undecidedNames(view, task).flatMap((name) =>
+          slotRecords(view, { name, service }, tasksOf(name), nowMs),
+        ),
+        ...(isUsingVolumes(task) ? missingNodeVolumes(view, task, nowMs) : []),
+      ];
+      for (const record of records) {
+        if (!decided.has(record.id)) put(pass, record);
+        decided.add(record.id);
+      }
+    }
+  }
+  return toDecision(pass);
+};
+
+function newNodeOf(view: StoreView, volume: Volume, tasksOf: TaskLookup): string | undefined {
+  if (volume.nodeId === '') return firstNodeOf(view, volume, tasksOf(volume.id));
   return whyLost(view, volume) === undefined ? undefined : twinNodeOf(view, volume)?.id;
 }
 
@@ -72,31 +124,39 @@ function trackedVolume(view: StoreView, name: string, nowMs: number): Volume | u
   return newVolume(nowMs, { name, labels: {}, scope: 'one-node' }, nodeIds.length === 1 ? nodeIds[0] : '');
 }
 
-function firstNodeOf(view: StoreView, { spec, updatedAtMs }: Volume): string | undefined {
+function firstNodeOf(
+  view: StoreView,
+  { id, updatedAtMs }: Volume,
+  tasks: readonly Task[],
+): string | undefined {
   // Ignore ended tasks from before the volume's last change: they may have used it on an earlier node.
   const hasPreparedVolume = (task: Task): boolean =>
     isPrepared(task) || (wasPrepared(task) && task.createdAtMs >= updatedAtMs);
-  return servicesMounting(view, spec.name)
-    .filter((service) => !isPerNode(service.spec.mode))
-    .flatMap(({ id }) => view.tasksOfService(id))
+  return tasks
+    .filter((task) => task.slot > 0 && oneNodeVolumes(view, task).some((volume) => volume.id === id))
     .find((task) => hasPreparedVolume(task) && view.nodes.has(task.nodeId))?.nodeId;
 }
 
 /**
- * Stops the tasks that use a volume that is held for a backup or restore. The other controllers leave their services
- * alone until the hold ends, so that no task starts meanwhile. Jobs are not interrupted.
+ * Stops the tasks that use a volume that is held for a backup or restore. No task gets the volume until the
+ * hold ends. Jobs are not interrupted.
  */
 export const decideHolds: Decide = (view) => {
   const pass = createPass();
-  for (const { spec, hold, nodeId } of view.volumes.values()) {
-    if (hold === undefined) continue;
-    for (const service of servicesMounting(view, spec.name)) {
-      const { kind } = service.spec.mode;
-      if (kind === 'replicated-job' || kind === 'global-job') continue;
-      for (const task of view.tasksOfService(service.id)) {
-        const isElsewhere = kind === 'global' && task.nodeId !== nodeId;
-        if (isWanted(task) && !isElsewhere) put(pass, stoppedByManagers(task, hold.reason));
-      }
+  const tasksOf = createTaskLookup(view);
+  const stopped = new Set<string>();
+  for (const volume of view.volumes.values()) {
+    const reason = stopReasonOf(volume);
+    if (reason === undefined) continue;
+    for (const task of tasksOf(volume.spec.name)) {
+      const service = view.services.get(task.serviceId);
+      if (service === undefined || isJob(service.spec.mode) || !isWanted(task) || stopped.has(task.id))
+        continue;
+      const isBound = task.slot > 0 && oneNodeVolumes(view, task).some(({ id }) => id === volume.id);
+      // The scheduler keeps a task waiting that has no node yet.
+      if ((!isBound && task.nodeId !== volume.nodeId) || !hasReached(task.status.state, 'ASSIGNED')) continue;
+      stopped.add(task.id);
+      put(pass, stoppedByManagers(task, reason));
     }
   }
   return toDecision(pass);

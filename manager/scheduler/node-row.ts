@@ -1,6 +1,6 @@
 import { compareTaskStates, type Node, type Resources, type Task } from '../../lib/domain/objects.ts';
 import { hostPortKeys, type NodeUse } from '../store/core/node-use.ts';
-import { type FreeGeneric, genericOf, takeGeneric } from './generic-resources.ts';
+import { type FreeGeneric, genericOf, releaseGeneric, takeGeneric } from './generic-resources.ts';
 
 /** A row in the scheduler's table of nodes: the resources and tasks of one node during a pass. Updated in place. */
 export interface NodeRow {
@@ -41,6 +41,17 @@ export function occupy(row: NodeRow, task: Task): void {
   if (compareTaskStates(task.desiredState, 'RUNNING') > 0) return;
   row.taskCount += 1;
   row.taskCountOfService += 1;
+}
+
+/** Undoes {@link occupy}. */
+export function vacate(row: NodeRow, { spec, ports, assignedGeneric, desiredState }: Task): void {
+  row.freeNanoCpus += spec.reservations.nanoCpus ?? 0;
+  row.freeMemoryBytes += spec.reservations.memoryBytes ?? 0;
+  releaseGeneric(row.freeGeneric, assignedGeneric);
+  for (const key of hostPortKeys(ports)) row.hostPorts.delete(key);
+  if (compareTaskStates(desiredState, 'RUNNING') > 0) return;
+  row.taskCount -= 1;
+  row.taskCountOfService -= 1;
 }
 
 export function emptyRow(node: Node): NodeRow {

@@ -9,17 +9,18 @@ import {
 } from '../../lib/domain/objects.ts';
 import { type NodeProperty, nodeValue } from '../../lib/placement/node-value.ts';
 import { type Affinity, affinitiesOf, parseSpread, spreadOf } from '../../lib/placement/placement.ts';
-import { isPerNode } from '../../lib/services/service-mode.ts';
-import { folderVolumeNames } from '../../lib/services/volume-mounts.ts';
+import { isFolder, mountsVolume, taskVolumes } from '../../lib/services/task-volumes.ts';
+import { namedMounts } from '../../lib/services/volume-mounts.ts';
+import { nodeVolumeOf } from '../rules/volumes/node-volumes.ts';
 import {
   candidateNodes,
   holdersOf,
   isOnStorage,
   oneNodeVolumes,
-  servicesMounting,
   targetNodeOfVolume,
   volumeObstacle,
 } from '../rules/volumes/volume-places.ts';
+import { createTaskLookup, type TaskLookup, volumesOfTask } from '../rules/volumes/volume-users.ts';
 import { usesResources } from '../store/core/node-use.ts';
 import type { StoreView } from '../store/store.ts';
 import type { NodeRow } from './node-row.ts';
@@ -56,6 +57,10 @@ export interface DemandContext {
   readonly placed: () => readonly Task[];
   /** All nodes, as seen by the task. */
   readonly rows: () => Iterable<NodeRow>;
+  /** A pass that places tasks has these three; a look at a single task does without. */
+  readonly tasksOf?: TaskLookup;
+  readonly lastNodeOf?: (task: Task) => string | undefined;
+  readonly failingNodes?: () => ReadonlySet<string>;
 }
 
 interface RuleContext extends DemandContext {
@@ -76,7 +81,8 @@ export function rulesFor(task: Task, context: RuleContext): readonly PlacementRu
   const hasNoRules = preferences === undefined && affinity === undefined && antiAffinity === undefined;
   // A task of a global service (slot 0) needs no volume rule, because it uses the volumes of its own node.
   const volumes = task.slot === 0 ? NO_RULES : volumeRules(task, context);
-  if (hasNoRules && antiAffine.size === 0 && volumes.length === 0) return NO_RULES;
+  const folders = folderRules(task, context);
+  if (hasNoRules && antiAffine.size === 0 && volumes.length === 0) return folders;
   const service = context.view.services.get(task.serviceId);
   const affinities = affinitiesOf(task.spec.placement);
   return [
@@ -88,26 +94,50 @@ export function rulesFor(task: Task, context: RuleContext): readonly PlacementRu
     ),
     ...(preferences?.bounds?.items ?? []).map((bound) => boundRule(bound, context)),
     ...spreadRules(spreadOf(task.spec.placement), context),
+    ...folders,
   ];
 }
 
 /** Returns the node of a volume or, if it has none yet, the node where a task that mounts it is already placed. */
-function nodeOfVolume(volume: Volume, { view, placed }: RuleContext): string | undefined {
+function nodeOfVolume(
+  volume: Volume,
+  { view, placed, tasksOf = createTaskLookup(view) }: RuleContext,
+): string | undefined {
   const volumeNodeId = targetNodeOfVolume(volume);
   if (volumeNodeId !== '') return volumeNodeId;
-  const services = servicesMounting(view, volume.spec.name).filter(({ spec }) => !isPerNode(spec.mode));
-  const ids = new Set(services.map(({ id }) => id));
-  const tasks = [...[...ids].flatMap((id) => view.tasksOfService(id)), ...placed()];
-  return tasks.find((task) => ids.has(task.serviceId) && isWanted(task) && usesResources(task))?.nodeId;
+  const tasks = [...tasksOf(volume.id), ...placed().filter((task) => mountsVolume(task, volume.id))];
+  return tasks.find((task) => task.slot > 0 && isWanted(task) && usesResources(task))?.nodeId;
 }
 
 function volumeRules(task: Task, context: RuleContext): readonly PlacementRule[] {
   const { view } = context;
   return [
-    ...oneNodeVolumes(view, task.spec).map((volume) => volumeRule(volume, task, context)),
-    ...folderVolumeNames(task.spec).flatMap((name) =>
-      view.volumes.has(name) ? [] : storageRule(name, view),
-    ),
+    ...oneNodeVolumes(view, task).map((volume) => volumeRule(volume, task, context)),
+    ...taskVolumes(task)
+      .filter(isFolder)
+      .flatMap(({ name }) => (view.volumes.has(name) ? [] : storageRule(name, view))),
+  ];
+}
+
+/** With a volume on each node, a task prefers a folder that no other replica uses, and first that of its slot's node. */
+function folderRules(task: Task, { view, lastNodeOf, failingNodes }: RuleContext): readonly PlacementRule[] {
+  if (task.slot === 0 || namedMounts(task.spec).length === 0 || oneNodeVolumes(view, task).length > 0)
+    return NO_RULES;
+  const hasFolder = (nodeId: string): boolean =>
+    volumesOfTask(view, { ...task, nodeId }).some(
+      ({ name }) => nodeVolumeOf(view, name, nodeId) !== undefined,
+    );
+  const failing = failingNodes?.();
+  const nodeIds = new Set([...view.nodes.keys()].filter((id) => !failing?.has(id) && hasFolder(id)));
+  if (nodeIds.size === 0) return NO_RULES;
+  const lastNodeId = lastNodeOf?.(task);
+  const excessAt = ({ node, taskCountOfService }: NodeRow): number => {
+    if (taskCountOfService > 0 || !nodeIds.has(node.id)) return 2;
+    return node.id === lastNodeId ? 0 : 1;
+  };
+  const text = 'a folder of its volumes that no other replica uses';
+  return [
+    { filter: 'volumes', text, isHard: false, domainOf: ({ id }) => id, excessAt, note: () => undefined },
   ];
 }
 

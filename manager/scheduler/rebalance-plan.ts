@@ -2,6 +2,7 @@ import type { Task } from '../../lib/domain/objects.ts';
 import { type NodeProperty, nodeValue } from '../../lib/placement/node-value.ts';
 import { spreadOf } from '../../lib/placement/placement.ts';
 import { createSiblingsOf } from '../../lib/services/sibling-tasks.ts';
+import { volumeHere } from '../rules/volumes/volume-places.ts';
 import type { DecisionContext, StoreView } from '../store/store.ts';
 import { demandOf, nodeCheckFor } from './filter.ts';
 import type { NodeRow } from './node-row.ts';
@@ -32,7 +33,8 @@ export function planRebalance(
   limit: number,
   recomputesRows: boolean,
 ): RebalancePlan {
-  const [first] = running;
+  const movable = running.filter((task) => volumeHere(view, task) === undefined);
+  const [first] = movable;
   // With binpack, fewer tasks on a node are no improvement.
   if (first === undefined || first.spec.placement.strategy === 'binpack')
     return { tasks: [], waitsForResources: false };
@@ -45,7 +47,7 @@ export function planRebalance(
     const candidates = candidatesOf({ view, context, rows }, group, first);
     const spread = countSpread(rows, spreadOf(first.spec.placement));
     const tasks: Task[] = [];
-    const remaining = new Set(running);
+    const remaining = new Set(movable);
     while (tasks.length < limit) {
       const to = candidates.best();
       const task = to === undefined ? undefined : bestMove(rows, spread, remaining, to);

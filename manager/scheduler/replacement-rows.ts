@@ -1,11 +1,10 @@
-import { compareTaskStates, hasReached, type Service, type Task } from '../../lib/domain/objects.ts';
+import { hasReached, type Service, type Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { type Affinity, parseAffinity } from '../../lib/placement/placement.ts';
 import { nonOverlappingSiblings } from '../../lib/services/sibling-tasks.ts';
-import { hostPortKeys } from '../store/core/node-use.ts';
 import type { StoreView } from '../store/store.ts';
-import { copyGeneric, intersectGeneric, releaseGeneric } from './generic-resources.ts';
-import { type NodeRow, occupy } from './node-row.ts';
+import { copyGeneric, intersectGeneric } from './generic-resources.ts';
+import { type NodeRow, occupy, vacate } from './node-row.ts';
 
 export function withoutTasks(row: NodeRow, tasks: readonly Task[]): NodeRow {
   const copy: NodeRow = {
@@ -13,15 +12,7 @@ export function withoutTasks(row: NodeRow, tasks: readonly Task[]): NodeRow {
     freeGeneric: copyGeneric(row.freeGeneric),
     hostPorts: new Set(row.hostPorts),
   };
-  for (const { spec, ports, assignedGeneric, desiredState } of tasks) {
-    copy.freeNanoCpus += spec.reservations.nanoCpus ?? 0;
-    copy.freeMemoryBytes += spec.reservations.memoryBytes ?? 0;
-    releaseGeneric(copy.freeGeneric, assignedGeneric);
-    for (const key of hostPortKeys(ports)) copy.hostPorts.delete(key);
-    if (compareTaskStates(desiredState, 'RUNNING') > 0) continue;
-    copy.taskCount -= 1;
-    copy.taskCountOfService -= 1;
-  }
+  for (const task of tasks) vacate(copy, task);
   return copy;
 }
 

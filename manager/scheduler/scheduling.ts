@@ -10,13 +10,17 @@ import {
   isBlockedByStartFirst,
   type SiblingsOf,
 } from '../../lib/services/sibling-tasks.ts';
-import { arrivingVolume } from '../rules/volumes/volume-places.ts';
+import { taskVolumes } from '../../lib/services/task-volumes.ts';
+import { namedMounts } from '../../lib/services/volume-mounts.ts';
+import { volumeDelay } from '../rules/volumes/mount-rules.ts';
+import { createTaskLookup, type TaskLookup } from '../rules/volumes/volume-users.ts';
 import { hostPortKeys } from '../store/core/node-use.ts';
 import type { Decide, Decision, DecisionContext, Focus, StoreView } from '../store/store.ts';
 import { type Candidates, createCandidates, createCandidatesWithRules } from './candidates.ts';
 import { createDecidedTasks, type DecidedTasks } from './decided.ts';
 import { countRefusals, type Demand, demandOf, explain, type NodeCheck, nodeCheckFor } from './filter.ts';
 import { chooseGeneric } from './generic-resources.ts';
+import { createLastPlaced, type KeptRooms, keepRooms, type LastPlaced } from './kept-rooms.ts';
 import { type NodeRow, occupy } from './node-row.ts';
 import {
   countTasksOf,
@@ -49,6 +53,9 @@ export interface SchedulingPass {
   readonly context: DecisionContext;
   readonly rows: NodeRows;
   readonly siblingsOf: SiblingsOf;
+  readonly lastPlaced: LastPlaced;
+  readonly tasksOf: TaskLookup;
+  readonly rooms: KeptRooms;
   readonly budget: ChangeBudget;
   readonly decided: DecidedTasks;
   /** The status of all tasks placed in this pass. */
@@ -73,7 +80,7 @@ function groupOf(pass: SchedulingPass, task: Task): Group {
   const key = groupKey(pass, task);
   const cached = pass.groups.get(key);
   if (cached !== undefined) return cached;
-  const { view, rows: table, budget, rules } = pass;
+  const { view, rows: table, budget, rules, tasksOf } = pass;
   const placed = (): readonly Task[] =>
     budget.changes.flatMap((change) =>
       change.kind === 'put' && change.object.kind === 'task' ? change.object : [],
@@ -83,7 +90,9 @@ function groupOf(pass: SchedulingPass, task: Task): Group {
     task.standsInFor === undefined
       ? table.byId.values()
       : [...table.byId.values()].filter(({ node }) => node.status.state !== 'down');
-  const demand = demandOf(task, { view, table, placed, rows });
+  const lastNodeOf = (one: Task) => pass.lastPlaced(one)?.nodeId;
+  const failingNodes = () => nodesWithFailures(view.tasksOfService(task.serviceId), pass.context.nowMs);
+  const demand = demandOf(task, { view, table, placed, rows, tasksOf, lastNodeOf, failingNodes });
   rules.push(...demand.rules);
   const group = { demand, refusalOf: nodeCheckFor(demand) };
   pass.groups.set(key, group);
@@ -242,6 +251,7 @@ function scheduleNominated(pass: SchedulingPass, task: Task): void {
 
 /** Schedules a task of a global service, whose node is already chosen. */
 function schedulePreassigned(pass: SchedulingPass, task: Task): void {
+  pass.rooms.release([task]);
   const row = pass.rows.byId.get(task.nodeId);
   if (row === undefined) {
     keepWaiting(pass, task, `no suitable node (node ${task.nodeId} is not in the cluster)`);
@@ -353,14 +363,16 @@ function adjustRefusals(
 }
 
 /**
- * Tasks of a group have the same specification and host ports. The version alone does not tell: tasks that get the
- * previous specification have the number before the current one, which an abandoned update may have used too.
+ * Tasks of a group have the same specification, host ports and data. The version alone does not tell: tasks that get
+ * the previous specification have the number before the current one, which an abandoned update may have used too.
  */
-function groupKey({ specs }: SchedulingPass, task: Task): string {
+function groupKey({ specs, lastPlaced }: SchedulingPass, task: Task): string {
   const known = specs.findIndex((spec) => isSameData(spec, task.spec));
   const place = known >= 0 ? known : specs.push(task.spec) - 1;
   const role = task.standsInFor === undefined ? '' : '/stand-in';
-  return `${task.serviceId}/${task.specVersion}/${place}/${hostPortKeys(task.ports).join(',')}${role}`;
+  const hasData = task.slot > 0 && namedMounts(task.spec).length > 0;
+  const data = hasData ? [lastPlaced(task)?.nodeId, ...taskVolumes(task).map(({ name }) => name)].join() : '';
+  return `${task.serviceId}/${task.specVersion}/${place}/${data}/${hostPortKeys(task.ports).join(',')}${role}`;
 }
 
 /** Groups the tasks of a service that can be placed together. */
@@ -374,7 +386,8 @@ function groupsOf(pass: SchedulingPass, tasks: readonly Task[]): Iterable<readon
       last?.specVersion === task.specVersion &&
       last.spec === task.spec &&
       last.ports === task.ports &&
-      last.standsInFor === task.standsInFor;
+      last.standsInFor === task.standsInFor &&
+      namedMounts(task.spec).length === 0;
     if (!isSame) {
       const key = groupKey(pass, task);
       group = groups.get(key) ?? [];
@@ -391,18 +404,21 @@ function scheduleService(pass: SchedulingPass, serviceId: string): void {
   pass.rules.length = 0;
   pass.specs.length = 0;
   countTasksOf(pass.view, rows, pass.siblingsOf, serviceId);
+  const withRoom: Task[] = [];
   const unplaced: Task[] = [];
   for (const task of pass.view.pendingTasks.of(serviceId)) {
     if (isBudgetSpent(pass.budget)) break;
-    const movingVolume = task.slot === 0 ? undefined : arrivingVolume(pass.view, task.spec);
-    // Only a task that should run now waits for the move. One that starts later can already be placed and prepared.
-    if (movingVolume !== undefined && task.desiredState === 'RUNNING') {
-      keepWaiting(pass, task, `volume ${movingVolume.spec.name} is being moved to another node`);
-    } else if (task.awaitsRoom === true) scheduleNominated(pass, task);
-    else if (task.nodeId === '') unplaced.push(task);
-    else schedulePreassigned(pass, task);
+    const hasVolumes = namedMounts(task.spec).length > 0;
+    const delay = hasVolumes
+      ? volumeDelay(pass.view, task, task.nodeId || pass.lastPlaced(task)?.nodeId)
+      : undefined;
+    if (delay !== undefined) keepWaiting(pass, task, delay);
+    else if (task.awaitsRoom === true) scheduleNominated(pass, task);
+    else if (task.nodeId !== '') schedulePreassigned(pass, task);
+    else (pass.rooms.hasRoom(task) ? withRoom : unplaced).push(task);
   }
-  for (const tasks of groupsOf(pass, unplaced)) {
+  for (const tasks of groupsOf(pass, withRoom.concat(unplaced))) {
+    pass.rooms.release(tasks);
     for (const row of rows.counted) updateLevel(rows.levels, row);
     if (!isBudgetSpent(pass.budget)) scheduleGroup(pass, tasks);
   }
@@ -438,11 +454,15 @@ export const decideScheduling: Decide = (view, context, focus) => {
   const unfinished: string[] = [];
   const run = focus === undefined ? withRecomputedRows : withNodeRows;
   return run(view, siblingsOf, (rows) => {
+    const lastPlaced = createLastPlaced(view);
     const pass: SchedulingPass = {
       view,
       context,
       rows,
       siblingsOf,
+      lastPlaced,
+      tasksOf: createTaskLookup(view),
+      rooms: keepRooms({ view, rows, siblingsOf, lastPlaced }),
       budget,
       assigned: { state: 'ASSIGNED', timestampMs: context.nowMs, message: 'assigned to a node' },
       groups: new Map(),

@@ -69,15 +69,28 @@ describe('a volume of a service with one task', () => {
     assert.equal(mixed.plane.view.volumes.size, 0, 'an earlier version does not support it');
   });
 
-  it('belongs to no node if it has driver options, or a template in its name', () => {
+  it('belongs to no node if it has driver options, or is named after its task', () => {
     const swarm = createSwarm();
     const { container, ...task } = mounting('files').task;
     const [mount] = container.mounts;
     const driver = { options: { type: 'nfs', device: ':/export', o: 'addr=192.0.2.9' } };
     const mounts = mount?.kind === 'volume' ? [{ ...mount, driver }] : [];
     swarm.create(mounting('files', { task: { ...task, container: { ...container, mounts } } }));
-    swarm.create(mounting('slots', {}, 'data-{{.Task.Slot}}'));
+    swarm.create(mounting('once', {}, 'data-{{.Task.ID}}'));
     assert.equal(swarm.plane.view.volumes.size, 0);
+  });
+
+  it('is named when its path gets another volume, or none', () => {
+    const swarm = createSwarm();
+    swarm.create(mounting('db'));
+    assert.match(
+      swarm.update('db', mounting('db', {}, 'pgdata')).join(),
+      /^\/data changes from volume data to volume pgdata; the data is not copied/,
+    );
+    assert.match(
+      swarm.update('db', mounting('db', {}, '')).join(),
+      /^\/data changes from volume pgdata to no named volume/,
+    );
   });
 
   it('makes updates stop the old task first, even with start-first', () => {
@@ -173,10 +186,10 @@ describe('a move of a volume', () => {
   it('has a warning for a service whose tasks stay behind', () => {
     const swarm = createSwarm();
     swarm.create(mounting('db', {}, 'data-1'));
-    swarm.create(mounting('slots', {}, 'data-{{.Task.Slot}}'));
+    swarm.create(mounting('logs', {}, 'data-{{.Node.Hostname}}'));
     assert.match(
       templateWarnings(swarm.plane.view, 'data-1').join('\n'),
-      /^the tasks of service slots do not follow.*$/,
+      /^the tasks of service logs do not follow.*$/,
     );
   });
 

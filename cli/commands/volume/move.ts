@@ -1,8 +1,10 @@
-import { hasReached, isWanted, type Task } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
-import { mountsNamedVolume } from '../../../lib/services/hidden-volumes.ts';
-import { containersOf } from '../../../lib/services/sidecars.ts';
+import { hasReached, isWanted, type Service, type Task, type Volume } from '../../../lib/domain/objects.ts';
+import { hasCode, SkepError } from '../../../lib/errors.ts';
+import { withoutTaskId } from '../../../lib/identifiers.ts';
+import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { taskReason } from '../../../lib/services/task-reason.ts';
+import { mounterOf, mountsVolume, slotMounts, taskVolumes } from '../../../lib/services/task-volumes.ts';
+import { mayMount } from '../../../lib/services/volume-mounts.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
 import type { ClusterVolume } from '../../../proto/messages.ts';
 import type { Context, ControlClient } from '../../context.ts';
@@ -30,14 +32,18 @@ export function movingLine({
   return { line: `copying ${name}${amount}`, isDone: false };
 }
 
-/** Finds a cluster volume by name. If several nodes have a copy, prefers the node that the volume is assigned to. */
-async function findVolume(control: ControlClient, name: string): Promise<ClusterVolume> {
-  const { volumes } = await control.listClusterVolumes({});
-  const found = volumes.filter((row) => row.name === name && row.volume !== undefined);
-  const [row] = found.sort(
-    (left, right) =>
-      Number(right.nodeId === right.volume?.nodeId) - Number(left.nodeId === left.volume?.nodeId),
-  );
+/** Returns the row of a volume that is moving, or has moved, with its record as `volume`. */
+async function findVolume(control: ControlClient, moved: Volume): Promise<ClusterVolume> {
+  const { name } = moved.spec;
+  const rows = (await control.listClusterVolumes({})).volumes.flatMap((row) => {
+    const volume = moved.isOfNode === true ? row.nodeVolume : row.volume;
+    return row.name === name && volume !== undefined ? { ...row, volume } : [];
+  });
+  // The old node of a global service has a new volume of its own after the move.
+  const hasArrived = ({ nodeId, volume }: (typeof rows)[number]) =>
+    nodeId === moved.move?.toNodeId && volume.nodeId === nodeId && volume.lastMove !== undefined;
+  const own = rows.filter(({ volume }) => volume.id === moved.id);
+  const row = rows.find(hasArrived) ?? own.find(({ nodeId, volume }) => nodeId === volume.nodeId) ?? own[0];
   if (row === undefined)
     throw new SkepError('NOT_FOUND', `volume ${name} was removed while it was being moved`);
   return row;
@@ -46,12 +52,14 @@ async function findVolume(control: ControlClient, name: string): Promise<Cluster
 /** How long the command waits for the tasks on the new node, after the volume has moved. */
 const START_TIMEOUT_MS = 10 * 60_000;
 
-function notStarted({ name, nodeName }: ClusterVolume, task: Task, fromNodeId: string): SkepError {
+function notStarted({ name, nodeName, volume }: ClusterVolume, task: Task, fromNodeId: string): SkepError {
   const reason = taskReason(task) || `its task is ${task.status.state.toLowerCase()}`;
   return new SkepError(
     'FAILED_PRECONDITION',
     `volume ${name} has moved, but ${task.serviceName} does not run on ${nodeName}: ${reason}`,
-    { help: `correct that, or move the volume back: skep volume move ${name} --to ${fromNodeId}` },
+    {
+      help: `correct that, or move the volume back: skep volume move ${volume?.id ?? name} --to ${fromNodeId}`,
+    },
   );
 }
 
@@ -67,7 +75,8 @@ async function startingTask(
     .filter(({ spec }) => services.includes(spec.name) && spec.mode.kind === 'replicated')
     .map(({ id }) => id);
   if (serviceReferences.length === 0) return undefined;
-  const { tasks } = await control.listTasks({ serviceReferences, nodeReferences: [], desiredRunning: false });
+  const listed = await control.listTasks({ serviceReferences, nodeReferences: [], desiredRunning: false });
+  const tasks = listed.tasks.filter((task) => mountsVolume(task, row.name));
   const starting = tasks.find((task) => isWanted(task) && !hasReached(task.status.state, 'RUNNING'));
   const failed = tasks.find(
     ({ status, statusAppliedAtMs, ...task }) =>
@@ -82,15 +91,12 @@ async function startingTask(
 /** Moves a volume with its tasks, and waits for the result. Throws if the volume was not moved. */
 async function moveVolume(context: Context, name: string, toNode: string, flags: Flags): Promise<void> {
   const control = context.control();
-  await warnAboutHiddenVolumesOf(context, ({ spec }) => mountsNamedVolume(spec.task, name));
-  const { move, nodeId: fromNodeId } = await control.moveVolume({
-    name,
-    toNode,
-    fromNode: textFlag(flags, 'from') ?? '',
-  });
+  await warnAboutHiddenVolumesOf(context, ({ spec }) => mayMount(spec, name));
+  const moved = await control.moveVolume({ name, toNode, fromNode: textFlag(flags, 'from') ?? '' });
+  const { move, nodeId: fromNodeId } = moved;
   context.terminal.writeOut(`${name}\n`);
   const { volumes } = await control.listClusterVolumes({});
-  const ofMove = volumes.filter(({ volume }) => volume?.move?.id === move?.id);
+  const ofMove = volumes.filter(({ volume, nodeVolume }) => (nodeVolume ?? volume)?.move?.id === move?.id);
   for (const warning of ofMove.flatMap(({ moveWarnings = [] }) => moveWarnings)) {
     context.terminal.writeError(`Warning: ${warning}\n`);
   }
@@ -98,7 +104,7 @@ async function moveVolume(context: Context, name: string, toNode: string, flags:
   let row: ClusterVolume | undefined;
   let deadlineMs: number | undefined;
   const check = async (): Promise<OperationState> => {
-    row = await findVolume(control, name);
+    row = await findVolume(control, moved);
     const state = movingLine(row);
     const { move: current, lastMove } = row.volume ?? {};
     if (current !== undefined || lastMove === undefined || lastMove.problem !== undefined) return state;
@@ -117,6 +123,20 @@ async function moveVolume(context: Context, name: string, toNode: string, flags:
   });
 }
 
+/** Finds a service, or one of its slots by `SERVICE.NUMBER`. */
+async function findSlot(
+  control: ControlClient,
+  reference: string,
+): Promise<{ readonly service: Service; readonly slot?: number }> {
+  try {
+    return { service: await control.getService({ reference }) };
+  } catch (thrown) {
+    const [, name, slot] = /^(.+)\.([1-9]\d*)$/.exec(reference) ?? [];
+    if (name === undefined || !hasCode(thrown, 'NOT_FOUND')) throw thrown;
+    return { service: await control.getService({ reference: name }), slot: Number(slot) };
+  }
+}
+
 export async function moveService(
   context: Context,
   reference: string,
@@ -124,21 +144,34 @@ export async function moveService(
   flags: Flags,
 ): Promise<void> {
   const control = context.control();
-  const { spec } = await control.getService({ reference });
-  const { volumes } = await control.listClusterVolumes({});
-  const names = containersOf(spec.task)
-    .flatMap(({ mounts }) => mounts)
-    .flatMap((mount) => (mount.kind === 'volume' ? [mount.source] : []));
-  const movable = volumes.find(
-    ({ name, volume }) => names.includes(name) && volume?.spec.scope !== 'each-node',
-  );
-  if (movable === undefined) {
-    throw new SkepError('FAILED_PRECONDITION', `service "${spec.name}" has no volume to move`, {
-      help: `to choose the node of its tasks, use a constraint: skep service update --constraint-add node.hostname==${toNode}`,
+  const { service, slot } = await findSlot(control, reference);
+  const { spec } = service;
+  if (slot === undefined && slotMounts(spec.task).length > 0 && maxReplicasOf(spec) > 1) {
+    throw new SkepError('FAILED_PRECONDITION', `each replica of service "${spec.name}" has its own volume`, {
+      help: `move one at a time: skep service move ${spec.name}.1 --to ${toNode}`,
     });
   }
+  const names = taskVolumes(mounterOf(service, slot ?? 1)).map(({ name }) => name);
+  const rows = (await control.listClusterVolumes({})).volumes.filter(
+    ({ name, volume }) => names.includes(name) && volume?.spec.scope !== 'each-node',
+  );
+  const ofItsNode = rows.find(({ users }) =>
+    users.map(withoutTaskId).includes(`${spec.name}.${slot}`),
+  )?.nodeVolume;
+  const movable =
+    rows.find(({ volume }) => volume !== undefined)?.name ??
+    (slot === undefined ? rows[0]?.name : ofItsNode?.id);
+  if (movable === undefined) {
+    throw new SkepError(
+      'FAILED_PRECONDITION',
+      `service "${slot === undefined ? spec.name : reference}" has no volume to move`,
+      {
+        help: `to choose the node of its tasks, use a constraint: skep service update --constraint-add node.hostname==${toNode}`,
+      },
+    );
+  }
   // Moving one volume is enough: the other volumes that its tasks mount move with it.
-  await moveVolume(context, movable.name, toNode, flags);
+  await moveVolume(context, movable, toNode, flags);
 }
 
 function addMove(
@@ -166,7 +199,10 @@ export function addMoveVolume(parent: SkepCommand, context: Context): void {
 }
 
 export function addMoveService(parent: SkepCommand, context: Context): void {
-  addMove(parent, 'service', 'Move a service and its volumes to another node', (reference, to, flags) =>
-    moveService(context, reference, to, flags),
+  addMove(
+    parent,
+    'service',
+    'Move a service, or the replica SERVICE.N, and its volumes to another node',
+    (reference, to, flags) => moveService(context, reference, to, flags),
   );
 }

@@ -35,21 +35,30 @@ export async function requireNoOnlyCopy(context: Context, nodeId: string, subjec
   if (names.length === 0) return;
   const noun = names.length === 1 ? 'volume' : 'volumes';
   throw new SkepError('FAILED_PRECONDITION', `${subject} has the only copy of ${noun} ${names.join(', ')}`, {
-    help: 'first move each with skep volume move VOLUME --to NODE, or remove it with skep volume rm VOLUME',
+    help: 'first move each with skep volume move VOLUME --to NODE, remove it with skep volume rm VOLUME --node NODE, or declare a cache with skep volume create VOLUME --scope each-node',
   });
 }
 
 /** Returns the volumes whose tasks stay on the node when it is drained. */
 export async function volumesKeepingTasks(context: Context, nodeId: string): Promise<readonly string[]> {
   return (await onlyCopies(context, nodeId))
-    .filter(({ volume, users }) => volume !== undefined && volume.move === undefined && users.length > 0)
+    .filter(({ volume, users }) => volume?.nodeId === nodeId && volume.move === undefined && users.length > 0)
     .map(({ name }) => name);
 }
 
 /** Tells the user what a drain means for the services that have their data on the node. */
 export async function warnOfDrain(context: Context, nodeId: string, hasDeadline: boolean): Promise<void> {
-  for (const { name, nodeName, volume, services = [], users } of await onlyCopies(context, nodeId)) {
+  for (const { name, nodeName, volume, nodeVolume, services = [], users } of await onlyCopies(
+    context,
+    nodeId,
+  )) {
     if (services.length + users.length === 0 || volume?.move !== undefined) continue;
+    if (nodeVolume !== undefined) {
+      context.terminal.writeError(
+        `Warning: ${nodeName} keeps its own volume ${name}, whose data the tasks on other nodes do not get: skep volume move ${name}@${nodeName} --to NODE\n`,
+      );
+      continue;
+    }
     const until = hasDeadline ? 'until the deadline' : 'until it is moved';
     const effect =
       volume === undefined

@@ -363,7 +363,9 @@ interface VolumeRow {
   readonly status: string;
 }
 
-function statusOf({ volume, nodeId, nodeState, lostBecause, hasRejoined }: ClusterVolume): string {
+function statusOf(row: ClusterVolume): string {
+  const { nodeId, nodeState, lostBecause, hasRejoined } = row;
+  const volume = row.nodeVolume ?? row.volume;
   if (hasRejoined === true) return `waits for skep node rm ${volume?.nodeId}`;
   if (volume?.spec.scope === 'each-node') return 'one on each node';
   if (lostBecause !== undefined) return `lost: ${lostBecause}`;

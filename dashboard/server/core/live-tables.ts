@@ -16,8 +16,9 @@ import { scheduleSummary } from '../../../lib/schedules/run-text.ts';
 import { lastResult } from '../../../lib/schedules/runs.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { fileIdOf, versionOf } from '../../../lib/services/file-versions.ts';
-import { mainContainerOf, mountsOf } from '../../../lib/services/sidecars.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { imageProgress, taskReason } from '../../../lib/services/task-reason.ts';
+import { slotsOf, taskVolumes } from '../../../lib/services/task-volumes.ts';
 import { formatScaling } from '../../../lib/specification/autoscale-text.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { showFile } from '../../../manager/rules/files/file-rules.ts';
@@ -240,19 +241,14 @@ function nodeRow(node: Node): NodeRow {
   };
 }
 
-function usedBy({ spec: { task } }: Service): Pick<ServiceRow, 'networks' | 'files' | 'volumes'> {
+function usedBy(service: Service): Pick<ServiceRow, 'networks' | 'files' | 'volumes'> {
+  const { task } = service.spec;
   const { secrets, configs } = mainContainerOf(task);
   const references = [...(secrets?.items ?? []), ...(configs?.items ?? [])];
   return {
     networks: task.networks.map(({ target }) => target),
     files: [...new Set(references.flatMap(({ id }) => (id === undefined ? [] : [fileIdOf(id)])))],
-    volumes: [
-      ...new Set(
-        mountsOf(task).flatMap((mount) =>
-          mount.kind === 'volume' && mount.source !== '' ? [mount.source] : [],
-        ),
-      ),
-    ],
+    volumes: [...new Set(slotsOf(service).flatMap((slot) => taskVolumes(slot).map(({ name }) => name)))],
   };
 }
 

@@ -148,7 +148,7 @@ function visibleTables(view: StoreView, caller: Holder) {
       view.volumes,
       (volume) =>
         may(caller, 'view', { stack: stackOf(volume) }) ||
-        list().some(({ spec }) => mayMount(spec, volume.id)),
+        list().some(({ spec }) => mayMount(spec, volume.spec.name)),
     ),
     certificates: filtered(view.certificates, ({ names }) => names.every((name) => hosts().has(name))),
     repositories: filtered(view.repositories, ({ spec }) => may(caller, 'view', { stack: spec.name })),

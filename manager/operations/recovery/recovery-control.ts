@@ -30,7 +30,7 @@ import {
   requireOwnStorage,
   withRecovery,
 } from '../../rules/swarm/recovery.ts';
-import { oneNodeVolumes, whyLost } from '../../rules/volumes/volume-places.ts';
+import { volumesOfService, whyLost } from '../../rules/volumes/volume-places.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { callNode, resultOf } from '../call-node.ts';
 import { failedOutcome } from '../volumes/backups.ts';
@@ -76,8 +76,9 @@ function backupState(
   };
 }
 
-function isBlocked(view: StoreView, { spec, deployment }: Service): boolean {
-  const isLost = oneNodeVolumes(view, spec.task).some((volume) => whyLost(view, volume) !== undefined);
+function isBlocked(view: StoreView, service: Service): boolean {
+  const { spec, deployment } = service;
+  const isLost = volumesOfService(view, service).some((volume) => whyLost(view, volume) !== undefined);
   return isLost || deployment?.phase === 'failed' || constraintWarnings(view, spec).length > 0;
 }
 

@@ -11,7 +11,12 @@ import type { Handlers, ServerStreamMethod } from '../../../proto/method.ts';
 import { type controlMethods, volumeCopiesMethods } from '../../../proto/services.ts';
 import { findNode } from '../../rules/find.ts';
 import { readerOf, storageOf } from '../../rules/volumes/backup-access.ts';
-import { isOutOfReach, type NewFolder, replaceFolderRule } from '../../rules/volumes/volume-data-rules.ts';
+import {
+  isOutOfReach,
+  type NewFolder,
+  replaceFolderRule,
+  volumeToReplace,
+} from '../../rules/volumes/volume-data-rules.ts';
 import { jobUsingVolume, requireNodeOfVolume, serviceUsingVolume } from '../../rules/volumes/volume-holds.ts';
 import { holdersOf, isOnStorage } from '../../rules/volumes/volume-places.ts';
 import { requireAbility } from '../../store/core/manager-formats.ts';
@@ -120,8 +125,9 @@ async function* restore(
   if (into !== '') requireNewName(store.view(), into);
   if (verify || into !== '') return yield* steps();
   const view = store.view();
-  const volume = view.volumes.get(name);
-  const stopping = { volume: name, reason: `volume ${name} is being restored`, nodeId: node.id, signal };
+  const volume = volumeToReplace(view, name, node.id);
+  const id = volume?.id ?? name;
+  const stopping = { volume: id, reason: `volume ${name} is being restored`, nodeId: node.id, signal };
   const isGone = volume !== undefined && isOutOfReach(view, volume);
   if (!isGone) requireSameNode(view, name, node, snapshot);
   // The node refuses this too, but only after the services have stopped.
@@ -130,8 +136,8 @@ async function* restore(
       help: 'restore into a new volume with --to NAME, and copy the files from there',
     });
   }
-  if (!isGone && !stop) requireUnused(view, name);
-  if (serviceUsingVolume(view, name) !== undefined) await requireBackup(target, order);
+  if (!isGone && !stop) requireUnused(view, id);
+  if (serviceUsingVolume(view, id) !== undefined) await requireBackup(target, order);
   if (volume?.spec.scope !== 'one-node')
     return yield* stop ? whileStopped(options, stopping, steps) : steps();
   requireReady(node);
@@ -192,7 +198,7 @@ function requireReplaceable(
   node: Node,
   { name, content, stop }: ReplaceVolumeRequest,
 ): Volume {
-  const volume = view.volumes.get(name);
+  const volume = volumeToReplace(view, name, node.id);
   if (volume?.spec.scope !== 'one-node' || volume.nodeId === '') {
     throw new SkepError('NOT_FOUND', `no volume ${name} is bound to a node`, {
       help: `skep volume ls lists the volumes; skep volume create ${name} --node NODE binds one`,
@@ -233,7 +239,7 @@ async function* replaceVolume(
   const replacesData = !isOutOfReach(view, volume);
   const done = { ...NO_PROGRESS, doing: 'done', volume: name };
   if (replacesData && node.id === volume.nodeId) return yield done;
-  const stopping = { volume: name, reason: `volume ${name} gets other data`, nodeId: node.id, signal };
+  const stopping = { volume: volume.id, reason: `volume ${name} gets other data`, nodeId: node.id, signal };
   yield* whileStopped(options, stopping, async function* (holdId) {
     const folder = { name, holdId, empty: request.content === 'empty', isSameData: false, replacesData };
     yield { ...done, former: await useFolder(options, node, folder, signal) };

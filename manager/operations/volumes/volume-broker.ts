@@ -1,13 +1,15 @@
 import type { Volume } from '../../../lib/domain/objects.ts';
+import { SkepError } from '../../../lib/errors.ts';
 import type { Clock } from '../../../lib/seams.ts';
 import { until } from '../../../platform/until.ts';
 import type { IdentifiedVolume, IdentifyVolumeRequest } from '../../../proto/messages.ts';
 import type { Call, Handlers } from '../../../proto/method.ts';
 import { type volumeBrokerMethods, volumeMovesMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
+import { nodeVolumeOf } from '../../rules/volumes/node-volumes.ts';
 import { claimVolumesRule, releaseVolumeRule, whyHeld } from '../../rules/volumes/volume-data-rules.ts';
-import { identityOn, withFolder } from '../../rules/volumes/volume-places.ts';
-import { createMountLookup } from '../../rules/volumes/volume-rules.ts';
+import { identityOn, whyLost, withFolder } from '../../rules/volumes/volume-places.ts';
+import { createMountLookup } from '../../rules/volumes/volume-users.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { Replica } from '../../store/replica.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -74,12 +76,23 @@ export async function identifyFolder(
   return answer;
 }
 
+function isLostOn(view: StoreView, name: string, nodeId: string): boolean {
+  const own = nodeVolumeOf(view, name, nodeId);
+  return own !== undefined && whyLost(view, own) !== undefined;
+}
+
 /** Returns the volumes that have a folder on their node, but no identity yet. */
 function unidentified(view: StoreView): readonly Volume[] {
-  const found = [...view.volumes.values()].filter(({ id, nodeId, identity }) => {
+  const found = [...view.volumes.values()].filter(({ spec, nodeId, identity }) => {
     const node = identity === undefined ? view.nodes.get(nodeId) : undefined;
     const { volumes = [], volumeDetails } = node?.description ?? {};
-    return node?.status.state === 'ready' && volumeDetails !== undefined && volumes.includes(id);
+    const isStandIn = node !== undefined && isLostOn(view, spec.name, nodeId);
+    return (
+      !isStandIn &&
+      node?.status.state === 'ready' &&
+      volumeDetails !== undefined &&
+      volumes.includes(spec.name)
+    );
   });
   return found.length > 0 && !managersHave(view, 'volumeIdentities') ? [] : found;
 }
@@ -90,13 +103,17 @@ function unidentified(view: StoreView): readonly Volume[] {
  */
 export function startIdentifying(options: NodeCallOptions): Runner {
   const { store, tunnels } = options;
-  const identify = async ({ id: name, nodeId, version }: Volume, signal: AbortSignal): Promise<void> => {
+  const identify = async (
+    { id, spec: { name }, nodeId, version }: Volume,
+    signal: AbortSignal,
+  ): Promise<void> => {
     const { identity } = await identifyFolder(options, { tunnels, nodeId, signal }, { name, empty: false });
     await store.update((view) => {
-      const volume = view.volumes.get(name);
-      return volume?.version === version
-        ? [{ kind: 'put', object: withFolder(volume, nodeId, identity) }]
-        : [];
+      const volume = view.volumes.get(id);
+      if (volume?.version !== version) return [];
+      const object = withFolder(volume, nodeId, identity);
+      if (whyLost(view, object) === undefined) return [{ kind: 'put', object }];
+      throw new SkepError('UNAVAILABLE', 'its node has not reported the identity yet');
     });
   };
   return startRunner(options, {

@@ -22,9 +22,9 @@ export function volumeControl(options: VolumeControlOptions) {
     async listClusterVolumes() {
       const { moves } = leading().volumes;
       const volumes = listClusterVolumes(store.view()).map((row) => {
-        const isMoving = row.volume?.move !== undefined && row.volume.nodeId === row.nodeId;
-        if (!isMoving) return row;
-        const waitsFor = moveDelayOf(store.view(), row.name);
+        const volume = row.nodeVolume ?? row.volume;
+        if (volume?.move === undefined || volume.nodeId !== row.nodeId) return row;
+        const waitsFor = moveDelayOf(store.view(), volume.id);
         return {
           ...row,
           ...moves.progressOf(row.name),

@@ -26,7 +26,7 @@ import { createPlacementCheck } from '../../rules/placement/placement-check.ts';
 import { commandTaskOf } from '../../rules/versions/deploy-course.ts';
 import { createOutdatedCheck } from '../../rules/versions/outdated.ts';
 import { heldServices } from '../../rules/volumes/volume-holds.ts';
-import { oneNodeVolumes } from '../../rules/volumes/volume-places.ts';
+import { volumesOfService } from '../../rules/volumes/volume-places.ts';
 import type { Decide, StoreView } from '../../store/store.ts';
 import { mayReportLate } from '../absent-nodes.ts';
 import { withDependents } from '../dependents.ts';
@@ -175,9 +175,10 @@ function startCommand(
 }
 
 /** Returns the job's task spec without mounts, unless a task still uses them or a new volume has no node yet. */
-function withoutUnusedMounts(view: StoreView, { id, spec: { task } }: Service): TaskSpec {
-  if (view.tasksOfService(id).some(({ status }) => !isTerminal(status.state))) return task;
-  if (oneNodeVolumes(view, task).some(({ nodeId }) => nodeId === '')) return task;
+function withoutUnusedMounts(view: StoreView, job: Service): TaskSpec {
+  const { task } = job.spec;
+  if (view.tasksOfService(job.id).some(({ status }) => !isTerminal(status.state))) return task;
+  if (volumesOfService(view, job).some(({ nodeId }) => nodeId === '')) return task;
   return mapContainers(task, (container) => ({ ...container, mounts: [] }));
 }
 

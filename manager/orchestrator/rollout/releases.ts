@@ -91,7 +91,7 @@ export function beginRelease(
   const { spec, previousSpec = spec, specVersion, unproven } = service;
   const { release: policy, mode } = spec;
   if (policy === undefined || mode.kind !== 'replicated' || mode.replicas === 0) return undefined;
-  if (unproven !== 'spec' || !canFallBack(service) || exclusiveVolume(view, spec) !== undefined)
+  if (unproven !== 'spec' || !canFallBack(service) || exclusiveVolume(view, service) !== undefined)
     return undefined;
   // Old tasks that are only starting, or were lost with their node, will serve again.
   const cannotStart = view.tasksOfService(service.id).filter(isOutdated).every(hasNeverStarted);

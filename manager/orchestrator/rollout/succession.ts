@@ -35,7 +35,10 @@ export function startsBeside(
   const isTakenBack = view.deploysBy.ofService(service.id).at(-1)?.returnsTo !== undefined;
   const policies = [activePolicy(service), ...(isTakenBack ? [service.spec.update] : [])];
   if (policies.every(({ order }) => order !== 'start-first') || !others.some(isRunning)) return false;
-  return (exclusiveVolume(view, service.spec) ?? arrivingVolume(view, service.spec.task)) === undefined;
+  return (
+    exclusiveVolume(view, service) === undefined &&
+    others.every((task) => arrivingVolume(view, task) === undefined)
+  );
 }
 
 export interface SuccessionRules {

@@ -5,7 +5,7 @@ import { webPortsOf } from '../../../lib/ingress/ingress.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { scheduleWarnings } from '../../../lib/schedules/schedule.ts';
 import { requireRealPasswords } from '../../../lib/services/hidden-passwords.ts';
-import { hiddenVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
+import { imageVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
 import { containersOf } from '../../../lib/services/sidecars.ts';
 import { version1Warnings } from '../../../lib/services/version-1-settings.ts';
 import { validateTemplates } from '../../../lib/validation/templates.ts';
@@ -175,7 +175,7 @@ export const HARMS = {
   'shared-domain': ({ view, spec, before }) => sharedDomainWarnings(view, spec, before),
   'moving-domain': ({ view, spec, before }) => moveWarnings(view, spec, before),
   'rollback-hindered': ({ view, spec, before }) => heldClaimWarnings(view, spec, before),
-  'hidden-volume': ({ view, spec }) => hiddenVolumeWarnings(view.nodes.values(), spec.task),
+  'hidden-volume': ({ view, spec }) => imageVolumeWarnings([...view.nodes.values()], spec),
 } satisfies Record<string, Warn>;
 
 /** What else will not work as the user may expect, by code. */

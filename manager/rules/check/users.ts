@@ -12,6 +12,7 @@ import { isSameName } from '../../../lib/text/same-name.ts';
 import type { StoreView } from '../../store/store.ts';
 import { recoveryOf } from '../swarm/recovery.ts';
 import { isUnderWay } from '../versions/phase.ts';
+import { createMountLookup } from '../volumes/volume-users.ts';
 
 export type Usable = Network | Secret | Config | Volume;
 
@@ -66,6 +67,16 @@ function* secretUsers(view: StoreView, { id, spec: { name } }: Secret): Generato
     if (isSameName(spec.secret, name)) yield { kind: 'volume-backup', name: spec.volume };
 }
 
+function volumeUsers(view: StoreView, { id }: Volume): readonly ObjectUser[] {
+  const named = servicesUsing(view, 'volume', id);
+  if (named.length > 0) return named;
+  return createMountLookup(view)(id).map((service) => ({
+    kind: 'service',
+    name: service.spec.name,
+    service,
+  }));
+}
+
 /** For a secret or config, returns the users of all its versions. */
 export function usersOfObject(view: StoreView, object: Usable): readonly ObjectUser[] {
   switch (object.kind) {
@@ -76,7 +87,7 @@ export function usersOfObject(view: StoreView, object: Usable): readonly ObjectU
     case 'config':
       return servicesUsing(view, 'config', fileIdOf(object.id));
     case 'volume':
-      return servicesUsing(view, 'volume', object.id);
+      return object.isOfNode === true ? [] : volumeUsers(view, object);
   }
 }
 

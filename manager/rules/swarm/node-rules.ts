@@ -6,6 +6,7 @@ import type { StoreView } from '../../store/store.ts';
 import { checkedChanges } from '../check/check-write.ts';
 import { findNode, requireVersion } from '../find.ts';
 import type { Outcome } from '../rule.ts';
+import { holdersOf } from '../volumes/volume-places.ts';
 import { onlyCopies } from '../volumes/volume-rules.ts';
 import { managerLossError } from './node-checks.ts';
 
@@ -53,8 +54,9 @@ export function removeNodeRule(
     );
   }
   // A volume without a node counts as lost too if its only folder is here, so that no task creates an empty one.
+  const isLastFolder = (name: string) => lostVolumes.includes(name) && holdersOf(view, name).length === 1;
   const abandoned = [...view.volumes.values()]
-    .filter(({ id, nodeId }) => nodeId === node.id || lostVolumes.includes(id))
+    .filter(({ id, nodeId }) => nodeId === node.id || (nodeId === '' && isLastFolder(id)))
     .map(
       (volume): Change => ({
         kind: 'put',

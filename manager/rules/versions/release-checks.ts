@@ -4,15 +4,17 @@ import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { awaitsTrial } from '../../../lib/services/previous-version.ts';
 import { judgeNumbers } from '../../../lib/services/release.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
+import { namingOf } from '../../../lib/services/task-volumes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { exclusiveVolume } from '../volumes/volume-places.ts';
 
 /** Throws INVALID_ARGUMENT if a canary or blue-green update is impossible, because only one task may use a volume. */
 export function requirePossibleRelease(view: Pick<StoreView, 'volumes'>, spec: ServiceSpec): void {
-  const volume = spec.release === undefined ? undefined : exclusiveVolume(view, spec);
-  if (volume === undefined) return;
+  const volume = spec.release === undefined ? undefined : exclusiveVolume(view, { id: '', spec });
+  // Earlier releases accepted templates, so such a service gets rolling updates instead.
+  if (volume === undefined || namingOf(volume) !== 'plain') return;
   throw invalidArgument(
-    `service "${spec.name}": ${spec.release?.kind} updates run two versions at the same time, but only one task can write to the volume ${volume.spec.name}`,
+    `service "${spec.name}": ${spec.release?.kind} updates run two versions at the same time, but only one task can write to the volume ${volume}`,
     { help: `mount the volume read-only, or update the service without --${spec.release?.kind}` },
   );
 }

@@ -21,7 +21,8 @@ import type { Outcome, RuleContext } from '../rule.ts';
 import { isRehearsed, lastGoodOf, requireOwnStorage } from '../swarm/recovery.ts';
 import { backupsOf, credentialsIn, findBackup, isFolder, storageOf } from './backup-access.ts';
 import { requireNodeOfVolume } from './volume-holds.ts';
-import { holdersOf, servicesMounting } from './volume-places.ts';
+import { holdersOf } from './volume-places.ts';
+import { servicesMounting } from './volume-users.ts';
 
 const MAX_COMMAND_LENGTH = 4_096;
 

@@ -1,4 +1,5 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
+import type { Mount } from '../../../lib/domain/container-spec.ts';
 import {
   hasReached,
   isTerminal,
@@ -12,24 +13,43 @@ import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.
 import { isSameData } from '../../../lib/same-data.ts';
 import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
-import { folderVolumeNames, hasOneTask, volumeMounts } from '../../../lib/services/volume-mounts.ts';
-import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
+import { mountsOf } from '../../../lib/services/sidecars.ts';
+import {
+  isFolder,
+  type Mounter,
+  slotMounts,
+  slotsOf,
+  taskVolumes,
+} from '../../../lib/services/task-volumes.ts';
+import {
+  folderVolumeNames,
+  hasOneTask,
+  mayMount,
+  volumeMounts,
+} from '../../../lib/services/volume-mounts.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
+import { normalizePath } from '../../../lib/text/normalize-path.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { RuleContext } from '../rule.ts';
+import { specOfVolume, volumeOn } from './node-volumes.ts';
+import { stopReasonOf } from './volume-holds.ts';
 import {
+  arrivingVolume,
   candidateNodes,
   exclusiveVolume,
   holdersOf,
   isOnStorage,
   newVolume,
   oneNodeVolumes,
-  servicesMounting,
   targetNodeOfVolume,
   volumeHere,
   volumeObstacle,
+  volumesOfService,
 } from './volume-places.ts';
 import { downNodeAdvice } from './volume-rules.ts';
+import { undecidedNames } from './volume-tracking.ts';
+import { servicesMounting, volumesOfTask } from './volume-users.ts';
 
 /*
  * What the volumes that a service mounts mean for it: which of them the managers track, what the user should know about
@@ -49,14 +69,11 @@ export function volumesOfNewMounts(
 ): readonly Volume[] {
   if (!hasOneTask(spec) || !managersHave(view, 'boundVolumes')) return [];
   const stored = new Set(before === undefined ? [] : volumeMounts(before.task).map(({ source }) => source));
-  // The record outlasts the stack, and then still says whose data it is.
-  const stack = stackOf({ spec });
-  const labels = stack === undefined ? {} : { [STACK_LABEL]: stack };
   return folderVolumeNames(spec.task)
     .filter(
       (name) => !stored.has(name) && !view.volumes.has(name) && servicesMounting(view, name).length === 0,
     )
-    .map((name) => newVolume(nowMs, { name, labels, scope: 'one-node' }));
+    .map((name) => newVolume(nowMs, specOfVolume(name, { spec })));
 }
 
 function untrackedNames({ volumes }: StoreView, { task }: ServiceSpec): readonly string[] {
@@ -78,11 +95,14 @@ export function withSeparateVolumes(view: StoreView, service: Service, before: S
     : service;
 }
 
+const MAX_WAIT_WARNINGS = 10;
+
 /** Returns why the tasks would wait for their volumes. */
-function placementWarnings(view: StoreView, { task }: ServiceSpec): readonly string[] {
+function placementWarnings(view: StoreView, slot: Mounter): readonly string[] {
+  const task = slot.spec;
   const constraints = parseConstraints(task.placement.constraints);
   const placed = new Map<string, string>();
-  const warnings = oneNodeVolumes(view, task).flatMap((volume) => {
+  const warnings = oneNodeVolumes(view, slot).flatMap((volume) => {
     const { id } = volume;
     const obstacle = volumeObstacle(view, volume, task);
     if (obstacle !== undefined) return [`the tasks wait: ${obstacle}`];
@@ -105,41 +125,59 @@ function placementWarnings(view: StoreView, { task }: ServiceSpec): readonly str
   ];
 }
 
+/** Names the settings that would run two tasks on a volume that only one may use, and that therefore have no effect. */
+function overlapWarnings(view: StoreView, service: Service): readonly string[] {
+  const { update, release } = service.spec;
+  const flags = [
+    update.order === 'start-first' && '--update-order start-first',
+    release && `--${release.kind}`,
+  ].filter(Boolean);
+  const exclusive = flags.length > 0 ? exclusiveVolume(view, service) : undefined;
+  if (exclusive === undefined) return [];
+  return [
+    `only one task may use the volume ${exclusive}, so updates stop the old task first, in spite of ${flags.join(' and ')}`,
+  ];
+}
+
 /** Returns warnings about the number of tasks that use a volume. */
 function sharingWarnings(
   view: StoreView,
-  spec: ServiceSpec,
+  service: Service,
   before: ServiceSpec | undefined,
 ): readonly string[] {
+  const { spec } = service;
   if (hasOneTask(spec)) {
-    const exclusive = spec.update.order === 'start-first' ? exclusiveVolume(view, spec) : undefined;
     const hadOther = before !== undefined && maxReplicasOf(before) !== 1;
-    const separate = hadOther && maxReplicasOf(spec) === 1 ? untrackedNames(view, spec) : [];
-    return [
-      ...(exclusive === undefined
-        ? []
-        : [
-            `only one task may use the volume ${exclusive.id}, so updates stop the old task first, in spite of --update-order start-first`,
-          ]),
-      ...separate.map(
-        (name) =>
-          `each node has a separate volume ${name}, so the task finds other data whenever it changes nodes; to keep it with one of them: skep volume create ${name} --node NODE`,
-      ),
-    ];
-  }
-  const written = volumeMounts(spec.task).flatMap(({ source, readOnly }) => (readOnly ? [] : [source]));
-  return oneNodeVolumes(view, spec.task)
-    .filter(({ id }) => written.includes(id))
-    .map(
-      ({ id }) =>
-        `${maxReplicasOf(spec)} tasks will write to the same volume ${id} on one node, which destroys the data of most databases; for several database servers, create a service and a volume for each`,
+    return (hadOther && maxReplicasOf(spec) === 1 ? untrackedNames(view, spec) : []).map(
+      (name) =>
+        `each node has a separate volume ${name}, so the task finds other data whenever it changes nodes; to keep it with one of them: skep volume create ${name} --node NODE`,
     );
+  }
+  const mayMeet = (version: ServiceSpec): boolean =>
+    version.mode.kind === 'replicated' &&
+    !hasOneTask(version) &&
+    version.task.placement.maxReplicasPerNode !== 1;
+  const written = slotsOf(service)
+    .slice(0, 1)
+    .flatMap(taskVolumes)
+    .filter(({ naming, mount }) => naming !== 'slot' && !mount.readOnly);
+  return written.flatMap((volume) => {
+    const { name, mount } = volume;
+    const scope = view.volumes.get(name)?.spec.scope;
+    const ownVolume = `${mount.source}-{{.Task.Slot}}`;
+    if (scope === 'one-node')
+      return `${maxReplicasOf(spec)} tasks will write to the same volume ${name} on one node, which destroys the data of most databases; for several database servers, name the volume ${ownVolume}`;
+    const isKnown = before !== undefined && mayMeet(before) && mayMount(before, name);
+    const isShare = !isFolder(volume) || holdersOf(view, name).some((node) => isOnStorage(node, name));
+    if (scope !== undefined || isShare || isKnown || !mayMeet(spec)) return [];
+    return `each node has a separate volume ${name}, and tasks on the same node write to one folder, which destroys the data of most databases; name the volume ${ownVolume}, or set --replicas-max-per-node 1`;
+  });
 }
 
 /** A global service uses the folder of each node, even if the volume has its data on one of them. */
-function globalWarnings(view: StoreView, { task }: ServiceSpec): readonly string[] {
-  const constraints = parseConstraints(task.placement.constraints);
-  return oneNodeVolumes(view, task).flatMap(({ id, nodeId }) => {
+function globalWarnings(view: StoreView, service: Service): readonly string[] {
+  const constraints = parseConstraints(service.spec.task.placement.constraints);
+  return volumesOfService(view, service).flatMap(({ id, nodeId }) => {
     const owner = view.nodes.get(nodeId);
     const isElsewhere = [...view.nodes.values()].some(
       (node) => node !== owner && nodeMatches(constraints, node),
@@ -190,6 +228,28 @@ function renamingWarnings(view: StoreView, service: Service, created: readonly V
   });
 }
 
+function sourceText(mount: Mount | undefined): string | undefined {
+  if (mount === undefined || mount.kind === 'tmpfs' || mount.source === '') return undefined;
+  return `${mount.kind === 'bind' ? 'folder' : 'volume'} ${mount.source}`;
+}
+
+/** Returns a warning for each path of a container that no longer shows the data that tasks have written there. */
+function changedPathWarnings({ task }: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
+  const mounts = mountsOf(task);
+  const warnings = (before === undefined ? [] : mountsOf(before.task)).flatMap((old) => {
+    const source = sourceText(old);
+    const now = mounts.filter(({ target }) => normalizePath(target) === normalizePath(old.target));
+    if (source === undefined || old.readOnly || now.map(sourceText).includes(source)) return [];
+    const next = sourceText(now[0]);
+    if (old.kind === 'bind' && now[0]?.kind !== 'volume') return [];
+    const isMounted = mounts.map(sourceText).includes(source);
+    if (next === undefined && isMounted) return [];
+    const fate = old.kind === 'volume' && !isMounted ? ', until a prune removes it' : '';
+    return `${old.target} changes from ${source} to ${next ?? 'no named volume'}; the data is not copied, and stays in ${source}${fate}`;
+  });
+  return [...new Set(warnings)];
+}
+
 /** A volume that exists keeps its storage, as in Docker, whatever a mount says later. */
 function driverWarnings(
   view: StoreView,
@@ -218,13 +278,17 @@ export function volumeWarnings(
   created: readonly Volume[],
 ): readonly string[] {
   const { spec } = service;
-  const ofDrivers = driverWarnings(view, spec, before?.spec);
+  const ofChanges = [...changedPathWarnings(spec, before?.spec), ...driverWarnings(view, spec, before?.spec)];
   if (isPerNode(spec.mode))
-    return [...ofDrivers, ...globalWarnings(view, spec), ...storageWarnings(view, spec)];
+    return [...ofChanges, ...globalWarnings(view, service), ...storageWarnings(view, spec)];
   return [
-    ...ofDrivers,
-    ...placementWarnings(view, spec),
-    ...sharingWarnings(view, spec, before?.spec),
+    ...ofChanges,
+    ...[...new Set(slotsOf(service).flatMap((slot) => placementWarnings(view, slot)))].slice(
+      0,
+      MAX_WAIT_WARNINGS,
+    ),
+    ...overlapWarnings(view, service),
+    ...sharingWarnings(view, service, before?.spec),
     ...(hasOneTask(spec) ? [] : storageWarnings(view, spec)),
     ...renamingWarnings(view, service, created),
   ];
@@ -234,7 +298,7 @@ export function volumeWarnings(
 export function volumeWaitReason(view: StoreView, task: Task): string | undefined {
   if (task.slot === 0 || !isWanted(task) || isTerminal(task.status.state)) return undefined;
   const hasStarted = hasReached(task.status.state, 'RUNNING');
-  for (const volume of oneNodeVolumes(view, task.spec)) {
+  for (const volume of oneNodeVolumes(view, task)) {
     const obstacle = hasStarted && volume.nodeId === '' ? undefined : volumeObstacle(view, volume, task.spec);
     if (obstacle !== undefined) return obstacle;
     const node = view.nodes.get(volume.nodeId);
@@ -251,9 +315,23 @@ export function volumeWaitReason(view: StoreView, task: Task): string | undefine
     return `waiting for node ${nodeName(node)}, which is ${node.status.state}: it has volume ${volume.id}${advice}`;
   }
   const node = view.nodes.get(task.nodeId);
+  const moved = slotMounts(task.spec).length > 0 ? `${task.serviceName}.${task.slot}` : task.serviceName;
   const volume = hasStarted && node?.spec.availability === 'drain' ? volumeHere(view, task) : undefined;
-  return (
-    volume &&
-    `stays on the drained node with volume ${volume.id}: skep service move ${task.serviceName} --to NODE`
+  return volume && `stays on the drained node with volume ${volume.id}: skep service move ${moved} --to NODE`;
+}
+
+/** Returns why a task must not get a node yet. `nodeId` is the node of its slot, whose own volumes it would use. */
+export function volumeDelay(view: StoreView, task: Task, nodeId = ''): string | undefined {
+  const bound = task.slot === 0 ? [] : oneNodeVolumes(view, task);
+  const here = volumesOfTask(view, { ...task, nodeId }).flatMap(
+    ({ name }) => volumeOn(view, name, nodeId) ?? [],
   );
+  const [stopReason] = [...bound, ...here].flatMap((volume) => stopReasonOf(volume) ?? []);
+  if (stopReason !== undefined) return stopReason;
+  // A task that starts later can already be placed and prepared.
+  const moving = task.slot > 0 && task.desiredState === 'RUNNING' ? arrivingVolume(view, task) : undefined;
+  if (moving !== undefined) return `volume ${moving.id} is being moved to another node`;
+  const [undecided] = undecidedNames(view, task);
+  if (undecided === undefined || !managersHave(view, 'volumesOfSlots')) return undefined;
+  return `waiting for the other users of volume ${undecided}, to tell which folder is its data`;
 }

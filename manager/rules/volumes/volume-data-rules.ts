@@ -1,5 +1,12 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
-import { type Change, isTerminal, isWanted, type Node, type Volume } from '../../../lib/domain/objects.ts';
+import {
+  type Change,
+  isTerminal,
+  isWanted,
+  type Node,
+  type Task,
+  type Volume,
+} from '../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound } from '../../../lib/errors.ts';
 import { ownEntry } from '../../../lib/same-data.ts';
 import { specsInUse } from '../../../lib/services/references.ts';
@@ -11,19 +18,13 @@ import type {
 } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 import { HELD_HELP } from '../check/removals.ts';
-import { describeUsers, type ObjectUser, servicesUsing } from '../check/users.ts';
+import { describeUsers, type ObjectUser } from '../check/users.ts';
 import { findNode } from '../find.ts';
 import type { Outcome } from '../rule.ts';
-import {
-  holdersOf,
-  newVolume,
-  oneNodeVolumes,
-  servicesMounting,
-  waysOut,
-  whyLost,
-  withFolder,
-} from './volume-places.ts';
-import { tasksUsing } from './volume-rules.ts';
+import { nodeVolumeOf, nodeVolumesNamed, volumeLabel, volumeOn } from './node-volumes.ts';
+import { holdersOf, newVolume, oneNodeVolumes, waysOut, whyLost, withFolder } from './volume-places.ts';
+import { missingNodeVolumes } from './volume-tracking.ts';
+import { createMountLookup, tasksMounting, usersOn, volumesOfTask } from './volume-users.ts';
 
 /*
  * Which folder is the data of a volume. The first task decides that, and afterwards only a user who names the volume.
@@ -31,7 +32,9 @@ import { tasksUsing } from './volume-rules.ts';
 
 /** Returns why a task on this node must not use this folder as the volume; undefined if it may. */
 function claimRefusal(view: StoreView, volume: Volume, nodeId: string, identity: string): string | undefined {
-  const { id, move } = volume;
+  const { move, hold } = volume;
+  const id = volumeLabel(view, volume);
+  if (hold !== undefined && volume.isOfNode === true) return hold.reason;
   if (move?.phase === 'switching') return `volume ${id} is being moved to another node`;
   if (volume.nodeId === '') return undefined;
   if (volume.nodeId !== nodeId) {
@@ -40,6 +43,19 @@ function claimRefusal(view: StoreView, volume: Volume, nodeId: string, identity:
   }
   if (volume.identity === undefined || volume.identity === identity) return undefined;
   return `volume ${id} is lost, because the folder with its name is another volume: ${waysOut(view, volume)}`;
+}
+
+/** Returns the records that a task's folders have to match, also new ones for the first folders of its node. */
+function claimedVolumes(view: StoreView, task: Task, nowMs: number): ReadonlySet<Volume> {
+  const { slot, nodeId } = task;
+  const here = volumesOfTask(view, task).flatMap(
+    ({ name }) =>
+      volumeOn(view, name, nodeId) ??
+      nodeVolumesNamed(view, name).filter(({ move }) => move?.toNodeId === nodeId),
+  );
+  // A global service uses the folders of each node.
+  const bound = slot === 0 ? [] : oneNodeVolumes(view, task);
+  return new Set([...bound, ...here, ...missingNodeVolumes(view, task, nowMs)]);
 }
 
 /**
@@ -53,17 +69,16 @@ export function claimVolumesRule(
 ): Outcome<string | undefined> {
   const task = view.tasks.get(taskId);
   if (task?.nodeId !== nodeId || !isWanted(task)) return { changes: [], result: 'the task is being stopped' };
-  const changes = new Map<string, Change>();
-  for (const volume of oneNodeVolumes(view, task.spec)) {
-    const identity = ownEntry(identities, volume.id);
-    // A global service uses the folders of each node.
-    if (identity === undefined || (task.slot === 0 && volume.nodeId !== nodeId)) continue;
+  const changes: Change[] = [];
+  for (const volume of claimedVolumes(view, task, task.updatedAtMs)) {
+    const identity = ownEntry(identities, volume.spec.name);
+    if (identity === undefined) continue;
     const refusal = claimRefusal(view, volume, nodeId, identity);
     if (refusal !== undefined) return { changes: [], result: refusal };
-    if (volume.identity !== undefined) continue;
-    changes.set(volume.id, { kind: 'put', object: withFolder(volume, nodeId, identity) });
+    if (volume.identity === undefined)
+      changes.push({ kind: 'put', object: withFolder(volume, nodeId, identity) });
   }
-  return { changes: [...changes.values()], result: undefined };
+  return { changes, result: undefined };
 }
 
 /**
@@ -76,14 +91,14 @@ export function releaseVolumeRule(
   nodeId: string,
   { name, identity, wasNamed }: Omit<ReleaseVolumeRequest, 'sessionId'>,
 ): readonly Change[] {
-  const volume = view.volumes.get(name);
+  const volume = volumeOn(view, name, nodeId) ?? view.volumes.get(name);
   // The identity also counts on another node: the machine may have joined again under a new ID.
   const isData = volume?.identity === undefined ? volume?.nodeId === nodeId : volume.identity === identity;
   const isOwnerUp =
     volume?.nodeId !== nodeId && view.nodes.get(volume?.nodeId ?? '')?.status.state === 'ready';
   if (volume === undefined || !isData || isOwnerUp) return [];
-  if (servicesUsing(view, 'volume', name).length === 0)
-    return [{ kind: 'remove', objectKind: 'volume', id: name }];
+  if (createMountLookup(view)(name).length === 0 || (wasNamed && volume.isOfNode === true))
+    return [{ kind: 'remove', objectKind: 'volume', id: volume.id }];
   if (!wasNamed) return [];
   return [{ kind: 'put', object: newVolume(nowMs, { ...volume.spec, scope: 'one-node' }) }];
 }
@@ -100,7 +115,10 @@ function nodeToRemoveFrom(view: StoreView, name: string, reference: string | und
   const volume = view.volumes.get(name);
   const isLost = volume !== undefined && whyLost(view, volume) !== undefined;
   const owner = isLost ? undefined : view.nodes.get(volume?.nodeId ?? '');
-  const nodes = [...new Set([...holdersOf(view, name), ...(owner === undefined ? [] : [owner])])];
+  const recorded = nodeVolumesNamed(view, name).flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? []);
+  const nodes = [
+    ...new Set([...holdersOf(view, name), ...recorded, ...(owner === undefined ? [] : [owner])]),
+  ];
   const help = 'skep volume ls lists the volumes';
   if (reference !== undefined) {
     const node = findNode(view, reference);
@@ -137,11 +155,13 @@ export function planRemoval(
   { reference: name, force, node: reference }: RemoveClusterVolumeRequest,
 ): VolumeRemoval {
   const node = nodeToRemoveFrom(view, name, reference);
-  const stored = view.volumes.get(name);
+  const stored = (node && volumeOn(view, name, node.id)) ?? view.volumes.get(name);
   const isLost = stored !== undefined && whyLost(view, stored) !== undefined;
-  const isOfRecord = node === undefined || (node.id === stored?.nodeId && !isLost);
+  const isOfRecord =
+    node === undefined || stored?.isOfNode === true || (node.id === stored?.nodeId && !isLost);
   const volume = isOfRecord ? stored : undefined;
-  const users = node === undefined ? [] : tasksUsing(view, name, node.id);
+  const tasks = tasksMounting(view, name);
+  const users = node === undefined ? [] : usersOn(tasks, node.id);
   if (users.length > 0) throw failedPrecondition(`remove ${name}: volume is in use - [${users.join(', ')}]`);
   const held = earlierVersionsMounting(view, name);
   const isGivenUp = force && node?.status.state !== 'ready';
@@ -155,21 +175,20 @@ export function planRemoval(
       help: 'try again when that has ended',
     });
   }
-  const waiting = servicesMounting(view, name).find(({ id }) =>
-    view.tasksOfService(id).some((task) => isWanted(task) && !isTerminal(task.status.state)),
-  );
+  const waiting = tasks.find((task) => isWanted(task) && !isTerminal(task.status.state));
   if (
     volume !== undefined &&
     volume.nodeId !== '' &&
+    volume.isOfNode !== true &&
     waiting !== undefined &&
     node?.status.state !== 'ready'
   ) {
-    throw failedPrecondition(`remove ${name}: service ${waiting.spec.name} waits for the volume`, {
+    throw failedPrecondition(`remove ${name}: service ${waiting.serviceName} waits for the volume`, {
       help: waysOut(view, volume),
     });
   }
   const record = volume === undefined ? {} : { volume };
-  if (node === undefined) return record;
+  if (node === undefined || (isLost && !holdersOf(view, name).includes(node))) return record;
   if (node.status.state === 'ready') return { ...record, node };
   if (force) return record;
   throw failedPrecondition(`volume ${name} is on ${nodeName(node)}, which is ${node.status.state}`, {
@@ -195,10 +214,17 @@ export interface NewFolder {
   readonly holdId: string;
 }
 
+/** Returns the record that a folder with this name on this node would become the data of. */
+export function volumeToReplace(view: StoreView, name: string, nodeId: string): Volume | undefined {
+  const [volume, own] = [view.volumes.get(name), nodeVolumeOf(view, name, nodeId)];
+  const isOwnMeant = own !== undefined && (!volume?.nodeId || whyLost(view, own) !== undefined);
+  return isOwnMeant ? own : volume;
+}
+
 /** Makes a folder the data of a volume. Throws if the volume's own data has come back in the meantime. */
 export function replaceFolderRule(view: StoreView, folder: NewFolder): readonly Change[] {
   const { name, nodeId, identity, isSameData, replacesData, holdId } = folder;
-  const volume = view.volumes.get(name);
+  const volume = volumeToReplace(view, name, nodeId);
   if (volume?.hold?.id !== holdId) {
     throw failedPrecondition(`volume ${name} was changed in the meantime`, { help: 'try again' });
   }

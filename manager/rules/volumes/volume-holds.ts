@@ -13,7 +13,9 @@ import { isJob } from '../../../lib/services/service-mode.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isSwarmBackupRunning } from '../swarm/recovery.ts';
-import { holdersOf, servicesMounting, waysOut, whyLost } from './volume-places.ts';
+import { nodeVolumeOf, volumeLabel } from './node-volumes.ts';
+import { holdersOf, waysOut, whyLost } from './volume-places.ts';
+import { tasksMounting } from './volume-users.ts';
 
 /*
  * A hold keeps the services of a volume stopped while the volume is saved or restored. The hold is stored in the
@@ -23,9 +25,13 @@ import { holdersOf, servicesMounting, waysOut, whyLost } from './volume-places.t
 export function requireNotLost(view: Pick<StoreView, 'nodes' | 'backups' | 'cluster'>, volume: Volume): void {
   const reason = whyLost(view, volume);
   if (reason === undefined) return;
-  throw new SkepError('FAILED_PRECONDITION', `volume ${volume.id} is lost, because ${reason}`, {
-    help: waysOut(view, volume),
-  });
+  throw new SkepError(
+    'FAILED_PRECONDITION',
+    `volume ${volumeLabel(view, volume)} is lost, because ${reason}`,
+    {
+      help: waysOut(view, volume),
+    },
+  );
 }
 
 /**
@@ -51,6 +57,8 @@ export function requireNodeOfVolume(
       help: 'only a volume on a single node can be backed up: create one with skep volume create NAME --node NODE',
     });
   }
+  const own = nodeVolumeOf(view, name, owner.id);
+  if (own !== undefined) requireNotLost(view, own);
   if (owner.status.state === 'ready') return owner;
   throw new SkepError(
     'FAILED_PRECONDITION',
@@ -58,13 +66,22 @@ export function requireNodeOfVolume(
   );
 }
 
+/** Returns why no task may have the volume now. Tasks do not follow a node's own volume, so they stop for its move. */
+export function stopReasonOf({ spec, hold, move, isOfNode }: Volume): string | undefined {
+  const isLeaving = isOfNode === true && move?.phase === 'switching';
+  return isLeaving ? `volume ${spec.name} is being moved to another node` : hold?.reason;
+}
+
 function heldVolumes({ volumes }: Pick<StoreView, 'volumes'>): readonly Volume[] {
   return volumes.size === 0 ? [] : [...volumes.values()].filter(({ hold }) => hold !== undefined);
 }
 
-/** Returns a function that reports whether a service must have no tasks, because one of its volumes is held. */
+/**
+ * Returns a function that reports whether a service must have no tasks, because a volume of all of them is held. The
+ * volume of a slot or a node only keeps its own task waiting, in the scheduler.
+ */
 export function heldServices(view: Pick<StoreView, 'volumes'>): (service: Service) => boolean {
-  const heldNames = new Set(heldVolumes(view).map(({ spec }) => spec.name));
+  const heldNames = new Set(heldVolumes(view).map(({ id }) => id));
   if (heldNames.size === 0) return () => false;
   return ({ spec }) => volumeMounts(spec.task).some(({ source }) => heldNames.has(source));
 }
@@ -125,14 +142,15 @@ export function runOfBackup(
 }
 
 /** Returns the services with a task that has the volume. Tasks on a node that is down do not count: nothing stops them. */
-function servicesUsing(view: StoreView, name: string): readonly Service[] {
-  const nodeId = view.volumes.get(name)?.nodeId;
+function servicesUsing(view: StoreView, id: string): readonly Service[] {
+  const { nodeId, spec } = view.volumes.get(id) ?? {};
   const isUsing = (task: Task): boolean =>
     (nodeId === '' || task.nodeId === nodeId) &&
     hasReached(task.status.state, 'ASSIGNED') &&
     !isTerminal(task.status.state) &&
     (view.nodes.get(task.nodeId)?.status.state ?? 'down') !== 'down';
-  return servicesMounting(view, name).filter(({ id }) => view.tasksOfService(id).some(isUsing));
+  const tasks = spec === undefined ? [] : tasksMounting(view, spec.name).filter(isUsing);
+  return [...new Set(tasks.flatMap(({ serviceId }) => view.services.get(serviceId) ?? []))];
 }
 
 export function serviceUsingVolume(view: StoreView, name: string): string | undefined {

@@ -6,10 +6,10 @@ import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.
 import { ownEntry } from '../../../lib/same-data.ts';
 import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
-import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
+import { type Mounter, mounterOf, slotsOf, taskVolumes } from '../../../lib/services/task-volumes.ts';
 import type { StoreView } from '../../store/store.ts';
-import { servicesUsing } from '../check/users.ts';
 import { recoveryOf } from '../swarm/recovery.ts';
+import { createMountLookup } from './volume-users.ts';
 
 type Volumes = Pick<StoreView, 'volumes'>;
 
@@ -19,15 +19,20 @@ type Backups = Pick<StoreView, 'backups' | 'cluster'>;
 
 const NONE: readonly Volume[] = [];
 
-/**
- * Returns the mounted volumes that exist on a single node. All other volumes are created on each node that needs them.
- */
-export function oneNodeVolumes({ volumes }: Volumes, spec: TaskSpec): readonly Volume[] {
+/** Returns the mounted volumes that exist on a single node. All others are created on each node that needs them. */
+export function oneNodeVolumes({ volumes }: Volumes, task: Mounter): readonly Volume[] {
   if (volumes.size === 0) return NONE;
-  return volumeMounts(spec).flatMap(({ source }) => {
-    const volume = volumes.get(source);
-    return volume?.spec.scope === 'one-node' ? [volume] : [];
+  return taskVolumes(task).flatMap(({ name, naming }) => {
+    const volume = volumes.get(name);
+    return volume?.spec.scope === 'one-node' && (naming === 'plain' || volume.bindsSlots === true)
+      ? [volume]
+      : [];
   });
+}
+
+/** Like {@link oneNodeVolumes}, for all slots of a service. */
+export function volumesOfService(view: Volumes, service: Pick<Service, 'id' | 'spec'>): readonly Volume[] {
+  return [...new Set(slotsOf(service).flatMap((slot) => oneNodeVolumes(view, slot)))];
 }
 
 /**
@@ -44,7 +49,7 @@ export function targetNodeOfVolume({ nodeId, move }: Volume): string {
  */
 export function volumeElsewhere(view: Volumes, mode: ServiceMode, task: Task): Volume | undefined {
   if (task.nodeId === '' || isPerNode(mode)) return undefined;
-  return oneNodeVolumes(view, task.spec).find((volume) => {
+  return oneNodeVolumes(view, task).find((volume) => {
     const volumeNodeId = targetNodeOfVolume(volume);
     return volumeNodeId !== '' && volumeNodeId !== task.nodeId;
   });
@@ -53,32 +58,30 @@ export function volumeElsewhere(view: Volumes, mode: ServiceMode, task: Task): V
 /** Returns a volume that keeps the task on its node, because no other node has the data. */
 export function volumeHere(view: Volumes, task: Task): Volume | undefined {
   if (task.slot === 0 || task.nodeId === '') return undefined;
-  return oneNodeVolumes(view, task.spec).find((volume) => targetNodeOfVolume(volume) === task.nodeId);
+  return oneNodeVolumes(view, task).find((volume) => targetNodeOfVolume(volume) === task.nodeId);
 }
 
 /** Returns a mounted volume in the last phase of a move, during which no task may use it; undefined if none is. */
-export function arrivingVolume(view: Volumes, spec: TaskSpec): Volume | undefined {
-  return oneNodeVolumes(view, spec).find(({ move }) => move?.phase === 'switching');
+export function arrivingVolume(view: Volumes, task: Mounter): Volume | undefined {
+  return oneNodeVolumes(view, task).find(({ move }) => move?.phase === 'switching');
 }
 
 /**
- * For a service with at most one replica, returns a single-node volume that the service writes to. If there is one, the
- * old and the new task must not run at the same time during an update.
+ * Returns the name or template of a volume to which only one task writes: that of a slot, or of the only replica. If
+ * there is one, the old and the new task must not run at the same time during an update.
  */
-export function exclusiveVolume(view: Volumes, spec: Service['spec']): Volume | undefined {
-  const { mode, task } = spec;
-  if (mode.kind !== 'replicated' || maxReplicasOf(spec) > 1) return undefined;
-  const written = volumeMounts(task).filter(({ readOnly }) => !readOnly);
-  return oneNodeVolumes(view, task).find(({ spec }) => written.some(({ source }) => source === spec.name));
-}
-
-export function servicesMounting(
-  { services }: Pick<StoreView, 'services'>,
-  name: string,
-): readonly Service[] {
-  return [...services.values()].filter(({ spec }) =>
-    volumeMounts(spec.task).some(({ source }) => source === name),
-  );
+export function exclusiveVolume(
+  { volumes }: Volumes,
+  service: Pick<Service, 'id' | 'spec'>,
+): string | undefined {
+  const { spec } = service;
+  if (spec.mode.kind !== 'replicated') return undefined;
+  const [slot = mounterOf(service, 1)] = slotsOf(service);
+  return taskVolumes(slot).find((volume) => {
+    const scope = volumes.get(volume.name)?.spec.scope;
+    if (volume.mount.readOnly || scope === 'each-node') return false;
+    return volume.naming === 'slot' || (maxReplicasOf(spec) <= 1 && scope === 'one-node');
+  })?.mount.source;
 }
 
 /** Returns the nodes that report a folder with this name. */
@@ -97,26 +100,37 @@ export function isOnStorage({ description }: Node, name: string): boolean {
 }
 
 /** Returns another node that has the very folder of a volume, as after its machine has joined again. */
-export function twinNodeOf(view: Nodes, { id, nodeId, identity }: Volume): Node | undefined {
+export function twinNodeOf(view: Nodes, { spec, nodeId, identity }: Volume): Node | undefined {
   if (identity === undefined) return undefined;
-  return [...view.nodes.values()].find((node) => node.id !== nodeId && identityOn(node, id) === identity);
+  return [...view.nodes.values()].find(
+    (node) => node.id !== nodeId && identityOn(node, spec.name) === identity,
+  );
 }
 
 /** Returns why the data of a volume is gone; undefined if its node has it, even a node that is down. */
 export function whyLost({ nodes }: Nodes, volume: Volume): string | undefined {
-  const { id, nodeId, identity, removedNodeName = nodeId } = volume;
+  const { nodeId, identity, removedNodeName = nodeId } = volume;
+  const { name } = volume.spec;
   if (nodeId === '') return undefined;
   const node = nodes.get(nodeId);
   if (node === undefined) return `its node ${removedNodeName} was removed`;
   const { volumes = [], volumeDetails } = node.description ?? {};
-  if (identity === undefined || volumeDetails === undefined || identityOn(node, id) === identity)
+  if (identity === undefined || volumeDetails === undefined || identityOn(node, name) === identity)
     return undefined;
-  if (volumes.includes(id)) return `the folder with its name on ${nodeName(node)} is another volume`;
+  if (volumes.includes(name)) return `the folder with its name on ${nodeName(node)} is another volume`;
   return volumes.length < MAX_REPORTED_VOLUMES ? `${nodeName(node)} no longer has it` : undefined;
 }
 
+function waysOutOnNode({ nodes }: Nodes, { spec: { name }, nodeId }: Volume): string {
+  const node = nodes.get(nodeId);
+  const folder = `${name} --node ${node === undefined ? nodeId : nodeName(node)}`;
+  return `check that its disk is mounted; otherwise restore it with skep volume backup restore ${folder}, use the present folder with skep volume adopt ${folder}, or accept an empty one with skep volume reset ${folder}`;
+}
+
 /** Returns the commands that give a lost volume data again. */
-export function waysOut(view: Nodes & Backups, { id, nodeId }: Volume): string {
+export function waysOut(view: Nodes & Backups, volume: Volume): string {
+  if (volume.isOfNode === true) return waysOutOnNode(view, volume);
+  const { id, nodeId } = volume;
   const hasFolder = holdersOf(view, id).some((node) => node.id !== nodeId || node.status.state === 'ready');
   const hasBackup =
     [...view.backups.values()].some(({ spec }) => spec.volume === id) ||
@@ -169,20 +183,30 @@ const MAX_UNREPORTED_MS = 60_000;
  * or cannot be asked, and while a service mounts it. A volume with an identity only ends when a user removes it.
  */
 export function countsAsRemovedAtMs(
-  view: Pick<StoreView, 'nodes' | 'servicesBy'>,
+  view: Pick<StoreView, 'nodes' | 'services'>,
   { spec, nodeId, move, identity, updatedAtMs }: Volume,
+  servicesOf = createMountLookup(view),
 ): number | undefined {
   if (spec.scope !== 'one-node' || move !== undefined || identity !== undefined) return undefined;
   const node = view.nodes.get(nodeId);
   const isUnreachable = nodeId !== '' && (node?.status.state !== 'ready' || node.description === undefined);
   if (isUnreachable || node?.description?.volumes?.includes(spec.name) === true) return undefined;
-  return servicesUsing(view, 'volume', spec.name).length > 0 ? undefined : updatedAtMs + MAX_UNREPORTED_MS;
+  return servicesOf(spec.name).length > 0 ? undefined : updatedAtMs + MAX_UNREPORTED_MS;
 }
 
 /** Returns the record of a volume that has no data yet. */
 export function newVolume(nowMs: number, spec: Volume['spec'], nodeId = ''): Volume {
   // The name is the ID, because services and Docker's clients know a volume only by its name.
-  return { kind: 'volume', id: spec.name, version: 0, createdAtMs: nowMs, updatedAtMs: nowMs, spec, nodeId };
+  return {
+    kind: 'volume',
+    id: spec.name,
+    version: 0,
+    createdAtMs: nowMs,
+    updatedAtMs: nowMs,
+    spec,
+    nodeId,
+    bindsSlots: true,
+  };
 }
 
 /** Returns the volume with its data in another folder. `identity` is undefined if the node cannot tell it. */

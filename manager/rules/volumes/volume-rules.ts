@@ -1,22 +1,18 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
-import {
-  type Change,
-  isTerminal,
-  isWanted,
-  type Node,
-  type Service,
-  type Volume,
-  type VolumeMove,
-} from '../../../lib/domain/objects.ts';
+import type { Change, Node, Volume, VolumeMove } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
-import { taskName } from '../../../lib/identifiers.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { platformObstacle } from '../../../lib/services/image-platforms.ts';
-import { REFERENCES, specsInUse } from '../../../lib/services/references.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
-import { hasVolumeTemplates, mayMount } from '../../../lib/services/volume-mounts.ts';
+import {
+  isUsingVolumes,
+  type Mounter,
+  mountsVolume,
+  slotsMounting,
+  taskVolumes,
+} from '../../../lib/services/task-volumes.ts';
 import { requireLabels, requireVolumeName } from '../../../lib/text/names.ts';
 import type {
   ClusterVolume,
@@ -27,6 +23,7 @@ import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { findNode } from '../find.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
+import { findNodeVolume, nodeVolumeOf, volumeOn } from './node-volumes.ts';
 import { requireNotLost, runOfBackup } from './volume-holds.ts';
 import {
   countsAsRemovedAtMs,
@@ -34,21 +31,19 @@ import {
   isOnStorage,
   newVolume,
   oneNodeVolumes,
-  servicesMounting,
   twinNodeOf,
   waysOut,
   whyLost,
 } from './volume-places.ts';
+import {
+  createMountLookup,
+  createTaskLookup,
+  servicesMounting,
+  tasksMounting,
+  usersOn,
+} from './volume-users.ts';
 
 const SUBJECT = 'volume';
-
-export function tasksUsing(view: StoreView, name: string, nodeId?: string): readonly string[] {
-  return servicesMounting(view, name)
-    .flatMap(({ id }) => view.tasksOfService(id))
-    .filter((task) => task.nodeId !== '' && (nodeId === undefined || task.nodeId === nodeId))
-    .filter((task) => isWanted(task) && !isTerminal(task.status.state))
-    .map(taskName);
-}
 
 /** Returns what a user can do while the node of a volume is down. */
 export function downNodeAdvice(
@@ -59,6 +54,12 @@ export function downNodeAdvice(
   return twin === undefined
     ? `if the node is gone for good, ${waysOut(view, volume)}`
     : `${nodeName(twin)} has joined again with this volume, so remove its old entry: skep node rm ${volume.nodeId}`;
+}
+
+/** A node's folder that becomes the only data of its volume keeps its identity and its backups. */
+function withDataOf(volume: Volume, folder: Volume | undefined): Volume {
+  const { identity, lineage } = folder ?? {};
+  return { ...volume, ...(identity && { identity }), ...(lineage && { lineage }) };
 }
 
 /** Records that a volume belongs to a node. The node must have created the volume already. */
@@ -90,13 +91,16 @@ export function createVolumeRule(
     });
   }
   const others = node === undefined ? [] : [...view.nodes.values()].filter(({ id }) => id !== node.id);
-  const users = others.flatMap(({ id }) => tasksUsing(view, name, id));
+  const tasks = tasksMounting(view, name);
+  const users = others.flatMap(({ id }) => usersOn(tasks, id));
   if (users.length > 0) {
     throw failedPrecondition(`volume ${name} is in use on another node, by ${users.join(', ')}`, {
       help: 'create it on the node of that task; you can then move it with skep volume move',
     });
   }
-  const volume = newVolume(context.nowMs, spec, node?.id);
+  const folder = node && nodeVolumeOf(view, name, node.id);
+  if (folder !== undefined) requireNotLost(view, folder);
+  const volume = withDataOf(newVolume(context.nowMs, spec, node?.id), folder);
   return { changes: [{ kind: 'put', object: volume }], result: volume };
 }
 
@@ -104,7 +108,7 @@ export function createVolumeRule(
 function volumeToMove(view: StoreView, context: RuleContext, request: MoveVolumeRequest): Volume {
   const { name, fromNode } = request;
   const from = fromNode === '' ? undefined : findNode(view, fromNode);
-  const stored = view.volumes.get(name);
+  const stored = findNodeVolume(view, name) ?? view.volumes.get(name);
   if (stored?.spec.scope === 'each-node') {
     throw failedPrecondition(`volume ${name} cannot be moved: each node has its own volume with this name`);
   }
@@ -123,13 +127,13 @@ function volumeToMove(view: StoreView, context: RuleContext, request: MoveVolume
   if (from === undefined && holders.length > 1) {
     const names = holders.map(nodeName).join(', ');
     throw failedPrecondition(`several nodes have a volume ${name}: ${names}`, {
-      help: 'choose one with --from NODE',
+      help: `to move the folder of one node, name ${name}@NODE; to make it the only data of all tasks, choose it with --from NODE`,
     });
   }
-  return {
-    ...(stored ?? newVolume(context.nowMs, { name, labels: {}, scope: 'one-node' })),
-    nodeId: holder.id,
-  };
+  const volume = stored ?? newVolume(context.nowMs, { name, labels: {}, scope: 'one-node' });
+  const bound = withDataOf({ ...volume, nodeId: holder.id }, nodeVolumeOf(view, name, holder.id));
+  requireNotLost(view, bound);
+  return bound;
 }
 
 /** Throws unless the node can send and receive volumes. */
@@ -146,11 +150,14 @@ function requireTransferSupport(node: Node, name: string): void {
 /** Returns the volumes that must move together, because a task mounts several of them. */
 function volumesToMove(view: StoreView, first: Volume): readonly Volume[] {
   const found = new Map([[first.id, first]]);
+  const volumesOf = (slot: Mounter): readonly Volume[] =>
+    first.isOfNode === true
+      ? taskVolumes(slot).flatMap(({ name }) => volumeOn(view, name, first.nodeId) ?? [])
+      : oneNodeVolumes(view, slot);
   for (const { spec } of found.values()) {
-    for (const service of servicesMounting(view, spec.name)) {
-      for (const volume of oneNodeVolumes(view, service.spec.task)) {
-        if (!found.has(volume.id) && volume.nodeId !== '') found.set(volume.id, volume);
-      }
+    const slots = servicesMounting(view, spec.name).flatMap((service) => slotsMounting(service, spec.name));
+    for (const volume of slots.flatMap(volumesOf)) {
+      if (!found.has(volume.id) && volume.nodeId !== '') found.set(volume.id, volume);
     }
   }
   return [...found.values()];
@@ -188,7 +195,7 @@ export function moveVolumeRule(
   }
   requireTransferSupport(from, name);
   requireTransferSupport(to, name);
-  for (const { spec } of volumes) requireSuitableNode(view, spec.name, to);
+  for (const each of volumes) requireSuitableNode(view, each, to);
   const move: VolumeMove = {
     id: context.newId(),
     toNodeId: to.id,
@@ -203,19 +210,42 @@ export function moveVolumeRule(
 }
 
 /** Throws when a service that mounts the volume cannot run on the node. */
-function requireSuitableNode(view: StoreView, name: string, to: Node): void {
+function requireSuitableNode(view: StoreView, volume: Volume, to: Node): void {
+  const { name } = volume.spec;
+  if (volume.isOfNode === true && volumeOn(view, name, to.id) !== undefined) {
+    throw failedPrecondition(`volume ${name} cannot be moved to ${nodeName(to)}, which has its own`, {
+      help: `choose another node, or first stop its tasks there and run skep volume rm ${name} --node ${nodeName(to)}`,
+    });
+  }
+  const services = servicesMounting(view, name);
+  // A node that ran a global service would have its own folder, so it gets this one before it accepts the tasks.
+  if (volume.isOfNode === true && services.every(({ spec }) => isPerNode(spec.mode))) return;
   const refuse = (service: string, reason: string, help: string): never => {
     throw failedPrecondition(
       `volume ${name} cannot be moved to ${nodeName(to)}: service "${service}" ${reason}`,
       { help },
     );
   };
-  for (const service of servicesMounting(view, name)) {
+  for (const service of services) {
     const { spec } = service;
     const { constraints } = spec.task.placement;
     const obstacle = platformObstacle(service, to);
     if (obstacle !== undefined) refuse(spec.name, `cannot run there: ${obstacle}`, 'choose another node');
-    if (isPerNode(spec.mode)) refuse(spec.name, 'uses it on every node', 'give that service another volume');
+    if (isPerNode(spec.mode) && volume.isOfNode !== true && slotsMounting(service, name).length > 0)
+      refuse(spec.name, 'uses it on every node', 'give that service another volume');
+    const { maxReplicasPerNode } = spec.task.placement;
+    const there = view
+      .tasksOfService(service.id)
+      .filter((task) => task.nodeId === to.id && isUsingVolumes(task));
+    if (
+      maxReplicasPerNode > 0 &&
+      there.filter((task) => !mountsVolume(task, name)).length >= maxReplicasPerNode
+    )
+      refuse(
+        spec.name,
+        'already has its most replicas there',
+        'choose another node, or raise --replicas-max-per-node',
+      );
     if (nodeMatches(parseConstraints(constraints), to)) continue;
     refuse(spec.name, `has the constraint ${constraints.join(', ')}`, 'change the constraint first');
   }
@@ -228,33 +258,12 @@ function requireSuitableNode(view: StoreView, name: string, to: Node): void {
 
 /** Returns a warning for each service whose tasks do not follow the volume when it moves. */
 export function templateWarnings(view: Pick<StoreView, 'services'>, name: string): readonly string[] {
-  const following = servicesMounting(view, name);
-  return createMountLookup(view)(name)
-    .filter((service) => !following.includes(service) && mayMount(service.spec, name))
+  return servicesMounting(view, name)
+    .filter((service) => slotsMounting(service, name).length === 0)
     .map(
       ({ spec }) =>
-        `the tasks of service ${spec.name} do not follow volume ${name}, because its name is from a template: on another node, they use that node's own folder`,
+        `the tasks of service ${spec.name} do not follow volume ${name}, because it is named after its node: on another node, they use that node's own folder`,
     );
-}
-
-/** Returns a function that finds the services whose tasks may mount a volume, also through a template. */
-export function createMountLookup({
-  services,
-}: Pick<StoreView, 'services'>): (name: string) => readonly Service[] {
-  const all = [...services.values()].flatMap((service) =>
-    specsInUse(service).map((spec) => ({ service, spec })),
-  );
-  const mounts = all.flatMap(({ service, spec }) =>
-    REFERENCES.volume(spec).map((source) => ({ source, service })),
-  );
-  const bySource = groupBy(mounts, ({ source }) => source);
-  const withTemplates = all.filter(({ spec }) => hasVolumeTemplates(spec.task));
-  return (name) => [
-    ...new Set([
-      ...(bySource.get(name) ?? []).map(({ service }) => service),
-      ...withTemplates.filter(({ spec }) => mayMount(spec, name)).map(({ service }) => service),
-    ]),
-  ];
 }
 
 /** An absent node that is older than that of the volume is only what the same machine was before. */
@@ -276,16 +285,19 @@ export function onlyCopies(
     found.set(nodeId, (found.get(nodeId) ?? new Set<string>()).add(name));
   for (const volume of view.volumes.values()) {
     const hasData = volume.nodeId !== '' && whyLost(view, volume) === undefined;
-    if (hasData && !hasJoinedAgain(view, volume)) add(volume.nodeId, volume.id);
+    const { name } = volume.spec;
+    const isNeeded = volume.isOfNode !== true || servicesOf(name).length > 0;
+    if (hasData && isNeeded && !hasJoinedAgain(view, volume)) add(volume.nodeId, name);
   }
   const folders = [...view.nodes.values()].flatMap((node) =>
     (node.description?.volumes ?? []).map((name) => ({ node, name })),
   );
-  for (const [name, [folder, ...others]] of groupBy(folders, (each) => each.name)) {
-    const volume = view.volumes.get(name);
+  // Without a record, any folder that a service would mount may be its data.
+  for (const { node, name } of folders) {
+    const volume = view.volumes.get(name) ?? nodeVolumeOf(view, name, node.id);
     const isDecided = volume !== undefined && (volume.nodeId !== '' || volume.spec.scope === 'each-node');
-    if (isDecided || folder === undefined || others.length > 0 || isOnStorage(folder.node, name)) continue;
-    if (servicesOf(name).some(({ spec }) => !isPerNode(spec.mode))) add(folder.node.id, name);
+    if (isDecided || isOnStorage(node, name)) continue;
+    if (servicesOf(name).length > 0) add(node.id, name);
   }
   return found;
 }
@@ -293,17 +305,21 @@ export function onlyCopies(
 export function listClusterVolumes(view: StoreView): readonly ClusterVolume[] {
   const rows: ClusterVolume[] = [];
   const servicesOf = createMountLookup(view);
+  const tasksOf = createTaskLookup(view);
   const endangered = onlyCopies(view, servicesOf);
   const add = (name: string, node: Node | undefined): void => {
     const volume = view.volumes.get(name);
     const isOfRecord = volume !== undefined && (node === undefined || node.id === volume.nodeId);
-    const lostBecause = isOfRecord ? whyLost(view, volume) : undefined;
+    const nodeVolume = node && nodeVolumeOf(view, name, node.id);
+    const record = isOfRecord ? volume : nodeVolume;
+    const lostBecause = record && whyLost(view, record);
     rows.push({
       name,
       nodeId: node?.id ?? '',
       nodeName: node === undefined ? '' : nodeName(node),
       ...(node === undefined ? {} : { nodeState: node.status.state }),
-      users: node === undefined ? [] : tasksUsing(view, name, node.id),
+      users: node === undefined ? [] : usersOn(tasksOf(name), node.id),
+      ...(nodeVolume && { nodeVolume }),
       ...(volume === undefined ? {} : { volume }),
       services: servicesOf(name).map(({ spec }) => spec.name),
       ...(volume !== undefined && node !== undefined && twinNodeOf(view, volume) === node
@@ -316,8 +332,9 @@ export function listClusterVolumes(view: StoreView): readonly ClusterVolume[] {
   for (const node of view.nodes.values()) {
     for (const name of node.description?.volumes ?? []) add(name, node);
   }
+  const reported = groupBy(rows, ({ name }) => name);
   for (const { spec, nodeId } of view.volumes.values()) {
-    const isListed = rows.some((row) => row.name === spec.name && (nodeId === '' || row.nodeId === nodeId));
+    const isListed = reported.get(spec.name)?.some((row) => nodeId === '' || row.nodeId === nodeId);
     if (!isListed) add(spec.name, view.nodes.get(nodeId));
   }
   return rows.sort(

@@ -152,6 +152,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['hasFailedRequests'],
     ['history'],
   ],
+  volume: [['bindsSlots']],
   secret: [['restoredId']],
   config: [['restoredId']],
   backup: [

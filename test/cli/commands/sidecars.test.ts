@@ -66,7 +66,7 @@ volumes: {data: {}}
     const moves: unknown[] = [];
     const control = {
       getService: async () => services[0],
-      listClusterVolumes: async () => ({ volumes: [{ name: 'shop_data' }] }),
+      listClusterVolumes: async () => ({ volumes: [{ name: 'shop_data', users: [] }] }),
       listNodes: async () => ({ nodes: [] }),
       listServices: async () => ({ services: [] }),
       moveVolume: async (request: unknown) => moves.push(request),

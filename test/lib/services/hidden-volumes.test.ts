@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ContainerSpec, Mount } from '../../../lib/domain/container-spec.ts';
-import { hiddenVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
-import { node, nodeImage, taskSpec } from '../../manager/api/cluster-samples.ts';
+import { hiddenVolumeWarnings, imageVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
+import { node, nodeImage, serviceSpec, taskSpec } from '../../manager/api/cluster-samples.ts';
 
 const DIGEST = `sha256:${'d'.repeat(64)}`;
 const IMAGE = { ...nodeImage('sha256:1', 'db:latest'), digests: [`db@${DIGEST}`], volumes: ['/data/db/'] };
@@ -51,4 +51,20 @@ describe('hiddenVolumeWarnings', () => {
     const mounts = [volume('nest', '/data'), volume('logs', '/logs')];
     assert.deepEqual([warningsOf({ mounts }, 'nest').length, warningsOf({ mounts }, 'logs').length], [1, 0]);
   });
+});
+
+describe('imageVolumeWarnings', () => {
+  const rows: readonly (readonly [string, readonly Mount[], RegExp])[] = [
+    ['no mount', [], /^the image has VOLUME \/data\/db, and its files are deleted with each task/],
+    ['a mount beside it', [volume('db', '/db')], /^the image has VOLUME \/data\/db, and its files are/],
+    ['a mount below it', [volume('db', '/data/db/old')], /its files outside of \/data\/db\/old are deleted/],
+    ['a mount above it', [volume('db', '/data')], /^the files in \/data\/db are not in volume db.*$/],
+    ['a volume without a name', [volume('', '/data/db')], /^$/],
+  ];
+  for (const [what, mounts, expected] of rows) {
+    it(`judges a VOLUME with ${what}`, () => {
+      const task = taskSpec({ container: { ...taskSpec().container, imageId: 'sha256:1', mounts } });
+      assert.match(imageVolumeWarnings(NODES, serviceSpec({ task })).join('\n'), expected);
+    });
+  }
 });

@@ -50,6 +50,8 @@ function build(sample: typeof anyCluster extends fc.Arbitrary<infer T> ? T : nev
   );
   const occupants = sample.occupants.map((each, index) =>
     task(`r${index}`, `s${each.service}`, each.state, {
+      // The simple implementation keeps no room for the next task of a slot.
+      slot: 100 + index,
       nodeId: `n${each.node}`,
       desiredState: each.isLeaving ? 'SHUTDOWN' : 'RUNNING',
       spec: taskSpec({ reservations: { memoryBytes: each.memory * GIB } }),

@@ -158,7 +158,7 @@ function hasOtherReason(view: StoreView, service: Service, task: Task, node: Nod
   if (createOutdatedCheck(view, service, placement)(task) || isCommandJob(service)) return true;
   if (isSurplusOfJob(view, service, task)) return true;
   if (service.rebalancing?.taskIds.includes(task.id) === true) return true;
-  const isTaken = oneNodeVolumes(view, task.spec).some(
+  const isTaken = oneNodeVolumes(view, task).some(
     ({ nodeId, move, hold }) => nodeId !== node.id || move !== undefined || hold !== undefined,
   );
   // Of two running tasks in a slot, one is surplus.

@@ -1,7 +1,7 @@
 import type { PlantedBug } from './planted-bug.ts';
 
 const CONTENT = 'agent/volumes/volume-content';
-const NEW_NODE = 'const nodeId = newNodeOf(view, volume);';
+const NEW_NODE = 'const nodeId = newNodeOf(view, volume, tasksOf);';
 
 /** Bugs that lose the data of volumes. Earlier versions had each of them. */
 export const VOLUME_BUGS: readonly PlantedBug[] = [

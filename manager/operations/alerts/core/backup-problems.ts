@@ -3,11 +3,11 @@
 import { isSilent, nodeName } from '../../../../lib/cluster/nodes.ts';
 import type { Backup, SwarmBackup } from '../../../../lib/domain/objects.ts';
 import { shortList } from '../../../../lib/lists.ts';
-import { volumeMounts } from '../../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { HOUR_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { isRestoring, isStorageSuspended, recoveryOf } from '../../../rules/swarm/recovery.ts';
 import { whyLost } from '../../../rules/volumes/volume-places.ts';
+import { createMountLookup } from '../../../rules/volumes/volume-users.ts';
 import type { StoreView } from '../../../store/store.ts';
 import type { Condition } from './service-problems.ts';
 
@@ -109,11 +109,10 @@ function hintCondition(view: StoreView): Condition | undefined {
   const { backups, isHintDismissed } = recoveryOf(view);
   if (isHintDismissed || backups.length > 0 || view.volumes.size === 0) return undefined;
   const saved = new Set([...view.backups.values()].map(({ spec }) => spec.volume));
-  const mounted = new Set(
-    [...view.services.values()].flatMap(({ spec }) => volumeMounts(spec.task).map(({ source }) => source)),
-  );
+  const servicesOf = createMountLookup(view);
   const volumes = [...view.volumes.values()].filter(
-    ({ id, nodeId }) => nodeId !== '' && mounted.has(id) && !saved.has(id),
+    ({ id, nodeId, isOfNode }) =>
+      nodeId !== '' && isOfNode !== true && servicesOf(id).length > 0 && !saved.has(id),
   );
   if (volumes.length === 0) return undefined;
   const names = shortList(volumes.map(({ id }) => id).sort());

@@ -13,6 +13,7 @@ import { isScaledToZero, labelOwner } from '../../../../lib/services/own-proxies
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
 import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
+import { volumeLabel } from '../../../rules/volumes/node-volumes.ts';
 import { waysOut, whyLost } from '../../../rules/volumes/volume-places.ts';
 import { nameOfCertificate } from '../../../rules/web/certificate-rules.ts';
 import { heirServices } from '../../../rules/web/closed-path-rules.ts';
@@ -125,7 +126,11 @@ function volumeCondition(view: StoreView, volume: Volume): Condition | undefined
   return {
     ...about('volume', volume.id),
     ...{ stack: stackOf(volume) ?? '', kind: 'volume-lost', severity: 'critical' },
-    ...{ summary: `the data of volume ${volume.id} is lost`, cause, help: waysOut(view, volume) },
+    ...{
+      summary: `the data of volume ${volumeLabel(view, volume)} is lost`,
+      cause,
+      help: waysOut(view, volume),
+    },
     sinceMs: Math.max(volume.updatedAtMs, view.nodes.get(volume.nodeId)?.updatedAtMs ?? 0),
   };
 }

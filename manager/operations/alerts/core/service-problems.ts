@@ -33,7 +33,7 @@ import { counted, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { isServing } from '../../../dispatcher/core/traffic-shares.ts';
 import { isUpdating } from '../../../orchestrator/rollout/update-progress.ts';
 import { createPlacementCheck } from '../../../rules/placement/placement-check.ts';
-import { oneNodeVolumes, whyLost } from '../../../rules/volumes/volume-places.ts';
+import { volumesOfService, whyLost } from '../../../rules/volumes/volume-places.ts';
 import type { StoreView } from '../../../store/store.ts';
 
 /** A problem, with the times between which it is on the list if nothing changes. */
@@ -115,7 +115,7 @@ function crashLoop(service: Service, tasks: readonly Task[]): Condition | undefi
 
 /** Returns the key of a lost node or volume that would explain missing tasks. */
 function lossBehind(view: StoreView, service: Service, tasks: readonly Task[]): string | undefined {
-  const volumes = oneNodeVolumes(view, service.spec.task);
+  const volumes = volumesOfService(view, service);
   const lost = volumes.find((volume) => whyLost(view, volume) !== undefined);
   if (lost !== undefined) return `volume/${lost.id}`;
   const nodeId = [...volumes, ...tasks]

@@ -22,9 +22,11 @@ import { specBefore } from '../../../../lib/services/previous-version.ts';
 import { mayServePrevious } from '../../../../lib/services/release.ts';
 import { isPerNode } from '../../../../lib/services/service-mode.ts';
 import { containersOf, mountsOf } from '../../../../lib/services/sidecars.ts';
+import { slotsMounting } from '../../../../lib/services/task-volumes.ts';
 import {
   folderVolumeNames,
   hasVolumeTemplates,
+  isCopyName,
   mayMount,
   volumeMounts,
 } from '../../../../lib/services/volume-mounts.ts';
@@ -42,7 +44,7 @@ export interface MountedVolume {
   readonly services: readonly Service[];
   /** True if the mounts say on which other storage it is. */
   readonly hasOptions: boolean;
-  /** True if a global service or a name with a template mounts it. Neither keeps its tasks on the bound node. */
+  /** True if tasks mount it that do not stay on the bound node, such as those of a global service. */
   readonly isMountedAnywhere: boolean;
   readonly record: Volume | undefined;
   readonly holders: readonly Node[];
@@ -80,11 +82,6 @@ function holdersByName({ nodes }: ObjectTables): ReadonlyMap<string, readonly No
   );
 }
 
-/** Copies that moves, snapshots and restores leave match the template of their volume too. */
-function isCopy(name: string): boolean {
-  return /_(moved|former|snapshot)_\d{8}-\d{6}$/.test(name);
-}
-
 /** Until an update has succeeded, a rollback or a restore can return to the previous version and its volumes. */
 function versionsOf(service: Service): readonly Service[] {
   return mayServePrevious(service) ? [service, { ...service, spec: specBefore(service) }] : [service];
@@ -92,13 +89,18 @@ function versionsOf(service: Service): readonly Service[] {
 
 export function mountedVolumes(tables: ObjectTables, services: readonly Service[]): readonly MountedVolume[] {
   const holders = holdersByName(tables);
+  const known = [...new Set([...holders.keys(), ...tables.volumes.keys()])];
   const uses = services.flatMap(versionsOf).flatMap((service) => {
     const { spec } = service;
     const named = new Set(volumeMounts(spec.task).map(({ source }) => source));
     const folders = folderVolumeNames(spec.task);
-    const matching = hasVolumeTemplates(spec.task)
-      ? [...holders.keys()].filter((name) => !named.has(name) && !isCopy(name) && mayMount(spec, name))
-      : [];
+    const matching = (hasVolumeTemplates(spec.task) ? known : []).flatMap((name) => {
+      if (named.has(name) || isCopyName(name)) return [];
+      const hasSlot = slotsMounting(service, name).length > 0;
+      if (!hasSlot && !(holders.has(name) && mayMount(spec, name))) return [];
+      const isFollowed = hasSlot && !isPerNode(spec.mode) && tables.volumes.get(name)?.bindsSlots === true;
+      return { name, service, hasOptions: false, isAnywhere: !isFollowed };
+    });
     return [
       ...[...named].map((name) => ({
         name,
@@ -106,7 +108,7 @@ export function mountedVolumes(tables: ObjectTables, services: readonly Service[
         hasOptions: !folders.includes(name),
         isAnywhere: isPerNode(spec.mode),
       })),
-      ...matching.map((name) => ({ name, service, hasOptions: false, isAnywhere: true })),
+      ...matching,
     ];
   });
   return [...groupBy(uses, ({ name }) => name)]
@@ -286,7 +288,8 @@ export function unusedVolumes(tables: ObjectTables, mounted: readonly MountedVol
   const used = new Set(mounted.map(({ name }) => name));
   return [...holdersByName(tables).keys()]
     .filter(
-      (name) => !used.has(name) && !isCopy(name) && !tables.volumes.get(name)?.spec.labels[SNAPSHOT_LABEL],
+      (name) =>
+        !used.has(name) && !isCopyName(name) && !tables.volumes.get(name)?.spec.labels[SNAPSHOT_LABEL],
     )
     .sort()
     .map((name) => ({ what: `volume ${name}`, reason: 'no service mounts it' }));

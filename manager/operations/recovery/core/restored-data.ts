@@ -13,9 +13,13 @@ import { failedPrecondition, notFound } from '../../../../lib/errors.ts';
 import { addValue, groupBy, type Multimap, shortList } from '../../../../lib/lists.ts';
 import { ownEntry } from '../../../../lib/same-data.ts';
 import { mountsOf } from '../../../../lib/services/sidecars.ts';
+import { ownVolumes, slotsMounting, slotsOf } from '../../../../lib/services/task-volumes.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import type { Omission } from '../../../../proto/backup-messages.ts';
+import { nodeVolumesNamed, specOfVolume } from '../../../rules/volumes/node-volumes.ts';
 import { holdersOf, identityOn, newVolume, whyLost } from '../../../rules/volumes/volume-places.ts';
+import { slotRecords, undecidedNames } from '../../../rules/volumes/volume-tracking.ts';
+import { createTaskLookup } from '../../../rules/volumes/volume-users.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
 import type { StoreView } from '../../../store/store.ts';
 import type { Contents, SavedImage, SavedVolume } from './contents.ts';
@@ -163,6 +167,39 @@ function identityOf({ restore }: Restoring, part: SavedVolume, node: Node): stri
   return [restore.id, node.id.slice(0, 8), part.snapshotId.slice(0, 8)].join('-');
 }
 
+function isOfSlot(saved: ObjectTables, { name, services }: MountedVolume): boolean {
+  const own = services.flatMap((service) =>
+    slotsMounting(service, name).flatMap((slot) => ownVolumes(service, slot)),
+  );
+  return (
+    own.some((one) => one.name === name && one.naming !== 'plain') &&
+    nodeVolumesNamed(saved, name).length === 0
+  );
+}
+
+/** Binds the volumes of slots in a backup of an earlier release, as an upgrade of that swarm would have. */
+function withBoundSlots(restoring: Restoring): Restoring {
+  const { saved, contents } = restoring;
+  const tasks = groupBy(saved.tasks.values(), ({ serviceId }) => serviceId);
+  const tasksOf = createTaskLookup({ ...saved, tasksOfService: (id) => tasks.get(id) ?? [] });
+  const records = [...saved.services.values()].flatMap((service) =>
+    [...slotsOf(service), ...(tasks.get(service.id) ?? []).filter(isWanted)]
+      .flatMap((slot) => undecidedNames(saved, slot))
+      .filter((name) => saved.volumes.has(name) || holdersOf(saved, name).length > 0)
+      .flatMap((name) => slotRecords(saved, { name, service }, tasksOf(name), 0)),
+  );
+  const decided = new Map(records.map((record) => [record.id, record]));
+  const volumes = contents.volumes.map((part) => {
+    const record = decided.get(part.name);
+    return record === undefined ? part : { ...part, isBound: record.nodeId === part.nodeId };
+  });
+  return {
+    ...restoring,
+    saved: { ...saved, volumes: new Map([...saved.volumes, ...decided]) },
+    contents: { ...contents, volumes },
+  };
+}
+
 function planWithData(
   restoring: Restoring,
   nodes: NodeMap,
@@ -190,6 +227,18 @@ function planWithData(
       ]
     : [];
   const bound = volumes.find(({ part }) => part.isBound);
+  const [first] = parts;
+  if (
+    bound === undefined &&
+    first !== undefined &&
+    omissions.length > 0 &&
+    isOfSlot(restoring.saved, volume)
+  ) {
+    const spec = record?.spec ?? specOfVolume(name, volume.services[0]);
+    const doubt = `no task used volume ${name}, so any of its folders may be its data; its task waits for skep volume adopt ${name} --node NODE`;
+    const records = [lostRecord(restoring.saved, newVolume(0, spec, first.nodeId))];
+    return { volumes, records, omissions, warnings: [...warnings, doubt] };
+  }
   if (record === undefined || bound === undefined)
     return { volumes, records: unboundRecords(volume), omissions, warnings };
   const place = { identity: bound.identity, ...(record.lineage && { lineage: record.lineage }) };
@@ -309,7 +358,8 @@ function placeImages({ view, saved, contents }: Restoring, nodes: NodeMap, servi
 }
 
 /** Throws if a volume would be replaced, or a service would start without its data, unless the user has chosen that. */
-export function planData(restoring: Restoring): RestoredData {
+export function planData(asSaved: Restoring): RestoredData {
+  const restoring = withBoundSlots(asSaved);
   const { view, saved, contents, restore } = restoring;
   const services = servicesToRestore(restoring);
   const mounted = mountedVolumes(saved, services);

@@ -27,6 +27,7 @@ import { hasAllTraffic, isReleasing } from '../../../../lib/services/release.ts'
 import { mayRestart } from '../../../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../../../lib/services/service-mode.ts';
 import { mapContainers } from '../../../../lib/services/sidecars.ts';
+import { slotMounts } from '../../../../lib/services/task-volumes.ts';
 import {
   asReturned,
   currentHistory,
@@ -298,7 +299,7 @@ function hasCompleteResult(service: Service): boolean {
 
 const EMPTY_SWARM = { servicesBy: { named: () => [] }, nodes: new Map(), tasksOfService: () => [] };
 
-/** Returns first tasks on the nodes that get their folders, because the scheduler only follows volumes that are bound. */
+/** Returns first tasks in the slots that have data. Those that use their node's own folder go where it is restored. */
 function tasksAtTheirData(
   data: RestoredData,
   service: Service,
@@ -308,17 +309,23 @@ function tasksAtTheirData(
   const { mode, task } = service.spec;
   if (mode.kind !== 'replicated' || jobOf(service.spec) !== undefined) return [];
   const parts = (data.volumesOf.get(service.id) ?? []).map(({ part }) => part);
-  if (parts.length === 0 || parts.some(({ isBound }) => isBound)) return [];
+  const isBound = parts.some(
+    (part) =>
+      part.isBound || data.records.some(({ id, spec }) => id === part.name && spec.scope === 'one-node'),
+  );
+  if (parts.length === 0 || (isBound && slotMounts(task).length === 0)) return [];
   const constraints = parseConstraints(task.placement.constraints);
   const slots = groupBy(
-    old.filter((one) => isWanted(one) && parts.some(({ nodeId }) => nodeId === one.nodeId)),
+    old.filter((one) => isWanted(one) && (isBound || parts.some(({ nodeId }) => nodeId === one.nodeId))),
     ({ slot }) => slot,
   );
   return [...slots].slice(0, Math.min(mode.replicas, MAX_JOB_TASKS)).flatMap(([slot, [first]]) => {
     const node = newNodeOf(data.nodes, first?.nodeId ?? '');
-    if (node?.spec.availability !== 'active' || !nodeMatches(constraints, node)) return [];
+    const nodeId =
+      !isBound && node?.spec.availability === 'active' && nodeMatches(constraints, node) ? node.id : '';
+    if (!isBound && nodeId === '') return [];
     const taskVersion = versionToStart(EMPTY_SWARM, service);
-    const request = { service, slot, nodeId: node.id, desiredState: 'RUNNING', message: 'restored' } as const;
+    const request = { service, slot, nodeId, desiredState: 'RUNNING', message: 'restored' } as const;
     return taskVersion === undefined ? [] : createTask({ ...request, taskVersion }, context);
   });
 }

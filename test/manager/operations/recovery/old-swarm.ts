@@ -62,6 +62,12 @@ export function bound(name: string, nodeId: string): Volume {
   };
 }
 
+/** Returns a record that tasks with a template do not follow, as 0.4.0 wrote them. */
+export function boundEarlier(name: string, nodeId: string): Volume {
+  const { bindsSlots: _, ...record } = bound(name, nodeId);
+  return record;
+}
+
 interface Extras extends Partial<ServiceSpec> {
   readonly constraints?: readonly string[];
   readonly container?: Partial<ServiceSpec['task']['container']>;

@@ -217,15 +217,15 @@ describe('the volumes of a restore', () => {
   });
 
   it('get the tasks that had them, if each node has its own', () => {
-    const web = app('web', ['data-{{.Task.Slot}}', 'cache'], { mode: { kind: 'replicated', replicas: 2 } });
+    const web = app('web', ['cache'], { mode: { kind: 'replicated', replicas: 2 } });
     const tasks = ['b', 'a'].map((nodeId, index) =>
       task(`t${index}`, 'web', 'RUNNING', { nodeId, slot: index + 1 }),
     );
-    const spread = [...OLD, host('a', ['data-2', 'cache']), host('b', ['data-1', 'cache']), web, ...tasks];
+    const spread = [...OLD, host('a', ['cache']), host('b', ['cache']), web, ...tasks];
     const planned = plan(spread, [...ONE_NEW, host('y')]);
     assert.deepEqual(
       planned.volumes.map(({ part, nodeId }) => `${part.name} ${nodeId}`),
-      ['cache x', 'cache y', 'data-1 y', 'data-2 x'],
+      ['cache x', 'cache y'],
     );
     assert.deepEqual(
       restored(planned, 'task').map(({ slot, nodeId, status }) => `${slot} ${nodeId} ${status.state}`),

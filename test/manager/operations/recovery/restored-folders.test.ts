@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Plan } from '../../../../manager/operations/recovery/core/restore-plan.ts';
 import { task } from '../../api/cluster-samples.ts';
-import { app, host, NEW, notes, OLD, plan } from './old-swarm.ts';
+import { app, bound, boundEarlier, host, NEW, notes, OLD, plan, restored } from './old-swarm.ts';
 
 const places = ({ volumes }: Plan) => volumes.map(({ part, nodeId }) => `${part.nodeId}>${nodeId}`).sort();
 
@@ -31,5 +31,44 @@ describe('the restore of a volume of which each node has its own', () => {
     assert.deepEqual(places(plan(used, [...NEW, host('b', ['cache'], { description: { volumeDetails } })])), [
       'a>b',
     ]);
+  });
+});
+
+describe('the restore of slots with live and abandoned folders onto one host', () => {
+  const db = app('db', ['data-{{.Task.Slot}}'], { mode: { kind: 'replicated', replicas: 2 } });
+  const hosts = ['a', 'b'].map((name) => host(name, ['data-1', 'data-3']));
+  const tasks = Object.entries({ b: 1, a: 3 }).map(([nodeId, slot]) =>
+    task(`t${slot}`, 'db', 'RUNNING', { nodeId, slot, spec: db.spec.task }),
+  );
+  const records = {
+    'a backup of 0.4.0': [boundEarlier('data-1', 'a')],
+    'a backup of this version': [bound('data-1', 'b'), bound('data-3', 'a')],
+  };
+
+  for (const [what, stored] of Object.entries(records)) {
+    it(`gives each slot the folder that it had, from ${what}`, () => {
+      const planned = plan([...OLD, ...hosts, db, ...tasks, ...stored], [...NEW, host('x')]);
+      assert.deepEqual(
+        planned.volumes.map(({ part }) => `${part.name} ${part.nodeId}`),
+        ['data-1 b', 'data-3 a'],
+      );
+      assert.deepEqual(
+        restored(planned, 'volume').map(({ identity }) => identity),
+        planned.volumes.map(({ identity }) => identity),
+      );
+      assert.deepEqual(
+        restored(planned, 'task').map(({ slot }) => slot),
+        [1, 3],
+      );
+    });
+  }
+
+  it('lets a slot wait if nothing tells which folder it had', () => {
+    const planned = plan([...OLD, ...hosts, db], [...NEW, host('x')]);
+    assert.match(notes(planned), /its task waits for skep volume adopt data-1/);
+    assert.deepEqual(
+      restored(planned, 'volume').map(({ nodeId }) => nodeId),
+      ['a', 'a'],
+    );
   });
 });

@@ -44,7 +44,7 @@ import {
   WEB_1,
   WEB_2,
 } from '../../api/cluster-samples.ts';
-import { app, bound, host, ownBackup, SPEC } from './old-swarm.ts';
+import { app, bound, boundEarlier, host, ownBackup, SPEC } from './old-swarm.ts';
 
 const GOOD = {
   startedAtMs: NOW_MS,
@@ -96,7 +96,7 @@ describe('a backup of the swarm', () => {
   it('has the folders of other nodes while an update replaces a template with a fixed name', () => {
     const previousSpec = app('a', ['db{{.Task.Slot}}']).spec;
     const updated = { ...app('a', ['db1']), previousSpec, unproven: 'spec' as const };
-    const view = viewOf(host('h1', ['db1']), host('h2', ['db1']), bound('db1', 'h1'), updated);
+    const view = viewOf(host('h1', ['db1']), host('h2', ['db1']), boundEarlier('db1', 'h1'), updated);
     assert.deepEqual(
       coverageOf(view, SPEC).volumes.map(({ nodeName }) => nodeName),
       ['h1', 'h2'],
@@ -142,11 +142,11 @@ describe('a backup of the swarm', () => {
     assert.deepEqual(omissions, []);
   });
 
-  it('has the folders that a template mounts, also if the name is bound to another node', () => {
+  it('has the folders that a template mounts, also if 0.4.0 bound the name to another node', () => {
     const view = viewOf(
       host('h1', ['d-1']),
       host('h2', ['d-1']),
-      bound('d-1', 'h1'),
+      boundEarlier('d-1', 'h1'),
       app('a', ['d-{{.Task.Slot}}']),
     );
     assert.deepEqual(

@@ -9,7 +9,7 @@ import { decideAllocation } from '../../../../manager/allocator/allocation.ts';
 import { findNetwork } from '../../../../manager/rules/find.ts';
 import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
 import { deployStackSteps } from '../../../../manager/rules/stacks/stack-rules.ts';
-import { createMountLookup } from '../../../../manager/rules/volumes/volume-rules.ts';
+import { createMountLookup } from '../../../../manager/rules/volumes/volume-users.ts';
 import type { DeployStackRequest } from '../../../../proto/messages.ts';
 import { network, port } from '../../api/cluster-samples.ts';
 import {

@@ -1,0 +1,72 @@
+// Volumes that are separate on each node. Each folder has a record, so that it can be lost, saved and moved like any other.
+
+import { nodeName } from '../../../lib/cluster/nodes.ts';
+import type { Service, Volume } from '../../../lib/domain/objects.ts';
+import { notFound } from '../../../lib/errors.ts';
+import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
+import type { StoreView } from '../../store/store.ts';
+import { findNode } from '../find.ts';
+
+type Volumes = Pick<StoreView, 'volumes'>;
+
+type Places = Pick<StoreView, 'volumes' | 'nodes'>;
+
+export function nodeVolumeId(name: string, nodeId: string): string {
+  return `${name}@${nodeId}`;
+}
+
+export function nodeVolumeOf({ volumes }: Volumes, name: string, nodeId: string): Volume | undefined {
+  return volumes.get(nodeVolumeId(name, nodeId));
+}
+
+export function nodeVolumesNamed(view: Places, name: string): readonly Volume[] {
+  return [...view.nodes.keys()].flatMap((nodeId) => nodeVolumeOf(view, name, nodeId) ?? []);
+}
+
+/** Returns the record of the node's folder with this name; undefined if that folder is not the data of any volume. */
+export function volumeOn(view: Volumes, name: string, nodeId: string): Volume | undefined {
+  const volume = view.volumes.get(name);
+  const own = nodeVolumeOf(view, name, nodeId);
+  if (volume?.nodeId !== nodeId) return own;
+  return volume.identity === undefined ? (own ?? volume) : volume;
+}
+
+/** A record outlasts the stack of its service, and then still says whose data it is. */
+export function specOfVolume(name: string, service: Pick<Service, 'spec'> | undefined): Volume['spec'] {
+  const stack = service && stackOf(service);
+  return { name, labels: stack === undefined ? {} : { [STACK_LABEL]: stack }, scope: 'one-node' };
+}
+
+export function newNodeVolume(nowMs: number, spec: Volume['spec'], nodeId: string): Volume {
+  const id = nodeVolumeId(spec.name, nodeId);
+  return {
+    kind: 'volume',
+    id,
+    version: 0,
+    createdAtMs: nowMs,
+    updatedAtMs: nowMs,
+    spec,
+    nodeId,
+    isOfNode: true,
+  };
+}
+
+/** Returns what users call a volume: `data`, or `data@h2` for the folder of one node. */
+export function volumeLabel(
+  { nodes }: Pick<StoreView, 'nodes'>,
+  { id, spec, nodeId, isOfNode }: Volume,
+): string {
+  const node = isOfNode === true ? nodes.get(nodeId) : undefined;
+  return node === undefined ? id : `${spec.name}@${nodeName(node)}`;
+}
+
+/** Returns the record for `NAME@NODE`; undefined for a name without a node. Throws if the node has no such volume. */
+export function findNodeVolume(view: StoreView, reference: string): Volume | undefined {
+  const at = reference.indexOf('@');
+  if (at < 0) return undefined;
+  const volume = volumeOn(view, reference.slice(0, at), findNode(view, reference.slice(at + 1)).id);
+  if (volume !== undefined) return volume;
+  throw notFound(`no service has used a volume ${reference}`, {
+    help: 'skep volume ls lists the volumes of all nodes',
+  });
+}

@@ -1,0 +1,82 @@
+// Which records the folders of a task need. Those with plain names get theirs with the service, in mount-rules.ts.
+
+import { isWanted, type Service, type Task, type Volume } from '../../../lib/domain/objects.ts';
+import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
+import { copiesInUse, isFolder, type Mounter, ownVolumes } from '../../../lib/services/task-volumes.ts';
+import { managersHave } from '../../store/core/manager-formats.ts';
+import type { StoreView } from '../../store/store.ts';
+import { newNodeVolume, nodeVolumesNamed, specOfVolume, volumeOn } from './node-volumes.ts';
+import { holdersOf, isOnStorage, newVolume, oneNodeVolumes } from './volume-places.ts';
+import { servicesMounting, volumesOfTask } from './volume-users.ts';
+
+type Tables = Pick<StoreView, 'services' | 'nodes' | 'volumes'>;
+
+/** Reports whether the managers know what a name from a template means: one folder, one for each node, or a share. */
+function isDecided(view: Tables, name: string): boolean {
+  const volume = view.volumes.get(name);
+  if (volume?.bindsSlots === true || volume?.spec.scope === 'each-node') return true;
+  const holders = holdersOf(view, name);
+  if (holders.length > 1 && holders.every((node) => isOnStorage(node, name))) return true;
+  return nodeVolumesNamed(view, name).length > 0;
+}
+
+/** Returns the volumes of a task's slot that still need a record. The task gets no node before they have one. */
+export function undecidedNames(view: Tables, task: Mounter): readonly string[] {
+  const service = view.services.get(task.serviceId);
+  if (service === undefined) return [];
+  return ownVolumes(service, task).flatMap(({ name, naming }) =>
+    naming === 'plain' || isDecided(view, name) ? [] : name,
+  );
+}
+
+/**
+ * Returns the records for a name that `tasks` get from a template; none while it is too early to tell. Earlier releases
+ * may have left several folders. The one in use is the data; if none is, the user chooses.
+ */
+export function slotRecords(
+  view: Tables,
+  { name, service }: { readonly name: string; readonly service: Service },
+  tasks: readonly Task[],
+  nowMs: number,
+): readonly Volume[] {
+  const stored = view.volumes.get(name);
+  if (stored?.move !== undefined || stored?.hold !== undefined) return [];
+  const spec = stored?.spec ?? specOfVolume(name, service);
+  const nodes = [...view.nodes.values()];
+  const users = new Set([service, ...servicesMounting(view, name).filter((user) => !isCommandJob(user))]);
+  const copies = [...users].map(({ id }) => {
+    const own = tasks.filter(({ serviceId }) => serviceId === id);
+    return { ...copiesInUse(name, own, nodes), isActive: own.some(isWanted) };
+  });
+  const running = copies.filter(({ areRunning }) => areRunning);
+  const holders = new Set(holdersOf(view, name).map(({ id }) => id));
+  const counted = running.length === 0 ? copies : copies.filter(({ isActive }) => isActive);
+  const nodeIds = new Set(
+    counted.flatMap((copy) => copy.nodeIds.filter((id) => copy.areRunning || holders.has(id))),
+  );
+  if (running.length > 0 && nodeIds.size > 1) {
+    // Of two tasks in one slot, one soon ends. Two services have had separate data under one name, and keep it.
+    if (users.size === 1) return [];
+    return [...nodeIds].filter((id) => id !== stored?.nodeId).map((id) => newNodeVolume(nowMs, spec, id));
+  }
+  if (running.length === 0 && stored !== undefined && stored.nodeId !== '') nodeIds.add(stored.nodeId);
+  const [nodeId = ''] = nodeIds.size === 1 ? nodeIds : [];
+  if (stored?.nodeId === nodeId) return [{ ...stored, bindsSlots: true }];
+  return [newVolume(nowMs, spec, running.length > 0 ? nodeId : '')];
+}
+
+/** Returns records for the folders that a task has on its node, that are that node's own, and that have none yet. */
+export function missingNodeVolumes(view: StoreView, task: Task, nowMs: number): readonly Volume[] {
+  const [service, node] = [view.services.get(task.serviceId), view.nodes.get(task.nodeId)];
+  if (service === undefined || node?.description?.volumeDetails === undefined) return [];
+  const names = volumesOfTask(view, task)
+    .filter((volume) => isFolder(volume) && volumeOn(view, volume.name, node.id) === undefined)
+    .map(({ name }) => name)
+    .filter((name) => view.volumes.get(name)?.spec.scope !== 'each-node' && !isOnStorage(node, name));
+  if (names.length === 0 || !managersHave(view, 'volumesOfSlots')) return [];
+  const bound = task.slot === 0 ? [] : oneNodeVolumes(view, task).map(({ id }) => id);
+  const others = new Set([...bound, ...undecidedNames(view, task)]);
+  return [...new Set(names)]
+    .filter((name) => !others.has(name))
+    .map((name) => newNodeVolume(nowMs, specOfVolume(name, service), node.id));
+}

@@ -1,0 +1,102 @@
+// The services and tasks that mount a volume, by its name or through a template.
+
+import { isTerminal, isWanted, type Service, type Task } from '../../../lib/domain/objects.ts';
+import { taskName } from '../../../lib/identifiers.ts';
+import { addValue, groupBy, type Multimap } from '../../../lib/lists.ts';
+import { REFERENCES, specsInUse } from '../../../lib/services/references.ts';
+import { isPerNode } from '../../../lib/services/service-mode.ts';
+import {
+  namingOf,
+  slotsMounting,
+  type TaskVolume,
+  taskVolumes,
+  taskVolumesAt,
+} from '../../../lib/services/task-volumes.ts';
+import {
+  hasVolumeTemplates,
+  isCopyName,
+  mayMount,
+  namedMounts,
+} from '../../../lib/services/volume-mounts.ts';
+import type { StoreView } from '../../store/store.ts';
+
+type Services = Pick<StoreView, 'services'>;
+
+/** Reports whether a task of this version may mount the volume. A name after a node only has to fit the template. */
+function isMounting(service: Pick<Service, 'id' | 'spec'>, name: string): boolean {
+  if (slotsMounting(service, name).length > 0) return true;
+  const { spec } = service;
+  const dependsOnNode = namedMounts(spec.task)
+    .map(({ source }) => namingOf(source))
+    .some((naming) => naming === 'node' || (naming === 'slot' && isPerNode(spec.mode)));
+  return dependsOnNode && mayMount(spec, name) && !isCopyName(name);
+}
+
+/** Returns the services whose current version mounts the volume. */
+export function servicesMounting({ services }: Services, name: string): readonly Service[] {
+  return [...services.values()].filter((service) => isMounting(service, name));
+}
+
+/** Returns a function that finds the services whose tasks may mount a volume, also with a version that may return. */
+export function createMountLookup({ services }: Services): (name: string) => readonly Service[] {
+  let lookup: ReturnType<typeof indexMounts> | undefined;
+  return (name) => {
+    lookup ??= indexMounts(services);
+    return lookup(name);
+  };
+}
+
+function indexMounts(services: Services['services']): (name: string) => readonly Service[] {
+  const all = [...services.values()].flatMap((service) =>
+    specsInUse(service).map((spec) => ({ service, id: service.id, spec })),
+  );
+  const mounts = all.flatMap(({ service, spec }) =>
+    REFERENCES.volume(spec).map((source) => ({ source, service })),
+  );
+  const bySource = groupBy(mounts, ({ source }) => source);
+  const withTemplates = all.filter(({ spec }) => hasVolumeTemplates(spec.task));
+  return (name) => {
+    const matching = withTemplates.filter(
+      (version) => (mayMount(version.spec, name) && !isCopyName(name)) || isMounting(version, name),
+    );
+    return [...new Set([...(bySource.get(name) ?? []), ...matching].map(({ service }) => service))];
+  };
+}
+
+/** Returns the named volumes of a task; once it has a node, also those that are named after it. */
+export function volumesOfTask({ nodes }: Pick<StoreView, 'nodes'>, task: Task): readonly TaskVolume[] {
+  const hostname = nodes.get(task.nodeId)?.description?.hostname;
+  return hostname === undefined ? taskVolumes(task) : taskVolumesAt(task, { nodeId: task.nodeId, hostname });
+}
+
+/** Returns the tasks that mount a volume of this name, in any state and on any node. */
+export type TaskLookup = (name: string) => readonly Task[];
+
+/** The lookup reads the tasks of each service once, for any number of volumes. */
+export function createTaskLookup(view: Pick<StoreView, 'services' | 'nodes' | 'tasksOfService'>): TaskLookup {
+  const byName: Multimap<string, Task> = new Map();
+  const read = new Set<string>();
+  const servicesOf = createMountLookup(view);
+  return (name) => {
+    const ids = new Set(servicesOf(name).map(({ id }) => id));
+    for (const id of ids) {
+      for (const task of read.has(id) ? [] : view.tasksOfService(id)) {
+        for (const each of new Set(volumesOfTask(view, task).map((volume) => volume.name)))
+          addValue(byName, each, task);
+      }
+      read.add(id);
+    }
+    return (byName.get(name) ?? []).filter(({ serviceId }) => ids.has(serviceId));
+  };
+}
+
+export function tasksMounting(view: StoreView, name: string): readonly Task[] {
+  return createTaskLookup(view)(name);
+}
+
+/** Returns the names of those tasks that should have their volumes on the node. */
+export function usersOn(tasks: readonly Task[], nodeId: string): readonly string[] {
+  return tasks
+    .filter((task) => task.nodeId === nodeId && isWanted(task) && !isTerminal(task.status.state))
+    .map(taskName);
+}
