@@ -43,11 +43,13 @@ const VERBS: Partial<Readonly<Record<StackPart['outcome'], string>>> = {
 };
 
 export function printParts({ terminal }: Context, parts: readonly StackPart[]): void {
-  for (const { kind, id, name, outcome } of parts) {
+  for (const { kind, id, name, outcome, isKeptForRollback } of parts) {
     const verb = VERBS[outcome];
     const idSuffix = outcome === 'updated' ? ` (id: ${id})` : '';
     if (verb !== undefined) terminal.writeOut(`${verb} ${kind} ${name}${idSuffix}\n`);
-    if (outcome === 'left')
+    if (isKeptForRollback)
+      terminal.writeOut(`Keeping ${kind} ${name} for skep stack rollback; skep ${kind} rm removes it\n`);
+    else if (outcome === 'left')
       terminal.writeError(
         `Warning: the ${kind} ${name} is no longer in the stack file; skep stack deploy --prune or skep ${kind} rm removes it\n`,
       );
@@ -322,7 +324,7 @@ export function changesOfParts(
   services: readonly Service[],
   planned: readonly ServiceSpec[],
 ): readonly StackChange[] {
-  const changed = parts.filter(({ outcome }) => outcome !== 'unchanged');
+  const changed = parts.filter((part) => part.outcome !== 'unchanged' && !part.isKeptForRollback);
   return changed.map(({ kind, id, name: part, outcome }) => {
     const before = services.find((service) => service.id === id)?.spec;
     const after = kind === 'service' ? planned.find((spec) => spec.name === part) : undefined;

@@ -9,6 +9,7 @@ import { scheduleOf } from '../../../lib/schedules/schedule.ts';
 import { withReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isHeldBack } from '../../../lib/services/deploy-commands.ts';
 import { fileIdOf, filesOfSpec } from '../../../lib/services/file-versions.ts';
+import { REFERENCES } from '../../../lib/services/references.ts';
 import { hasFailed } from '../../../lib/services/restart-rule.ts';
 import {
   containerNamed,
@@ -431,12 +432,16 @@ export function leftoverFiles(
     ({ kind, spec }) => !requested.has(`${kind} ${spec.name.toLowerCase()}`),
   );
   const keptIds = prune && remaining.length > 0 ? secretsOfPast(view, name) : new Set();
+  const isUsed = (id: string) =>
+    draft.view.servicesBy.referringTo('secret', id).some(({ spec }) => REFERENCES.secret(spec).includes(id));
   return remaining.map((file) => {
     const { kind, id, spec } = file;
     const part = { kind, id: fileIdOf(id), name: spec.name };
     if (!prune) return { ...part, outcome: 'left' };
     const users = [...draft.view.servicesBy.referringTo(kind, part.id), ...usersOfObject(draft.view, file)];
-    if (users.length > 0 || keptIds.has(part.id)) return { ...part, outcome: 'unchanged' };
+    if (keptIds.has(part.id) && !isUsed(part.id))
+      return { ...part, outcome: 'left', isKeptForRollback: true };
+    if (users.length > 0) return { ...part, outcome: 'unchanged' };
     draft.add(removalOf(draft.view, file));
     return { ...part, outcome: 'removed' };
   });

@@ -87,12 +87,12 @@ describe('the secrets and configs of a stack', () => {
     assert.deepEqual(await deploy(shop(without, [])), ['service shop_web updated', 'secret shop_key left']);
     assert.deepEqual(await deploy(shop(without, [], true)), [
       'service shop_web unchanged',
-      'secret shop_key unchanged',
+      'secret shop_key left',
     ]);
     await deploy(shop(without, [secret('shop_unused', 'mine')]));
     assert.deepEqual(await deploy(shop([], [], true)), [
       'service shop_web removed',
-      'secret shop_key unchanged',
+      'secret shop_key left',
       'secret shop_unused removed',
     ]);
   });
