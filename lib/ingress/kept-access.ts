@@ -40,9 +40,10 @@ import {
   withRoutesOf,
 } from './mixed-routes.ts';
 import { hostsCovering } from './priorities.ts';
-import { leakingHosts, renamedDomain } from './renamed-hosts.ts';
+import { exposingHosts } from './renamed-hosts.ts';
 import type { RouteTable } from './route-table.ts';
 import { listOf, type Options, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
+import { replacementsOf, sitesIn, withoutLeakingSites, withRemainingAccess } from './withdrawn-access.ts';
 
 type Access = Partial<Pick<RouteSettings, 'users' | 'allowed' | 'login' | 'loginHeaders' | 'middlewares'>>;
 
@@ -51,16 +52,13 @@ function mapAccess(
   spec: ServiceSpec,
   others: readonly ServiceSpec[],
   change: (own: Access, others: readonly Access[], address?: string) => Access,
-  { followsRenames = true } = {},
 ): ServiceSpec {
   const { ingress: own = BLANK_INGRESS } = spec;
   const all = others.flatMap(({ ingress }) => ingress ?? []);
   const routes = own.routes.map((route) => {
-    const namesakes = others.flatMap(({ name, ingress = BLANK_INGRESS }) => {
-      const renamed =
-        followsRenames && name === spec.name && renamedDomain(route, own.routes, ingress.routes);
-      return renamed || ingress.routes.filter((other) => claimOf(other) === claimOf(route));
-    });
+    const namesakes = all
+      .flatMap((ingress) => ingress.routes)
+      .filter((other) => claimOf(other) === claimOf(route));
     const changed = change(
       route.settings ?? {},
       namesakes.flatMap(({ settings }) => settings ?? []),
@@ -219,21 +217,16 @@ function withLoginsOf(model: ServiceSpec, spec: ServiceSpec): ServiceSpec {
 function withGuardSettingsOf(model: ServiceSpec, spec: ServiceSpec): ServiceSpec {
   if (!isWebService(spec)) return spec;
   const labels = withMiddlewaresOf(model.labels, spec.labels);
-  return mapAccess(
-    { ...spec, labels },
-    [model],
-    (own, [other = {}]) => {
-      const { users = [], allowed = [], login, loginHeaders, middlewares } = other;
-      const items = [...new Set([...(own.middlewares?.items ?? []), ...(middlewares?.items ?? [])])];
-      return {
-        ...(users.length > 0 && !own.users?.length && { users }),
-        ...(allowed.length > 0 && !own.allowed?.length && { allowed }),
-        ...(login && own.login === undefined && { login, ...(loginHeaders && { loginHeaders }) }),
-        ...(middlewares && { middlewares: { items } }),
-      };
-    },
-    { followsRenames: false },
-  );
+  return mapAccess({ ...spec, labels }, [model], (own, [other = {}]) => {
+    const { users = [], allowed = [], login, loginHeaders, middlewares } = other;
+    const items = [...new Set([...(own.middlewares?.items ?? []), ...(middlewares?.items ?? [])])];
+    return {
+      ...(users.length > 0 && !own.users?.length && { users }),
+      ...(allowed.length > 0 && !own.allowed?.length && { allowed }),
+      ...(login && own.login === undefined && { login, ...(loginHeaders && { loginHeaders }) }),
+      ...(middlewares && { middlewares: { items } }),
+    };
+  });
 }
 
 /** A path that comes back opens nothing of another service's wider route, because it leads to other tasks. */
@@ -294,6 +287,22 @@ function opens(rollback: Rollback, handover: Handover): boolean {
   return opensClosedPath(handover) || (last !== undefined && admitsMore(last, after.route));
 }
 
+/** Returns the sites that the service got in place of those which only `earlier` has. */
+function replacementsSince({ today, history, tableWith }: Rollback, earlier: ServiceSpec) {
+  if (today.name !== earlier.name) return [];
+  const sitesOf = (spec: ServiceSpec) => sitesIn(tableWith(spec), [today.name]);
+  return replacementsOf(
+    sitesOf(earlier),
+    sitesOf(today),
+    history.map((spec) => () => sitesOf(spec)),
+  );
+}
+
+function withListsOfToday(rollback: Rollback, version: ServiceSpec): ServiceSpec {
+  const spec = withNewestLists(version, [rollback.today]);
+  return withRemainingAccess(spec, replacementsSince(rollback, spec));
+}
+
 /** Returns an address that comes back with less than its last guards. Nobody answers it today, so it has no handover. */
 function weakerReturn(
   rollback: Rollback,
@@ -317,8 +326,7 @@ function weakerReturn(
     // Its passwords may have been replaced since, under another host name.
     const version = rollback.history.find((one) => lastServed({ ...rollback, history: [one] }, returning));
     const renewed =
-      version &&
-      lastServed({ ...rollback, history: [withNewestLists(version, [rollback.today])] }, returning);
+      version && lastServed({ ...rollback, history: [withListsOfToday(rollback, version)] }, returning);
     return renewed === undefined || admitsMore(renewed, returning.route);
   })?.match;
 }
@@ -368,14 +376,20 @@ export function withTodaysAccess(rollback: Rollback, stored: ServiceSpec): Servi
   if ([today, serving].every((spec) => isSameData(webSettingsOf(spec), webSettingsOf(earlier))))
     return earlier;
   const { spec, closedHosts } = newestLists(earlier, [today, ...history]);
-  const narrowed = isSameData(spec, earlier) ? earlier : spec;
+  const listed = isSameData(spec, earlier) ? earlier : spec;
+  const replacements = replacementsSince(rollback, listed);
+  const narrowed = withRemainingAccess(listed, replacements);
   const guarded = withoutHosts(withTodaysGuards(rollback, narrowed), closedHosts);
   // The other hosts of another service are no new names.
   if (today.name !== earlier.name || !isWebService(earlier)) return guarded;
   const routesWith = (version: ServiceSpec) =>
     rollback.tableWith(version).get(rollback.serviceId)?.web.routes ?? [];
   const withoutLeaks = (result: ServiceSpec) =>
-    withoutHosts(result, leakingHosts(routesWith(narrowed), routesWith(today), routesWith(result)));
+    withoutLeakingSites(
+      withoutHosts(result, exposingHosts(routesWith(narrowed), routesWith(today), routesWith(result))),
+      replacements,
+      rollback.tableWith,
+    );
   const result = withoutLeaks(guarded);
   return hasLostAllSites(earlier, result) ? withoutLeaks(withRoutesOf(today, narrowed)) : result;
 }

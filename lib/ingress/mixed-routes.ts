@@ -1,6 +1,6 @@
 // Edits the domains and routers of a version that returns in a rollback.
 
-import type { Labels, ServiceSpec } from '../domain/objects.ts';
+import type { Labels, ServiceSpec, WebMatch } from '../domain/objects.ts';
 import { claimOf } from './domain.ts';
 import { mapRoutes, withoutDomain } from './domain-moves.ts';
 import {
@@ -58,14 +58,17 @@ function routersOf(spec: ServiceSpec): readonly Router[] {
   }));
 }
 
+export function addressOfMatch({
+  host,
+  path,
+  pathKind,
+}: Pick<WebMatch, 'host' | 'path' | 'pathKind'>): string {
+  return claimOf({ host, path: path.replace(/\/+$/, ''), port: 0, exactPath: pathKind === 'exact' });
+}
+
 /** Spaces give the result the length of `rule`, because that is its priority among all other routes. */
 function ruleWithout(rule: string, taken: readonly string[]): string {
-  const kept = parseRule(rule).matches.filter(
-    ({ host, path, pathKind }) =>
-      !taken.includes(
-        claimOf({ host, path: path.replace(/\/+$/, ''), port: 0, exactPath: pathKind === 'exact' }),
-      ),
-  );
+  const kept = parseRule(rule).matches.filter((match) => !taken.includes(addressOfMatch(match)));
   if (kept.length === 0) return rule;
   const shorter = formatRule(kept);
   const lengthOf = (text: string) => new TextEncoder().encode(text).length;
@@ -91,9 +94,15 @@ export function hostOf(address: string): string {
   return address.replace(/\/.*/s, '');
 }
 
-/** Takes out all addresses at these hosts. Routers that own domains had replaced do not begin to serve by that. */
 export function withoutHosts(spec: ServiceSpec, hosts: readonly string[]): ServiceSpec {
-  const addresses = claimedAddresses(spec).filter((address) => hosts.includes(hostOf(address)));
+  return withoutAddresses(
+    spec,
+    claimedAddresses(spec).filter((address) => hosts.includes(hostOf(address))),
+  );
+}
+
+/** Routers that own domains had replaced do not begin to serve by this. */
+export function withoutAddresses(spec: ServiceSpec, addresses: readonly string[]): ServiceSpec {
   if (addresses.length === 0) return spec;
   const rest = addresses.reduce(withoutDomain, withoutRouters(spec, addresses));
   if (usesLabels(spec) || !usesLabels(rest)) return rest;

@@ -98,7 +98,7 @@ function kindOf(option: string): string {
 type Middleware = (options: OptionReader, context: MiddlewareContext) => readonly WebStep[];
 
 /** Stack files double the dollar sign, and people copy that to the command line. */
-function withSingleDollars(text: string): string {
+export function withSingleDollars(text: string): string {
   return text.replaceAll('$$', '$');
 }
 

@@ -36,6 +36,12 @@ function serviceNamed({ servicesBy }: ServicesAndTasks, name: string): Service |
   return findOneNamed(servicesBy.named(name), ({ spec }) => spec.name, name);
 }
 
+export function awaitsCompletion(spec: ServiceSpec | undefined, name: string): boolean {
+  return (spec?.dependsOn?.items ?? []).some(
+    ({ service, condition }) => condition === 'completed' && isSameName(service, name),
+  );
+}
+
 /** Returns the dependencies that one run meets for good, such as a migration. A schedule has no such run. */
 export function awaitedRuns(view: ServicesAndTasks, { dependsOn }: ServiceSpec): readonly Dependency[] {
   return (dependsOn?.items ?? []).filter(({ service: name, condition }) => {

@@ -6,32 +6,15 @@ import { guardedHandovers } from '../ingress/guarded-requests.ts';
 import { admitsMore, GUARDS, isProtected, withGuardsOf } from '../ingress/guards.ts';
 import { webSettingsOf } from '../ingress/ingress.ts';
 import { newestLists } from '../ingress/kept-access.ts';
-import { commonRequests, covers, isSameAddress, siteOf } from '../ingress/matches.ts';
+import { covers, isSameAddress, siteOf } from '../ingress/matches.ts';
 import { withoutHosts } from '../ingress/mixed-routes.ts';
 import { hostsCovering } from '../ingress/priorities.ts';
+import { protectedBehind } from '../ingress/renamed-hosts.ts';
 import { type RouteTable, routeTable } from '../ingress/route-table.ts';
+import { replacementsOf, sitesIn, withRemainingAccess } from '../ingress/withdrawn-access.ts';
 import { isSameData } from '../same-data.ts';
 import { servesPreviousOnly, specBefore } from './previous-version.ts';
 import { mayServePrevious } from './release.ts';
-
-/** The previous version with the newest lists. */
-interface KeptSpecs {
-  readonly whole: ServiceSpec;
-  /** Without the hosts that admit nobody. */
-  readonly served: ServiceSpec;
-}
-
-/** A cache, because the route table recognizes specifications by their identity. */
-const keptSpecs = new WeakMap<Service, KeptSpecs>();
-
-function keptSpecsOf(service: Service): KeptSpecs {
-  const known = keptSpecs.get(service);
-  if (known !== undefined) return known;
-  const { spec, closedHosts } = newestLists(specBefore(service), [service.spec]);
-  const specs = { whole: spec, served: withoutHosts(spec, closedHosts) };
-  keptSpecs.set(service, specs);
-  return specs;
-}
 
 function routesAt(routes: readonly WebRoute[], match: WebMatch): readonly WebRoute[] {
   return routes.filter(({ matches }) => matches.some((other) => isSameAddress(match, other)));
@@ -97,21 +80,6 @@ function withRoutesFrom(earlier: RouteTable, table: RouteTable, id: string): Rou
   return isSafe ? result : table;
 }
 
-/** Reports whether the pages of `model` that `route` leads to were open to everybody at another host. */
-function isOpenElsewhere(old: readonly WebRoute[], model: WebRoute, route: WebRoute): boolean {
-  const ports = [model.target?.port, route.target?.port];
-  const open = old
-    .filter((one) => !isProtected(one) && ports.includes(one.target?.port))
-    .flatMap(({ matches }) => matches);
-  const guarded = old.filter(isProtected).flatMap(({ matches }) => matches);
-  return model.matches.every((match) =>
-    open.some((other) => {
-      const moved = { ...match, host: other.host, scheme: other.scheme };
-      return covers(other, moved) && guarded.every((one) => commonRequests(one, moved) === undefined);
-    }),
-  );
-}
-
 /** A host that only the new version has leads to the old tasks, so it gets the guards that their pages have elsewhere. */
 function withGuardedNewHosts(earlier: RouteTable, table: RouteTable, id: string): RouteTable {
   const entry = table.get(id);
@@ -119,22 +87,13 @@ function withGuardedNewHosts(earlier: RouteTable, table: RouteTable, id: string)
   const old = (earlier.get(id)?.web.routes ?? []).filter(({ target }) => target !== undefined);
   const hosts = new Set(old.flatMap(({ matches }) => matches.map(({ host }) => host)));
   const isNew = ({ host }: WebMatch) => !hostsCovering(host).some((one) => hosts.has(one));
-  const reaches = (match: WebMatch, { matches }: WebRoute) =>
-    matches.some((other) => {
-      const moved = { ...other, host: match.host, scheme: match.scheme };
-      const takesThem = (one: WebMatch) => one.priority > match.priority && covers(one, moved);
-      return (
-        commonRequests(match, moved) !== undefined &&
-        !entry.web.routes.some((route) => route.matches.some(takesThem))
-      );
-    });
   const rules = new Map(entry.rules);
   const routes = entry.web.routes.flatMap((route) => {
     const added = route.matches.filter(isNew);
-    const guarded = old
-      .filter((model) => isProtected(model) && added.some((match) => reaches(match, model)))
-      .filter((model) => !isOpenElsewhere(old, model, route))
-      .reduce(guardedAlsoLike, route);
+    const guarded = protectedBehind({ ...route, matches: added }, entry.web.routes, old).reduce(
+      guardedAlsoLike,
+      route,
+    );
     if (guarded === route || added.length === route.matches.length) return guarded;
     const [name, rule] = [`${route.name} (new)`, rules.get(route.name)];
     if (rule !== undefined) rules.set(name, rule);
@@ -162,7 +121,7 @@ const lastResults = new WeakMap<
 /** Compares all that a {@link TableOf} may read. Most writes, such as the progress of an update, change none of it. */
 function hasSameRoutes(one: Service, other: Service | undefined): boolean {
   if (one === other) return true;
-  const fields = ['id', 'createdAtMs', 'leavesAtMs', 'spec', 'previousSpec'] as const;
+  const fields = ['id', 'createdAtMs', 'leavesAtMs', 'spec', 'previousSpec', 'inheritedSites'] as const;
   return (
     other !== undefined &&
     fields.every((field) => isSameData(one[field], other[field])) &&
@@ -193,7 +152,10 @@ export function withKeptRoutes(
             services.map((one) => (one === service ? { ...one, spec: version } : one)),
             settings,
           );
-        const { whole, served } = keptSpecsOf(service);
+        const { spec: listed, closedHosts } = newestLists(specBefore(service), [spec]);
+        const sitesOf = (version: ServiceSpec) => sitesIn(tableWith(version), [spec.name]);
+        const whole = withRemainingAccess(listed, replacementsOf(sitesOf(listed), sitesOf(spec)));
+        const served = withoutHosts(whole, closedHosts);
         const kept = servesPreviousOnly(service) ? withRoutesFrom(tableWith(served), result, id) : result;
         return withGuardedNewHosts(tableWith(whole), kept, id);
       },

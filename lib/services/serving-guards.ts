@@ -66,7 +66,7 @@ export function servingSpecOf(service: Service): ServiceSpec {
 }
 
 /** Compares two versions of one service. Routes of others do not count, because they may go at any time. */
-function guardedRoutes(id: string, old: ServiceRoutes, entry: ServiceRoutes): readonly WebRoute[] {
+export function guardedRoutes(id: string, old: ServiceRoutes, entry: ServiceRoutes): readonly WebRoute[] {
   const { routes } = entry.web;
   if (old.web === entry.web) return routes;
   const [from, to] = [new Map([[id, old]]), new Map([[id, entry]])];
@@ -103,7 +103,7 @@ function rankedLike({ before, after }: Handover, route: WebRoute): WebRoute {
   return { ...route, matches };
 }
 
-function withRoutes(entry: ServiceRoutes, routes: readonly WebRoute[]): ServiceRoutes {
+export function withRoutes(entry: ServiceRoutes, routes: readonly WebRoute[]): ServiceRoutes {
   const isSame = routes.every((route, at) => route === entry.web.routes[at]);
   return isSame ? entry : { ...entry, web: { ...entry.web, routes } };
 }

@@ -3,6 +3,7 @@
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import { MAX_CLOCK_SKEW_MS } from '../../lib/defaults.ts';
 import type { Deploy, DeployPart, Node } from '../../lib/domain/objects.ts';
+import { taskPlace } from '../../lib/identifiers.ts';
 import { shortList } from '../../lib/lists.ts';
 import { isHeldBack } from '../../lib/services/deploy-commands.ts';
 import { awaitedParts, hasEnded } from '../../lib/services/deploys.ts';
@@ -16,6 +17,7 @@ import {
   roomForTasks,
 } from '../rules/deploys/last-removals.ts';
 import { historyAround } from '../rules/deploys/new-deploy.ts';
+import { guardedUpdatesOf } from '../rules/deploys/separate-updates.ts';
 import { lastLabelChanges } from '../rules/deploys/shared-guards.ts';
 import {
   createStandings,
@@ -28,6 +30,8 @@ import {
   successionAtMs,
 } from '../rules/deploys/standing.ts';
 import { whyStopped } from '../rules/deploys/stopped-routes.ts';
+import { inheritanceEndings } from '../rules/deploys/successors.ts';
+import { earlierRunLimitMs, earlierRunOf } from '../rules/versions/earlier-run.ts';
 import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
 import { addChanges, createPass, isFull, put, remove, toDecision, waitsUntil, wakeAt } from './pass.ts';
@@ -36,10 +40,16 @@ import { beginTurns, type DeployPass } from './rollout/turns.ts';
 
 /** The limit for a deploy in which nothing is at work, as when a task finds no node. */
 const MAX_IDLE_MS = 60 * MINUTE_MS;
+const USUAL_APPLY_MS = 5_000;
 const MAX_APPLY_MS = MINUTE_MS;
 const MIN_POLL_MS = 20;
+const OTHER_DEPLOYS_POLL_MS = 1_000;
 const MAX_NAMED_FAILURES = 10;
 const MAX_REASON_LENGTH = 2_000;
+const OVERTAKEN = {
+  state: 'replaced',
+  message: 'another deploy began before this one had made its last changes',
+} as const;
 
 function deploysIn(view: StoreView, focus: Focus | undefined): Iterable<Deploy> {
   if (focus?.isWide !== false) return view.deploys.values();
@@ -127,14 +137,16 @@ function advance(scope: DeployPass): void {
   }, startedAtMsOf(deploy) + STABLE_MS);
   const isUnstable = waitsUntil(scope, stableAtMs);
   if (busy.length > 0 || isUnstable) {
-    if (deploy.state !== 'running') put(pass, { ...deploy, state: 'running' });
-    else if (!endsLate(scope, busy) && !isOvertaken(scope)) addChanges(pass, roomForTasks(view, deploy));
+    const { isInLastWait, ...others } = deploy;
+    if (deploy.state !== 'running' || isInLastWait) put(pass, { ...others, state: 'running' });
+    else if (!endsBehindEarlierRun(scope, busy) && !endsLate(scope, busy) && !isOvertaken(scope))
+      addChanges(pass, roomForTasks(view, deploy));
   } else if (those('refused').length > 0) failFor(scope, those('refused'));
   else if (those('awaiting-promotion').length > 0) {
     const { timeoutMs: _, ...unlimited } = deploy;
     if (deploy.state === 'running') put(pass, { ...unlimited, state: 'awaiting-promotion' });
   } else if (those('working').length > 0) endsLate(scope, those('working'));
-  else if (haveSitesPassed(scope)) finish(scope, stableAtMs);
+  else if (haveSitesPassed(scope) && haveGuardedUpdatesPassed(scope)) finish(scope, stableAtMs);
 }
 
 /** Fails the deploy if a renamed site fails its requests. Returns false also while one is watched. */
@@ -154,6 +166,42 @@ function haveSitesPassed(scope: DeployPass): boolean {
     isOver &&= !isWatching;
   }
   return isOver;
+}
+
+/** Like {@link haveSitesPassed}, for the services behind a middleware that the update of one service weakens. */
+function haveGuardedUpdatesPassed(scope: DeployPass): boolean {
+  const { pass, view, context, deploy } = scope;
+  const [part] = deploy.parts;
+  if (deploy.scope !== 'service' || part?.lastLabels === undefined) return true;
+  const { isOpen, failed } = guardedUpdatesOf(view, deploy, context.nowMs);
+  if (view.deploysBy.ofService(part.id).at(-1)?.id !== deploy.id) end(scope, OVERTAKEN);
+  else if (isOpen) {
+    if (!endsLate(scope, [])) wakeAt(pass, context.nowMs + OTHER_DEPLOYS_POLL_MS);
+  } else if (failed.length > 0) {
+    const message = `its middlewares guard service ${shortList(failed)}, whose new version does not serve`;
+    end(scope, {
+      state: 'failed',
+      message,
+      help: 'repair or roll back that service, then repeat this update',
+    });
+  } else return true;
+  return false;
+}
+
+/** Fails the deploy if it has waited too long for a migration of an earlier one, which must not stop halfway. */
+function endsBehindEarlierRun(scope: DeployPass, busy: readonly DeployPart[]): boolean {
+  const { view, deploy } = scope;
+  for (const service of busy.flatMap(({ id }) => view.services.get(id) ?? [])) {
+    const [[task], limitMs] = [earlierRunOf(view, service), earlierRunLimitMs(service)];
+    if (task === undefined || limitMs === 0 || waitsUntil(scope, startedAtMsOf(deploy) + limitMs)) continue;
+    end(scope, {
+      state: 'failed',
+      message: `task ${taskPlace(task)} of an earlier version still runs after ${formatDuration(limitMs)}`,
+      help: `try again when it has ended; skep kill ${taskPlace(task)} stops it halfway`,
+    });
+    return true;
+  }
+  return false;
 }
 
 /** Fails the deploy if its time is over. */
@@ -204,6 +252,7 @@ function nodesOfChanges(view: StoreView, deploy: Deploy): readonly Node[] {
 
 /** Returns the index of the log from which on the nodes have all that the deploy changed. */
 function lastIndexOf(view: StoreView, deploy: Deploy): number {
+  if (deploy.isInLastWait) return deploy.version;
   let index = Math.max(deploy.version, ...nodesOfChanges(view, deploy).map(({ version }) => version));
   for (const { id, change } of awaitedParts(deploy)) {
     if (change === 'unchanged') continue;
@@ -236,22 +285,18 @@ function finish(scope: DeployPass, stableAtMs: number): void {
           `service ${names.get(serviceId)} on node ${nameOf(nodeId)}: ${reason}`,
       );
   if (behind.length > 0) {
-    const changed = [
-      ...[...names.keys()].flatMap((id) =>
-        [view.services.get(id) ?? [], view.tasksOfService(id).slice(-1)].flat(),
-      ),
-      ...nodesOfChanges(view, deploy),
-    ];
-    const waitedMs =
-      context.nowMs - Math.max(stableAtMs, deploy.updatedAtMs, ...changed.map((one) => one.updatedAtMs));
-    if (waitedMs < MAX_APPLY_MS) wakeAt(pass, context.nowMs + Math.max(MIN_POLL_MS, waitedMs / 10));
+    const waitedMs = context.nowMs - Math.max(stableAtMs, deploy.updatedAtMs);
+    if (waitedMs < (deploy.isInLastWait ? MAX_APPLY_MS : USUAL_APPLY_MS))
+      wakeAt(pass, context.nowMs + Math.max(MIN_POLL_MS, waitedMs / 10));
+    // What they lack may be a write of this moment. Their time counts from now, for a state that no longer moves.
+    else if (!deploy.isInLastWait) put(pass, { ...deploy, isInLastWait: true });
     else {
       const message = `node ${shortList(behind.map(nameOf))} has not applied it after ${formatDuration(MAX_APPLY_MS)}`;
       end(scope, { state: 'failed', message, help: 'skep system check on that node, and its log, show why' });
     }
   } else if (describe(refusals).length > 0)
     end(scope, { state: 'failed', message: describe(refusals).join('; ') });
-  else if (hasLastChanges(deploy)) makeLastChanges(scope);
+  else if (hasLastChanges(deploy) || inheritanceEndings(view, deploy).length > 0) makeLastChanges(scope);
   else {
     const away = `not reachable, and without this deploy until they return: node ${shortList(absent.map(nameOf))}`;
     const warnings = [...deploy.warnings, ...describe(unserved), ...(absent.length === 0 ? [] : [away])];
@@ -261,13 +306,10 @@ function finish(scope: DeployPass, stableAtMs: number): void {
 
 function makeLastChanges(scope: DeployPass): void {
   const { pass, view, context, deploy } = scope;
-  if (isOvertaken(scope))
-    end(scope, {
-      state: 'replaced',
-      message: 'another deploy began before this one had made its last changes',
-    });
+  if (isOvertaken(scope)) end(scope, OVERTAKEN);
   else if (hasRemovalsLeft(deploy)) addChanges(pass, lastRemovals(view, deploy));
-  else addChanges(pass, lastLabelChanges(view, deploy, context.nowMs));
+  else if (hasLastChanges(deploy)) addChanges(pass, lastLabelChanges(view, deploy, context.nowMs));
+  else addChanges(pass, [...inheritanceEndings(view, deploy), { kind: 'put', object: deploy }]);
 }
 
 function resultOf({ view, standingOf }: DeployPass, part: DeployPart): NonNullable<DeployPart['result']> {
@@ -293,9 +335,14 @@ function end(scope: DeployPass, result: Pick<Deploy, 'state'> & Partial<Deploy>)
   const unmade = parts.flatMap(({ name, lastLabels }) =>
     lastLabels ? `the middlewares of ${name} let nobody new in, because the deploy has not succeeded` : [],
   );
+  const inherited = parts.flatMap(({ id, name }) =>
+    view.services.get(id)?.inheritedSites && !deploy.rollbackOnFailure && deploy.action === 'deploy'
+      ? `${name} keeps the protection that its sites had at another service, until a deploy of it succeeds`
+      : [],
+  );
   const ended = {
     ...deploy,
-    warnings: [...deploy.warnings, ...unmade],
+    warnings: [...deploy.warnings, ...unmade, ...inherited],
     ...result,
     parts,
     endedAtMs: context.nowMs,

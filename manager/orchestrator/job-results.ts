@@ -1,11 +1,4 @@
-import { MAX_CLOCK_SKEW_MS } from '../../lib/defaults.ts';
-import {
-  type EndedSlot,
-  isWanted,
-  type Service,
-  type Task,
-  type VersionHistory,
-} from '../../lib/domain/objects.ts';
+import { type EndedSlot, isWanted, type Service, type VersionHistory } from '../../lib/domain/objects.ts';
 import { scheduleOf } from '../../lib/schedules/schedule.ts';
 import { awaitedRuns, awaitsRun } from '../../lib/services/dependencies.ts';
 import { isHeldBack } from '../../lib/services/deploy-commands.ts';
@@ -21,7 +14,7 @@ import {
 } from '../../lib/services/version-history.ts';
 import { isSameName } from '../../lib/text/same-name.ts';
 import { createPlacementCheck } from '../rules/placement/placement-check.ts';
-import { earlierRunDeadlineMs, earlierRunOf } from '../rules/versions/earlier-run.ts';
+import { earlierRunOf } from '../rules/versions/earlier-run.ts';
 import { tasksForEndedSlots } from '../rules/versions/ended-slots.ts';
 import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, StoreView } from '../store/store.ts';
@@ -35,26 +28,23 @@ import {
   toDecision,
   waitsUntil,
 } from './pass.ts';
-import { shutDown } from './slots.ts';
 
 /** Docker's client sends a stack service by service, so a migration may arrive this long after the version that needs it. */
 const SAME_DEPLOY_MS = 30_000;
 
 /**
  * Gives a version that a rollback has restored the stored result of its run, while other controllers leave the service
- * alone. Also records for which versions the jobs that they await have run, and limits the wait for an earlier run.
+ * alone. Also records for which versions the jobs that they await have run.
  */
 export const decideJobResults: Decide = (view, context, focus) => {
   const pass = createPass();
   let isWaiting = false;
   for (const id of allServicesToCheck(pass, view, withDependents(view, focus))) {
     const service = view.services.get(id);
-    if (service === undefined) continue;
+    if (service === undefined || earlierRunOf(view, service).length > 0) continue;
     const scope = { pass, view, context, service };
-    const earlierRun = earlierRunOf(view, service);
     const recorded = withLateResult(service, view.tasksOfService(id));
-    if (earlierRun.length > 0) stopOverdue(scope, earlierRun);
-    else if (recorded !== service) put(pass, recorded);
+    if (recorded !== service) put(pass, recorded);
     else if (hasJustReturned(service)) restoreResult(scope);
     else if (awaitsClearance(view, service)) {
       isWaiting = true;
@@ -63,18 +53,6 @@ export const decideJobResults: Decide = (view, context, focus) => {
   }
   return isWaiting ? { ...toDecision(pass), waitsFor: 'anything' } : toDecision(pass);
 };
-
-function stopOverdue(scope: ServicePass, tasks: readonly Task[]): void {
-  const { pass, view, service } = scope;
-  const { nowMs } = scope.context;
-  // A clock was ahead. Any write corrects the time from which the deadline counts.
-  if (service.updatedAtMs > nowMs + MAX_CLOCK_SKEW_MS) put(pass, { ...service, updatedAtMs: nowMs });
-  for (const task of tasks) {
-    if (isFull(pass)) return;
-    const atMs = earlierRunDeadlineMs(view, service, task, nowMs);
-    if (atMs !== undefined && !waitsUntil(scope, atMs)) put(pass, shutDown(task));
-  }
-}
 
 function awaitsClearance(view: StoreView, service: Service): boolean {
   const { spec } = service;

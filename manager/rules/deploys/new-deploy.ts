@@ -3,6 +3,7 @@
 import { newObject } from '../../../lib/domain/new-object.ts';
 import type {
   BuildOrigin,
+  Change,
   Deploy,
   DeployPart,
   DeployRecord,
@@ -31,6 +32,7 @@ import { newestFiles } from '../files/file-users.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { phaseOf } from '../versions/phase.ts';
 import { isUnproven, outcomeOf } from '../versions/service-revisions.ts';
+import { withGuardsForStack } from './shared-guards.ts';
 import { withStoppedRoutes } from './stopped-routes.ts';
 
 /** A deploy comes on top of the limit of a log entry, and both have to fit into a request to etcd. */
@@ -108,7 +110,7 @@ function recordedService(
 ): RecordedService[] {
   const { id, name, change } = part;
   const [stored, next] = [view.services.get(id), serviceAfter(id)];
-  if (stored === undefined) return [{ name, change: 'created' }];
+  if (stored === undefined || change === 'created') return [{ name, change: 'created' }];
   if (change === 'unchanged' && given.length === 0) return [];
   const before = change === 'unchanged' ? stored.spec : workingSpecOf(view, stored);
   if ((change === 'updated' || change === 'unchanged') && next !== undefined)
@@ -248,21 +250,25 @@ export function withDeploy(
   const { service, revision } = result;
   const { id, spec } = service;
   const before = view.services.get(id);
-  if (before !== undefined && isScaling(before.spec, spec)) return outcome;
+  const last = view.deploysBy.ofService(id).at(-1);
+  // A request with the labels that an update still holds may mean to take that update back.
+  const isHolding = last?.scope === 'service' && !hasEnded(last) && last.parts[0]?.lastLabels !== undefined;
+  if (before !== undefined && !isHolding && isScaling(before.spec, spec)) return outcome;
   const isSame = isSameData(before?.spec, spec);
-  if (isSame && before?.updateStatus?.state.endsWith('paused') !== true) {
-    const last = view.deploysBy.ofService(id).at(-1);
+  if (isSame && !isHolding && before?.updateStatus?.state.endsWith('paused') !== true) {
     if (last === undefined || last.state === 'succeeded') return outcome;
     if (!hasEnded(last) && last.scope === 'service' && last.parts[0]?.specVersion === service.specVersion)
       return { changes, result: { ...result, deployId: last.id } };
   }
   const change = before === undefined ? 'created' : 'updated';
+  const guarded = asked.action === 'deploy' ? withGuardsForStack(view, service) : undefined;
   const part: DeployPart = {
     kind: 'service',
     id,
     name: spec.name,
     change: isSame && changes.length === 0 ? 'unchanged' : change,
     ...(revision !== undefined && { revision }),
+    ...(guarded && { lastLabels: { held: guarded.spec.labels, asked: spec.labels } }),
   };
   const stack = stackOf(service) ?? '';
   const deploy = newDeploy(view, context, {
@@ -272,5 +278,17 @@ export function withDeploy(
     parts: [part],
     serviceAfter: () => service,
   });
-  return { changes: withStoredDeploy(changes, deploy), result: { ...result, deployId: deploy.id } };
+  const answer = { ...result, deployId: deploy.id };
+  if (guarded === undefined) return { changes: withStoredDeploy(changes, deploy), result: answer };
+  const held = changes.map(
+    (one): Change =>
+      one.kind === 'put' && one.object.kind === 'service' && one.object.id === id
+        ? { kind: 'put', object: { ...one.object, spec: guarded.spec } }
+        : one,
+  );
+  const warning = `the middlewares of ${spec.name} let more clients in only when the services that use them run their newest versions`;
+  return {
+    changes: withStoredDeploy(held, deploy),
+    result: { ...answer, warnings: [...result.warnings, warning] },
+  };
 }

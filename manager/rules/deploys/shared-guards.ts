@@ -8,6 +8,8 @@ import { labelsOf, replaceLabels } from '../../../lib/ingress/mixed-routes.ts';
 import { listOf, referenceOf, traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { commonRanges } from '../../../lib/network/port-access.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { servingSpecOf } from '../../../lib/services/serving-guards.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
 import { withChanges } from '../../../lib/with-changes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { revisionChanges } from '../versions/service-revisions.ts';
@@ -22,7 +24,8 @@ function middlewaresIn(labels: Labels) {
 
 /** Returns the names of the middlewares that the routes of these services pass, also through the chains of `all`. */
 function namesUsedBy(users: readonly Service[], all: readonly Service[]): ReadonlySet<string> {
-  const references = users.flatMap(({ spec: { labels, ingress } }) => [
+  const specs = users.flatMap((user) => [user.spec, servingSpecOf(user)]);
+  const references = specs.flatMap(({ labels, ingress }) => [
     ...[...(traefikLabelsOf(labels)?.routers.values() ?? [])].flatMap((router) =>
       listOf(router, 'middlewares'),
     ),
@@ -96,6 +99,34 @@ export function withOldGuards(
     const names = [...namesUsedBy(users, storedOf(deployed))];
     const labels = names.reduce((asked, name) => withOldGuard(asked, old, name, isDefined), spec.labels);
     return labels === spec.labels ? [] : { ...service, spec: { ...spec, labels } };
+  });
+}
+
+function othersOnWeb({ servicesBy }: StoreView, service: Service): readonly Service[] {
+  const stack = stackOf(service);
+  return stack === undefined
+    ? []
+    : servicesBy.onWeb().filter((other) => other.id !== service.id && stackOf(other) === stack);
+}
+
+/** Like {@link withOldGuards} for the update of one service, which that of any other in its stack may follow. */
+export function withGuardsForStack(view: StoreView, service: Service): Service | undefined {
+  if (!middlewaresIn(service.spec.labels)?.size) return undefined;
+  return withOldGuards(view, [service, ...othersOnWeb(view, service)], () => true)[0];
+}
+
+/** Returns the services whose routes pass a middleware that the deploy has yet to weaken. */
+export function usersOfHeldGuards(view: StoreView, { parts }: Deploy): readonly Service[] {
+  return parts.flatMap(({ id, lastLabels }) => {
+    const service = view.services.get(id);
+    if (service === undefined || lastLabels === undefined) return [];
+    const isHeld = (name: string) =>
+      !isSameData(
+        labelsOf(middlewaresIn(lastLabels.held)?.get(name)),
+        labelsOf(middlewaresIn(lastLabels.asked)?.get(name)),
+      );
+    const others = othersOnWeb(view, service);
+    return others.filter((other) => [...namesUsedBy([other], [service, ...others])].some(isHeld));
   });
 }
 

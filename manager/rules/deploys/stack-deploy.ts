@@ -17,6 +17,7 @@ import { type DeployRequest, newDeploy } from './new-deploy.ts';
 import { withTurns } from './order.ts';
 import { withOldGuards } from './shared-guards.ts';
 import { createStandings, isStable } from './standing.ts';
+import { withInheritedSites } from './successors.ts';
 
 export interface StackChange extends Omit<DeployRequest, 'serviceAfter'> {
   /** Has the stack as it will be after all removals. */
@@ -157,5 +158,8 @@ export function asDeploy(
     }),
   };
   const stored = withServices(withServices(changes, [...guarded.values()]), waiting);
-  return { changes: withStoredDeploy(stored, ordered), deploy: ordered };
+  const heirs = withInheritedSites(view, stored, [
+    ...new Map([...services, ...guarded.values(), ...waiting].map((one) => [one.id, one])).values(),
+  ]);
+  return { changes: withStoredDeploy(withServices(stored, heirs), ordered), deploy: ordered };
 }

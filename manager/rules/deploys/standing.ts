@@ -11,6 +11,7 @@ import { taskName } from '../../../lib/identifiers.ts';
 import { movingRoutes } from '../../../lib/ingress/domain-moves.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
+import { awaitsCompletion } from '../../../lib/services/dependencies.ts';
 import { awaitedParts, hasEnded } from '../../../lib/services/deploys.ts';
 import { hasFailed } from '../../../lib/services/restart-rule.ts';
 import { taskReason } from '../../../lib/services/task-reason.ts';
@@ -182,10 +183,10 @@ function stableAtMsOf({ spec }: Service, tasks: readonly Task[], isMonitored: bo
 const removingParts = new WeakMap<readonly DeployPart[], boolean>();
 
 /** A new service may be the next version of one that the deploy removes, and no update monitors it. */
-function maySucceedAnother({ action, parts }: Deploy, { specVersion }: DeployPart): boolean {
+function maySucceedAnother({ action, parts }: Deploy, part: DeployPart): boolean {
   const isRemoval = ({ kind, change }: DeployPart) =>
     kind === 'service' && (change === 'pruned' || change === 'removed');
-  if (action !== 'deploy' || specVersion !== 1) return false;
+  if (action !== 'deploy' || (part.specVersion !== 1 && part.change !== 'created')) return false;
   const removes = removingParts.get(parts) ?? parts.some(isRemoval);
   removingParts.set(parts, removes);
   return removes;
@@ -196,7 +197,7 @@ export function successionAtMs(view: StoreView, service: Service): number {
   const deploy = view.deploysBy.ofService(service.id).findLast(({ scope }) => scope === 'stack');
   const part = deploy?.parts.find(({ id }) => id === service.id);
   return deploy && part && maySucceedAnother(deploy, part)
-    ? stableAtMsOf(service, view.tasksOfService(service.id), true)
+    ? Math.max(startedAtMsOf(deploy), stableAtMsOf(service, view.tasksOfService(service.id), true))
     : 0;
 }
 
@@ -210,20 +211,7 @@ export function succeedingSites({ services }: StoreView, deploy: Deploy): readon
     .filter(({ spec }) => ingressOf(spec) !== undefined && spec.update.failureAction !== 'continue');
 }
 
-function namesAwaitedAsCompleted({ services }: StoreView, deploy: Deploy): ReadonlySet<string> {
-  return new Set(
-    awaitedParts(deploy)
-      .flatMap(({ id }) => services.get(id)?.spec.dependsOn?.items ?? [])
-      .flatMap(({ service, condition }) => (condition === 'completed' ? service.toLowerCase() : [])),
-  );
-}
-
-function standingOf(
-  view: StoreView,
-  deploy: Deploy,
-  part: DeployPart,
-  mustComplete: (name: string) => boolean,
-): Standing {
+function standingOf(view: StoreView, deploy: Deploy, part: DeployPart): Standing {
   if (part.refusal !== undefined) return { kind: 'refused', message: part.refusal, help: '' };
   const service = view.services.get(part.id);
   const removed = {
@@ -265,7 +253,11 @@ function standingOf(
   if (release?.state === 'watching' && release.policy.promote === 'manual')
     return { kind: 'awaiting-promotion' };
   if (service.turn !== undefined) return { kind: 'working' };
-  if (!isOneTime && spec.task.restart.condition !== 'any' && tasks.some(isRunning) && mustComplete(spec.name))
+  const mayComplete = !isOneTime && spec.task.restart.condition !== 'any' && tasks.some(isRunning);
+  if (
+    mayComplete &&
+    awaitedParts(deploy).some(({ id }) => awaitsCompletion(view.services.get(id)?.spec, spec.name))
+  )
     return { kind: 'working' };
   return { kind: 'running', stableAtMs: stableAtMsOf(service, tasks, maySucceedAnother(deploy, part)) };
 }
@@ -275,13 +267,8 @@ export type Standings = (part: DeployPart) => Standing;
 /** Returns a function that examines each service once. It is valid until the next change. */
 export function createStandings(view: StoreView, deploy: Deploy): Standings {
   const known = new Map<string, Standing>();
-  let completing: ReadonlySet<string> | undefined;
-  const mustComplete = (name: string): boolean => {
-    completing ??= namesAwaitedAsCompleted(view, deploy);
-    return completing.has(name.toLowerCase());
-  };
   return (part) => {
-    const standing = known.get(part.id) ?? standingOf(view, deploy, part, mustComplete);
+    const standing = known.get(part.id) ?? standingOf(view, deploy, part);
     known.set(part.id, standing);
     return standing;
   };

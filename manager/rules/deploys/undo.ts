@@ -46,6 +46,7 @@ import {
   keptAccessWarnings,
   requireKeptTogether,
   withAccessOfHolders,
+  withAccessOfSuccessors,
   withLastAccess,
   withSomeHost,
 } from '../web/rollback-access.ts';
@@ -323,7 +324,7 @@ function returnService(undoing: Undoing, wanted: ServiceSpec): void {
 
 function returnServices(undoing: Undoing): void {
   const { view, draft, context, members, earlier, parts } = undoing;
-  const specs = [...earlier.services].flatMap(([key, { spec }]) => {
+  const wanted = [...earlier.services].flatMap(([key, { spec }]) => {
     if (spec === undefined) return [];
     const current = members.get(key);
     const settled = leavingRoutes(spec).map(claimOf).reduce(withoutDomain, spec);
@@ -331,6 +332,10 @@ function returnServices(undoing: Undoing): void {
       withTakenProtection(undoing, withTodaysSecrets(view, withNetworks(undoing, settled), current), current),
     );
   });
+  const leaving = [...earlier.services.keys()].flatMap((key) => members.get(key) ?? []);
+  const specs = withAccessOfSuccessors(view, { leaving, pasts: earlier.pasts }, wanted);
+  const said = specs.flatMap((spec, at) => keptAccessWarnings(wanted[at] ?? spec, spec));
+  undoing.warnings.push(...said.filter((warning) => !undoing.warnings.includes(warning)));
   for (const [key, service] of members) {
     if (!earlier.services.has(key) || earlier.services.get(key)?.spec !== undefined) continue;
     const object =

@@ -23,6 +23,7 @@ import type { StoreView } from '../../store/store.ts';
 import { checkInSteps, checkWrite, warningsOf } from '../check/check-write.ts';
 import { describeUsers, usersOfObject } from '../check/users.ts';
 import { asDeploy } from '../deploys/stack-deploy.ts';
+import { withRepeatedRenames } from '../deploys/successors.ts';
 import { createNetworkRule } from '../networks/network-rules.ts';
 import { decideAbout, type Outcome, type RuleContext, type SteppedOutcome, type Steps } from '../rule.ts';
 import { serviceRemoval } from '../services/service-rules.ts';
@@ -294,7 +295,10 @@ export function* deployStackSteps(
         stack: name,
         scope: 'stack',
         action: 'deploy',
-        parts: [...deployParts(all, refusals), ...backupParts(view, backups.changes)],
+        parts: [
+          ...withRepeatedRenames(view, deployParts(all, refusals)),
+          ...backupParts(view, backups.changes),
+        ],
         rollbackOnFailure: request.rollbackOnFailure,
         draft,
         changes,

@@ -1,24 +1,21 @@
 // A migration must not stop halfway, so a change of its service waits for the run that has begun.
 
 import { DEFAULT_UPDATE_DEADLINE_MS } from '../../../lib/defaults.ts';
-import type { Service, ServiceSpec, Task } from '../../../lib/domain/objects.ts';
+import type { Service, Task } from '../../../lib/domain/objects.ts';
 import { taskPlace } from '../../../lib/identifiers.ts';
+import { awaitsCompletion } from '../../../lib/services/dependencies.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { runsOnce } from '../../../lib/services/version-history.ts';
-import { isSameName } from '../../../lib/text/same-name.ts';
-import { formatDuration } from '../../../lib/text/units.ts';
 import type { StoreView } from '../../store/store.ts';
 import { differsBeyondConstraints } from './outdated.ts';
 import { phaseOf } from './phase.ts';
 
 /** The change may also have removed the dependency, so previous specifications count. */
 function isAwaited({ services }: StoreView, name: string): boolean {
-  const awaits = (spec: ServiceSpec | undefined) =>
-    spec?.dependsOn?.items.some(
-      ({ service, condition }) => condition === 'completed' && isSameName(service, name),
-    );
-  return [...services.values()].some(({ spec, previousSpec }) => awaits(spec) || awaits(previousSpec));
+  return [...services.values()].some(
+    ({ spec, previousSpec }) => awaitsCompletion(spec, name) || awaitsCompletion(previousSpec, name),
+  );
 }
 
 function isAtWork({ nodes }: StoreView, { desiredState, status, nodeId, standsInFor }: Task): boolean {
@@ -54,28 +51,14 @@ export function isLastOfEarlierRun(view: StoreView, service: Service, task: Task
   );
 }
 
-/** Returns when such a task is stopped after all; undefined for never. Further deploys do not extend its time. */
-export function earlierRunDeadlineMs(
-  { deploysBy }: StoreView,
-  service: Service,
-  task: Task,
-  nowMs: number,
-): number | undefined {
-  const { deadlineMs = DEFAULT_UPDATE_DEADLINE_MS } = service.spec.update;
-  if (deadlineMs === 0) return undefined;
-  const first = deploysBy
-    .ofService(service.id)
-    .find(({ parts }) =>
-      parts.some(({ id, specVersion = 0 }) => id === service.id && specVersion > task.specVersion),
-    );
-  return Math.min(first?.createdAtMs ?? nowMs, service.updatedAtMs || nowMs) + deadlineMs;
+/** Returns how long a deploy waits for such a task, which then goes on without it; 0 for no limit. */
+export function earlierRunLimitMs({ spec }: Service): number {
+  return spec.update.deadlineMs ?? DEFAULT_UPDATE_DEADLINE_MS;
 }
 
 /** Returns why the service waits; undefined if no earlier run holds it up. */
 export function earlierRunReason(view: StoreView, service: Service): string | undefined {
   const [task] = earlierRunOf(view, service);
   if (task === undefined) return undefined;
-  const { deadlineMs = DEFAULT_UPDATE_DEADLINE_MS } = service.spec.update;
-  const limit = deadlineMs === 0 ? '' : ` up to ${formatDuration(deadlineMs)}`;
-  return `waiting${limit} for the run of an earlier version; skep kill ${taskPlace(task)} ends it`;
+  return `waiting for the run of an earlier version; skep kill ${taskPlace(task)} ends it`;
 }

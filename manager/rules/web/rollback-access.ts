@@ -11,6 +11,12 @@ import { hasLostAllSites, hostOf, withoutHosts } from '../../../lib/ingress/mixe
 import { hostsCovering } from '../../../lib/ingress/priorities.ts';
 import { refusedOnlyIn, routeTable } from '../../../lib/ingress/route-table.ts';
 import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
+import {
+  replacementsOf,
+  sitesIn,
+  withoutLeakingSites,
+  withRemainingAccess,
+} from '../../../lib/ingress/withdrawn-access.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { specBefore, takeBack, withReasons } from '../../../lib/services/previous-version.ts';
 import { mayServePrevious } from '../../../lib/services/release.ts';
@@ -151,6 +157,55 @@ export function withLastAccess(
     requireKeptAccess(overlay.view, holder, kept);
     return withoutHosts(kept, newest.closedHosts);
   }, earlier);
+}
+
+interface StackReturn {
+  /** The services of today that the rollback changes or removes. */
+  readonly leaving: readonly Service[];
+  /** The versions that its services have had since, newest first. */
+  readonly pasts: readonly (readonly ServiceSpec[])[];
+}
+
+/** Returns the earlier versions of a stack without the access that their sites lost on the way to another service. */
+export function withAccessOfSuccessors(
+  view: StoreView,
+  { leaving, pasts }: StackReturn,
+  specs: readonly ServiceSpec[],
+): readonly ServiceSpec[] {
+  if (!specs.some(isWebService)) return specs;
+  const storedAs = ({ name }: ServiceSpec) => leaving.find(({ spec }) => spec.name === name);
+  const put = (spec: ServiceSpec): Change => {
+    const { id = spec.name, createdAtMs = 0 } = storedAs(spec) ?? {};
+    return {
+      kind: 'put',
+      object: { kind: 'service', id, version: 0, createdAtMs, updatedAtMs: 0, spec, specVersion: 1 },
+    };
+  };
+  const changes = [
+    ...leaving.map(({ id }): Change => ({ kind: 'remove', objectKind: 'service', id })),
+    ...specs.map(put),
+  ];
+  const names = [...specs, ...leaving.map(({ spec }) => spec)].map(({ name }) => name);
+  const earlier = sitesIn(routesOf(view, changes), names);
+  const known = new Set(specs.flatMap(claimedAddresses));
+  const past = pasts
+    .flat()
+    .filter((spec) => claimedAddresses(spec).some((address) => !known.has(address)))
+    .map((spec) => () => sitesIn(routesOf(view, [put(spec)]), [spec.name]));
+  const all = replacementsOf(earlier, sitesIn(routesOf(view), names), past);
+  return specs.map((spec) => {
+    const current = storedAs(spec);
+    // The rollback of a service knows its own sites.
+    const replacements = all.filter(
+      ({ ended, begun }) =>
+        ended.some(({ service }) => service === spec.name) &&
+        (current === undefined || begun.some(({ service }) => service !== spec.name)),
+    );
+    const narrowed = withRemainingAccess(spec, replacements);
+    const kept =
+      current === undefined || narrowed === spec ? narrowed : accessKeeperOf(view, current)(narrowed);
+    return withoutLeakingSites(kept, replacements, (one) => closedRoutesOf(view, [...changes, put(one)]));
+  });
 }
 
 /** Returns `guarded`, or if no host of `earlier` may return, the version with the hosts that replaced them. */

@@ -5,6 +5,7 @@ import { holds, mapRoutes, movingRoutes, withoutMove } from '../../../lib/ingres
 import { LOWEST_PRIORITY } from '../../../lib/ingress/own-routes.ts';
 import { type RouteTable, routeTable, type ServiceRoutes } from '../../../lib/ingress/route-table.ts';
 import { whyLabelsUnserved, withoutLabelRoutes } from '../../../lib/ingress/unserved-labels.ts';
+import { withInheritedGuards } from '../../../lib/services/inherited-guards.ts';
 import { withKeptRoutes } from '../../../lib/services/kept-routes.ts';
 import {
   isInAny,
@@ -138,7 +139,8 @@ export function servingRoutesOf(view: StoreView, changes: readonly Change[] = []
 }
 
 function servingTable(services: readonly Service[], settings: IngressSpec | undefined): RouteTable {
-  return withServingGuards(tableOf(servicesAfter(services, []), settings), services, settings);
+  const table = withServingGuards(tableOf(servicesAfter(services, []), settings), services, settings);
+  return withInheritedGuards(table, services, settings);
 }
 
 function withoutUnserved(view: StoreView, table: RouteTable): RouteTable {

@@ -146,6 +146,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['imagePlatforms'],
     ['lookupsFailingSinceMs'],
     ['handedAddresses'],
+    ['inheritedSites'],
     ['turn'],
     ['spec', 'updateGroup'],
     ['previousSpec', 'updateGroup'],

@@ -84,6 +84,7 @@ for (const mode of MODES) {
         );
         shop.starts.length = 0;
         shop.rollBackJob();
+        shop.crash(shop.job());
         shop.wait();
         assert.deepEqual([shop.starts, shop.outcome()], [[], 'settled']);
         shop.migrate('app:2');

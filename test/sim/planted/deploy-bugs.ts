@@ -104,8 +104,8 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
     replacements: [
       {
         module: 'manager/rules/deploys/standing',
-        from: 'mustComplete(spec.name)',
-        to: '!isPlanted && mustComplete(spec.name)',
+        from: 'const mayComplete =',
+        to: 'const mayComplete = !isPlanted &&',
       },
     ],
   },

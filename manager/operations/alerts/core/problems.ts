@@ -7,11 +7,11 @@ import { addressOfClosed, releaseCommand } from '../../../../lib/ingress/closed-
 import { listRoutes, obstacleFor, unreachableServices } from '../../../../lib/ingress/route-list.ts';
 import { whyLabelsUnserved } from '../../../../lib/ingress/unserved-labels.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
+import { awaitsCompletion } from '../../../../lib/services/dependencies.ts';
 import { isCommandJob } from '../../../../lib/services/deploy-commands.ts';
 import { failureText, lastRequested, standingFailure } from '../../../../lib/services/deploy-results.ts';
 import { isScaledToZero, labelOwner } from '../../../../lib/services/own-proxies.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
-import { isSameName } from '../../../../lib/text/same-name.ts';
 import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { volumeLabel } from '../../../rules/volumes/node-volumes.ts';
 import { waysOut, whyLost } from '../../../rules/volumes/volume-places.ts';
@@ -176,14 +176,6 @@ function stackCondition(view: StoreView, stack: string, others: readonly Conditi
   };
 }
 
-function isAwaitedAsCompleted({ services }: StoreView, name: string): boolean {
-  return [...services.values()].some(({ spec }) =>
-    spec.dependsOn?.items.some(
-      ({ service, condition }) => condition === 'completed' && isSameName(service, name),
-    ),
-  );
-}
-
 /** A failed deploy explains the versions that it kept from starting, and why its migration has no task. */
 function withDeployAsCause(view: StoreView, condition: Condition): Condition {
   const { kind, serviceId = '', causedBy } = condition;
@@ -191,7 +183,7 @@ function withDeployAsCause(view: StoreView, condition: Condition): Condition {
   if (causedBy !== undefined || deploy?.state !== 'failed' || deploy.scope !== 'stack') return condition;
   const part = deploy.parts.find(({ id }) => id === serviceId);
   const isExplained = part?.isCause
-    ? kind === 'no-tasks' && isAwaitedAsCompleted(view, part.name)
+    ? kind === 'no-tasks' && [...view.services.values()].some(({ spec }) => awaitsCompletion(spec, part.name))
     : kind === 'update-withdrawn' && part?.result === 'old';
   return isExplained ? { ...condition, causedBy: about('stack', deploy.stack).key } : condition;
 }

@@ -17,6 +17,7 @@ import { createFileRule, updateFileRule } from '../../../../manager/rules/files/
 import { findService } from '../../../../manager/rules/find.ts';
 import type { Outcome, RuleContext } from '../../../../manager/rules/rule.ts';
 import { createServiceRule, updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
+import { withClosures } from '../../../../manager/rules/web/closed-path-rules.ts';
 import { applyTransaction } from '../../../../manager/store/core/memory-state.ts';
 import type { StoreView } from '../../../../manager/store/store.ts';
 import { describeNode, firstObjects } from '../../../sim/cluster/objects.ts';
@@ -61,7 +62,7 @@ function nextState({ spec: { container }, status, desiredState }: Task): TaskSta
 }
 
 /** Returns a swarm of two nodes with the real rules and controllers, whose agents do everything at once. */
-export function openShop() {
+export function openShop({ closesPaths = false } = {}) {
   const objects = firstObjects(['n1', 'n2'], { newId, beat: 1 }).map((object) =>
     object.kind === 'node'
       ? {
@@ -76,7 +77,8 @@ export function openShop() {
   /** The images of all containers that have started, with `migrate` before those of commands. */
   const starts: string[] = [];
   const context = () => ({ nowMs: store.nowMs, newId });
-  const commit = (changes: readonly Change[]): number => {
+  const commit = (decided: readonly Change[]): number => {
+    const changes = closesPaths ? withClosures(view, decided) : decided;
     if (changes.length > 0) applyTransaction(state, { changes, proposedAtMs: store.nowMs }, state.index + 1);
     return changes.length;
   };
@@ -121,8 +123,8 @@ export function openShop() {
     view,
     starts,
     /** Lets the running tasks fail. */
-    crash(): void {
-      const running = view.tasksOfService(service().id).filter(({ status }) => status.state === 'RUNNING');
+    crash({ id } = service()): void {
+      const running = view.tasksOfService(id).filter(({ status }) => status.state === 'RUNNING');
       const status = { state: 'FAILED', timestampMs: store.nowMs, message: '' } as const;
       commit(
         running.map((task) => ({ kind: 'put', object: { ...task, status, statusAppliedAtMs: store.nowMs } })),

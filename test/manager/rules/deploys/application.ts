@@ -32,8 +32,8 @@ async function requestOf(file: object): Promise<DeployStackRequest> {
 }
 
 /** Returns a swarm for the stack `app`, whose images behave as in {@link openShop}. */
-export function openApplication() {
-  const shop = openShop();
+export function openApplication({ closesPaths = true } = {}) {
+  const shop = openShop({ closesPaths });
   const { view } = shop;
   const wait = () => shop.ask(() => ({ changes: [], result: undefined }));
   const ended = (id = ''): Deploy => {
@@ -61,7 +61,8 @@ export function openApplication() {
     deploy: async (file: object, options: Partial<DeployStackRequest> = {}, by?: Partial<RuleContext>) =>
       ended(shop.ask(await ruleOf(file, options, by)).deployId),
     /** Returns the deploy as it is just under half a minute later. */
-    deployBriefly: async (file: object) => view.deploys.get(shop.ask(await ruleOf(file, {})).deployId ?? ''),
+    deployBriefly: async (file: object, options: Partial<DeployStackRequest> = {}) =>
+      view.deploys.get(shop.ask(await ruleOf(file, options)).deployId ?? ''),
     /** Returns what deploying the file would change. */
     plan: async (file: object) =>
       (await ruleOf(file, {}))(view, { nowMs: 0, newId: () => 'unstored' })

@@ -96,7 +96,7 @@ for (const [form, settings] of Object.entries(MIGRATIONS)) {
       const next = await app.deploy(fileOf('3'));
       assert.deepEqual(app.running(), ['api:1', 'db:slow', 'web:1']);
       const notes = reportDeploy(app.view, next.id).progress.map(({ note }) => note);
-      assert.match(notes.join(), /waiting up to 10m.* skep kill app_migrate\.1 ends it/);
+      assert.match(notes.join(), /waiting for the run .* skep kill app_migrate\.1 ends it/);
       app.endTask('migrate', 'COMPLETE');
       assert.deepEqual([app.stateOf(id), app.stateOf(next.id)], ['replaced', 'succeeded']);
       assert.deepEqual(app.starts, ['migrate db:slow', 'migrate db:3', 'api:3', 'web:3']);
@@ -114,16 +114,21 @@ for (const [form, settings] of Object.entries(MIGRATIONS)) {
       });
     }
 
-    it('stops an earlier run at the deadline, which further deploys do not extend', async () => {
-      const app = await deployed();
-      await app.deploy(fileOf('slow'));
-      for (const tag of ['3', '4']) {
-        assert.equal((await app.deploy(fileOf(tag))).state, 'running');
-        app.moveClock(300_000);
-      }
-      app.wait();
-      assert.deepEqual(app.starts, ['migrate db:slow', 'migrate db:4', 'api:4', 'web:4']);
-    });
+    for (const [how, options] of Object.entries({ '': {}, ' and its rollback': OR_BACK })) {
+      it(`outlasts a later deploy${how} at the deadline`, async () => {
+        const app = await deployed();
+        await app.deploy(fileOf('slow'));
+        const { id } = await app.deploy(fileOf('3'), options);
+        for (let round = 0; round < 2; round++) {
+          app.moveClock(600_000);
+          assert.deepEqual([app.stateOf(id), app.running()], ['failed', ['api:1', 'db:slow', 'web:1']]);
+        }
+        assert.match(app.view.deploys.get(id)?.message ?? '', /app_migrate\.1 .* still runs after 10m/);
+        app.endTask('migrate', 'COMPLETE');
+        assert.deepEqual(app.running(), ['api:1', 'web:1']);
+        assert.equal((await app.deploy(fileOf('3'))).state, 'succeeded');
+      });
+    }
 
     for (const loss of ['down', 'drained']) {
       it(`neither awaits nor repeats an earlier run whose node is ${loss}`, async () => {

@@ -1,25 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { siteOf } from '../../../../lib/ingress/matches.ts';
-import { servedRoutesOf } from '../../../../manager/rules/web/web-routes.ts';
 import { openApplication } from './application.ts';
-
-const user = (name: string, letter = 'a') => `${name}:{SHA}${letter.repeat(27)}=`;
-const [ANN, BOB, EVE, NEW_ANN] = [user('ann'), user('bob'), user('eve'), user('ann', 'b')];
-const at = (address: string, ...users: readonly string[]) => [`${address}:80`, ...users].join(',auth=');
-const own = (...domains: readonly string[]) => ({ 'x-ingress': { domains } });
-const shared = (host: string, ...auth: readonly string[]) => ({ 'x-ingress': { domains: [at(host)], auth } });
-
-function labelled(host: string, middleware: string, ...users: readonly string[]) {
-  const labels = [
-    'traefik.enable=true',
-    'traefik.http.services.web.loadbalancer.server.port=80',
-    `traefik.http.middlewares.${middleware}.basicauth.users=${users}`,
-    `traefik.http.routers.r.rule=Host(\`${host}\`)`,
-    `traefik.http.routers.r.middlewares=${middleware}`,
-  ];
-  return { deploy: { labels } };
-}
+import { ANN, at, BOB, EVE, labelled, NEW_ANN, own, shared, sitesIn } from './sites.ts';
 
 /** The earlier version, the newer one, and the sites afterwards with those whom they admit. */
 const CASES: Record<string, readonly [object, object, readonly string[]]> = {
@@ -54,16 +36,16 @@ const CASES: Record<string, readonly [object, object, readonly string[]]> = {
   'another login': [
     own('a.test:80,login=http://api/all'),
     own('b.test:80,login=http://api/staff'),
-    ['a.test /staff'],
+    ['b.test /staff'],
   ],
   'other users of the domain': [own(at('a.test', ANN)), own(at('b.test', EVE)), ['b.test eve']],
   'other users of the service': [shared('a.test', ANN), shared('b.test', EVE), ['b.test eve']],
   'other users in labels': [labelled('a.test', 'm', ANN), labelled('b.test', 'm', EVE), ['b.test eve']],
-  'fewer users in another form': [shared('a.test', ANN, BOB), own(at('b.test', ANN)), ['b.test ann']],
+  'fewer users in another form': [shared('a.test', ANN, BOB), own(at('b.test', ANN)), ['a.test ann']],
   'fewer users in another middleware': [
     labelled('a.test', 'm', ANN, BOB),
     labelled('b.test', 'n', ANN),
-    ['b.test ann'],
+    ['a.test ann'],
   ],
 };
 
@@ -81,24 +63,7 @@ for (const [when, tag] of [
             web: { image: `web:${version}`, depends_on: ['api'], ...settings },
           },
         });
-        const sites = () => {
-          const { routes = [] } = servedRoutesOf(app.view).get(app.service('web').id)?.web ?? {};
-          const lines = routes
-            .filter(({ target }) => target)
-            .flatMap(({ matches, steps }) => {
-              const admitted = steps.flatMap(
-                ({ password, allow, login }) =>
-                  password?.users.map(({ name, passwordHash }) =>
-                    NEW_ANN.endsWith(passwordHash) ? 'new' : name,
-                  ) ??
-                  allow?.blocks ??
-                  login?.path ??
-                  [],
-              );
-              return matches.map((match) => [siteOf(match), ...admitted].join(' '));
-            });
-          return [...new Set(lines)].sort();
-        };
+        const sites = () => sitesIn(app.view);
         await app.deploy(fileOf('1', earlier));
         await app.deploy(fileOf(tag, newer));
         if (tag === 'unmigrated') assert.deepEqual(sites(), expected);
@@ -118,4 +83,90 @@ it('refuses a rollback if the host of each version opens a page of the other', a
   ])
     await app.deploy({ services: { web: { image: 'web:1', ...settings } } });
   assert.throws(() => app.rollBack(), /cannot be combined/);
+});
+
+/** Like {@link CASES}, for a site that moves from a.test/x to `to`. No result means that it must not return. */
+const movesTo = (to: string): Record<string, readonly [object, object, string?]> => ({
+  'nothing else': [own(at('a.test/x', 'ann:1')), own(at(to, 'ann:1')), 'ann'],
+  'an added user': [own(at('a.test/x', ANN)), own(at(to, ANN, BOB)), 'ann'],
+  'a removed user': [own(at('a.test/x', ANN, BOB)), own(at(to, ANN)), 'ann'],
+  'a new password': [shared('a.test/x', ANN), own(at(to, NEW_ANN)), 'new'],
+  'another middleware': [labelled('a.test/x', 'm', ANN, BOB), labelled(to, 'n', NEW_ANN), 'new'],
+  'fewer clients': [own('a.test/x:80,allow=10.0.0.0/8'), own(`${to}:80,allow=10.1.0.0/16`), '10.1.0.0/16'],
+  'other users': [own(at('a.test/x', ANN)), own(at(to, EVE))],
+  'an allow list instead': [own(at('a.test/x', ANN)), own(`${to}:80,allow=10.1.0.0/16`)],
+});
+
+for (const [name, to] of [
+  ['web', 'b.test/y'],
+  ['web', 'a.test/y'],
+  ['next', 'b.test/x'],
+  ['next', 'b.test/y'],
+] as const) {
+  describe(`a rollback from ${to} of ${name} to a.test/x of web`, () => {
+    for (const [what, [earlier, newer, admitted]] of Object.entries(movesTo(to))) {
+      for (const isGone of [false, true]) {
+        it(`with ${what}${isGone ? ', after the end of the site' : ''}`, async () => {
+          const app = openApplication();
+          await app.deploy({ services: { web: { image: 'web:1', ...earlier } } });
+          await app.deploy({ services: { [name]: { image: 'web:2', ...newer } } }, { prune: true });
+          if (isGone) await app.deploy({ services: { [name]: { image: 'web:3' } } });
+          app.rollBack(1);
+          const returned = sitesIn(app.view).filter((site) => site.startsWith('a.test/x'));
+          assert.deepEqual([returned, app.running()], [admitted ? [`a.test/x ${admitted}`] : [], ['web:1']]);
+        });
+      }
+    }
+  });
+}
+
+for (const [what, earlier, newer, expected] of [
+  [
+    'keeps the host of a path that cannot return',
+    { web: own(at('a.test'), at('a.test/x', ANN)) },
+    { web: own(at('a.test'), at('a.test/y', EVE)) },
+    ['a.test'],
+  ],
+  [
+    'keeps out a user whom another renamed site still admits',
+    { web: own(at('a.test', ANN, BOB)), wiki: own(at('c.test', BOB)) },
+    { next: own(at('b.test', ANN)), docs: own(at('d.test', BOB)) },
+    ['a.test ann', 'c.test bob'],
+  ],
+  [
+    'keeps out a user whom a site lost on its way to another service',
+    { web: own(at('a.test', ANN, BOB)), wiki: {} },
+    { web: {}, wiki: own(at('b.test', ANN)) },
+    ['a.test ann'],
+  ],
+  [
+    'brings back no password that a site lost on its way to another service',
+    { web: own(at('a.test', ANN)), wiki: {} },
+    { web: {}, wiki: own(at('b.test', NEW_ANN)) },
+    [],
+  ],
+  [
+    'brings back all hosts of a stack that has changed its domain',
+    { web: own(at('a.test', 'ann:1')), wiki: own(at('c.test', 'ann:2')) },
+    { web: own(at('b.test', 'ann:1')), wiki: own(at('d.test', 'ann:2')) },
+    ['a.test ann', 'c.test ann'],
+  ],
+] as const) {
+  it(`a rollback ${what}`, async () => {
+    const app = openApplication();
+    for (const sites of [earlier, newer]) {
+      const services = Object.entries(sites).map(([name, site]) => [name, { image: 'web:1', ...site }]);
+      await app.deploy({ services: Object.fromEntries(services) }, { prune: true });
+    }
+    app.rollBack(1);
+    assert.deepEqual(sitesIn(app.view), expected);
+  });
+}
+
+it('a rollback leaves no open route in front of a path that cannot return and is not closed', async () => {
+  const app = openApplication({ closesPaths: false });
+  for (const path of [at('a.test/x', ANN), at('a.test/y', EVE)])
+    await app.deploy({ services: { web: { image: 'web:1', ...own(at('a.test'), path) } } });
+  app.rollBack(1);
+  assert.deepEqual(sitesIn(app.view), []);
 });
