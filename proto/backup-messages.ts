@@ -25,6 +25,8 @@ export type {
   Storage,
   StoredBackup,
   StoredBackupList,
+  StoredFileOrder,
+  StoredFilePiece,
   StoredSwarmBackup,
   SwarmBackupState,
   SwarmBackupsRequest,

@@ -192,7 +192,7 @@ export async function folderBytes(
 ): Promise<number | undefined> {
   if (folders.length === 0) return 0;
   // `du` gets the lowest priority, because it reads the whole disk.
-  const args = ['-n', '19', 'du', '-sx', '--block-size=1', '--null', '--files0-from=-'];
+  const args = ['-n', '19', 'du', '-sxD', '--block-size=1', '--null', '--files0-from=-'];
   const input = folders.join('\0');
   const maxCharacters = input.length + folders.length * LINE_CHARACTERS;
   // Ignore the exit code: `du` fails if files disappear while it runs, but still prints a size.

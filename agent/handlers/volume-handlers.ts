@@ -17,6 +17,9 @@ function toMessage(volume: Volume): VolumeMessage {
   const {
     taskId: _,
     begun: _begun,
+    seen: _seen,
+    backups: _backups,
+    absence: _absence,
     isOfService: _isOfService,
     options = {},
     driver = LOCAL_DRIVER,

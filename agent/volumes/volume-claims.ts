@@ -6,6 +6,7 @@ import { pause } from '../../platform/system-clock.ts';
 import type { PruneVolumesResponse } from '../../proto/messages.ts';
 import type { RpcClient } from '../../proto/rpc.ts';
 import type { volumeBrokerMethods } from '../../proto/services.ts';
+import { newestStampMs } from './core/backup-notes.ts';
 import { hasStorage, isAnonymous, isBeingReceived } from './core/volume-record.ts';
 import type { VolumeWait } from './core/wanted-volume.ts';
 import type { VolumeStore } from './volume-store.ts';
@@ -208,11 +209,21 @@ export function describeVolumes(all: readonly Volume[]): Pick<NodeDescription, '
     ({ name, identity, isOfService }) =>
       identity !== undefined && isOfService === true ? [[name, identity] as const] : [],
   );
+  const absent = complete.flatMap(({ name, absence }) =>
+    absence === undefined ? [] : { name, reason: absence },
+  );
+  const ages = complete.flatMap(({ name, backups }) => {
+    if (backups === undefined) return [];
+    const { newerBackupId } = backups;
+    return { name, stampMs: newestStampMs(backups), ...(newerBackupId && { newerBackupId }) };
+  });
   return {
     volumes: complete.map(({ name }) => name),
     volumeDetails: {
       identities: Object.fromEntries(identities),
       onStorage: complete.filter(hasStorage).map(({ name }) => name),
+      ...(absent.length > 0 && { absent }),
+      ...(ages.length > 0 && { ages }),
     },
   };
 }

@@ -1,14 +1,15 @@
 import type { Labels } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { SNAPSHOT_LABEL } from '../../lib/text/labels.ts';
+import { acceptedNotes, type BackupNotes, NO_NOTES } from './core/backup-notes.ts';
 import { hasStorage, isBeingReceived, type VolumeRecord } from './core/volume-record.ts';
 import type { MakeContent, VolumeFolder } from './volume-folder.ts';
+import { accept, note, requireData } from './volume-presence.ts';
 import {
   createMissing,
   find,
   isUsed,
   removeVolume,
-  requireData,
   runSerially,
   show,
   unmountUnused,
@@ -47,6 +48,7 @@ function requireIdentity({ name, identity }: VolumeRecord, expected: string | un
 async function replace(table: VolumeTable, name: string, record: VolumeRecord): Promise<void> {
   await table.disk.replace(name, record);
   table.records.delete(name);
+  if (name !== record.name) table.absences.delete(name);
   table.records.set(record.name, record);
   table.listeners.call(name, name === record.name);
   if (name !== record.name) table.listeners.call(record.name, true);
@@ -74,7 +76,7 @@ async function startReading(table: VolumeTable, name: string, { identity, reason
       requireIdentity(find(table, name), identity);
       table.readers.add(reader);
       await table.storage.mount(find(table, name));
-      return identify(table, name, false);
+      return { ...(await identify(table, name, false)), mountpoint: await table.disk.realDataFolder(name) };
     });
     return { volume, end };
   } catch (thrown) {
@@ -102,21 +104,40 @@ async function replaceContent(
     });
   }
   requireFree(table, former.name);
+  const sight = await disk.look(record);
+  // The mount would go with the former content, and hide the restored files after the next boot.
+  if (sight.kind === 'folder' && sight.isMountPoint === true) {
+    throw new SkepError(
+      'FAILED_PRECONDITION',
+      `cannot restore volume ${name}: a disk is mounted on its folder`,
+      {
+        help: 'restore into a new volume with --to NAME, and copy the files from there',
+      },
+    );
+  }
+  const { seen: _, ...restored } = { ...record, backups: acceptedNotes(record.backups, table.nowMs()) };
   const formerRecord = { ...asCopy(record), ...former, createdAtMs: table.nowMs() };
   await disk.withTemporary(async (temporary) => {
     await make(temporary);
     // Set `returnsTo` first, so that `finishRestores` can undo the rename after a crash.
     await disk.replace(name, { ...record, returnsTo: name });
     await disk.replace(name, { ...record, name: former.name, returnsTo: name });
-    await disk.create(record, (folder) => disk.moveContent(temporary, folder));
+    await disk.create(restored, (folder) => disk.moveContent(temporary, folder));
     await disk.replace(former.name, formerRecord);
   });
+  table.records.set(name, restored);
+  table.absences.delete(name);
   table.records.set(former.name, formerRecord);
   table.listeners.call(former.name, true);
 }
 
 /** Returns the record of a folder that is set aside, and no longer is the volume of a service. */
-function asCopy({ identity: _, isOfService: _isOfService, ...record }: VolumeRecord): VolumeRecord {
+function asCopy({
+  identity: _,
+  isOfService: _isOfService,
+  backups: _backups,
+  ...record
+}: VolumeRecord): VolumeRecord {
   return record;
 }
 
@@ -124,7 +145,8 @@ function asCopy({ identity: _, isOfService: _isOfService, ...record }: VolumeRec
 async function removeLeftover(table: VolumeTable, existing: VolumeRecord): Promise<void> {
   const { name } = existing;
   // Storage that is not mounted looks empty.
-  const isEmpty = !hasStorage(existing) && (await table.disk.isEmpty(name));
+  const isEmpty =
+    !hasStorage(existing) && existing.seen?.mountPoint === undefined && (await table.disk.isEmpty(name));
   if (!(isBeingReceived(existing) || isEmpty) || isUsed(table, name)) {
     throw new SkepError('ALREADY_EXISTS', `the node already has a volume ${name}`);
   }
@@ -144,6 +166,13 @@ export function volumeContent(table: VolumeTable) {
       serially(name, async () => {
         await requireData(table, name);
         return identify(table, name, true);
+      }),
+    accept: (name: string) => serially(name, () => accept(table, name)),
+    noteBackups: (name: string, change: (notes: BackupNotes) => BackupNotes) =>
+      serially(name, async () => {
+        const record = find(table, name);
+        await note(table, { ...record, backups: change(record.backups ?? NO_NOTES) });
+        table.listeners.call(name, true);
       }),
     /** Lets a volume count as created now, so that no older backup without a lineage counts as one of its own. */
     renew: (name: string) =>

@@ -1,13 +1,15 @@
 import { randomBytes } from 'node:crypto';
-import { chmod, mkdir, opendir, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { chmod, lstat, mkdir, opendir, readdir, readFile, realpath, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { Labels } from '../../lib/domain/objects.ts';
-import { describeError } from '../../lib/errors.ts';
+import { describeError, tryOr } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { nullIfMissing, replaceFile, syncFolder, writeNewFile } from '../../platform/files.ts';
 import { runProgram } from '../../platform/run-program.ts';
+import { isSeenFolder, type Sight, whyAbsent } from './core/data-proof.ts';
 import { encodeVolumeRecord, parseVolumeRecord, type VolumeRecord } from './core/volume-record.ts';
+import { lookAtData, lookAtFolder } from './folder-sight.ts';
 import { isMountPoint, mountVolume, unmountVolume } from './volume-mount.ts';
 
 /**
@@ -30,8 +32,15 @@ export interface VolumeFolder {
   /** Deletes a folder that `detach` returned. After a failure, the next start of the daemon deletes it. */
   discard(path: string): Promise<void>;
   dataFolder(name: string): string;
-  /** Returns what is left of a volume: its record and its data, only its record, or nothing. */
-  whatExists(name: string): Promise<'all' | 'record' | 'nothing'>;
+  /** Returns the names in the folder, which need not be volumes. */
+  names(): Promise<readonly string[]>;
+  /** Returns null if the volume has no record. Throws if that is damaged. */
+  read(name: string): Promise<VolumeRecord | null>;
+  look(record: VolumeRecord): Promise<Sight>;
+  /** Returns why the disk of all volumes seems to be missing. If it `hasVolumes`, notes where it is instead. */
+  whyUnmounted(hasVolumes: boolean): Promise<string | undefined>;
+  /** Returns `dataFolder`, or where it leads if it is a link. */
+  realDataFolder(name: string): Promise<string>;
   isEmpty(name: string): Promise<boolean>;
   /** Fills an empty volume atomically with the folder `data` that `make` creates in a temporary folder. */
   fill(name: string, make: MakeContent): Promise<void>;
@@ -92,7 +101,19 @@ export async function makeEmpty(temporary: string): Promise<void> {
  * because a server that does not answer would block a thread of this process.
  */
 async function isStorageEmpty(path: string): Promise<boolean> {
-  const args = [path, '-mindepth', '1', '-maxdepth', '1', '!', '-name', 'lost+found', '-print', '-quit'];
+  const args = [
+    '-H',
+    path,
+    '-mindepth',
+    '1',
+    '-maxdepth',
+    '1',
+    '!',
+    '-name',
+    'lost+found',
+    '-print',
+    '-quit',
+  ];
   return (await runProgram('find', args, { timeoutMs: LIST_TIMEOUT_MS })) === '';
 }
 
@@ -105,23 +126,55 @@ async function hasNoEntries(path: string): Promise<boolean> {
   }
 }
 
-/** Only lists the folder, because storage that does not answer would block a look at `data` itself. */
-async function whatExists(path: string): ReturnType<VolumeFolder['whatExists']> {
-  const entries = await nullIfMissing(readdir(path));
-  if (entries === null) return 'nothing';
-  return entries.includes('data') ? 'all' : 'record';
+async function namesIn(folder: string): Promise<readonly string[]> {
+  const entries = await readdir(folder, { withFileTypes: true });
+  return entries.flatMap((entry) => (entry.isFile() || entry.name.startsWith('.') ? [] : entry.name));
+}
+
+async function readRecord(folder: string, name: string): Promise<VolumeRecord> {
+  return parseVolumeRecord(name, await readFile(join(folder, name, 'volume.json'), 'utf8'));
+}
+
+async function isLink(path: string): Promise<boolean> {
+  return !(await isMountPoint(path)) && (await lstat(path)).isSymbolicLink();
+}
+
+async function isElsewhere(path: string): Promise<boolean> {
+  return (await isMountPoint(path)) || isLink(path);
+}
+
+/** The note is beside the folder, so that it stays when the disk of the folder is missing. */
+function createMountCheck(folder: string, fstabPath: string): VolumeFolder['whyUnmounted'] {
+  const path = `${folder}.json`;
+  const check = async (hasVolumes: boolean): Promise<string | undefined> => {
+    const text = await nullIfMissing(readFile(path, 'utf8'));
+    const noted: unknown = tryOr(() => JSON.parse(text ?? ''), undefined);
+    const seen = isSeenFolder(noted) ? noted : undefined;
+    const sight = await lookAtFolder(folder, undefined, fstabPath);
+    if (sight.kind === 'unknown') return undefined;
+    const reason = hasVolumes ? undefined : whyAbsent(seen, sight, { needsEntries: false });
+    if (reason === undefined && sight.kind === 'folder' && sight.folder.mountPoint !== seen?.mountPoint) {
+      // A full disk must not stop tasks; the next check writes again.
+      await replaceFile(path, Buffer.from(JSON.stringify(sight.folder))).catch(() => undefined);
+    }
+    return reason;
+  };
+  let last: Promise<unknown> = Promise.resolve();
+  return (hasVolumes) => {
+    const result = last.then(() => check(hasVolumes));
+    last = result.catch(() => undefined);
+    return result;
+  };
 }
 
 async function loadAll(folder: string, log: Log): Promise<readonly VolumeRecord[]> {
   const records: VolumeRecord[] = [];
-  for (const entry of await readdir(folder, { withFileTypes: true })) {
-    if (!entry.isDirectory() || entry.name.startsWith('.')) continue;
+  for (const name of await namesIn(folder)) {
     try {
-      const text = await readFile(join(folder, entry.name, 'volume.json'), 'utf8');
-      records.push(parseVolumeRecord(entry.name, text));
+      records.push(await readRecord(folder, name));
     } catch (thrown) {
       log('warn', 'A volume cannot be read and is ignored.', {
-        volume: entry.name,
+        volume: name,
         error: describeError(thrown),
       });
     }
@@ -130,14 +183,18 @@ async function loadAll(folder: string, log: Log): Promise<readonly VolumeRecord[
 }
 
 /** Opens or creates the folder of volumes (an absolute path), and removes unfinished work of an earlier run. */
-export async function openVolumeFolder(folder: string, log: Log): Promise<VolumeFolder> {
+export async function openVolumeFolder(
+  folder: string,
+  log: Log,
+  fstabPath = '/etc/fstab',
+): Promise<VolumeFolder> {
   const temporaryRoot = join(folder, '.temporary');
   await mkdir(temporaryRoot, { recursive: true, mode: FOLDER_MODE });
   for (const name of await readdir(temporaryRoot)) await removeLeftover(join(temporaryRoot, name), log);
 
   const newTemporary = async (): Promise<string> => {
     const path = join(temporaryRoot, randomBytes(8).toString('hex'));
-    await mkdir(path, { mode: FOLDER_MODE });
+    await mkdir(path, { recursive: true, mode: FOLDER_MODE });
     return path;
   };
   const withTemporary: VolumeFolder['withTemporary'] = async (work) => {
@@ -152,10 +209,15 @@ export async function openVolumeFolder(folder: string, log: Log): Promise<Volume
   return {
     load: () => loadAll(folder, log),
     dataFolder,
-    whatExists: (name) => whatExists(join(folder, name)),
+    realDataFolder: async (name) =>
+      (await isLink(dataFolder(name))) ? realpath(dataFolder(name)) : dataFolder(name),
+    names: () => namesIn(folder),
+    read: (name) => nullIfMissing(readRecord(folder, name)),
+    look: (record) => lookAtData(record, dataFolder(record.name), fstabPath),
+    whyUnmounted: createMountCheck(folder, fstabPath),
     isEmpty: async (name) => {
       const path = dataFolder(name);
-      return (await isMountPoint(path)) ? isStorageEmpty(path) : hasNoEntries(path);
+      return (await isElsewhere(path)) ? isStorageEmpty(path) : hasNoEntries(path);
     },
     withTemporary,
     create: async (record, make = makeEmpty) => {
@@ -200,8 +262,8 @@ export async function openVolumeFolder(folder: string, log: Log): Promise<Volume
     fill: (name, make) =>
       withTemporary(async (temporary) => {
         await make(temporary);
-        if (await isMountPoint(dataFolder(name))) {
-          const args = ['--archive', '--', `${join(temporary, 'data')}/.`, dataFolder(name)];
+        if (await isElsewhere(dataFolder(name))) {
+          const args = ['--archive', '--', `${join(temporary, 'data')}/.`, `${dataFolder(name)}/`];
           await runProgram('cp', args, { timeoutMs: DISK_WORK_TIMEOUT_MS });
           return;
         }
@@ -210,7 +272,14 @@ export async function openVolumeFolder(folder: string, log: Log): Promise<Volume
         await syncFolder(join(folder, name));
       }),
     usedBytes: async (name) => {
-      const args = ['--summarize', '--one-file-system', '--block-size=1', '--', dataFolder(name)];
+      const args = [
+        '--summarize',
+        '--dereference-args',
+        '--one-file-system',
+        '--block-size=1',
+        '--',
+        dataFolder(name),
+      ];
       const output = await runProgram('du', args, { timeoutMs: DISK_WORK_TIMEOUT_MS });
       return Number.parseInt(output, 10) || 0;
     },

@@ -139,7 +139,7 @@ function receiveFolder(
 
 async function identifyVolume(
   { volumes, clock }: VolumeMovesOptions,
-  { name, empty, renews }: IdentifyVolumeRequest,
+  { name, empty, renews, accepts }: IdentifyVolumeRequest,
 ): Promise<IdentifiedVolume> {
   const exists = volumes.list().some((volume) => volume.name === name);
   const former = empty && exists ? nameAside(name, 'former', clock) : '';
@@ -151,6 +151,7 @@ async function identifyVolume(
       `volume ${name} of this node is an incomplete copy from a move`,
     );
   }
+  if (!empty && (renews === true || accepts === true)) await volumes.accept(name);
   if (renews === true) await volumes.renew(name);
   return { identity: (await volumes.identify(name)).identity, former };
 }
@@ -183,7 +184,8 @@ export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
       // The receiver needs the size only to check its free space for the first copy, which is not exclusive.
       const usedBytes = exclusive ? 0 : await volumes.usedBytes(name);
       offers.set(pathOf(name, moveId), { folder: mountpoint, toNodeId });
-      yield { usedBytes, sinceMs, labels, createdAtMs };
+      const { backups } = volumes.inspect(name);
+      yield { usedBytes, sinceMs, labels, createdAtMs, ...(backups && { stampsMs: backups.stampsMs }) };
       await untilAborted(signal);
     } finally {
       offers.delete(pathOf(name, moveId));
@@ -198,7 +200,7 @@ export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
     parts: Pick<VolumeCopy, 'signal' | 'onBytes'>,
   ) {
     const { name, moveId, fromNodeId: nodeId, fromAddress: address, final } = request;
-    const { sinceMs = 0, usedBytes = 0 } = request.offer ?? {};
+    const { sinceMs = 0, usedBytes = 0, stampsMs = {} } = request.offer ?? {};
     const tls = identity();
     const source = { nodeId, address, clusterId: tls.clusterId, tls };
     const path = pathOf(name, moveId);
@@ -223,6 +225,8 @@ export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
       throw new SkepError('DATA_LOSS', `the copy of volume ${name} differs from the original: ${difference}`);
     }
     await programs.syncVolume(folder);
+    if (Object.keys(stampsMs).length > 0)
+      await volumes.noteBackups(name, (notes) => ({ ...notes, stampsMs }));
     return volumes.complete(name, moveId);
   }
 

@@ -7,10 +7,17 @@ import { requireLabels, requireVolumeName } from '../../lib/text/names.ts';
 import { LOCAL_DRIVER, validateVolumeDriver } from '../../lib/validation/volume-driver.ts';
 import { systemRandom } from '../../platform/system-clock.ts';
 import { copyUp } from './copy-up.ts';
-import { isAnonymous, isBeingReceived, isUnfinished, type VolumeRecord } from './core/volume-record.ts';
+import {
+  hasStorage,
+  isAnonymous,
+  isBeingReceived,
+  isUnfinished,
+  type VolumeRecord,
+} from './core/volume-record.ts';
 import type { VolumeUser, WantedVolume } from './core/wanted-volume.ts';
 import { finishRestores, type VolumeContent, volumeContent } from './volume-content.ts';
 import { openVolumeFolder, type VolumeFolder } from './volume-folder.ts';
+import { recheck, recheckAll, requireData, requireDiskOfVolumes } from './volume-presence.ts';
 import {
   createVolumeDrivers,
   createVolumeStorage,
@@ -22,9 +29,7 @@ import {
   find,
   isUsed,
   logLeftover,
-  recheck,
   removeVolume,
-  requireData,
   runSerially,
   show,
   unmountUnused,
@@ -79,7 +84,7 @@ export interface VolumeStore extends VolumeContent {
   release(taskId: string): void;
   /** Removes anonymous volumes of unknown tasks, and unmounts storage without users. */
   dropOrphans(isKnown: (taskId: string) => boolean): Promise<void>;
-  /** Notices the volumes of services that have vanished from the disk. */
+  /** Notices the volumes and data that have vanished from the disks, or have come back. */
   recheck(): Promise<void>;
   /** Returns the users of a volume whose containers were told to stop, and have not ended yet. */
   stoppingUsers(name: string): readonly VolumeUser[];
@@ -94,6 +99,8 @@ export interface VolumeStoreOptions {
   readonly copyBinaryPath: string;
   /** The folder with the executables of drivers; absent = `DRIVER_FOLDER`. */
   readonly driverFolder?: string;
+  /** Absent = /etc/fstab. */
+  readonly fstabPath?: string;
   readonly nowMs: () => number;
   readonly log: Log;
 }
@@ -123,6 +130,8 @@ async function holdVolume(
     });
   }
   await requireData(context, name);
+  const isNew = !anonymous && !context.records.has(name);
+  if (isNew) await requireDiskOfVolumes(context, name);
   const taskId = anonymous ? user.taskId : '';
   const record = await createMissing(
     context,
@@ -140,6 +149,7 @@ async function holdVolume(
       help: 'try again when the copy is complete',
     });
   }
+  if (isNew && hasStorage(record)) await requireData(context, name);
   await context.storage.mount(record, user.secretOf);
   const isShared = usersOf(context, name).some((other) => other.taskId !== user.taskId);
   if (wanted.copiesImage && !isArriving && !isShared && (await context.disk.isEmpty(name))) {
@@ -237,9 +247,10 @@ function methods(context: StoreContext): VolumeStore {
       requireVolumeName(SUBJECT, name);
       validateVolumeDriver(SUBJECT, { name: driver || LOCAL_DRIVER, options });
       requireLabels(SUBJECT, 'labels', labels);
-      const record = await runSerially(context, name, () =>
-        createMissing(context, { name, labels, taskId: '', ...driverOf({ driver, options }) }),
-      );
+      const record = await runSerially(context, name, async () => {
+        if (!context.records.has(name)) await recheck(context, name);
+        return createMissing(context, { name, labels, taskId: '', ...driverOf({ driver, options }) });
+      });
       return show(context, record);
     },
     list: () => [...context.records.values()].map((record) => show(context, record)),
@@ -249,9 +260,10 @@ function methods(context: StoreContext): VolumeStore {
     remove: (name, { force }) =>
       runSerially(context, name, async () => {
         if (force && !context.records.has(name)) return;
-        // The user gets what was asked for if the folder has vanished.
-        if (!(await recheck(context, name)) && !context.records.has(name)) return;
         find(context, name);
+        await recheck(context, name);
+        // The user gets what was asked for if the folder has vanished.
+        if (!context.records.has(name)) return;
         const work = workOn(context, name);
         if (work !== undefined) {
           throw new SkepError('FAILED_PRECONDITION', `remove ${name}: volume is in use: it ${work.reason}`, {
@@ -283,13 +295,7 @@ function methods(context: StoreContext): VolumeStore {
         void runSerially(context, name, () => unmountUnused(context, name));
       await removeAnonymous(context, ({ taskId, name }) => !isKnown(taskId) && !isUsed(context, name));
     },
-    recheck: async () => {
-      for (const { name, isOfService } of [...context.records.values()]) {
-        // A volume that is busy, for example with a restore, is checked the next time.
-        if (isOfService === true && !context.queues.has(name))
-          await runSerially(context, name, () => recheck(context, name));
-      }
-    },
+    recheck: () => recheckAll(context),
     stoppingUsers: (name) => usersOf(context, name).filter(({ isStopping }) => isStopping?.() === true),
     ...volumeContent(context),
     onChange: context.listeners.add,
@@ -298,7 +304,7 @@ function methods(context: StoreContext): VolumeStore {
 
 export async function createVolumeStore(options: VolumeStoreOptions): Promise<VolumeStore> {
   const { folder, driverFolder = DRIVER_FOLDER, log } = options;
-  const disk = await openVolumeFolder(folder, log);
+  const disk = await openVolumeFolder(folder, log, options.fstabPath);
   const drivers = createVolumeDrivers(driverFolder);
   return loadVolumeStore(disk, (save) => createVolumeStorage({ disk, drivers, save, log }), {
     ...options,
@@ -322,6 +328,7 @@ export async function loadVolumeStore(
       records.set(record.name, record);
     }),
     records,
+    absences: new Map(),
     users: new Map(),
     queues: new Map(),
     listeners: createListeners(),

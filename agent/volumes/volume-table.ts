@@ -13,6 +13,8 @@ export interface Volume extends VolumeRecord {
   readonly mountpoint: string;
   /** Names of the tasks that use it. */
   readonly users: readonly string[];
+  /** Why its data is not there. It shows no identity meanwhile, so that managers of all versions count it as lost. */
+  readonly absence?: string;
 }
 
 export type VolumeListener = (name: string, exists: boolean) => void;
@@ -28,6 +30,8 @@ export interface VolumeTable {
   readonly disk: VolumeFolder;
   readonly storage: VolumeStorage;
   readonly records: Map<string, VolumeRecord>;
+  /** Why the data of a volume is not there, by its name. */
+  readonly absences: Map<string, string>;
   /** Users by volume, then by task. */
   readonly users: Map<string, Map<string, VolumeUser>>;
   /** The last queued operation of each volume, by name. */
@@ -73,7 +77,11 @@ export function userNames(table: VolumeTable, name: string): readonly string[] {
 
 export function show(table: VolumeTable, record: VolumeRecord): Volume {
   const mountpoint = table.disk.dataFolder(record.name);
-  return { ...record, mountpoint, users: userNames(table, record.name) };
+  const volume = { ...record, mountpoint, users: userNames(table, record.name) };
+  const absence = table.absences.get(record.name);
+  if (absence === undefined) return volume;
+  const { identity: _, ...withoutIdentity } = volume;
+  return { ...withoutIdentity, absence };
 }
 
 export function find(table: VolumeTable, name: string): VolumeRecord {
@@ -137,6 +145,7 @@ export async function removeVolume(table: VolumeTable, name: string, force = fal
   await table.storage.delete(find(table, name), force);
   const removed = await table.disk.detach(name);
   table.records.delete(name);
+  table.absences.delete(name);
   table.log('info', 'A volume was removed.', { volume: name });
   table.listeners.call(name, false);
   await table.disk.discard(removed);
@@ -150,35 +159,6 @@ export async function unmountUnused(table: VolumeTable, name: string): Promise<v
     const error = describeError(thrown);
     table.log('warn', 'The storage of a volume cannot be unmounted.', { volume: name, error });
   });
-}
-
-/**
- * Compares a volume with the disk, where a user or a failure may have removed it. A volume without its folder is
- * forgotten, and one without its data loses its identity, so that the managers count it as lost. Returns false then.
- */
-export async function recheck(table: VolumeTable, name: string): Promise<boolean> {
-  const record = table.records.get(name);
-  const found = record === undefined ? 'all' : await table.disk.whatExists(name);
-  if (record === undefined || found === 'all') return true;
-  if (found === 'record' && record.identity === undefined) return false;
-  table.log('warn', 'The data of a volume has vanished from the disk.', { volume: name });
-  const { identity: _, ...withoutIdentity } = record;
-  if (found === 'nothing') table.records.delete(name);
-  else table.records.set(name, withoutIdentity);
-  table.listeners.call(name, found !== 'nothing');
-  return false;
-}
-
-/** Throws if the data of a volume has vanished from the disk. */
-export async function requireData(table: VolumeTable, name: string): Promise<void> {
-  if (await recheck(table, name)) return;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
-    `the data of volume ${name} has vanished from the disk of the node`,
-    {
-      help: `restore it from a backup; to go on without it, run skep volume reset ${name} --node NODE for a service, or else skep volume rm ${name}`,
-    },
-  );
 }
 
 /** Returns what is being done with a volume; undefined if nothing is. */

@@ -96,6 +96,8 @@ const PROBLEMS: readonly (readonly [RegExp, ResticProblem])[] = [
   [/invalid lock file|unable to create lock in backend: ciphertext verification failed/, 'damaged-lock'],
   [/no matching ID found/, 'snapshot'],
   [/repository contains errors/, 'damaged'],
+  [/ciphertext verification failed|invalid data returned|not found in (repository|index)/, 'damaged'],
+  [/<data\/\w+>.*(no such file|(file|key) does not exist|too short)/, 'damaged'],
   // S3 says this about an unknown access key.
   [/does not exist in our records/, 'other'],
   [/config file.*(no such file or directory|does not exist)/s, 'missing'],
@@ -216,13 +218,9 @@ export function resticError(stderr: string, to: string): SkepError {
         },
       );
     case 'damaged':
-      return new SkepError(
-        'DATA_LOSS',
-        `the backups in ${to} have missing or damaged files, on which a new one could depend`,
-        {
-          help: 'keep them, since some may still restore, and back up to another folder; restic check shows the damage',
-        },
-      );
+      return new SkepError('DATA_LOSS', `the backups in ${to} have missing or damaged files`, {
+        help: 'others of them may still restore; new ones would share the damage, so back up to another folder; restic check --read-data names the files',
+      });
     case 'other':
       return new SkepError('FAILED_PRECONDITION', `the backup storage ${to} failed: ${reasonOf(stderr)}`, {
         help: 'check that the address and the credentials work on the node that has the volume',

@@ -32,6 +32,12 @@ export function tagValue(snapshot: Snapshot, name: string): string | undefined {
   return tagValues(snapshot, name)[0];
 }
 
+/** Returns the runs after which a volume went back to older data. No rule of retention removes their backups. */
+export function keptRunIds(snapshots: readonly Snapshot[]): ReadonlySet<string> {
+  const named = new Set(snapshots.flatMap((snapshot) => tagValues(snapshot, 'keeps')));
+  return new Set(snapshots.flatMap((snapshot) => tagValues(snapshot, 'run')).filter((id) => named.has(id)));
+}
+
 /** No volume has a name that begins with `_`, so backups of single volumes can share the storage. */
 export const STATE_PATH = '_swarm/state';
 export const IMAGES_PATH = '_swarm/images';

@@ -43,6 +43,7 @@ export const ABILITIES = {
   volumeLabels: 8,
   volumesOfOtherNodes: 8,
 
+  backupProofs: 9,
   closedPaths: 9,
   contextLeases: 9,
   deploys: 9,

@@ -35,6 +35,7 @@ const READS_STORAGE: ReadonlySet<string> = new Set(
   [
     volumeCopiesMethods.findBackups,
     volumeCopiesMethods.readKeyFiles,
+    volumeCopiesMethods.readStoredFile,
     volumeCopiesMethods.restoreVolume,
     swarmCopiesMethods.listRepository,
     swarmCopiesMethods.readSavedFile,

@@ -9,7 +9,7 @@ import {
   lastGoodOf,
   recoveryOf,
 } from '../rules/swarm/recovery.ts';
-import { whyLost } from '../rules/volumes/volume-places.ts';
+import { absenceOn, holdersOf, whyLost } from '../rules/volumes/volume-places.ts';
 import type { Decide, DecisionContext, StoreView } from '../store/store.ts';
 import { addChanges, createPass, type Pass, put, toDecision, wakeAt } from './pass.ts';
 
@@ -59,7 +59,8 @@ function isResting(view: StoreView, { spec }: Backup): boolean {
   if (isStorageSuspended(view, spec.to, spec.volume)) return true;
   if ((spec.during !== 'run' || spec.before !== '') && isSwarmBackupRunning(view)) return true;
   const volume = view.volumes.get(spec.volume);
-  if (volume === undefined) return false;
+  if (volume === undefined)
+    return holdersOf(view, spec.volume).some((node) => absenceOn(node, spec.volume) !== undefined);
   return volume.move !== undefined || volume.hold !== undefined || whyLost(view, volume) !== undefined;
 }
 
@@ -78,12 +79,22 @@ function withCorrectedTime<Of extends Scheduled>(backup: Of, storedMs: number, n
 
 /** Ends the run. If it has failed, the last successful result stays as `lastGood`. */
 export function withResult<Of extends Scheduled>(backup: Of, result: BackupResult): Of {
-  const { run: _run, lastGood: _lastGood, ...others } = backup;
+  const { run: _run, lastGood: _lastGood, verification, ...others } = backup;
+  // A run that began after a failed verification has read all stored data.
+  const isDisproved =
+    result.problem === undefined &&
+    verification?.problem !== undefined &&
+    verification.endedAtMs < result.startedAtMs;
   const lastGood = result.problem === undefined ? undefined : lastGoodOf(backup);
   const { last } = backup;
   const failsAgain = result.problem !== undefined && last?.problem !== undefined;
   const since = failsAgain ? { failingSinceMs: last.failingSinceMs ?? last.endedAtMs } : {};
-  return { ...others, last: { ...result, ...since }, ...(lastGood && { lastGood }) } as Of;
+  return {
+    ...others,
+    last: { ...result, ...since },
+    ...(lastGood && { lastGood }),
+    ...(verification && !isDisproved && { verification }),
+  } as Of;
 }
 
 export function endBackupRun(

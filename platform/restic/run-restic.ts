@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
-import type { Readable } from 'node:stream';
+import type { Readable, Writable } from 'node:stream';
 import {
   problemOf,
   type ResticCommand,
@@ -19,6 +19,7 @@ const PROGRESS_PERIOD_MS = 3 * 60_000;
 /** How long restic gets after SIGINT to remove its locks, before it is killed. */
 const INTERRUPT_TIMEOUT_MS = 10_000;
 const MAX_STDERR_CHARACTERS = 16_384;
+const WITH_MOUNT = ['unshare', '--mount', 'sh', '-c', 'mount --rbind -- "$0" data && exec "$@"'];
 
 /** How restic reaches one repository in a storage. */
 export interface ResticAccess extends ResticCommand {
@@ -33,6 +34,8 @@ export type Message = Readonly<Record<string, unknown>>;
 export interface ResticRun {
   readonly signal: AbortSignal;
   readonly cwd?: string;
+  /** A folder that only restic sees, mounted on `data` in `cwd`. */
+  readonly mountsAsData?: string;
   readonly timeoutMs?: number;
   /** Ends the run as soon as restic reports this problem, instead of letting it try again. */
   readonly endsAt?: ResticProblem;
@@ -42,6 +45,8 @@ export interface ResticRun {
   readonly onErrorMessage?: (message: Message) => void;
   /** Called with the output as it is, in place of `onMessage`. */
   readonly onBytes?: (bytes: Uint8Array) => void;
+  /** Gets the output at its own pace, and stays open. */
+  readonly output?: Writable;
 }
 
 export interface ResticEnd {
@@ -94,18 +99,26 @@ function readMessages(output: Readable, onMessage: NonNullable<ResticRun['onMess
 async function runOnce(
   { args, environment, secrets }: ResticAccess,
   subcommand: readonly string[],
-  { signal, cwd, timeoutMs, endsAt, onMessage, onErrorMessage, onBytes }: ResticRun,
+  { signal, cwd, timeoutMs, endsAt, onMessage, onErrorMessage, onBytes, output, mountsAsData }: ResticRun,
 ): Promise<ResticEnd> {
   if (signal.aborted) throw toCancellation(signal);
   const { PATH, HOME = '/root', TMPDIR } = process.env;
-  const child = spawn('restic', [...args, ...subcommand], {
+  const [program = '', ...words] = [
+    ...(mountsAsData === undefined ? [] : [...WITH_MOUNT, mountsAsData]),
+    'restic',
+  ];
+  const child = spawn(program, [...words, ...args, ...subcommand], {
     env: { PATH, HOME, TMPDIR, LC_ALL: 'C', RESTIC_PROGRESS_FPS: '1', ...environment, ...secrets },
     stdio: ['ignore', 'pipe', 'pipe'],
     cwd,
   });
   let stderr = '';
   let isTimedOut = false;
-  const stop = (): void => interrupt(child);
+  const stop = (): void => {
+    // Output that nobody takes would keep the run open.
+    if (output !== undefined) child.stdout.unpipe(output).resume();
+    interrupt(child);
+  };
   const giveUp = (): void => {
     isTimedOut = true;
     stop();
@@ -114,7 +127,8 @@ async function runOnce(
     stderr = (stderr + text).slice(-MAX_STDERR_CHARACTERS);
     if (endsAt !== undefined && !child.killed && problemOf(stderr) === endsAt) stop();
   });
-  if (onBytes !== undefined) child.stdout.on('data', onBytes);
+  if (output !== undefined) child.stdout.pipe(output, { end: false });
+  else if (onBytes !== undefined) child.stdout.on('data', onBytes);
   else if (onMessage === undefined) child.stdout.resume();
   else readMessages(child.stdout, onMessage);
   if (onErrorMessage !== undefined) readMessages(child.stderr, onErrorMessage);

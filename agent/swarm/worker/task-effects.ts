@@ -13,6 +13,7 @@ import { afterProgress, NO_PROGRESS, progressText } from '../../images/supply/co
 import { containerRequest } from '../../launch/request/container-request.ts';
 import { changedFiles, signalsOf, versionsWanted } from '../../launch/secrets/wanted-files.ts';
 import { parseSignal } from '../../launch/supervisor/core/stop-step.ts';
+import { AbsentDataError } from '../../volumes/core/data-proof.ts';
 import { isBeingReceived } from '../../volumes/core/volume-record.ts';
 import { checkVolumes } from './check-volumes.ts';
 import { beginStop, MAX_WITHDRAWAL_WAIT_MS } from './core/drain-step.ts';
@@ -34,6 +35,9 @@ import {
   taskLogPath,
   type WorkerContext,
 } from './worker-context.ts';
+
+/** How soon a task looks again for the data of its volume. */
+const LOOK_AGAIN_MS = 2_000;
 
 function save(context: WorkerContext, record: TaskRecord): Promise<void> {
   const startedBy = record.startTried ? context.keeperInstance : '';
@@ -107,19 +111,26 @@ async function requireBindsOfMove({ volumes, facts }: WorkerContext, record: Tas
   await checkBinds({ binds: sources.map((source) => ({ source })) });
 }
 
+function waitForData({ clock }: WorkerContext, record: TaskRecord, absent: AbsentDataError): void {
+  record.volumeWait = { reason: describeError(absent), untilMs: clock.nowMs() + LOOK_AGAIN_MS };
+}
+
 async function prepare(context: WorkerContext, record: TaskRecord): Promise<void> {
   try {
-    await obtainImage(context, record);
+    // A task that waits for its data has its image.
+    if (!record.volumeWait?.reason) await obtainImage(context, record);
     if (!isWanted(record)) return;
     await holdVolumes(context, record, context.images.resolve(imageOf(record)));
     await requireBindsOfMove(context, record);
   } catch (thrown) {
     // If the task is no longer wanted, the next step reports that. If the agent is stopping, the task stays as it is.
     if (!isWanted(record) || context.supervisor.isClosed()) return;
+    if (thrown instanceof AbsentDataError) return waitForData(context, record, thrown);
     const error = describeError(thrown);
     const timestampMs = context.clock.nowMs();
     return setStatus(context, record, { state: 'REJECTED', timestampMs, message: 'preparing', error });
   }
+  record.volumeWait = firstVolumeWait(record.task);
   record.stopSignal = stopSignalOf(context, record);
   const timestampMs = context.clock.nowMs();
   return setStatus(context, record, { state: 'READY', timestampMs, message: 'prepared' });
@@ -144,9 +155,10 @@ async function startContainer(
   record.container = await startOrFind(context.executor, request);
 }
 
-function failStart(context: WorkerContext, record: TaskRecord, thrown: unknown): Promise<void> {
+async function failStart(context: WorkerContext, record: TaskRecord, thrown: unknown): Promise<void> {
   // If the network or the keeper is unavailable, retry the step instead of failing the task.
   if (hasCode(thrown, 'UNAVAILABLE')) throw thrown;
+  if (thrown instanceof AbsentDataError) return waitForData(context, record, thrown);
   const error = `starting container failed: ${describeError(thrown)}`;
   const timestampMs = context.clock.nowMs();
   return setStatus(context, record, { state: 'FAILED', timestampMs, message: 'starting', error });

@@ -1,3 +1,4 @@
+import type { Writable } from 'node:stream';
 import type { RepositoryFile } from '../../../lib/backups/repository-files.ts';
 import type { Snapshot } from '../../../lib/backups/snapshots.ts';
 import type { Storage } from '../../../proto/backup-messages.ts';
@@ -37,8 +38,8 @@ export interface Repository {
   /** Reports whether the storage has a repository. Throws if it does not answer, or the key is wrong. */
   exists(): Promise<boolean>;
   create(): Promise<void>;
-  /** Throws DATA_LOSS if a file of the repository is missing, or its lists are damaged. Does not read the data. */
-  check(): Promise<void>;
+  /** Throws DATA_LOSS if a file of the repository is missing, or its lists are damaged. Only `readsData` finds other damage. */
+  check(readsData?: boolean): Promise<void>;
   /** Lets another key open the repository too, or instead of the present one. */
   addKey(key: string, how?: 'too' | 'instead'): Promise<void>;
   /** With `ofVolume`, only those that were made of a volume with this name. */
@@ -49,6 +50,10 @@ export interface Repository {
   saveFiles(pieces: AsyncIterable<FilePiece>, tags: readonly string[]): Promise<Saved>;
   /** Returns the content of a file that `saveFiles` has saved. */
   readFile(id: string, name: string): Promise<readonly Uint8Array[]>;
+  /** Returns restic's type of a path in a backup, such as `file` or `dir`. `/` is the top of the volume. */
+  typeOf(id: string, path: string): Promise<string | undefined>;
+  /** Writes a file, or a tar archive of a folder, and leaves the output open. */
+  dump(id: string, path: string, output: Writable): Promise<void>;
   /** Creates the folder `data` in `temporary`. Throws RESOURCE_EXHAUSTED rather than fill the disk. */
   restore(id: string, temporary: string, verify: boolean): Promise<void>;
   forget(ids: readonly string[]): Promise<void>;

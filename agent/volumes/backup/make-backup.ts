@@ -8,6 +8,7 @@ import type {
   Storage,
   StoredBackupList,
 } from '../../../proto/backup-messages.ts';
+import { NO_NOTES } from '../core/backup-notes.ts';
 import type { Repository, Saved } from './backup-programs.ts';
 import {
   type CopyCall,
@@ -17,14 +18,17 @@ import {
   whileReading,
   withUsers,
 } from './copy-context.ts';
+import { nextStamping, type Stamping, withStamp } from './core/backup-stamps.ts';
 import {
   backupsAmong,
   backupToCompare,
   type CurrentVolume,
   currentVolumeOf,
+  isMarkedEmpty,
   isOfRun,
   listedBackups,
   missingBackupWarning,
+  ownBackups,
   requireOwnRepository,
   snapshotsToRemove,
   suddenlyEmptyError,
@@ -53,6 +57,8 @@ interface OpenBackup extends CopyCall {
   readonly current: CurrentVolume;
   readonly lineage: string;
   readonly labels: Labels;
+  readonly identity: string;
+  readonly stamping: Stamping;
 }
 
 function withOpenBackup(
@@ -73,6 +79,8 @@ function withOpenBackup(
       if (storage.path === undefined) requireOwnRepository(snapshots, storage, order.tags);
       const current = currentVolumeOf(storage, folder);
       const lineage = current.lineage ?? folder.identity;
+      const notes = context.volumes.inspect(volume).backups ?? NO_NOTES;
+      const facts = { storage, snapshots, current, identity: folder.identity, notes };
       return work({
         ...call,
         context,
@@ -83,14 +91,16 @@ function withOpenBackup(
         current,
         lineage,
         labels: folder.labels,
+        identity: folder.identity,
+        stamping: nextStamping(facts, context.clock.nowMs()),
       });
     }),
   );
 }
 
 /** Restic does not store again what its index lists, so a new backup would share the damage of the old ones. */
-async function requireIntactStorage({ repository, snapshots }: OpenBackup): Promise<void> {
-  if (snapshots.length > 0) await repository.check();
+async function requireIntactStorage({ order, repository, snapshots }: OpenBackup): Promise<void> {
+  if (snapshots.length > 0 || order.readsStorage === true) await repository.check(order.readsStorage);
 }
 
 /** Throws unless a backup without files is good: the last one had none either, or the user accepts it. */
@@ -99,6 +109,12 @@ async function requireMayBeEmpty({ order, repository, snapshots, current }: Open
   if (last === undefined) return;
   const { fileCount } = await repository.sizeOf(last.id);
   if (fileCount > 0) throw suddenlyEmptyError(order.volume, last, fileCount);
+}
+
+function alwaysEmptyWarning({ context, order, snapshots, current }: OpenBackup): string | undefined {
+  const isUsed = context.volumes.inspect(order.volume).isOfService === true;
+  if (!isUsed || !ownBackups(snapshots, current).every(isMarkedEmpty)) return undefined;
+  return 'no backup of the volume has ever had a file; check that its service writes to the path where it is mounted';
 }
 
 /** Saves the files of a volume. A partial copy may miss files that change meanwhile. */
@@ -113,6 +129,7 @@ async function save(
     folder,
     tags: [
       ...tagsOf({ runId: order.id, nodeName: context.nodeName, lineage, isPartial, isEmpty }),
+      ...backup.stamping.tags,
       ...(order.tags ?? []),
     ],
     readsAll,
@@ -171,7 +188,7 @@ export async function makeBackup(
   call: CopyCall,
 ): Promise<CopyResult> {
   return withOpenBackup(context, order, call, async (backup) => {
-    const { repository, snapshots, lineage, labels } = backup;
+    const { repository, snapshots, lineage, labels, identity, stamping } = backup;
     const isPrepared = order.before !== '' || order.during !== 'run';
     if (!isPrepared) await requireIntactStorage(backup);
     const earlier = backupsAmong(snapshots).find((candidate) => isOfRun(candidate, order.id));
@@ -180,6 +197,11 @@ export async function makeBackup(
       missesFiles: false,
       ...(await repository.sizeOf(earlier.id)),
     };
+    const { stampMs, isBehind, newerBackupId } = stamping;
+    const noteStamp = () => context.volumes.noteBackups(order.volume, (notes) => withStamp(notes, stamping));
+    // The note comes first, so that a crash does not look like older data. A folder that is behind has to stay so
+    // until a backup names those to keep.
+    if (!isBehind) await noteStamp();
     try {
       made ??= await withUsers(context, order, call.signal, async () => {
         made = await saveFinally(backup);
@@ -192,13 +214,30 @@ export async function makeBackup(
       if (made !== undefined) await repository.forget([made.id]);
       throw thrown;
     }
+    if (isBehind) await noteStamp();
+    const older =
+      newerBackupId && `the data is older than backup ${newerBackupId}, which is kept until you remove it`;
     const { id: backupId, totalBytes, fileCount, missesFiles, skippedFolders = [] } = made;
     // A run that a new leader repeats may have removed the previous backup itself.
     const missing = earlier === undefined ? missingBackupWarning(snapshots, order.expected) : undefined;
-    const warning = [missing, missesFiles ? MISSED_FILES : undefined, skippedFoldersWarning(skippedFolders)]
+    const warning = [
+      older,
+      fileCount === 0 ? alwaysEmptyWarning(backup) : undefined,
+      missing,
+      missesFiles ? MISSED_FILES : undefined,
+      skippedFoldersWarning(skippedFolders),
+    ]
       .filter((text) => text !== undefined)
       .join('; ');
-    return { backupId, totalBytes, fileCount, lineage, labels, ...(warning === '' ? {} : { warning }) };
+    return {
+      backupId,
+      totalBytes,
+      fileCount,
+      lineage,
+      labels,
+      stamp: { identity, stampMs },
+      ...(warning === '' ? {} : { warning }),
+    };
   });
 }
 

@@ -1,5 +1,5 @@
 import { appendFile, lstat, mkdir, writeFile } from 'node:fs/promises';
-import { dirname, join, relative, resolve } from 'node:path';
+import { basename, dirname, join, relative, resolve } from 'node:path';
 import {
   hasRefusedRemoval,
   problemOf,
@@ -40,9 +40,13 @@ function hasVanished(path: string, sinceMs: number): Promise<boolean> {
 }
 
 /** Throws if restic has missed files that are still there. It has the same exit code for those that vanished. */
-async function requireOnlyVanished(paths: readonly string[], folder: string, sinceMs: number): Promise<void> {
+async function requireOnlyVanished(
+  paths: readonly string[],
+  { folder, cwd }: { readonly folder: string; readonly cwd: string },
+  sinceMs: number,
+): Promise<void> {
   const unread: string[] = [];
-  for (const path of paths.map((each) => resolve(dirname(folder), each)))
+  for (const path of paths.map((each) => resolve(folder, relative(join(cwd, 'data'), resolve(cwd, each)))))
     if (!(await hasVanished(path, sinceMs))) unread.push(JSON.stringify(relative(folder, path) || '.'));
   if (unread.length === 0) return;
   throw new SkepError('DATA_LOSS', `the node cannot read ${shortList(unread)} in the volume`, {
@@ -57,9 +61,15 @@ async function otherFileSystemsIn(folder: string, signal: AbortSignal): Promise<
   return found.split('\0').flatMap((line) => /^\d+ (.+)$/s.exec(line)?.[1] ?? []);
 }
 
+interface RepositoryPlace {
+  readonly volume: string;
+  /** A folder for what must not be on disk. */
+  readonly memory: string;
+}
+
 async function save(
   access: ResticAccess,
-  volume: string,
+  { volume, memory }: RepositoryPlace,
   saving: Saving,
   signal: AbortSignal,
 ): Promise<Saved> {
@@ -85,17 +95,22 @@ async function save(
     if (path !== undefined) unread.add(path);
   };
   const skippedFolders = await otherFileSystemsIn(folder, signal);
+  // Backups have their files in `data`, and restic neither follows a link nor renames a folder.
+  const hasOtherName = basename(folder) !== 'data';
+  const cwd = hasOtherName ? join(memory, 'linked') : dirname(folder);
+  if (hasOtherName) await mkdir(join(cwd, 'data'), { recursive: true, mode: 0o700 });
   const sinceMs = Date.now();
   const end = await runResticUnchecked(access, args, {
     signal,
     onMessage,
     onErrorMessage,
-    cwd: dirname(folder),
+    cwd,
+    ...(hasOtherName && { mountsAsData: folder }),
   });
   const missesFiles = end.code === EXIT_SOME_FILES_UNREAD;
   const isUsable = !end.isTimedOut && (end.code === 0 || (missesFiles && mayMissFiles));
   try {
-    if (missesFiles) await requireOnlyVanished([...unread], folder, sinceMs);
+    if (missesFiles) await requireOnlyVanished([...unread], { folder, cwd }, sinceMs);
     if (!isUsable || saved === undefined) throw failureOf(end, access);
     return { ...saved, missesFiles, skippedFolders };
   } catch (thrown) {
@@ -152,6 +167,14 @@ async function requireSpace(
   );
 }
 
+/** Version 0.4.0 saved only the link, if the folder of a volume was one. */
+async function requireFolder(id: string, temporary: string): Promise<void> {
+  if (!(await lstat(join(temporary, 'data'))).isSymbolicLink()) return;
+  throw new SkepError('FAILED_PRECONDITION', `backup ${id.slice(0, 8)} has a link in place of the files`, {
+    help: 'make a new backup',
+  });
+}
+
 async function restore(
   access: ResticAccess,
   { id, temporary, verify }: { readonly id: string; readonly temporary: string; readonly verify: boolean },
@@ -175,7 +198,7 @@ async function restore(
   ];
   try {
     const end = await runResticUnchecked(access, args, { signal: AbortSignal.any([signal, full.signal]) });
-    if (end.code === 0 && !end.isTimedOut) return;
+    if (end.code === 0 && !end.isTimedOut) return await requireFolder(id, temporary);
     throw problemOf(end.stderr) === 'full' ? noSpace('its disk is full', FREE_SPACE) : failureOf(end, access);
   } finally {
     clearInterval(timer);
@@ -194,18 +217,28 @@ async function readFile(access: ResticAccess, id: string, name: string, signal: 
   return pieces;
 }
 
-/** `memory` is a folder for what must not be on disk. */
+async function typeOf(access: ResticAccess, id: string, path: string, signal: AbortSignal) {
+  let type: string | undefined;
+  const onMessage = (message: Message): void => {
+    if (message.path === path) type = String(message.type);
+  };
+  await runRestic(access, ['ls', id, path, '--json', '--no-lock'], { signal, onMessage });
+  return type;
+}
+
 export function resticRepository(
   access: ResticAccess,
-  { volume, memory }: { readonly volume: string; readonly memory: string },
+  place: RepositoryPlace,
   signal: AbortSignal,
 ): Repository {
+  const { memory } = place;
   const opening = { signal, timeoutMs: OPEN_TIMEOUT_MS };
   return {
     exists: () => hasRepository(access, signal),
     create: () => runRestic(access, ['init'], opening),
     // With a lock, that of a failed node would stop all backups for half an hour.
-    check: () => runRestic(access, ['check', '--no-lock'], { signal }),
+    check: (readsData) =>
+      runRestic(access, ['check', '--no-lock', ...(readsData ? ['--read-data'] : [])], { signal }),
     addKey: (key, how = 'too') =>
       withPrivateFolder(memory, async (folder) => {
         await writeFile(join(folder, 'key'), key, { mode: 0o600 });
@@ -218,11 +251,14 @@ export function resticRepository(
         const folder = join(parent, 'data');
         await writePieces(folder, pieces);
         const saving = { folder, tags, readsAll: true, mayMissFiles: false, onProgress: () => undefined };
-        return save(access, volume, saving, signal);
+        return save(access, place, saving, signal);
       }),
     readFile: (id, name) => readFile(access, id, name, signal),
+    typeOf: (id, path) => typeOf(access, id, resolve(`/data${path}`), signal),
+    dump: (id, path, output) =>
+      runRestic(access, ['dump', id, resolve(`/data${path}`), '--no-lock'], { signal, output }),
     sizeOf: (id) => sizeOf(access, id, signal),
-    save: (saving) => save(access, volume, saving, signal),
+    save: (saving) => save(access, place, saving, signal),
     restore: (id, temporary, verify) => restore(access, { id, temporary, verify }, signal),
     forget: (ids) => forget(access, ids),
     prune: () => runRestic(access, ['prune'], { signal }),

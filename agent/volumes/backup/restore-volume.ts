@@ -14,6 +14,7 @@ import {
 } from './copy-context.ts';
 import {
   backupsAmong,
+  type CurrentVolume,
   choiceWarning,
   findBackup,
   isMarkedEmpty,
@@ -37,6 +38,21 @@ async function firstWithFiles(
   return candidates[0];
 }
 
+export async function chooseBackup(
+  repository: Repository,
+  snapshots: readonly Snapshot[],
+  {
+    storage,
+    backupId,
+    current,
+  }: { readonly storage: Storage; readonly backupId: string; readonly current: CurrentVolume },
+): Promise<{ readonly chosen: Snapshot; readonly warning?: string | undefined }> {
+  if (backupId !== '') return { chosen: findBackup(backupsAmong(snapshots), backupId) };
+  const chosen = await firstWithFiles(repository, restoreCandidates(snapshots, current));
+  if (chosen === undefined) throw noBackupError(storage);
+  return { chosen, warning: choiceWarning(snapshots, current, chosen) };
+}
+
 function fillFromBackup(
   context: CopyContext,
   storage: Storage,
@@ -47,13 +63,8 @@ function fillFromBackup(
   const current = currentVolumeIn(context, storage);
   return (temporary) =>
     withSnapshots(context, storage, signal, async (snapshots, repository) => {
-      const chosen =
-        backupId === ''
-          ? await firstWithFiles(repository, restoreCandidates(snapshots, current))
-          : findBackup(backupsAmong(snapshots), backupId);
-      if (chosen === undefined) throw noBackupError(storage);
+      const { chosen, warning } = await chooseBackup(repository, snapshots, { storage, backupId, current });
       await repository.restore(chosen.id, temporary, verify);
-      const warning = backupId === '' ? choiceWarning(snapshots, current, chosen) : undefined;
       const lineage = lineageOf(chosen);
       return {
         backupId: chosen.id,

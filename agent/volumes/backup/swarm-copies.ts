@@ -20,13 +20,13 @@ const SNAPSHOTS_PER_MESSAGE = 100;
 
 async function prepareRepository(
   { programs }: CopyContext,
-  { storage, nodeKey, checks, adopts = false }: PrepareOrder,
+  { storage, nodeKey, checks, readsStorage, adopts = false }: PrepareOrder,
   { signal }: CopyCall,
 ): Promise<CopyResult> {
   if (nodeKey !== '') await pairKeys(programs, { storage, nodeKey, adopts }, signal);
   await programs.withRepository(storage, signal, async (repository) => {
     if (nodeKey === '' && !(await repository.exists())) await repository.create();
-    else if (checks) await repository.check();
+    else if (checks) await repository.check(readsStorage);
   });
   return {};
 }

@@ -13,6 +13,7 @@ import {
 } from './copy-context.ts';
 import { findBackups, makeBackup, prepareBackup, removeBackups } from './make-backup.ts';
 import { pairKeysOfVolume } from './pair-keys.ts';
+import { readStoredFile } from './read-stored-file.ts';
 import { restoreVolume } from './restore-volume.ts';
 import { type SavedImages, swarmCopies } from './swarm-copies.ts';
 import { openSystemPrograms } from './system-programs.ts';
@@ -75,6 +76,7 @@ export async function createVolumeCopies(options: VolumeCopiesOptions): Promise<
     },
     writeKeyFiles: (storage, call) =>
       withProgress(context, call, ({ signal }) => programs.writeKeyFiles(storage, signal).then(() => ({}))),
+    readStoredFile: (order, { signal }) => readStoredFile(context, order, signal),
     restoreVolume: (order, call) => withProgress(context, call, (run) => restoreVolume(context, order, run)),
     copyVolume: (order, call) => withProgress(context, call, (run) => copyVolume(context, order, run)),
     findSnapshots: async ({ reference }) => ({ snapshots: snapshotsOf(context, reference) }),

@@ -1,6 +1,8 @@
 import type { Labels } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { ANONYMOUS_VOLUME_LABEL } from '../../../lib/text/labels.ts';
+import { type BackupNotes, isBackupNotes } from './backup-notes.ts';
+import { isSeenFolder, type SeenFolder } from './data-proof.ts';
 
 /** The content of `volume.json`. */
 export interface VolumeRecord {
@@ -25,6 +27,9 @@ export interface VolumeRecord {
   readonly isComplete?: boolean;
   /** Set during a restore: the volume's original name, which it gets back after a crash if that name is free. */
   readonly returnsTo?: string;
+  /** The folder in which the node last found the data. */
+  readonly seen?: SeenFolder;
+  readonly backups?: BackupNotes;
 }
 
 /** Reports whether a volume is still being copied to this node. */
@@ -91,6 +96,8 @@ export function parseVolumeRecord(name: string, text: string): VolumeRecord {
     ...(typeof driver === 'string' ? { driver } : {}),
     ...(begun === undefined ? {} : { begun }),
     ...(typeof moveId === 'string' ? { moveId, isComplete: isComplete === true } : {}),
+    ...(isSeenFolder(value.seen) ? { seen: value.seen } : {}),
+    ...(isBackupNotes(value.backups) ? { backups: value.backups } : {}),
     ...(typeof returnsTo === 'string' ? { returnsTo } : {}),
   };
 }

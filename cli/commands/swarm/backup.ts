@@ -20,6 +20,7 @@ import type {
   StoredSwarmBackup,
   SwarmBackupState,
   SwarmCoverage,
+  SwarmRestoreState,
   SwarmSource,
 } from '../../../proto/backup-messages.ts';
 import { type Context, NO_TIMEOUT } from '../../context.ts';
@@ -31,14 +32,13 @@ import { addListOption, addListOptions, type ListOptions } from '../options.ts';
 import {
   addCredentialOptions,
   addScheduleOptions,
-  firstStoredColumns,
   NOT_SAVED,
   printNewKey,
   printNextTime,
   readCredentials,
-  SCHEDULE_COLUMNS,
   scheduleSettings,
 } from '../volume/backup.ts';
+import { firstStoredColumns, SCHEDULE_COLUMNS, verifiedColumn } from '../volume/backup-columns.ts';
 import { copiedLine, untilDone } from '../volume/volume-progress.ts';
 import { readKeyInput } from './unlock.ts';
 
@@ -297,19 +297,27 @@ async function remove(context: Context, ids: readonly string[], flags: Flags): P
   context.terminal.writeOut(ids.map((id) => `${id}\n`).join(''));
 }
 
-function lastText({ run, last, lastGood, progress, isSuspended }: SwarmBackupState, nowMs: number): string {
+function lastText(
+  { spec, run, last, lastGood, progress, isSuspended }: SwarmBackupState,
+  nowMs: number,
+  restore?: SwarmRestoreState,
+): string {
   if (isSuspended) return 'suspended until skep swarm take-over';
   const good = last?.problem === undefined ? last : lastGood;
   const goodOne =
     good === undefined ? 'none has succeeded' : `the last good one ${formatAgo(good.endedAtMs, nowMs)}`;
   if (run !== undefined) return `${progressLine(progress)} (${goodOne})`;
-  if (last === undefined) return 'none yet';
+  // The state in a backup is older than the result of that backup.
+  if (last === undefined)
+    return restore?.from === spec.to
+      ? `${restore.backupId.slice(0, 8)}, which was restored here`
+      : 'none yet';
   const ago = formatAgo(last.endedAtMs, nowMs);
   if (last.problem !== undefined) return `failed ${ago} (${goodOne}): ${last.problem}`;
   return last.warning === undefined ? ago : `${ago}: ${last.warning}`;
 }
 
-function statusColumns(nowMs: number): readonly Column<SwarmBackupState>[] {
+function statusColumns(nowMs: number, restore?: SwarmRestoreState): readonly Column<SwarmBackupState>[] {
   const flagOf = (setting: string) =>
     Object.entries(VOLUME_FLAGS).find(([, value]) => value === setting)?.[0];
   return [
@@ -322,14 +330,17 @@ function statusColumns(nowMs: number): readonly Column<SwarmBackupState>[] {
           .map(([name, setting]) => `${flagOf(setting)} ${name}`)
           .join(', ') || 'all',
     },
-    { title: 'LAST BACKUP', field: 'Last', cell: (backup) => lastText(backup, nowMs) },
+    { title: 'LAST BACKUP', field: 'Last', cell: (backup) => lastText(backup, nowMs, restore) },
+    verifiedColumn(nowMs),
   ];
 }
 
 async function status(context: Context, options: ListOptions): Promise<void> {
   const { terminal } = context;
   const { backups, restore, rehearsalSinceMs } = await context.control().getRecovery({});
-  terminal.writeOut(formatList(statusColumns(terminal.nowMs()), backups, options, ({ spec }) => spec.to));
+  terminal.writeOut(
+    formatList(statusColumns(terminal.nowMs(), restore), backups, options, ({ spec }) => spec.to),
+  );
   if (restore !== undefined && restore.phase !== 'done') {
     const state =
       restore.problem === undefined ? progressLine(restore.progress) : `failed: ${restore.problem}`;

@@ -6,21 +6,19 @@ import { formatRetention, KEEP_ALL, parseRetention } from '../../../lib/backups/
 import type { BackupSpec } from '../../../lib/domain/objects.ts';
 import { ensureError, SkepError } from '../../../lib/errors.ts';
 import { stepWarnings } from '../../../lib/schedules/cron.ts';
-import { formatAgo, formatByteSize, HOUR_MS } from '../../../lib/text/units.ts';
-import type {
-  BackupReference,
-  BackupState,
-  StoredBackup,
-  SwarmBackupState,
-} from '../../../proto/backup-messages.ts';
+import { formatByteSize, HOUR_MS } from '../../../lib/text/units.ts';
+import type { BackupReference, BackupState, SwarmBackupState } from '../../../proto/backup-messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
-import { agoColumn, type Column, formatList } from '../../format/list.ts';
+import { formatList } from '../../format/list.ts';
+import { untilInterrupted } from '../../terminal.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { readUserText } from '../../user-file.ts';
 import { awaitDone, type OperationState } from '../await-done.ts';
+import { checkOutput, requireRegularFile, writeArchive } from '../image/archives.ts';
 import { addListOptions, type ListOptions } from '../options.ts';
 import { readKeyInput } from '../swarm/unlock.ts';
+import { settingsColumns, storedColumns, VOLUME_COLUMNS } from './backup-columns.ts';
 import { addDuringOptions, copiedLine, duringFlag, printRestored, untilDone } from './volume-progress.ts';
 
 type ScheduleSettings = Pick<BackupSpec, 'schedule' | 'timeZone' | 'keep' | 'secret'>;
@@ -183,6 +181,7 @@ export function addBackup(parent: SkepCommand, context: Context): void {
   backup.action((volume: string, flags: Flags) => backUp(context, volume, flags));
   addBackupList(backup, context);
   addStoredBackups(backup, context);
+  addGetFile(backup, context);
   addBackupCancel(backup, context);
   addBackupKey(backup, context);
 }
@@ -266,6 +265,35 @@ async function restore(
   if (fileCount === 0) context.terminal.writeError(`Warning: backup ${backupId.slice(0, 8)} is empty.\n`);
 }
 
+function addGetFile(parent: SkepCommand, context: Context): void {
+  const { terminal } = context;
+  const getCommand = parent
+    .command('get')
+    .description('Get one file out of a backup, or a folder as a tar archive')
+    .argument('<volume>')
+    .argument('<path>', 'Path from the top of the volume')
+    .argument(...BACKUP_ID)
+    .option('-o, --output <file>', 'Write to a file instead of standard output')
+    .option(...FROM)
+    .option(...READER);
+  addAccessOptions(getCommand);
+  getCommand.action(async (volume: string, path: string, id: string | undefined, flags: Flags) => {
+    const output = textFlag(flags, 'output');
+    if (output !== undefined) await requireRegularFile(output);
+    const request = { backup: await referenceOf(volume, flags), id: id ?? '', path };
+    async function* pieces(signal: AbortSignal) {
+      for await (const piece of context.control().readBackupFile(request, { signal })) {
+        if (piece.isFolder === true) await checkOutput(context, output);
+        if (piece.warning !== undefined) terminal.writeError(`Warning: ${piece.warning}\n`);
+        if (piece.backupId !== undefined)
+          terminal.writeError(`Reading backup ${piece.backupId.slice(0, 8)}.\n`);
+        yield piece;
+      }
+    }
+    await untilInterrupted(terminal, (signal) => writeArchive(context, output, pieces(signal)));
+  });
+}
+
 /** Adds `restore`, `verify` and `rm`. */
 function addStoredBackups(parent: SkepCommand, context: Context): void {
   const restoreCommand = parent.command('restore').description('Restore a volume from a backup');
@@ -345,86 +373,6 @@ function keyConsent(flags: Flags): Pick<BackupReference, 'sharesKey'> {
   return flags.shareKey === true ? { sharesKey: true } : {};
 }
 
-function statusOf(state: BackupState, nowMs: number): string {
-  const {
-    spec,
-    run,
-    last,
-    lastGood,
-    commandSinceMs,
-    doing = 'starting',
-    copiedBytes = 0,
-    totalBytes = 0,
-  } = state;
-  if (state.isSuspended === true) return 'suspended until skep swarm take-over';
-  const good = last !== undefined && last.problem === undefined ? last : lastGood;
-  const goodOne = good && `the last good one ${formatAgo(good.endedAtMs, nowMs)}`;
-  if (run !== undefined) {
-    const since = commandSinceMs === undefined ? '' : ` since ${formatAgo(commandSinceMs, nowMs)}`;
-    return `${copiedLine(doing, copiedBytes, totalBytes)}${since}${goodOne === undefined ? '' : ` (${goodOne})`}`;
-  }
-  // The settings are new after `stack rm` and a new deploy, but the storage is not.
-  if (last === undefined)
-    return `none with these settings; for earlier ones: skep volume backup ls ${spec.volume}`;
-  const ago = formatAgo(last.endedAtMs, nowMs);
-  if (last.problem === undefined) return last.warning === undefined ? ago : `${ago}: ${last.warning}`;
-  return `failed ${ago} (${goodOne ?? 'none succeeded'}): ${last.problem}`;
-}
-
-export const SCHEDULE_COLUMNS: readonly Column<BackupState | SwarmBackupState>[] = [
-  { title: 'STORAGE', field: 'Storage', cell: ({ spec }) => spec.to },
-  {
-    title: 'SCHEDULE',
-    field: 'Schedule',
-    cell: ({ spec }) => (spec.schedule === '' ? '' : `${spec.schedule} ${spec.timeZone}`),
-  },
-  { title: 'KEEP', field: 'Keep', cell: ({ spec }) => formatRetention(spec.keep) || 'all' },
-];
-
-function columns(nowMs: number): readonly Column<BackupState>[] {
-  return [
-    { title: 'VOLUME', field: 'Volume', cell: ({ spec }) => spec.volume },
-    ...SCHEDULE_COLUMNS,
-    { title: 'LAST BACKUP', field: 'Last', cell: (backup) => statusOf(backup, nowMs) },
-  ];
-}
-
-const ORIGIN_NOTES = {
-  current: [],
-  earlier: ['of an earlier volume'],
-  unknown: ['perhaps of an earlier volume'],
-};
-
-function noteOf({ origin = 'current', isEmpty }: StoredBackup): string {
-  return [...ORIGIN_NOTES[origin], ...(isEmpty === true ? ['empty'] : [])].join(', ');
-}
-
-const VOLUME_COLUMNS: readonly Column<string>[] = [
-  { title: 'VOLUME', field: 'Volume', cell: (name) => name },
-];
-
-export function firstStoredColumns(
-  nowMs: number,
-): readonly Column<Pick<StoredBackup, 'id' | 'createdAtMs'>>[] {
-  return [
-    { title: 'BACKUP', field: 'ID', cell: ({ id }) => id.slice(0, 8), value: ({ id }) => id },
-    agoColumn('CREATED', 'CreatedSince', nowMs, ({ createdAtMs }) => createdAtMs),
-    {
-      title: 'CREATED AT',
-      field: 'CreatedAt',
-      cell: ({ createdAtMs }) => new Date(createdAtMs).toISOString(),
-    },
-  ];
-}
-
-function storedColumns(nowMs: number): readonly Column<StoredBackup>[] {
-  return [
-    ...firstStoredColumns(nowMs),
-    { title: 'NODE', field: 'Node', cell: ({ nodeName }) => nodeName },
-    { title: 'NOTE', field: 'Note', cell: noteOf },
-  ];
-}
-
 /** Adds `ls`, which lists the volumes that have backups, or the backups of one volume. */
 function addBackupList(parent: SkepCommand, context: Context): void {
   const listCommand = addListOptions(
@@ -445,7 +393,7 @@ function addBackupList(parent: SkepCommand, context: Context): void {
     if (volume === undefined && source.to === '') {
       const { backups } = await context.control().listBackups({});
       const rows = [...backups].sort((left, right) => (left.spec.volume < right.spec.volume ? -1 : 1));
-      terminal.writeOut(formatList(columns(nowMs), rows, options, ({ spec }) => spec.volume));
+      terminal.writeOut(formatList(settingsColumns(nowMs), rows, options, ({ spec }) => spec.volume));
       return;
     }
     for await (const { backups, volumes } of context.control().listStoredBackups(source)) {

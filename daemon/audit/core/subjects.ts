@@ -54,6 +54,7 @@ type Reveals = (response: JsonRecord) => boolean;
 const REVEALING: Readonly<Record<string, Reveals>> = {
   GetUnlockKey: () => true,
   SaveBackup: () => true,
+  ReadBackupFile: () => true,
   CopyFrom: () => true,
   Save: () => true,
   GetFile: ({ data }) => data instanceof Uint8Array && data.length > 0,

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 import { formatRetention } from '../../../lib/backups/retention.ts';
-import type { BackupSpec } from '../../../lib/domain/objects.ts';
+import type { BackupSpec, Verification } from '../../../lib/domain/objects.ts';
 import { counted, formatByteSize } from '../../../lib/text/units.ts';
 import type { BackupState, StoredBackup, VolumeProgress } from '../../../proto/generated/skep.js';
 import type { InJson, Streams } from '../live/calls.ts';
@@ -38,11 +38,24 @@ function readAll<Method extends 'listStoredBackups' | 'restoreBackup'>(
 }
 
 /** What the backups of a volume and of the swarm have in common. */
-type AnyBackup = Pick<BackupState, 'run' | 'doing' | 'last' | 'lastGood' | 'nextAtMs'> & {
+type AnyBackup = Pick<BackupState, 'run' | 'doing' | 'last' | 'lastGood' | 'nextAtMs' | 'verification'> & {
   readonly spec: Pick<BackupSpec, 'schedule' | 'timeZone'>;
 };
 
-function LastResult({ of: { run, doing, last } }: { readonly of: AnyBackup }) {
+function Verified({ of: { problem, isDamaged, endedAtMs } }: { readonly of: Verification }) {
+  const failure = isDamaged ? 'damage found' : 'verify failed';
+  return (
+    <div>
+      <State
+        of={problem === undefined ? { tone: 'running', text: 'verified' } : { tone: 'failed', text: failure }}
+      />{' '}
+      <Ago ms={endedAtMs} />
+      {problem !== undefined && <small class="reason">{problem}</small>}
+    </div>
+  );
+}
+
+function LastResult({ of: { run, doing, last, verification } }: { readonly of: AnyBackup }) {
   const note = last?.problem ?? last?.warning;
   const tone = last?.problem !== undefined ? 'failed' : note === undefined ? 'running' : 'sick';
   return (
@@ -52,6 +65,7 @@ function LastResult({ of: { run, doing, last } }: { readonly of: AnyBackup }) {
           <State of={{ tone: 'starting', text: doing || 'running' }} />
         </div>
       )}
+      {verification !== undefined && <Verified of={verification} />}
       {last === undefined && run === undefined && <State of={{ tone: 'waiting', text: 'no backup yet' }} />}
       {last !== undefined && (
         <div>
@@ -72,6 +86,7 @@ function lastGoodOf({ last, lastGood }: AnyBackup) {
 function LastGood({ of: state }: { readonly of: AnyBackup }) {
   const lastGood = lastGoodOf(state);
   if (lastGood === undefined) return <span class="bad">none</span>;
+  if (state.verification?.isDamaged === true) return <span class="bad">unknown</span>;
   return (
     <>
       <Ago ms={lastGood.endedAtMs} />
@@ -240,7 +255,11 @@ function Destination({ of: state }: { readonly of: BackupState }) {
               </td>
               <td>{backup.nodeName}</td>
               <td>
-                {[backup.isEmpty && 'no files', backup.origin === 'earlier' && 'of an earlier volume']
+                {[
+                  backup.isEmpty && 'no files',
+                  backup.isKept && 'kept: the volume went back to older data',
+                  backup.origin === 'earlier' && 'of an earlier volume',
+                ]
                   .filter(Boolean)
                   .join(', ')}
               </td>

@@ -29,11 +29,14 @@ type Kinds = readonly Problem['kind'][];
 
 /** Problems of objects that only admins can list. Their causes may name accounts, storages and repositories. */
 const OF_ADMINS: Kinds = ['access-expires', 'channel-failed', 'no-backup'];
-const CAUSE_FOR_ADMINS: Kinds = ['backup-failed', 'restore-failed'];
+const CAUSE_FOR_ADMINS: Kinds = ['backup-failed', 'verify-failed', 'restore-failed'];
 const OF_NODES: Kinds = ['node-lost', 'node-behind', 'quorum-at-risk', 'disk-full'];
 /** Problems whose next command needs more than the right to see them. */
 const NEXT_FOR_ADMINS: Kinds = [
   'volume-lost',
+  'volume-outdated',
+  'verify-failed',
+  'backup-empty',
   'backup-failed',
   'backup-overdue',
   'certificate-expires',

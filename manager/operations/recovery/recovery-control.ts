@@ -2,7 +2,7 @@
 
 import { findSwarmBackup, type SwarmSnapshot } from '../../../lib/backups/snapshots.ts';
 import type { Service, SwarmBackup, SwarmRestore } from '../../../lib/domain/objects.ts';
-import { failedPrecondition, SkepError, tryOr } from '../../../lib/errors.ts';
+import { failedPrecondition, hasCode, SkepError, tryOr } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { counted } from '../../../lib/text/units.ts';
@@ -34,6 +34,7 @@ import { volumesOfService, whyLost } from '../../rules/volumes/volume-places.ts'
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { callNode, resultOf } from '../call-node.ts';
 import { failedOutcome } from '../volumes/backups.ts';
+import { withStoredResult } from '../volumes/reading-backups.ts';
 import type { VolumeControlOptions } from '../volumes/volume-operations.ts';
 import { coverageOf, nameOfImage } from './core/coverage.ts';
 import { requireUsableNodes } from './core/node-map.ts';
@@ -130,14 +131,20 @@ async function* verify(
         }),
     })),
   ];
-  const failure = (problem: string) =>
-    new SkepError('DATA_LOSS', `backup ${backup.id.slice(0, 8)} ${problem}`);
+  const failure = (problem: string, isDamaged = false) =>
+    new SkepError(
+      isDamaged ? 'DATA_LOSS' : 'FAILED_PRECONDITION',
+      `backup ${backup.id.slice(0, 8)} ${problem}`,
+    );
   for (const { what, call } of checks) {
     yield step(`checking ${what}`);
     await resultOf(call()).catch((thrown: unknown) => {
       throw context.signal.aborted
         ? thrown
-        : failure(`did not pass, because of ${what}: ${partProblem(thrown)}`);
+        : failure(
+            `did not pass, because of ${what}: ${partProblem(thrown)}`,
+            hasCode(thrown, 'DATA_LOSS') || hasCode(thrown, 'NOT_FOUND'),
+          );
     });
   }
   if (!backup.isComplete)
@@ -327,7 +334,9 @@ export function recoveryControl(options: VolumeControlOptions) {
       yield { backups: backups.map(shownBackup) };
     },
     async *verifySwarmBackup({ source, ids: [id = ''] }, { signal }) {
-      yield* verify(storageContext(options, signal), storageOfSource(store.view(), source), id);
+      const context = storageContext(options, signal);
+      const storage = storageOfSource(store.view(), source);
+      yield* withStoredResult(options, { storage, verify: true }, verify(context, storage, id));
     },
     async *removeSwarmBackups(request, { signal }) {
       await removeStored(

@@ -4,6 +4,7 @@
 import {
   IMAGES_PATH,
   imageKeyOf,
+  keptRunIds,
   type Snapshot,
   STATE_PATH,
   type SwarmSnapshot,
@@ -11,7 +12,7 @@ import {
   swarmTagsOf,
   tagValue,
 } from '../../../lib/backups/snapshots.ts';
-import type { BackupResult, BackupRun, SwarmBackup } from '../../../lib/domain/objects.ts';
+import type { BackupResult, BackupRun, FolderStamp, SwarmBackup } from '../../../lib/domain/objects.ts';
 import { describeError, failedPrecondition, hasCode } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { HOUR_MS } from '../../../lib/text/units.ts';
@@ -20,6 +21,7 @@ import type { CopyOrder, Omission, RecoveryProgress, Storage } from '../../../pr
 import { swarmCopiesMethods } from '../../../proto/services.ts';
 import { backupOf } from '../../backup/backup-decoder.ts';
 import { mayAdopt, recoveryOf, storageForNodes } from '../../rules/swarm/recovery.ts';
+import { storageCheck } from '../../rules/volumes/verification.ts';
 import { requireNodeOfVolume, runOfBackup } from '../../rules/volumes/volume-holds.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { callNode, type NodeCallOptions, resultOf, streamToNode, withRetries } from '../call-node.ts';
@@ -89,6 +91,8 @@ interface Attempt extends StorageContext, SwarmBackupOptions {
   readonly clusterId: string;
   readonly missing: MissingPart[];
   readonly warnings: string[];
+  readonly stamps: FolderStamp[];
+  readonly verification: SwarmBackup['verification'];
 }
 
 /** Creates a repository if it is missing, and returns the access to it for any node. */
@@ -99,6 +103,7 @@ async function prepare(attempt: Attempt, path: string, volume: string): Promise<
     storage: { ...attempt.storage, path },
     nodeKey: forNodes.key,
     checks: path === IMAGES_PATH,
+    ...storageCheck(attempt.verification),
   };
   await onManager(attempt, forNodes, (node) =>
     resultOf(callNode(node, swarmCopiesMethods.prepareRepository, order)),
@@ -160,11 +165,11 @@ async function copyVolume(attempt: Attempt, part: VolumePart): Promise<SavedVolu
     // Several volumes may be held at a time, and each hold ends by its ID.
     const stopServices: Holds['stopServices'] = (stopping) =>
       attempt.stopServices({ ...stopping, id: `${stopping.id}-${name}` });
-    const saved = await saveVolume(
-      { ...attempt, onProgress, stopServices },
-      nodeId,
-      orderFor(attempt, part, access),
-    );
+    const saved = await saveVolume({ ...attempt, onProgress, stopServices }, nodeId, {
+      ...orderFor(attempt, part, access),
+      ...storageCheck(attempt.verification, store.view().nodes.get(nodeId)),
+    });
+    if (saved.stamp !== undefined) attempt.stamps.push(saved.stamp);
     if (saved.warning !== undefined) attempt.warnings.push(`volume ${name}: ${saved.warning}`);
     const { backupId: snapshotId, labels = {}, totalBytes, lineage } = saved;
     return { ...part, snapshotId, labels, totalBytes, ...(lineage && { lineage }) };
@@ -270,7 +275,13 @@ async function removeExpired(
   const newest = all.find(({ id }) => id.startsWith(newestId));
   if (newest === undefined) throw failedPrecondition('the storage does not list the new one');
   const ownIds = ownClusterIds(store.view());
-  const removed = expiredBackups(all, ownIds, spec, newest.id);
+  const keptIds = keptRunIds([...known.values()].flat());
+  const removed = expiredBackups(
+    all.filter(({ runId }) => !keptIds.has(runId)),
+    ownIds,
+    spec,
+    newest.id,
+  );
   await removeBackups(
     attempt,
     storage,
@@ -292,7 +303,13 @@ async function openStorage(attempt: Attempt, backup: SwarmBackup): Promise<reado
   const stored = snapshots && swarmBackupsAmong(snapshots);
   requireFittingStorage(store.view(), backup, run, stored);
   const adopts = mayAdopt(backup, { isRestored: recoveryOf(store.view()).restore?.from === storage.to });
-  const order = { storage, nodeKey: own.key, checks: stored !== undefined, adopts };
+  const order = {
+    storage,
+    nodeKey: own.key,
+    checks: stored !== undefined,
+    adopts,
+    ...storageCheck(attempt.verification),
+  };
   await onManager(attempt, storage, (node) =>
     resultOf(callNode(node, swarmCopiesMethods.prepareRepository, order)),
   );
@@ -378,6 +395,7 @@ async function makeBackup(
     totalBytes,
     fileCount: 0,
     keys: 'both' as const,
+    stamps: attempt.stamps,
   };
   if (missing.length > 0) return { ...outcome, problem: incompleteProblem(missing) };
   const vanished = last === undefined ? [] : vanishedPaths(last, known);
@@ -403,7 +421,17 @@ async function runBackup(context: StorageContext & SwarmBackupOptions, backup: S
     const storage = storageOfSource(store.view(), { from: to, key: '', secret: '', environment: {} });
     const clusterId = requireCluster(store.view()).id;
     return makeBackup(
-      { ...context, id: newId(), run, storage, clusterId, missing: [], warnings: [] },
+      {
+        ...context,
+        id: newId(),
+        run,
+        storage,
+        clusterId,
+        missing: [],
+        warnings: [],
+        stamps: [],
+        verification: backup.verification,
+      },
       backup,
     );
   };

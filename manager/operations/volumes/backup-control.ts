@@ -1,9 +1,9 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
-import { nodeHas } from '../../../lib/domain/abilities.ts';
-import type { Backup } from '../../../lib/domain/objects.ts';
+import { type Ability, nodeHas } from '../../../lib/domain/abilities.ts';
+import type { Backup, Node } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, SkepError } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
-import type { BackupReference, BackupState } from '../../../proto/backup-messages.ts';
+import type { BackupReference, BackupState, StoredFileOrder } from '../../../proto/backup-messages.ts';
 import type { Handlers } from '../../../proto/method.ts';
 import { type controlMethods, volumeCopiesMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
@@ -14,12 +14,13 @@ import { backUpVolumeRule, findRunningBackup, removeBackupRule } from '../../rul
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import { callNode } from '../call-node.ts';
 import { failedOutcome } from './backups.ts';
+import { fromOwnOrSwarm, withStoredResult } from './reading-backups.ts';
 import { withNodeAccess } from './repository-keys.ts';
 import { callWithProgress } from './restore-control.ts';
 import type { VolumeControlOptions } from './volume-operations.ts';
 
 /** Returns what users see of a backup: everything but the credentials. */
-function stateOf({ id, spec, nextAtMs, run, last, lastGood }: Backup): BackupState {
+function stateOf({ id, spec, nextAtMs, run, last, lastGood, verification }: Backup): BackupState {
   return {
     id,
     spec,
@@ -27,6 +28,7 @@ function stateOf({ id, spec, nextAtMs, run, last, lastGood }: Backup): BackupSta
     ...(run === undefined ? {} : { run }),
     ...(last === undefined ? {} : { last }),
     ...(lastGood === undefined ? {} : { lastGood }),
+    ...(verification && { verification }),
   };
 }
 
@@ -34,6 +36,51 @@ function stateOf({ id, spec, nextAtMs, run, last, lastGood }: Backup): BackupSta
 function accessOf(view: StoreView, { volume, to, access }: BackupReference) {
   const storage = storageOf(view, { volume, to }, access ?? { secret: '', environment: {} });
   return { storage, node: readerOf(view, volume, storage.to, access?.node) };
+}
+
+function openingOf(
+  { store, leading }: VolumeControlOptions,
+  reference: BackupReference,
+  signal: AbortSignal,
+) {
+  const view = store.view();
+  const { storage, node } = accessOf(view, reference);
+  return {
+    ...leading(),
+    node,
+    nodeId: node.id,
+    signal,
+    view,
+    storage,
+    sharesKey: reference.sharesKey === true,
+  };
+}
+
+function requireReader(node: Node, ability: Ability, work: string): void {
+  if (nodeHas(node, ability)) return;
+  throw failedPrecondition(`node ${nodeName(node)} runs an earlier version of Skep, which cannot ${work}`, {
+    help: 'upgrade it, or choose another one with --node',
+  });
+}
+
+function listStored(options: VolumeControlOptions, reference: BackupReference, signal: AbortSignal) {
+  const opening = openingOf(options, reference, signal);
+  if (reference.volume === '') requireReader(opening.node, 'storageListing', 'list the volumes in a storage');
+  return withNodeAccess(opening, (access) => callNode(opening, volumeCopiesMethods.findBackups, access));
+}
+
+function readFile(
+  options: VolumeControlOptions,
+  reference: BackupReference,
+  file: Omit<StoredFileOrder, 'storage'>,
+  signal: AbortSignal,
+) {
+  const opening = openingOf(options, reference, signal);
+  requireReader(opening.node, 'backupProofs', 'read single files of backups');
+  const pieces = withNodeAccess(opening, (storage) =>
+    callNode(opening, volumeCopiesMethods.readStoredFile, { ...file, storage }),
+  );
+  return withStoredResult(options, { storage: opening.storage, verify: false }, pieces);
 }
 
 /** Returns the calls for backups, which run on the leader. */
@@ -71,27 +118,23 @@ export function backupControl(options: VolumeControlOptions) {
       });
       return stateOf(store.view().backups.get(ended.id) ?? ended);
     },
-    async *listStoredBackups(reference, { signal }) {
-      const { storage, node } = accessOf(store.view(), reference);
-      if (reference.volume === '' && !nodeHas(node, 'storageListing')) {
-        throw failedPrecondition(
-          `node ${nodeName(node)} runs an earlier version of Skep, which cannot list the volumes in a storage`,
-          { help: 'upgrade it, or choose another one with --node' },
-        );
-      }
-      const sharesKey = reference.sharesKey === true;
-      const opening = { ...leading(), nodeId: node.id, signal, view: store.view(), storage, sharesKey };
-      yield* withNodeAccess(opening, (access) => callNode(opening, volumeCopiesMethods.findBackups, access));
+    listStoredBackups: (reference, { signal }) =>
+      fromOwnOrSwarm(store.view(), reference, (to) => listStored(options, { ...reference, to }, signal)),
+    async *readBackupFile({ backup, id, path }, { signal }) {
+      if (!backup?.volume) throw invalidArgument('the request does not say whose backup to read');
+      yield* fromOwnOrSwarm(store.view(), backup, (to) =>
+        readFile(options, { ...backup, to }, { backupId: id, path }, signal),
+      );
     },
     async *removeStoredBackups({ backup, ids }, { signal }) {
       if (!backup?.volume) throw invalidArgument('the request does not say whose backups to remove');
-      const { storage, node } = accessOf(store.view(), backup);
+      const opening = openingOf(options, backup, signal);
       if (isRehearsed(store.view(), backup.volume)) {
         throw failedPrecondition(`a rehearsal removes no backups of volume ${backup.volume}`, {
           help: 'if the old swarm is gone for good, run skep swarm take-over',
         });
       }
-      if (storage.path !== undefined) {
+      if (opening.storage.path !== undefined) {
         throw failedPrecondition(
           `these backups of volume ${backup.volume} are parts of backups of the swarm`,
           {
@@ -99,8 +142,6 @@ export function backupControl(options: VolumeControlOptions) {
           },
         );
       }
-      const sharesKey = backup.sharesKey === true;
-      const opening = { ...leading(), nodeId: node.id, signal, view: store.view(), storage, sharesKey };
       yield* withNodeAccess(opening, (access) =>
         callWithProgress(
           opening,

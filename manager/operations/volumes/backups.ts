@@ -167,7 +167,7 @@ async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun
       access,
       opensWithKeyOfSwarm(backup, run, nodeId),
     );
-    const { backupId, totalBytes, fileCount, warning, lineage } = access.result;
+    const { backupId, totalBytes, fileCount, warning, lineage, stamp } = access.result;
     const problem = await remove(access.storage, 'removing old backups').then(
       () => undefined,
       (thrown: unknown) => `old backups were not removed: ${describeError(thrown)}`,
@@ -182,6 +182,7 @@ async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun
       totalBytes,
       fileCount,
       keys,
+      ...(stamp && { stamps: [stamp] }),
       ...(lineage === undefined ? {} : { lineage }),
       ...(warnings === '' ? {} : { warning: warnings }),
     };

@@ -5,12 +5,19 @@ import { SkepError } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { requireVolumeName } from '../../../lib/text/names.ts';
 import { timeStamp } from '../../../lib/time/stamp.ts';
-import type { NodeProgress, RestoreOrder, VolumeProgress } from '../../../proto/backup-messages.ts';
+import type {
+  NodeProgress,
+  RestoreBackupRequest,
+  RestoreOrder,
+  VolumeProgress,
+} from '../../../proto/backup-messages.ts';
 import type { ReplaceVolumeRequest } from '../../../proto/messages.ts';
 import type { Handlers, ServerStreamMethod } from '../../../proto/method.ts';
 import { type controlMethods, volumeCopiesMethods } from '../../../proto/services.ts';
 import { findNode } from '../../rules/find.ts';
 import { readerOf, storageOf } from '../../rules/volumes/backup-access.ts';
+import { volumeOn } from '../../rules/volumes/node-volumes.ts';
+import { outdatedFolders } from '../../rules/volumes/outdated-folders.ts';
 import {
   isOutOfReach,
   type NewFolder,
@@ -18,12 +25,13 @@ import {
   volumeToReplace,
 } from '../../rules/volumes/volume-data-rules.ts';
 import { jobUsingVolume, requireNodeOfVolume, serviceUsingVolume } from '../../rules/volumes/volume-holds.ts';
-import { holdersOf, isOnStorage } from '../../rules/volumes/volume-places.ts';
+import { absenceOn, holdersOf, isOnStorage } from '../../rules/volumes/volume-places.ts';
 import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, callNode } from '../call-node.ts';
 import { newerBackupWarning } from '../recovery/core/coverage.ts';
 import type { Stopping } from './holds.ts';
+import { fromOwnOrSwarm, withStoredResult } from './reading-backups.ts';
 import { adoptAfterRestore, withNodeAccess } from './repository-keys.ts';
 import { identifyFolder } from './volume-broker.ts';
 import type { VolumeControlOptions } from './volume-operations.ts';
@@ -226,6 +234,16 @@ function requireReplaceable(
   return volume;
 }
 
+/** Reports whether the folder is in doubt, although the managers need no other record for it. */
+function onlyNeedsConsent(view: StoreView, node: Node, name: string): boolean {
+  const volume = volumeOn(view, name, node.id) ?? view.volumes.get(name);
+  const isOutdated = outdatedFolders(view).some(
+    (folder) => folder.node.id === node.id && folder.name === name,
+  );
+  if (!volume?.nodeId) return isOutdated || absenceOn(node, name) !== undefined;
+  return isOutdated && volume.nodeId === node.id && !isOutOfReach(view, volume);
+}
+
 /** Gives a volume an empty folder, or the folder that a node has. */
 async function* replaceVolume(
   options: VolumeControlOptions,
@@ -235,9 +253,18 @@ async function* replaceVolume(
   const { name } = request;
   const view = options.store.view();
   const node = findNode(view, request.node);
+  const done = { ...NO_PROGRESS, doing: 'done', volume: name };
+  if (request.content === 'existing' && onlyNeedsConsent(view, node, name)) {
+    requireReady(node);
+    await identifyFolder(
+      options,
+      { ...options.leading(), nodeId: node.id, signal },
+      { name, empty: false, accepts: true },
+    );
+    return yield done;
+  }
   const volume = requireReplaceable(view, node, request);
   const replacesData = !isOutOfReach(view, volume);
-  const done = { ...NO_PROGRESS, doing: 'done', volume: name };
   if (replacesData && node.id === volume.nodeId) return yield done;
   const stopping = { volume: volume.id, reason: `volume ${name} gets other data`, nodeId: node.id, signal };
   yield* whileStopped(options, stopping, async function* (holdId) {
@@ -246,36 +273,45 @@ async function* replaceVolume(
   });
 }
 
+async function* restoreBackup(
+  options: VolumeControlOptions,
+  { backup, id, into, stop, verify, environment, secret, node: requestedNode }: RestoreBackupRequest,
+  place: { readonly volume: string; readonly to: string },
+  signal: AbortSignal,
+): AsyncGenerator<VolumeProgress> {
+  const { store, leading, clock } = options;
+  const { volume } = place;
+  if (into !== '') requireVolumeName('volume', into);
+  const view = store.view();
+  const storage = storageOf(view, place, { secret, environment });
+  const node = readerOf(view, volume, storage.to, requestedNode, into !== '' || !verify);
+  if (requestedNode === '' && into === '' && !verify) requireChosenNode(view, volume, node);
+  const isDefault = place.to === '' && id === '' && !verify;
+  const warning = isDefault ? newerBackupWarning(view, volume, clock.nowMs()) : undefined;
+  if (warning !== undefined) yield { ...NO_PROGRESS, volume, warning };
+  const order = { volume, into, verify, backupId: id, snapshot: '' };
+  const sharesKey = backup?.sharesKey === true;
+  const isRestored = into === '' && !verify;
+  const opening = { ...leading(), nodeId: node.id, signal, view, storage, sharesKey, isRestored };
+  const steps = withNodeAccess(opening, (access) =>
+    restore(options, node, { ...order, storage: access }, stop, signal),
+  );
+  for await (const step of withStoredResult(options, { storage, verify }, steps)) {
+    // Clients end the call after this step.
+    if (step.doing === 'done' && isRestored) await adoptAfterRestore(opening, clock);
+    yield step;
+  }
+}
+
 /** Returns the calls that make snapshots and replace the content of volumes, which run on the leader. */
 export function restoreControl(options: VolumeControlOptions) {
   const { store, leading, clock } = options;
   return {
-    async *restoreBackup(
-      { backup, id, into, stop, verify, environment, secret, node: requestedNode },
-      { signal },
-    ) {
-      const place = { volume: backup?.volume ?? '', to: backup?.to ?? '' };
-      const { volume } = place;
-      if (into !== '') requireVolumeName('volume', into);
-      const view = store.view();
-      const storage = storageOf(view, place, { secret, environment });
-      const node = readerOf(view, volume, storage.to, requestedNode, into !== '' || !verify);
-      if (requestedNode === '' && into === '' && !verify) requireChosenNode(view, volume, node);
-      const isDefault = place.to === '' && id === '' && !verify;
-      const warning = isDefault ? newerBackupWarning(view, volume, clock.nowMs()) : undefined;
-      if (warning !== undefined) yield { ...NO_PROGRESS, volume, warning };
-      const order = { volume, into, verify, backupId: id, snapshot: '' };
-      const sharesKey = backup?.sharesKey === true;
-      const isRestored = into === '' && !verify;
-      const opening = { ...leading(), nodeId: node.id, signal, view, storage, sharesKey, isRestored };
-      const steps = withNodeAccess(opening, (access) =>
-        restore(options, node, { ...order, storage: access }, stop, signal),
+    restoreBackup(request, { signal }) {
+      const place = { volume: request.backup?.volume ?? '', to: request.backup?.to ?? '' };
+      return fromOwnOrSwarm(store.view(), place, (to) =>
+        restoreBackup(options, request, { ...place, to }, signal),
       );
-      for await (const step of steps) {
-        // Clients end the call after this step.
-        if (step.doing === 'done' && isRestored) await adoptAfterRestore(opening, clock);
-        yield step;
-      }
     },
     replaceVolume: (request, { signal }) => replaceVolume(options, request, signal),
     async *snapshotVolume({ volume, name, during }, { signal }) {

@@ -20,6 +20,7 @@ import { requireCluster, type StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { isRehearsed, lastGoodOf, requireOwnStorage } from '../swarm/recovery.ts';
 import { backupsOf, credentialsIn, findBackup, isFolder, storageOf } from './backup-access.ts';
+import { storageCheck } from './verification.ts';
 import { requireNodeOfVolume } from './volume-holds.ts';
 import { holdersOf } from './volume-places.ts';
 import { servicesMounting } from './volume-users.ts';
@@ -320,6 +321,7 @@ export function planBackup(view: StoreView, backup: Backup, run: BackupRun): Bac
       ? {}
       : { expected: { id: good.backupId, ...([node.id, ''].includes(good.nodeId) ? {} : { otherNode }) } }),
     ...(run.allowsEmpty === true ? { allowsEmpty: true } : {}),
+    ...storageCheck(backup.verification, node),
     ...(isRehearsed(view, volume) ? { tags: [REHEARSAL_TAG] } : {}),
   };
   const isCapable = nodeHas(node, 'volumeIdentities') || (storage.lineage ?? good?.lineage) === undefined;

@@ -107,6 +107,11 @@ export function twinNodeOf(view: Nodes, { spec, nodeId, identity }: Volume): Nod
   );
 }
 
+/** Returns why a node has the record of a volume, but not its data. */
+export function absenceOn({ description }: Node, name: string): string | undefined {
+  return description?.volumeDetails?.absent?.find((volume) => volume.name === name)?.reason;
+}
+
 /** Returns why the data of a volume is gone; undefined if its node has it, even a node that is down. */
 export function whyLost({ nodes }: Nodes, volume: Volume): string | undefined {
   const { nodeId, identity, removedNodeName = nodeId } = volume;
@@ -114,6 +119,8 @@ export function whyLost({ nodes }: Nodes, volume: Volume): string | undefined {
   if (nodeId === '') return undefined;
   const node = nodes.get(nodeId);
   if (node === undefined) return `its node ${removedNodeName} was removed`;
+  const absence = absenceOn(node, name);
+  if (absence !== undefined) return `on ${nodeName(node)}, ${absence}`;
   const { volumes = [], volumeDetails } = node.description ?? {};
   if (identity === undefined || volumeDetails === undefined || identityOn(node, name) === identity)
     return undefined;
@@ -148,7 +155,9 @@ export function waysOut(view: Nodes & Backups, volume: Volume): string {
   ].filter(Boolean);
   const reset = `accept an empty one with skep volume reset ${id} --node NODE`;
   const all = ways.length === 0 ? reset : `${ways.join(', ')}, or ${reset}`;
-  return hasBackup ? all : `${all} (the swarm knows of no backup)`;
+  const isNodeReady = view.nodes.get(nodeId)?.status.state === 'ready';
+  const mount = isNodeReady ? 'is its disk mounted? If the data is gone, ' : '';
+  return `${mount}${all}${hasBackup ? '' : ' (the swarm knows of no backup)'}`;
 }
 
 /**

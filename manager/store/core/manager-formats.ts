@@ -134,11 +134,16 @@ const FIFTH_FIELDS: FieldPaths = {
     ['recovery', 'backups', 'run', 'trustsStorage'],
     ['recovery', 'backups', 'last', 'keys'],
     ['recovery', 'backups', 'lastGood', 'keys'],
+    ['recovery', 'backups', 'last', 'stamps'],
+    ['recovery', 'backups', 'lastGood', 'stamps'],
+    ['recovery', 'backups', 'verification'],
   ],
   node: [
     ['behindSinceMs'],
     ['description', 'images', 'runsTraefik'],
     ['description', 'emulatedPlatforms'],
+    ['description', 'volumeDetails', 'absent'],
+    ['description', 'volumeDetails', 'ages'],
     ['description', 'images', 'platform'],
     ['description', 'images', 'programPlatform'],
   ],
@@ -161,6 +166,9 @@ const FIFTH_FIELDS: FieldPaths = {
     ['run', 'trustsStorage'],
     ['last', 'keys'],
     ['lastGood', 'keys'],
+    ['last', 'stamps'],
+    ['lastGood', 'stamps'],
+    ['verification'],
   ],
 };
 

@@ -39,6 +39,7 @@ export function volumePlace(_test: TestContext): VolumePlace {
         folder: volumes,
         copyBinaryPath: UNPACK_BINARY,
         driverFolder: drivers,
+        fstabPath: join(folder, 'fstab'),
         nowMs: () => NOW_MS,
         log: () => undefined,
       }),

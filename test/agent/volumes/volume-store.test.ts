@@ -40,7 +40,7 @@ describe('the volumes of a node', { skip }, () => {
     rmSync(place.data('db'), { recursive: true });
     await store.recheck();
     assert.equal(store.inspect('db').identity, undefined);
-    await assert.rejects(store.identify('db'), /data of volume db has vanished/);
+    await assert.rejects(store.identify('db'), /data of volume db is not there/);
     await store.remove('db', { force: false });
   });
 

@@ -135,7 +135,12 @@ export function openFolders({ disk, deviceOf, events, inputs }: FolderOptions): 
         await work();
       }),
     withTemporary,
-    whatExists: async (name) => (folders.has(name) ? 'all' : 'nothing'),
+    names: async () => [...folders.keys()],
+    read: async (name) => (folders.has(name) ? parseVolumeRecord(name, folderOf(disk, name).text) : null),
+    // The data of a folder is on the disk of its record.
+    look: async () => ({ kind: 'unknown' }),
+    whyUnmounted: async () => undefined,
+    realDataFolder: async (name) => dataFolder(name),
     moveContent: async (from, to) => void temporaries.set(to, temporaries.get(from) ?? createContent()),
     replace: async (name, record) => {
       if (record.name !== name) {

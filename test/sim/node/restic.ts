@@ -87,6 +87,9 @@ function openRepository(
       );
       watcher?.noteForgotten(name, ids, snapshots());
     },
+    // Rows have no paths.
+    typeOf: async () => undefined,
+    dump: () => work(),
     prune: work,
     check: async () => undefined,
   };

@@ -161,7 +161,11 @@ function stepEnded(observation: TaskObservation): TaskStep {
 function stepPreparing(observation: TaskObservation): TaskStep {
   const { rejection, arePrepared } = observation.sidecars;
   if (rejection !== undefined) return report(observation, 'REJECTED', 'preparing', rejection);
-  return arePrepared ? { kind: 'prepare' } : WAIT;
+  if (!arePrepared) return WAIT;
+  const { volumeWait, status, nowMs } = observation;
+  const { reason = '', untilMs = 0 } = volumeWait ?? {};
+  if (reason !== '' && reason !== status.error) return report(observation, 'PREPARING', 'preparing', reason);
+  return nowMs < untilMs ? { kind: 'wait', untilMs } : { kind: 'prepare' };
 }
 
 function stepVolumes(observation: TaskObservation): TaskStep {

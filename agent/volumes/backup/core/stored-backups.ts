@@ -1,5 +1,11 @@
 import { backupsToRemove, beganIn } from '../../../../lib/backups/retention.ts';
-import { BACKUP_TAG, REHEARSAL_TAG, type Snapshot, tagValue } from '../../../../lib/backups/snapshots.ts';
+import {
+  BACKUP_TAG,
+  keptRunIds,
+  REHEARSAL_TAG,
+  type Snapshot,
+  tagValue,
+} from '../../../../lib/backups/snapshots.ts';
 import type { BackupRetention } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError } from '../../../../lib/errors.ts';
 import { counted } from '../../../../lib/text/units.ts';
@@ -49,7 +55,7 @@ export function isMarkedEmpty({ tags }: Snapshot): boolean {
   return tags.includes(EMPTY_TAG);
 }
 
-function shortId(id: string): string {
+export function shortId(id: string): string {
   return id.slice(0, 8);
 }
 
@@ -96,6 +102,11 @@ export function ownBackups(snapshots: readonly Snapshot[], current: CurrentVolum
   return backupsAmong(snapshots).filter((backup) => originOf(backup, current) === 'current');
 }
 
+function createKeptCheck(snapshots: readonly Snapshot[]): (backup: Snapshot) => boolean {
+  const runIds = keptRunIds(snapshots);
+  return (backup) => runIds.has(tagValue(backup, 'run') ?? '');
+}
+
 /** If no volume has the name, as in a new cluster, the volume of the newest backup counts as the current one. */
 export function listedBackups(
   snapshots: readonly Snapshot[],
@@ -105,12 +116,14 @@ export function listedBackups(
   const [newest] = backups;
   const isKnown = current.lineage !== undefined || current.folder !== undefined;
   const latest = isKnown ? current : { lineage: newest && lineageOf(newest) };
+  const isKept = createKeptCheck(snapshots);
   return backups.map((backup) => ({
     id: backup.id,
     createdAtMs: backup.createdAtMs,
     nodeName: tagValue(backup, 'node') ?? '',
     origin: originOf(backup, latest),
     isEmpty: isMarkedEmpty(backup),
+    ...(isKept(backup) && { isKept: true }),
   }));
 }
 
@@ -253,7 +266,10 @@ export function snapshotsToRemove(
   // Only the clean-up of a backup of the swarm knows which of its parts are needed.
   const snapshots = all.filter((snapshot) => !isSwarmPart(snapshot));
   const named = ids.map((wanted) => findBackup(backupsAmong(snapshots), wanted));
-  const others = ownBackups(snapshots, current).filter((backup) => !named.includes(backup));
+  const isKept = createKeptCheck(snapshots);
+  const others = ownBackups(snapshots, current).filter(
+    (backup) => !named.includes(backup) && !isKept(backup),
+  );
   const outdated = keep === undefined ? [] : backupsToRemove(others, keep, timeZone);
   const partial = snapshots.filter(({ tags }) => tags.includes(PARTIAL_TAG));
   return [...new Set([...[...named, ...partial].map(({ id }) => id), ...outdated])];

@@ -5,9 +5,9 @@ import type { Backup, SwarmBackup } from '../../../../lib/domain/objects.ts';
 import { shortList } from '../../../../lib/lists.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { HOUR_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
-import { isRestoring, isStorageSuspended, recoveryOf } from '../../../rules/swarm/recovery.ts';
+import { isRestoring, isStorageSuspended, lastGoodOf, recoveryOf } from '../../../rules/swarm/recovery.ts';
 import { whyLost } from '../../../rules/volumes/volume-places.ts';
-import { createMountLookup } from '../../../rules/volumes/volume-users.ts';
+import { createMountLookup, servicesMounting } from '../../../rules/volumes/volume-users.ts';
 import type { StoreView } from '../../../store/store.ts';
 import type { Condition } from './service-problems.ts';
 
@@ -81,6 +81,51 @@ function swarmCondition(
   };
 }
 
+function failedVerification(
+  { verification }: Backup | SwarmBackup,
+  about: Pick<Condition, 'key' | 'object' | 'stack'> &
+    Readonly<Record<'subject' | 'backUp' | 'verify', string>>,
+): Condition | undefined {
+  if (verification?.problem === undefined) return undefined;
+  const { problem, isDamaged, endedAtMs } = verification;
+  const { subject, backUp, verify, ...common } = about;
+  return {
+    ...common,
+    kind: 'verify-failed',
+    severity: isDamaged ? 'critical' : 'warning',
+    summary: `the backups of ${subject} ${isDamaged ? 'are damaged' : 'could not be verified'}`,
+    cause: problem,
+    help: isDamaged ? `repair them or move their folder away, then run ${backUp} --new-storage` : verify,
+    sinceMs: endedAtMs,
+  };
+}
+
+function contentConditions(view: StoreView, backup: Backup): readonly (Condition | undefined)[] {
+  const { volume, to } = backup.spec;
+  const common = { object: `backup/${volume}`, stack: backup.stack ?? '' };
+  const failed = failedVerification(backup, {
+    ...common,
+    key: `verify/${backup.id}`,
+    subject: `volume ${volume}`,
+    backUp: `skep volume backup ${volume} --to ${to}`,
+    verify: `skep volume backup verify ${volume} --from ${to}`,
+  });
+  const good = lastGoodOf(backup);
+  const [service] = good?.fileCount === 0 ? servicesMounting(view, volume) : [];
+  if (good === undefined || service === undefined) return [failed];
+  const empty: Condition = {
+    ...common,
+    key: `empty/${backup.id}`,
+    kind: 'backup-empty',
+    severity: 'hint',
+    summary: `the backup of volume ${volume} has no files`,
+    cause: 'its service may write its data to another path',
+    help: `skep service inspect --pretty ${service.spec.name}`,
+    sinceMs: good.endedAtMs,
+  };
+  return [failed, empty];
+}
+
 function restoreCondition(view: StoreView): Condition | undefined {
   const { restore, rehearsal } = recoveryOf(view);
   const common = { key: 'restore', object: 'swarm', stack: '' };
@@ -133,6 +178,17 @@ export function backupConditions(view: StoreView): readonly (Condition | undefin
       .filter(({ spec }) => !isStorageSuspended(view, spec.to, spec.volume))
       .map((backup) => backupCondition(view, backup)),
     ...recoveryOf(view).backups.map((backup) => swarmCondition(view, backup)),
+    ...[...view.backups.values()].flatMap((backup) => contentConditions(view, backup)),
+    ...recoveryOf(view).backups.map((backup, index) =>
+      failedVerification(backup, {
+        key: `verify-swarm/${index + 1}`,
+        object: 'swarm',
+        stack: '',
+        subject: 'the swarm',
+        backUp: `skep swarm backup --to ${backup.spec.to}`,
+        verify: `skep swarm backup verify --from ${backup.spec.to}`,
+      }),
+    ),
     restoreCondition(view),
     hintCondition(view),
   ];

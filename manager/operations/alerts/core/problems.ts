@@ -2,7 +2,7 @@
 
 import { accessOf, contextsOf } from '../../../../lib/access/accounts.ts';
 import { downSinceMs, isSilent, nodeName, quorumOf } from '../../../../lib/cluster/nodes.ts';
-import type { Node, Problem, Repository, SiteCertificate, Volume } from '../../../../lib/domain/objects.ts';
+import type { Node, Problem, Repository, SiteCertificate } from '../../../../lib/domain/objects.ts';
 import { addressOfClosed, releaseCommand } from '../../../../lib/ingress/closed-paths.ts';
 import { listRoutes, obstacleFor, unreachableServices } from '../../../../lib/ingress/route-list.ts';
 import { whyLabelsUnserved } from '../../../../lib/ingress/unserved-labels.ts';
@@ -13,14 +13,13 @@ import { failureText, lastRequested, standingFailure } from '../../../../lib/ser
 import { isScaledToZero, labelOwner } from '../../../../lib/services/own-proxies.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
-import { volumeLabel } from '../../../rules/volumes/node-volumes.ts';
-import { waysOut, whyLost } from '../../../rules/volumes/volume-places.ts';
 import { nameOfCertificate } from '../../../rules/web/certificate-rules.ts';
 import { heirServices } from '../../../rules/web/closed-path-rules.ts';
 import { closedPathsOf, proxyFactsOf } from '../../../rules/web/web-routes.ts';
 import type { StoreView } from '../../../store/store.ts';
 import { backupConditions } from './backup-problems.ts';
 import { aboutService, type Condition, REPOSITORY_MS, serviceConditions } from './service-problems.ts';
+import { volumeConditions } from './volume-problems.ts';
 
 /** Tasks move after seconds, but a reboot should wake nobody. */
 const NODE_MS = MINUTE_MS;
@@ -117,21 +116,6 @@ function quorumCondition({ nodes, cluster }: StoreView): Condition | undefined {
     summary: `${reachable} of ${managers.length} managers ${reachable === 1 ? 'is' : 'are'} reachable, and the loss of another one stops all changes`,
     cause: `no answer from ${shortList(away.map(nodeName))}`,
     ...{ help: 'skep node ls', sinceMs, dueAtMs: sinceMs + NODE_MS },
-  };
-}
-
-function volumeCondition(view: StoreView, volume: Volume): Condition | undefined {
-  const cause = whyLost(view, volume);
-  if (cause === undefined) return undefined;
-  return {
-    ...about('volume', volume.id),
-    ...{ stack: stackOf(volume) ?? '', kind: 'volume-lost', severity: 'critical' },
-    ...{
-      summary: `the data of volume ${volumeLabel(view, volume)} is lost`,
-      cause,
-      help: waysOut(view, volume),
-    },
-    sinceMs: Math.max(volume.updatedAtMs, view.nodes.get(volume.nodeId)?.updatedAtMs ?? 0),
   };
 }
 
@@ -338,7 +322,7 @@ function conditionsOf(view: StoreView, nowMs: number): readonly Condition[] {
     ...[...view.nodes.values()].map(nodeCondition),
     ...[...view.nodes.values()].map(behindCondition),
     quorumCondition(view),
-    ...[...view.volumes.values()].map((volume) => volumeCondition(view, volume)),
+    ...volumeConditions(view),
     ...reported.map((condition) => withDeployAsCause(view, condition)),
     ...[...stacks].map((stack) => stackCondition(view, stack, reported)),
     ...backupConditions(view),

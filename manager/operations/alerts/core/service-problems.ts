@@ -48,6 +48,10 @@ const NO_TASKS_MS = MINUTE_MS;
 const TOO_FEW_TASKS_MS = 5 * MINUTE_MS;
 /** A crash loop is this many failures of one slot within CRASH_WINDOW_MS. */
 const CRASHES = 3;
+/** A program that fails within this time has not started, perhaps because it needs another one first. */
+const START_MS = 10_000;
+/** How long a backup or restore may keep a service stopped. */
+const HOLD_MS = 60 * MINUTE_MS;
 /** A person who has just deployed needs no message that the new version waits. */
 const PROMOTION_MS = MINUTE_MS;
 const STUCK_RELEASE_MS = 15 * MINUTE_MS;
@@ -88,14 +92,29 @@ function isLooping(failures: readonly Task[]): boolean {
   return isQuick || (times[0] ?? 0) - (times[CRASHES - 1] ?? Number.NEGATIVE_INFINITY) <= CRASH_WINDOW_MS;
 }
 
+function hasFailedToStart({ status, statusAppliedAtMs, runningSinceMs = statusAppliedAtMs }: Task): boolean {
+  return statusAppliedAtMs - runningSinceMs < START_MS && status.container?.oomKilled !== true;
+}
+
+/** Failed starts count once they have lasted, and are over when a task of each slot has got further. */
+function loopTimes(tasks: readonly Task[], loops: readonly (readonly Task[])[]) {
+  const lastFailures = loops.flatMap((ofSlot) => latest(ofSlot) ?? []);
+  const sinceMs = Math.min(...lastFailures.flatMap((task) => failingSinceMs(task) ?? []));
+  const untilMs = (latest(lastFailures)?.statusAppliedAtMs ?? 0) + CRASH_WINDOW_MS;
+  if (!loops.flat().every(hasFailedToStart)) return { sinceMs, untilMs };
+  const starts = new Map(tasks.filter(isServing).map((task) => [slotOf(task), task.runningSinceMs]));
+  const startedAtMs = Math.max(...lastFailures.map((task) => starts.get(slotOf(task)) ?? untilMs));
+  return { sinceMs, dueAtMs: sinceMs + NO_TASKS_MS, untilMs: Math.min(untilMs, startedAtMs + START_MS) };
+}
+
 function crashLoop(service: Service, tasks: readonly Task[]): Condition | undefined {
   const isServer = jobOf(service.spec) === undefined;
   const failures = tasks.filter(
     (task) => task.specVersion === service.specVersion && (hasFailed(task) || (isServer && endsAtOnce(task))),
   );
   const slots = groupBy(failures, slotOf);
-  const looping = [...slots.values()].filter(isLooping).flatMap((ofSlot) => latest(ofSlot) ?? []);
-  const last = latest(looping);
+  const loops = [...slots.values()].filter(isLooping);
+  const last = latest(loops.flat());
   if (last === undefined) return undefined;
   const { name } = service.spec;
   const isOutOfMemory = last.status.container?.oomKilled === true;
@@ -108,8 +127,7 @@ function crashLoop(service: Service, tasks: readonly Task[]): Condition | undefi
     help: isOutOfMemory
       ? `skep service update --limit-memory SIZE ${name}`
       : `skep service ${last.status.state === 'REJECTED' ? 'ps --no-trunc' : 'logs --tail 50'} ${name}`,
-    sinceMs: Math.min(...looping.flatMap((task) => failingSinceMs(task) ?? [])),
-    untilMs: last.statusAppliedAtMs + CRASH_WINDOW_MS,
+    ...loopTimes(tasks, loops),
   };
 }
 
@@ -220,7 +238,7 @@ function missingTasks(view: StoreView, service: Service, tasks: readonly Task[])
   const waitsSinceMs =
     waiting.length > 0
       ? waiting.reduce((first, task) => Math.min(first, sinceOf(task)), Number.POSITIVE_INFINITY)
-      : Math.max(service.updatedAtMs, last?.statusAppliedAtMs ?? 0);
+      : Math.max(service.updatedAtMs, latest(tasks)?.statusAppliedAtMs ?? 0);
   const causedBy = lossBehind(
     view,
     service,
@@ -253,6 +271,14 @@ function missingTasks(view: StoreView, service: Service, tasks: readonly Task[])
     dueAtMs: sinceMs + (isDown && !isStarting ? NO_TASKS_MS : TOO_FEW_TASKS_MS),
     ...(causedBy === undefined ? {} : { causedBy }),
   };
+}
+
+function afterHold(view: StoreView, service: Service, missing: Condition): Condition {
+  const [hold] = volumesOfService(view, service).flatMap((volume) => volume.hold ?? []);
+  if (hold === undefined || missing.kind === 'run-failed') return missing;
+  // The volume of one slot does not explain the others.
+  if (view.tasksOfService(service.id).some((task) => isWanted(task) && !isServing(task))) return missing;
+  return { ...missing, cause: hold.reason, sinceMs: hold.sinceMs, dueAtMs: hold.sinceMs + HOLD_MS };
 }
 
 /** A job without a schedule runs once, so nothing repeats it after its last restart. */
@@ -436,10 +462,11 @@ function taskConditions(view: StoreView, service: Service, nowMs: number): reado
   const { mode } = service.spec;
   const isStopped = 'replicas' in mode && mode.replicas === 0;
   const loop = isStopped ? undefined : crashLoop(service, tasks);
-  const missing =
+  const found =
     jobOf(service.spec) === undefined
       ? (missingTasks(view, service, tasks) ?? unplacedService(view, service, tasks))
       : failedJob(service, tasks);
+  const missing = found && afterHold(view, service, found);
   const ofTasks = loop !== undefined && nowMs < (loop.untilMs ?? 0) ? loop : missing;
   const deploy = deployProblem(view, service);
   const isExplained = deploy?.kind === 'update-paused' || service.deployment?.phase === 'failed';

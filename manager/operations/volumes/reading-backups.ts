@@ -1,0 +1,62 @@
+// What the calls have in common that read stored backups.
+
+import { STATE_PATH } from '../../../lib/backups/snapshots.ts';
+import type { Verification } from '../../../lib/domain/objects.ts';
+import { describeError, type ErrorCode, hasCode } from '../../../lib/errors.ts';
+import { ownEntry } from '../../../lib/same-data.ts';
+import type { Storage } from '../../../proto/backup-messages.ts';
+import { lastGoodOf, recoveryOf } from '../../rules/swarm/recovery.ts';
+import { backupsOf } from '../../rules/volumes/backup-access.ts';
+import { verificationRule } from '../../rules/volumes/verification.ts';
+import type { StoreView } from '../../store/store.ts';
+import type { VolumeControlOptions } from './volume-operations.ts';
+
+/** Other errors are about the request or the node, and say nothing about the backups. */
+const STORAGE_FAILURES: readonly ErrorCode[] = ['FAILED_PRECONDITION', 'DEADLINE_EXCEEDED'];
+
+interface Reading {
+  readonly storage: Storage;
+  /** Without it, only damage is stored. */
+  readonly verify: boolean;
+}
+
+/** Passes the steps on, and stores what they show about the storage before the client learns it. */
+export async function* withStoredResult<Step extends object>(
+  { store, clock }: Pick<VolumeControlOptions, 'store' | 'clock'>,
+  { storage, verify }: Reading,
+  steps: AsyncIterable<Step>,
+): AsyncGenerator<Step> {
+  const save = (result: Omit<Verification, 'endedAtMs'>) =>
+    store.update((view) => verificationRule(view, storage, { ...result, endedAtMs: clock.nowMs() }));
+  // One volume does not stand for a backup of the swarm.
+  const isWhole = verify && (storage.path ?? STATE_PATH) === STATE_PATH;
+  try {
+    for await (const step of steps) {
+      if (isWhole && 'doing' in step && step.doing === 'done') await save({ isDamaged: false });
+      yield step;
+    }
+  } catch (thrown) {
+    const isDamaged = hasCode(thrown, 'DATA_LOSS');
+    if (isDamaged || (verify && STORAGE_FAILURES.some((code) => hasCode(thrown, code))))
+      await save({ isDamaged, problem: describeError(thrown) });
+    throw thrown;
+  }
+}
+
+/** Reads the backups of the swarm if the volume has a schedule of its own that has stored nothing yet. */
+export async function* fromOwnOrSwarm<Item>(
+  view: StoreView,
+  { volume, to }: Pick<Storage, 'volume' | 'to'>,
+  read: (to: string) => AsyncIterable<Item>,
+): AsyncGenerator<Item> {
+  try {
+    yield* read(to);
+  } catch (thrown) {
+    const [own] = to === '' ? backupsOf(view, volume, '') : [];
+    const [ofSwarm] = recoveryOf(view)
+      .backups.filter(({ spec }) => ownEntry(spec.volumes, volume) !== 'exclude')
+      .sort((left, right) => (lastGoodOf(right)?.endedAtMs ?? 0) - (lastGoodOf(left)?.endedAtMs ?? 0));
+    if (!hasCode(thrown, 'NOT_FOUND') || !own || lastGoodOf(own) || !ofSwarm) throw thrown;
+    yield* read(`${ofSwarm.spec.to}/_swarm/volumes`);
+  }
+}
