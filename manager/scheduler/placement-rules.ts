@@ -123,12 +123,17 @@ function volumeRules(task: Task, context: RuleContext): readonly PlacementRule[]
 function folderRules(task: Task, { view, lastNodeOf, failingNodes }: RuleContext): readonly PlacementRule[] {
   if (task.slot === 0 || namedMounts(task.spec).length === 0 || oneNodeVolumes(view, task).length > 0)
     return NO_RULES;
-  const hasFolder = (nodeId: string): boolean =>
-    volumesOfTask(view, { ...task, nodeId }).some(
-      ({ name }) => nodeVolumeOf(view, name, nodeId) !== undefined,
+  const hasFolder = ({ id, description }: Node): boolean =>
+    volumesOfTask(view, { ...task, nodeId: id }).some((volume) =>
+      // Options may name a disk of that node as well as a share.
+      isFolder(volume)
+        ? nodeVolumeOf(view, volume.name, id) !== undefined
+        : description?.volumes?.includes(volume.name),
     );
   const failing = failingNodes?.();
-  const nodeIds = new Set([...view.nodes.keys()].filter((id) => !failing?.has(id) && hasFolder(id)));
+  const nodeIds = new Set(
+    [...view.nodes.values()].flatMap((node) => (!failing?.has(node.id) && hasFolder(node) ? node.id : [])),
+  );
   if (nodeIds.size === 0) return NO_RULES;
   const lastNodeId = lastNodeOf?.(task);
   const excessAt = ({ node, taskCountOfService }: NodeRow): number => {

@@ -231,6 +231,17 @@ describe('the volume of a node', () => {
     assert.deepEqual(swarm.nodes().sort(), HOMES);
   });
 
+  it('keeps its replica also if the mount names a disk', () => {
+    const { task, ...spec } = replicas(1);
+    const driver = { options: { type: 'none', o: 'bind', device: '/mnt/disk' } };
+    const mounts = task.container.mounts.map((mount) => ({ ...mount, driver }));
+    const onDisk = { ...spec, task: { ...task, container: { ...task.container, mounts } } };
+    const swarm = withMembers(onDisk, () => 'data');
+    swarm.create(filler('h1'));
+    swarm.change(withEnv(onDisk));
+    assert.deepEqual(swarm.nodes(), ['h1']);
+  });
+
   it('moves to a node without one, and its replica follows', () => {
     const swarm = withMembers(replicas(3), () => 'data');
     swarm.create(filler('h4'));
