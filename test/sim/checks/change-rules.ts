@@ -89,7 +89,7 @@ function checkPace(
   if (before === undefined || service?.spec.mode.kind !== 'replicated' || !isPaced(service)) return;
   if (!isStopped(before, task) || task.madeRoomFor !== undefined) return;
   // The last copy of a move needs all tasks of the volume to stop.
-  if (volumesOf(task.spec).some((name) => volumes.get(name)?.move !== undefined)) return;
+  if (volumesOf(task.spec, task.slot).some((name) => volumes.get(name)?.move !== undefined)) return;
   const node = nodes.get(task.nodeId);
   if (node === undefined || isLost(service.spec, node, task.updatedAtMs)) return;
   if (task.updatedAtMs >= (node.drainUntilMs ?? Number.POSITIVE_INFINITY)) return;

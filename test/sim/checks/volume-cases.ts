@@ -2,6 +2,8 @@
 const CASES = [
   'rows',
   'starts on data',
+  'starts on the data of a slot',
+  'resets of the volume of a node',
   'starts ordered during a stop',
   'moves done',
   'moves failed',

@@ -1,5 +1,5 @@
 import type { Inputs } from '../cluster/inputs.ts';
-import { SEPARATE, TRACKED } from '../cluster/mounts.ts';
+import { MEMBERS, SEPARATE, TRACKED } from '../cluster/mounts.ts';
 import { type Content, contentOf, type Folder } from '../node/folders.ts';
 import { type Container, type NodeMachine, runningContainers } from '../node/machine.ts';
 import type { Counts } from './volume-cases.ts';
@@ -45,6 +45,8 @@ interface Knowledge extends OracleOptions {
   readonly orders: Set<Order>;
   /** Since when a service has mounted each name without interruption. */
   readonly mountedSinceMs: Map<string, number>;
+  /** What the tasks of each node have found in its own volume, until the user gives that up. */
+  readonly ownContents: Map<string, Content>;
   /** When the prune that is running on a machine began. */
   readonly prunes: Map<NodeMachine, number>;
 }
@@ -104,13 +106,36 @@ function fail({ inputs }: Knowledge, rule: number, problem: string): void {
   inputs.fail(new Error(`rule ${rule}: ${problem}`));
 }
 
-function checkStart(known: Knowledge, machine: NodeMachine, { state, mounts }: Container): void {
+function hasOwnData({ ownContents }: Knowledge, { nodeId, volumes }: NodeMachine): boolean {
+  const content = ownContents.get(nodeId);
+  return content !== undefined && content.rows.size > 0 && volumes.folders.get(SEPARATE)?.data === content;
+}
+
+function checkOwnContent(known: Knowledge, { nodeId }: NodeMachine, content: Content, start: string): void {
+  const before = known.ownContents.get(nodeId) ?? content;
+  if (before !== content && before.rows.size > 0)
+    fail(known, 2, `${start}, which lacks the rows of that node`);
+  known.ownContents.set(nodeId, content);
+}
+
+function checkStart(known: Knowledge, machine: NodeMachine, { task, state, mounts }: Container): void {
   for (const [volume, content] of mounts) {
     const start = `task ${state.id} starts on volume ${volume} of ${machine.name}`;
     const stopping = runningContainers(machine.keeper).find(
       (other) => other.isToldToStop && [...other.mounts.values()].includes(content),
     );
     if (stopping !== undefined) fail(known, 1, `${start}, while ${stopping.state.id} is still stopping`);
+    if (volume === SEPARATE) checkOwnContent(known, machine, content, start);
+    if (MEMBERS.includes(volume)) {
+      const twin = runningContainers(machine.keeper).find(
+        (other) =>
+          other.task.id !== task.id &&
+          other.task.serviceId === task.serviceId &&
+          other.mounts.get(volume) === content,
+      );
+      if (twin !== undefined) fail(known, 1, `${start}, beside ${twin.state.id} of the same slot`);
+      if (content.rows.size > 0) known.counts['starts on the data of a slot']++;
+    }
     if (!TRACKED.includes(volume)) continue;
     const order = orderFor(known, volume, content);
     if (order !== undefined) {
@@ -144,7 +169,7 @@ function checkRemoval(known: Knowledge, machine: NodeMachine, volume: string): v
   const sinceMs = known.mountedSinceMs.get(volume);
   const isMounted = sinceMs !== undefined && sinceMs < (pruneAtMs ?? Number.POSITIVE_INFINITY);
   const isUnusedData = pruneAtMs !== undefined && !isMounted;
-  if (volume === SEPARATE && !isUnusedData)
+  if (volume === SEPARATE && known.ownContents.delete(machine.nodeId) && !isUnusedData)
     fail(known, 3, `${machine.name} removes ${volume}, which a service mounts`);
   if (!holdersOf(known, volume).includes(machine)) return;
   if (isUnusedData) {
@@ -205,6 +230,7 @@ export function createOracle(options: OracleOptions) {
     ledgerOfContent: new Map(),
     orders: new Set(),
     mountedSinceMs: new Map(),
+    ownContents: new Map(),
     prunes: new Map(),
   };
   const { schedule } = options.inputs;
@@ -258,13 +284,18 @@ export function createOracle(options: OracleOptions) {
       );
     },
     /** Returns the mounted volumes of which this node has the only copy. */
-    onlyCopiesOn: (machine: NodeMachine): readonly string[] =>
-      TRACKED.filter(
+    onlyCopiesOn: (machine: NodeMachine): readonly string[] => [
+      ...(known.mountedSinceMs.has(SEPARATE) && hasOwnData(known, machine) ? [SEPARATE] : []),
+      ...TRACKED.filter(
         (volume) =>
           known.mountedSinceMs.has(volume) &&
           isOnlyCopy(known, volume, machine) &&
           ledgerOf(known, volume).nodeIds.has(machine.nodeId),
       ),
+    ],
+    hasOwnData: (machine: NodeMachine) => hasOwnData(known, machine),
+    /** Called before the user accepts an empty folder as the node's own volume. */
+    giveUpOwn: ({ nodeId }: NodeMachine) => void known.ownContents.delete(nodeId),
     /** Returns whether the data is certainly on one of the nodes that pass the test. */
     isSafe(volume: string, isPresent: (nodeId: string) => boolean): boolean {
       const { rows, nodeIds } = ledgerOf(known, volume);

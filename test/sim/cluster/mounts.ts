@@ -6,6 +6,9 @@ import type { StoreView } from '../../../manager/store/store.ts';
 export const ON_STORAGE = 'share';
 /** The volume of a service with several replicas, of which each node has its own. */
 export const SEPARATE = 'cache';
+/** The name of the volume that each replica of an application has, and those of the first replicas. */
+export const OF_SLOT = 'member-{{.Task.Slot}}';
+export const MEMBERS: readonly string[] = ['member-1', 'member-2'];
 /** The volumes that exist once in the cluster. */
 export const TRACKED: readonly string[] = [
   'data',
@@ -15,6 +18,7 @@ export const TRACKED: readonly string[] = [
   'uploads',
   'blog_pages',
   ON_STORAGE,
+  ...MEMBERS,
 ];
 /** How many backups of each volume are kept. */
 export const KEPT_BACKUPS = 2;
@@ -24,6 +28,7 @@ export const MOUNTS: Readonly<Record<string, readonly string[]>> = {
   db: ['data'],
   'db-renamed': ['data'],
   shop: ['files', 'index'],
+  members: MEMBERS,
   archive: [ON_STORAGE],
   gallery: [SEPARATE],
   feed: [SEPARATE],
@@ -38,8 +43,13 @@ export const OPTIONAL_MOUNTS: Readonly<Record<string, string>> = {
   shop: 'index',
 };
 
-export function volumesOf({ container }: TaskSpec): readonly string[] {
-  return container.mounts.flatMap((mount) => (mount.kind === 'volume' ? mount.source : []));
+/** Returns the volumes of one slot, or else of the first ones. */
+export function volumesOf({ container }: TaskSpec, slot?: number): readonly string[] {
+  return container.mounts.flatMap((mount) => {
+    if (mount.kind !== 'volume') return [];
+    if (mount.source !== OF_SLOT) return mount.source;
+    return slot === undefined ? MEMBERS : `member-${slot}`;
+  });
 }
 
 /** Returns the volumes that the services of users mount. */

@@ -32,6 +32,32 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'places a slot without regard to its volume',
+    firstSeed: 1,
+    features: ['volumes'],
+    rule: 'rule 2: ',
+    replacements: [
+      {
+        module: 'manager/rules/volumes/volume-places',
+        from: 'volume.bindsSlots === true',
+        to: '!isPlanted && volume.bindsSlots === true',
+      },
+    ],
+  },
+  {
+    name: 'gives a node an empty folder in place of its own',
+    firstSeed: 1,
+    features: ['volumes'],
+    rule: 'rule 2: ',
+    replacements: [
+      {
+        module: 'manager/rules/volumes/volume-data-rules',
+        from: 'claimRefusal(view, volume, nodeId, identity);',
+        to: 'isPlanted && volume.isOfNode ? undefined : claimRefusal(view, volume, nodeId, identity);',
+      },
+    ],
+  },
+  {
     name: 'lets the backups of a new volume push out those of an earlier one',
     firstSeed: 14,
     features: ['volumes'],

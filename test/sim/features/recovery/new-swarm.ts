@@ -66,10 +66,10 @@ function watchStarts(world: World, wanted: Wanted, counts: Counts): void {
   const fail = (problem: string) => inputs.fail(new Error(`rule 3: ${problem}`));
   const seenServices = new Set<string>();
   const seenVolumes = new Set([SEPARATE]);
-  const checkTask = ({ serviceName, spec }: Task): void => {
+  const checkTask = ({ serviceName, spec, slot }: Task): void => {
     const { container } = spec;
     seenServices.add(serviceName);
-    for (const volume of volumesOf(spec)) {
+    for (const volume of volumesOf(spec, slot)) {
       if (!nodes.some(({ volumes }) => hasData(world, wanted, volume, volumes.folders.get(volume)?.data)))
         fail(`${serviceName} has a task before volume ${volume} is there`);
     }
@@ -104,7 +104,7 @@ function checkNotRepeated({ services, completedTasks }: Wanted, { serviceId, slo
 
 /** The volumes of one service may have been on different nodes, between which it waited in the old swarm too. */
 function mayWait({ volumes }: Wanted, { spec }: Service): boolean {
-  const parts = volumes.filter(({ name }) => name !== SEPARATE && volumesOf(spec.task).includes(name));
+  const parts = volumes.filter(({ name }) => name !== SEPARATE && volumesOf(spec.task, 1).includes(name));
   return new Set(parts.map(({ nodeId }) => nodeId)).size > 1;
 }
 

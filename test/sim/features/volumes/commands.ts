@@ -4,7 +4,7 @@ import { newId } from '../../../../lib/identifiers.ts';
 import type { StoreView } from '../../../../manager/store/store.ts';
 import { pause } from '../../../../platform/system-clock.ts';
 import { changeService, drawApplication, scale } from '../../cluster/applications.ts';
-import { KEPT_BACKUPS, MOUNTS, ON_STORAGE, TRACKED } from '../../cluster/mounts.ts';
+import { KEPT_BACKUPS, MEMBERS, MOUNTS, ON_STORAGE, TRACKED } from '../../cluster/mounts.ts';
 import { activateNodes, changeNode } from '../../cluster/users.ts';
 import { versionOf, withVersion } from '../../cluster/versions.ts';
 import { members } from '../../cluster/world.ts';
@@ -20,7 +20,7 @@ const PATIENCE_MS = 20_000;
 const POLL_MS = 500;
 
 /** The applications that this user creates and removes. The others belong to other features. */
-export const OWN_SERVICES = ['db', 'db-renamed', 'shop', 'archive', 'gallery'];
+export const OWN_SERVICES = ['db', 'db-renamed', 'members', 'shop', 'archive', 'gallery'];
 
 /** What a command is about. */
 export interface Subject {
@@ -156,6 +156,10 @@ async function removeGoneNode(user: User): Promise<void> {
   if (!(await removeNode(user, nodeId, false)) && chance.happens(0.7)) await removeNode(user, nodeId, true);
 }
 
+function usualReplicas({ volume }: Subject): number {
+  return MEMBERS.includes(volume) ? MEMBERS.length : 1;
+}
+
 /** Runs a command while the service has no tasks, and nothing but its specification protects the volume. */
 function whileScaledDown(run: VolumeCommand[1]): VolumeCommand[1] {
   return async (user, subject) => {
@@ -163,7 +167,7 @@ function whileScaledDown(run: VolumeCommand[1]): VolumeCommand[1] {
     if (!(await scale(user.world, subject.service, 0))) return;
     await pause(clock, chance.below(MAX_WAIT_MS));
     await run(user, subject);
-    await scale(user.world, subject.service, 1);
+    await scale(user.world, subject.service, usualReplicas(subject));
   };
 }
 
@@ -223,7 +227,8 @@ async function startAnew(user: User, subject: Subject): Promise<void> {
   if (!(await backUpAndWait(user, subject)) || !(await scale(user.world, service, 0))) return;
   await waitFor(user, (view) => !isRunning(view));
   await remove(user, volume, holder, 'with node', true);
-  if (!(await scale(user.world, service, 1)) || !(await waitFor(user, isRunning))) return;
+  if (!(await scale(user.world, service, usualReplicas(subject))) || !(await waitFor(user, isRunning)))
+    return;
   for (let count = 0; count <= KEPT_BACKUPS; count++) if (!(await backUpAndWait(user, subject))) return;
 }
 

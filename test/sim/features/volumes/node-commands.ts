@@ -1,5 +1,7 @@
 import type { Node } from '../../../../lib/domain/objects.ts';
 import { describeError } from '../../../../lib/errors.ts';
+import { liveNode } from '../../cluster/faults.ts';
+import { SEPARATE } from '../../cluster/mounts.ts';
 import { nodeOf } from '../../cluster/objects.ts';
 import type { World } from '../../cluster/world.ts';
 import { members } from '../../cluster/world.ts';
@@ -16,6 +18,15 @@ export function loseNode(world: World, machine: NodeMachine | undefined): void {
   if (machine === undefined || machine.hasManager || lacksNodes(world)) return;
   machine.membership = 'lost';
   killDaemon(world, machine, true);
+}
+
+/** Reboots a machine without the folder that it has for itself, as with a disk that is not mounted. */
+export function loseOwnFolder(world: World): void {
+  const machine = liveNode(world, ({ volumes }) => volumes.folders.has(SEPARATE));
+  if (machine === undefined) return;
+  killDaemon(world, machine, true);
+  machine.volumes.folders.delete(SEPARATE);
+  startDaemon(world, machine);
 }
 
 /** Checks that the removal of a node with the only copy of a volume needs force, and names the volume. */

@@ -1,26 +1,34 @@
 import { isWanted, type Service } from '../../../../lib/domain/objects.ts';
 import { withWaitingReason } from '../../../../manager/rules/services/dependency-rules.ts';
+import { listClusterVolumes } from '../../../../manager/rules/volumes/volume-rules.ts';
 import type { StoreView } from '../../../../manager/store/store.ts';
 import { pause } from '../../../../platform/system-clock.ts';
-import { TRACKED, volumesOf } from '../../cluster/mounts.ts';
+import { SEPARATE, TRACKED, volumesOf } from '../../cluster/mounts.ts';
 import type { World } from '../../cluster/world.ts';
 import { members } from '../../cluster/world.ts';
 import type { NodeMachine } from '../../node/machine.ts';
 import { listBackups, move } from './commands.ts';
 import { goneNodeIds, join, lacksNodes, removeNode } from './node-commands.ts';
-import { remove, replace, restore, type User } from './orders.ts';
+import { readAll, remove, replace, restore, type User } from './orders.ts';
+
+interface Wait {
+  readonly volumes: readonly string[];
+  readonly reason: string;
+}
 
 /** Returns why the tasks of a service do not run. */
-function waitsOf(view: StoreView, { id }: Service): readonly string[] {
+function waitsOf(view: StoreView, { id, spec }: Service): readonly Wait[] {
   const tasks = view.tasksOfService(id).filter(isWanted).map(withWaitingReason(view));
-  return tasks.flatMap(({ status }) =>
-    status.state === 'RUNNING' ? [] : `${status.state}: ${status.error ?? status.message}`,
+  return tasks.flatMap(({ status, slot }) =>
+    status.state === 'RUNNING'
+      ? []
+      : { volumes: volumesOf(spec.task, slot), reason: `${status.state}: ${status.error ?? status.message}` },
   );
 }
 
 /** A task may wait for a volume whose data may be gone, or for volumes that are on different nodes. */
-function mayWait({ oracle }: World, view: StoreView, { spec }: Service, reason: string): boolean {
-  const volumes = volumesOf(spec.task);
+function mayWait({ oracle }: World, view: StoreView, { volumes, reason }: Wait): boolean {
+  if (volumes.includes(SEPARATE)) return false;
   const unsafe = volumes.filter((volume) => !oracle.isSafe(volume, (nodeId) => view.nodes.has(nodeId)));
   const isUndecided = (volume: string): boolean =>
     reason.includes(`skep volume create ${volume} `) || reason.includes(`skep volume reset ${volume} `);
@@ -78,14 +86,34 @@ async function takeWayOut(user: User, volume: string, reason: string, machine: N
   }
 }
 
+/** Accepts an empty folder on each node whose own volume is listed as lost, and is really gone. */
+async function resetOwnVolumes({ world, shell }: User, view: StoreView): Promise<void> {
+  for (const { name, nodeId, lostBecause } of listClusterVolumes(view)) {
+    const machine = members(world).find((one) => one.nodeId === nodeId);
+    if (
+      name !== SEPARATE ||
+      lostBecause === undefined ||
+      machine === undefined ||
+      world.oracle.hasOwnData(machine)
+    )
+      continue;
+    world.oracle.giveUpOwn(machine);
+    const request = { name, node: nodeId, content: 'empty', stop: false } as const;
+    const isDone = await shell.onLeader(`volume reset ${name} --node ${nodeId}`, ({ volumes, call }) =>
+      readAll(volumes.replaceVolume(request, call)),
+    );
+    if (isDone) world.counts['resets of the volume of a node']++;
+  }
+}
+
 /** Follows the advice of the tasks that may wait, which brings the volumes of each service to one node. */
 export async function takeWaysOut(user: User): Promise<void> {
   const { world } = user;
   const { view } = world;
   if (view === undefined || unfinishedWork(world, view) !== undefined) return;
+  await resetOwnVolumes(user, view);
   for (const service of [...view.services.values()]) {
-    const reason = waitsOf(view, service).find((wait) => mayWait(world, view, service, wait));
-    const volumes = volumesOf(service.spec.task);
+    const { reason, volumes = [] } = waitsOf(view, service).find((wait) => mayWait(world, view, wait)) ?? {};
     const nodeIds = volumes.map((volume) => view.volumes.get(volume)?.nodeId);
     const machine =
       members(world).find(({ nodeId }) => nodeIds.includes(nodeId)) ??

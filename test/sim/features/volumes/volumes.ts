@@ -1,14 +1,14 @@
 import type { Mount } from '../../../../lib/domain/container-spec.ts';
 import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
 import { faultsOfOneMachine, liveNode } from '../../cluster/faults.ts';
-import { MOUNTS, SEPARATE, volumesOf } from '../../cluster/mounts.ts';
+import { MEMBERS, MOUNTS, OF_SLOT, SEPARATE, volumesOf } from '../../cluster/mounts.ts';
 import { runCommands } from '../../cluster/users.ts';
 import type { Command, Feature, Undo, World } from '../../cluster/world.ts';
 import { members, serviceNamed, servicesOf } from '../../cluster/world.ts';
 import { WORLD } from '../../world/schedule.ts';
 import type { Subject, VolumeCommand } from './commands.ts';
 import { createService, SERVICE_COMMANDS, VOLUME_COMMANDS } from './commands.ts';
-import { loseNode } from './node-commands.ts';
+import { loseNode, loseOwnFolder } from './node-commands.ts';
 import type { User } from './orders.ts';
 import { listAllBackups, repairNodes, takeWaysOut, unfinishedWork } from './repair.ts';
 
@@ -21,18 +21,24 @@ const REPLACE_AFTER_MS = 7_000;
 function withMounts(spec: ServiceSpec): ServiceSpec {
   const volumes = MOUNTS[spec.name];
   if (volumes === undefined) return spec;
-  const mounts = volumes.map(
-    (source): Mount => ({ kind: 'volume', source, target: `/${source}`, readOnly: false }),
+  const mounts = (volumes === MEMBERS ? [OF_SLOT] : volumes).map(
+    (source): Mount => ({
+      kind: 'volume',
+      source,
+      target: source === OF_SLOT ? '/member' : `/${source}`,
+      readOnly: false,
+    }),
   );
   const task = { ...spec.task, container: { ...spec.task.container, stopGracePeriodMs: GRACE_MS, mounts } };
   if (volumes.includes(SEPARATE)) return { ...spec, task, mode: { kind: 'replicated', replicas: 2 } };
   // Only one task may use the volume.
   const { release: _release, autoscale, ...rest } = spec;
+  const replicas = volumes === MEMBERS ? MEMBERS.length : 1;
   return {
     ...rest,
     task,
-    mode: { kind: 'replicated', replicas: 1 },
-    ...(autoscale && { autoscale: { ...autoscale, maxReplicas: 1 } }),
+    mode: { kind: 'replicated', replicas },
+    ...(autoscale && { autoscale: { ...autoscale, maxReplicas: replicas } }),
   };
 }
 
@@ -93,7 +99,8 @@ export const VOLUMES: Feature = {
   name: 'volumes',
   join(world) {
     const user: User = { world, shell: world.shell, busy: new Set() };
-    const ownNames = ['db', world.inputs.chance.pick(['shop', 'shop', 'archive', 'archive', 'gallery'])];
+    const { chance } = world.inputs;
+    const ownNames = [chance.pick(['db', 'members']), chance.pick(['shop', 'archive', 'gallery'])];
     return {
       settings: { replaceAfterMs: REPLACE_AFTER_MS },
       shape: withMounts,
@@ -104,6 +111,7 @@ export const VOLUMES: Feature = {
       users: [{ commands: commandsOf(user, ownNames), meanPauseMs: MEAN_PAUSE_MS, isImpatient: true }],
       faults: [
         [5, 'lost nodes', () => loseNode(world, liveNode(world))],
+        [8, 'lost folders of nodes', loseOwnFolder],
         [20, 'faults in the middle of a step', ambush],
       ],
       repair: () => repairNodes(user).then(() => takeWaysOut(user)),
