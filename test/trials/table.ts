@@ -133,6 +133,13 @@ export const TRIALS: readonly Trial[] = [
     smallest: { kind: 'test', file: 'docker-clients/same-answers/same-answers.test.js' },
   },
   {
+    name: 'clustered',
+    purpose: 'etcd, Patroni, Redis and RabbitMQ stay one cluster through moves, outages and a restore',
+    minutes: 25,
+    program: 'cluster/clustered/main.js',
+    smallest: { kind: 'arguments', args: ['--programs', 'etcd', '--events', 'update,reboot'] },
+  },
+  {
     name: 'simulation',
     purpose: '1,000 seeds of the simulation',
     minutes: 25,
