@@ -1,5 +1,14 @@
-import type { Backup, BackupResult, Change, SwarmBackup } from '../../lib/domain/objects.ts';
+import { newObject } from '../../lib/domain/new-object.ts';
+import {
+  type Backup,
+  type BackupResult,
+  type Change,
+  isWanted,
+  type SwarmBackup,
+} from '../../lib/domain/objects.ts';
+import { groupBy } from '../../lib/lists.ts';
 import { nextTimeMs, scheduleOfBackup } from '../../lib/schedules/cron.ts';
+import { mountsVolume } from '../../lib/services/task-volumes.ts';
 import { MINUTE_MS } from '../../lib/text/units.ts';
 import {
   changeRecovery,
@@ -9,9 +18,21 @@ import {
   lastGoodOf,
   recoveryOf,
 } from '../rules/swarm/recovery.ts';
+import { namesOfTemplate } from '../rules/volumes/backup-rules.ts';
+import { backupFor } from '../rules/volumes/node-volumes.ts';
 import { absenceOn, holdersOf, whyLost } from '../rules/volumes/volume-places.ts';
+import { servicesMounting } from '../rules/volumes/volume-users.ts';
 import type { Decide, DecisionContext, StoreView } from '../store/store.ts';
-import { addChanges, createPass, type Pass, put, toDecision, wakeAt } from './pass.ts';
+import {
+  addChanges,
+  createPass,
+  type Pass,
+  put,
+  type ServicePass,
+  toDecision,
+  waitsUntil,
+  wakeAt,
+} from './pass.ts';
 
 type Scheduled = Backup | SwarmBackup;
 
@@ -22,10 +43,15 @@ type Scheduled = Backup | SwarmBackup;
  */
 export const decideBackups: Decide = (view, context) => {
   const pass = createPass();
+  const decided = new Map(view.backups);
   for (const backup of view.backups.values()) {
-    const next = withDueRun(pass, context, backup, () => isResting(view, backup));
+    const mustWait = () =>
+      isResting(view, backup) || awaitsOtherSlot({ pass, context }, view, backup, [...decided.values()]);
+    const next = withDueRun(pass, context, backup, mustWait);
+    decided.set(next.id, next);
     if (next !== backup) put(pass, next);
   }
+  for (const backup of backupsOfNewSlots(view, context)) put(pass, backup);
   const stored = recoveryOf(view).backups;
   const backups = stored.map((backup) =>
     withDueRun(pass, context, backup, () => isRestoring(view) || isStorageSuspended(view, backup.spec.to)),
@@ -34,6 +60,47 @@ export const decideBackups: Decide = (view, context) => {
     addChanges(pass, changeRecovery(view, { backups }));
   return toDecision(pass);
 };
+
+function backupsOfNewSlots(view: StoreView, context: DecisionContext): readonly Backup[] {
+  const all = [...view.backups.values()];
+  const templated = all.filter(({ template }) => template !== undefined);
+  return [
+    ...groupBy(templated, ({ stack, template, spec }) => `${stack} ${template} ${spec.to}`).values(),
+  ].flatMap(([model]) => {
+    if (model?.template === undefined) return [];
+    const covered = new Set(all.flatMap(({ spec }) => (spec.to === model.spec.to ? spec.volume : [])));
+    return namesOfTemplate(view, model.stack, model.template)
+      .filter((name) => !covered.has(name) && Boolean(view.volumes.get(name)?.nodeId))
+      .map((name) => ({ ...backupFor(name, model), ...newObject(context) }));
+  });
+}
+
+/** How long a backup waits for the replica that the previous one has stopped. */
+const MAX_RESTART_MS = 10 * MINUTE_MS;
+const CHECK_AGAIN_MS = 1_000;
+
+/** The members of a cluster are stopped or paused one at a time, so that they keep their quorum. */
+function awaitsOtherSlot(
+  scope: Pick<ServicePass, 'pass' | 'context'>,
+  view: StoreView,
+  { id, spec }: Backup,
+  all: readonly Backup[],
+): boolean {
+  if (spec.during === 'run') return false;
+  const { nowMs } = scope.context;
+  const others = servicesMounting(view, spec.volume)
+    .flatMap((service) => view.tasksOfService(service.id))
+    .filter((task) => !mountsVolume(task, spec.volume));
+  const isBusy = ({ run, last, spec: { volume, during } }: Backup): boolean => {
+    const tasks = during === 'run' ? [] : others.filter((task) => mountsVolume(task, volume));
+    if (run !== undefined) return tasks.length > 0;
+    return (
+      nowMs < (last?.endedAtMs ?? 0) + MAX_RESTART_MS &&
+      tasks.some((task) => isWanted(task) && task.status.state !== 'RUNNING')
+    );
+  };
+  return all.some((other) => other.id !== id && isBusy(other)) && waitsUntil(scope, nowMs + CHECK_AGAIN_MS);
+}
 
 function withDueRun<Of extends Scheduled>(
   pass: Pass,

@@ -1,7 +1,8 @@
+import { nodeVolumeId } from '../../lib/backups/volume-reference.ts';
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import { type Change, hasReached, isTerminal, isWanted, type Volume } from '../../lib/domain/objects.ts';
 import { isSwarmBackupRunning } from '../rules/swarm/recovery.ts';
-import { nodeVolumeId } from '../rules/volumes/node-volumes.ts';
+import { backupFor } from '../rules/volumes/node-volumes.ts';
 import { jobUsingVolume, runOfBackup } from '../rules/volumes/volume-holds.ts';
 import { oneNodeVolumes, withFolder } from '../rules/volumes/volume-places.ts';
 import { tasksMounting } from '../rules/volumes/volume-users.ts';
@@ -145,9 +146,12 @@ export function endMove(
         ? { ...volume, lastMove: { ...lastMove, problem: outcome.problem } }
         : withFolder({ ...volume, lastMove }, move.toNodeId, outcome.identities.get(volume.spec.name));
     if (volume.isOfNode !== true || 'problem' in outcome) return [{ kind: 'put', object }];
+    const id = nodeVolumeId(volume.spec.name, move.toNodeId);
+    const backups = [...view.backups.values()].filter(({ spec }) => spec.volume === volume.id);
     return [
+      ...backups.map((backup): Change => ({ kind: 'put', object: backupFor(id, backup) })),
       { kind: 'remove', objectKind: 'volume', id: volume.id },
-      { kind: 'put', object: { ...object, id: nodeVolumeId(volume.spec.name, move.toNodeId), version: 0 } },
+      { kind: 'put', object: { ...object, id, version: 0 } },
     ];
   });
 }

@@ -1,3 +1,4 @@
+import { splitVolume } from '../../../lib/backups/volume-reference.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type { CopyOrder, NodeProgress, Storage } from '../../../proto/backup-messages.ts';
@@ -49,7 +50,7 @@ export async function whileReading<Result>(
 export function currentVolumeIn({ volumes }: CopyContext, storage: Storage): CurrentVolume {
   return currentVolumeOf(
     storage,
-    volumes.list().find(({ name }) => name === storage.volume),
+    volumes.list().find(({ name }) => name === splitVolume(storage.volume).name),
   );
 }
 

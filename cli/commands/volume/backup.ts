@@ -19,6 +19,7 @@ import { checkOutput, requireRegularFile, writeArchive } from '../image/archives
 import { addListOptions, type ListOptions } from '../options.ts';
 import { readKeyInput } from '../swarm/unlock.ts';
 import { settingsColumns, storedColumns, VOLUME_COLUMNS } from './backup-columns.ts';
+import { volumeIdOf } from './node-volumes.ts';
 import { addDuringOptions, copiedLine, duringFlag, printRestored, untilDone } from './volume-progress.ts';
 
 type ScheduleSettings = Pick<BackupSpec, 'schedule' | 'timeZone' | 'keep' | 'secret'>;
@@ -89,7 +90,7 @@ async function backUp(context: Context, volume: string, flags: Flags): Promise<v
   const { terminal } = context;
   const environment = await readCredentials(flags);
   const { backups } = await context.control().listBackups({});
-  const spec = backupSpecOf(volume, flags, backups);
+  const spec = backupSpecOf(await volumeIdOf(context, volume), flags, backups);
   const consent = {
     allowsEmpty: flags.allowEmpty === true,
     allowsNewStorage: flags.newStorage === true,
@@ -117,7 +118,8 @@ async function backUp(context: Context, volume: string, flags: Flags): Promise<v
   if (state === undefined || last === undefined) return;
   if (last.problem !== undefined) {
     // When the first backup fails, the settings are probably wrong, so they are not kept.
-    if (started.last === undefined) await context.control().removeBackup({ volume, to: spec.to });
+    if (started.last === undefined)
+      await context.control().removeBackup({ volume: spec.volume, to: spec.to });
     throw new SkepError(
       'FAILED_PRECONDITION',
       `volume ${volume} was not backed up: ${last.problem}`,
@@ -192,7 +194,9 @@ function addBackupCancel(parent: SkepCommand, context: Context): void {
     .description('End the running backup of a volume, and keep its settings');
   cancelCommand.argument('<volume>').option(...FROM);
   cancelCommand.action(async (volume: string, flags: Flags) => {
-    await context.control().cancelBackup({ volume, to: textFlag(flags, 'from') ?? '' });
+    await context
+      .control()
+      .cancelBackup({ volume: await volumeIdOf(context, volume), to: textFlag(flags, 'from') ?? '' });
     context.terminal.writeOut(`${volume}\n`);
   });
 }
@@ -232,7 +236,8 @@ const BACKUP_ID = [
   'ID of the backup (default: the newest of this volume that has files)',
 ] as const;
 
-async function referenceOf(volume: string, flags: Flags): Promise<BackupReference> {
+async function referenceOf(context: Context, name: string, flags: Flags): Promise<BackupReference> {
+  const volume = await volumeIdOf(context, name);
   const access = {
     node: textFlag(flags, 'node') ?? '',
     secret: textFlag(flags, 'secret') ?? '',
@@ -246,7 +251,8 @@ async function restore(
   source: { readonly volume: string; readonly id: string; readonly verify: boolean },
   flags: Flags,
 ): Promise<void> {
-  const { volume, id, verify } = source;
+  const { id, verify } = source;
+  const volume = await volumeIdOf(context, source.volume);
   const request = {
     id,
     verify,
@@ -280,7 +286,7 @@ function addGetFile(parent: SkepCommand, context: Context): void {
   getCommand.action(async (volume: string, path: string, id: string | undefined, flags: Flags) => {
     const output = textFlag(flags, 'output');
     if (output !== undefined) await requireRegularFile(output);
-    const request = { backup: await referenceOf(volume, flags), id: id ?? '', path };
+    const request = { backup: await referenceOf(context, volume, flags), id: id ?? '', path };
     async function* pieces(signal: AbortSignal) {
       for await (const piece of context.control().readBackupFile(request, { signal })) {
         if (piece.isFolder === true) await checkOutput(context, output);
@@ -334,7 +340,7 @@ function addStoredBackups(parent: SkepCommand, context: Context): void {
     .option(...READER);
   addAccessOptions(removeCommand);
   removeCommand.action(async (volume: string, ids: readonly string[], flags: Flags) => {
-    const backup = await referenceOf(volume, flags);
+    const backup = await referenceOf(context, volume, flags);
     if (ids.length > 0) {
       await untilDone(context, context.control().removeStoredBackups({ backup, ids }));
       context.terminal.writeOut(ids.map((id) => `${id}\n`).join(''));
@@ -389,7 +395,7 @@ function addBackupList(parent: SkepCommand, context: Context): void {
   listCommand.action(async (volume: string | undefined, options: ListOptions & Flags) => {
     const { terminal } = context;
     const nowMs = terminal.nowMs();
-    const source = await referenceOf(volume ?? '', options);
+    const source = await referenceOf(context, volume ?? '', options);
     if (volume === undefined && source.to === '') {
       const { backups } = await context.control().listBackups({});
       const rows = [...backups].sort((left, right) => (left.spec.volume < right.spec.volume ? -1 : 1));

@@ -1,5 +1,6 @@
+import { nodeVolumeId, splitVolume } from '../../../lib/backups/volume-reference.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { hasCode, SkepError } from '../../../lib/errors.ts';
 import type { ClusterVolume, RemoveNodeResponse } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 
@@ -85,5 +86,17 @@ export async function printLost(
       ? `restore it with skep volume backup restore ${name} --node NODE, or accept an empty one with skep volume reset ${name} --node NODE`
       : 'each node has a separate volume with this name, so its tasks start with an empty one';
     context.terminal.writeError(`Warning: volume ${name} is lost with ${node}: ${effect}\n`);
+  }
+}
+
+/** Replaces the name of the node in `data@h2` by its ID. An ID stays as it is, also that of a removed node. */
+export async function volumeIdOf(context: Context, reference: string): Promise<string> {
+  const { name, node } = splitVolume(reference);
+  if (node === undefined) return reference;
+  try {
+    return nodeVolumeId(name, (await context.control().getNode({ reference: node })).id);
+  } catch (thrown) {
+    if (hasCode(thrown, 'NOT_FOUND')) return reference;
+    throw thrown;
   }
 }

@@ -36,7 +36,7 @@ import {
 import { type Pruned, printPruned } from '../pruned.ts';
 import { addBackup } from './backup.ts';
 import { addMoveVolume } from './move.ts';
-import { volumesOfCluster } from './node-volumes.ts';
+import { volumeIdOf, volumesOfCluster } from './node-volumes.ts';
 import { addDuringOptions, duringFlag, printRestored, untilDone } from './volume-progress.ts';
 
 /** The timeout is long, because the daemon measures and removes all data before it answers. */
@@ -297,7 +297,7 @@ function addSnapshots(parent: SkepCommand, context: Context): void {
   addDuringOptions(snapshotCommand);
   snapshotCommand.action(async (volume: string, flags) => {
     const request = {
-      volume,
+      volume: await volumeIdOf(context, volume),
       name: textFlag(flags, 'name') ?? '',
       during: duringFlag(flags) ?? 'run',
     } as const;

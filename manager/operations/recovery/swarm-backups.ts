@@ -21,6 +21,7 @@ import type { CopyOrder, Omission, RecoveryProgress, Storage } from '../../../pr
 import { swarmCopiesMethods } from '../../../proto/services.ts';
 import { backupOf } from '../../backup/backup-decoder.ts';
 import { mayAdopt, recoveryOf, storageForNodes } from '../../rules/swarm/recovery.ts';
+import { nodeVolumeOf } from '../../rules/volumes/node-volumes.ts';
 import { storageCheck } from '../../rules/volumes/verification.ts';
 import { requireNodeOfVolume, runOfBackup } from '../../rules/volumes/volume-holds.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
@@ -134,11 +135,12 @@ function orderFor({ store, id, run, clusterId }: Attempt, part: VolumePart, acce
   const { name, during, isBound } = part;
   const view = store.view();
   const { identity, lineage } = (isBound && view.volumes.get(name)) || {};
+  const expected = identity ?? nodeVolumeOf(view, name, part.nodeId)?.identity;
   const { before = '', beforeService, beforeTimeoutMs } = (isBound && ownSettingsOf(view, name)) || {};
   return {
     ...{ id, volume: name, during, before, into: '', tags: [`cluster=${clusterId}`] },
     storage: { ...access, ...(identity && { identity }), ...(lineage && { lineage }) },
-    ...(identity && { identity }),
+    ...(expected && { identity: expected }),
     ...(beforeService && { beforeService }),
     ...(beforeTimeoutMs && { beforeTimeoutMs }),
     allowsEmpty: run.allowsEmpty === true,
@@ -148,11 +150,12 @@ function orderFor({ store, id, run, clusterId }: Attempt, part: VolumePart, acce
 async function copyVolume(attempt: Attempt, part: VolumePart): Promise<SavedVolume> {
   const { store, clock, signal, report } = attempt;
   const { name, isBound } = part;
+  const volumeId = nodeVolumeOf(store.view(), name, part.nodeId)?.id ?? name;
   report(step(`preparing volume ${name}`));
   const access = await prepare(attempt, part.path, name);
-  if (isBusy(store.view(), name)) report(step(`waiting for another copy of volume ${name}`));
+  if (isBusy(store.view(), volumeId)) report(step(`waiting for another copy of volume ${name}`));
   const limits = { watch: store.watch, timeoutMs: MAX_BUSY_MS, signal };
-  if (!(await until(clock, () => !isBusy(store.view(), name), limits))) {
+  if (!(await until(clock, () => !isBusy(store.view(), volumeId), limits))) {
     throw failedPrecondition(`another copy of it has not ended within ${MAX_BUSY_MS / HOUR_MS} hours`);
   }
   return withRetries(attempt, async () => {

@@ -90,7 +90,8 @@ export async function saveVolume(
   order: CopyOrder,
 ): Promise<NodeProgress> {
   const { stopServices, signal, onProgress } = context;
-  const { id, volume, during, before } = order;
+  const { id, during, before } = order;
+  const { volume } = order.storage ?? order;
   if (before !== '' || during !== 'run') {
     await callForBackup(context, nodeId, volumeCopiesMethods.prepareBackup, order, 'copying');
   }
@@ -115,7 +116,7 @@ async function acrossRestart(
     if (!(await until(clock, isReady, { watch: store.watch, timeoutMs: RESTART_WAIT_MS, signal })))
       throw thrown;
     // A restore may have given the volume another node by now.
-    if (requireNodeOfVolume(store.view(), order.volume).id !== nodeId) throw thrown;
+    if (requireNodeOfVolume(store.view(), order.storage.volume).id !== nodeId) throw thrown;
     return save();
   }
 }

@@ -1,3 +1,4 @@
+import { splitVolume } from '../../../lib/backups/volume-reference.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Node, Volume } from '../../../lib/domain/objects.ts';
@@ -161,7 +162,8 @@ async function* restore(
 /** A restore binds a volume that is out of reach to the node that reads the backup, so the user has to choose it. */
 function requireChosenNode(view: StoreView, name: string, reader: Node): void {
   const volume = view.volumes.get(name);
-  if (volume === undefined || volume.nodeId === reader.id || !isOutOfReach(view, volume)) return;
+  const isOwn = (splitVolume(name).node ?? reader.id) === reader.id;
+  if (isOwn && (volume === undefined || volume.nodeId === reader.id || !isOutOfReach(view, volume))) return;
   throw new SkepError(
     'FAILED_PRECONDITION',
     `volume ${name} cannot be restored on its node, which is down or removed`,
@@ -289,7 +291,7 @@ async function* restoreBackup(
   const isDefault = place.to === '' && id === '' && !verify;
   const warning = isDefault ? newerBackupWarning(view, volume, clock.nowMs()) : undefined;
   if (warning !== undefined) yield { ...NO_PROGRESS, volume, warning };
-  const order = { volume, into, verify, backupId: id, snapshot: '' };
+  const order = { volume: splitVolume(volume).name, into, verify, backupId: id, snapshot: '' };
   const sharesKey = backup?.sharesKey === true;
   const isRestored = into === '' && !verify;
   const opening = { ...leading(), nodeId: node.id, signal, view, storage, sharesKey, isRestored };
@@ -316,13 +318,14 @@ export function restoreControl(options: VolumeControlOptions) {
     replaceVolume: (request, { signal }) => replaceVolume(options, request, signal),
     async *snapshotVolume({ volume, name, during }, { signal }) {
       const node = requireNodeOfVolume(store.view(), volume);
-      const into = `${volume}_${name === '' ? `snapshot_${timeStamp(clock.nowMs())}` : name}`;
+      const folder = splitVolume(volume).name;
+      const into = `${folder}_${name === '' ? `snapshot_${timeStamp(clock.nowMs())}` : name}`;
       requireVolumeName('volume', into);
       requireNewName(store.view(), into);
       const identity = store.view().volumes.get(volume)?.identity;
       const order = {
         id: '',
-        volume,
+        volume: folder,
         during,
         before: '',
         into,
@@ -358,7 +361,13 @@ export function restoreControl(options: VolumeControlOptions) {
     async *restoreSnapshot({ volume, snapshot, into, stop }, { signal }) {
       if (into !== '') requireVolumeName('volume', into);
       const node = requireNodeOfVolume(store.view(), snapshot);
-      yield* restore(options, node, { volume, into, verify: false, backupId: '', snapshot }, stop, signal);
+      yield* restore(
+        options,
+        node,
+        { volume: splitVolume(volume).name, into, verify: false, backupId: '', snapshot },
+        stop,
+        signal,
+      );
     },
   } satisfies Partial<Handlers<typeof controlMethods>>;
 }

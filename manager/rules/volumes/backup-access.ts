@@ -3,10 +3,10 @@
 import { parseCredentials } from '../../../lib/backups/credentials.ts';
 import { formatDestination, parseDestination } from '../../../lib/backups/destination.ts';
 import { splitVolumesAddress, volumePath } from '../../../lib/backups/snapshots.ts';
+import { requireVolumeReference, splitVolume } from '../../../lib/backups/volume-reference.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Backup, Node, SwarmBackup } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, notFound, tryOr } from '../../../lib/errors.ts';
-import { requireVolumeName } from '../../../lib/text/names.ts';
 import type { Storage } from '../../../proto/backup-messages.ts';
 import { formatOfNode, requireAbility } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
@@ -87,11 +87,13 @@ function swarmPartOf(
   const goodAtMs = (backup: SwarmBackup): number => lastGoodOf(backup)?.endedAtMs ?? 0;
   const [newest] = recoveryOf(view).backups.toSorted((left, right) => goodAtMs(right) - goodAtMs(left));
   if (newest === undefined || backupsOf(view, volume, '').length > 0) return undefined;
+  const { node } = splitVolume(volume);
+  if (node !== undefined) return { to: newest.spec.to, nodeId: node };
   const [first, ...others] = view.volumes.get(volume)?.nodeId ? [] : holdersOf(view, volume);
   if (first === undefined || others.length === 0)
     return { to: newest.spec.to, ...(first && { nodeId: first.id }) };
   throw failedPrecondition(`each node has its own volume ${volume}, with its own backups`, {
-    help: `for that of ${nodeName(first)}: --node ${nodeName(first)} --from ${newest.spec.to}/_swarm/nodes/${first.id}`,
+    help: `name that of one node, such as ${volume}@${nodeName(first)}`,
   });
 }
 
@@ -113,7 +115,7 @@ export function storageOf(
   const { volume } = destination;
   const part = swarmPartOf(view, destination);
   // The name becomes a path, and decides the key.
-  if (volume !== '' && part === undefined) requireVolumeName('volume', volume);
+  if (volume !== '') requireVolumeReference(volume);
   const [existing] =
     part !== undefined
       ? recoveryOf(view).backups.filter(({ spec }) => spec.to === part.to)
@@ -132,7 +134,11 @@ export function storageOf(
     ...(identity === undefined ? {} : { identity }),
     ...(lineage === undefined ? {} : { lineage }),
   };
-  return part === undefined ? storage : storageForNodes(storage, volumePath(volume, part.nodeId));
+  if (part === undefined) return storage;
+  const { name, node } = splitVolume(volume);
+  // In backups of the swarm, the folder of a node is known by its identity alone.
+  const { lineage: _, ...ofNode } = { ...storage, volume: name };
+  return storageForNodes(node === undefined ? storage : ofNode, volumePath(name, part.nodeId ?? node));
 }
 
 export function isFolder(to: string): boolean {
@@ -165,7 +171,8 @@ export function readerOf(
   }
   const [backup] = backupsOf(view, volume, to);
   const last = view.nodes.get((backup && (lastGoodOf(backup) ?? backup.last))?.nodeId ?? '');
-  const holder = tryOr(() => requireNodeOfVolume(view, volume), undefined);
+  const own = view.nodes.get(splitVolume(volume).node ?? '');
+  const holder = own ?? tryOr(() => requireNodeOfVolume(view, volume), undefined);
   const address = backup?.spec.to ?? to;
   const isOnNode = address === '' || isFolder(address);
   // A restore puts the volume on its reader.

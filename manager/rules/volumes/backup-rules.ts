@@ -1,6 +1,7 @@
 import { requireBeforeTimeout } from '../../../lib/backups/before-command.ts';
 import { formatDestination, parseDestination } from '../../../lib/backups/destination.ts';
 import { REHEARSAL_TAG, requireOutsideSwarmBackups } from '../../../lib/backups/snapshots.ts';
+import { requireVolumeReference, splitVolume } from '../../../lib/backups/volume-reference.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
 import { newObject } from '../../../lib/domain/new-object.ts';
@@ -11,9 +12,9 @@ import { isSameData } from '../../../lib/same-data.ts';
 import { nextTimeMs, requireSchedule, scheduleOfBackup, stepWarnings } from '../../../lib/schedules/cron.ts';
 import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
+import { slotsOf, taskVolumes } from '../../../lib/services/task-volumes.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
-import { requireVolumeName } from '../../../lib/text/names.ts';
 import type { BackUpVolumeRequest, CopyOrder, Storage } from '../../../proto/backup-messages.ts';
 import { requireAbility } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
@@ -29,7 +30,9 @@ const MAX_COMMAND_LENGTH = 4_096;
 
 /** Returns the names of the services in which the command before a backup could run. */
 function servicesForCommand(view: StoreView, volume: string): readonly string[] {
-  const services = servicesMounting(view, volume).filter((service) => !isCommandJob(service));
+  const services = servicesMounting(view, splitVolume(volume).name).filter(
+    (service) => !isCommandJob(service),
+  );
   return services.map(({ spec }) => spec.name).sort();
 }
 
@@ -122,7 +125,9 @@ function requireMayBegin(view: StoreView, spec: BackupSpec, before: Backup | und
 }
 
 function checkedSpec(view: StoreView, requested: BackupSpec, nowMs: number): BackupSpec {
-  requireVolumeName('volume', requested.volume);
+  requireVolumeReference(requested.volume);
+  if (splitVolume(requested.volume).node !== undefined)
+    requireAbility(view, 'volumesOfSlots', 'backups of the volume of one node');
   const to = formatDestination(parseDestination(requested.to));
   requireOutsideSwarmBackups(to);
   const spec = withCommandSettings({ ...requested, to }, backupsOf(view, requested.volume, to)[0]?.spec);
@@ -216,6 +221,46 @@ function whyFailing(view: StoreView, spec: BackupSpec): string | undefined {
   return `its node ${nodeName(node)} runs an earlier version of Skep without support for ${feature}; upgrade it`;
 }
 
+/** Returns the names that a template has in the slots of a stack's services. */
+export function namesOfTemplate(
+  { services }: StoreView,
+  stack: string | undefined,
+  template: string,
+): readonly string[] {
+  const volumes = [...services.values()]
+    .filter((service) => stackOf(service) === stack && !isCommandJob(service))
+    .flatMap((service) => slotsOf(service).flatMap(taskVolumes));
+  return [...new Set(volumes.flatMap(({ name, mount }) => (mount.source === template ? name : [])))];
+}
+
+/** Returns the backups that `x-backup` stands for. With a template, `decideBackups` adds those of later slots. */
+function expandedSpecs(
+  view: StoreView,
+  stack: string,
+  spec: BackupSpec,
+): readonly { readonly spec: BackupSpec; readonly template?: string }[] {
+  const template = spec.volume;
+  if (!template.includes('{{')) return [{ spec }];
+  requireAbility(view, 'volumesOfSlots', 'x-backup for a name with a template');
+  const names = namesOfTemplate(view, stack, template).filter(
+    (name, index) => index === 0 || view.volumes.has(name),
+  );
+  if (names.length === 0) {
+    throw invalidArgument(
+      `x-backup cannot cover volume ${template}: no replica has it on whichever node it runs`,
+      {
+        help: 'skep swarm backup covers the volumes of all nodes',
+      },
+    );
+  }
+  const covered = [...view.backups.values()].flatMap((backup) =>
+    backup.stack === stack && backup.template === template && view.volumes.get(backup.spec.volume)?.nodeId
+      ? backup.spec.volume
+      : [],
+  );
+  return [...new Set([...names, ...covered])].map((volume) => ({ spec: { ...spec, volume }, template }));
+}
+
 /**
  * Replaces the backup schedules of a stack with those in its file. Returns the changes, and whether they create the
  * cluster's backup key. Existing data in the storage is not deleted.
@@ -235,15 +280,16 @@ export function stackBackupsRule(
   const changedVolumes = new Set<string>();
   let isKeyNew = false;
   const keptIds = new Set<string>();
-  for (const spec of specs) {
+  for (const { spec, template } of specs.flatMap((written) => expandedSpecs(view, stack, written))) {
     // The file has all settings, so those that it omits are removed.
     const request = { spec: { beforeService: '', beforeTimeoutMs: 0, ...spec }, environment: {}, now: false };
     const { backup, newKey } = backUpVolumeRule(view, context, request).result;
     keptIds.add(backup.id);
     warnings.push(...stepWarnings(spec.schedule));
-    const problem = whyFailing(view, backup.spec);
+    const problem = template === undefined ? whyFailing(view, backup.spec) : undefined;
     if (problem !== undefined) warnings.push(`the backups of volume ${spec.volume} can fail: ${problem}`);
-    const object = { ...backup, stack };
+    const { template: _, ...settings } = backup;
+    const object = { ...settings, stack, ...(template && { template }) };
     const before = view.backups.get(backup.id);
     if (!isSameData(before, object)) changes.push({ kind: 'put', object });
     if (!isSameData(before?.spec, backup.spec)) changedVolumes.add(spec.volume);
@@ -313,7 +359,12 @@ export function planBackup(view: StoreView, backup: Backup, run: BackupRun): Bac
   const maker = view.nodes.get(good?.nodeId ?? '');
   const otherNode = maker === undefined ? 'a node that was removed' : nodeName(maker);
   const order = {
-    ...{ id: run.id, volume, during, before, storage, into: '' },
+    id: run.id,
+    volume: splitVolume(volume).name,
+    during,
+    before,
+    storage,
+    into: '',
     ...(storage.identity === undefined ? {} : { identity: storage.identity }),
     ...(beforeService === undefined ? {} : { beforeService }),
     ...(beforeTimeoutMs === undefined ? {} : { beforeTimeoutMs }),

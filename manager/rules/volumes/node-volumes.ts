@@ -1,7 +1,8 @@
 // Volumes that are separate on each node. Each folder has a record, so that it can be lost, saved and moved like any other.
 
+import { nodeVolumeId, splitVolume } from '../../../lib/backups/volume-reference.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
-import type { Service, Volume } from '../../../lib/domain/objects.ts';
+import type { Backup, Service, Volume } from '../../../lib/domain/objects.ts';
 import { notFound } from '../../../lib/errors.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -10,10 +11,6 @@ import { findNode } from '../find.ts';
 type Volumes = Pick<StoreView, 'volumes'>;
 
 type Places = Pick<StoreView, 'volumes' | 'nodes'>;
-
-export function nodeVolumeId(name: string, nodeId: string): string {
-  return `${name}@${nodeId}`;
-}
 
 export function nodeVolumeOf({ volumes }: Volumes, name: string, nodeId: string): Volume | undefined {
   return volumes.get(nodeVolumeId(name, nodeId));
@@ -62,11 +59,17 @@ export function volumeLabel(
 
 /** Returns the record for `NAME@NODE`; undefined for a name without a node. Throws if the node has no such volume. */
 export function findNodeVolume(view: StoreView, reference: string): Volume | undefined {
-  const at = reference.indexOf('@');
-  if (at < 0) return undefined;
-  const volume = volumeOn(view, reference.slice(0, at), findNode(view, reference.slice(at + 1)).id);
+  const { name, node } = splitVolume(reference);
+  if (node === undefined) return undefined;
+  const volume = volumeOn(view, name, findNode(view, node).id);
   if (volume !== undefined) return volume;
   throw notFound(`no service has used a volume ${reference}`, {
     help: 'skep volume ls lists the volumes of all nodes',
   });
+}
+
+/** Returns the settings of a backup for another volume, which has a repository of its own, and so no results yet. */
+export function backupFor(volume: string, backup: Backup): Backup {
+  const { run: _run, last: _last, lastGood: _lastGood, verification: _verification, ...settings } = backup;
+  return { ...settings, spec: { ...backup.spec, volume } };
 }

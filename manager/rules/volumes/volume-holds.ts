@@ -54,7 +54,7 @@ export function requireNodeOfVolume(
   const isOnSeveralNodes = volume?.spec.scope === 'each-node' || (!volume?.nodeId && owners.length > 1);
   if (isOnSeveralNodes) {
     throw new SkepError('FAILED_PRECONDITION', `volume "${name}" exists separately on each node`, {
-      help: 'only a volume on a single node can be backed up: create one with skep volume create NAME --node NODE',
+      help: `name that of one node with ${name}@NODE, or bind it to a single node with skep volume create ${name} --node NODE`,
     });
   }
   const own = nodeVolumeOf(view, name, owner.id);

@@ -130,8 +130,9 @@ export function whyLost({ nodes }: Nodes, volume: Volume): string | undefined {
 
 function waysOutOnNode({ nodes }: Nodes, { spec: { name }, nodeId }: Volume): string {
   const node = nodes.get(nodeId);
-  const folder = `${name} --node ${node === undefined ? nodeId : nodeName(node)}`;
-  return `check that its disk is mounted; otherwise restore it with skep volume backup restore ${folder}, use the present folder with skep volume adopt ${folder}, or accept an empty one with skep volume reset ${folder}`;
+  const host = node === undefined ? nodeId : nodeName(node);
+  const folder = `${name} --node ${host}`;
+  return `check that its disk is mounted; otherwise restore it with skep volume backup restore ${name}@${host}, use the present folder with skep volume adopt ${folder}, or accept an empty one with skep volume reset ${folder}`;
 }
 
 /** Returns the commands that give a lost volume data again. */

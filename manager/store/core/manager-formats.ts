@@ -162,6 +162,7 @@ const FIFTH_FIELDS: FieldPaths = {
   secret: [['restoredId']],
   config: [['restoredId']],
   backup: [
+    ['template'],
     ['run', 'sharesKey'],
     ['run', 'trustsStorage'],
     ['last', 'keys'],

@@ -1,5 +1,6 @@
 // Decides everything about the restore of a swarm. Each leader plans again, and leaves out what is already there.
 
+import { nodeVolumeId, splitVolume } from '../../../../lib/backups/volume-reference.ts';
 import { nodeName } from '../../../../lib/cluster/nodes.ts';
 import type {
   Backup,
@@ -26,6 +27,7 @@ import { checkedChanges } from '../../../rules/check/check-write.ts';
 import { constraintWarnings } from '../../../rules/services/service-checks.ts';
 import { isSuspended, recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
 import { setBackupKeyRule } from '../../../rules/volumes/backup-access.ts';
+import { backupFor } from '../../../rules/volumes/node-volumes.ts';
 import { whyLost } from '../../../rules/volumes/volume-places.ts';
 import { withSavedPaths } from '../../../rules/web/closed-path-rules.ts';
 import { labelWarnings } from '../../../rules/web/route-warnings.ts';
@@ -103,10 +105,16 @@ function withLabels({ restore }: Restoring, data: RestoredData): RestoredData {
   return { ...data, nodes: new Map([...data.nodes].map(([old, node]) => [old, labelled(node)])) };
 }
 
-function backupsToRestore({ view, saved, restore }: Restoring, { mounted }: RestoredData) {
+function backupsToRestore({ view, saved, restore }: Restoring, { mounted, volumes }: RestoredData) {
   const isWhole = restore.choices.stack === '';
   const all = [...saved.backups.values()]
-    .filter(({ spec }) => isWhole || mounted.some(({ name }) => name === spec.volume))
+    .filter(({ spec }) => isWhole || mounted.some(({ name }) => name === splitVolume(spec.volume).name))
+    .flatMap((backup) => {
+      const { name, node } = splitVolume(backup.spec.volume);
+      const placed = volumes.find(({ part }) => part.name === name && part.nodeId === node);
+      if (node === undefined || view.nodes.has(node)) return backup;
+      return placed === undefined ? [] : backupFor(nodeVolumeId(name, placed.nodeId), backup);
+    })
     .filter(({ id, spec }) =>
       [...view.backups.values()].every(
         (own) => own.id === id || own.spec.volume !== spec.volume || own.spec.to !== spec.to,

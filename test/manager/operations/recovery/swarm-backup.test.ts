@@ -342,10 +342,10 @@ describe('a backup of the swarm', () => {
   it('serves a volume without backups of its own, with a key that opens nothing else', () => {
     const view = viewOf(backedUp({ last: GOOD }), ownBackup('own'));
     const access = (volume: string) => storageOf(view, { volume, to: '' }, { secret: '', environment: {} });
-    const [first, second, own] = [access('a'), access('b'), access('own')];
+    const [first, second, own] = [access('aa'), access('bb'), access('own')];
     assert.deepEqual(
       [first.to, first.path, first.environment],
-      ['/backups', '_swarm/volumes/a', { AWS_ACCESS_KEY_ID: 'id' }],
+      ['/backups', '_swarm/volumes/aa', { AWS_ACCESS_KEY_ID: 'id' }],
     );
     assert.equal(new Set([first.key, second.key, 'the-key-of-all']).size, 3);
     assert.deepEqual([own.to, own.path], ['/own', undefined]);
@@ -368,6 +368,8 @@ describe('a backup of the swarm', () => {
     const access = (volume: string, to = '') =>
       storageOf(view, { volume, to }, { secret: '', environment: {} });
     assert.equal(access('one').path, '_swarm/nodes/h1/one');
+    assert.equal(access('each@h2').path, '_swarm/nodes/h2/each');
+    assert.throws(() => access('each@../..'), /is not allowed/);
     assert.throws(() => access('each'), /each node has its own volume each/);
     const { to, path, key, environment } = access('each', '/backups/_swarm/nodes/h2/');
     assert.deepEqual(

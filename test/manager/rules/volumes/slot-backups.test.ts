@@ -1,0 +1,85 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { STACK_LABEL } from '../../../../lib/text/labels.ts';
+import { endBackupRun } from '../../../../manager/orchestrator/volume-backups.ts';
+import {
+  backUpVolumeRule,
+  planBackup,
+  stackBackupsRule,
+} from '../../../../manager/rules/volumes/backup-rules.ts';
+import { ownBackup } from '../../operations/recovery/old-swarm.ts';
+import { members, slotSwarm } from '../../slot-swarm.ts';
+
+type Swarm = ReturnType<typeof slotSwarm>;
+
+const IN_SHOP = { labels: { [STACK_LABEL]: 'shop' } };
+const backups = ({ plane }: Swarm) => [...plane.view.backups.values()];
+const names = (swarm: Swarm) =>
+  backups(swarm)
+    .map(({ spec }) => spec.volume)
+    .sort();
+
+describe('x-backup for the volumes of slots', () => {
+  const { spec } = ownBackup('data-{{.Task.Slot}}', { schedule: '* * * * *', during: 'stop' });
+  function deploy(swarm: Swarm, specs = [spec]) {
+    const { changes, result } = stackBackupsRule(swarm.plane.view, swarm.context(), 'shop', specs);
+    swarm.plane.apply(changes);
+    return result;
+  }
+
+  it('covers each replica, also later ones, and ends with the file', () => {
+    const swarm = slotSwarm();
+    swarm.create(members(2, IN_SHOP));
+    swarm.create(members(4, { name: 'of-others' }));
+    assert.deepEqual(deploy(swarm).warnings, []);
+    assert.deepEqual(names(swarm), ['data-1', 'data-2']);
+    swarm.change(members(3, IN_SHOP));
+    assert.deepEqual(names(swarm), ['data-1', 'data-2', 'data-3']);
+    swarm.change(members(0, IN_SHOP));
+    assert.deepEqual(deploy(swarm).changedVolumes, []);
+    deploy(swarm, []);
+    assert.deepEqual(names(swarm), []);
+  });
+
+  it('stops one replica at a time', () => {
+    const swarm = slotSwarm();
+    swarm.create(members(2, IN_SHOP));
+    deploy(swarm);
+    swarm.agents.run(60_000);
+    for (const volume of ['data-1', 'data-2']) {
+      const running = backups(swarm).filter(({ run }) => run !== undefined);
+      assert.deepEqual(
+        running.map((backup) => backup.spec.volume),
+        [volume],
+      );
+      const result = {
+        nodeId: 'h1',
+        backupId: 'a',
+        totalBytes: 1,
+        fileCount: 1,
+        startedAtMs: 0,
+        endedAtMs: swarm.plane.nowMs(),
+      };
+      swarm.plane.apply(endBackupRun(swarm.plane.view, running[0]?.run?.id ?? '', result));
+      swarm.agents.run(10_000);
+    }
+  });
+});
+
+describe('the backup of the volume of a node', () => {
+  it('has its own repository, checks the identity, and follows a move', () => {
+    const swarm = slotSwarm();
+    swarm.create(members(2, {}, 'data'));
+    for (const task of swarm.running()) swarm.claim(task, { data: `of-${task.nodeId}` });
+    const request = { spec: ownBackup('data@h2').spec, environment: {}, now: false };
+    const { changes, result } = backUpVolumeRule(swarm.plane.view, swarm.context(), request);
+    swarm.plane.apply(changes);
+    const { nodeId, order } = planBackup(swarm.plane.view, result.backup, { id: 'run', startedAtMs: 0 });
+    assert.deepEqual(
+      [nodeId, order.volume, order.identity, order.storage.volume],
+      ['h2', 'data', 'of-h2', 'data@h2'],
+    );
+    swarm.finishMove('h4', 'data@h2');
+    assert.deepEqual(names(swarm), ['data@h4']);
+  });
+});
