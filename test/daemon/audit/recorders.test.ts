@@ -127,6 +127,7 @@ describe('the audit log', () => {
       'GetCluster',
       'GetFile',
       'GetUnlockKey',
+      'ReadBackupFile',
       'Save',
       'SaveBackup',
     ]);
