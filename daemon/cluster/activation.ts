@@ -15,6 +15,13 @@ import type { NodeSecrets } from '../identity/node-secrets.ts';
 import { startRenewal } from '../identity/renewal.ts';
 import { registrySettings } from '../options/image-options.ts';
 import { startAgent } from './agent-role.ts';
+import {
+  awaitsSession,
+  hasForgottenEntries,
+  isOutdated,
+  mayBeCopy,
+  withConfirmedMachine,
+} from './disk-images.ts';
 import { type ManagerRole, startManager } from './manager-role.ts';
 import type { MembershipContext } from './membership-context.ts';
 import { type NodeState, saveNodeState } from './node-state.ts';
@@ -93,20 +100,40 @@ function restartManager(context: MembershipContext, error: SkepError): void {
     active.manager = null;
     active.managerFailure = describeError(error);
     await manager.close();
+    if (hasForgottenEntries(error))
+      await remember(context, (state) => ({ ...state, outdatedRaftId: state.raftId }));
     context.cancelRoleCheck();
     context.cancelRoleCheck = context.clock.schedule(RESTART_DELAY_MS, context.checkRole);
   });
 }
 
-async function rememberManagers(
-  context: MembershipContext,
-  managers: readonly ManagerAddress[],
+/** The change holds for this run of the daemon even if the disk refuses it. */
+async function remember(
+  { active, options, log }: MembershipContext,
+  change: (state: NodeState) => NodeState,
 ): Promise<void> {
-  const { active } = context;
-  if (active === null || managers.length === 0) return;
-  if (JSON.stringify(active.state.managers) === JSON.stringify(managers)) return;
-  active.state = { ...active.state, managers };
-  await saveNodeState(context.options.dataRoot, active.state);
+  if (active === null) return;
+  const state = change(active.state);
+  if (JSON.stringify(active.state) === JSON.stringify(state)) return;
+  active.state = state;
+  await saveNodeState(options.dataRoot, state).catch((thrown: unknown) => {
+    log('warn', 'Cannot store the membership of this node.', { error: describeError(thrown) });
+  });
+}
+
+function noteRejection(context: MembershipContext, error: SkepError): void {
+  const isCopy = error.code === 'ALREADY_EXISTS';
+  context.rejection = isCopy ? `${error.message}; ${error.help}` : error.message;
+  if (!isCopy) return;
+  context.standing = 'copy';
+  void context.runSerially(async () => {
+    const { active, standing } = context;
+    if (active === null || standing !== 'copy') return;
+    const { manager } = active;
+    active.manager = null;
+    active.managerFailure = context.rejection;
+    await manager?.close();
+  });
 }
 
 /** Checks the ports in advance, because the error of a failed listen does not name the program that uses the port. */
@@ -135,11 +162,17 @@ export async function activate(
   const { options, engine, clock, random, log } = context;
   await requireFreeNodePorts(state);
   const identities = createIdentityHolder(identity);
-  const manager = isAdmittedManager(state)
+  context.activatedAtMs = clock.nowMs();
+  context.standing = mayBeCopy(state) ? 'unconfirmed' : 'node';
+  const mayStart =
+    isAdmittedManager(state) && !isOutdated(state) && !(await awaitsSession(context, state, identities));
+  const manager = mayStart
     ? await startManagerOf(context, state, { identities, secrets }, { first, peers: [] })
     : null;
   const managers = () => {
     const current = context.active ?? { state, manager };
+    // The machine that this one was copied from may be the only manager.
+    if (context.standing !== 'node' && current.manager === null) return current.state.managers;
     return managersFor(current.state, current.manager !== null);
   };
   const renewal = startRenewal({
@@ -167,13 +200,16 @@ export async function activate(
       log,
       onSession: ({ managers: known, roots }) => {
         context.rejection = '';
+        context.standing = 'node';
         if (roots !== undefined) renewal.follow(roots);
-        void context.runSerially(() => rememberManagers(context, known));
+        void context.runSerially(() =>
+          remember(context, (last) =>
+            withConfirmedMachine(known.length === 0 ? last : { ...last, managers: known }),
+          ),
+        );
         context.checkRole();
       },
-      onRejected: (error) => {
-        context.rejection = error.message;
-      },
+      onRejected: (error) => noteRejection(context, error),
     });
     context.active = { identities, secrets, renewal, manager, managerFailure: '', agent, state };
   } catch (thrown) {

@@ -10,7 +10,7 @@ export const DOCKER_TLS_PORT = 2376;
 
 export type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
 
-function usableAddresses(
+export function usableAddresses(
   interfaces: Interfaces,
 ): readonly { readonly name: string; readonly address: string }[] {
   return Object.entries(interfaces).flatMap(([name, infos]) =>

@@ -18,6 +18,7 @@ import {
 } from '../../agent/launch/secrets/task-secrets.ts';
 import { createNetworkBrokerClient } from '../../agent/network/local/network-broker-client.ts';
 import type { NodeNetwork } from '../../agent/network/node-network.ts';
+import { openWitness } from '../../agent/swarm/session/seen-state.ts';
 import { openSession, type Session } from '../../agent/swarm/session/session.ts';
 import { createStatusReporter } from '../../agent/swarm/session/status-reporter.ts';
 import { serveTunnels } from '../../agent/swarm/tunnel/serve-tunnels.ts';
@@ -159,7 +160,9 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   engine.network.resolvers.setTasks(worker.tasks().filter(({ id }) => statuses.has(id) && worker.isLive(id)));
   const disk = await followFullDisk(options.dataRoot, clock);
   const history = openHistory(dependencies, worker);
+  const witness = await openWitness(join(workerFolder(options.dataRoot), 'seen.json'), clock, log);
   const session: Session = openSession({
+    witness,
     managers: dependencies.managers,
     connectTo: (address) => connect(dispatcherMethods, address, channelCredentials(identities)),
     describeNode: () =>
@@ -204,6 +207,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   async function disconnect(): Promise<void> {
     for (const stop of cleanups) stop();
     await session.close();
+    await witness.saved();
     await transfer.close();
   }
   async function closeWorker(): Promise<void> {

@@ -57,6 +57,7 @@ export function describeNode(
   const webProblems = engine.ingress.problems();
   return {
     hostname: options.hostname,
+    runId: engine.executor.keeperInstance,
     os: 'linux',
     architecture: machinePlatform().architecture,
     ...(emulatedPlatforms.length === 0 ? {} : { emulatedPlatforms: { items: emulatedPlatforms } }),

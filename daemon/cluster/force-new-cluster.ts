@@ -33,7 +33,7 @@ export async function forceNewCluster(
     });
   }
   const { options, log } = context;
-  const state = withAddresses(context, active.state, request);
+  const { outdatedRaftId: _, ...state } = withAddresses(context, active.state, request);
   const { nodeId, raftId } = state;
   const { manager } = active;
   active.manager = null;
@@ -52,6 +52,8 @@ export async function forceNewCluster(
   });
   await saveNodeState(options.dataRoot, state);
   active.state = state;
+  active.managerFailure = '';
+  context.standing = 'node';
   active.manager = await startManagerOf(context, state, active, { first: null, peers: [] });
   return becomeOnlyManager(context, active, active.manager);
 }

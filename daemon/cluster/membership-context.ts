@@ -34,6 +34,9 @@ export interface MembershipContext extends MembershipDependencies {
   isLocked: boolean;
   /** Why the managers refuse this node; empty when they do not. */
   rejection: string;
+  /** Whether this machine is the node that its disk belongs to. */
+  standing: 'node' | 'unconfirmed' | 'copy';
+  activatedAtMs: number;
   /** Runs a transition after all earlier transitions have finished. */
   readonly runSerially: <T>(transition: () => Promise<T>) => Promise<T>;
   readonly checkRole: () => void;

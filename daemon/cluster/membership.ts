@@ -41,6 +41,7 @@ import { activate, isAdmittedManager, raftAddressOf } from './activation.ts';
 import { currentAddresses, resolveNodeAddresses } from './addresses.ts';
 import { workerFolder } from './agent-role.ts';
 import { checkJoin } from './check-join.ts';
+import { outdatedFolder } from './disk-images.ts';
 import { forceNewCluster } from './force-new-cluster.ts';
 import { dataKeysOf, type ManagerRole, managerFolder, raftFolder, secretsPaths } from './manager-role.ts';
 import {
@@ -271,6 +272,7 @@ async function removeClusterData({ options: { dataRoot } }: MembershipContext): 
   await removeNodeState(dataRoot);
   await removeIdentity(dataRoot);
   await rm(managerFolder(dataRoot), { recursive: true, force: true });
+  await rm(outdatedFolder(dataRoot), { recursive: true, force: true });
   await rm(workerFolder(dataRoot), { recursive: true, force: true });
 }
 
@@ -318,7 +320,8 @@ function withCurrentAddress({ options, log }: MembershipContext, state: NodeStat
     const current = currentAddresses(state, options.advertiseAddress, networkInterfaces());
     if (current === state) return state;
     log('info', 'The address of this node has changed.', { address: current.advertiseAddress });
-    return { ...state, ...current };
+    const { confirmed = { advertiseAddress: state.advertiseAddress, ownAddresses: [] } } = state;
+    return { ...state, ...current, confirmed };
   } catch (thrown) {
     log('debug', 'Keeping the advertised address of this node.', { reason: describeError(thrown) });
     return state;
@@ -341,6 +344,8 @@ export function createMembership(dependencies: MembershipDependencies): Membersh
     ...dependencies,
     active: null,
     rejection: '',
+    standing: 'node',
+    activatedAtMs: 0,
     isLocked: false,
     runSerially,
     checkRole: () => checkRole(context),

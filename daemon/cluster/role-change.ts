@@ -1,13 +1,15 @@
-import { rm } from 'node:fs/promises';
+import { rename, rm } from 'node:fs/promises';
 import { parseUnlockKey } from '../../lib/cluster/unlock-key.ts';
 import type { NodeRole } from '../../lib/domain/objects.ts';
 import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
+import { nullIfMissing } from '../../platform/files.ts';
 import { until } from '../../platform/until.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import type { JoinManagersResponse } from '../../proto/messages.ts';
 import { managersMethods } from '../../proto/services.ts';
 import { withAnyManager } from '../identity/ask-managers.ts';
 import { isAdmittedManager, managersFor, raftAddressOf, startManagerOf } from './activation.ts';
+import { awaitsSession, hasLeaderElsewhere, isOutdated, outdatedFolder } from './disk-images.ts';
 import { type ManagerRole, managerFolder } from './manager-role.ts';
 import type { ActiveMember, MembershipContext } from './membership-context.ts';
 import { type NodeState, saveNodeState } from './node-state.ts';
@@ -28,6 +30,11 @@ function hasDesiredRole(active: ActiveMember): boolean {
 function mayBeFormerMember(active: ActiveMember): boolean {
   const node = active.agent.session.node();
   return node?.spec.role === 'manager' && node.manager === undefined && isAdmittedManager(active.state);
+}
+
+/** Reports whether the disk is from before the node's last admission. Raft IDs only grow. */
+function hasEarlierRaftId({ agent, state }: ActiveMember): boolean {
+  return state.raftId > 0 && state.raftId < (agent.session.node()?.manager?.raftId ?? 0);
 }
 
 /** Asks the leader, because the node of the session may be from before the admission. */
@@ -53,8 +60,10 @@ export function checkRole(context: MembershipContext): void {
   context.cancelRoleCheck();
   void context.runSerially(async () => {
     const { active, clock, log } = context;
-    if (active === null || (hasDesiredRole(active) && !mayBeFormerMember(active))) return;
+    if (active === null || context.standing === 'copy') return;
+    if (hasDesiredRole(active) && !mayBeFormerMember(active) && !hasEarlierRaftId(active)) return;
     try {
+      if (hasEarlierRaftId(active) && desiredRole(active) === 'manager') await stopManager(active);
       if (mayBeFormerMember(active) && (await isFormerMember(active))) await dropManager(context, active);
       if (hasDesiredRole(active)) return;
       if (desiredRole(active) === 'manager') await becomeManager(context, active);
@@ -85,12 +94,16 @@ async function obtainCertificate({ identities, renewal }: ActiveMember, role: No
 }
 
 export async function becomeManager(context: MembershipContext, active: ActiveMember): Promise<void> {
+  if (await awaitsSession(context, active.state, active.identities)) {
+    throw new SkepError(
+      'UNAVAILABLE',
+      'this machine has other addresses than before, and waits up to a minute to learn whether it is a copy',
+    );
+  }
   await obtainCertificate(active, 'manager');
   let peers: JoinManagersResponse['peers'] = [];
-  if (!isAdmittedManager(active.state)) {
-    // If the node was a manager before, its old data does not match the new Raft ID.
-    await rm(managerFolder(context.options.dataRoot), { recursive: true, force: true });
-    const answer = await requestAdmission(active);
+  const answer = await admissionIfNeeded(context, active);
+  if (answer !== undefined) {
     peers = answer.peers;
     // Save the role before adding keys: at startup, only a manager reads the key file that decrypts the identity.
     await setState(context, active, { ...active.state, role: 'manager' });
@@ -101,6 +114,45 @@ export async function becomeManager(context: MembershipContext, active: ActiveMe
   active.manager = await startManagerOf(context, active.state, active, { first: null, peers });
   active.managerFailure = '';
   context.log('info', 'This node is a manager now.', { raftId: active.state.raftId });
+}
+
+/** Returns a new membership and clears the manager's folder for it; undefined if the manager continues with its data. */
+async function admissionIfNeeded(
+  context: MembershipContext,
+  active: ActiveMember,
+): Promise<JoinManagersResponse | undefined> {
+  const { options, clock, log } = context;
+  const { state, identities } = active;
+  const folder = managerFolder(options.dataRoot);
+  if (!isAdmittedManager(state)) {
+    // If the node was a manager before, its old data does not match the new Raft ID.
+    await rm(folder, { recursive: true, force: true });
+    return requestAdmission(active);
+  }
+  if (!isOutdated(state) && !hasEarlierRaftId(active)) return undefined;
+  if (!(await hasLeaderElsewhere(managersFor(state, false), identities, clock))) {
+    if (state.managers.length > 2 || hasEarlierRaftId(active)) {
+      throw new SkepError(
+        'UNAVAILABLE',
+        'this manager has returned with an older disk and must not vote, and the others have no leader',
+        {
+          help: 'start the other managers; if they are lost, run skep swarm init --force-new-cluster on the one with the newest data',
+        },
+      );
+    }
+    // Of two managers, the other has all entries and wins the election. In its new term it sends them again.
+    const { outdatedRaftId: _, ...voting } = state;
+    await setState(context, active, voting);
+    return undefined;
+  }
+  // The admission comes first: it proves that the others have a quorum without this data.
+  const answer = await requestAdmission(active);
+  const keptIn = outdatedFolder(options.dataRoot);
+  await active.secrets.dropKeys();
+  await rm(keptIn, { recursive: true, force: true });
+  await nullIfMissing(rename(folder, keptIn));
+  log('warn', 'This manager has returned with an older disk, and joins as a new member.', { keptIn });
+  return answer;
 }
 
 /** Asks the managers in turn for a Raft ID. Throws the last error. */
@@ -117,15 +169,20 @@ async function becomeWorker(context: MembershipContext, active: ActiveMember): P
   await dropManager(context, active);
 }
 
-/** Stops the manager, and removes its data. */
-async function dropManager(context: MembershipContext, active: ActiveMember): Promise<void> {
+async function stopManager(active: ActiveMember): Promise<void> {
   const { manager } = active;
   active.manager = null;
   await manager?.close();
+}
+
+/** Stops the manager, and removes its data. */
+async function dropManager(context: MembershipContext, active: ActiveMember): Promise<void> {
+  await stopManager(active);
   active.managerFailure = '';
   await active.secrets.dropKeys();
   await setState(context, active, { ...active.state, role: 'worker', raftId: 0, storeAddress: '' });
   await rm(managerFolder(context.options.dataRoot), { recursive: true, force: true });
+  await rm(outdatedFolder(context.options.dataRoot), { recursive: true, force: true });
   context.log('info', 'This node is a worker now.');
 }
 

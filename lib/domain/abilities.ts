@@ -49,6 +49,7 @@ export const ABILITIES = {
   deploys: 9,
   imagePlatforms: 9,
   lateNodes: 9,
+  nodeCopies: 9,
   ownProxies: 9,
   repositoryKeys: 9,
   versionPorts: 9,

@@ -33,7 +33,6 @@ import { createNetworkStates, type NetworkStates } from './core/network-state.ts
 import {
   describeNode,
   forgetNode,
-  recordContact,
   recordHeartbeat,
   registerNode,
   requireKnownNode,
@@ -41,6 +40,7 @@ import {
 import { applyReports } from './core/task-status.ts';
 import { createDrainTracker, type DrainTracker } from './drain-tracker.ts';
 import { startMarkingLateNodes, waitForNodes } from './late-nodes.ts';
+import { createMachineCheck, type MachineCheck } from './machine-check.ts';
 import {
   admitNode,
   type CallingNode,
@@ -128,6 +128,7 @@ export function dispatcherHandlers(leader: Leader): Handlers<typeof dispatcherMe
 export function createDispatcher(options: DispatcherOptions): Dispatcher {
   const { store, clock, random } = options;
   const sessions = createOpenSessions();
+  const machines = createMachineCheck(sessions, options);
   const networkStates = createNetworkStates();
   const reports = createReportQueue(store, clock);
   const drains = createDrainTracker(networkStates, () => rounds.request());
@@ -150,6 +151,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       cleanUp.push(
         store.watch(() => rounds.request()),
         restoreDescriptionsAfterUpgrade(sessions, store),
+        machines.startForgetting(),
         startMarkingLateNodes(options, applied),
         startLivenessCheck(sessions, options, clock.nowMs()),
       );
@@ -170,14 +172,14 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       reports.stop(reason);
       endAllSessions(sessions, reason);
     },
-    session: (request, caller) => streamSession(sessions, options, request, caller),
+    session: (request, caller) => streamSession(sessions, { ...options, machines }, request, caller),
     async *assignments(request, caller) {
       const session = requireOpenSession(sessions, caller.nodeId, request.sessionId);
       const sources = { networkStates, drains, noteMessage: rounds.noteMessage };
       yield* streamAssignments(store, sources, session, caller);
     },
     async heartbeat(request, caller) {
-      requireOpenSession(sessions, caller.nodeId, request.sessionId);
+      requireOpenSession(sessions, caller.nodeId, request.sessionId).beatAtMs = clock.nowMs();
       const periodMs = jitteredPeriodMs(heartbeatPeriodMs(store.view()), random.fraction());
       const seenAtMs = clock.nowMs();
       recordHeartbeat(sessions.table, caller.nodeId, request.sessionId, { seenAtMs, periodMs });
@@ -188,6 +190,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       const measuredServices = loads.services(store.view(), seenAtMs);
       return {
         periodMs,
+        seen: machines.seen(),
         countedServices: connections.services(),
         measuredServices,
         ...(measuredServices.length === 0 ? {} : { loadPeriodMs: LOAD_PERIOD_MS }),
@@ -350,7 +353,7 @@ function describeCompletely(
 /** Registers the node and sends updates about itself and the managers until the session ends. */
 async function* streamSession(
   sessions: OpenSessions,
-  options: DispatcherOptions,
+  options: DispatcherOptions & { readonly machines: MachineCheck },
   request: SessionRequest,
   caller: CallingNode,
 ): AsyncGenerator<SessionMessage> {
@@ -361,8 +364,7 @@ async function* streamSession(
   // Before the contact counts, so that a refused node goes down and its tasks are replaced.
   requireEncryptingSession(options.store.view(), request.description.logFormat);
   // The session only opens once the node is stored as ready. A check in between must not find it silent.
-  const periodMs = heartbeatPeriodMs(options.store.view());
-  recordContact(sessions.table, nodeId, { seenAtMs: options.clock.nowMs(), periodMs });
+  await options.machines.accept(nodeId, address, request);
   // In one transaction, so that a node that lost its containers never appears as ready with running tasks.
   await options.store.update((view) => [
     ...registerNode(view, nodeId, request.description, address),

@@ -49,6 +49,8 @@ export interface OpenSession {
   readonly nodeId: string;
   /** The last description that the node sent. */
   description: NodeDescription;
+  /** When the last heartbeat arrived. Unlike the time in the table, a stalled leader does not move it. */
+  beatAtMs?: number;
   readonly streams: Set<Wakeup>;
   /** The newest assignment stream; it replaces an older one. */
   assignments: Wakeup | undefined;
@@ -112,8 +114,7 @@ export function admitNode(
     const address = hostOfPeer(caller.address);
     options.log('warn', 'A node opened a new session, which replaces the earlier one.', { nodeId, address });
     const message = `node ${nodeId} opened another session from ${address}`;
-    const help = 'if this repeats, two machines have the same identity';
-    endSession(sessions, previous, new SkepError('CONFLICT', message, { help }));
+    endSession(sessions, previous, new SkepError('CONFLICT', message));
   }
   const periodMs = heartbeatPeriodMs(options.store.view());
   openSession(sessions.table, { id, nodeId }, { seenAtMs: options.clock.nowMs(), periodMs });

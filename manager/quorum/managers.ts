@@ -254,7 +254,7 @@ function stillMemberError(nodeId: string, reason: string, cause?: unknown): Skep
 }
 
 async function announce(
-  { store, quorum, log }: ManagersDependencies,
+  { store, quorum, log, nodeId: leaderId }: ManagersDependencies,
   nodeId: string,
   endpoints: ManagerEndpoints,
 ): Promise<void> {
@@ -271,6 +271,12 @@ async function announce(
     }
     raftId = node.manager.raftId;
     if (node.manager.address === address && node.manager.raftAddress === raftAddress) return [];
+    // The session decides which machine is the node.
+    if (nodeId !== leaderId && (node.description?.advertiseAddress ?? address) !== address) {
+      throw new SkepError('CONFLICT', `node "${nodeName(node)}" has no session from ${address} yet`, {
+        help: 'skep info on that machine shows why',
+      });
+    }
     return [{ kind: 'put', object: { ...node, manager: { ...node.manager, address, raftAddress } } }];
   });
   if (quorum === null) return;

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../lib/seams.ts';
 import { pause } from '../../../platform/system-clock.ts';
-import type { SessionReference } from '../../../proto/messages.ts';
+import type { SeenState, SessionReference } from '../../../proto/messages.ts';
 import type { Connection } from '../../../proto/rpc.ts';
 import type { dispatcherMethods } from '../../../proto/services.ts';
 import type { ConnectionRates } from './connection-rates.ts';
@@ -28,6 +28,7 @@ export interface HeartbeatOptions {
   readonly connections: ConnectionRates;
   readonly loads: LoadReports;
   readonly needed: NeededServices;
+  readonly onSeen?: ((seen: SeenState) => void) | undefined;
   readonly clock: Clock;
 }
 
@@ -87,6 +88,7 @@ export async function heartbeats(options: HeartbeatOptions, signal: AbortSignal)
       answer.catch(() => undefined);
       return result;
     }
+    if (result.seen !== undefined) options.onSeen?.(result.seen);
     periodMs = result.periodMs;
     pauseMs = Math.min(periodMs, result.loadPeriodMs ?? periodMs);
     connections.ask(result.countedServices ?? []);

@@ -5,7 +5,12 @@ import { describeError, hasCode, SkepError } from '../../../lib/errors.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses } from '../../../lib/time/timing.ts';
 import { pause } from '../../../platform/system-clock.ts';
-import type { IngressOutcome, ManagerAddress, SessionMessage } from '../../../proto/messages.ts';
+import type {
+  IngressOutcome,
+  ManagerAddress,
+  SessionMessage,
+  SessionRequest,
+} from '../../../proto/messages.ts';
 import type { Connection } from '../../../proto/rpc.ts';
 import type { dispatcherMethods } from '../../../proto/services.ts';
 import { createConnectionRates } from './connection-rates.ts';
@@ -22,6 +27,7 @@ import {
 import { findLeader, isNodeRefusal, managersToAsk, searchSlowdown } from './find-leader.ts';
 import { createNeededServices, heartbeats } from './heartbeats.ts';
 import { createLoadReports, type ReadLoad } from './load-reports.ts';
+import type { Witness } from './seen-state.ts';
 import { retryWhileBusy, type StatusReporter } from './status-reporter.ts';
 
 const PAUSES: RetryPauses = { firstMs: 100, longestMs: 2_000 };
@@ -76,7 +82,8 @@ export interface SessionDependencies {
   readonly onSession: (message: SessionMessage) => void;
   /** Runs other streams over the same connection while the session is open. */
   readonly whileOpen: (address: string, sessionId: string, signal: AbortSignal) => Promise<void>;
-  /** Called when the managers do not know this node. */
+  readonly witness?: Witness;
+  /** Called when the managers do not know this node, or with ALREADY_EXISTS when another machine is this node. */
   readonly onRejected: (error: SkepError) => void;
 }
 
@@ -157,8 +164,9 @@ interface OpenSession {
   readonly sessionId: string;
 }
 
-function heartbeatSources({ clock, managers, connectTo, network, readLoad }: SessionDependencies) {
+function heartbeatSources({ clock, managers, connectTo, network, readLoad, witness }: SessionDependencies) {
   return {
+    onSeen: witness?.note,
     clock,
     connectTo,
     managers: () => managers().map((manager) => manager.address),
@@ -173,6 +181,20 @@ async function askForLeader(client: Client, timeoutMs: number, signal: AbortSign
   if (isSelf) return null;
   if (address !== '') return address;
   throw new SkepError('NOT_LEADER', 'the managers have no leader');
+}
+
+function sessionRequest({ describeNode, reporter, witness }: SessionDependencies): SessionRequest {
+  const seen = witness?.last();
+  return { description: describeNode(), updates: reporter.waiting(), ...(seen && { seen }) };
+}
+
+/** Stops the tasks of this machine if another one has the node's session, and throws the error again. */
+function stepAside({ worker, onRejected }: SessionDependencies, thrown: unknown): never {
+  if (thrown instanceof SkepError && thrown.code === 'ALREADY_EXISTS') {
+    worker.assign({ tasks: new Map(), withdrawn: new Set(), webPorts: new Map() });
+    onRejected(thrown);
+  }
+  throw thrown;
 }
 
 /**
@@ -210,11 +232,13 @@ export function openSession(dependencies: SessionDependencies): Session {
     try {
       const leader = await askForLeader(client, searchTimeoutMs, abort.signal);
       if (leader !== null) return leader;
-      const request = { description: dependencies.describeNode(), updates: reporter.waiting() };
+      const request = sessionRequest(dependencies);
       const messages = client.session(request, { signal: abort.signal })[Symbol.asyncIterator]();
       const cancelTimeout = clock.schedule(REGISTER_TIMEOUT_MS * slowdown, end);
-      const first = await messages.next();
-      cancelTimeout();
+      const first = await messages
+        .next()
+        .catch((thrown: unknown) => stepAside(dependencies, thrown))
+        .finally(cancelTimeout);
       if (first.done === true) throw new SkepError('UNAVAILABLE', `${address} did not open a session`);
       const { sessionId } = first.value;
       handle(first.value);

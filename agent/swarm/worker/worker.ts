@@ -68,6 +68,11 @@ function isTaskId(containerId: string): boolean {
   return !isLocalContainerId(containerId) && !isBuildContainerId(containerId);
 }
 
+/** After a boot, the stored tasks may be those of another machine, whose disk was copied. */
+function awaitsManagers({ hasAssignments, records }: WorkerContext): boolean {
+  return !hasAssignments && [...records.values()].every(({ container }) => container === undefined);
+}
+
 function superviseTasks(
   dependencies: WorkerDependencies,
   records: ReadonlyMap<string, TaskRecord>,
@@ -82,9 +87,11 @@ function superviseTasks(
     next: (record) => {
       if (!records.has(record.task.id)) return null;
       const observation = observe(record, clock.nowMs());
-      return record.sidecar === undefined
-        ? nextStep(observation)
-        : nextSidecarStep(observation, restartAtMs(record));
+      const step =
+        record.sidecar === undefined
+          ? nextStep(observation)
+          : nextSidecarStep(observation, restartAtMs(record));
+      return step?.kind === 'start' && awaitsManagers(contextOf()) ? null : step;
     },
     onWait: (record) => driveRelated(contextOf(), record),
     perform: (record, step) => perform(contextOf(), record, step),
@@ -126,6 +133,7 @@ function updateTask(context: WorkerContext, record: TaskRecord, task: Task): voi
 }
 
 function assign(context: WorkerContext, { tasks, withdrawn, webPorts }: AssignedTasks): void {
+  const waiting = context.hasAssignments ? [] : [...context.records.values()];
   context.hasAssignments = true;
   for (const task of tasks.values()) {
     const existing = context.records.get(task.id);
@@ -147,6 +155,7 @@ function assign(context: WorkerContext, { tasks, withdrawn, webPorts }: Assigned
     record.cancelImage?.();
     drive(context, record);
   }
+  for (const record of waiting) drive(context, record);
 }
 
 async function loadTasks(

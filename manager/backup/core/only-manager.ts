@@ -41,9 +41,10 @@ function objectsForOnlyManager(
   const highest = highestRaftId(view);
   const hasRaft = self.endpoints.raftAddress !== '';
   const raftId = hasRaft ? (self.raftId ?? highest + 1) : 0;
+  const { wentBackAtMs: _, ...accepted } = cluster;
   return [
     {
-      ...cluster,
+      ...accepted,
       lastRaftId: Math.max(highest, raftId),
       storeAddress: hasRaft ? '' : cluster.storeAddress,
     },

@@ -161,10 +161,13 @@ export function describeNode(
   return [{ kind: 'put', object: { ...node, description: limited } }];
 }
 
+export function isLoopback(address: string): boolean {
+  return address === '::1' || address.startsWith('127.');
+}
+
 /** Replaces a loopback address, from which the leader's own agent connects, with the address of the manager. */
-function reachableAddress({ manager }: Node, address: string): string {
-  const isLoopback = address === '::1' || address.startsWith('127.');
-  return isLoopback && manager !== undefined ? hostOfPeer(manager.address) : address;
+export function reachableAddress({ manager }: Node, address: string): string {
+  return isLoopback(address) && manager !== undefined ? hostOfPeer(manager.address) : address;
 }
 
 /** Returns the changes for a new session: the node is ready, with this address and description. */

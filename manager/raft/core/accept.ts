@@ -1,3 +1,4 @@
+import { SkepError } from '../../../lib/errors.ts';
 import { restoreConfig } from './confchange.ts';
 import { NO_MEMBER } from './entry.ts';
 import {
@@ -39,8 +40,18 @@ export function acceptAppend(state: RaftState, message: Message): void {
   });
 }
 
-/** Commits up to the leader's commit index and answers. */
+/** The subject of the error of a member that lacks entries which it has confirmed. */
+export const FORGOTTEN_ENTRIES = 'forgotten entries';
+
+/** Commits up to the leader's commit index, which is never above what this member has confirmed, and answers. */
 export function acceptHeartbeat(state: RaftState, message: Message): void {
+  if (message.commit > lastIndex(state.log)) {
+    throw new SkepError(
+      'DATA_LOSS',
+      `the log ends at entry ${lastIndex(state.log)}, but this manager had stored ${message.commit}: its disk has gone back in time`,
+      { subject: FORGOTTEN_ENTRIES },
+    );
+  }
   commitTo(state.log, message.commit);
   send(state, { type: 'MsgHeartbeatResp', to: message.from, context: message.context });
 }

@@ -12,6 +12,7 @@ export interface PlainError {
   readonly code: ErrorCode;
   readonly message: string;
   readonly help: string;
+  readonly subject?: string;
 }
 
 /** Keys of 32 bytes, newest first. */
@@ -133,11 +134,11 @@ export type FromConsensus =
   | { readonly kind: 'failed'; readonly error: PlainError };
 
 export function toPlainError(thrown: unknown): PlainError {
-  const { code, message, help, cause } = toSkepError(thrown);
+  const { code, message, help, cause, subject } = toSkepError(thrown);
   const reason = cause instanceof Error ? `${message}: ${cause.message}` : message;
-  return { code, message: reason, help };
+  return { code, message: reason, help, ...(subject === undefined ? {} : { subject }) };
 }
 
-export function fromPlainError({ code, message, help }: PlainError): SkepError {
-  return new SkepError(code, message, { help });
+export function fromPlainError({ code, message, help, subject }: PlainError): SkepError {
+  return new SkepError(code, message, { help, subject });
 }

@@ -130,6 +130,7 @@ const FIFTH_FIELDS: FieldPaths = {
   cluster: [
     ['spec', 'ingress', 'traefikLabels'],
     ['ownProxies'],
+    ['wentBackAtMs'],
     ['closedPaths'],
     ['recovery', 'backups', 'run', 'trustsStorage'],
     ['recovery', 'backups', 'last', 'keys'],
@@ -140,6 +141,8 @@ const FIFTH_FIELDS: FieldPaths = {
   ],
   node: [
     ['behindSinceMs'],
+    ['copies'],
+    ['description', 'runId'],
     ['description', 'images', 'runsTraefik'],
     ['description', 'emulatedPlatforms'],
     ['description', 'volumeDetails', 'absent'],

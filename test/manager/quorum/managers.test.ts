@@ -251,6 +251,18 @@ describe('a manager with a new address', () => {
     assert.deepEqual([address, raftAddress, raftId], ['new:1', 'new:2', 2]);
   });
 
+  it('is refused while another machine has the session of its node', async () => {
+    const { store, quorum, managers } = await open();
+    const description = { ...descriptionOf('b'), advertiseAddress: 'old:1', logFormat: LOG_FORMAT };
+    const describeAll = () =>
+      put(store, ...[...store.view().nodes.values()].map((node) => ({ ...node, description })));
+    // The address is only stored once all managers have reported their format.
+    await describeAll();
+    await describeAll();
+    await assert.rejects(managers.announce('b', ENDPOINTS), refusal('CONFLICT', /no session from/));
+    assert.deepEqual(quorum.steps, []);
+  });
+
   it('is refused if it has never joined', async () => {
     const { managers } = await open();
     await assert.rejects(managers.announce('n', ENDPOINTS), refusal('NOT_FOUND', /not joined/));

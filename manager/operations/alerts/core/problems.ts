@@ -18,6 +18,7 @@ import { heirServices } from '../../../rules/web/closed-path-rules.ts';
 import { closedPathsOf, proxyFactsOf } from '../../../rules/web/web-routes.ts';
 import type { StoreView } from '../../../store/store.ts';
 import { backupConditions } from './backup-problems.ts';
+import { diskImageConditions } from './disk-image-problems.ts';
 import { aboutService, type Condition, REPOSITORY_MS, serviceConditions } from './service-problems.ts';
 import { volumeConditions } from './volume-problems.ts';
 
@@ -322,6 +323,7 @@ function conditionsOf(view: StoreView, nowMs: number): readonly Condition[] {
     ...[...view.nodes.values()].map(nodeCondition),
     ...[...view.nodes.values()].map(behindCondition),
     quorumCondition(view),
+    ...diskImageConditions(view),
     ...volumeConditions(view),
     ...reported.map((condition) => withDeployAsCause(view, condition)),
     ...[...stacks].map((stack) => stackCondition(view, stack, reported)),

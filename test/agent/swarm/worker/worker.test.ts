@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
 import type { Worker } from '../../../../agent/swarm/worker/worker.ts';
+import { createTaskFiles } from '../../../../agent/swarm/worker/worker-context.ts';
 import type { Task } from '../../../../lib/domain/objects.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 import { image } from '../../../samples/image.ts';
@@ -102,5 +104,28 @@ describe('a task whose start timed out', () => {
     await until(() => node.signals.length === 1);
     assert.deepEqual(node.signals, ['task1 15']);
     assert.equal(worker.containers().length, 1, 'the container is known until it has exited');
+  });
+});
+
+describe('a stored task that had not started when the machine booted', () => {
+  it('starts only when the managers assign it again, because the disk may be a copy', async (test) => {
+    const node = createNode(makeFolder());
+    const task = taskOf();
+    const files = createTaskFiles(join(node.folder, 'tasks'), () => undefined);
+    await files.loadAll();
+    await files.save({
+      task,
+      status: { ...task.status, state: 'READY' },
+      startedBy: '',
+      imageId: image().id,
+    });
+    node.images.push(image());
+    const worker = await node.open();
+    test.after(() => worker.close());
+    await until(() => node.reports.some(({ state }) => state === 'STARTING'));
+    await pause(300);
+    assert.equal(node.started.length, 0);
+    assign(worker, task);
+    await until(() => node.started.length === 1);
   });
 });

@@ -1,0 +1,95 @@
+// What a manager does whose disk may be a copy, or older than it was (docs/decisions/0058-disk-images.md).
+
+import { networkInterfaces } from 'node:os';
+import { join } from 'node:path';
+import { findLeader } from '../../agent/swarm/session/find-leader.ts';
+import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
+import { hasCode, SkepError } from '../../lib/errors.ts';
+import { splitHostPort } from '../../lib/network/host-port.ts';
+import type { Clock } from '../../lib/seams.ts';
+import { keepsPlace } from '../../manager/dispatcher/core/machines.ts';
+import { FORGOTTEN_ENTRIES } from '../../manager/raft/core/accept.ts';
+import { pause } from '../../platform/system-clock.ts';
+import { findPortState } from '../../platform/try-ports.ts';
+import type { ManagerAddress } from '../../proto/messages.ts';
+import { connect } from '../../proto/rpc.ts';
+import { dispatcherMethods } from '../../proto/services.ts';
+import { channelCredentials } from '../identity/channel-credentials.ts';
+import type { IdentityHolder } from '../identity/node-identity.ts';
+import { isOnInterface, usableAddresses } from './addresses.ts';
+import type { MembershipContext } from './membership-context.ts';
+import type { NodeState } from './node-state.ts';
+
+const ASK_TIMEOUT_MS = 2_000;
+const ASK_AGAIN_MS = 300;
+const ELECTION_TIMEOUT_MS = 4_000;
+
+/** Returns where a manager keeps the data that it had before it joined again. */
+export function outdatedFolder(dataRoot: string): string {
+  return join(dataRoot, 'manager.outdated');
+}
+
+export function withConfirmedMachine(state: NodeState): NodeState {
+  const ownAddresses = usableAddresses(networkInterfaces()).map(({ address }) => address);
+  return { ...state, confirmed: { advertiseAddress: state.advertiseAddress, ownAddresses } };
+}
+
+export function mayBeCopy({ confirmed, advertiseAddress }: NodeState): boolean {
+  if (confirmed === undefined) return false;
+  const interfaces = networkInterfaces();
+  return (
+    confirmed.advertiseAddress !== advertiseAddress ||
+    confirmed.ownAddresses.some((address) => !isOnInterface(address, interfaces))
+  );
+}
+
+export function isOutdated({ raftId, outdatedRaftId }: NodeState): boolean {
+  return raftId === outdatedRaftId;
+}
+
+export function hasForgottenEntries({ cause }: SkepError): boolean {
+  return cause instanceof SkepError && cause.subject === FORGOTTEN_ENTRIES;
+}
+
+/** Reports whether the swarm has a leader while the manager of this machine does not run. Waits for an election. */
+export async function hasLeaderElsewhere(
+  known: readonly ManagerAddress[],
+  identities: IdentityHolder,
+  clock: Clock,
+): Promise<boolean> {
+  const search = {
+    managers: known.map(({ address }) => address),
+    lost: '',
+    connectTo: (address: string) => connect(dispatcherMethods, address, channelCredentials(identities)),
+    timeoutMs: ASK_TIMEOUT_MS,
+    clock,
+  };
+  const untilMs = clock.nowMs() + ELECTION_TIMEOUT_MS;
+  for (;;) {
+    try {
+      await findLeader(search, new AbortController().signal);
+      return true;
+    } catch (thrown) {
+      if (!hasCode(thrown, 'NOT_LEADER') || clock.nowMs() >= untilMs) return false;
+    }
+    await pause(clock, ASK_AGAIN_MS);
+  }
+}
+
+/**
+ * A manager that may be a copy waits for its session. Without a leader who could grant one, it only waits for a daemon
+ * that may be restarting at its former address, because the quorum may need it.
+ */
+export async function awaitsSession(
+  { standing, activatedAtMs, clock }: MembershipContext,
+  { managers, confirmed, advertiseAddress }: NodeState,
+  identities: IdentityHolder,
+): Promise<boolean> {
+  if (standing !== 'unconfirmed' || confirmed === undefined) return false;
+  if (await hasLeaderElsewhere(managers, identities, clock)) return true;
+  const { host, port } = splitHostPort(confirmed.advertiseAddress, DEFAULT_API_PORT);
+  // Behind NAT, the machine itself may answer at an address that it does not have.
+  const wasOwn = confirmed.ownAddresses.includes(host) || confirmed.advertiseAddress !== advertiseAddress;
+  if (!wasOwn || isOnInterface(host, networkInterfaces())) return false;
+  return keepsPlace(clock.nowMs() - activatedAtMs, true) && (await findPortState(host, port)) !== 'silent';
+}
