@@ -50,7 +50,7 @@ export function explainPlacement(view: StoreView, task: Task, nowMs: number): Pl
       reason:
         fitting.length === 0
           ? explain(countRefusals(refusals))
-          : choiceOf(task, fitting, nodesWithFailures(view.tasksOfService(task.serviceId), nowMs), demand),
+          : choiceOf(task, fitting, nodesWithFailures(view, task.serviceId, nowMs), demand),
     };
   });
 }

@@ -1,17 +1,20 @@
-import type { Task } from '../../lib/domain/objects.ts';
+import { hasFullDisk } from '../../lib/cluster/nodes.ts';
+import type { StoreView } from '../store/store.ts';
 import type { NodeRow } from './node-row.ts';
 
 /** A node with this many recent failures of a service is ranked last for it. */
 export const FAILURES_BEFORE_LAST = 5;
 export const FAILURE_WINDOW_MS = 5 * 60_000;
 
-/** Returns the nodes on which tasks of a service failed often within the failure window. */
-export function nodesWithFailures(tasksOfService: readonly Task[], nowMs: number): ReadonlySet<string> {
+/** Returns the nodes on which tasks of a service failed within the failure window: often, or with a full disk. */
+export function nodesWithFailures(view: StoreView, serviceId: string, nowMs: number): ReadonlySet<string> {
   const failures = new Map<string, number>();
-  for (const { nodeId, status, statusAppliedAtMs } of tasksOfService) {
+  for (const { nodeId, status, statusAppliedAtMs } of view.tasksOfService(serviceId)) {
     if (status.state !== 'FAILED' && status.state !== 'REJECTED') continue;
     if (nodeId === '' || nowMs - statusAppliedAtMs > FAILURE_WINDOW_MS) continue;
-    failures.set(nodeId, (failures.get(nodeId) ?? 0) + 1);
+    const node = view.nodes.get(nodeId);
+    const weight = node !== undefined && hasFullDisk(node) ? FAILURES_BEFORE_LAST : 1;
+    failures.set(nodeId, (failures.get(nodeId) ?? 0) + weight);
   }
   return new Set(
     [...failures].filter(([, count]) => count >= FAILURES_BEFORE_LAST).map(([nodeId]) => nodeId),

@@ -91,7 +91,7 @@ function groupOf(pass: SchedulingPass, task: Task): Group {
       ? table.byId.values()
       : [...table.byId.values()].filter(({ node }) => node.status.state !== 'down');
   const lastNodeOf = (one: Task) => pass.lastPlaced(one)?.nodeId;
-  const failingNodes = () => nodesWithFailures(view.tasksOfService(task.serviceId), pass.context.nowMs);
+  const failingNodes = () => nodesWithFailures(view, task.serviceId, pass.context.nowMs);
   const demand = demandOf(task, { view, table, placed, rows, tasksOf, lastNodeOf, failingNodes });
   rules.push(...demand.rules);
   const group = { demand, refusalOf: nodeCheckFor(demand) };
@@ -293,7 +293,7 @@ export function candidatesOf(
   { demand, refusalOf }: Group,
   { serviceId }: Task,
 ): Candidates {
-  const failing = nodesWithFailures(view.tasksOfService(serviceId), context.nowMs);
+  const failing = nodesWithFailures(view, serviceId, context.nowMs);
   return demand.rules.length === 0 && !demand.isPacked
     ? createCandidates(rows, refusalOf, failing, demand.imageHolders)
     : createCandidatesWithRules(rows.byId.values(), demand, failing);
