@@ -51,6 +51,7 @@ export function slotSwarm(logFormat = LOG_FORMAT) {
   const running = (name?: string) => wanted(name).filter(({ status }) => status.state === 'RUNNING');
   return {
     ...swarm,
+    describe,
     report,
     wanted,
     running,

@@ -153,6 +153,7 @@ describe('the folders of slots from 0.4.0', () => {
     assert.deepEqual(ids(swarm), before);
     assert.deepEqual([swarm.volume('data-1')?.nodeId, swarm.volume('data-2')?.nodeId], ['h1', 'h2']);
     assert.notEqual(swarm.volume('data-2')?.identity, 'old-2');
+    assert.equal(swarm.volume('data-1')?.lineage, 'live-1', 'its backups continue');
   });
 
   it('are chosen by the user if none is in use', () => {
@@ -240,6 +241,16 @@ describe('the volume of a node', () => {
     swarm.create(filler('h1'));
     swarm.change(withEnv(onDisk));
     assert.deepEqual(swarm.nodes(), ['h1']);
+  });
+
+  it('does not draw a failed task back to a full disk', () => {
+    const swarm = withMembers(replicas(2), () => 'data');
+    const task = onH2(swarm) ?? assert.fail();
+    swarm.describe('h2', { fullDisk: { percent: 100, sinceMs: 0 } });
+    const failed = { ...task, status: { ...task.status, state: 'FAILED' as const } };
+    swarm.plane.apply([{ kind: 'put', object: failed }]);
+    swarm.agents.run(60_000);
+    assert.deepEqual(swarm.nodes(), ['h1', 'h3']);
   });
 
   it('moves to a node without one, and its replica follows', () => {

@@ -20,6 +20,7 @@ import { until } from '../../../platform/until.ts';
 import type { CopyOrder, Omission, RecoveryProgress, Storage } from '../../../proto/backup-messages.ts';
 import { swarmCopiesMethods } from '../../../proto/services.ts';
 import { backupOf } from '../../backup/backup-decoder.ts';
+import { servicesUsing } from '../../rules/check/users.ts';
 import { mayAdopt, recoveryOf, storageForNodes } from '../../rules/swarm/recovery.ts';
 import { nodeVolumeOf } from '../../rules/volumes/node-volumes.ts';
 import { storageCheck } from '../../rules/volumes/verification.ts';
@@ -134,13 +135,13 @@ function isBusy(view: StoreView, name: string): boolean {
 function orderFor({ store, id, run, clusterId }: Attempt, part: VolumePart, access: Storage): CopyOrder {
   const { name, during, isBound } = part;
   const view = store.view();
-  const { identity, lineage } = (isBound && view.volumes.get(name)) || {};
-  const expected = identity ?? nodeVolumeOf(view, name, part.nodeId)?.identity;
+  const { identity, lineage } =
+    (isBound ? view.volumes.get(name) : nodeVolumeOf(view, name, part.nodeId)) ?? {};
   const { before = '', beforeService, beforeTimeoutMs } = (isBound && ownSettingsOf(view, name)) || {};
   return {
     ...{ id, volume: name, during, before, into: '', tags: [`cluster=${clusterId}`] },
     storage: { ...access, ...(identity && { identity }), ...(lineage && { lineage }) },
-    ...(expected && { identity: expected }),
+    ...(identity && { identity }),
     ...(beforeService && { beforeService }),
     ...(beforeTimeoutMs && { beforeTimeoutMs }),
     allowsEmpty: run.allowsEmpty === true,
@@ -332,7 +333,9 @@ async function compareWithLast(
   if (last === undefined) return undefined;
   const parts = await readContents(attempt, storage, last.id);
   const isRestored = last.clusterId !== clusterId;
-  if (run.allowsEmpty !== true) missing.push(...vanishedVolumes(parts, contents, { isRestored, isNeeded }));
+  const isOfSlot = (name: string) => servicesUsing(store.view(), 'volume', name).length === 0;
+  if (run.allowsEmpty !== true)
+    missing.push(...vanishedVolumes(parts, contents, { isRestored, isNeeded, isOfSlot }));
   return parts;
 }
 

@@ -136,9 +136,7 @@ export function storageOf(
   };
   if (part === undefined) return storage;
   const { name, node } = splitVolume(volume);
-  // In backups of the swarm, the folder of a node is known by its identity alone.
-  const { lineage: _, ...ofNode } = { ...storage, volume: name };
-  return storageForNodes(node === undefined ? storage : ofNode, volumePath(name, part.nodeId ?? node));
+  return storageForNodes({ ...storage, volume: name }, volumePath(name, part.nodeId ?? node));
 }
 
 export function isFolder(to: string): boolean {

@@ -6,10 +6,17 @@ import { copiesInUse, isFolder, type Mounter, ownVolumes } from '../../../lib/se
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { newNodeVolume, nodeVolumesNamed, specOfVolume, volumeOn } from './node-volumes.ts';
-import { holdersOf, isOnStorage, newVolume, oneNodeVolumes } from './volume-places.ts';
+import { holdersOf, identityOn, isOnStorage, newVolume, oneNodeVolumes } from './volume-places.ts';
 import { servicesMounting, volumesOfTask } from './volume-users.ts';
 
 type Tables = Pick<StoreView, 'services' | 'nodes' | 'volumes'>;
+
+/** The backups of a folder without a record have its identity as their lineage, which its record continues. */
+function withItsBackups({ nodes }: Tables, volume: Volume): Volume {
+  const node = nodes.get(volume.nodeId);
+  const lineage = node && identityOn(node, volume.spec.name);
+  return lineage === undefined ? volume : { ...volume, lineage };
+}
 
 /** Reports whether the managers know what a name from a template means: one folder, one for each node, or a share. */
 function isDecided(view: Tables, name: string): boolean {
@@ -57,12 +64,14 @@ export function slotRecords(
   if (running.length > 0 && nodeIds.size > 1) {
     // Of two tasks in one slot, one soon ends. Two services have had separate data under one name, and keep it.
     if (users.size === 1) return [];
-    return [...nodeIds].filter((id) => id !== stored?.nodeId).map((id) => newNodeVolume(nowMs, spec, id));
+    return [...nodeIds]
+      .filter((id) => id !== stored?.nodeId)
+      .map((id) => withItsBackups(view, newNodeVolume(nowMs, spec, id)));
   }
   if (running.length === 0 && stored !== undefined && stored.nodeId !== '') nodeIds.add(stored.nodeId);
   const [nodeId = ''] = nodeIds.size === 1 ? nodeIds : [];
   if (stored?.nodeId === nodeId) return [{ ...stored, bindsSlots: true }];
-  return [newVolume(nowMs, spec, running.length > 0 ? nodeId : '')];
+  return [withItsBackups(view, newVolume(nowMs, spec, nodeId))];
 }
 
 /** Returns records for the folders that a task has on its node, that are that node's own, and that have none yet. */
@@ -78,5 +87,5 @@ export function missingNodeVolumes(view: StoreView, task: Task, nowMs: number): 
   const others = new Set([...bound, ...undecidedNames(view, task)]);
   return [...new Set(names)]
     .filter((name) => !others.has(name))
-    .map((name) => newNodeVolume(nowMs, specOfVolume(name, service), node.id));
+    .map((name) => withItsBackups(view, newNodeVolume(nowMs, specOfVolume(name, service), node.id)));
 }

@@ -1,6 +1,6 @@
 // The list of the parts of one backup of a swarm, and which snapshots the storage no longer needs.
 
-import { backupsToRemove } from '../../../../lib/backups/retention.ts';
+import { backupsToRemove, beganIn } from '../../../../lib/backups/retention.ts';
 import {
   BACKUP_TAG,
   IMAGES_PATH,
@@ -71,20 +71,26 @@ export function storedParts({
   return [...volumes, ...images.map(({ snapshotId }) => ({ path: IMAGES_PATH, snapshotId }))];
 }
 
-/** Reports whether `next` is a later copy of the same folder. */
+/** Reports whether `next` is a later copy of the same data, which may have moved. */
 function continues(next: SavedVolume, last: SavedVolume): boolean {
-  return next.nodeId === last.nodeId && (last.lineage === undefined || next.lineage === last.lineage);
+  return last.lineage === undefined ? next.nodeId === last.nodeId : beganIn(next.lineage, last.lineage);
+}
+
+interface Comparison {
+  readonly isRestored: boolean;
+  readonly isNeeded: (name: string) => boolean;
+  readonly isOfSlot: (name: string) => boolean;
 }
 
 /**
- * Returns the volumes of which a node's own folder had data in the `last` backup, and has none or is another folder in
- * the `next`. A node only notices when its folder was emptied. After a restore, all nodes and folders are new, so only
+ * Returns the volumes of which the folder of a node or a slot had data in the `last` backup, and has none or other data
+ * in the `next`. A node only notices when its folder was emptied. After a restore, all nodes and folders are new, so only
  * their number counts.
  */
 export function vanishedVolumes(
   last: Contents,
   next: Contents,
-  { isRestored, isNeeded }: { readonly isRestored: boolean; readonly isNeeded: (name: string) => boolean },
+  { isRestored, isNeeded, isOfSlot }: Comparison,
 ): readonly MissingPart[] {
   const withData = (parts: readonly SavedVolume[]) =>
     groupBy(
@@ -93,19 +99,28 @@ export function vanishedVolumes(
     );
   const present = withData(next.volumes);
   const failed = new Set(next.missing.map(({ volume }) => volume));
-  return [...withData(last.volumes.filter(({ isBound }) => !isBound))].flatMap(([volume, parts]) => {
-    const copies = present.get(volume) ?? [];
-    const lost = parts.filter((part) =>
-      isRestored ? copies.length < parts.length : !copies.some((copy) => continues(copy, part)),
-    );
-    if (lost.length === 0 || failed.has(volume) || !isNeeded(volume)) return [];
-    const nodes = shortList(lost.map(({ nodeName }) => nodeName));
-    const problem = isRestored
-      ? `the old swarm had data in it on ${nodes}, and this one on ${counted(copies.length, 'node')}`
-      : `the data that it had on ${nodes} in the last backup is gone`;
-    const help = 'restore it, or let --keep remove it in time: back up once with --allow-empty';
-    return [{ volume, what: `volume ${volume}`, reason: `${problem}; ${help}` }];
-  });
+  return [...withData(last.volumes.filter(({ name, isBound }) => !isBound || isOfSlot(name)))].flatMap(
+    ([volume, parts]) => {
+      const copies = present.get(volume) ?? [];
+      // Once a volume is bound to one of its folders, the others are no longer its data.
+      const [only, ...others] = copies;
+      const isNewlyBound =
+        only?.isBound === true &&
+        others.length === 0 &&
+        parts.some((part) => !part.isBound && continues(only, part));
+      if (isNewlyBound) return [];
+      const lost = parts.filter((part) =>
+        isRestored ? copies.length < parts.length : !copies.some((copy) => continues(copy, part)),
+      );
+      if (lost.length === 0 || failed.has(volume) || !isNeeded(volume)) return [];
+      const nodes = shortList(lost.map(({ nodeName }) => nodeName));
+      const problem = isRestored
+        ? `the old swarm had data in it on ${nodes}, and this one on ${counted(copies.length, 'node')}`
+        : `the data that it had on ${nodes} in the last backup is gone`;
+      const help = 'restore it, or let --keep remove it in time: back up once with --allow-empty';
+      return [{ volume, what: `volume ${volume}`, reason: `${problem}; ${help}` }];
+    },
+  );
 }
 
 /** Returns the repositories among `known` that no longer have their part of a backup. */

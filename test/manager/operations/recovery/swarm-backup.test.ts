@@ -196,16 +196,22 @@ describe('a backup of the swarm', () => {
 
   it('lacks a volume of several nodes if one of its folders with data is gone', () => {
     const on = (nodeId: string, changes = {}) => ({
-      ...{ name: 'own', totalBytes: 1, isBound: false, nodeId, nodeName: nodeId, path: '', lineage: 'first' },
+      ...{ name: 'own', totalBytes: 1, isBound: false, nodeId, nodeName: nodeId, path: '', lineage: nodeId },
       ...({ during: 'pause', snapshotId: '', labels: {} } as const),
       ...changes,
     });
     const last = { volumes: [on('a'), on('b'), on('c', { totalBytes: 0 })], images: [], missing: [] };
     const problem = (volumes: typeof last.volumes, facts = {}) =>
-      vanishedVolumes(last, { ...last, volumes }, { isRestored: false, isNeeded: () => true, ...facts })
+      vanishedVolumes(
+        last,
+        { ...last, volumes },
+        { isRestored: false, isNeeded: () => true, isOfSlot: () => true, ...facts },
+      )
         .map(({ reason }) => reason.split(';')[0])
         .join();
     assert.equal(problem([on('a'), on('b')]), '');
+    assert.equal(problem([on('a'), on('c', { lineage: 'b' })]), '', 'it has moved');
+    assert.equal(problem([on('b', { isBound: true })]), '', 'an upgrade has bound the folder in use');
     for (const other of [on('c'), on('b', { totalBytes: 0 }), on('b', { lineage: 'second' })])
       assert.equal(problem([on('a'), other]), 'the data that it had on b in the last backup is gone');
     assert.equal(problem([], { isNeeded: () => false }), '');
