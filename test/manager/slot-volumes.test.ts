@@ -92,6 +92,20 @@ describe('the volume of a slot', () => {
     assert.match(swarm.reasons(), /^volume data-2 is lost, because its node \S+ was removed/);
   });
 
+  it('lets no update stop another member while its node is down', () => {
+    const swarm = withMembers();
+    const before = ids(swarm);
+    swarm.setState('h3', 'down');
+    swarm.change(withEnv(members(3)));
+    assert.deepEqual(ids(swarm), before);
+    swarm.setState('h3', 'ready');
+    swarm.agents.run(60_000);
+    assert.deepEqual(
+      swarm.running().map(({ spec }) => spec.container.env.join()),
+      ['X=1', 'X=1', 'X=1'],
+    );
+  });
+
   it('refuses another folder with its name', () => {
     const swarm = withMembers();
     assert.match(swarm.claim(swarm.running()[1], { 'data-2': 'other' }) ?? '', /data-2 is lost/);

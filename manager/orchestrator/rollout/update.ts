@@ -19,6 +19,7 @@ import { withoutTakenClaims } from '../../rules/versions/held-claims.ts';
 import { createOutdatedCheck, type OutdatedCheck } from '../../rules/versions/outdated.ts';
 import { type ByPhase, phaseOf } from '../../rules/versions/phase.ts';
 import { revisionChanges } from '../../rules/versions/service-revisions.ts';
+import { oneNodeVolumes } from '../../rules/volumes/volume-places.ts';
 import { accessKeeperOf, withClosedInReason } from '../../rules/web/rollback-access.ts';
 import { hostPortKeys } from '../../store/core/node-use.ts';
 import type { Decide, StoreView } from '../../store/store.ts';
@@ -213,7 +214,10 @@ function advance(
   // Moving slots already count towards the parallelism.
   const outdatedMoving = outdated.filter(({ slot }) => moving.has(slot.key)).slice(0, available);
   const others = outdated.filter(({ slot }) => !moving.has(slot.key));
-  for (const { slot } of [...outdatedMoving, ...sortForUpdate(others).slice(0, remainingParallelism)]) {
+  for (const { slot } of [
+    ...outdatedMoving,
+    ...sortForUpdate(scope, others).slice(0, remainingParallelism),
+  ]) {
     if (isFull(pass)) return;
     replaceSlot(scope, slot);
   }
@@ -249,9 +253,22 @@ function movingSlots(scope: ServicePass, isOutdated: OutdatedCheck): ReadonlySet
   return new Set(startingTasks(scope).filter(isMove).map(slotKeyOf));
 }
 
-/** Sorts slots without a running task first, because updating them interrupts nothing. */
-function sortForUpdate(outdated: readonly SlotProgress[]): readonly SlotProgress[] {
-  const rank = (entry: SlotProgress): number => (entry.slot.wanted.some(isRunning) ? 1 : 0);
+/**
+ * Sorts slots without a running task first, because updating them interrupts nothing. A member whose data is out of reach
+ * comes next, so that the update waits for it and costs no quorum. A rollback repairs all others before it waits.
+ */
+function sortForUpdate(
+  { view, service }: ServicePass,
+  outdated: readonly SlotProgress[],
+): readonly SlotProgress[] {
+  const isAway = (task: Task): boolean =>
+    oneNodeVolumes(view, task).some(
+      ({ nodeId }) => nodeId !== '' && view.nodes.get(nodeId)?.status.state !== 'ready',
+    );
+  const rank = ({ slot: { wanted } }: SlotProgress): number => {
+    if (wanted.some(isAway)) return service.updateStatus?.state === 'rollback_started' ? 3 : 1;
+    return wanted.some(isRunning) ? 2 : 0;
+  };
   return [...outdated].sort((left, right) => rank(left) - rank(right) || compareKeys(left.slot, right.slot));
 }
 
