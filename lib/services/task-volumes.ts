@@ -19,6 +19,7 @@ import {
   hasOneTask,
   hasVolumeTemplates,
   isFolderMount,
+  isOnMachine,
   namedMounts,
   type VolumeMount,
 } from './volume-mounts.ts';
@@ -187,5 +188,7 @@ export function copiesInUse(name: string, tasks: readonly Task[], nodes: readonl
 /** Returns the folders of a task whose data exists once: those of its slot, or all if its service never had other tasks. */
 export function ownVolumes({ spec, hasSeparateVolumes }: Service, mounter: Mounter): readonly TaskVolume[] {
   const isAlone = hasSeparateVolumes !== true && hasOneTask(spec);
-  return taskVolumes(mounter).filter((volume) => isFolder(volume) && (isAlone || volume.naming === 'slot'));
+  return taskVolumes(mounter).filter((volume) =>
+    volume.naming === 'slot' ? isOnMachine(volume.mount) : isAlone && isFolder(volume),
+  );
 }

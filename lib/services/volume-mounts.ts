@@ -69,3 +69,11 @@ function hasParts(name: string, [first = '', ...others]: readonly string[]): boo
 export function isCopyName(name: string): boolean {
   return /_(moved|former|snapshot)_\d{8}-\d{6}$/.test(name);
 }
+
+/** The types of `local` volumes that only one machine can reach. */
+const MACHINE_TYPE = /^(none|ext[234]|xfs|btrfs)?$/;
+
+/** Reports whether the volume is a folder or a disk of a node, also if options say which. */
+export function isOnMachine({ driver }: VolumeMount): boolean {
+  return (driver?.name ?? 'local') === 'local' && MACHINE_TYPE.test(driver?.options.type ?? '');
+}

@@ -6,6 +6,7 @@ import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { namingOf, slotMounts } from '../../lib/services/task-volumes.ts';
 import { createPlacementCheck, type PlacementCheck } from '../rules/placement/placement-check.ts';
 import { createOutdatedCheck } from '../rules/versions/outdated.ts';
+import { slotsWithVolumes } from '../rules/volumes/volume-users.ts';
 import type { Decide } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
 import { departuresOf } from './leaving.ts';
@@ -93,9 +94,14 @@ function fillSlots(
     for (const task of slot.tasks) put(pass, markForRemoval(task));
   }
   const taken = new Set<SlotKey>([...filled, ...vacant].map((slot) => slot.key));
+  const withData = (missing > refilled.length ? slotsWithVolumes(view, service) : [])
+    .flatMap(({ slot }) => (taken.has(slot) ? [] : slot))
+    .slice(0, missing - refilled.length);
+  for (const number of withData) taken.add(number);
   const numbers = [
     ...refilled.map((slot) => Number(slot.key)),
-    ...freeNumbers(taken, missing - refilled.length),
+    ...withData,
+    ...freeNumbers(taken, missing - refilled.length - withData.length),
   ];
   const taskVersion = versionToStart(view, service);
   if (taskVersion === undefined) return;

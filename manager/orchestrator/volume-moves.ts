@@ -1,6 +1,13 @@
 import { nodeVolumeId } from '../../lib/backups/volume-reference.ts';
 import { nodeName } from '../../lib/cluster/nodes.ts';
-import { type Change, hasReached, isTerminal, isWanted, type Volume } from '../../lib/domain/objects.ts';
+import {
+  type Change,
+  hasReached,
+  isTerminal,
+  isWanted,
+  type Task,
+  type Volume,
+} from '../../lib/domain/objects.ts';
 import { isSwarmBackupRunning } from '../rules/swarm/recovery.ts';
 import { backupFor } from '../rules/volumes/node-volumes.ts';
 import { jobUsingVolume, runOfBackup } from '../rules/volumes/volume-holds.ts';
@@ -10,6 +17,8 @@ import type { StoreView } from '../store/store.ts';
 
 /** A move fails if the tasks have not moved to the new node after this time. */
 const MAX_SWITCH_MS = 10 * 60_000;
+/** The same, while the scheduler refuses them the new node. */
+const MAX_REFUSED_MS = 30_000;
 /** A move fails if a job still uses its volumes after this time. */
 const MAX_JOB_WAIT_MS = 6 * 3_600_000;
 
@@ -103,7 +112,11 @@ export function nextMoveStep(view: StoreView, volumes: readonly Volume[], nowMs:
       problem: `${staying.serviceName} also uses volume ${anchor.id}, which is not part of this move`,
     };
   }
-  const untilMs = move.phaseAtMs + MAX_SWITCH_MS;
+  const isUnplaced = (task: Task) =>
+    task.desiredState === 'READY' && task.nodeId === '' && task.status.error !== undefined;
+  const isRefused =
+    isWanted(staying) && view.nodes.get(move.toNodeId)?.status.state === 'ready' && tasks.some(isUnplaced);
+  const untilMs = move.phaseAtMs + (isRefused ? MAX_REFUSED_MS : MAX_SWITCH_MS);
   if (nowMs < untilMs) return { kind: 'wait', untilMs };
   const waiting = tasks.findLast(({ createdAtMs }) => createdAtMs >= move.phaseAtMs);
   const reason = waiting?.status.error ?? waiting?.status.message ?? 'no new task was created';

@@ -19,6 +19,7 @@ import {
   oneNodeVolumes,
   targetNodeOfVolume,
   volumeObstacle,
+  whyLost,
 } from '../rules/volumes/volume-places.ts';
 import { createTaskLookup, type TaskLookup, volumesOfTask } from '../rules/volumes/volume-users.ts';
 import { usesResources } from '../store/core/node-use.ts';
@@ -59,7 +60,7 @@ export interface DemandContext {
   readonly rows: () => Iterable<NodeRow>;
   /** A pass that places tasks has these three; a look at a single task does without. */
   readonly tasksOf?: TaskLookup;
-  readonly lastNodeOf?: (task: Task) => string | undefined;
+  readonly lastPlaced?: (task: Task) => Task | undefined;
   readonly failingNodes?: () => ReadonlySet<string>;
 }
 
@@ -120,7 +121,7 @@ function volumeRules(task: Task, context: RuleContext): readonly PlacementRule[]
 }
 
 /** With a volume on each node, a task prefers a folder that no other replica uses, and first that of its slot's node. */
-function folderRules(task: Task, { view, lastNodeOf, failingNodes }: RuleContext): readonly PlacementRule[] {
+function folderRules(task: Task, { view, lastPlaced, failingNodes }: RuleContext): readonly PlacementRule[] {
   if (task.slot === 0 || namedMounts(task.spec).length === 0 || oneNodeVolumes(view, task).length > 0)
     return NO_RULES;
   const hasFolder = ({ id, description }: Node): boolean =>
@@ -135,10 +136,18 @@ function folderRules(task: Task, { view, lastNodeOf, failingNodes }: RuleContext
     [...view.nodes.values()].flatMap((node) => (!failing?.has(node.id) && hasFolder(node) ? node.id : [])),
   );
   if (nodeIds.size === 0) return NO_RULES;
-  const lastNodeId = lastNodeOf?.(task);
-  const excessAt = ({ node, taskCountOfService }: NodeRow): number => {
-    if (taskCountOfService > 0 || !nodeIds.has(node.id)) return 2;
-    return node.id === lastNodeId ? 0 : 1;
+  const last = lastPlaced?.(task);
+  // The new version of a canary or blue-green update starts beside the old task of its slot.
+  const isBeside =
+    last !== undefined && isWanted(last) && last.specVersion !== task.specVersion && task.inPlace !== true;
+  const isLost = (nodeId: string): boolean =>
+    taskVolumes(task)
+      .flatMap(({ name }) => nodeVolumeOf(view, name, nodeId) ?? [])
+      .some((volume) => whyLost(view, volume) !== undefined);
+  const excessAt = ({ node: { id }, taskCountOfService }: NodeRow): number => {
+    if (id === last?.nodeId && nodeIds.has(id) && taskCountOfService <= Number(isBeside)) return 0;
+    if (isLost(id)) return 3;
+    return taskCountOfService === 0 && nodeIds.has(id) ? 1 : 2;
   };
   const text = 'a folder of its volumes that no other replica uses';
   return [

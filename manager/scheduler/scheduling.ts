@@ -80,7 +80,7 @@ function groupOf(pass: SchedulingPass, task: Task): Group {
   const key = groupKey(pass, task);
   const cached = pass.groups.get(key);
   if (cached !== undefined) return cached;
-  const { view, rows: table, budget, rules, tasksOf } = pass;
+  const { view, rows: table, budget, rules, tasksOf, lastPlaced } = pass;
   const placed = (): readonly Task[] =>
     budget.changes.flatMap((change) =>
       change.kind === 'put' && change.object.kind === 'task' ? change.object : [],
@@ -90,9 +90,8 @@ function groupOf(pass: SchedulingPass, task: Task): Group {
     task.standsInFor === undefined
       ? table.byId.values()
       : [...table.byId.values()].filter(({ node }) => node.status.state !== 'down');
-  const lastNodeOf = (one: Task) => pass.lastPlaced(one)?.nodeId;
   const failingNodes = () => nodesWithFailures(view, task.serviceId, pass.context.nowMs);
-  const demand = demandOf(task, { view, table, placed, rows, tasksOf, lastNodeOf, failingNodes });
+  const demand = demandOf(task, { view, table, placed, rows, tasksOf, lastPlaced, failingNodes });
   rules.push(...demand.rules);
   const group = { demand, refusalOf: nodeCheckFor(demand) };
   pass.groups.set(key, group);

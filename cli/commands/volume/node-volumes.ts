@@ -84,7 +84,7 @@ export async function printLost(
     const isTracked = rows?.some((row) => row.name === name && row.lostBecause !== undefined) ?? true;
     const effect = isTracked
       ? `restore it with skep volume backup restore ${name} --node NODE, or accept an empty one with skep volume reset ${name} --node NODE`
-      : 'each node has a separate volume with this name, so its tasks start with an empty one';
+      : 'each node has a separate volume with this name, so its tasks use that of their next node; skep volume backup ls names its own backups';
     context.terminal.writeError(`Warning: volume ${name} is lost with ${node}: ${effect}\n`);
   }
 }

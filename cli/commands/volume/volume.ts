@@ -1,4 +1,5 @@
 import { isDangling, volumeJson } from '../../../docker-api/endpoints/volume-routes.ts';
+import { splitVolume } from '../../../lib/backups/volume-reference.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Node } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
@@ -129,10 +130,10 @@ async function list(context: Context, options: ListOptions): Promise<void> {
  * Removes the folder of the node that `--node` names, or else that of this node. Only a volume that this node does not
  * have is looked for on the others.
  */
-async function removeVolume(context: Context, reference: string, flags: Flags): Promise<void> {
+async function removeVolume(context: Context, typed: string, flags: Flags): Promise<void> {
+  const { name: reference, node = textFlag(flags, 'node') } = splitVolume(typed);
   const settings = { timeoutMs: REMOVE_TIMEOUT_MS };
   const request = { reference, force: flags.force === true };
-  const node = textFlag(flags, 'node');
   const cluster = await clusterVolumes(context);
   const rows = cluster?.all.filter(({ name }) => name === reference) ?? [];
   if (node !== undefined) {

@@ -1,4 +1,4 @@
-import { splitVolume } from '../../../lib/backups/volume-reference.ts';
+import { nodeVolumeId, splitVolume } from '../../../lib/backups/volume-reference.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Node, Volume } from '../../../lib/domain/objects.ts';
@@ -123,22 +123,23 @@ async function useFolder(
 async function* restore(
   options: VolumeControlOptions,
   node: Node,
-  order: RestoreOrder,
+  { volume: reference, ...asked }: RestoreOrder,
   stop: boolean,
   signal: AbortSignal,
 ): AsyncGenerator<VolumeProgress> {
   const { store, leading } = options;
+  const order = { ...asked, volume: splitVolume(reference).name };
   const { volume: name, into, verify, snapshot } = order;
   const target = { ...leading(), nodeId: node.id, signal };
   const steps = () => callWithProgress(target, volumeCopiesMethods.restoreVolume, order, into || name);
   if (into !== '') requireNewName(store.view(), into);
   if (verify || into !== '') return yield* steps();
   const view = store.view();
-  const volume = volumeToReplace(view, name, node.id);
-  const id = volume?.id ?? name;
+  const volume = volumeToReplace(view, reference, node.id);
+  const id = volume?.id ?? (reference === name ? name : nodeVolumeId(name, node.id));
   const stopping = { volume: id, reason: `volume ${name} is being restored`, nodeId: node.id, signal };
   const isGone = volume !== undefined && isOutOfReach(view, volume);
-  if (!isGone) requireSameNode(view, name, node, snapshot);
+  if (!isGone) requireSameNode(view, id, node, snapshot);
   // The node refuses this too, but only after the services have stopped.
   if (isOnStorage(node, name)) {
     throw new SkepError('FAILED_PRECONDITION', `cannot restore volume ${name}: it is on other storage`, {
@@ -291,7 +292,7 @@ async function* restoreBackup(
   const isDefault = place.to === '' && id === '' && !verify;
   const warning = isDefault ? newerBackupWarning(view, volume, clock.nowMs()) : undefined;
   if (warning !== undefined) yield { ...NO_PROGRESS, volume, warning };
-  const order = { volume: splitVolume(volume).name, into, verify, backupId: id, snapshot: '' };
+  const order = { volume, into, verify, backupId: id, snapshot: '' };
   const sharesKey = backup?.sharesKey === true;
   const isRestored = into === '' && !verify;
   const opening = { ...leading(), nodeId: node.id, signal, view, storage, sharesKey, isRestored };
@@ -361,13 +362,7 @@ export function restoreControl(options: VolumeControlOptions) {
     async *restoreSnapshot({ volume, snapshot, into, stop }, { signal }) {
       if (into !== '') requireVolumeName('volume', into);
       const node = requireNodeOfVolume(store.view(), snapshot);
-      yield* restore(
-        options,
-        node,
-        { volume: splitVolume(volume).name, into, verify: false, backupId: '', snapshot },
-        stop,
-        signal,
-      );
+      yield* restore(options, node, { volume, into, verify: false, backupId: '', snapshot }, stop, signal);
     },
   } satisfies Partial<Handlers<typeof controlMethods>>;
 }

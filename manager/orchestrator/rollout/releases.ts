@@ -41,7 +41,7 @@ import { withoutTakenClaims } from '../../rules/versions/held-claims.ts';
 import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
 import { phaseOf } from '../../rules/versions/phase.ts';
 import { outcomeOfVersion, revisionChanges } from '../../rules/versions/service-revisions.ts';
-import { exclusiveVolume } from '../../rules/volumes/volume-places.ts';
+import { stopFirstVolume } from '../../rules/volumes/volume-places.ts';
 import { accessKeeperOf, withClosedInReason } from '../../rules/web/rollback-access.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
 import type { Decide, DecisionContext, StoreView } from '../../store/store.ts';
@@ -91,7 +91,7 @@ export function beginRelease(
   const { spec, previousSpec = spec, specVersion, unproven } = service;
   const { release: policy, mode } = spec;
   if (policy === undefined || mode.kind !== 'replicated' || mode.replicas === 0) return undefined;
-  if (unproven !== 'spec' || !canFallBack(service) || exclusiveVolume(view, service) !== undefined)
+  if (unproven !== 'spec' || !canFallBack(service) || stopFirstVolume(view, service) !== undefined)
     return undefined;
   // Old tasks that are only starting, or were lost with their node, will serve again.
   const cannotStart = view.tasksOfService(service.id).filter(isOutdated).every(hasNeverStarted);

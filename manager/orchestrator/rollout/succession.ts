@@ -1,6 +1,6 @@
 import { hasReached, isTerminal, type Node, type Service, type Task } from '../../../lib/domain/objects.ts';
 import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
-import { arrivingVolume, exclusiveVolume } from '../../rules/volumes/volume-places.ts';
+import { arrivingVolume, stopFirstVolume } from '../../rules/volumes/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isRunning } from '../slots.ts';
 import { activePolicy } from './update-progress.ts';
@@ -27,7 +27,7 @@ export function wasPrepared(task: Task): boolean {
  * new task is prepared. That is always the case when only one task may use a volume, and while a volume moves.
  */
 export function startsBeside(
-  view: Pick<StoreView, 'volumes' | 'deploysBy'>,
+  view: Pick<StoreView, 'volumes' | 'nodes' | 'deploysBy'>,
   service: Service,
   others: readonly Task[],
 ): boolean {
@@ -36,7 +36,7 @@ export function startsBeside(
   const policies = [activePolicy(service), ...(isTakenBack ? [service.spec.update] : [])];
   if (policies.every(({ order }) => order !== 'start-first') || !others.some(isRunning)) return false;
   return (
-    exclusiveVolume(view, service) === undefined &&
+    stopFirstVolume(view, service) === undefined &&
     others.every((task) => arrivingVolume(view, task) === undefined)
   );
 }

@@ -34,6 +34,7 @@ import {
 import { requirePossibleSidecars } from '../services/sidecar-checks.ts';
 import { heldClaimWarnings, requireNotHeld } from '../versions/held-claims.ts';
 import { keepWarnings, requirePossibleRelease, trialWarnings } from '../versions/release-checks.ts';
+import { requireOwnSlotVolumes } from '../volumes/volume-tracking.ts';
 import { requireFreeDomains, sharedDomainWarnings } from '../web/domain-claims.ts';
 import { moveWarnings } from '../web/domain-moves.ts';
 import {
@@ -160,6 +161,10 @@ export const REQUIREMENTS = {
   'port-of-swarm': {
     writers: IN_THIS_SWARM,
     require: ({ view, spec, before }) => checkSwarmPorts(view, spec, before?.spec),
+  },
+  'volume-of-other-slot': {
+    writers: USERS,
+    require: ({ view, service, spec }) => requireOwnSlotVolumes(view, { ...service, spec }),
   },
   'release-with-volume': { writers: USERS, require: ({ view, spec }) => requirePossibleRelease(view, spec) },
 } satisfies Record<string, Requirement>;

@@ -24,7 +24,7 @@ import { backupsOf, credentialsIn, findBackup, isFolder, storageOf } from './bac
 import { storageCheck } from './verification.ts';
 import { requireNodeOfVolume } from './volume-holds.ts';
 import { holdersOf } from './volume-places.ts';
-import { servicesMounting } from './volume-users.ts';
+import { servicesMounting, slotsWithVolumes } from './volume-users.ts';
 
 const MAX_COMMAND_LENGTH = 4_096;
 
@@ -223,13 +223,13 @@ function whyFailing(view: StoreView, spec: BackupSpec): string | undefined {
 
 /** Returns the names that a template has in the slots of a stack's services. */
 export function namesOfTemplate(
-  { services }: StoreView,
+  view: StoreView,
   stack: string | undefined,
   template: string,
 ): readonly string[] {
-  const volumes = [...services.values()]
+  const volumes = [...view.services.values()]
     .filter((service) => stackOf(service) === stack && !isCommandJob(service))
-    .flatMap((service) => slotsOf(service).flatMap(taskVolumes));
+    .flatMap((service) => [...slotsWithVolumes(view, service), ...slotsOf(service)].flatMap(taskVolumes));
   return [...new Set(volumes.flatMap(({ name, mount }) => (mount.source === template ? name : [])))];
 }
 
@@ -253,12 +253,7 @@ function expandedSpecs(
       },
     );
   }
-  const covered = [...view.backups.values()].flatMap((backup) =>
-    backup.stack === stack && backup.template === template && view.volumes.get(backup.spec.volume)?.nodeId
-      ? backup.spec.volume
-      : [],
-  );
-  return [...new Set([...names, ...covered])].map((volume) => ({ spec: { ...spec, volume }, template }));
+  return names.map((volume) => ({ spec: { ...spec, volume }, template }));
 }
 
 /**

@@ -37,11 +37,11 @@ import { stopReasonOf } from './volume-holds.ts';
 import {
   arrivingVolume,
   candidateNodes,
-  exclusiveVolume,
   holdersOf,
   isOnStorage,
   newVolume,
   oneNodeVolumes,
+  stopFirstVolume,
   targetNodeOfVolume,
   volumeHere,
   volumeObstacle,
@@ -132,10 +132,11 @@ function overlapWarnings(view: StoreView, service: Service): readonly string[] {
     update.order === 'start-first' && '--update-order start-first',
     release && `--${release.kind}`,
   ].filter(Boolean);
-  const exclusive = flags.length > 0 ? exclusiveVolume(view, service) : undefined;
+  const exclusive = flags.length > 0 ? stopFirstVolume(view, service) : undefined;
   if (exclusive === undefined) return [];
+  const pace = release === undefined ? '' : '; all replicas are updated, without a promotion';
   return [
-    `only one task may use the volume ${exclusive}, so updates stop the old task first, in spite of ${flags.join(' and ')}`,
+    `only one task may use the volume ${exclusive}, so updates stop the old task first, in spite of ${flags.join(' and ')}${pace}`,
   ];
 }
 
@@ -280,7 +281,12 @@ export function volumeWarnings(
   const { spec } = service;
   const ofChanges = [...changedPathWarnings(spec, before?.spec), ...driverWarnings(view, spec, before?.spec)];
   if (isPerNode(spec.mode))
-    return [...ofChanges, ...globalWarnings(view, service), ...storageWarnings(view, spec)];
+    return [
+      ...ofChanges,
+      ...globalWarnings(view, service),
+      ...overlapWarnings(view, service),
+      ...storageWarnings(view, spec),
+    ];
   return [
     ...ofChanges,
     ...[...new Set(slotsOf(service).flatMap((slot) => placementWarnings(view, slot)))].slice(

@@ -1,3 +1,4 @@
+import { splitVolume } from '../../../lib/backups/volume-reference.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import {
   type Change,
@@ -214,8 +215,10 @@ export interface NewFolder {
   readonly holdId: string;
 }
 
-/** Returns the record that a folder with this name on this node would become the data of. */
-export function volumeToReplace(view: StoreView, name: string, nodeId: string): Volume | undefined {
+/** Returns the record that a folder on this node would become the data of. `data@NODE` never means another node's. */
+export function volumeToReplace(view: StoreView, reference: string, nodeId: string): Volume | undefined {
+  const { name, node } = splitVolume(reference);
+  if (node !== undefined) return volumeOn(view, name, nodeId);
   const [volume, own] = [view.volumes.get(name), nodeVolumeOf(view, name, nodeId)];
   const isOwnMeant = own !== undefined && (!volume?.nodeId || whyLost(view, own) !== undefined);
   return isOwnMeant ? own : volume;
@@ -224,8 +227,10 @@ export function volumeToReplace(view: StoreView, name: string, nodeId: string): 
 /** Makes a folder the data of a volume. Throws if the volume's own data has come back in the meantime. */
 export function replaceFolderRule(view: StoreView, folder: NewFolder): readonly Change[] {
   const { name, nodeId, identity, isSameData, replacesData, holdId } = folder;
-  const volume = volumeToReplace(view, name, nodeId);
-  if (volume?.hold?.id !== holdId) {
+  const volume = [view.volumes.get(name), nodeVolumeOf(view, name, nodeId)].find(
+    (one) => one?.hold?.id === holdId,
+  );
+  if (volume === undefined) {
     throw failedPrecondition(`volume ${name} was changed in the meantime`, { help: 'try again' });
   }
   const owner = view.nodes.get(volume.nodeId);

@@ -5,8 +5,15 @@ import type { Node, Service, ServiceMode, Task, TaskSpec, Volume } from '../../.
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { ownEntry } from '../../../lib/same-data.ts';
 import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
-import { isPerNode } from '../../../lib/services/service-mode.ts';
-import { type Mounter, mounterOf, slotsOf, taskVolumes } from '../../../lib/services/task-volumes.ts';
+import { isJob, isPerNode } from '../../../lib/services/service-mode.ts';
+import {
+  type Mounter,
+  mounterOf,
+  namingOf,
+  slotsOf,
+  taskVolumes,
+} from '../../../lib/services/task-volumes.ts';
+import { isFolderMount, namedMounts } from '../../../lib/services/volume-mounts.ts';
 import type { StoreView } from '../../store/store.ts';
 import { recoveryOf } from '../swarm/recovery.ts';
 import { createMountLookup } from './volume-users.ts';
@@ -227,4 +234,24 @@ export function withFolder(
 ): Volume {
   if (identity === undefined) return { ...volume, nodeId };
   return { ...volume, nodeId, identity, lineage: volume.lineage ?? newLineage(identity, volume.updatedAtMs) };
+}
+
+/**
+ * Like {@link exclusiveVolume}, also for the folder of a node: a task that started beside its predecessor would share
+ * that, or go to an empty one. Replicas that may share a node still get the canary or blue-green update that they ask for.
+ */
+export function stopFirstVolume(
+  view: Volumes & Nodes,
+  service: Pick<Service, 'id' | 'spec'>,
+): string | undefined {
+  const { mode, task, release } = service.spec;
+  const mayShare = isJob(mode) || (release !== undefined && task.placement.maxReplicasPerNode !== 1);
+  const ofNode = (mayShare ? [] : namedMounts(task)).find((mount) => {
+    const { source, readOnly } = mount;
+    const isOwn = namingOf(source) !== 'task' && (isPerNode(mode) || namingOf(source) !== 'slot');
+    const isShare =
+      !isFolderMount(mount) || holdersOf(view, source).some((node) => isOnStorage(node, source));
+    return isOwn && !readOnly && !isShare && !view.volumes.has(source);
+  });
+  return exclusiveVolume(view, service) ?? ofNode?.source;
 }

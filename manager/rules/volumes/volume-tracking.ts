@@ -1,13 +1,25 @@
 // Which records the folders of a task need. Those with plain names get theirs with the service, in mount-rules.ts.
 
 import { isWanted, type Service, type Task, type Volume } from '../../../lib/domain/objects.ts';
+import { failedPrecondition } from '../../../lib/errors.ts';
+import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
-import { copiesInUse, isFolder, type Mounter, ownVolumes } from '../../../lib/services/task-volumes.ts';
+import { isPerNode } from '../../../lib/services/service-mode.ts';
+import {
+  copiesInUse,
+  isFolder,
+  type Mounter,
+  mounterOf,
+  ownVolumes,
+  slotMounts,
+  type TaskVolume,
+  taskVolumes,
+} from '../../../lib/services/task-volumes.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { newNodeVolume, nodeVolumesNamed, specOfVolume, volumeOn } from './node-volumes.ts';
 import { holdersOf, identityOn, isOnStorage, newVolume, oneNodeVolumes } from './volume-places.ts';
-import { servicesMounting, volumesOfTask } from './volume-users.ts';
+import { rivalsOf, servicesMounting, volumesOfTask } from './volume-users.ts';
 
 type Tables = Pick<StoreView, 'services' | 'nodes' | 'volumes'>;
 
@@ -19,20 +31,46 @@ function withItsBackups({ nodes }: Tables, volume: Volume): Volume {
 }
 
 /** Reports whether the managers know what a name from a template means: one folder, one for each node, or a share. */
-function isDecided(view: Tables, name: string): boolean {
+function isDecided(view: Tables, { name, naming }: TaskVolume): boolean {
   const volume = view.volumes.get(name);
   if (volume?.bindsSlots === true || volume?.spec.scope === 'each-node') return true;
   const holders = holdersOf(view, name);
   if (holders.length > 1 && holders.every((node) => isOnStorage(node, name))) return true;
-  return nodeVolumesNamed(view, name).length > 0;
+  return nodeVolumesNamed(view, name).length > 0 && (naming !== 'slot' || followersOf(view, name).length > 1);
+}
+
+/** Returns the services whose tasks a record of the volume would keep on one node. */
+function followersOf(view: Tables, name: string): readonly Service[] {
+  return servicesMounting(view, name).filter((user) => !isCommandJob(user) && !isPerNode(user.spec.mode));
+}
+
+/** Throws if a slot would have to write to the folder of another service's slot. */
+export function requireOwnSlotVolumes(view: StoreView, service: Service): void {
+  const { name: serviceName, task } = service.spec;
+  if (
+    slotMounts(task).length === 0 ||
+    maxReplicasOf(service.spec) === 0 ||
+    !managersHave(view, 'volumesOfSlots')
+  )
+    return;
+  for (const { name } of taskVolumes(mounterOf(service, 1))) {
+    const rival = rivalsOf(view, service, name).find(({ spec }) => maxReplicasOf(spec) > 0);
+    if (rival === undefined || view.volumes.get(name)?.spec.scope !== 'one-node') continue;
+    throw failedPrecondition(
+      `service "${serviceName}": service "${rival.spec.name}" writes to volume ${name} too, and both would use one folder`,
+      {
+        help: 'name the volume {{.Service.Name}}-{{.Task.Slot}}, mount it read-only, or put both services into one stack',
+      },
+    );
+  }
 }
 
 /** Returns the volumes of a task's slot that still need a record. The task gets no node before they have one. */
 export function undecidedNames(view: Tables, task: Mounter): readonly string[] {
   const service = view.services.get(task.serviceId);
   if (service === undefined) return [];
-  return ownVolumes(service, task).flatMap(({ name, naming }) =>
-    naming === 'plain' || isDecided(view, name) ? [] : name,
+  return ownVolumes(service, task).flatMap((volume) =>
+    volume.naming === 'plain' || isDecided(view, volume) ? [] : volume.name,
   );
 }
 
@@ -50,10 +88,14 @@ export function slotRecords(
   if (stored?.move !== undefined || stored?.hold !== undefined) return [];
   const spec = stored?.spec ?? specOfVolume(name, service);
   const nodes = [...view.nodes.values()];
-  const users = new Set([service, ...servicesMounting(view, name).filter((user) => !isCommandJob(user))]);
+  const users = new Set([service, ...followersOf(view, name)]);
+  const rivals = rivalsOf(view, service, name);
   const copies = [...users].map(({ id }) => {
     const own = tasks.filter(({ serviceId }) => serviceId === id);
-    return { ...copiesInUse(name, own, nodes), isActive: own.some(isWanted) };
+    return {
+      ...copiesInUse(name, own, nodes),
+      isActive: own.some(isWanted) || rivals.some((rival) => rival.id === id),
+    };
   });
   const running = copies.filter(({ areRunning }) => areRunning);
   const holders = new Set(holdersOf(view, name).map(({ id }) => id));

@@ -6,7 +6,10 @@ import { addValue, groupBy, type Multimap } from '../../../lib/lists.ts';
 import { REFERENCES, specsInUse } from '../../../lib/services/references.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
 import {
+  isFolder,
+  type Mounter,
   namingOf,
+  slotMounts,
   slotsMounting,
   type TaskVolume,
   taskVolumes,
@@ -18,6 +21,7 @@ import {
   mayMount,
   namedMounts,
 } from '../../../lib/services/volume-mounts.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
 import type { StoreView } from '../../store/store.ts';
 
 type Services = Pick<StoreView, 'services'>;
@@ -99,4 +103,38 @@ export function usersOn(tasks: readonly Task[], nodeId: string): readonly string
   return tasks
     .filter((task) => task.nodeId === nodeId && isWanted(task) && !isTerminal(task.status.state))
     .map(taskName);
+}
+
+/** Returns the slots of a service whose volumes have a record, lowest first. Earlier releases left gaps in the numbers. */
+export function slotsWithVolumes(
+  { volumes }: Pick<StoreView, 'volumes'>,
+  service: Service,
+): readonly Mounter[] {
+  if (slotMounts(service.spec.task).length === 0) return [];
+  const slots = [...volumes.values()].flatMap(({ spec: { name } }) =>
+    slotsMounting(service, name).filter((slot) =>
+      taskVolumes(slot).some((one) => one.name === name && one.naming === 'slot'),
+    ),
+  );
+  return [...new Map(slots.map((slot) => [slot.slot, slot])).values()].sort(
+    (left, right) => left.slot - right.slot,
+  );
+}
+
+function writesAsSlot(service: Service, name: string): boolean {
+  const volumes =
+    service.spec.mode.kind === 'replicated' ? slotsMounting(service, name).flatMap(taskVolumes) : [];
+  return volumes.some(
+    (one) => one.name === name && one.naming === 'slot' && isFolder(one) && !one.mount.readOnly,
+  );
+}
+
+/** Returns the services whose slots write to a volume of the same name as this one's. In one stack, that is intended. */
+export function rivalsOf({ services }: Services, service: Service, name: string): readonly Service[] {
+  const stack = stackOf(service);
+  const isUnrelated = (other: Service) =>
+    other.id !== service.id && (stack === undefined || stackOf(other) !== stack);
+  return writesAsSlot(service, name)
+    ? [...services.values()].filter((other) => isUnrelated(other) && writesAsSlot(other, name))
+    : [];
 }

@@ -12,6 +12,7 @@ import { members, slotSwarm } from '../../slot-swarm.ts';
 
 type Swarm = ReturnType<typeof slotSwarm>;
 
+const TEMPLATE = '{{.Service.Name}}-{{.Task.Slot}}';
 const IN_SHOP = { labels: { [STACK_LABEL]: 'shop' } };
 const backups = ({ plane }: Swarm) => [...plane.view.backups.values()];
 const names = (swarm: Swarm) =>
@@ -20,7 +21,7 @@ const names = (swarm: Swarm) =>
     .sort();
 
 describe('x-backup for the volumes of slots', () => {
-  const { spec } = ownBackup('data-{{.Task.Slot}}', { schedule: '* * * * *', during: 'stop' });
+  const { spec } = ownBackup(TEMPLATE, { schedule: '* * * * *', during: 'stop' });
   function deploy(swarm: Swarm, specs = [spec]) {
     const { changes, result } = stackBackupsRule(swarm.plane.view, swarm.context(), 'shop', specs);
     swarm.plane.apply(changes);
@@ -29,13 +30,13 @@ describe('x-backup for the volumes of slots', () => {
 
   it('covers each replica, also later ones, and ends with the file', () => {
     const swarm = slotSwarm();
-    swarm.create(members(2, IN_SHOP));
-    swarm.create(members(4, { name: 'of-others' }));
+    swarm.create(members(2, IN_SHOP, TEMPLATE));
+    swarm.create(members(4, { name: 'of-others' }, TEMPLATE));
     assert.deepEqual(deploy(swarm).warnings, []);
-    assert.deepEqual(names(swarm), ['data-1', 'data-2']);
-    swarm.change(members(3, IN_SHOP));
-    assert.deepEqual(names(swarm), ['data-1', 'data-2', 'data-3']);
-    swarm.change(members(0, IN_SHOP));
+    assert.deepEqual(names(swarm), ['db-1', 'db-2']);
+    swarm.change(members(3, IN_SHOP, TEMPLATE));
+    assert.deepEqual(names(swarm), ['db-1', 'db-2', 'db-3']);
+    swarm.change(members(0, IN_SHOP, TEMPLATE));
     assert.deepEqual(deploy(swarm).changedVolumes, []);
     deploy(swarm, []);
     assert.deepEqual(names(swarm), []);
@@ -43,10 +44,10 @@ describe('x-backup for the volumes of slots', () => {
 
   it('stops one replica at a time', () => {
     const swarm = slotSwarm();
-    swarm.create(members(2, IN_SHOP));
+    swarm.create(members(2, IN_SHOP, TEMPLATE));
     deploy(swarm);
     swarm.agents.run(60_000);
-    for (const volume of ['data-1', 'data-2']) {
+    for (const volume of ['db-1', 'db-2']) {
       const running = backups(swarm).filter(({ run }) => run !== undefined);
       assert.deepEqual(
         running.map((backup) => backup.spec.volume),

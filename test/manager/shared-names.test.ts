@@ -1,0 +1,114 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { ServiceSpec } from '../../lib/domain/objects.ts';
+import { namesOfTemplate } from '../../manager/rules/volumes/backup-rules.ts';
+import { volumeToReplace } from '../../manager/rules/volumes/volume-data-rules.ts';
+import { newVolume } from '../../manager/rules/volumes/volume-places.ts';
+import { members, slotSwarm, withEnv } from './slot-swarm.ts';
+
+type Swarm = ReturnType<typeof slotSwarm>;
+
+function withMount({ task, ...spec }: ServiceSpec, changes: object): ServiceSpec {
+  const mounts = task.container.mounts.map((mount) => ({ ...mount, ...changes }));
+  return { ...spec, task: { ...task, container: { ...task.container, mounts } } };
+}
+
+function store({ plane }: Swarm, name: string, nodeId: string): void {
+  plane.apply([
+    { kind: 'put', object: newVolume(plane.nowMs(), { name, labels: {}, scope: 'one-node' }, nodeId) },
+  ]);
+}
+
+const GLOBAL = { mode: { kind: 'global' } } as const;
+
+describe("the name of a slot's volume", () => {
+  it('is refused to a second writer, but not to a reader', () => {
+    const swarm = slotSwarm();
+    swarm.create(members(2));
+    assert.throws(() => swarm.create(members(2, { name: 'other' })), /service "db" writes to volume data-1/);
+    swarm.create(withMount(members(2, { name: 'other' }), { readOnly: true }));
+    assert.deepEqual(swarm.nodes('other'), swarm.nodes());
+  });
+
+  it('is not bound by an upgrade if a stopped service has other data under it', () => {
+    const swarm = slotSwarm(8);
+    swarm.create(members(1));
+    swarm.create(members(0, { name: 'other' }));
+    for (const id of ['h1', 'h3']) swarm.report(id, { 'data-1': id });
+    swarm.upgrade();
+    swarm.change(members(1, { name: 'other' }));
+    assert.deepEqual([swarm.nodes(), swarm.nodes('other')], [['h1'], ['h3']]);
+  });
+
+  it('is bound although a global service mounts it', () => {
+    const swarm = slotSwarm();
+    swarm.create(members(0, { name: 'agent', ...GLOBAL }, 'data-1'));
+    swarm.create(members(1));
+    assert.deepEqual([swarm.volume('data-1')?.nodeId], swarm.nodes());
+  });
+
+  it('is bound if its options name a disk', () => {
+    const swarm = slotSwarm();
+    swarm.create(
+      withMount(members(1), { driver: { options: { type: 'none', o: 'bind', device: '/srv/db' } } }),
+    );
+    assert.equal(swarm.volume('data-1')?.nodeId, 'h1');
+  });
+
+  it('brings its slot back, with its backups, although a lower number is free', () => {
+    const swarm = slotSwarm();
+    store(swarm, 'data-1', 'h1');
+    store(swarm, 'data-3', 'h3');
+    swarm.create(members(2));
+    assert.deepEqual(
+      swarm.running().map(({ slot }) => slot),
+      [1, 3],
+    );
+    assert.ok(namesOfTemplate(swarm.plane.view, undefined, 'data-{{.Task.Slot}}').includes('data-3'));
+  });
+
+  it('soon stops moving to a node that cannot run its task', () => {
+    const swarm = slotSwarm();
+    const { task, ...spec } = members(2);
+    const placement = { ...task.placement, antiAffinity: { rules: ['service=db'] } };
+    swarm.create({ ...spec, task: { ...task, placement } });
+    const id = swarm.move('h2', 'data-1');
+    swarm.step(id);
+    swarm.agents.run(40_000);
+    assert.equal(swarm.step(id), 'fail');
+    assert.match(swarm.volume('data-1')?.lastMove?.problem ?? '', /anti-affinity/);
+  });
+});
+
+describe('a name that each node has a folder for', () => {
+  const update = { ...members(1).update, order: 'start-first' } as const;
+
+  for (const spec of [members(2, { update }, 'data'), members(0, { update, ...GLOBAL }, 'data')]) {
+    it(`keeps one task on each folder in spite of start-first, for a ${spec.mode.kind} service`, () => {
+      const swarm = slotSwarm();
+      assert.match(swarm.create(spec).join(), /stop the old task first/);
+      const nodes = swarm.nodes();
+      swarm.change(withEnv(spec));
+      assert.deepEqual(swarm.nodes(), nodes);
+      assert.ok(swarm.running().every(({ inPlace }) => inPlace));
+    });
+  }
+
+  it('draws no new replica to a lost folder', () => {
+    const swarm = slotSwarm();
+    swarm.create(members(3, {}, 'data'));
+    for (const task of swarm.running()) swarm.claim(task, { data: task.id });
+    swarm.change(members(2, {}, 'data'));
+    swarm.report('h3', {});
+    swarm.change(members(3, {}, 'data'));
+    assert.deepEqual(swarm.nodes(), ['h1', 'h2', 'h4']);
+  });
+
+  it('is restored on a node without replacing the bound volume of that name', () => {
+    const swarm = slotSwarm();
+    store(swarm, 'data', 'h1');
+    swarm.create(members(0, GLOBAL, 'data'));
+    assert.equal(volumeToReplace(swarm.plane.view, 'data@h3', 'h3')?.id, 'data@h3');
+    assert.equal(volumeToReplace(swarm.plane.view, 'data@gone', 'h3')?.id, 'data@h3');
+  });
+});
