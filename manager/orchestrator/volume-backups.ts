@@ -1,14 +1,7 @@
 import { newObject } from '../../lib/domain/new-object.ts';
-import {
-  type Backup,
-  type BackupResult,
-  type Change,
-  isWanted,
-  type SwarmBackup,
-} from '../../lib/domain/objects.ts';
+import type { Backup, BackupResult, Change, SwarmBackup } from '../../lib/domain/objects.ts';
 import { groupBy } from '../../lib/lists.ts';
 import { nextTimeMs, scheduleOfBackup } from '../../lib/schedules/cron.ts';
-import { mountsVolume } from '../../lib/services/task-volumes.ts';
 import { MINUTE_MS } from '../../lib/text/units.ts';
 import {
   changeRecovery,
@@ -20,8 +13,8 @@ import {
 } from '../rules/swarm/recovery.ts';
 import { namesOfTemplate } from '../rules/volumes/backup-rules.ts';
 import { backupFor } from '../rules/volumes/node-volumes.ts';
+import { isAwaited, MAX_RESTART_MS, otherSlotsOf } from '../rules/volumes/other-slots.ts';
 import { absenceOn, holdersOf, whyLost } from '../rules/volumes/volume-places.ts';
-import { servicesMounting } from '../rules/volumes/volume-users.ts';
 import type { Decide, DecisionContext, StoreView } from '../store/store.ts';
 import {
   addChanges,
@@ -75,8 +68,6 @@ function backupsOfNewSlots(view: StoreView, context: DecisionContext): readonly 
   });
 }
 
-/** How long a backup waits for the replica that the previous one has stopped. */
-const MAX_RESTART_MS = 10 * MINUTE_MS;
 const CHECK_AGAIN_MS = 1_000;
 
 /** The members of a cluster are stopped or paused one at a time, so that they keep their quorum. */
@@ -88,16 +79,11 @@ function awaitsOtherSlot(
 ): boolean {
   if (spec.during === 'run') return false;
   const { nowMs } = scope.context;
-  const others = servicesMounting(view, spec.volume)
-    .flatMap((service) => view.tasksOfService(service.id))
-    .filter((task) => !mountsVolume(task, spec.volume));
+  const tasksOf = otherSlotsOf(view, spec.volume);
   const isBusy = ({ run, last, spec: { volume, during } }: Backup): boolean => {
-    const tasks = during === 'run' ? [] : others.filter((task) => mountsVolume(task, volume));
+    const tasks = during === 'run' ? [] : tasksOf(volume);
     if (run !== undefined) return tasks.length > 0;
-    return (
-      nowMs < (last?.endedAtMs ?? 0) + MAX_RESTART_MS &&
-      tasks.some((task) => isWanted(task) && task.status.state !== 'RUNNING')
-    );
+    return nowMs < (last?.endedAtMs ?? 0) + MAX_RESTART_MS && tasks.some(isAwaited);
   };
   return all.some((other) => other.id !== id && isBusy(other)) && waitsUntil(scope, nowMs + CHECK_AGAIN_MS);
 }

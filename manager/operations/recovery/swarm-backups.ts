@@ -64,6 +64,7 @@ import {
   requireFittingStorage,
   storageOfSource,
 } from './core/swarm-backup-rules.ts';
+import { createSlotTurns } from './slot-turns.ts';
 import {
   forEachByNode,
   forgetSnapshots,
@@ -182,9 +183,10 @@ async function copyVolume(attempt: Attempt, part: VolumePart): Promise<SavedVolu
 
 async function copyVolumes(attempt: Attempt, parts: readonly VolumePart[]): Promise<readonly SavedVolume[]> {
   const saved = new Map<VolumePart, SavedVolume>();
+  const inTurn = createSlotTurns(attempt, parts);
   await forEachByNode(attempt, parts, (part, { report }) =>
     orMissing(attempt, { what: `volume ${part.name} on ${part.nodeName}`, volume: part.name }, async () => {
-      saved.set(part, await copyVolume({ ...attempt, report }, part));
+      saved.set(part, await inTurn(part, report, (allowed) => copyVolume({ ...attempt, report }, allowed)));
     }),
   );
   return parts.flatMap((part) => saved.get(part) ?? []);

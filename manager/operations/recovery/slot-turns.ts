@@ -1,0 +1,67 @@
+import { isWanted, type Task } from '../../../lib/domain/objects.ts';
+import { toCancellation } from '../../../lib/errors.ts';
+import { until } from '../../../platform/until.ts';
+import { isAwaited, MAX_RESTART_MS, otherSlotsOf } from '../../rules/volumes/other-slots.ts';
+import { servicesMounting } from '../../rules/volumes/volume-users.ts';
+import type { Store, StoreView } from '../../store/store.ts';
+import type { VolumePart } from './core/coverage.ts';
+import { type StorageContext, step } from './storage-calls.ts';
+
+interface TurnOptions extends Pick<StorageContext, 'clock' | 'signal'> {
+  readonly store: Pick<Store, 'view'> & { readonly watch: (listener: () => void) => () => void };
+  readonly warnings: string[];
+}
+
+/** Returns the volumes among `parts` of the other replicas that do not run. */
+function absentSlots(view: StoreView, volume: string, parts: readonly VolumePart[]): readonly string[] {
+  const tasksOf = otherSlotsOf(view, volume);
+  return parts.flatMap(({ name }) => {
+    const { hold, nodeId = '' } = view.volumes.get(name) ?? {};
+    const isDown = view.nodes.get(nodeId)?.status.state === 'down';
+    const isAbsent = (task: Task): boolean =>
+      hold !== undefined || (isDown && isWanted(task)) || isAwaited(task);
+    return tasksOf(name).some(isAbsent) ? name : [];
+  });
+}
+
+/**
+ * Returns a function that runs the copy of a part, such that each service lacks at most one replica. If another replica
+ * stays away, `copy` gets a part that only pauses.
+ */
+export function createSlotTurns(
+  { store, clock, signal, warnings }: TurnOptions,
+  parts: readonly VolumePart[],
+) {
+  const lastTurns = new Map<string, Promise<unknown>>();
+  /** Each replica is only waited for in vain once. */
+  const givenUp = new Set<string>();
+
+  async function whenOthersRun(part: VolumePart, report: StorageContext['report']): Promise<VolumePart> {
+    const absent = () => absentSlots(store.view(), part.name, parts);
+    const isSettled = () => absent().every((name) => givenUp.has(name));
+    if (!isSettled()) report(step(`volume ${part.name}: waiting until the other replicas run`));
+    await until(clock, isSettled, { watch: store.watch, timeoutMs: MAX_RESTART_MS, signal });
+    if (signal.aborted) throw toCancellation(signal);
+    const names = absent();
+    if (names.length === 0) return part;
+    for (const name of names) givenUp.add(name);
+    warnings.push(
+      `volume ${part.name}: its replica was paused rather than stopped, because that of ${names[0]} did not run`,
+    );
+    return { ...part, during: 'pause' };
+  }
+
+  return <Result>(
+    part: VolumePart,
+    report: StorageContext['report'],
+    copy: (part: VolumePart) => Promise<Result>,
+  ): Promise<Result> => {
+    if (part.during !== 'stop') return copy(part);
+    const services = servicesMounting(store.view(), part.name);
+    const turn = Promise.allSettled(services.map(({ id }) => lastTurns.get(id)))
+      .then(() => whenOthersRun(part, report))
+      .then(copy);
+    for (const { id } of services) lastTurns.set(id, turn);
+    return turn;
+  };
+}
