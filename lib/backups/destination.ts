@@ -78,3 +78,8 @@ export function destinationOfVolume(destination: Destination, volume: string): D
   if (destination.kind === 's3') return { ...destination, url: `${destination.url}/${volume}` };
   return { ...destination, path: `${destination.path === '/' ? '' : destination.path}/${volume}` };
 }
+
+/** Returns the address of a folder in the storage `to`. */
+export function addressBelow(to: string, path: string): string {
+  return `${to.replace(/\/$/, '')}/${path}`;
+}

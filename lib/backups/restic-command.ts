@@ -187,7 +187,7 @@ export function untrustedFolderError(folder: string): SkepError {
 }
 
 /** Returns the error for a failed run, for people who know Skep but not restic. */
-export function resticError(stderr: string, to: string): SkepError {
+export function resticError(stderr: string, to: string, repository = to): SkepError {
   switch (problemOf(stderr)) {
     case 'missing':
       return new SkepError('NOT_FOUND', `${to} has no backup of this volume`, {
@@ -206,7 +206,7 @@ export function resticError(stderr: string, to: string): SkepError {
         help: 'try again when it has ended; the lock of a node that has failed expires after 30 minutes',
       });
     case 'damaged-lock':
-      return new SkepError('FAILED_PRECONDITION', `the backups in ${to} have a damaged lock file`, {
+      return new SkepError('FAILED_PRECONDITION', `the backups in ${repository} have a damaged lock file`, {
         help: 'while no backup runs, delete the files in their folder locks',
       });
     case 'version':
@@ -218,7 +218,7 @@ export function resticError(stderr: string, to: string): SkepError {
         },
       );
     case 'damaged':
-      return new SkepError('DATA_LOSS', `the backups in ${to} have missing or damaged files`, {
+      return new SkepError('DATA_LOSS', `the backups in ${repository} have missing or damaged files`, {
         help: 'others of them may still restore; new ones would share the damage, so back up to another folder; restic check --read-data names the files',
       });
     case 'other':

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, mkdtemp, readdir, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { SSH_KEY } from '../../lib/backups/credentials.ts';
-import { parseDestination } from '../../lib/backups/destination.ts';
+import { addressBelow, parseDestination } from '../../lib/backups/destination.ts';
 import { pathOf, type RepositoryFile } from '../../lib/backups/repository-files.ts';
 import {
   type ResticFiles,
@@ -125,7 +125,12 @@ export function withStorage<Result>(
   const { [SSH_KEY]: _, ...others } = storage.environment;
   const open = (place: string) =>
     withFiles(storage, folders, (files) =>
-      work({ ...resticCommand(place, path, files), to, secrets: { ...others, RESTIC_PASSWORD: key } }),
+      work({
+        ...resticCommand(place, path, files),
+        to,
+        repository: addressBelow(to, path),
+        secrets: { ...others, RESTIC_PASSWORD: key },
+      }),
     );
   if (addedKeys === undefined) return open(to);
   return withPrivateFolder(folders.temporary, async (view) => {

@@ -25,6 +25,8 @@ const WITH_MOUNT = ['unshare', '--mount', 'sh', '-c', 'mount --rbind -- "$0" dat
 export interface ResticAccess extends ResticCommand {
   /** The address for messages. */
   readonly to: string;
+  /** The address of the one repository below `to`, for messages about damage. */
+  readonly repository: string;
   /** The password and the credentials. They are passed in the environment, which only root can read. */
   readonly secrets: Readonly<Record<string, string>>;
 }
@@ -179,8 +181,8 @@ export async function runRestic(
   if (end.code !== 0 || end.isTimedOut) throw failureOf(end, access);
 }
 
-export function failureOf({ stderr, isTimedOut }: ResticEnd, { to }: ResticAccess): SkepError {
-  if (!isTimedOut) return resticError(stderr, to);
+export function failureOf({ stderr, isTimedOut }: ResticEnd, { to, repository }: ResticAccess): SkepError {
+  if (!isTimedOut) return resticError(stderr, to, repository);
   return new SkepError('DEADLINE_EXCEEDED', `the backup storage ${to} does not respond`, {
     help: 'check that the node can reach this address',
   });
@@ -215,6 +217,6 @@ export async function listSnapshots(
     },
   );
   if (end.code !== 0 || end.isTimedOut) throw failureOf(end, access);
-  requireAllSnapshots(end.stderr, access.to);
+  requireAllSnapshots(end.stderr, access.repository);
   return found;
 }

@@ -6,7 +6,7 @@ import { describeError, type ErrorCode, hasCode } from '../../../lib/errors.ts';
 import { ownEntry } from '../../../lib/same-data.ts';
 import type { Storage } from '../../../proto/backup-messages.ts';
 import { lastGoodOf, recoveryOf } from '../../rules/swarm/recovery.ts';
-import { backupsOf } from '../../rules/volumes/backup-access.ts';
+import { backupsOf, earlierPlaceOf } from '../../rules/volumes/backup-access.ts';
 import { verificationRule } from '../../rules/volumes/verification.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { VolumeControlOptions } from './volume-operations.ts';
@@ -43,6 +43,24 @@ export async function* withStoredResult<Step extends object>(
   }
 }
 
+async function* fromPresentOrEarlier<Item>(
+  view: StoreView,
+  place: Pick<Storage, 'volume' | 'to'>,
+  read: (to: string) => AsyncIterable<Item>,
+): AsyncGenerator<Item> {
+  try {
+    yield* read(place.to);
+  } catch (thrown) {
+    const earlier = hasCode(thrown, 'NOT_FOUND') ? earlierPlaceOf(view, place) : undefined;
+    if (earlier === undefined) throw thrown;
+    try {
+      yield* read(earlier);
+    } catch (second) {
+      throw hasCode(second, 'NOT_FOUND') ? thrown : second;
+    }
+  }
+}
+
 /** Reads the backups of the swarm if the volume has a schedule of its own that has stored nothing yet. */
 export async function* fromOwnOrSwarm<Item>(
   view: StoreView,
@@ -50,13 +68,13 @@ export async function* fromOwnOrSwarm<Item>(
   read: (to: string) => AsyncIterable<Item>,
 ): AsyncGenerator<Item> {
   try {
-    yield* read(to);
+    yield* fromPresentOrEarlier(view, { volume, to }, read);
   } catch (thrown) {
     const [own] = to === '' ? backupsOf(view, volume, '') : [];
     const [ofSwarm] = recoveryOf(view)
       .backups.filter(({ spec }) => ownEntry(spec.volumes, volume) !== 'exclude')
       .sort((left, right) => (lastGoodOf(right)?.endedAtMs ?? 0) - (lastGoodOf(left)?.endedAtMs ?? 0));
     if (!hasCode(thrown, 'NOT_FOUND') || !own || lastGoodOf(own) || !ofSwarm) throw thrown;
-    yield* read(`${ofSwarm.spec.to}/_swarm/volumes`);
+    yield* fromPresentOrEarlier(view, { volume, to: `${ofSwarm.spec.to}/_swarm/volumes` }, read);
   }
 }

@@ -1,7 +1,7 @@
 // How the managers reach stored backups: their storage, key and credentials, and a node that can read them.
 
 import { parseCredentials } from '../../../lib/backups/credentials.ts';
-import { formatDestination, parseDestination } from '../../../lib/backups/destination.ts';
+import { addressBelow, formatDestination, parseDestination } from '../../../lib/backups/destination.ts';
 import { splitVolumesAddress, volumePath } from '../../../lib/backups/snapshots.ts';
 import { requireVolumeReference, splitVolume } from '../../../lib/backups/volume-reference.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
@@ -95,6 +95,22 @@ function swarmPartOf(
   throw failedPrecondition(`each node has its own volume ${volume}, with its own backups`, {
     help: `name that of one node, such as ${volume}@${nodeName(first)}`,
   });
+}
+
+/**
+ * Returns where 0.4.0 stored a volume that is now bound, such as that of a slot. Returns undefined once the swarm has a
+ * later backup of it, for which an old one must not pass.
+ */
+export function earlierPlaceOf(view: StoreView, place: Pick<Storage, 'volume' | 'to'>): string | undefined {
+  const volume = view.volumes.get(place.volume);
+  if (!volume?.nodeId) return undefined;
+  const part = swarmPartOf(view, place);
+  if (part === undefined || part.nodeId !== undefined) return undefined;
+  const backup = recoveryOf(view).backups.find(({ spec }) => spec.to === part.to);
+  const hasLater = [backup?.last, backup?.lastGood].some((result) =>
+    result?.stamps?.some(({ identity }) => identity === volume.identity),
+  );
+  return hasLater ? undefined : addressBelow(part.to, `_swarm/nodes/${volume.nodeId}`);
 }
 
 /**

@@ -84,7 +84,7 @@ describe('a backup', { skip: reasonToSkip(), concurrency: 2 }, () => {
     const packs = join(storage.to, 'data', 'data');
     const folder = readdirSync(packs).find((name) => readdirSync(join(packs, name)).length > 0) ?? '';
     rmSync(join(packs, folder), { recursive: true });
-    const isDamaged = refusal('DATA_LOSS', /have missing or damaged files/);
+    const isDamaged = refusal('DATA_LOSS', /\/data have missing or damaged files/);
     await assert.rejects(backUp(), isDamaged);
     await assert.rejects(last(copies.prepareBackup(orderWith({ during: 'pause' }), LOCAL_CALL)), isDamaged);
     assert.equal((await list()).length, 1);

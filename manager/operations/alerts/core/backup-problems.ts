@@ -1,5 +1,6 @@
 // The problems of backups and restores, of volumes and of the whole swarm.
 
+import { addressBelow } from '../../../../lib/backups/destination.ts';
 import { isSilent, nodeName } from '../../../../lib/cluster/nodes.ts';
 import type { Backup, SwarmBackup } from '../../../../lib/domain/objects.ts';
 import { shortList } from '../../../../lib/lists.ts';
@@ -84,18 +85,18 @@ function swarmCondition(
 function failedVerification(
   { verification }: Backup | SwarmBackup,
   about: Pick<Condition, 'key' | 'object' | 'stack'> &
-    Readonly<Record<'subject' | 'backUp' | 'verify', string>>,
+    Readonly<Record<'subject' | 'folder' | 'backUp' | 'verify', string>>,
 ): Condition | undefined {
   if (verification?.problem === undefined) return undefined;
   const { problem, isDamaged, endedAtMs } = verification;
-  const { subject, backUp, verify, ...common } = about;
+  const { subject, folder, backUp, verify, ...common } = about;
   return {
     ...common,
     kind: 'verify-failed',
     severity: isDamaged ? 'critical' : 'warning',
     summary: `the backups of ${subject} ${isDamaged ? 'are damaged' : 'could not be verified'}`,
     cause: problem,
-    help: isDamaged ? `repair them or move their folder away, then run ${backUp} --new-storage` : verify,
+    help: isDamaged ? `repair them or move ${folder} away, then run ${backUp} --new-storage` : verify,
     sinceMs: endedAtMs,
   };
 }
@@ -107,6 +108,7 @@ function contentConditions(view: StoreView, backup: Backup): readonly (Condition
     ...common,
     key: `verify/${backup.id}`,
     subject: `volume ${volume}`,
+    folder: addressBelow(to, volume),
     backUp: `skep volume backup ${volume} --to ${to}`,
     verify: `skep volume backup verify ${volume} --from ${to}`,
   });
@@ -185,6 +187,7 @@ export function backupConditions(view: StoreView): readonly (Condition | undefin
         object: 'swarm',
         stack: '',
         subject: 'the swarm',
+        folder: addressBelow(backup.spec.to, '_swarm'),
         backUp: `skep swarm backup --to ${backup.spec.to}`,
         verify: `skep swarm backup verify --from ${backup.spec.to}`,
       }),

@@ -155,10 +155,15 @@ function byUse(
     const node = newNodeOf(nodes, part.nodeId);
     return node !== undefined && identityOn(node, part.name) === identityOf(restoring, part, node);
   };
+  const staysInUse = (part: SavedVolume): boolean => {
+    const node = newNodeOf(nodes, part.nodeId);
+    return used.has(part.nodeId) && node !== undefined && nodeName(node) === part.nodeName;
+  };
   const rankOf = (part: SavedVolume): number =>
-    8 * Number(part.isBound) +
-    4 * Number(part.totalBytes > 0) +
-    2 * Number(used.has(part.nodeId)) +
+    16 * Number(part.isBound) +
+    8 * Number(part.totalBytes > 0) +
+    4 * Number(used.has(part.nodeId)) +
+    2 * Number(staysInUse(part)) +
     Number(hasArrived(part));
   return parts.toSorted((left, right) => rankOf(right) - rankOf(left) || right.totalBytes - left.totalBytes);
 }

@@ -3,6 +3,7 @@ import { describe, it } from 'node:test';
 import { KEEP_ALL } from '../../../../lib/backups/retention.ts';
 import type { Backup, Node, NodeDescription, StoreObject, Volume } from '../../../../lib/domain/objects.ts';
 import { HOUR_MS } from '../../../../lib/text/units.ts';
+import { backupConditions } from '../../../../manager/operations/alerts/core/backup-problems.ts';
 import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
 import { withResult } from '../../../../manager/orchestrator/volume-backups.ts';
 import { newVolume } from '../../../../manager/rules/volumes/volume-places.ts';
@@ -88,6 +89,8 @@ describe('the problems of data', () => {
     const damaged = { ...BACKUP, verification: { endedAtMs: NOW_MS + 1, problem: 'bad', isDamaged: true } };
     assert.deepEqual(problems({}, withResult(damaged, GOOD)), ['critical verify-failed']);
     assert.deepEqual(problems({}, withResult(damaged, { ...GOOD, startedAtMs: NOW_MS + 2 })), []);
+    const conditions = backupConditions(viewOfState(stateFromObjects([...UPGRADED_CLUSTER, damaged], 1)));
+    assert.match(conditions.map((condition) => condition?.help).join(), /move \/b\/data away/);
   });
 
   it('include empty backups of a volume that a service mounts', () => {

@@ -14,6 +14,12 @@ describe('the restore of a volume of which each node has its own', () => {
     assert.deepEqual(places(plan(old, [...NEW, host('b'), host('c')])), ['a>c', 'b>b']);
   });
 
+  it('leaves a node of the same name its own folder', () => {
+    const tasks = ['a', 'b'].map((nodeId) => task(nodeId, 'gallery', 'RUNNING', { nodeId }));
+    for (const name of ['a', 'b'])
+      assert.deepEqual(places(plan([...old, ...tasks], [...NEW, host(name)])), [`${name}>${name}`]);
+  });
+
   it('keeps the folder that the only remaining node got in an earlier attempt', () => {
     const first = plan(old, [...NEW, host('a'), host('b')]);
     const { identity } = first.volumes.find(({ nodeId }) => nodeId === 'b') ?? assert.fail();
