@@ -1,8 +1,7 @@
-import type { BackendItem, BalancerItem } from '../../../../lib/domain/assignment.ts';
+import { type BackendItem, type BalancerItem, PRESENCES } from '../../../../lib/domain/assignment.ts';
 import { isCutOff } from '../../../../lib/ingress/cut-off.ts';
 import { formatAddress, formatAddress6, parseAddress } from '../../../../lib/network/ip-address.ts';
 import { TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_PTR } from './message.ts';
-import { holdersAmong, isReady, mayRun } from './name-holders.ts';
 import { aliasKey, type IndexedNetwork, type NetworkStateIndex, networkOfAddress } from './name-index.ts';
 
 /** A VIP outlives its tasks, but the address of a task may be gone a second later. */
@@ -328,4 +327,32 @@ function addressOfReverseName(name: string): string | null {
   const labels = name.slice(0, -SUFFIX6.length).split('.').reverse();
   if (labels.length !== LABELS6 || !labels.every((label) => /^[0-9a-f]$/.test(label))) return null;
   return formatAddress6(BigInt(`0x${labels.join('')}`));
+}
+
+function isReady({ ready }: BackendItem): boolean {
+  return ready;
+}
+
+function mayRun({ presence }: BackendItem): boolean {
+  return presence !== 'waiting' && presence !== 'abandoned';
+}
+
+function rankOf({ presence = 'started' }: BackendItem): number {
+  return PRESENCES.indexOf(presence);
+}
+
+/**
+ * Returns which of the containers with the same name it stands for: the ready ones. If there are none and the name
+ * belongs to one slot, it stands for the task that runs there, because members need each other to become ready.
+ */
+function holdersAmong(named: readonly BackendItem[]): readonly BackendItem[] {
+  const ready = named.filter(isReady);
+  if (ready.length > 0) return ready;
+  const [first] = [...named].sort((left, right) => rankOf(left) - rankOf(right));
+  if (first?.hostnameSlot === undefined) return [];
+  const isShared = named.some(
+    ({ serviceId, hostnameSlot, presence }) =>
+      presence !== 'abandoned' && (serviceId !== first.serviceId || hostnameSlot !== first.hostnameSlot),
+  );
+  return isShared ? [] : [first];
 }
