@@ -1,4 +1,3 @@
-import { nodeVolumeId } from '../../lib/backups/volume-reference.ts';
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import {
   type Change,
@@ -9,7 +8,7 @@ import {
   type Volume,
 } from '../../lib/domain/objects.ts';
 import { isSwarmBackupRunning } from '../rules/swarm/recovery.ts';
-import { backupFor } from '../rules/volumes/node-volumes.ts';
+import { handedOver } from '../rules/volumes/node-volumes.ts';
 import { jobUsingVolume, runOfBackup } from '../rules/volumes/volume-holds.ts';
 import { oneNodeVolumes, withFolder } from '../rules/volumes/volume-places.ts';
 import { tasksMounting } from '../rules/volumes/volume-users.ts';
@@ -159,12 +158,6 @@ export function endMove(
         ? { ...volume, lastMove: { ...lastMove, problem: outcome.problem } }
         : withFolder({ ...volume, lastMove }, move.toNodeId, outcome.identities.get(volume.spec.name));
     if (volume.isOfNode !== true || 'problem' in outcome) return [{ kind: 'put', object }];
-    const id = nodeVolumeId(volume.spec.name, move.toNodeId);
-    const backups = [...view.backups.values()].filter(({ spec }) => spec.volume === volume.id);
-    return [
-      ...backups.map((backup): Change => ({ kind: 'put', object: backupFor(id, backup) })),
-      { kind: 'remove', objectKind: 'volume', id: volume.id },
-      { kind: 'put', object: { ...object, id, version: 0 } },
-    ];
+    return handedOver(view, object);
   });
 }

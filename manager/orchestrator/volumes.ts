@@ -3,6 +3,7 @@ import { specsInUse } from '../../lib/services/references.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
 import { copiesInUse, isUsingVolumes } from '../../lib/services/task-volumes.ts';
 import { namedMounts, ownVolumeNames } from '../../lib/services/volume-mounts.ts';
+import { handedOver } from '../rules/volumes/node-volumes.ts';
 import { stopReasonOf } from '../rules/volumes/volume-holds.ts';
 import {
   countsAsRemovedAtMs,
@@ -24,7 +25,7 @@ import {
 import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
 import { stoppedByManagers } from './leaving.ts';
-import { createPass, isFull, put, remove, toDecision, wakeAt } from './pass.ts';
+import { addChanges, createPass, isFull, put, remove, toDecision, wakeAt } from './pass.ts';
 import { isPrepared, wasPrepared } from './rollout/succession.ts';
 
 /**
@@ -38,6 +39,13 @@ export const decideVolumes: Decide = (view, { nowMs }, focus) => {
   for (const volume of view.volumes.values()) {
     if (isFull(pass)) break;
     if (volume.spec.scope !== 'one-node' || volume.move !== undefined) continue;
+    const twin =
+      volume.isOfNode === true && !view.nodes.has(volume.nodeId) ? twinNodeOf(view, volume) : undefined;
+    if (twin !== undefined) {
+      addChanges(pass, handedOver(view, withFolder(volume, twin.id, volume.identity)));
+      // The next pass sees the new record, which another one may also lead to.
+      return toDecision(pass);
+    }
     const untilMs = isObsolete(view, volume) ? nowMs : countsAsRemovedAtMs(view, volume, servicesOf);
     if (untilMs !== undefined) {
       if (nowMs < untilMs) wakeAt(pass, untilMs);

@@ -76,7 +76,10 @@ describe('a volume of a service with one task', () => {
     const driver = { options: { type: 'nfs', device: ':/export', o: 'addr=192.0.2.9' } };
     const mounts = mount?.kind === 'volume' ? [{ ...mount, driver }] : [];
     swarm.create(mounting('files', { task: { ...task, container: { ...container, mounts } } }));
-    swarm.create(mounting('once', {}, 'data-{{.Task.ID}}'));
+    assert.match(
+      swarm.create(mounting('once', {}, 'data-{{.Task.ID}}')).join(),
+      /each task gets a new, empty volume/,
+    );
     assert.equal(swarm.plane.view.volumes.size, 0);
   });
 

@@ -12,11 +12,12 @@ import {
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
-import { isPerNode } from '../../../lib/services/service-mode.ts';
+import { isJob, isPerNode } from '../../../lib/services/service-mode.ts';
 import { mountsOf } from '../../../lib/services/sidecars.ts';
 import {
   isFolder,
   type Mounter,
+  namingOf,
   slotMounts,
   slotsOf,
   taskVolumes,
@@ -25,6 +26,7 @@ import {
   folderVolumeNames,
   hasOneTask,
   mayMount,
+  namedMounts,
   volumeMounts,
 } from '../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
@@ -251,6 +253,15 @@ function changedPathWarnings({ task }: ServiceSpec, before: ServiceSpec | undefi
   return [...new Set(warnings)];
 }
 
+function perTaskWarnings({ mode, task }: ServiceSpec): readonly string[] {
+  return (isJob(mode) ? [] : namedMounts(task))
+    .filter(({ source }) => namingOf(source) === 'task')
+    .map(
+      ({ source }) =>
+        `each task gets a new, empty volume ${source}; with {{.Task.Slot}}, a replica keeps its data`,
+    );
+}
+
 /** A volume that exists keeps its storage, as in Docker, whatever a mount says later. */
 function driverWarnings(
   view: StoreView,
@@ -279,7 +290,11 @@ export function volumeWarnings(
   created: readonly Volume[],
 ): readonly string[] {
   const { spec } = service;
-  const ofChanges = [...changedPathWarnings(spec, before?.spec), ...driverWarnings(view, spec, before?.spec)];
+  const ofChanges = [
+    ...changedPathWarnings(spec, before?.spec),
+    ...perTaskWarnings(spec),
+    ...driverWarnings(view, spec, before?.spec),
+  ];
   if (isPerNode(spec.mode))
     return [
       ...ofChanges,

@@ -2,7 +2,7 @@
 
 import { nodeVolumeId, splitVolume } from '../../../lib/backups/volume-reference.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
-import type { Backup, Service, Volume } from '../../../lib/domain/objects.ts';
+import type { Backup, Change, Service, Volume } from '../../../lib/domain/objects.ts';
 import { notFound } from '../../../lib/errors.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -72,4 +72,20 @@ export function findNodeVolume(view: StoreView, reference: string): Volume | und
 export function backupFor(volume: string, backup: Backup): Backup {
   const { run: _run, last: _last, lastGood: _lastGood, verification: _verification, ...settings } = backup;
   return { ...settings, spec: { ...backup.spec, volume } };
+}
+
+/** Returns the changes that make a node's volume, with the settings of its backups, that of the node `volume.nodeId`. */
+export function handedOver(view: Pick<StoreView, 'volumes' | 'backups'>, volume: Volume): readonly Change[] {
+  const id = nodeVolumeId(volume.spec.name, volume.nodeId);
+  const all = [...view.backups.values()];
+  const covered = new Set(all.flatMap(({ spec }) => (spec.volume === id ? spec.to : [])));
+  const backups = all.filter(({ spec }) => spec.volume === volume.id && !covered.has(spec.to));
+  const objects = [
+    ...(view.volumes.has(id) ? [] : [{ ...volume, id, version: 0 }]),
+    ...backups.map((backup) => backupFor(id, backup)),
+  ];
+  return [
+    { kind: 'remove', objectKind: 'volume', id: volume.id },
+    ...objects.map((object): Change => ({ kind: 'put', object })),
+  ];
 }

@@ -83,4 +83,15 @@ describe('the backup of the volume of a node', () => {
     swarm.finishMove('h4', 'data@h2');
     assert.deepEqual(names(swarm), ['data@h4']);
   });
+
+  it('continues when its machine has joined again as another node', () => {
+    const swarm = slotSwarm();
+    swarm.create(members(2, {}, 'data'));
+    for (const task of swarm.running()) swarm.claim(task, { data: `of-${task.nodeId}` });
+    swarm.plane.apply([{ kind: 'put', object: ownBackup('data@h2') }]);
+    swarm.report('h4', { data: 'of-h2' });
+    swarm.plane.apply([{ kind: 'remove', objectKind: 'node', id: 'h2' }]);
+    swarm.agents.run(5_000);
+    assert.deepEqual([names(swarm), swarm.volume('data@h4')?.identity], [['data@h4'], 'of-h2']);
+  });
 });
