@@ -437,7 +437,7 @@ function withTodaysGuards(rollback: Rollback, narrowed: ServiceSpec): ServiceSpe
 /** Returns an earlier specification of the service that lets nobody in whom the service keeps out now. */
 export type AccessKeeper = (earlier: ServiceSpec) => ServiceSpec;
 
-function loginsOf({ ingress, labels }: ServiceSpec): readonly string[] {
+export function loginsOf({ ingress, labels }: ServiceSpec): readonly string[] {
   const middlewares = [...(traefikLabelsOf(labels)?.middlewares.values() ?? [])];
   return [
     ingress?.login,

@@ -2,6 +2,7 @@
 
 import type { Change, Deploy } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound, SkepError } from '../../../lib/errors.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { awaitedParts, hasChanges, hasEnded } from '../../../lib/services/deploys.ts';
 import type {
   DeployReport,
@@ -17,6 +18,7 @@ import type { StoreView } from '../../store/store.ts';
 import { findService } from '../find.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { servicesOfStack } from '../stacks/stack-services.ts';
+import { namesAfter } from './earlier-state.ts';
 import { historyAround } from './new-deploy.ts';
 import { createStandings, progressOfPart } from './standing.ts';
 import { undoRule } from './undo.ts';
@@ -104,6 +106,29 @@ function deploysAfter(name: string, history: readonly Deploy[], to: number): rea
   return undone;
 }
 
+/**
+ * Returns a warning about the services of deploy `to` whose removal no deploy has recorded. Throws if the rollback
+ * removes services, which may have taken their place.
+ */
+function checkMissingServices(view: StoreView, rollback: Deploy, to: number): readonly string[] {
+  const { stack, parts } = rollback;
+  const returning = awaitedParts(rollback);
+  const removed = parts.filter((part) => part.kind === 'service' && !returning.includes(part));
+  const present = new Set([
+    ...servicesOfStack(view, stack).keys(),
+    ...returning.map(({ name }) => name.toLowerCase()),
+  ]);
+  const expected = namesAfter(view.deploysBy.ofStack(stack).filter(({ number }) => number <= to));
+  const missing = [...expected].filter((name) => !present.has(name));
+  if (missing.length === 0 && (removed.length === 0 || removed.length < present.size)) return [];
+  const subject = missing.length === 0 ? 'all that it had then' : `service ${shortList(missing)}`;
+  const reason = `${subject} was removed by service rm or docker stack deploy --prune, which keep no copy`;
+  if (removed.length === 0) return [`${reason}; deploy the earlier files to get it back`];
+  throw failedPrecondition(`stack "${stack}" cannot return to deploy ${to}: ${reason}`, {
+    help: `deploy the earlier files; to roll back only the rest, first remove ${shortList(removed.map(({ name }) => name))} with skep service rm`,
+  });
+}
+
 export function rollBackStackRule(
   view: StoreView,
   context: RuleContext,
@@ -135,7 +160,8 @@ export function rollBackStackRule(
     skipped: new Map(),
   };
   const { changes, result } = undoRule(view, context, undo);
-  const { deploy, warnings } = result;
+  const { deploy } = result;
+  const warnings = [...checkMissingServices(view, deploy, to), ...result.warnings];
   const parts = deploy.parts.flatMap(({ kind, id, name, change }): StackPart[] =>
     kind === 'backup' || change === 'unchanged'
       ? []

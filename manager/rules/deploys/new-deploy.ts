@@ -250,10 +250,10 @@ export function withDeploy(
   const { service, revision } = result;
   const { id, spec } = service;
   const before = view.services.get(id);
+  if (before !== undefined && isScaling(before.spec, spec)) return outcome;
   const last = view.deploysBy.ofService(id).at(-1);
   // A request with the labels that an update still holds may mean to take that update back.
   const isHolding = last?.scope === 'service' && !hasEnded(last) && last.parts[0]?.lastLabels !== undefined;
-  if (before !== undefined && !isHolding && isScaling(before.spec, spec)) return outcome;
   const isSame = isSameData(before?.spec, spec);
   if (isSame && !isHolding && before?.updateStatus?.state.endsWith('paused') !== true) {
     if (last === undefined || last.state === 'succeeded') return outcome;

@@ -15,6 +15,7 @@ import { sortByDependencies } from '../stacks/stack-services.ts';
 import { isUnproven } from '../versions/service-revisions.ts';
 import { type DeployRequest, newDeploy } from './new-deploy.ts';
 import { withTurns } from './order.ts';
+import { narrowedPredecessors } from './predecessors.ts';
 import { withOldGuards } from './shared-guards.ts';
 import { createStandings, isStable } from './standing.ts';
 import { withInheritedSites } from './successors.ts';
@@ -161,5 +162,7 @@ export function asDeploy(
   const heirs = withInheritedSites(view, stored, [
     ...new Map([...services, ...guarded.values(), ...waiting].map((one) => [one.id, one])).values(),
   ]);
-  return { changes: withStoredDeploy(withServices(stored, heirs), ordered), deploy: ordered };
+  const inherited = withServices(stored, heirs);
+  const narrowed = withServices(inherited, narrowedPredecessors(view, inherited, ordered));
+  return { changes: withStoredDeploy(narrowed, ordered), deploy: ordered };
 }

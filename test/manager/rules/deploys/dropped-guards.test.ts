@@ -77,6 +77,7 @@ describe('an allow list for another service, in separate updates', () => {
     };
     return {
       app,
+      update,
       allow: (block: string) =>
         update('guard', (spec) => ({ ...spec, labels: { ...spec.labels, [LIST]: block } })),
       run: (image: string) => update('web', (spec) => withImage(spec, image)),
@@ -105,6 +106,13 @@ describe('an allow list for another service, in separate updates', () => {
       });
     }
   }
+
+  it('is applied although its service is scaled meanwhile', async () => {
+    const { allow, update, outcome } = await deployed();
+    allow(WIDE);
+    update('guard', (spec) => ({ ...spec, mode: { kind: 'replicated', replicas: 2 } }));
+    assert.deepEqual(outcome(), ['succeeded', `a.test ${WIDE}`]);
+  });
 
   for (const last of [NARROW, WIDE]) {
     it(`follows a second request for ${last}`, async () => {
