@@ -1,27 +1,14 @@
-import { isWanted, type Task } from '../../../lib/domain/objects.ts';
 import { toCancellation } from '../../../lib/errors.ts';
 import { until } from '../../../platform/until.ts';
-import { isAwaited, MAX_RESTART_MS, otherSlotsOf } from '../../rules/volumes/other-slots.ts';
+import { absentSlots, MAX_RESTART_MS, pausedInstead } from '../../rules/volumes/other-slots.ts';
 import { servicesMounting } from '../../rules/volumes/volume-users.ts';
-import type { Store, StoreView } from '../../store/store.ts';
+import type { Store } from '../../store/store.ts';
 import type { VolumePart } from './core/coverage.ts';
 import { type StorageContext, step } from './storage-calls.ts';
 
 interface TurnOptions extends Pick<StorageContext, 'clock' | 'signal'> {
   readonly store: Pick<Store, 'view'> & { readonly watch: (listener: () => void) => () => void };
   readonly warnings: string[];
-}
-
-/** Returns the volumes among `parts` of the other replicas that do not run. */
-function absentSlots(view: StoreView, volume: string, parts: readonly VolumePart[]): readonly string[] {
-  const tasksOf = otherSlotsOf(view, volume);
-  return parts.flatMap(({ name }) => {
-    const { hold, nodeId = '' } = view.volumes.get(name) ?? {};
-    const isDown = view.nodes.get(nodeId)?.status.state === 'down';
-    const isAbsent = (task: Task): boolean =>
-      hold !== undefined || (isDown && isWanted(task)) || isAwaited(task);
-    return tasksOf(name).some(isAbsent) ? name : [];
-  });
 }
 
 /**
@@ -37,7 +24,12 @@ export function createSlotTurns(
   const givenUp = new Set<string>();
 
   async function whenOthersRun(part: VolumePart, report: StorageContext['report']): Promise<VolumePart> {
-    const absent = () => absentSlots(store.view(), part.name, parts);
+    const absent = () =>
+      absentSlots(
+        store.view(),
+        part.name,
+        parts.map(({ name }) => name),
+      );
     const isSettled = () => absent().every((name) => givenUp.has(name));
     if (!isSettled()) report(step(`volume ${part.name}: waiting until the other replicas run`));
     await until(clock, isSettled, { watch: store.watch, timeoutMs: MAX_RESTART_MS, signal });
@@ -45,9 +37,7 @@ export function createSlotTurns(
     const names = absent();
     if (names.length === 0) return part;
     for (const name of names) givenUp.add(name);
-    warnings.push(
-      `volume ${part.name}: its replica was paused rather than stopped, because that of ${names[0]} did not run`,
-    );
+    warnings.push(`volume ${part.name}: ${pausedInstead(names)}`);
     return { ...part, during: 'pause' };
   }
 

@@ -12,6 +12,7 @@ import { isSameData } from '../../../lib/same-data.ts';
 import { nextTimeMs, requireSchedule, scheduleOfBackup, stepWarnings } from '../../../lib/schedules/cron.ts';
 import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
+import { isPerNode } from '../../../lib/services/service-mode.ts';
 import { slotsOf, taskVolumes } from '../../../lib/services/task-volumes.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
@@ -21,6 +22,7 @@ import { requireCluster, type StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { isRehearsed, lastGoodOf, requireOwnStorage } from '../swarm/recovery.ts';
 import { backupsOf, credentialsIn, findBackup, isFolder, storageOf } from './backup-access.ts';
+import { absentSlots, pausedInstead } from './other-slots.ts';
 import { storageCheck } from './verification.ts';
 import { requireNodeOfVolume } from './volume-holds.ts';
 import { holdersOf } from './volume-places.ts';
@@ -198,6 +200,8 @@ function whyFailing(view: StoreView, spec: BackupSpec): string | undefined {
   const bind = `bind it to one node: skep volume create ${name} --node NODE`;
   if (volume?.spec.scope === 'each-node') return 'each node has its own volume with this name';
   if (volume === undefined) {
+    if (holders.length > 1 && services.some((service) => isPerNode(service.spec.mode)))
+      return `each node has its own; use skep swarm backup, or skep volume backup ${name}@NODE`;
     const spread = services.find(
       (service) => service.hasSeparateVolumes === true || maxReplicasOf(service.spec) > 1,
     );
@@ -347,7 +351,17 @@ export interface BackupPlan {
 /** Throws if no node can make the backup. */
 export function planBackup(view: StoreView, backup: Backup, run: BackupRun): BackupPlan {
   const { spec } = backup;
-  const { volume, during, before, beforeService, beforeTimeoutMs } = spec;
+  const { volume, before, beforeService, beforeTimeoutMs } = spec;
+  const wouldStop = spec.during === 'stop' && view.volumes.get(volume)?.hold === undefined;
+  const ofSlots = (wouldStop ? servicesMounting(view, volume) : []).flatMap((service) =>
+    slotsWithVolumes(view, service),
+  );
+  const absent = absentSlots(
+    view,
+    volume,
+    ofSlots.flatMap(taskVolumes).map(({ name }) => name),
+  );
+  const during = absent.length > 0 ? 'pause' : spec.during;
   const node = requireMaker(view, spec);
   const storage = storageOf(view, spec, { secret: '', environment: {} });
   const good = run.allowsNewStorage === true ? undefined : lastGoodOf(backup);
@@ -377,6 +391,7 @@ export function planBackup(view: StoreView, backup: Backup, run: BackupRun): Bac
   // Settings that were stored before a second service mounted the volume keep working.
   const unclear = unclearCommand(view, spec);
   const warnings = [
+    ...(absent.length > 0 ? [pausedInstead(absent)] : []),
     ...(unclear === undefined ? [] : [`${unclear} (${CHOOSE_SERVICE})`]),
     ...(removesExpired ? [] : [`old backups are kept until ${keptUntil}`]),
   ];

@@ -20,3 +20,19 @@ export function otherSlotsOf(view: StoreView, volume: string): (other: string) =
 export function isAwaited(task: Task): boolean {
   return isWanted(task) && task.status.state !== 'RUNNING';
 }
+
+/** Returns the volumes among `names` of the other replicas that do not run. */
+export function absentSlots(view: StoreView, volume: string, names: readonly string[]): readonly string[] {
+  const tasksOf = otherSlotsOf(view, volume);
+  return names.flatMap((name) => {
+    const { hold, nodeId = '' } = view.volumes.get(name) ?? {};
+    const isDown = view.nodes.get(nodeId)?.status.state === 'down';
+    const isAbsent = (task: Task): boolean =>
+      hold !== undefined || (isDown && isWanted(task)) || isAwaited(task);
+    return tasksOf(name).some(isAbsent) ? name : [];
+  });
+}
+
+export function pausedInstead(absent: readonly string[]): string {
+  return `its replica was paused rather than stopped, because that of ${absent[0]} did not run`;
+}

@@ -42,6 +42,18 @@ describe('x-backup for the volumes of slots', () => {
     assert.deepEqual(names(swarm), []);
   });
 
+  it('only pauses a replica while another one is away', () => {
+    const swarm = slotSwarm();
+    swarm.create(members(2, IN_SHOP, TEMPLATE));
+    deploy(swarm);
+    const during = () =>
+      planBackup(swarm.plane.view, backups(swarm)[0] ?? assert.fail(), { id: 'run', startedAtMs: 0 }).order
+        .during;
+    assert.equal(during(), 'stop');
+    swarm.setState('h2', 'down');
+    assert.equal(during(), 'pause');
+  });
+
   it('stops one replica at a time', () => {
     const swarm = slotSwarm();
     swarm.create(members(2, IN_SHOP, TEMPLATE));
