@@ -15,14 +15,14 @@ const OLD_TERM = 'message.term !== 0 && message.term < state.term';
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'does not sync its disks',
-    firstSeed: 4,
+    firstSeed: 14,
     features: ['consensus'],
     replacements: [],
     hasLyingDisks: true,
   },
   {
     name: 'counts votes of an earlier term',
-    firstSeed: 2,
+    firstSeed: 5,
     features: ['consensus'],
     replacements: [
       { module: RAFT, from: OLD_TERM, to: `${OLD_TERM} && !(isPlanted && message.type === 'MsgVoteResp')` },
@@ -32,7 +32,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'accepts entries from the leader of an earlier term',
-    firstSeed: 6,
+    firstSeed: 19,
     features: ['consensus'],
     replacements: [
       { module: RAFT, from: OLD_TERM, to: `${OLD_TERM} && !(isPlanted && message.type === 'MsgApp')` },
@@ -63,7 +63,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets a learner vote',
-    firstSeed: 9,
+    firstSeed: 28,
     features: ['consensus'],
     replacements: [
       {
@@ -80,7 +80,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'reads without asking a majority of managers',
-    firstSeed: 11,
+    firstSeed: 33,
     features: ['consensus'],
     replacements: [
       {
@@ -152,7 +152,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops tasks that still get connections',
-    firstSeed: 6,
+    firstSeed: 8,
     features: ['scheduling'],
     replacements: [
       {

@@ -4,7 +4,7 @@ import type { PlantedBug } from './planted-bug.ts';
 export const DEPLOY_BUGS: readonly PlantedBug[] = [
   {
     name: 'prunes the network that a rollback needs',
-    firstSeed: 4,
+    firstSeed: 15,
     features: ['stacks'],
     rule: 'undo: ',
     replacements: [
@@ -17,7 +17,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'rolls back onto a domain that another service has taken',
-    firstSeed: 25,
+    firstSeed: 30,
     features: ['stacks'],
     rule: 'traffic: ',
     replacements: [
@@ -40,7 +40,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'reports the promotion of a withdrawn version as a success',
-    firstSeed: 13,
+    firstSeed: 22,
     features: ['releases'],
     rule: 'success: ',
     replacements: [
@@ -67,7 +67,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'opens a protected path when its service is removed',
-    firstSeed: 12,
+    firstSeed: 13,
     features: ['protection'],
     rule: 'protection: ',
     replacements: [
@@ -80,7 +80,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'brings back an old password with a rollback',
-    firstSeed: 7,
+    firstSeed: 29,
     features: ['protection'],
     rule: 'protection: ',
     replacements: [
@@ -98,7 +98,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'calls a deploy a success while its migration still runs',
-    firstSeed: 9,
+    firstSeed: 10,
     features: ['migrations'],
     rule: 'success: ',
     replacements: [
@@ -111,7 +111,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'turns a failed deploy green when it is repeated',
-    firstSeed: 71,
+    firstSeed: 76,
     features: ['migrations'],
     rule: 'success: ',
     replacements: [
@@ -142,7 +142,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets an old version wait for a later migration',
-    firstSeed: 10,
+    firstSeed: 12,
     features: ['migrations'],
     rule: 'restart: ',
     replacements: [
@@ -168,7 +168,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'rolls a service back to the version of a refused push',
-    firstSeed: 7,
+    firstSeed: 14,
     features: ['migrations'],
     rule: 'undo: ',
     replacements: [

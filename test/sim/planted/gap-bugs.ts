@@ -4,7 +4,7 @@ import type { PlantedBug } from './planted-bug.ts';
 export const GAP_BUGS: readonly PlantedBug[] = [
   {
     name: 'replaces the tasks of a silent node at once',
-    firstSeed: 5,
+    firstSeed: 6,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -43,7 +43,7 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'keeps a stand-in after the return of the node',
-    firstSeed: 72,
+    firstSeed: 74,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [

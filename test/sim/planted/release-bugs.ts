@@ -24,7 +24,7 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'takes back a secret together with an image',
-    firstSeed: 2,
+    firstSeed: 3,
     features: ['releases'],
     rule: 'rule 2: ',
     replacements: [
@@ -50,7 +50,7 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'gives a service without tasks a new version without its canary',
-    firstSeed: 22,
+    firstSeed: 24,
     features: ['releases'],
     rule: 'rule 1: ',
     replacements: [

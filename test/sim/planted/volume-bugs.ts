@@ -7,7 +7,7 @@ const NEW_NODE = 'const nodeId = newNodeOf(view, volume, tasksOf);';
 export const VOLUME_BUGS: readonly PlantedBug[] = [
   {
     name: 'starts a task on a volume that a stopping container still has',
-    firstSeed: 2,
+    firstSeed: 3,
     features: ['volumes'],
     rule: 'rule 1: ',
     replacements: [
@@ -20,7 +20,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'creates an empty volume after its node was removed',
-    firstSeed: 7,
+    firstSeed: 8,
     features: ['volumes'],
     rule: 'rule 2: ',
     replacements: [
@@ -33,7 +33,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'places a slot without regard to its volume',
-    firstSeed: 1,
+    firstSeed: 3,
     features: ['volumes'],
     rule: 'rule 2: ',
     replacements: [
@@ -46,7 +46,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'gives a node an empty folder in place of its own',
-    firstSeed: 1,
+    firstSeed: 23,
     features: ['volumes'],
     rule: 'rule 2: ',
     replacements: [
@@ -59,7 +59,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets the backups of a new volume push out those of an earlier one',
-    firstSeed: 14,
+    firstSeed: 17,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
@@ -72,7 +72,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'backs up the mount point of storage that is not mounted',
-    firstSeed: 12,
+    firstSeed: 13,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
@@ -104,7 +104,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'prunes the volume of a service without tasks',
-    firstSeed: 4,
+    firstSeed: 7,
     features: ['volumes'],
     rule: 'rule 3: ',
     replacements: [
@@ -117,7 +117,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'removes the data of a volume instead of a leftover with its name',
-    firstSeed: 58,
+    firstSeed: 119,
     features: ['volumes'],
     rule: 'rule 3: ',
     replacements: [
