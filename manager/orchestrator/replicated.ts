@@ -94,7 +94,11 @@ function fillSlots(
     for (const task of slot.tasks) put(pass, markForRemoval(task));
   }
   const taken = new Set<SlotKey>([...filled, ...vacant].map((slot) => slot.key));
-  const withData = (missing > refilled.length ? slotsWithVolumes(view, service) : [])
+  const withData = (
+    missing > refilled.length
+      ? slotsWithVolumes(view, service, ({ keptFor }) => keptFor === service.spec.name)
+      : []
+  )
     .flatMap(({ slot }) => (taken.has(slot) ? [] : slot))
     .slice(0, missing - refilled.length);
   for (const number of withData) taken.add(number);

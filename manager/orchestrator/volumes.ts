@@ -15,7 +15,12 @@ import {
   whyLost,
   withFolder,
 } from '../rules/volumes/volume-places.ts';
-import { missingNodeVolumes, slotRecords, undecidedNames } from '../rules/volumes/volume-tracking.ts';
+import {
+  changedKeptSlots,
+  missingNodeVolumes,
+  slotRecords,
+  undecidedNames,
+} from '../rules/volumes/volume-tracking.ts';
 import {
   createMountLookup,
   createTaskLookup,
@@ -84,6 +89,10 @@ export const decideTaskVolumes: Decide = (view, { nowMs }, focus) => {
     .filter((service) => specsInUse(service).some(({ task }) => namedMounts(task).length > 0));
   if (services.length === 0 || !managersHave(view, 'volumesOfSlots')) return toDecision(pass);
   const decided = new Set<string>();
+  const putOnce = (record: Volume): void => {
+    if (!decided.has(record.id)) put(pass, record);
+    decided.add(record.id);
+  };
   for (const service of services) {
     for (const task of view.tasksOfService(service.id).filter(isWanted)) {
       if (isFull(pass)) return toDecision(pass);
@@ -93,11 +102,9 @@ export const decideTaskVolumes: Decide = (view, { nowMs }, focus) => {
         ),
         ...(isUsingVolumes(task) ? missingNodeVolumes(view, task, nowMs) : []),
       ];
-      for (const record of records) {
-        if (!decided.has(record.id)) put(pass, record);
-        decided.add(record.id);
-      }
+      for (const record of records) putOnce(record);
     }
+    for (const record of changedKeptSlots(view, service)) putOnce(record);
   }
   return toDecision(pass);
 };

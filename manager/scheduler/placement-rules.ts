@@ -121,7 +121,8 @@ function volumeRules(task: Task, context: RuleContext): readonly PlacementRule[]
 }
 
 /** With a volume on each node, a task prefers a folder that no other replica uses, and first that of its slot's node. */
-function folderRules(task: Task, { view, lastPlaced, failingNodes }: RuleContext): readonly PlacementRule[] {
+function folderRules(task: Task, context: RuleContext): readonly PlacementRule[] {
+  const { view, lastPlaced, failingNodes } = context;
   if (task.slot === 0 || namedMounts(task.spec).length === 0 || oneNodeVolumes(view, task).length > 0)
     return NO_RULES;
   const hasFolder = ({ id, description }: Node): boolean =>
@@ -131,12 +132,17 @@ function folderRules(task: Task, { view, lastPlaced, failingNodes }: RuleContext
         ? nodeVolumeOf(view, volume.name, id) !== undefined
         : description?.volumes?.includes(volume.name),
     );
+  const last = lastPlaced?.(task);
+  // Services of earlier releases can have separate folders under the name of one slot.
+  const ofSlot = taskVolumes(task).flatMap(({ name, naming }) =>
+    naming === 'slot' ? (nodeVolumeOf(view, name, last?.nodeId ?? '') ?? []) : [],
+  );
+  if (ofSlot.length > 0) return ofSlot.map((volume) => volumeRule(volume, task, context));
   const failing = failingNodes?.();
   const nodeIds = new Set(
     [...view.nodes.values()].flatMap((node) => (!failing?.has(node.id) && hasFolder(node) ? node.id : [])),
   );
   if (nodeIds.size === 0) return NO_RULES;
-  const last = lastPlaced?.(task);
   // The new version of a canary or blue-green update starts beside the old task of its slot.
   const isBeside =
     last !== undefined && isWanted(last) && last.specVersion !== task.specVersion && task.inPlace !== true;

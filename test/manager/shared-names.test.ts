@@ -56,15 +56,47 @@ describe("the name of a slot's volume", () => {
   });
 
   it('brings its slot back, with its backups, although a lower number is free', () => {
-    const swarm = slotSwarm();
-    store(swarm, 'data-1', 'h1');
-    store(swarm, 'data-3', 'h3');
-    swarm.create(members(2));
+    const swarm = slotSwarm(8);
+    swarm.create(members(3));
+    const second = swarm.running()[1] ?? assert.fail();
+    const service = swarm.plane.view.services.get(second.serviceId) ?? assert.fail();
+    swarm.plane.apply([
+      { kind: 'put', object: { ...second, desiredState: 'REMOVE' } },
+      { kind: 'put', object: { ...service, spec: { ...service.spec, mode: members(2).mode } } },
+    ]);
+    swarm.upgrade();
+    swarm.change(members(0));
+    swarm.change(members(2));
     assert.deepEqual(
       swarm.running().map(({ slot }) => slot),
       [1, 3],
     );
     assert.ok(namesOfTemplate(swarm.plane.view, undefined, 'data-{{.Task.Slot}}').includes('data-3'));
+  });
+
+  it('is not that of another volume that fits the template', () => {
+    const swarm = slotSwarm();
+    swarm.create(members(1, { name: 'old' }, 'data-16'));
+    swarm.create(members(2));
+    assert.deepEqual(
+      swarm.running().map(({ slot }) => slot),
+      [1, 2],
+    );
+  });
+
+  it('stays apart for two services of 0.4.0 when they grow, or lose a node', () => {
+    const swarm = slotSwarm(8);
+    swarm.create(members(1));
+    swarm.create(members(1, { name: 'other' }));
+    swarm.upgrade();
+    swarm.change(members(2));
+    assert.throws(() => swarm.change(members(2, { name: 'other' })), /writes to volume data-2/);
+    swarm.setState('h2', 'down');
+    swarm.agents.run(120_000);
+    assert.deepEqual(
+      swarm.nodes('other').filter((id) => id !== 'h2'),
+      [],
+    );
   });
 
   it('soon stops moving to a node that cannot run its task', () => {

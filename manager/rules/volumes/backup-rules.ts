@@ -354,7 +354,7 @@ export function planBackup(view: StoreView, backup: Backup, run: BackupRun): Bac
   const { volume, before, beforeService, beforeTimeoutMs } = spec;
   const wouldStop = spec.during === 'stop' && view.volumes.get(volume)?.hold === undefined;
   const ofSlots = (wouldStop ? servicesMounting(view, volume) : []).flatMap((service) =>
-    slotsWithVolumes(view, service),
+    slotsWithVolumes(view, service, () => true),
   );
   const absent = absentSlots(
     view,

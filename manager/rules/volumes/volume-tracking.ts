@@ -9,9 +9,9 @@ import {
   copiesInUse,
   isFolder,
   type Mounter,
-  mounterOf,
   ownVolumes,
   slotMounts,
+  slotsOf,
   type TaskVolume,
   taskVolumes,
 } from '../../../lib/services/task-volumes.ts';
@@ -53,8 +53,11 @@ export function requireOwnSlotVolumes(view: StoreView, service: Service): void {
     !managersHave(view, 'volumesOfSlots')
   )
     return;
-  for (const { name } of taskVolumes(mounterOf(service, 1))) {
-    const rival = rivalsOf(view, service, name).find(({ spec }) => maxReplicasOf(spec) > 0);
+  const volumes = slotsOf(service).flatMap((mounter) =>
+    taskVolumes(mounter).map(({ name }) => ({ name, slot: mounter.slot })),
+  );
+  for (const { name, slot } of volumes) {
+    const rival = rivalsOf(view, service, name).find(({ spec }) => maxReplicasOf(spec) >= slot);
     if (rival === undefined || view.volumes.get(name)?.spec.scope !== 'one-node') continue;
     throw failedPrecondition(
       `service "${serviceName}": service "${rival.spec.name}" writes to volume ${name} too, and both would use one folder`,
@@ -130,4 +133,20 @@ export function missingNodeVolumes(view: StoreView, task: Task, nowMs: number): 
   return [...new Set(names)]
     .filter((name) => !others.has(name))
     .map((name) => withItsBackups(view, newNodeVolume(nowMs, specOfVolume(name, service), node.id)));
+}
+
+/** Returns the volumes whose `keptFor` no longer says which slots the service has. Without replicas, it stays. */
+export function changedKeptSlots(view: StoreView, { id, spec }: Service): readonly Volume[] {
+  const { name, mode, task } = spec;
+  if (mode.kind !== 'replicated' || mode.replicas === 0 || slotMounts(task).length === 0) return [];
+  const tasks = view.tasksOfService(id).filter(isWanted);
+  if (new Set(tasks.map(({ slot }) => slot)).size !== mode.replicas) return [];
+  const used = tasks.some(({ slot }) => slot > mode.replicas) ? tasks.flatMap(taskVolumes) : [];
+  const kept = new Set(used.flatMap((volume) => (volume.naming === 'slot' ? volume.name : [])));
+  return [...view.volumes.values()].flatMap((volume) => {
+    if (kept.has(volume.id)) return volume.keptFor === undefined ? { ...volume, keptFor: name } : [];
+    if (volume.keptFor !== name) return [];
+    const { keptFor: _, ...released } = volume;
+    return released;
+  });
 }

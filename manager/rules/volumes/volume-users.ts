@@ -1,6 +1,6 @@
 // The services and tasks that mount a volume, by its name or through a template.
 
-import { isTerminal, isWanted, type Service, type Task } from '../../../lib/domain/objects.ts';
+import { isTerminal, isWanted, type Service, type Task, type Volume } from '../../../lib/domain/objects.ts';
 import { taskName } from '../../../lib/identifiers.ts';
 import { addValue, groupBy, type Multimap } from '../../../lib/lists.ts';
 import { REFERENCES, specsInUse } from '../../../lib/services/references.ts';
@@ -105,17 +105,21 @@ export function usersOn(tasks: readonly Task[], nodeId: string): readonly string
     .map(taskName);
 }
 
-/** Returns the slots of a service whose volumes have a record, lowest first. Earlier releases left gaps in the numbers. */
+/** Returns the slots of a service whose volumes have a record, lowest first; by default, a record of its stack. */
 export function slotsWithVolumes(
   { volumes }: Pick<StoreView, 'volumes'>,
   service: Service,
+  isCounted = (volume: Volume): boolean =>
+    volume.keptFor === service.spec.name || stackOf(volume) === stackOf(service),
 ): readonly Mounter[] {
   if (slotMounts(service.spec.task).length === 0) return [];
-  const slots = [...volumes.values()].flatMap(({ spec: { name } }) =>
-    slotsMounting(service, name).filter((slot) =>
-      taskVolumes(slot).some((one) => one.name === name && one.naming === 'slot'),
-    ),
-  );
+  const slots = [...volumes.values()]
+    .filter(isCounted)
+    .flatMap(({ spec: { name } }) =>
+      slotsMounting(service, name).filter((slot) =>
+        taskVolumes(slot).some((one) => one.name === name && one.naming === 'slot'),
+      ),
+    );
   return [...new Map(slots.map((slot) => [slot.slot, slot])).values()].sort(
     (left, right) => left.slot - right.slot,
   );

@@ -161,7 +161,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['hasFailedRequests'],
     ['history'],
   ],
-  volume: [['bindsSlots']],
+  volume: [['bindsSlots'], ['keptFor']],
   secret: [['restoredId']],
   config: [['restoredId']],
   backup: [
