@@ -57,7 +57,7 @@ async function lookElsewhere(
   const isVolatile = type === 'tmpfs' && (seen?.entries.length ?? 0) === 0;
   return {
     kind: 'folder',
-    folder: { path, mountPoint, inode, entries: isVolatile ? [] : fewOf(names) },
+    folder: { path, mountPoint, fileSystem: type, inode, entries: isVolatile ? [] : fewOf(names) },
     unmounted: listed.length > mountPoint.length ? listed : undefined,
   };
 }

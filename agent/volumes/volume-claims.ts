@@ -2,6 +2,7 @@ import { MAX_REPORTED_VOLUMES } from '../../lib/defaults.ts';
 import type { NodeDescription } from '../../lib/domain/objects.ts';
 import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
+import { isDiskType } from '../../lib/services/volume-mounts.ts';
 import { pause } from '../../platform/system-clock.ts';
 import type { PruneVolumesResponse } from '../../proto/messages.ts';
 import type { RpcClient } from '../../proto/rpc.ts';
@@ -195,6 +196,11 @@ export async function pruneVolumes(
   }
 }
 
+function isOnOwnDisk(volume: Volume): boolean {
+  const { driver, seen, options } = volume;
+  return hasStorage(volume) && driver === undefined && isDiskType(seen?.fileSystem ?? options?.type ?? '');
+}
+
 /** Returns what a node reports about its volumes. If there are too many, those of services come first. */
 export function describeVolumes(all: readonly Volume[]): Pick<NodeDescription, 'volumes' | 'volumeDetails'> {
   const rank = ({ isOfService }: Volume): number => (isOfService === true ? 0 : 1);
@@ -217,11 +223,13 @@ export function describeVolumes(all: readonly Volume[]): Pick<NodeDescription, '
     const { newerBackupId } = backups;
     return { name, stampMs: newestStampMs(backups), ...(newerBackupId && { newerBackupId }) };
   });
+  const onOwnDisk = complete.filter(isOnOwnDisk).map(({ name }) => name);
   return {
     volumes: complete.map(({ name }) => name),
     volumeDetails: {
       identities: Object.fromEntries(identities),
       onStorage: complete.filter(hasStorage).map(({ name }) => name),
+      ...(onOwnDisk.length > 0 && { onOwnDisk }),
       ...(absent.length > 0 && { absent }),
       ...(ages.length > 0 && { ages }),
     },

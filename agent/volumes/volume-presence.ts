@@ -56,7 +56,11 @@ export async function recheck(table: VolumeTable, name: string): Promise<void> {
   const absence = record && (await absenceOf(table, record));
   if (absence === undefined) absences.delete(name);
   else absences.set(name, absence);
-  if (isSameRecord && absence === before) return;
+  if (isSameRecord && absence === before) {
+    const isOnOtherDisk = records.get(name)?.seen?.fileSystem !== record?.seen?.fileSystem;
+    if (isOnOtherDisk && record?.isOfService === true) table.listeners.call(name, true);
+    return;
+  }
   const reason = record === undefined ? 'its folder has vanished' : absence;
   if (reason === undefined) log('info', 'The data of a volume was found.', { volume: name });
   else log('warn', 'The data of a volume is not there.', { volume: name, reason });

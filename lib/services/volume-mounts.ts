@@ -36,9 +36,10 @@ export function hasOneTask(spec: ServiceSpec): boolean {
   return !isPerNode(spec.mode) && maxReplicasOf(spec) <= 1;
 }
 
-/** Returns the volumes whose data exists once, because the service never had more than one task. */
+/** Returns the volumes whose data exists once, unless they are on a share: the service never had more than one task. */
 export function ownVolumeNames({ spec, hasSeparateVolumes }: Service): readonly string[] {
-  return hasSeparateVolumes === true || !hasOneTask(spec) ? [] : folderVolumeNames(spec.task);
+  if (hasSeparateVolumes === true || !hasOneTask(spec)) return [];
+  return volumeMounts(spec.task).flatMap((mount) => (isOnMachine(mount) ? mount.source : []));
 }
 
 /** Reports whether a task of the service may mount a volume with this name, also through a template. */
@@ -70,10 +71,13 @@ export function isCopyName(name: string): boolean {
   return /_(moved|former|snapshot)_\d{8}-\d{6}$/.test(name);
 }
 
-/** The types of `local` volumes that only one machine can reach. */
-const MACHINE_TYPE = /^(none|ext[234]|xfs|btrfs)?$/;
+/** Reports whether only one machine at a time can mount a file system of this type. */
+export function isDiskType(type: string): boolean {
+  return /^(ext[234]|xfs|btrfs|zfs|f2fs|bcachefs|overlay)$/.test(type);
+}
 
 /** Reports whether the volume is a folder or a disk of a node, also if options say which. */
 export function isOnMachine({ driver }: VolumeMount): boolean {
-  return (driver?.name ?? 'local') === 'local' && MACHINE_TYPE.test(driver?.options.type ?? '');
+  const type = driver?.options.type || 'none';
+  return (driver?.name ?? 'local') === 'local' && (type === 'none' || isDiskType(type));
 }

@@ -41,7 +41,8 @@ export function withDependents(view: StoreView, focus: Focus | undefined): Focus
   for (const { id, spec, previousSpec = spec } of view.services.values()) {
     const hasVolumes = [spec, previousSpec].some(({ task }) => namedMounts(task).length > 0);
     const isDependent =
-      (spec.dependsOn ?? spec.updateGroup) !== undefined || (view.volumes.size > 0 && hasVolumes);
+      (spec.dependsOn ?? spec.updateGroup ?? previousSpec.updateGroup) !== undefined ||
+      (view.volumes.size > 0 && hasVolumes);
     if (isDependent && !focus.services.has(id)) dependentIds.push(id);
   }
   if (dependentIds.length === 0) return focus;

@@ -2,12 +2,13 @@ import { hasReached, isWanted, type Service, type Task, type Volume } from '../.
 import { specsInUse } from '../../lib/services/references.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
 import { copiesInUse, isUsingVolumes } from '../../lib/services/task-volumes.ts';
-import { namedMounts, ownVolumeNames } from '../../lib/services/volume-mounts.ts';
+import { isFolderMount, namedMounts, ownVolumeNames } from '../../lib/services/volume-mounts.ts';
 import { handedOver } from '../rules/volumes/node-volumes.ts';
 import { stopReasonOf } from '../rules/volumes/volume-holds.ts';
 import {
   countsAsRemovedAtMs,
   holdersOf,
+  isOnOwnDisk,
   isOnStorage,
   newVolume,
   oneNodeVolumes,
@@ -130,12 +131,20 @@ function untrackedNames(view: StoreView, focus: Focus | undefined): ReadonlySet<
 function trackedVolume(view: StoreView, name: string, nowMs: number): Volume | undefined {
   const services = servicesMounting(view, name);
   const isOwn = (service: Service): boolean => ownVolumeNames(service).includes(name);
-  if (!services.every(isOwn) || holdersOf(view, name).some((node) => isOnStorage(node, name)))
-    return undefined;
+  if (!services.every(isOwn)) return undefined;
   const tasks = services.flatMap(({ id }) => view.tasksOfService(id));
   const { nodeIds, areRunning } = copiesInUse(name, tasks, [...view.nodes.values()]);
   // Tasks on several nodes are left alone. If an update is the cause, one of them soon ends.
   if (areRunning && nodeIds.length > 1) return undefined;
+  const mounts = services
+    .flatMap(({ spec }) => namedMounts(spec.task))
+    .filter(({ source }) => source === name);
+  const holders = holdersOf(view, name);
+  if (!mounts.every(isFolderMount) || holders.some((node) => isOnStorage(node, name))) {
+    // Only its node can tell a folder of its own from a share that all nodes have mounted.
+    const isLocal = holders.some((node) => nodeIds.includes(node.id) && isOnOwnDisk(node, name));
+    if (!isLocal || mounts.every(({ readOnly }) => readOnly)) return undefined;
+  }
   return newVolume(nowMs, { name, labels: {}, scope: 'one-node' }, nodeIds.length === 1 ? nodeIds[0] : '');
 }
 

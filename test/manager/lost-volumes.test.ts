@@ -3,8 +3,8 @@ import { describe, it } from 'node:test';
 import type { Node, ServiceSpec } from '../../lib/domain/objects.ts';
 import { mayMount } from '../../lib/services/volume-mounts.ts';
 import { planUpgrade } from '../../lib/upgrade/upgrade-plan.ts';
+import { beginSwitch, moveDelayOf } from '../../manager/operations/volumes/core/move-step.ts';
 import { startHolds } from '../../manager/operations/volumes/holds.ts';
-import { beginSwitch, moveDelayOf } from '../../manager/orchestrator/volume-moves.ts';
 import { withWaitingReason } from '../../manager/rules/services/dependency-rules.ts';
 import { removeNodeRule, updateNodeRule } from '../../manager/rules/swarm/node-rules.ts';
 import {

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ServiceSpec } from '../../lib/domain/objects.ts';
+import { createServiceRule } from '../../manager/rules/services/service-rules.ts';
 import { namesOfTemplate } from '../../manager/rules/volumes/backup-rules.ts';
 import { volumeToReplace } from '../../manager/rules/volumes/volume-data-rules.ts';
 import { newVolume } from '../../manager/rules/volumes/volume-places.ts';
+import { requireOwnSlotVolumes } from '../../manager/rules/volumes/volume-tracking.ts';
 import { members, slotSwarm, withEnv } from './slot-swarm.ts';
 
 type Swarm = ReturnType<typeof slotSwarm>;
@@ -28,6 +30,14 @@ describe("the name of a slot's volume", () => {
     assert.throws(() => swarm.create(members(2, { name: 'other' })), /service "db" writes to volume data-1/);
     swarm.create(withMount(members(2, { name: 'other' }), { readOnly: true }));
     assert.deepEqual(swarm.nodes('other'), swarm.nodes());
+  });
+
+  it('is refused to a second writer before the first has a task', () => {
+    const { plane, context } = slotSwarm();
+    const { service } = createServiceRule(plane.view, context(), members(2)).result;
+    const view = Object.create(plane.view, { services: { value: new Map([[service.id, service]]) } });
+    const other = { ...service, id: 'other', spec: members(2, { name: 'other' }) };
+    assert.throws(() => requireOwnSlotVolumes(view, other), /writes to volume data-1/);
   });
 
   it('is not bound by an upgrade if a stopped service has other data under it', () => {
@@ -110,6 +120,25 @@ describe("the name of a slot's volume", () => {
     assert.equal(swarm.step(id), 'fail');
     assert.match(swarm.volume('data-1')?.lastMove?.problem ?? '', /anti-affinity/);
   });
+
+  it('does not move to such a node because its task crashes meanwhile', () => {
+    const swarm = slotSwarm();
+    const { task, ...spec } = members(2);
+    const placement = { ...task.placement, antiAffinity: { rules: ['service=db'] } };
+    swarm.create({ ...spec, task: { ...task, placement } });
+    const id = swarm.move('h2', 'data-1');
+    swarm.step(id);
+    swarm.agents.run(1_000);
+    const first = swarm.running()[0] ?? assert.fail();
+    const status = { ...first.status, state: 'FAILED' } as const;
+    swarm.plane.apply([
+      { kind: 'put', object: { ...first, status, statusAppliedAtMs: swarm.plane.nowMs() } },
+    ]);
+    swarm.agents.run(1_000);
+    assert.equal(swarm.step(id), 'fail');
+    swarm.agents.run(20_000);
+    assert.deepEqual(swarm.nodes(), ['h1', 'h2']);
+  });
 });
 
 describe('a name that each node has a folder for', () => {
@@ -143,4 +172,27 @@ describe('a name that each node has a folder for', () => {
     assert.equal(volumeToReplace(swarm.plane.view, 'data@h3', 'h3')?.id, 'data@h3');
     assert.equal(volumeToReplace(swarm.plane.view, 'data@gone', 'h3')?.id, 'data@h3');
   });
+});
+
+describe('a plain name whose options name a folder', () => {
+  const driver = { options: { type: 'none', o: 'bind', device: '/srv/db' } };
+  const CASES = [
+    { title: 'keeps its task on a disk of the node', onOwnDisk: ['data'], readOnly: false, others: [] },
+    { title: 'lets its task leave if that is on a share', onOwnDisk: [], readOnly: false, others: ['h2'] },
+    { title: 'lets a reader leave', onOwnDisk: ['data'], readOnly: true, others: ['h2'] },
+  ];
+  for (const { title, onOwnDisk, readOnly, others } of CASES) {
+    it(title, () => {
+      const swarm = slotSwarm();
+      swarm.create(withMount(members(1, {}, 'data'), { driver, readOnly }));
+      const volumeDetails = { identities: { data: 'one' }, onStorage: ['data'], onOwnDisk };
+      swarm.describe('h1', { volumes: ['data'], volumeDetails });
+      swarm.setState('h1', 'down');
+      swarm.agents.run(120_000);
+      assert.deepEqual(
+        swarm.nodes().filter((id) => id !== 'h1'),
+        others,
+      );
+    });
+  }
 });

@@ -5,7 +5,7 @@ import {
   endMove,
   nextMoveStep,
   volumesOfMove,
-} from '../../manager/orchestrator/volume-moves.ts';
+} from '../../manager/operations/volumes/core/move-step.ts';
 import { createServiceRule, updateServiceRule } from '../../manager/rules/services/service-rules.ts';
 import { moveVolumeRule } from '../../manager/rules/volumes/volume-rules.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';

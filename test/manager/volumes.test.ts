@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { endMove } from '../../manager/orchestrator/volume-moves.ts';
+import { endMove } from '../../manager/operations/volumes/core/move-step.ts';
 import { withWaitingReason } from '../../manager/rules/services/dependency-rules.ts';
 import {
   createVolumeRule,

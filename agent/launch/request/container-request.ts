@@ -268,16 +268,19 @@ export function containerVolumes(
   id: string,
   mounts: readonly Mount[],
   image: ImageVolumes,
-  nameOf: (source: string) => string = (source) => source,
+  expand: (text: string) => string = (text) => text,
 ): readonly WantedVolume[] {
   const requested = mounts.flatMap((mount, index) => {
     if (mount.kind !== 'volume') return [];
+    // Under a plain name, all tasks of the node would get the device of the first one.
+    const device = mount.source.includes('{{') ? mount.driver?.options.device : undefined;
+    const options = { ...mount.driver?.options, ...(device && { device: expand(device) }) };
     return {
-      name: mount.source === '' ? `${id}-${index}` : nameOf(mount.source),
+      name: mount.source === '' ? `${id}-${index}` : expand(mount.source),
       target: mount.target,
       copiesImage: mount.noCopy !== true && mount.subpath === undefined,
       anonymous: mount.source === '',
-      ...(mount.driver === undefined ? {} : { driver: mount.driver.name, options: mount.driver.options }),
+      ...(mount.driver === undefined ? {} : { driver: mount.driver.name, options }),
     };
   });
   const declared = imageVolumeTargets(mounts, image).map((target, index) => ({

@@ -8,6 +8,8 @@ export interface SeenFolder {
   readonly path: string;
   /** Where its file system is mounted; absent for a plain folder beside the record. */
   readonly mountPoint?: string;
+  /** The type of that file system. */
+  readonly fileSystem?: string;
   /** The inode and its time of birth. Unlike the number of the device, they survive a reboot. */
   readonly inode: string;
   /** A few names in it, by which a copy is recognized. */

@@ -4,15 +4,9 @@ import { pause } from '../../../platform/system-clock.ts';
 import type { OfferedVolume } from '../../../proto/messages.ts';
 import { volumeMovesMethods } from '../../../proto/services.ts';
 import { addressOf } from '../../images/locate-image.ts';
-import {
-  beginSwitch,
-  endMove,
-  type MoveStep,
-  nextMoveStep,
-  volumesOfMove,
-} from '../../orchestrator/volume-moves.ts';
 import { askNode, callNode, type NodeCallOptions } from '../call-node.ts';
 import { type Job, startRunner } from '../runner.ts';
+import { beginSwitch, endMove, type MoveStep, nextMoveStep, volumesOfMove } from './core/move-step.ts';
 
 /** A volume in use is copied repeatedly until a copy takes less than this. Then its tasks stop for the last copy. */
 const SHORT_COPY_MS = 1_000;

@@ -2,7 +2,6 @@ import { newId } from '../../../lib/identifiers.ts';
 import type { Handlers } from '../../../proto/rpc.ts';
 import { type controlMethods, holdingsMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
-import { moveDelayOf } from '../../orchestrator/volume-moves.ts';
 import { moveWarnings } from '../../rules/volumes/backup-rules.ts';
 import { planRemoval, releaseVolumeRule } from '../../rules/volumes/volume-data-rules.ts';
 import {
@@ -12,6 +11,7 @@ import {
   templateWarnings,
 } from '../../rules/volumes/volume-rules.ts';
 import { askNode } from '../call-node.ts';
+import { moveDelayOf } from './core/move-step.ts';
 import { untilIdentified } from './volume-broker.ts';
 import type { VolumeControlOptions } from './volume-operations.ts';
 

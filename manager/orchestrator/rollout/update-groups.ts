@@ -16,15 +16,30 @@ export interface GroupObstacle {
   readonly reason: string;
 }
 
+/** The update that takes a service out of its group still waits for its turn. */
+export function groupOf({ spec, previousSpec }: Service): string | undefined {
+  return spec.updateGroup ?? previousSpec?.updateGroup;
+}
+
+function isDue(service: Service): boolean {
+  return ['updating', 'rolling-back'].includes(phaseOf(service).kind);
+}
+
 function membersOf(view: StoreView, service: Service): readonly Service[] {
   return [...view.services.values()]
-    .filter((one) => one.spec.updateGroup === service.spec.updateGroup && stackOf(one) === stackOf(service))
+    .filter((one) => groupOf(one) === groupOf(service) && stackOf(one) === stackOf(service))
+    .filter(
+      (one) =>
+        one.spec.updateGroup !== undefined ||
+        isDue(one) ||
+        hasFailedSince(service.updateStatus?.startedAtMs ?? 0, one),
+    )
     .sort((left, right) => (left.spec.name < right.spec.name ? -1 : 1));
 }
 
 /** Returns the member whose turn it is: one that has begun, or else the first by name. */
 function currentMember(view: StoreView, members: readonly Service[]): Service | undefined {
-  const due = members.filter((member) => ['updating', 'rolling-back'].includes(phaseOf(member).kind));
+  const due = members.filter(isDue);
   const hasBegun = ({ id, specVersion }: Service) =>
     view.tasksOfService(id).some((task) => task.specVersion === specVersion && isWanted(task));
   return due.find(hasBegun) ?? due[0];
@@ -37,7 +52,7 @@ function hasFailedSince(sinceMs: number, member: Service): boolean {
 }
 
 export function groupObstacle({ pass, view, context, service }: ServicePass): GroupObstacle | undefined {
-  if (service.spec.updateGroup === undefined || service.updateStatus === undefined) return undefined;
+  if (groupOf(service) === undefined || service.updateStatus === undefined) return undefined;
   const { startedAtMs, state } = service.updateStatus;
   const members = membersOf(view, service);
   const others = members.filter(({ id }) => id !== service.id);

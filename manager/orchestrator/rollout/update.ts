@@ -52,7 +52,7 @@ import { judgeRequests, needsMoreRequests } from './failing-requests.ts';
 import { countLateStarts, replaceOldTasks } from './handover.ts';
 import { beginRelease } from './releases.ts';
 import { startsBeside } from './succession.ts';
-import { groupObstacle } from './update-groups.ts';
+import { groupObstacle, groupOf } from './update-groups.ts';
 import {
   activePolicy,
   blockingReason,
@@ -96,7 +96,7 @@ export const decideUpdate: Decide = (view, context, focus) => {
     }
     const step = STEPS[phaseOf(service).kind];
     if (step === 'leave') continue;
-    hasGroups ||= step === 'advance' && service.spec.updateGroup !== undefined;
+    hasGroups ||= step === 'advance' && groupOf(service) !== undefined;
     const isOutdated = createOutdatedCheck(view, service, placement);
     const shouldSkip = slotFilter(view, service, placement);
     if (step === 'advance') advance(scope, dependencies, isOutdated, shouldSkip);

@@ -25,6 +25,7 @@ import {
 import {
   folderVolumeNames,
   hasOneTask,
+  isOnMachine,
   mayMount,
   namedMounts,
   volumeMounts,
@@ -87,7 +88,9 @@ function untrackedNames({ volumes }: StoreView, { task }: ServiceSpec): readonly
  * its later tasks would share one node and one folder. `view` includes the records of its new mounts.
  */
 export function withSeparateVolumes(view: StoreView, service: Service, before: Service | undefined): Service {
-  const names = untrackedNames(view, service.spec);
+  const names = volumeMounts(service.spec.task).flatMap((mount) =>
+    isOnMachine(mount) && !view.volumes.has(mount.source) ? mount.source : [],
+  );
   const isSeparate = ({ spec, hasSeparateVolumes }: Service) =>
     hasSeparateVolumes === true || !hasOneTask(spec);
   const users = [service, ...names.flatMap((name) => servicesMounting(view, name))];

@@ -106,6 +106,15 @@ export function isOnStorage({ description }: Node, name: string): boolean {
   return description?.volumeDetails?.onStorage.includes(name) === true;
 }
 
+export function isOnOwnDisk({ description }: Node, name: string): boolean {
+  return description?.volumeDetails?.onOwnDisk?.includes(name) === true;
+}
+
+/** Reports whether other nodes may reach the same files under this name. */
+export function mayBeShared(node: Node, name: string): boolean {
+  return isOnStorage(node, name) && !isOnOwnDisk(node, name);
+}
+
 /** Returns another node that has the very folder of a volume, as after its machine has joined again. */
 export function twinNodeOf(view: Nodes, { spec, nodeId, identity }: Volume): Node | undefined {
   if (identity === undefined) return undefined;
@@ -187,7 +196,7 @@ export function volumeObstacle(view: Nodes & Backups, volume: Volume, spec: Task
     return reason && `volume ${id} is lost, because ${reason}: ${waysOut(view, volume)}`;
   }
   const candidates = candidateNodes(view, id, spec);
-  if (candidates.length < 2 || candidates.every((node) => isOnStorage(node, id))) return undefined;
+  if (candidates.length < 2 || candidates.every((node) => mayBeShared(node, id))) return undefined;
   const names = candidates.map(nodeName).sort().join(', ');
   return `several nodes have a volume ${id} (${names}): choose one with skep volume create ${id} --node NODE`;
 }

@@ -18,7 +18,14 @@ import {
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { newNodeVolume, nodeVolumesNamed, specOfVolume, volumeOn } from './node-volumes.ts';
-import { holdersOf, identityOn, isOnStorage, newVolume, oneNodeVolumes } from './volume-places.ts';
+import {
+  holdersOf,
+  identityOn,
+  isOnStorage,
+  mayBeShared,
+  newVolume,
+  oneNodeVolumes,
+} from './volume-places.ts';
 import { rivalsOf, servicesMounting, volumesOfTask } from './volume-users.ts';
 
 type Tables = Pick<StoreView, 'services' | 'nodes' | 'volumes'>;
@@ -35,7 +42,7 @@ function isDecided(view: Tables, { name, naming }: TaskVolume): boolean {
   const volume = view.volumes.get(name);
   if (volume?.bindsSlots === true || volume?.spec.scope === 'each-node') return true;
   const holders = holdersOf(view, name);
-  if (holders.length > 1 && holders.every((node) => isOnStorage(node, name))) return true;
+  if (holders.length > 1 && holders.every((node) => mayBeShared(node, name))) return true;
   return nodeVolumesNamed(view, name).length > 0 && (naming !== 'slot' || followersOf(view, name).length > 1);
 }
 
@@ -54,11 +61,13 @@ export function requireOwnSlotVolumes(view: StoreView, service: Service): void {
   )
     return;
   const volumes = slotsOf(service).flatMap((mounter) =>
-    taskVolumes(mounter).map(({ name }) => ({ name, slot: mounter.slot })),
+    taskVolumes(mounter).map((volume) => ({ volume, slot: mounter.slot })),
   );
-  for (const { name, slot } of volumes) {
+  for (const { volume, slot } of volumes) {
+    const { name } = volume;
     const rival = rivalsOf(view, service, name).find(({ spec }) => maxReplicasOf(spec) >= slot);
-    if (rival === undefined || view.volumes.get(name)?.spec.scope !== 'one-node') continue;
+    if (rival === undefined) continue;
+    if (view.volumes.get(name)?.spec.scope !== 'one-node' && isDecided(view, volume)) continue;
     throw failedPrecondition(
       `service "${serviceName}": service "${rival.spec.name}" writes to volume ${name} too, and both would use one folder`,
       {

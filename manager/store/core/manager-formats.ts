@@ -147,6 +147,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['description', 'emulatedPlatforms'],
     ['description', 'volumeDetails', 'absent'],
     ['description', 'volumeDetails', 'ages'],
+    ['description', 'volumeDetails', 'onOwnDisk'],
     ['description', 'images', 'platform'],
     ['description', 'images', 'programPlatform'],
   ],

@@ -11,9 +11,11 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
-import { describeVolumes } from '../../../agent/volumes/volume-claims.ts';
+import { containerVolumes } from '../../../agent/launch/request/container-request.ts';
+import { createVolumeClaims, describeVolumes } from '../../../agent/volumes/volume-claims.ts';
 import { unmountVolume } from '../../../agent/volumes/volume-mount.ts';
 import type { VolumeStore } from '../../../agent/volumes/volume-store.ts';
+import { systemClock } from '../../../platform/system-clock.ts';
 import { LOCAL_CALL } from '../../samples/call.ts';
 import { reasonToSkip } from '../images/store/workspace.ts';
 import { last, openNode } from './backup-node.ts';
@@ -77,6 +79,54 @@ describe('the data of a volume', { skip: reasonToSkip() }, () => {
       assert.deepEqual(await runTask(rebooted), ['rows']);
     });
   }
+
+  it('is reported as being on a disk of the node, unless its folder is on a share', async (test) => {
+    const { store, disk } = await onDisk(test, 'bind');
+    const volume = store.inspect('db');
+    const seen = volume.seen ?? assert.fail();
+    const type = execFileSync('findmnt', ['-no', 'FSTYPE', disk.path], { encoding: 'utf8' });
+    assert.equal(seen.fileSystem, type.trim());
+    const reportOn = (fileSystem: string) =>
+      describeVolumes([{ ...volume, seen: { ...seen, fileSystem } }]).volumeDetails?.onOwnDisk;
+    assert.deepEqual(['ext4', 'zfs', 'nfs4', 'fuse.glusterfs'].map(reportOn), [
+      ['db'],
+      ['db'],
+      undefined,
+      undefined,
+    ]);
+  });
+
+  it('is in the folder that the template of its device names', () => {
+    const driver = { options: { type: 'none', o: 'bind', device: '/srv/{{.Task.Slot}}' } };
+    const mount = {
+      kind: 'volume',
+      source: 'db-{{.Task.Slot}}',
+      target: '/data',
+      readOnly: false,
+      driver,
+    } as const;
+    const expand = (text: string) => text.replace('{{.Task.Slot}}', '2');
+    assert.equal(containerVolumes('t1', [mount], { volumes: [] }, expand)[0]?.options?.device, '/srv/2');
+  });
+
+  it('is reported before its task claims it, so that it never counts as lost', async (test) => {
+    const { store } = await openVolumes(test);
+    await store.create({ name: 'db', driver: '', labels: {}, options: {} });
+    let reported: string | undefined;
+    const described = async () => {
+      reported = reportedIdentity(store);
+    };
+    const claims = createVolumeClaims({
+      volumes: store,
+      described,
+      clock: systemClock,
+      log: () => undefined,
+    });
+    const claimVolumes = async ({ identities }: { identities: Record<string, string> }) =>
+      identities.db === reported ? {} : { waitReason: 'lost' };
+    claims.open({ sessionId: 's', calls: { claimVolumes } as never });
+    assert.equal(await claims.claim('t1', ['db']), null);
+  });
 
   it('may be copied to a bigger disk, but another disk has to be accepted', async (test) => {
     const { store, disk } = await onDisk(test, 'bind');

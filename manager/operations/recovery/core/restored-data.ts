@@ -11,9 +11,9 @@ import {
 } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound } from '../../../../lib/errors.ts';
 import { addValue, groupBy, type Multimap, shortList } from '../../../../lib/lists.ts';
-import { ownEntry } from '../../../../lib/same-data.ts';
 import { mountsOf } from '../../../../lib/services/sidecars.ts';
 import { ownVolumes, slotsMounting, slotsOf } from '../../../../lib/services/task-volumes.ts';
+import { isOnMachine } from '../../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import type { Omission } from '../../../../proto/backup-messages.ts';
 import { nodeVolumesNamed, specOfVolume } from '../../../rules/volumes/node-volumes.ts';
@@ -326,9 +326,6 @@ function planVolume(
   return hasData ? planWithData(restoring, nodes, volume, parts) : planWithoutData(restoring, volume);
 }
 
-/** The types of `local` volumes that only one machine can reach. */
-const MACHINE_TYPE = /^(none|tmpfs|ext[234]|xfs|btrfs)?$/;
-
 /** Throws if a rehearsal would write to the data of the old swarm. */
 function requireNoSharedWrites({ view, saved, restore }: Restoring, services: readonly Service[]): void {
   const { takesOver, allowsShares } = restore.choices;
@@ -338,7 +335,7 @@ function requireNoSharedWrites({ view, saved, restore }: Restoring, services: re
     .flatMap((mount) => {
       if (mount.kind !== 'volume' || mount.readOnly || mount.driver === undefined) return [];
       const { name = 'local', options } = mount.driver;
-      return name === 'local' && MACHINE_TYPE.test(ownEntry(options, 'type') ?? '') ? [] : mount.source;
+      return isOnMachine(mount) || (name === 'local' && options.type === 'tmpfs') ? [] : mount.source;
     });
   if (names.length === 0) return;
   throw failedPrecondition(

@@ -106,6 +106,16 @@ describe('the services of an update group', () => {
     assert.deepEqual(watch(), ['2 2 2']);
   });
 
+  it('take turns in the update that ends their group', () => {
+    const { update, watch } = openGroup(() => ({}));
+    update('2', GROUP);
+    watch();
+    update('1');
+    assert.deepEqual(watch(), ['1 2 2', '1 1 2', '1 1 1']);
+    update('3');
+    assert.deepEqual(watch(), ['3 3 3']);
+  });
+
   it('do not wait for other stacks', () => {
     const { update, watch } = openGroup((name) => ({ ...GROUP, labels: { [STACK_LABEL]: name } }));
     update('2');

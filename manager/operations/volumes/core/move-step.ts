@@ -1,4 +1,4 @@
-import { nodeName } from '../../lib/cluster/nodes.ts';
+import { nodeName } from '../../../../lib/cluster/nodes.ts';
 import {
   type Change,
   hasReached,
@@ -6,13 +6,14 @@ import {
   isWanted,
   type Task,
   type Volume,
-} from '../../lib/domain/objects.ts';
-import { isSwarmBackupRunning } from '../rules/swarm/recovery.ts';
-import { handedOver } from '../rules/volumes/node-volumes.ts';
-import { jobUsingVolume, runOfBackup } from '../rules/volumes/volume-holds.ts';
-import { oneNodeVolumes, withFolder } from '../rules/volumes/volume-places.ts';
-import { tasksMounting } from '../rules/volumes/volume-users.ts';
-import type { StoreView } from '../store/store.ts';
+} from '../../../../lib/domain/objects.ts';
+import { isSwarmBackupRunning } from '../../../rules/swarm/recovery.ts';
+import { handedOver } from '../../../rules/volumes/node-volumes.ts';
+import { jobUsingVolume, runOfBackup } from '../../../rules/volumes/volume-holds.ts';
+import { oneNodeVolumes, withFolder } from '../../../rules/volumes/volume-places.ts';
+import { tasksMounting } from '../../../rules/volumes/volume-users.ts';
+import { explainPlacement } from '../../../scheduler/explanation.ts';
+import type { StoreView } from '../../../store/store.ts';
 
 /** A move fails if the tasks have not moved to the new node after this time. */
 const MAX_SWITCH_MS = 10 * 60_000;
@@ -77,6 +78,25 @@ function stepWhileCopying(
   return { kind: 'fail', problem: `${delay.text} still uses it, and a move does not interrupt a job` };
 }
 
+/** A task can end by itself before its successor has got the new node. The data must not go where that cannot run. */
+function lastStep(
+  view: StoreView,
+  move: NonNullable<Volume['move']>,
+  tasks: readonly Task[],
+  nowMs: number,
+): MoveStep {
+  const hasRun = tasks.some(
+    (task) => task.runningSinceMs !== undefined && task.statusAppliedAtMs >= move.startedAtMs,
+  );
+  if (!hasRun || view.nodes.get(move.toNodeId)?.status.state !== 'ready') return { kind: 'finish' };
+  for (const task of tasks.filter((one) => isWanted(one) && one.nodeId === '')) {
+    const { fitting, reason } = explainPlacement(view, task, nowMs);
+    if (fitting === 0)
+      return { kind: 'fail', problem: `${task.serviceName} cannot start on the new node: ${reason}` };
+  }
+  return { kind: 'finish' };
+}
+
 /** Decides how a move continues. `volumes` must belong to the same move. */
 export function nextMoveStep(view: StoreView, volumes: readonly Volume[], nowMs: number): MoveStep {
   const [first] = volumes;
@@ -100,7 +120,7 @@ export function nextMoveStep(view: StoreView, volumes: readonly Volume[], nowMs:
     ({ nodeId, status }) =>
       nodeId === first.nodeId && hasReached(status.state, 'ASSIGNED') && !isTerminal(status.state),
   );
-  if (staying === undefined) return { kind: 'finish' };
+  if (staying === undefined) return lastStep(view, move, tasks, nowMs);
   // The service got this volume after the move had begun.
   const anchor = oneNodeVolumes(view, staying).find(
     (one) => one.move === undefined && one.nodeId === first.nodeId,

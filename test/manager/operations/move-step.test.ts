@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { nextMoveStep } from '../../../manager/orchestrator/volume-moves.ts';
+import { nextMoveStep } from '../../../manager/operations/volumes/core/move-step.ts';
 import { NOW_MS, task, viewOf } from '../api/cluster-samples.ts';
 import { app, bound, host } from '../operations/recovery/old-swarm.ts';
 
