@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import type { ServiceSpec } from '../../lib/domain/objects.ts';
 import { createServiceRule } from '../../manager/rules/services/service-rules.ts';
 import { namesOfTemplate } from '../../manager/rules/volumes/backup-rules.ts';
-import { volumeToReplace } from '../../manager/rules/volumes/volume-data-rules.ts';
+import { claimVolumesRule, volumeToReplace } from '../../manager/rules/volumes/volume-data-rules.ts';
 import { newVolume } from '../../manager/rules/volumes/volume-places.ts';
 import { requireOwnSlotVolumes } from '../../manager/rules/volumes/volume-tracking.ts';
 import { members, slotSwarm, withEnv } from './slot-swarm.ts';
@@ -48,6 +48,18 @@ describe("the name of a slot's volume", () => {
     swarm.upgrade();
     swarm.change(members(1, { name: 'other' }));
     assert.deepEqual([swarm.nodes(), swarm.nodes('other')], [['h1'], ['h3']]);
+  });
+
+  it('does not count as lost if the claim of its first task overtakes the report of its node', () => {
+    const swarm = slotSwarm();
+    swarm.create(members(1));
+    const [task = assert.fail()] = swarm.running();
+    const identities = { 'data-1': 'new' };
+    assert.deepEqual(claimVolumesRule(swarm.plane.view, 'h1', { taskId: task.id, identities }), {
+      changes: [],
+      result: 'waiting for its node to report volume data-1',
+    });
+    assert.equal(swarm.claim(task, identities), undefined);
   });
 
   it('is bound although a global service mounts it', () => {

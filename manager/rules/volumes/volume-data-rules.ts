@@ -76,8 +76,11 @@ export function claimVolumesRule(
     if (identity === undefined) continue;
     const refusal = claimRefusal(view, volume, nodeId, identity);
     if (refusal !== undefined) return { changes: [], result: refusal };
-    if (volume.identity === undefined)
-      changes.push({ kind: 'put', object: withFolder(volume, nodeId, identity) });
+    if (volume.identity !== undefined) continue;
+    const object = withFolder(volume, nodeId, identity);
+    if (whyLost(view, object) !== undefined)
+      return { changes: [], result: `waiting for its node to report volume ${volume.spec.name}` };
+    changes.push({ kind: 'put', object });
   }
   return { changes, result: undefined };
 }

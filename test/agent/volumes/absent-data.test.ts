@@ -12,10 +12,9 @@ import {
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import { containerVolumes } from '../../../agent/launch/request/container-request.ts';
-import { createVolumeClaims, describeVolumes } from '../../../agent/volumes/volume-claims.ts';
+import { describeVolumes } from '../../../agent/volumes/volume-claims.ts';
 import { unmountVolume } from '../../../agent/volumes/volume-mount.ts';
 import type { VolumeStore } from '../../../agent/volumes/volume-store.ts';
-import { systemClock } from '../../../platform/system-clock.ts';
 import { LOCAL_CALL } from '../../samples/call.ts';
 import { reasonToSkip } from '../images/store/workspace.ts';
 import { last, openNode } from './backup-node.ts';
@@ -107,25 +106,6 @@ describe('the data of a volume', { skip: reasonToSkip() }, () => {
     } as const;
     const expand = (text: string) => text.replace('{{.Task.Slot}}', '2');
     assert.equal(containerVolumes('t1', [mount], { volumes: [] }, expand)[0]?.options?.device, '/srv/2');
-  });
-
-  it('is reported before its task claims it, so that it never counts as lost', async (test) => {
-    const { store } = await openVolumes(test);
-    await store.create({ name: 'db', driver: '', labels: {}, options: {} });
-    let reported: string | undefined;
-    const described = async () => {
-      reported = reportedIdentity(store);
-    };
-    const claims = createVolumeClaims({
-      volumes: store,
-      described,
-      clock: systemClock,
-      log: () => undefined,
-    });
-    const claimVolumes = async ({ identities }: { identities: Record<string, string> }) =>
-      identities.db === reported ? {} : { waitReason: 'lost' };
-    claims.open({ sessionId: 's', calls: { claimVolumes } as never });
-    assert.equal(await claims.claim('t1', ['db']), null);
   });
 
   it('may be copied to a bigger disk, but another disk has to be accepted', async (test) => {
