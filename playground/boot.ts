@@ -17,9 +17,9 @@ import {
   setCpuWeight,
   thawGroups,
 } from './cgroup.ts';
-import { requireCommand } from './command.ts';
 import { CGROUP_ROOT, type HostPaths, hostPaths } from './core/names.ts';
 import type { Layout } from './core/nat.ts';
+import { type DiskConfig, mountDisk } from './disks.ts';
 import { connectHost } from './wires.ts';
 
 /** A boot usually takes milliseconds, but longer on a busy machine. */
@@ -125,18 +125,7 @@ export interface HostPlan {
   readonly hostsFile: string;
   /** The command line of the daemon; empty for a host without a daemon. */
   readonly daemon: readonly string[];
-  /** The size of the tmpfs for the host's data; absent to use a plain directory without a limit. */
-  readonly dataLimitBytes?: number;
-}
-
-/**
- * Mounts a tmpfs at a host's data directory, unless one is mounted already. The mount is made outside the host, so that
- * the data survives a power-off.
- */
-async function limitData(folder: string, limitBytes: number): Promise<void> {
-  const mountinfo = await readFile('/proc/self/mountinfo', 'utf8');
-  if (mountinfo.split('\n').some((line) => line.split(' ')[4] === folder)) return;
-  await requireCommand(['mount', '-t', 'tmpfs', '-o', `mode=755,size=${limitBytes}`, 'tmpfs', folder]);
+  readonly disk: DiskConfig;
 }
 
 /** Boots a stopped test host: groups, namespaces, mounts, network, then its daemon. */
@@ -152,7 +141,7 @@ export async function bootHost(hierarchies: readonly Hierarchy[], plan: HostPlan
   // Nothing listens there, so look-ups fail at once instead of waiting for a server that they cannot reach.
   if (plan.layout.isOffline === true)
     await writeFile(join(paths.control, 'resolv.conf'), 'nameserver 127.0.0.1\n');
-  if (plan.dataLimitBytes !== undefined) await limitData(paths.data, plan.dataLimitBytes);
+  await mountDisk(paths.data, plan.disk);
   await createGroups(hierarchies, paths.cgroup);
   await setCpuWeight(hierarchies, CGROUP_ROOT, CPU_WEIGHT_OF_HOSTS);
   const log = await open(paths.log, 'a');

@@ -13,27 +13,25 @@ import {
   requirePlaygroundName,
 } from './core/names.ts';
 import { checkRouters, type Layout, type Routers } from './core/nat.ts';
+import type { DiskConfig } from './disks.ts';
 import { usedSubnets } from './wires.ts';
 
 /** The requested configuration of a playground, stored in a file. */
-export interface PlaygroundConfig extends Layout {
+export interface PlaygroundConfig extends Layout, DiskConfig {
   readonly name: string;
   readonly managers: number;
   readonly workers: number;
   /** A command that the hosts run instead of skepd; empty for skepd. `{host}` is replaced by the host's name. */
   readonly daemon: readonly string[];
-  /** The size of each host's data file system; absent = unlimited. */
-  readonly dataLimitBytes?: number;
   readonly daemonOptions?: readonly string[];
 }
 
-export interface ConfigOptions {
+export interface ConfigOptions extends DiskConfig {
   readonly nat?: Routers;
   readonly isOffline?: boolean;
   readonly managers?: number;
   readonly workers?: number;
   readonly daemon?: readonly string[];
-  readonly dataLimitBytes?: number;
   /** Additional flags for skepd; ignored for an existing playground. */
   readonly daemonOptions?: readonly string[];
 }
@@ -113,6 +111,7 @@ export async function planConfig(name: string, options: ConfigOptions): Promise<
       daemonOptions,
       isOffline: options.isOffline ?? false,
       ...limit,
+      ...(options.hasDisks === true && { hasDisks: true }),
       ...routers,
     };
   }
@@ -121,8 +120,12 @@ export async function planConfig(name: string, options: ConfigOptions): Promise<
       help: 'remove it first: skep playground down',
     });
   }
-  if (options.isOffline === true && existing.isOffline !== true) {
-    throw failedPrecondition(`the playground "${name}" is already running without --offline`, {
+  for (const [field, flag] of [
+    ['isOffline', '--offline'],
+    ['hasDisks', '--disks'],
+  ] as const) {
+    if (options[field] !== true || existing[field] === true) continue;
+    throw failedPrecondition(`the playground "${name}" is already running without ${flag}`, {
       help: 'remove it first: skep playground down',
     });
   }

@@ -1,9 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { readdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
+import { readdir, rm, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { quorumOf } from '../lib/cluster/nodes.ts';
-import { SkepError } from '../lib/errors.ts';
+import { invalidArgument, SkepError } from '../lib/errors.ts';
 import { pathExists } from '../platform/files.ts';
 import { projectRoot } from '../platform/project.ts';
 import {
@@ -39,15 +39,18 @@ import {
   requirePlaygroundName,
 } from './core/names.ts';
 import { type NatKind, outerAddress, privateAddresses } from './core/nat.ts';
+import { freezeDisk, isFrozen, thawBelow, unmountBelow } from './disks.ts';
 import { awaitAnswer, formSwarm } from './form.ts';
 import {
   type CutDirection,
   cutHosts,
   cutOneWay,
+  cutPartly,
   daemonHosts,
   ensureSwitch,
-  healOneWay,
   hostsFile,
+  type PartialCut,
+  removeCuts,
   removeSwitch,
   setCable,
 } from './wires.ts';
@@ -67,8 +70,16 @@ export interface UpOptions extends ConfigOptions {
   readonly onProgress?: (sentence: string) => void;
 }
 
-/** Powered off, daemon killed, daemon paused, network cut in both directions or in one. */
-export type HostFault = 'stopped' | 'killed' | 'paused' | 'cut' | 'cut inbound' | 'cut outbound';
+/** Powered off, daemon killed, daemon paused, network cut in both directions, in one or for some packets, disk frozen. */
+export type HostFault =
+  | 'stopped'
+  | 'killed'
+  | 'paused'
+  | 'cut'
+  | 'cut inbound'
+  | 'cut outbound'
+  | 'cut partly'
+  | 'frozen';
 
 export interface HostState {
   readonly host: string;
@@ -124,9 +135,7 @@ async function boot(
     layout: config,
     hostsFile: join(RUN_ROOT, config.name, 'hosts'),
     daemon: daemonCommand(config, host),
-    ...(config.dataLimitBytes === undefined || host === CLIENT_HOST
-      ? {}
-      : { dataLimitBytes: config.dataLimitBytes }),
+    disk: host === CLIENT_HOST ? {} : config,
   });
 }
 
@@ -202,6 +211,7 @@ async function faultsOf(
     ...(held ? (['killed'] as const) : []),
     ...(daemon?.paused === true ? (['paused'] as const) : []),
     ...(cut === undefined ? [] : [cut]),
+    ...((await isFrozen(paths.data)) ? (['frozen'] as const) : []),
   ];
 }
 
@@ -234,6 +244,7 @@ export async function down(name: string = DEFAULT_PLAYGROUND): Promise<void> {
   requirePlaygroundName(name);
   const hierarchies = await readHierarchies();
   const group = `${CGROUP_ROOT}/${name}`;
+  await thawBelow(join(DATA_ROOT, name));
   await Promise.all(
     (await subgroupNames(hierarchies, group)).map((host) => powerOff(hierarchies, `${group}/${host}`)),
   );
@@ -251,19 +262,8 @@ export async function down(name: string = DEFAULT_PLAYGROUND): Promise<void> {
   for (const folder of [RUN_ROOT, DATA_ROOT, '/var/lib/skep']) await rmdir(folder).catch(() => undefined);
 }
 
-/** Unmounts the file systems at or below a directory, so that it can be deleted. Throws when this fails. */
-async function unmountBelow(folder: string): Promise<void> {
-  const mountinfo = await readFile('/proc/self/mountinfo', 'utf8');
-  const points = mountinfo.split('\n').map((line) => line.split(' ')[4] ?? '');
-  const mountPoints = points.filter((point) => point === folder || point.startsWith(`${folder}/`)).reverse();
-  for (const point of mountPoints) {
-    const { exitCode, stderr } = await runCommand(['umount', point]);
-    if (exitCode !== 0) throw new SkepError('INTERNAL', `cannot unmount ${point}: ${stderr.trim()}`);
-  }
-}
-
 export async function stopHost(name: string, host: string): Promise<void> {
-  await requireHost(name, host);
+  await thawHost(name, host);
   await powerOff(await readHierarchies(), hostPaths(name, host).cgroup);
 }
 
@@ -289,10 +289,31 @@ export async function cutHost(name: string, host: string, direction: CutDirectio
   else await cutOneWay(name, host, direction);
 }
 
+export async function cutHostPartly(name: string, host: string, cut: PartialCut): Promise<void> {
+  const { peer, port = 1, lossPercent = 100 } = cut;
+  await requireInit(name, host);
+  if (peer !== undefined) await requireHost(name, peer);
+  if (peer === host) throw invalidArgument(`cannot cut ${host} from itself`);
+  if (port < 1 || port > 65_535) throw invalidArgument(`invalid port ${port}: ports are from 1 to 65535`);
+  if (lossPercent < 1 || lossPercent > 100)
+    throw invalidArgument(`invalid loss ${lossPercent}: it is a percentage from 1 to 100`);
+  await cutPartly(name, host, cut);
+}
+
+export async function freezeHost(name: string, host: string): Promise<void> {
+  await requireInit(name, host);
+  await freezeDisk(hostPaths(name, host).data);
+}
+
+export async function thawHost(name: string, host: string): Promise<void> {
+  await requireHost(name, host);
+  await thawBelow(hostPaths(name, host).data);
+}
+
 /** Reconnects a host to the network. */
 export async function healHost(name: string, host: string): Promise<void> {
   await requireInit(name, host);
-  await healOneWay(name, host);
+  await removeCuts(name, host);
   await setCable(name, host, true);
 }
 

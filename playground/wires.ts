@@ -206,7 +206,40 @@ function healRules(name: string, host: string): string {
   return `${lines.join('\n')}\n`;
 }
 
-export async function healOneWay(name: string, host: string): Promise<void> {
+/** Which packets of a host are dropped. */
+export interface PartialCut {
+  readonly direction?: CutDirection;
+  /** Only those to and from this other host. */
+  readonly peer?: string | undefined;
+  /** Only those of TCP and UDP to this port. */
+  readonly port?: number | undefined;
+  readonly lossPercent?: number | undefined;
+}
+
+function partialTable(host: string): string {
+  return `table bridge skep_cut_${host}`;
+}
+
+/** Adds to the host's earlier partial cuts. They are faults of the network, so they outlast a reboot. */
+export async function cutPartly(name: string, host: string, cut: PartialCut): Promise<void> {
+  const { direction = 'both', peer, port, lossPercent = 100 } = cut;
+  const { portOf } = linkNames(name);
+  const rules = (direction === 'both' ? ONE_WAY : [direction]).map((way) => {
+    const [own, other] = way === 'inbound' ? ['oifname', 'iifname'] : ['iifname', 'oifname'];
+    const conditions = [
+      `ether type != arp ${own} "${portOf(host)}"`,
+      peer !== undefined && `${other} "${portOf(peer)}"`,
+      port !== undefined && `meta l4proto { tcp, udp } th dport ${port}`,
+      lossPercent < 100 && `numgen random mod 100 < ${lossPercent}`,
+    ];
+    return `${conditions.filter(Boolean).join(' ')} drop;`;
+  });
+  const input = `${partialTable(host)} { chain forward { type filter hook forward priority 0; ${rules.join(' ')} }; }\n`;
+  await requireCommand(inSwitch(name, ['nft', '-f', '-']), { input });
+}
+
+export async function removeCuts(name: string, host: string): Promise<void> {
+  await runCommand(inSwitch(name, ['nft', `delete ${partialTable(host)}`]));
   await runCommand(inSwitch(name, ['nft', '-f', '-']), { input: healRules(name, host) });
 }
 
@@ -233,9 +266,10 @@ async function oneWayCuts(name: string): Promise<ReturnType<typeof parseCuts>> {
 export async function cutHosts(
   name: string,
   hosts: readonly string[],
-): Promise<ReadonlyMap<string, 'cut' | 'cut inbound' | 'cut outbound'>> {
+): Promise<ReadonlyMap<string, 'cut' | 'cut inbound' | 'cut outbound' | 'cut partly'>> {
   const { switchName, portOf } = linkNames(name);
   const [links, { inbound, outbound }] = await Promise.all([listLinks(switchName), oneWayCuts(name)]);
+  const tables = (await runCommand(inSwitch(name, ['nft', 'list', 'tables']))).stdout.split('\n');
   const cutOf = (host: string) => {
     const port = portOf(host);
     if (links.some((link) => link.ifname === port && link.flags?.includes('UP') !== true)) return 'cut';
@@ -243,7 +277,8 @@ export async function cutHosts(
     const noOutbound = outbound.includes(port);
     if (noInbound && noOutbound) return 'cut';
     if (noInbound) return 'cut inbound';
-    return noOutbound ? 'cut outbound' : undefined;
+    if (noOutbound) return 'cut outbound';
+    return tables.includes(partialTable(host)) ? 'cut partly' : undefined;
   };
   return new Map(
     hosts.flatMap((host) => {

@@ -3,7 +3,9 @@ import { advertisedAddress, NAT_KINDS, parseRouters } from '../../playground/cor
 import {
   attachToHost,
   cutHost,
+  cutHostPartly,
   down,
+  freezeHost,
   type HostState,
   healHost,
   killHost,
@@ -14,6 +16,7 @@ import {
   startHost,
   status,
   stopHost,
+  thawHost,
   up,
 } from '../../playground/playground.ts';
 import type { CutDirection } from '../../playground/wires.ts';
@@ -54,6 +57,7 @@ async function bringUp(context: Context, flags: Flags): Promise<void> {
   const state = await up({
     name: nameOf(flags),
     formsSwarm,
+    hasDisks: flags.disks === true,
     isOffline: flags.offline === true,
     ...(daemonOptions.length === 0 ? {} : { daemonOptions }),
     ...(routers.length === 0 ? {} : { nat: parseRouters(routers) }),
@@ -115,11 +119,25 @@ const HOST_ACTIONS: readonly (readonly [
   ['pause', "Pause a host's daemon", pauseHost],
   ['resume', "Resume a host's daemon", resumeHost],
   ['heal', 'Reconnect a host to the network', healHost],
+  ['freeze', "Let all writes to a host's disk hang; needs `up --disks`", freezeHost],
+  ['thaw', "Let a host's disk continue", thawHost],
 ];
 
 function directionOf(flags: Flags): CutDirection {
   if (flags.inbound === flags.outbound) return 'both';
   return flags.inbound === true ? 'inbound' : 'outbound';
+}
+
+function cut(host: string, flags: Flags): Promise<void> {
+  const direction = directionOf(flags);
+  const part = {
+    peer: textFlag(flags, 'peer'),
+    port: countFlag(flags, 'port'),
+    lossPercent: countFlag(flags, 'loss'),
+  };
+  return Object.values(part).every((value) => value === undefined)
+    ? cutHost(nameOf(flags), host, direction)
+    : cutHostPartly(nameOf(flags), host, { direction, ...part });
 }
 
 export function addPlayground(program: SkepCommand, context: Context): void {
@@ -131,6 +149,7 @@ export function addPlayground(program: SkepCommand, context: Context): void {
     .option('--managers <count>', 'Number of managers (default 1)')
     .option('--workers <count>', 'Number of workers (default 2)')
     .option('--data-limit <bytes>', "Size of each host's disk in memory, such as 64m")
+    .option('--disks', 'Give each host a disk image with ext4, which can be frozen')
     .option('--offline', 'Let the hosts reach nothing outside the playground, not even a name server')
     .option('--no-swarm', 'Only start the daemons, for swarm init and swarm join by hand')
     .action((flags: Flags) => bringUp(context, flags));
@@ -166,8 +185,11 @@ export function addPlayground(program: SkepCommand, context: Context): void {
     .argument('<host>')
     .option('--inbound', 'Drop only inbound traffic')
     .option('--outbound', 'Drop only outbound traffic')
+    .option('--peer <host>', 'Drop only the traffic with this host')
+    .option('--port <number>', 'Drop only packets to this TCP or UDP port')
+    .option('--loss <percent>', 'Drop only this share of the packets')
     .action(async (host: string, flags: Flags) => {
-      await cutHost(nameOf(flags), host, directionOf(flags));
+      await cut(host, flags);
       context.terminal.writeOut(`${host}\n`);
     });
 

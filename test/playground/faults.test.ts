@@ -64,6 +64,38 @@ async function stateOf(name: string, host: string): Promise<string> {
 }
 
 describe('faults of a playground', { skip }, () => {
+  it('can drop only some packets of a host', async () => {
+    const name = `test-fp-${process.pid}`;
+    await withPlayground(name, 1, async () => {
+      await playground.cutHostPartly(name, 'h2', { peer: 'h1', direction: 'inbound' });
+      await playground.cutHostPartly(name, 'h2', { port: 7002 });
+      await playground.cutHostPartly(name, 'h2', { lossPercent: 1 });
+      assert.equal(await stateOf(name, 'h2'), 'cut partly');
+      assert.ok(!(await delivers(name, 'h1', 'h2')));
+      assert.ok(await delivers(name, 'h2', 'h1'));
+      assert.ok(await delivers(name, 'client', 'h2'));
+      await playground.healHost(name, 'h2');
+      assert.ok(await delivers(name, 'h1', 'h2'));
+      await assert.rejects(playground.freezeHost(name, 'h2'), /none of its own/);
+    });
+  });
+
+  it('can freeze the disk of a host, and remove the playground meanwhile', async (test) => {
+    const name = `test-fz-${process.pid}`;
+    test.after(() => playground.down(name));
+    await playground.up({ name, workers: 0, daemon: PLACEHOLDER, isOffline: true, hasDisks: true });
+    await playground.freezeHost(name, 'h1');
+    assert.equal(await stateOf(name, 'h1'), 'frozen');
+    const writer = playground.execInHost(name, 'h1', ['touch', '/var/lib/skep/file']);
+    await eventually(async () => {
+      const { stdout } = await playground.execInHost(name, 'h1', ['ps', '-o', 'state=', '-C', 'touch']);
+      return stdout.includes('D');
+    });
+    await playground.down(name);
+    await writer;
+    assert.deepEqual(await remains(name), []);
+  });
+
   it('can disconnect a host in one direction', async () => {
     const name = `test-fa-${process.pid}`;
     await withPlayground(name, 1, async () => {
