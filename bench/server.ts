@@ -17,7 +17,12 @@ const REQUESTS_EACH = 50;
 const START_TIMEOUT_MS = 60_000;
 /** Long enough to release the temporary memory of starts. */
 const SETTLE_MS = 30_000;
-const PROGRAMS = { skepd: /skepd\/main\.cjs/, keeper: /skep-keeper\0--socket/, haproxy: /^haproxy\0/ };
+const PROGRAMS = {
+  skepd: /skepd\/main\.cjs/,
+  keeper: /skep-keeper\0--socket/,
+  dns: /^skep-dns\0/,
+  haproxy: /^haproxy\0/,
+};
 
 async function inHost(...argv: readonly string[]): Promise<string> {
   const { exitCode, stdout, stderr } = await execInHost(BENCH_PLAYGROUND, HOST, argv);

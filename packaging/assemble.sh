@@ -82,7 +82,8 @@ lay_out() {
   cp "$node/bin/node" "$root/usr/lib/skep/bin/node"
   rm -r "$root/usr/lib/skep/build"
   mkdir "$root/usr/lib/skep/build"
-  cp "$fetched/$architecture/skep-keeper" "$fetched/$architecture/skep-unpack" "$fetched/$architecture/trim-heap.node" \
+  cp "$fetched/$architecture/skep-keeper" "$fetched/$architecture/skep-unpack" "$fetched/$architecture/skep-dns" \
+    "$fetched/$architecture/trim-heap.node" \
     "$root/usr/lib/skep/build/"
   write_copyright "$node" >"$root/usr/share/doc/skep/copyright"
   chmod -R u=rwX,go=rX "$root"

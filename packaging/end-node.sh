@@ -60,6 +60,14 @@ end_web_server() {
   echo "process haproxy, with its connections"
 }
 
+end_name_server() {
+  servers=$(find_processes "skep-dns $run ")
+  [ -z "$servers" ] && return
+  # shellcheck disable=SC2086
+  kill -KILL $servers 2>/dev/null
+  echo "process skep-dns"
+}
+
 # Removes the control groups in all hierarchies of cgroups v1 and v2. Reports those that still contain processes.
 clear_groups() {
   for hierarchy in /sys/fs/cgroup /sys/fs/cgroup/*; do
@@ -125,6 +133,7 @@ clear_sockets() {
 stop_containers
 end_keeper
 end_web_server
+end_name_server
 clear_groups
 clear_firewall
 clear_networks

@@ -3,7 +3,8 @@
 set -eu
 cd "$(dirname "$0")/.."
 sh scripts/prepare.sh
-if [ ! -e dist/.built ] || [ ! -e build/skep-keeper ] || [ ! -e build/skep-unpack ] || [ ! -e build/trim-heap.node ]; then
+if [ ! -e dist/.built ] || [ ! -e build/skep-keeper ] || [ ! -e build/skep-unpack ] || [ ! -e build/skep-dns ] ||
+  [ ! -e build/trim-heap.node ]; then
   echo "skep: cannot build the package without its development packages: npm ci --include=dev" >&2
   exit 1
 fi

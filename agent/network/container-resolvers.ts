@@ -1,10 +1,11 @@
 import { readFile } from 'node:fs/promises';
+import { isDeepStrictEqual } from 'node:util';
 import type { Task, TaskAttachment } from '../../lib/domain/objects.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { DOCKER_RESOLVER_ADDRESS } from './core/names.ts';
-import { parseResolvers, type Resolver, resolversAt } from './dns/core/resolvers.ts';
+import { parseResolvers, type Resolver, resolversAt, type Upstreams } from './dns/core/resolvers.ts';
 import type { NetworkedContainer } from './local/core/merge-network-state.ts';
 
 /** How often resolv.conf is read again. The file changes when the node moves to another network. */
@@ -16,6 +17,8 @@ export interface ContainerResolversOptions {
   readonly path: string;
   /** The address of Skep's name server, which must not forward queries to itself. */
   readonly ownAddress: string;
+  /** Called when the servers of the node or of its tasks have changed. */
+  readonly onChange?: () => void;
   readonly clock: Clock;
 }
 
@@ -38,18 +41,22 @@ export function createContainerResolvers(options: ContainerResolversOptions) {
   async function reread(): Promise<void> {
     // The file may be missing for a moment while it is replaced.
     const text = await readFile(path, 'utf8').catch(() => null);
-    if (text !== null) {
+    if (text !== null && text !== hostResolvConf) {
       hostResolvConf = text;
       hostResolvers = parseResolvers(text, ownAddress);
+      options.onChange?.();
     }
   }
 
   return {
-    /** Returns the servers for the container with this IPv4 address. */
-    of: (client: string): readonly Resolver[] =>
-      ofTasks.get(client) ?? ofContainers.get(client) ?? hostResolvers,
+    upstreams: (): Upstreams => ({
+      ofNode: hostResolvers,
+      ofClients: new Map([...ofContainers, ...ofTasks]),
+    }),
     setTasks: (tasks: Iterable<Task>) => {
+      const before = ofTasks;
       ofTasks = byAddress([...tasks].map((task) => dnsOfTask(task, ownAddress)));
+      if (!isDeepStrictEqual(before, ofTasks)) options.onChange?.();
     },
     setContainers: (containers: readonly Pick<NetworkedContainer, 'attachments' | 'dns'>[]) => {
       ofContainers = byAddress(

@@ -10,8 +10,8 @@ import { type ContainerResolvers, createContainerResolvers } from './container-r
 import type { LocalPort } from './core/address.ts';
 import { DNS_PORT, GATEWAY_ADDRESS, OVERLAY_LINK } from './core/names.ts';
 import type { NodeFacts } from './core/node-plan.ts';
-import { chooseNameServerPort, createNodeDns, type NodeDns } from './dns/node-dns.ts';
-import { openSavedNames, type SavedNames } from './dns/saved-names.ts';
+import { chooseNameServerPort, createNodeDns, type NodeDns, removeNameServer } from './dns/node-dns.ts';
+import { hasEarlierNames } from './dns/table-file.ts';
 import { createEncryption, type Encryption } from './encryption/encryption.ts';
 import { type LocalPart, mergeNetworkState } from './local/core/merge-network-state.ts';
 import { movesQueries } from './mesh/mesh-table.ts';
@@ -96,8 +96,7 @@ export interface NodeNetwork {
 
 export interface NodeNetworkOptions {
   readonly executor: Pick<Executor, 'netlink'>;
-  /** The file for `SavedNames`. */
-  readonly namesPath: string;
+  readonly runRoot: string;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -114,7 +113,6 @@ interface NodeNetworkState {
   encryption: Encryption | null;
   readonly resolvers: ContainerResolvers;
   readonly nameServerPort: number;
-  readonly savedNames: SavedNames;
   current: OpenNetwork | null;
   facts: NodeFacts;
   /** The last network state from the managers; empty outside a swarm. */
@@ -145,9 +143,9 @@ function open(state: NodeNetworkState): OpenNetwork {
   });
   network.publish(state.ports);
   const dns = createNodeDns({
-    network,
-    networkState: () => state.savedNames.previous ?? state.networkState,
-    resolvers: state.resolvers.of,
+    runRoot: state.options.runRoot,
+    routesApplied: network.applied,
+    upstreams: state.resolvers.upstreams,
     clock,
     log,
   });
@@ -165,9 +163,9 @@ function apply(state: NodeNetworkState, networkState: NetworkState): void {
       : mergeNetworkState(networkState, { nodeId: state.facts.nodeId, ...part });
   state.resolvers.setContainers(part?.containers ?? []);
   state.hasNetworkState = true;
-  state.savedNames.save(state.networkState);
   network.apply(state.networkState);
-  dns.start(state.nameServerPort);
+  dns.apply(state.networkState, state.facts.nodeId);
+  void dns.serve(state.nameServerPort);
 }
 
 /**
@@ -177,17 +175,17 @@ function apply(state: NodeNetworkState, networkState: NetworkState): void {
 async function prepareFirstState(state: NodeNetworkState, { network, dns }: OpenNetwork): Promise<void> {
   const kernel = await network.readState();
   const isMoved = await movesQueries(state.options.executor.netlink);
-  if (state.hasNetworkState) return network.applied();
   const hasOverlay = kernel.links.some(({ name }) => name === OVERLAY_LINK);
-  if (hasOverlay && (state.expectsSwarm || state.facts !== NO_SWARM))
-    return dns.start(isMoved ? state.nameServerPort : DNS_PORT);
-  apply(state, EMPTY_NETWORK_STATE);
+  if (!state.hasNetworkState && hasOverlay && (state.expectsSwarm || state.facts !== NO_SWARM))
+    return dns.serve(isMoved ? state.nameServerPort : DNS_PORT);
+  if (!state.hasNetworkState) apply(state, EMPTY_NETWORK_STATE);
+  await dns.serve(state.nameServerPort);
   return network.applied();
 }
 
 /** Answers the tasks that an earlier daemon has left, without waiting for a leader. */
 function resumeNameServer(state: NodeNetworkState): void {
-  if (state.savedNames.previous === undefined) return;
+  if (!hasEarlierNames(state.options.runRoot)) return;
   waitUntilReady(state, 'the name server').catch((thrown: unknown) =>
     state.options.log('warn', 'The name server waits for a leader.', { error: describeError(thrown) }),
   );
@@ -232,7 +230,9 @@ async function reserveLink<Link>(
 ): Promise<Link> {
   state.links.add(containerId);
   try {
-    return await createLink(await waitUntilReady(state, `container ${containerId}`));
+    const network = await waitUntilReady(state, `container ${containerId}`);
+    state.current?.dns.requireCurrent();
+    return await createLink(network);
   } catch (thrown) {
     state.links.delete(containerId);
     throw thrown;
@@ -260,8 +260,7 @@ async function leave(state: NodeNetworkState): Promise<void> {
   const { current, encryption } = state;
   state.encryption = null;
   await encryption?.removeAll();
-  await state.savedNames.remove();
-  if (current === null) return;
+  if (current === null) return removeNameServer(state.options.runRoot);
   if (state.links.size > 0) {
     current.network.moveTo({ ...NO_SWARM, nameServerPort: state.nameServerPort });
     apply(state, EMPTY_NETWORK_STATE);
@@ -272,6 +271,7 @@ async function leave(state: NodeNetworkState): Promise<void> {
   state.networkState = EMPTY_NETWORK_STATE;
   state.hasNetworkState = false;
   await current.dns.close();
+  await removeNameServer(state.options.runRoot);
   await current.network.removeAll();
 }
 
@@ -282,6 +282,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     hostResolvConf,
     path: HOST_RESOLV_CONF,
     ownAddress: RESOLVER_ADDRESS,
+    onChange: () => state.current?.dns.refresh(),
     clock: options.clock,
   });
   const relays = createPortRelays(options);
@@ -290,7 +291,6 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     encryption: null,
     resolvers,
     nameServerPort: await chooseNameServerPort(),
-    savedNames: await openSavedNames(options.namesPath, options.clock, options.log),
     current: null,
     facts: NO_SWARM,
     managed: EMPTY_NETWORK_STATE,
@@ -331,6 +331,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     applied: () => state.current?.network.applied() ?? Promise.resolve(),
     linkFor: (task) => {
       if (!state.isManaged) throw noNetworkState(task);
+      open(state).dns.requireCurrent();
       return open(state).network.linkFor(task);
     },
     leave: () => leave(state),
@@ -377,7 +378,6 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     close: async () => {
       resolvers.close();
       await relays.set([]);
-      await state.savedNames.flush();
       await state.encryption?.close();
       await state.current?.dns.close();
       await state.current?.network.close();

@@ -83,7 +83,7 @@ export async function startEngine(options: DaemonOptions, log: Log): Promise<Sta
   const forwarding = createLogForwarding({ hostname: options.hostname, clock: systemClock, log });
   const network = await createNodeNetwork({
     executor,
-    namesPath: join(options.runRoot, 'names.json'),
+    runRoot,
     clock: systemClock,
     log,
   });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import type { NetworkState } from '../../lib/domain/assignment.ts';
 import { execInHost, killDaemon, releaseDaemon } from '../../playground/playground.ts';
+import { resultsOf, STEADY_QUERIES } from './steady-queries.ts';
 import { awaitUp, bringUp, eventually, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
 import { WITH_NODE } from './with-node.ts';
 
@@ -13,11 +13,17 @@ const NAME_SERVER = [
   '/node',
   '-e',
   `
-const socket = require('node:dgram').createSocket('udp4').bind(53);
-socket.on('message', (query, { port, address }) => {
+const record = Buffer.from('c00c00010001000000010004c0000207', 'hex');
+const answer = (query) => {
   query.set([0x81, 0x80, 0, 1, 0, 1], 2);
-  socket.send([query, Buffer.from('c00c00010001000000010004c0000207', 'hex')], port, address);
-});`,
+  return Buffer.concat([query, record]);
+};
+const socket = require('node:dgram').createSocket('udp4').bind(53);
+socket.on('message', (query, { port, address }) => socket.send(answer(query), port, address));
+require('node:net').createServer((client) => client.on('error', () => {}).on('data', (frame) => {
+  const response = answer(frame.subarray(2));
+  client.end(Buffer.from([0, response.length, ...response]));
+})).listen(53);`,
 ];
 
 describe('the name server of containers', { skip }, () => {
@@ -92,7 +98,6 @@ describe('the name server of containers', { skip }, () => {
 
   it('forwards to the servers of --dns, of which one has port 53 of the node', async () => {
     await run('hole', `--network host ${WITH_NODE}`, ...NAME_SERVER);
-    await run('hole-tcp', '--network host', 'httpd', '-f', '-p', '53');
     await run('user', '--network front --dns 169.254.1.2');
     await resolves('192.0.2.7', 'user', 'ads.example');
     await resolves(web, 'asker', 'web');
@@ -103,10 +108,58 @@ describe('the name server of containers', { skip }, () => {
     await releaseDaemon(cluster.name, 'h1');
     await resolves(web, 'asker', 'web');
     await resolves('192.0.2.7', 'user', 'ads.example');
-    assert.equal(
-      await onHost('inspect', '-f', '{{.State.Status}}', 'hole', 'hole-tcp'),
-      'running\nrunning\n',
-    );
+    assert.equal(await onHost('inspect', '-f', '{{.State.Status}}', 'hole'), 'running\n');
+  });
+
+  const serverPids = async (host: string) =>
+    (await execInHost(cluster.name, host, ['pgrep', '-x', 'skep-dns'])).stdout;
+  const awaitOtherServer = (host: string, before: string) =>
+    eventually('another name server runs', async () => {
+      const pids = await serverPids(host);
+      return /^\d+\n$/.test(pids) && pids !== before ? '' : `processes: ${pids}`;
+    });
+
+  it('loses no query while the daemon hangs, is dead, and restarts', async () => {
+    const [task] = await awaitUp(cluster, 'far', 1);
+    const mail = await addressOf('mail');
+    const questions = [
+      `tasks.far=${task?.attachments[0]?.address}`,
+      `mail=${mail}`,
+      `user=${await addressOf('user')}`,
+      `${mail.split('.').reverse().join('.')}.in-addr.arpa=mail.wide`,
+      'ads.example=192.0.2.7',
+    ];
+    const flags = `--network wide --network front --dns 169.254.1.2 ${WITH_NODE}`;
+    await run('steady', flags, '/node', '-e', STEADY_QUERIES, ...questions);
+    const id = (await onHost('inspect', '-f', '{{.Id}}', 'steady')).trim();
+    const count = `cat /var/lib/skep/containers.local/${id}/log/*.log | wc -l`;
+    const countResults = async () =>
+      Number((await execInHost(cluster.name, 'h1', ['sh', '-c', count])).stdout);
+    const awaitResults = async () => {
+      const wanted = (await countResults()) + 120;
+      await eventually('more queries end', async () => ((await countResults()) >= wanted ? '' : 'too few'));
+    };
+    await awaitResults();
+    const before = await serverPids('h1');
+    await killDaemon(cluster.name, 'h1', { signal: 'STOP' });
+    await awaitResults();
+    await killDaemon(cluster.name, 'h1', { hold: true });
+    await awaitResults();
+    await releaseDaemon(cluster.name, 'h1');
+    await awaitUp(cluster, 'far', 1);
+    await awaitResults();
+    await onHost('stop', '-t', '60', 'steady');
+    assert.deepEqual(resultsOf(await onHost('logs', 'steady')), ['ok']);
+    await awaitOtherServer('h1', before);
+  });
+
+  it('is replaced when it has ended or hangs', async () => {
+    for (const signal of ['KILL', 'STOP']) {
+      const before = await serverPids('h1');
+      await execInHost(cluster.name, 'h1', ['kill', `-${signal}`, before.trim()]);
+      await awaitOtherServer('h1', before);
+      await resolves(web, 'asker', 'web');
+    }
   });
 
   it('answers tasks after a restart of the daemon without a leader', async () => {
@@ -120,15 +173,18 @@ describe('the name server of containers', { skip }, () => {
     ];
     await onHost('service', 'create', '-d', '--name', 'alone', '--hostname', 'lonely', ...flags, IMAGE);
     const [{ id = '', attachments = [] } = {}] = await awaitUp(cluster, 'alone', 1);
-    await eventually('the names are saved', async () => {
-      const { stdout } = await execInHost(cluster.name, 'h2', ['cat', '/run/skep/names.json']);
-      const saved = JSON.parse(stdout || '{}') as Partial<NetworkState>;
-      return saved.backends?.some((backend) => backend.id === id && backend.ready) ? '' : stdout;
-    });
+    await resolves(attachments[0]?.address ?? '', id, 'lonely', '169.254.1.1', 'h2');
     for (const host of ['h1', 'h2']) await killDaemon(cluster.name, host, { hold: true });
+    const before = await serverPids('h2');
     await releaseDaemon(cluster.name, 'h2');
+    await awaitOtherServer('h2', before);
     await resolves(attachments[0]?.address ?? '', id, 'lonely', '169.254.1.1', 'h2');
     await resolves('192.0.2.7', id, 'ads.example', '169.254.1.1', 'h2');
     await releaseDaemon(cluster.name, 'h1');
+  });
+
+  it('ends when a node without containers leaves the swarm', async () => {
+    await requireSkep(cluster, 'h2', 'swarm', 'leave');
+    await eventually('no name server runs', () => serverPids('h2'));
   });
 });

@@ -57,7 +57,11 @@ async function tryInput(target: FuzzTarget, input: Uint8Array): Promise<string |
 }
 
 /** Runs the corpus, then changes of all inputs with a new result, until one causes an error or the budget is used. */
-export async function fuzz(target: FuzzTarget, budget: FuzzBudget): Promise<FuzzReport> {
+export function fuzz(target: FuzzTarget, budget: FuzzBudget): Promise<FuzzReport> {
+  return search(target, budget).finally(() => target.close?.());
+}
+
+async function search(target: FuzzTarget, budget: FuzzBudget): Promise<FuzzReport> {
   const draw = drawFrom(budget.seed);
   const population = [...target.seeds, ...(await readCorpus(target))];
   const answers = new Set<string>();

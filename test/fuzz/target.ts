@@ -13,4 +13,6 @@ export interface FuzzTarget {
    * is changed further. Throws if the result is forbidden.
    */
   run(input: Uint8Array): string | Promise<string>;
+  /** Ends what the runs have started. */
+  close?(): Promise<void>;
 }

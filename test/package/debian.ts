@@ -15,7 +15,7 @@ const ARM64 = ['qemu-aarch64-static', '-L', '/usr/aarch64-linux-gnu'];
 
 /** Lists the processes, firewall tables and network devices of Skep on a host. */
 const LIST_STATE = `{ ps -eo comm; nft list tables; ip -o link show; } |
-  grep -o 'httpd\\|skep-keeper\\|table .* skep\\|skt\\|skep0' | LC_ALL=C sort -u`;
+  grep -o 'httpd\\|skep-dns\\|skep-keeper\\|table .* skep\\|skt\\|skep0' | LC_ALL=C sort -u`;
 /** Stops the daemon. Without the file `hold`, the test host would restart it. */
 const STOP_DAEMON = `touch /run/playground/hold; pid=$(cat /run/playground/pid); kill "$pid"
   while [ -e "/proc/$pid" ]; do sleep 0.1; done`;
@@ -89,7 +89,7 @@ export function describeForDebian(npmPackage: () => string): void {
 
     it('builds a package that runs services with its own Node.js, and stops them when it is removed', async () => {
       const program = await runService(installation, '/usr/lib/skep', undefined, async (onHost) => {
-        assert.match(await onHost(LIST_STATE), /^httpd\nskep-keeper\nskep0\nskt\ntable ip skep$/m);
+        assert.match(await onHost(LIST_STATE), /^httpd\nskep-dns\nskep-keeper\nskep0\nskt\ntable ip skep$/m);
         await onHost(STOP_DAEMON);
         assert.equal(await onHost(`/usr/lib/skep/packaging/end-node.sh >/dev/null; ${LIST_STATE}`), '');
       });
@@ -113,6 +113,7 @@ export function describeForDebian(npmPackage: () => string): void {
       assert.match(await run(...skep, '--help'), /^Usage: skep /);
       // The keeper must not read its own path from /proc, because that is the path of the emulator.
       assert.match(await run(...ARM64, join(library, 'build', 'skep-keeper'), '--build'), /^[0-9a-f]{16}\n$/);
+      await assert.rejects(run(...ARM64, join(library, 'build', 'skep-dns')), /usage: skep-dns/);
       const trim = `require(${JSON.stringify(join(library, 'build', 'trim-heap.node'))})(); console.log('trimmed')`;
       assert.equal(await run(...ARM64, join(library, 'bin', 'node'), '--eval', trim), 'trimmed\n');
       const layer = join(folder, 'layer.gz');

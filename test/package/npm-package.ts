@@ -70,10 +70,10 @@ export function describeInstalled(npmPackage: () => string): void {
     });
 
     it('has programs that need no shared libraries except the C library', async () => {
-      for (const program of ['skep-keeper', 'skep-unpack']) {
+      for (const program of ['skep-keeper', 'skep-unpack', 'skep-dns']) {
         const path = join(root, 'build', program);
         const { stdout, stderr } = await installation.runAlone(['ldd', path]);
-        if (stderr.includes('not a dynamic executable')) continue;
+        if (/not a dynamic executable|statically linked/.test(stdout + stderr)) continue;
         const otherLibraries = stdout
           .split('\n')
           .filter((line) => line.trim() !== '' && !line.includes(dirname(path)))

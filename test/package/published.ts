@@ -11,6 +11,7 @@ import { closeInAnyCase } from '../harness/ended-early.ts';
 import { layOutServerFiles, NEXT_VERSION } from './server/files.ts';
 import { bootInNamespaces } from './server/in-namespaces.ts';
 import { type Machine, runOn } from './server/machine.ts';
+import { loseNoQuery } from './server/steady-names.ts';
 
 const ADDRESS = 'http://127.0.0.1:8000';
 const INSTALL = `curl -fsSL ${ADDRESS}/install.sh | sh`;
@@ -100,7 +101,9 @@ export function describePublished(packages: () => string): void {
       assert.match(await requirePublished(), new RegExp(`^ +curl -fsSL ${ADDRESS}/install.sh`, 'm'));
       const upgrade = documentedCommands('docs/upgrades.md')[0] ?? [];
       assert.ok(upgrade.length > 0);
-      for (const command of upgrade) await runOn(server, `${command} </dev/null`);
+      await loseNoQuery(server, async () => {
+        for (const command of upgrade) await runOn(server, `${command} </dev/null`);
+      });
       assert.equal(await runOn(server, VERSION), NEXT_VERSION);
       const versions = await runOn(server, 'apt-cache madison skep');
       assert.ok(versions.includes(` ${clientVersion()} `), versions);

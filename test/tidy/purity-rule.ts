@@ -69,8 +69,9 @@ export const pureListRule: Rule = (files) =>
     .map((entry) => `test/tidy/pure-paths.ts:1: ${entry} does not exist`);
 
 const DAEMON_PATHS = ['daemon/', 'manager/', 'agent/', 'platform/', 'dashboard/server/'];
-/** Code that runs in separate threads, before the daemon starts, or only in other programs. */
+/** Code that runs in separate threads, before the daemon starts, only in other programs, or on files in memory. */
 const NOT_BLOCKING = [
+  'agent/network/dns/table-file.ts',
   'agent/standalone/open-file-cache.ts',
   'agent/standalone/usage-thread.ts',
   'platform/project.ts',

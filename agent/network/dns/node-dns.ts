@@ -1,16 +1,16 @@
 import type { NetworkState } from '../../../lib/domain/assignment.ts';
-import { describeError } from '../../../lib/errors.ts';
+import { describeError, SkepError } from '../../../lib/errors.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
+import { createDelayedRun } from '../../../lib/time/timing.ts';
 import { textOrNull } from '../../../platform/host-facts/text-or-null.ts';
-import { pause } from '../../../platform/system-clock.ts';
-import { DNS_PORT, GATEWAY_ADDRESS, NAME_SERVER_PORT } from '../core/names.ts';
-import type { Network } from '../network.ts';
-import type { Resolver } from './core/resolvers.ts';
-import { createDnsServer, type DnsServer } from './dns-server.ts';
+import { DNS_PORT, NAME_SERVER_PORT } from '../core/names.ts';
+import type { Upstreams } from './core/resolvers.ts';
+import { createServerOwner } from './server-owner.ts';
+import { killServers } from './server-process.ts';
+import { createTableFile, hasEarlierNames, readSavedState, removeTable } from './table-file.ts';
 
 const RETRY_MS = 1_000;
-/** How long a DNS response waits for routes to reach the kernel, which usually takes milliseconds. */
-const MAX_ROUTE_WAIT_MS = 250;
+const NO_NAMES: NetworkState = { peers: [], networks: [], balancers: [], backends: [] };
 
 /** Returns the port for the name server. In a user namespace, newer kernels refuse the rules that change a port. */
 export async function chooseNameServerPort(): Promise<number> {
@@ -18,66 +18,74 @@ export async function chooseNameServerPort(): Promise<number> {
   return ids === null || /^\s*0\s+0\s+4294967295\s*$/.test(ids) ? NAME_SERVER_PORT : DNS_PORT;
 }
 
+/** Its owner has to be closed first. */
+export async function removeNameServer(runRoot: string): Promise<void> {
+  if (!hasEarlierNames(runRoot)) return;
+  await killServers(runRoot);
+  await removeTable(runRoot);
+}
+
 interface NodeDnsOptions {
-  readonly network: Pick<Network, 'applied'>;
-  readonly networkState: () => NetworkState;
-  /** Returns the upstream name servers, for names outside the cluster. */
-  readonly resolvers: (client: string) => readonly Resolver[];
+  readonly runRoot: string;
+  /** Resolves when the kernel has the routes of the latest network state. */
+  readonly routesApplied: () => Promise<void>;
+  readonly upstreams: () => Upstreams;
   readonly clock: Clock;
   readonly log: Log;
 }
 
 export type NodeDns = ReturnType<typeof createNodeDns>;
 
-/** The name server starts when its address exists, and retries until it listens. */
-export function createNodeDns({ network, ...options }: NodeDnsOptions) {
-  const { clock, log } = options;
-  let current: { readonly port: number; readonly closing: AbortController } | null = null;
+/** Owns the name server and its table. Until the first `apply`, the names of the previous daemon stay. */
+export function createNodeDns({ runRoot, routesApplied, upstreams, clock, log }: NodeDnsOptions) {
+  const table = createTableFile(runRoot);
+  const owner = createServerOwner({ runRoot, prepare: refresh, clock, log });
+  const retry = createDelayedRun(clock, refresh);
+  let networkState = readSavedState(runRoot);
+  let nodeId = '';
+  let failure: SkepError | null = null;
   let isClosed = false;
-  let running: DnsServer | null = null;
 
-  const routesApplied = (): Promise<void> =>
-    new Promise((resolve) => {
-      const cancel = clock.schedule(MAX_ROUTE_WAIT_MS, resolve);
-      void network.applied().then(() => {
-        cancel();
-        resolve();
-      });
-    });
-
-  async function replaceServer(next: DnsServer | null): Promise<void> {
-    const before = running;
-    running = next;
-    await before?.close();
+  function write(): void {
+    if (networkState === null && table.keep(upstreams())) return;
+    networkState ??= NO_NAMES;
+    const change = table.write({ networkState, nodeId, upstreams: upstreams() });
+    void routesApplied().then(() => table.markRouted(change));
   }
 
-  async function listen(port: number, signal: AbortSignal): Promise<void> {
-    await network.applied();
-    while (!signal.aborted) {
-      const server = createDnsServer({ ...options, address: GATEWAY_ADDRESS, port, routesApplied });
-      try {
-        await server.listen();
-        return await (signal.aborted ? server.close() : replaceServer(server));
-      } catch (thrown) {
-        log('warn', 'The name server could not start; retrying.', { error: describeError(thrown) });
-        await server.close();
-        await pause(clock, RETRY_MS);
-      }
+  function refresh(): void {
+    if (isClosed) return;
+    try {
+      write();
+      failure = null;
+    } catch (cause) {
+      const isFirst = failure === null;
+      const help = `make room in ${runRoot}`;
+      failure = new SkepError('UNAVAILABLE', 'cannot write the table of the name server', { cause, help });
+      if (isFirst)
+        log('error', 'The name server has old names; retrying.', { error: describeError(failure) });
+      retry.in(RETRY_MS);
     }
   }
 
   return {
-    /** Called after a network state was applied, which creates the server's address. Another port moves the server. */
-    start(port: number) {
-      if (isClosed || current?.port === port) return;
-      current?.closing.abort();
-      current = { port, closing: new AbortController() };
-      void listen(port, current.closing.signal);
+    apply(next: NetworkState, ownId: string): void {
+      networkState = next;
+      nodeId = ownId;
+      refresh();
     },
-    async close() {
+    /** Must be called when the upstreams have changed. */
+    refresh,
+    /** With an old table, a new container would get the names of the one that had its address before. */
+    requireCurrent(): void {
+      if (failure !== null) throw failure;
+    },
+    serve: async (port: number): Promise<void> => (isClosed ? undefined : owner.serve(port)),
+    /** The server goes on answering. */
+    close(): Promise<void> {
       isClosed = true;
-      current?.closing.abort();
-      await replaceServer(null);
+      retry.close();
+      return owner.close();
     },
   };
 }

@@ -3,7 +3,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { createContainerResolvers } from '../../../agent/network/container-resolvers.ts';
+import {
+  type ContainerResolvers,
+  createContainerResolvers,
+} from '../../../agent/network/container-resolvers.ts';
 import type { Task } from '../../../lib/domain/objects.ts';
 import type { Clock } from '../../../lib/seams.ts';
 import { sampleTask } from '../swarm/worker/sample-task.ts';
@@ -14,6 +17,11 @@ const at = (...addresses: readonly string[]) => addresses.map((address) => ({ ad
 function task(address: string, dns: readonly string[], changes: Partial<Task> = {}): Task {
   const base = sampleTask({ attachments: [{ networkId: 'n', address, aliases: [] }], ...changes });
   return { ...base, spec: { ...base.spec, container: { ...base.spec.container, dns } } };
+}
+
+function serversOf(resolvers: ContainerResolvers, client: string) {
+  const { ofClients, ofNode } = resolvers.upstreams();
+  return ofClients.get(client) ?? ofNode;
 }
 
 describe('the DNS servers for containers', () => {
@@ -49,13 +57,13 @@ describe('the DNS servers for containers', () => {
     resolvers.setTasks([task('10.0.0.2', ['192.0.2.53', OWN]), task('10.0.0.3', [])]);
     const attachments = ['10.0.0.4', '10.0.0.5'].map((address) => ({ networkId: 'n', address, aliases: [] }));
     resolvers.setContainers([{ attachments, dns: ['127.0.0.11', '2001:db8::53'] }]);
-    assert.deepEqual(resolvers.of('10.0.0.2'), at('192.0.2.53'));
-    assert.deepEqual(resolvers.of('10.0.0.3'), at('192.0.2.1'));
-    assert.deepEqual(resolvers.of('10.0.0.5'), at('2001:db8::53'));
+    assert.deepEqual(serversOf(resolvers, '10.0.0.2'), at('192.0.2.53'));
+    assert.deepEqual(serversOf(resolvers, '10.0.0.3'), at('192.0.2.1'));
+    assert.deepEqual(serversOf(resolvers, '10.0.0.5'), at('2001:db8::53'));
     resolvers.setTasks([]);
     resolvers.setContainers([]);
-    assert.deepEqual(resolvers.of('10.0.0.2'), at('192.0.2.1'));
-    assert.deepEqual(resolvers.of('10.0.0.5'), at('192.0.2.1'));
+    assert.deepEqual(serversOf(resolvers, '10.0.0.2'), at('192.0.2.1'));
+    assert.deepEqual(serversOf(resolvers, '10.0.0.5'), at('192.0.2.1'));
     resolvers.close();
   });
 
@@ -64,7 +72,7 @@ describe('the DNS servers for containers', () => {
     const ended = task('10.0.0.2', ['192.0.2.53'], { desiredState: 'SHUTDOWN' });
     const state = { ...ended, status: { ...ended.status, state: 'FAILED' as const } };
     resolvers.setTasks([task('10.0.0.2', []), state]);
-    assert.deepEqual(resolvers.of('10.0.0.2'), at('192.0.2.1'));
+    assert.deepEqual(serversOf(resolvers, '10.0.0.2'), at('192.0.2.1'));
     resolvers.close();
   });
 
@@ -73,7 +81,7 @@ describe('the DNS servers for containers', () => {
     const first = tick;
     first();
     while (tick === first) await new Promise((resolve) => setTimeout(resolve, 5));
-    assert.deepEqual(resolvers.of('10.0.0.9'), at('192.0.2.9'));
+    assert.deepEqual(serversOf(resolvers, '10.0.0.9'), at('192.0.2.9'));
     assert.equal(resolvers.hostResolvConf(), 'nameserver 192.0.2.9\n');
     resolvers.close();
   });

@@ -25,6 +25,13 @@ describe('tasks of 0.4.0 beside Tailscale, with a dead socket of Docker', { skip
       const rules = await shell(cluster, 'h2', 'ip rule');
       return rules.match(/^\d+(?=:.* proto 83)/gm)?.join(' ') === wanted ? '' : rules;
     });
+  const awaitNamesFrom = (isOwnProcess: boolean) =>
+    eventually('the name server of the installed version answers', async () => {
+      const sockets = await shell(cluster, 'h2', 'ss -Hulnp src 169.254.1.1');
+      if (sockets.includes('skep-dns') !== isOwnProcess) return `sockets: ${sockets}`;
+      const { stdout } = await skep(cluster, 'h1', 'exec', 'far.1', 'nslookup', '-type=a', 'near.');
+      return /^Name:/m.test(stdout) ? '' : `answer: ${stdout}`;
+    });
 
   before(async () => {
     earlier = await buildRelease(FOURTH_RELEASE);
@@ -51,11 +58,13 @@ describe('tasks of 0.4.0 beside Tailscale, with a dead socket of Docker', { skip
     await awaitRules('5190 5191 5192 5193');
     await eventually('all ways to the task work', () => brokenWays(cluster));
     for (const container of await containersOn(cluster, 'h2')) await awaitApi(container);
+    await awaitNamesFrom(true);
     assert.deepEqual(await containersOf(cluster), containers);
   });
 
-  it('get the rules of 0.4.0 back with a downgrade', async () => {
+  it('get the rules and the name server of 0.4.0 back with a downgrade', async () => {
     await cluster.install('h2', earlier);
     await awaitRules('5300 5301 5302');
+    await awaitNamesFrom(false);
   });
 });

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { cacheTimeMs } from '../../../agent/network/dns/core/answer-cache.ts';
-import { isResponseTo, readQuery, readResponse, uint16 } from '../../../agent/network/dns/core/message.ts';
-import { createNetworkStateIndexer } from '../../../agent/network/dns/core/name-index.ts';
-import { createQueryHandler } from '../../../agent/network/dns/dns-server.ts';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
 import type { NetworkState } from '../../../lib/domain/assignment.ts';
+import { startTestServer } from '../../agent/network/dns/test-server.ts';
 import type { FuzzTarget } from '../target.ts';
 
-const CLIENT = '10.1.0.11';
+const CLIENT = '127.1.0.11';
 const HEADER_BYTES = 12;
+const MAX_DATAGRAM_BYTES = 60_000;
 const MAX_UDP_BYTES = 1_232;
 
 const NETWORK_STATE: NetworkState = {
@@ -17,7 +17,7 @@ const NETWORK_STATE: NetworkState = {
       kind: 'network',
       id: 'n',
       name: 'a_net',
-      subnet: '10.1.0.0/24',
+      subnet: '127.1.0.0/24',
       subnet6: 'fd00:1::/64',
       internal: true,
       ingress: false,
@@ -34,7 +34,7 @@ const NETWORK_STATE: NetworkState = {
     attachments: [
       {
         networkId: 'n',
-        address: `10.1.0.${11 + place}`,
+        address: `127.1.0.${11 + place}`,
         address6: `fd00:1::a01:${(11 + place).toString(16)}`,
         aliases: ['www'],
       },
@@ -61,17 +61,33 @@ function response(records: number): Uint8Array {
   return bytes;
 }
 
-const handle = createQueryHandler({
-  index: () => INDEX,
-  resolvers: () => [],
-  log: () => {},
-  clock: { nowMs: () => 0, schedule: () => () => {} },
-});
-const INDEX = createNetworkStateIndexer()(NETWORK_STATE);
+/** Starts the server with a resolver that gives the flags, counts and records of `reply` to every question. */
+async function openServers() {
+  const resolver = createSocket('udp4').bind(0, '127.0.0.1');
+  await once(resolver, 'listening');
+  const server = await startTestServer(NETWORK_STATE, [resolver.address()]);
+  const servers = { resolver, server, reply: Buffer.alloc(0), runs: 0 };
+  resolver.on('message', (asked, { port, address }) => {
+    const { reply } = servers;
+    const records = reply.subarray(query('web', 1).length);
+    const parts = [
+      asked.subarray(0, 2),
+      reply.subarray(2, HEADER_BYTES),
+      asked.subarray(HEADER_BYTES),
+      records,
+    ];
+    // A refusal follows, so that the server does not wait if it ignores the reply.
+    resolver.send(Buffer.concat(parts), port, address);
+    resolver.send(asked.fill(0x85, 2, 4), port, address);
+  });
+  return servers;
+}
+
+let servers: Awaited<ReturnType<typeof openServers>> | undefined;
 
 /**
- * Parses DNS messages as a query of a task and as a response of a resolver. A query must get a valid response with the same
- * ID that fits into one datagram, or none.
+ * Sends messages to the name server with sanitizers, as the query of a task or as the response of a resolver. A query
+ * must get a response with its ID and question that fits into one datagram, and other messages none.
  */
 export const dnsTarget: FuzzTarget = {
   name: 'dns',
@@ -80,7 +96,7 @@ export const dnsTarget: FuzzTarget = {
     query('web', 28, EDNS),
     query('web', 255, EDNS),
     query('tasks.web.a_net', 1, EDNS),
-    query('11.0.1.10.in-addr.arpa', 12),
+    query('11.0.1.127.in-addr.arpa', 12),
     query('example.org', 1),
     query('', 2),
     response(1),
@@ -99,26 +115,35 @@ export const dnsTarget: FuzzTarget = {
     '\0\x06',
     '\0\0',
   ],
-  run: async (input) => {
-    const facts = readResponse(input);
-    assert.ok(cacheTimeMs(input) >= 0 && cacheTimeMs(input) <= 30_000);
-    const kind =
-      facts === null
-        ? 'no response'
-        : `${facts.code} ${facts.isTruncated} ${Math.min(facts.answers, 3)} ${facts.negativeTtl !== null}`;
-    const answer = await handle(input, CLIENT, 'udp');
-    if (answer === null) return `no answer; ${kind}`;
-    assert.ok(answer.length <= MAX_UDP_BYTES, `${answer.length} bytes`);
-    assert.equal(uint16(answer, 0), uint16(input, 0));
-    const question = readQuery(input);
-    assert.notEqual(question, 'not-a-question');
-    if (typeof question === 'string') {
-      assert.equal(answer.length, HEADER_BYTES);
-      return question;
+  run: async (bytes) => {
+    servers ??= await openServers();
+    const { server } = servers;
+    const input = Buffer.from(bytes.subarray(0, MAX_DATAGRAM_BYTES));
+    const ask = (...request: Parameters<typeof server.ask>) =>
+      server.ask(...request).catch(async (cause: unknown) => {
+        throw new Error(await Promise.race([server.running().ended, 'no response']), { cause });
+      });
+    const resultOf = (answer: Buffer) =>
+      `${answer.readUInt16BE(2) & 0x60f} ${Math.min(answer.readUInt16BE(6), 3)}`;
+    if (input.length < HEADER_BYTES || input.readUInt8(2) >= 0x80) {
+      assert.equal((await ask(input, 'tcp', CLIENT)).length, 0);
+      servers.reply = input;
+      const outside = query(`n${servers.runs++}.example`, 1);
+      // The second response may come from the cache.
+      return `forwarded ${resultOf(await ask(outside))} ${resultOf(await ask(outside))}`;
     }
-    const parsed = readResponse(answer);
-    assert.ok(parsed !== null, 'the answer cannot be read');
-    assert.ok(isResponseTo(answer, question, question.id), 'the answer belongs to another query');
-    return `${parsed.code} ${parsed.isTruncated} ${Math.min(parsed.answers, 3)} ${question.edns?.version} ${question.type > 255}`;
+    const answer = await ask(input, 'udp', CLIENT);
+    assert.ok(answer.length <= MAX_UDP_BYTES, `${answer.length} bytes`);
+    assert.equal(answer.readUInt16BE(0), input.readUInt16BE(0));
+    if (answer.length === HEADER_BYTES) return 'malformed';
+    const questionOf = (message: Buffer) =>
+      message.subarray(HEADER_BYTES, message.indexOf(0, HEADER_BYTES) + 5);
+    assert.deepEqual(questionOf(answer), questionOf(input));
+    return resultOf(answer);
+  },
+  close: async () => {
+    servers?.resolver.close();
+    await servers?.server.close();
+    servers = undefined;
   },
 };

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { answerQuestion } from '../../../agent/network/dns/core/answers.ts';
-import { TYPE_A, TYPE_PTR } from '../../../agent/network/dns/core/message.ts';
+import { networksOf, recordsOfName } from '../../../agent/network/dns/core/answers.ts';
 import { createNetworkStateIndexer } from '../../../agent/network/dns/core/name-index.ts';
 import type { Service, Task, TaskState } from '../../../lib/domain/objects.ts';
 import { networkItems } from '../../../manager/dispatcher/core/assignment-set.ts';
@@ -44,13 +43,9 @@ function namesOf(hostname: string, rows: readonly Row[], replicas = 3, mode: 'vi
     backends: items.filter((item) => item.kind === 'backend'),
   });
   return (name: string | number) => {
-    const question =
-      typeof name === 'string'
-        ? { name, type: TYPE_A }
-        : { name: `${name}.0.1.10.in-addr.arpa`, type: TYPE_PTR };
-    const answer = answerQuestion(index, { ...question, client: '10.1.0.1', rotation: 0 });
-    if (answer.kind !== 'records') return answer.kind;
-    return answer.records.map((one) => (one.type === 'PTR' ? one.target : Number(one.address.split('.')[3])));
+    const asked = typeof name === 'string' ? name : `${name}.0.1.10.in-addr.arpa`;
+    const answer = recordsOfName(index, networksOf(index, '10.1.0.1'), asked);
+    return answer?.records.map(({ type, data }) => (type === 'PTR' ? data : Number(data.split('.')[3])));
   };
 }
 
@@ -127,5 +122,5 @@ it('all-tasks lists the tasks that have been started, ready or not', () => {
     [3, 'READY', 'READY'],
   ]);
   for (const name of ['db', 'a_db', 'db.a_back']) assert.deepEqual(ask(`all-tasks.${name}`), [1, 2, 3]);
-  assert.equal(ask('all-tasks.a_other'), 'no-such-name');
+  assert.equal(ask('all-tasks.a_other'), undefined);
 });

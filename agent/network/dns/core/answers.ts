@@ -1,7 +1,6 @@
 import { type BackendItem, type BalancerItem, PRESENCES } from '../../../../lib/domain/assignment.ts';
 import { isCutOff } from '../../../../lib/ingress/cut-off.ts';
 import { formatAddress, formatAddress6, parseAddress } from '../../../../lib/network/ip-address.ts';
-import { TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_PTR } from './message.ts';
 import { aliasKey, type IndexedNetwork, type NetworkStateIndex, networkOfAddress } from './name-index.ts';
 
 /** A VIP outlives its tasks, but the address of a task may be gone a second later. */
@@ -11,32 +10,22 @@ export const TASK_TTL_SECONDS = 1;
 type TaskFilter = (task: BackendItem) => boolean;
 
 /** The labels that list tasks, if the name of a service follows. */
-const TASK_LISTS: ReadonlyMap<string, TaskFilter> = new Map([
+export const TASK_LISTS: ReadonlyMap<string, TaskFilter> = new Map([
   ['tasks', isReady],
   ['all-tasks', mayRun],
 ]);
 
-export type AnswerRecord =
-  | {
-      readonly type: 'A' | 'AAAA';
-      readonly ttl: number;
-      readonly address: string;
-    }
-  | { readonly type: 'PTR'; readonly ttl: number; readonly target: string };
+export interface AnswerRecord {
+  readonly type: 'A' | 'AAAA' | 'PTR';
+  readonly ttl: number;
+  readonly data: string;
+}
 
-/** The answer to a question. An empty list of records means that the name exists, but has no record of that type. */
-export type Answer =
-  | { readonly kind: 'records'; readonly records: readonly AnswerRecord[] }
-  | { readonly kind: 'no-such-name' }
-  | { readonly kind: 'forward' };
-
-export interface DnsQuestion {
-  readonly name: string;
-  readonly type: number;
-  /** The IPv4 address of the client. It can resolve the names of its own networks. */
-  readonly client: string;
-  /** Rotates lists of tasks, to spread the load of clients that always use the first address. */
-  readonly rotation: number;
+interface Answer {
+  /** A name can exist without records. */
+  readonly records: readonly AnswerRecord[];
+  /** Lists of tasks rotate, to spread the load of clients that always use the first address. */
+  readonly rotates: boolean;
 }
 
 /** The names that one client can resolve. */
@@ -44,8 +33,6 @@ interface Scope {
   readonly index: NetworkStateIndex;
   /** The client's networks in the order of its attachments, except the ingress network, which has no names. */
   readonly networks: readonly IndexedNetwork[];
-  readonly client: string;
-  readonly rotation: number;
   /** The name as the client spelled it. */
   readonly asked: string;
 }
@@ -58,60 +45,54 @@ interface NamedAddress {
 interface NamedAddresses {
   readonly addresses: readonly NamedAddress[];
   readonly ttl: number;
+  readonly rotates?: boolean;
 }
 
 /**
- * Answers a question from the network state. Names are case-insensitive and may end with `.<network>`. A name can be:
+ * Resolves a name for the clients on these networks; null if it is unknown. Names are case-insensitive and may end with
+ * `.<network>`. A name can be:
  * - a service or an alias, which resolves to the VIP, or to the ready tasks if there is no VIP;
  * - `tasks.` or `all-tasks.` followed by a service or an alias;
  * - the name, host name, ID or short ID of a task or container.
- * Other names are forwarded, unless they cannot exist outside the cluster or the client has only internal networks.
  */
-export function answerQuestion(index: NetworkStateIndex, question: DnsQuestion): Answer {
-  const attached = networksOf(index, question.client);
-  const networks = attached.filter(({ item }) => !item.ingress);
-  const { client, rotation } = question;
-  const scope = { index, networks, client, rotation, asked: question.name };
-  const name = question.name.toLowerCase();
-  const answer = answerWithin(scope, name, question.type);
-  return answer.kind === 'forward' && isIsolated(index, question.client, attached)
-    ? { kind: 'no-such-name' }
-    : answer;
-}
-
-function answerWithin(scope: Scope, name: string, type: number): Answer {
+export function recordsOfName(
+  index: NetworkStateIndex,
+  networks: readonly IndexedNetwork[],
+  asked: string,
+): Answer | null {
+  const scope = { index, networks, asked };
+  const name = asked.toLowerCase();
   const address = addressOfReverseName(name);
-  if (address !== null) return answerReverse(scope, address, type);
-  const linked = linkedAddresses(scope, name);
-  if (linked !== null) return { kind: 'records', records: recordsOf(linked, type) };
-  if (scope.networks.length === 0) return { kind: 'forward' };
+  if (address !== null) {
+    const data = nameOfAddress(scope, address);
+    return data === null ? null : { records: [{ type: 'PTR', ttl: TASK_TTL_SECONDS, data }], rotates: false };
+  }
   const found = addressesOfName(scope, name) ?? scopedAddresses(scope, name);
-  if (found !== null) return { kind: 'records', records: recordsOf(found, type) };
-  return isClusterName(scope, name) ? { kind: 'no-such-name' } : { kind: 'forward' };
+  return found && { records: recordsOf(found), rotates: found.rotates ?? false };
 }
 
-/** Resolves a `--link` alias: a name that one container uses for another container in a shared network. */
-function linkedAddresses({ index, client }: Scope, name: string): NamedAddresses | null {
-  for (const owner of index.owners.get(client) ?? []) {
-    if (owner.kind !== 'backend') continue;
-    const linked = linkTargets(owner, name).flatMap((target) => index.backends.get(target) ?? []);
+/** Resolves the aliases of `--link NAME:ALIAS`: names that one container uses for others in a shared network. */
+export function linkedRecords(
+  index: NetworkStateIndex,
+  owner: BackendItem,
+): ReadonlyMap<string, readonly AnswerRecord[]> {
+  const pairs = (owner.links ?? []).map((link) => link.toLowerCase().split(':'));
+  const records = new Map<string, readonly AnswerRecord[]>();
+  for (const [, alias = ''] of pairs) {
+    const linked = pairs
+      .filter((pair) => pair[1] === alias)
+      .flatMap(([name = '']) => index.backends.get(name) ?? []);
     const candidates = linked.flatMap(({ attachments }) => attachments);
     const addresses = owner.attachments.flatMap((attachment) =>
       candidates.filter(({ networkId }) => networkId === attachment.networkId),
     );
-    if (addresses.length > 0) return { addresses, ttl: TASK_TTL_SECONDS };
+    if (addresses.length > 0) records.set(alias, recordsOf({ addresses, ttl: TASK_TTL_SECONDS }));
   }
-  return null;
-}
-
-/** Returns the containers that a container has linked under this alias. Its links have the form `NAME:ALIAS`. */
-function linkTargets({ links = [] }: BackendItem, alias: string): readonly string[] {
-  const pairs = links.map((link) => link.toLowerCase().split(':'));
-  return pairs.filter((pair) => pair[1] === alias).map(([target = '']) => target);
+  return records;
 }
 
 /** Returns the networks of the task with this address. */
-function networksOf(index: NetworkStateIndex, client: string): readonly IndexedNetwork[] {
+export function networksOf(index: NetworkStateIndex, client: string): readonly IndexedNetwork[] {
   for (const owner of index.owners.get(client) ?? []) {
     if (owner.kind !== 'backend') continue;
     return owner.attachments.flatMap(({ networkId }) => index.networks.get(networkId) ?? []);
@@ -123,7 +104,11 @@ function networksOf(index: NetworkStateIndex, client: string): readonly IndexedN
  * Reports whether the client has only internal networks. Its questions are not forwarded, because it could send data
  * out with them. A task whose attachments are not in the network state yet is judged by its address.
  */
-function isIsolated(index: NetworkStateIndex, client: string, attached: readonly IndexedNetwork[]): boolean {
+export function isIsolated(
+  index: NetworkStateIndex,
+  client: string,
+  attached: readonly IndexedNetwork[],
+): boolean {
   if (attached.length === 0) return networkOfAddress(index, client)?.item.internal ?? false;
   const networks = attached.map(({ item }) => item);
   const task = index.owners.get(client)?.find((owner) => owner.kind === 'backend');
@@ -131,26 +116,11 @@ function isIsolated(index: NetworkStateIndex, client: string, attached: readonly
   return networks.every(({ internal }) => internal) || isCutOff(balancer, networks);
 }
 
-/**
- * Reports whether a name cannot exist outside the cluster: it is `tasks.<service>` or ends with one of the client's
- * networks, and its last label contains `_`. Names in a stack contain `_`, and top-level domains never do. A network
- * name without `_`, such as `dev`, could also be a domain.
- */
-function isClusterName(scope: Scope, name: string): boolean {
-  const last = name.slice(name.lastIndexOf('.') + 1);
-  if (!last.includes('_') || last.length === name.length) return false;
-  return (
-    TASK_LISTS.has(name.slice(0, -last.length - 1)) || scope.networks.some((network) => network.name === last)
-  );
-}
-
-function recordsOf(found: NamedAddresses, type: number): readonly AnswerRecord[] {
-  const { ttl } = found;
+function recordsOf({ addresses, ttl }: NamedAddresses): readonly AnswerRecord[] {
   const records: AnswerRecord[] = [];
-  for (const { address, address6 } of found.addresses) {
-    if (type === TYPE_A || type === TYPE_ANY) records.push({ type: 'A', ttl, address });
-    if (address6 === undefined) continue;
-    if (type === TYPE_AAAA || type === TYPE_ANY) records.push({ type: 'AAAA', ttl, address: address6 });
+  for (const { address, address6 } of addresses) {
+    records.push({ type: 'A', ttl, data: address });
+    if (address6 !== undefined) records.push({ type: 'AAAA', ttl, data: address6 });
   }
   return records;
 }
@@ -194,6 +164,7 @@ function tasksOfName(scope: Scope, name: string, isListed: TaskFilter): NamedAdd
     return {
       addresses: services.flatMap((id) => listedTasks(networkScope, id, isListed).addresses),
       ttl: TASK_TTL_SECONDS,
+      rotates: true,
     };
   }
   return null;
@@ -242,8 +213,7 @@ function listedTasks(scope: Scope, serviceId: string, isListed: TaskFilter): Nam
 
 function taskAddresses(scope: Scope, backends: readonly BackendItem[]): NamedAddresses {
   const addresses = backends.flatMap(({ attachments }) => inClientNetworks(scope, attachments));
-  const start = addresses.length === 0 ? 0 : scope.rotation % addresses.length;
-  return { addresses: [...addresses.slice(start), ...addresses.slice(0, start)], ttl: TASK_TTL_SECONDS };
+  return { addresses, ttl: TASK_TTL_SECONDS, rotates: true };
 }
 
 /** An alias of a task resolves to its whole service; any other alias resolves to a single container. */
@@ -265,6 +235,7 @@ function aliasAddresses(scope: Scope, name: string): NamedAddresses | null {
     return {
       addresses: found.flatMap(({ addresses }) => addresses),
       ttl: Math.min(VIP_TTL_SECONDS, ...found.map(({ ttl }) => ttl)),
+      rotates: found.some(({ rotates }) => rotates),
     };
   }
   return null;
@@ -276,16 +247,6 @@ function inClientNetworks<T extends { readonly networkId: string }>(
   candidates: readonly T[],
 ): readonly T[] {
   return scope.networks.flatMap(({ item }) => candidates.filter(({ networkId }) => networkId === item.id));
-}
-
-/** Answers a reverse lookup. An address without a name is forwarded only if it is outside all known networks. */
-function answerReverse(scope: Scope, address: string, type: number): Answer {
-  const target = nameOfAddress(scope, address);
-  if (target === null) {
-    return networkOfAddress(scope.index, address) === null ? { kind: 'forward' } : { kind: 'no-such-name' };
-  }
-  if (type !== TYPE_PTR && type !== TYPE_ANY) return { kind: 'records', records: [] };
-  return { kind: 'records', records: [{ type: 'PTR', ttl: TASK_TTL_SECONDS, target }] };
 }
 
 function nameOfAddress(scope: Scope, address: string): string | null {

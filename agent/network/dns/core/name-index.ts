@@ -159,7 +159,7 @@ function removeAliasService(aliases: Map<string, Map<string, number>>, key: stri
   if (services?.size === 0) aliases.delete(key);
 }
 
-function namesOf(item: BackendItem): ReadonlySet<string> {
+export function namesOf(item: BackendItem): ReadonlySet<string> {
   const id = item.id.toLowerCase();
   return new Set([item.taskName.toLowerCase(), id, shortId(id)]);
 }

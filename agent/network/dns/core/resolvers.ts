@@ -6,6 +6,13 @@ export interface Resolver {
   readonly port: number;
 }
 
+/** The resolvers for names outside the cluster. */
+export interface Upstreams {
+  readonly ofNode: readonly Resolver[];
+  /** Those of `--dns`, by the IPv4 addresses of the containers. */
+  readonly ofClients: ReadonlyMap<string, readonly Resolver[]>;
+}
+
 /** The C library uses only the first three name servers (resolv.conf(5)). */
 const MAX_RESOLVERS = 3;
 
@@ -41,43 +48,4 @@ function isAddress(text: string): boolean {
   const [address = '', ...zone] = text.split('%');
   if (parseAddress6(address) !== undefined) return zone.length <= 1;
   return zone.length === 0 && parseAddress(address) !== undefined;
-}
-
-/** A resolver that did not answer is tried last for this long. */
-export const AVOIDED_MS = 30_000;
-/** The maximum number of avoided resolvers. A node has at most three, but tasks can configure their own. */
-const MAX_REMEMBERED = 256;
-
-/** Maps a `resolverKey` to the time until which that resolver is tried last. */
-export type Avoided = ReadonlyMap<string, number>;
-
-export function resolverKey({ address, port }: Resolver): string {
-  return `${address} ${port}`;
-}
-
-/** Returns the resolvers as configured, except that recently silent ones come last. */
-export function orderResolvers(
-  resolvers: readonly Resolver[],
-  avoided: Avoided,
-  nowMs: number,
-): readonly Resolver[] {
-  const isAvoided = (resolver: Resolver) => (avoided.get(resolverKey(resolver)) ?? 0) > nowMs;
-  return [...resolvers.filter((resolver) => !isAvoided(resolver)), ...resolvers.filter(isAvoided)];
-}
-
-/** Returns the resolvers to avoid after `resolver` has answered a query or not. */
-export function afterAttempt(
-  avoided: Avoided,
-  resolver: Resolver,
-  hasAnswered: boolean,
-  nowMs: number,
-): Avoided {
-  const key = resolverKey(resolver);
-  if (hasAnswered && !avoided.has(key)) return avoided;
-  const next = new Map(avoided);
-  next.delete(key);
-  if (!hasAnswered) next.set(key, nowMs + AVOIDED_MS);
-  const oldest = next.keys().next();
-  if (next.size > MAX_REMEMBERED && !oldest.done) next.delete(oldest.value);
-  return next;
 }

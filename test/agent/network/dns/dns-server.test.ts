@@ -6,14 +6,12 @@ import type { AddressInfo } from 'node:net';
 import { connect, createServer } from 'node:net';
 import { after, before, describe, it } from 'node:test';
 import { decode, encode } from 'dns-packet';
-import type { DnsServer } from '../../../../agent/network/dns/dns-server.ts';
-import { createDnsServer } from '../../../../agent/network/dns/dns-server.ts';
-import type { NetworkState } from '../../../../lib/domain/assignment.ts';
-import { systemClock } from '../../../../platform/system-clock.ts';
 import { ip6Of, networkState, withMoreOfDb } from './network-state.ts';
+import { startTestServer, type TestServer } from './test-server.ts';
 
 const SHOP = '127.0.0.21';
 const STRANGER = '127.0.0.22';
+const STATE = networkState({ shop: SHOP, stranger: STRANGER });
 const DIG = '/usr/bin/dig';
 
 /** Starts an external name server that knows all names below example.org, and records its queries. */
@@ -35,7 +33,6 @@ async function createUpstream(): Promise<{ port: number; queries: string[]; clos
   };
   const udp = createSocket('udp4');
   udp.on('message', (query, from) => {
-    if (decode(query).questions?.[0]?.name === 'silent.example.org') return;
     udp.send(answer(query, 'udp'), from.port, from.address);
   });
   await new Promise<void>((resolve) => udp.bind(0, '127.0.0.1', resolve));
@@ -67,36 +64,15 @@ async function unusedPort(): Promise<number> {
 
 describe('the name server', { skip: existsSync(DIG) ? false : `needs ${DIG}` }, () => {
   let upstream: Awaited<ReturnType<typeof createUpstream>>;
-  let server: DnsServer;
+  let server: TestServer;
   let port: number;
-  let current: NetworkState;
-  let kernelReady: Promise<void> = Promise.resolve();
 
   before(async () => {
-    current = networkState({ shop: SHOP, stranger: STRANGER });
     upstream = await createUpstream();
     // The first resolver is down, so the server must use the second one.
     const resolvers = [await unusedPort(), upstream.port].map((port) => ({ address: '127.0.0.1', port }));
-    const create = () =>
-      createDnsServer({
-        clock: systemClock,
-        address: '127.0.0.1',
-        port: 0,
-        networkState: () => current,
-        routesApplied: () => kernelReady,
-        resolvers: () => resolvers,
-        log: () => {},
-      });
-    // The kernel chooses a free UDP port, whose number another test may have for TCP.
-    for (let attempt = 1; port === undefined; attempt++) {
-      server = create();
-      try {
-        port = await server.listen();
-      } catch (thrown) {
-        if (attempt === 5) throw thrown;
-        await server.close();
-      }
-    }
+    server = await startTestServer(STATE, resolvers);
+    port = server.port;
   });
 
   after(async () => {
@@ -122,19 +98,13 @@ describe('the name server', { skip: existsSync(DIG) ? false : `needs ${DIG}` }, 
     assert.match(await dig('-b', STRANGER, 'web'), /status: NXDOMAIN/);
   });
 
-  it('answers with new addresses after the kernel can reach them, without a delay for external names', async () => {
-    let finishKernel = (): void => {};
-    kernelReady = new Promise((resolve) => {
-      finishKernel = resolve;
-    });
-    const events: string[] = [];
-    const own = short(SHOP, 'web').then((answer) => events.push(...answer));
-    await dig('-b', SHOP, 'www.example.org');
-    events.push('kernel');
-    finishKernel();
-    await own;
-    kernelReady = Promise.resolve();
-    assert.deepEqual(events, ['kernel', '10.1.0.2']);
+  it('waits for the routes of a change, but not forever', async () => {
+    const change = server.write(STATE);
+    // Load can only make the wait longer.
+    const startedAtMs = performance.now();
+    assert.deepEqual(await short(SHOP, 'web'), ['10.1.0.2']);
+    assert.ok(performance.now() - startedAtMs > 200);
+    server.markRouted(change);
   });
 
   it('answers reverse lookups', async () => {
@@ -157,9 +127,9 @@ describe('the name server', { skip: existsSync(DIG) ? false : `needs ${DIG}` }, 
 
   it('denies external names to a task that has only internal networks', async () => {
     const queries = upstream.queries.length;
-    current = networkState({ shop: '10.1.0.21', stranger: STRANGER, vault: SHOP });
+    server.set(networkState({ shop: '10.1.0.21', stranger: STRANGER, vault: SHOP }));
     assert.match(await dig('-b', SHOP, 'www.example.org'), /status: NXDOMAIN/);
-    current = networkState({ shop: SHOP, stranger: STRANGER });
+    server.set(STATE);
     assert.equal(upstream.queries.length, queries);
   });
 
@@ -173,10 +143,9 @@ describe('the name server', { skip: existsSync(DIG) ? false : `needs ${DIG}` }, 
   });
 
   it('uses a new network state immediately', async () => {
-    const before = current;
-    current = { ...current, backends: current.backends.filter(({ id }) => id !== 'd1') };
+    server.set({ ...STATE, backends: STATE.backends.filter(({ id }) => id !== 'd1') });
     assert.deepEqual(await short(SHOP, 'db'), ['10.2.0.12']);
-    current = before;
+    server.set(STATE);
   });
 
   it('forwards external names to the next resolver if one is down, and caches the response', async () => {
@@ -192,16 +161,11 @@ describe('the name server', { skip: existsSync(DIG) ? false : `needs ${DIG}` }, 
   });
 
   it('truncates a long response over plain UDP, and sends all of it over TCP', async () => {
-    const before = current;
-    current = withMoreOfDb(current, 200);
+    server.set(withMoreOfDb(STATE, 200));
     const plain = await dig('-b', SHOP, '+noedns', '+ignore', 'db');
     assert.match(plain, /flags: qr aa tc/);
     assert.equal((await short(SHOP, 'db')).length, 202);
-    current = before;
-  });
-
-  it('answers SERVFAIL if no resolver responds in time', async () => {
-    assert.match(await dig('-b', SHOP, 'silent.example.org'), /status: SERVFAIL/);
+    server.set(STATE);
   });
 
   it('answers a malformed query with FORMERR, and ignores other packets', async () => {

@@ -2,15 +2,13 @@ import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
 import { after, describe, it } from 'node:test';
-import { decode, encode } from 'dns-packet';
-import { type Query, readQuery } from '../../../../agent/network/dns/core/message.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Answer, decode, encode, type Packet } from 'dns-packet';
 import type { Resolver } from '../../../../agent/network/dns/core/resolvers.ts';
-import { createForwarder } from '../../../../agent/network/dns/dns-server.ts';
-import { systemClock } from '../../../../platform/system-clock.ts';
-import { createManualClock } from '../../../manager/dispatcher/cluster-fixture.ts';
+import { networkState } from './network-state.ts';
+import { framed, startTestServer } from './test-server.ts';
 
-/** Short times for a fast test. The total is much longer than one step. */
-const TIMING = { stepMs: 60, totalMs: 600 };
+const STATE = networkState({ shop: '10.1.0.21', stranger: '10.3.0.21' });
 const SERVER_FAILURE = 2;
 
 interface Upstream extends Resolver {
@@ -20,10 +18,8 @@ interface Upstream extends Resolver {
 /** The responses to a query, with their delays. */
 type Reply = (query: Buffer) => readonly { readonly bytes: Uint8Array; readonly delayMs?: number }[];
 
-const closing: (() => void)[] = [];
-after(() => {
-  for (const close of closing) close();
-});
+const closing: (() => unknown)[] = [];
+after(() => Promise.all(closing.map((close) => close())));
 
 async function upstream(reply: Reply, address = '127.0.0.1'): Promise<Upstream> {
   const queries: Buffer[] = [];
@@ -55,7 +51,7 @@ function answer(
     id: more.id ?? packet.id ?? 0,
     flags: more.flags ?? 0,
     questions: [{ type: 'A', name }],
-    answers: [{ type: 'A', class: 'IN', name, ttl: 60, data }],
+    answers: [{ type: 'A', class: 'IN', name, ttl: 0, data }],
   });
 }
 
@@ -64,13 +60,21 @@ const answering =
   (query) => [{ bytes: answer(query, data), delayMs }];
 const SILENT: Reply = () => [];
 
-function question(name = 'Www.Example.org'): Query {
-  const query = readQuery(encode({ type: 'query', id: 4_711, questions: [{ type: 'A', name }] }));
-  assert.ok(typeof query !== 'string');
-  return query;
+function question(name = 'Www.Example.org', more: Packet = {}): Buffer {
+  return encode({ type: 'query', id: 4_711, questions: [{ type: 'A', name }], ...more });
 }
 
-const forwarder = () => createForwarder(systemClock, TIMING);
+function forwarder() {
+  const starting = startTestServer(STATE);
+  closing.push(async () => (await starting).close());
+  return {
+    async ask(query: Buffer, transport: 'udp' | 'tcp', resolvers: readonly Resolver[]) {
+      const server = await starting;
+      server.set(STATE, resolvers);
+      return server.ask(query, transport);
+    },
+  };
+}
 
 async function addressFrom(response: Promise<Uint8Array>): Promise<string> {
   const packet = decode(Buffer.from(await response));
@@ -81,16 +85,15 @@ async function addressFrom(response: Promise<Uint8Array>): Promise<string> {
 
 describe('forwarded DNS queries', () => {
   it('go to the next resolver if the first does not respond, and then start with that one', async () => {
-    const [silent, good] = [await upstream(SILENT), await upstream(answering('192.0.2.1'))];
-    const time = createManualClock();
-    const { ask } = createForwarder(time.clock, TIMING);
+    const silent = await upstream((query) =>
+      query.includes('later') ? answering('192.0.2.66', 500)(query) : [],
+    );
+    const good = await upstream(answering('192.0.2.1'));
+    const { ask } = forwarder();
     const response = ask(question(), 'udp', [silent, good]);
-    await time.advance(TIMING.stepMs);
     assert.equal(await addressFrom(response), '192.0.2.1');
-    assert.equal(silent.queries.length, 1);
-    assert.equal(await addressFrom(ask(question(), 'udp', [silent, good])), '192.0.2.1');
-    assert.equal(silent.queries.length, 1);
-    assert.equal(good.queries.length, 2);
+    assert.ok(silent.queries.length > 0);
+    assert.equal(await addressFrom(ask(question('later.example'), 'udp', [silent, good])), '192.0.2.1');
   });
 
   it('are repeated to the only resolver, because a datagram can be lost', async () => {
@@ -100,10 +103,9 @@ describe('forwarded DNS queries', () => {
   });
 
   it('return the first response, also from a slow resolver', async () => {
-    const slow = await upstream(answering('192.0.2.3', 2 * TIMING.stepMs));
-    const slower = await upstream(answering('192.0.2.4', 8 * TIMING.stepMs));
+    const slow = await upstream(answering('192.0.2.3', 1_200));
+    const slower = await upstream(SILENT);
     assert.equal(await addressFrom(forwarder().ask(question(), 'udp', [slow, slower])), '192.0.2.3');
-    assert.equal(slower.queries.length, 1);
   });
 
   it('have a random ID, and ignore responses with another ID or question', async () => {
@@ -148,15 +150,13 @@ describe('forwarded DNS queries', () => {
   });
 
   it('ignore responses to other questions over TCP too', async () => {
-    const frame = (bytes: Uint8Array) =>
-      Buffer.concat([Buffer.of(bytes.length >>> 8, bytes.length & 255), bytes]);
     const server = createServer((socket) => {
       socket.on('error', () => {});
       socket.on('data', (chunk: Buffer) => {
         const query = chunk.subarray(2);
         const wrong = answer(query, '192.0.2.68', { name: 'wwx.example.org' });
-        socket.write(Buffer.concat([frame(wrong), frame(answer(query, '192.0.2.9')).subarray(0, 9)]));
-        setTimeout(() => socket.write(frame(answer(query, '192.0.2.9')).subarray(9)), 10);
+        socket.write(Buffer.concat([framed(wrong), framed(answer(query, '192.0.2.9')).subarray(0, 9)]));
+        setTimeout(() => socket.write(framed(answer(query, '192.0.2.9')).subarray(9)), 10);
       });
     });
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -167,10 +167,83 @@ describe('forwarded DNS queries', () => {
     assert.equal(await addressFrom(forwarder().ask(question(), 'tcp', [resolver])), '192.0.2.9');
   });
 
-  it('fail with UNAVAILABLE if no resolver responds, and immediately without resolvers', async () => {
+  it('fail if no resolver responds, and without resolvers', async () => {
     const silent = await upstream(SILENT);
-    await assert.rejects(forwarder().ask(question(), 'udp', [silent]), { code: 'UNAVAILABLE' });
-    assert.equal(silent.queries.length, 4);
-    await assert.rejects(forwarder().ask(question(), 'udp', []), { code: 'UNAVAILABLE' });
+    const { ask } = forwarder();
+    assert.equal(await addressFrom(ask(question(), 'udp', [silent])), 'code 2');
+    assert.ok(silent.queries.length <= 4);
+    assert.equal(await addressFrom(ask(question(), 'udp', [])), 'code 2');
+  });
+});
+
+describe('the cache of forwarded DNS queries', () => {
+  const record = (ttl: number): Answer => ({ type: 'A', name: 'example.org', ttl, data: '192.0.2.1' });
+  const zone = (minimum: number): Answer => ({
+    type: 'SOA',
+    name: 'org',
+    ttl: 60,
+    data: { mname: 'a', rname: 'b', minimum },
+  });
+  /** After `forget`, the resolver fails, so only the cache has the response. */
+  async function resolverWith(response: Packet) {
+    let content = response;
+    const resolver = await upstream((query) => {
+      const { id, questions } = decode(query);
+      return [{ bytes: encode({ type: 'response', id, questions, ...content }) }];
+    });
+    const forget = () => {
+      content = { flags: SERVER_FAILURE };
+    };
+    return { ...resolver, forget };
+  }
+
+  it('returns a response with the ID and spelling of the query and reduced TTLs, until the lowest ends', async () => {
+    const { ask } = forwarder();
+    const lasting = await resolverWith({ answers: [record(60)] });
+    const brief = await resolverWith({ answers: [record(60), record(1)] });
+    for (const resolver of [lasting, brief]) {
+      await ask(question(), 'udp', [resolver]);
+      resolver.forget();
+    }
+    await sleep(1_100);
+    const {
+      id,
+      questions,
+      answers: [first] = [],
+    } = decode(await ask(question('WWW.example.ORG', { id: 5 }), 'udp', [lasting]));
+    assert.deepEqual([id, questions?.[0]?.name], [5, 'WWW.example.ORG']);
+    assert.ok(first?.type === 'A' && (first.ttl ?? 60) < 60);
+    assert.equal(await addressFrom(ask(question(), 'udp', [brief])), 'code 2');
+  });
+
+  it('keeps negative responses only as their zone allows, and no refusals or truncated ones', async () => {
+    const { ask } = forwarder();
+    const cases: readonly [Packet, string][] = [
+      [{ flags: 3, authorities: [zone(60)] }, 'code 3'],
+      [{ flags: 3, authorities: [zone(0)] }, 'code 2'],
+      [{ flags: 3 }, 'code 2'],
+      [{ flags: 5, authorities: [zone(60)] }, 'code 2'],
+      [{ flags: 0x200, answers: [record(60)] }, 'code 2'],
+    ];
+    for (const [response, expected] of cases) {
+      const resolver = await resolverWith(response);
+      await ask(question(), 'udp', [resolver]);
+      resolver.forget();
+      assert.equal(await addressFrom(ask(question(), 'udp', [resolver])), expected);
+    }
+  });
+
+  it('shares no response between other types, flags or resolvers, or queries with options of EDNS', async () => {
+    const { ask } = forwarder();
+    const resolver = await resolverWith({ answers: [record(60)] });
+    const withEdns = (data: string) =>
+      Buffer.concat([question().fill(1, 11, 12), Buffer.from(`00002904d000000000${data}`, 'hex')]);
+    const withCookie = withEdns('000c000a00080102030405060708');
+    for (const query of [question(), withCookie]) await ask(query, 'udp', [resolver]);
+    resolver.forget();
+    const six = question('', { questions: [{ type: 'AAAA', name: 'www.example.org' }] });
+    for (const query of [six, question(undefined, { flags: 0x10 }), withEdns('0000'), withCookie])
+      assert.equal(await addressFrom(ask(query, 'udp', [resolver])), 'code 2');
+    assert.equal(await addressFrom(ask(question(), 'udp', [])), 'code 2');
   });
 });

@@ -1,11 +1,12 @@
 // The name server of a node as a process, for tests in a network namespace. Its argument is a JSON file with
 // the settings, which it reads again after every line on standard input. It exits at the end of its input.
 import { readFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Resolver } from '../../../../agent/network/dns/core/resolvers.ts';
-import { createDnsServer } from '../../../../agent/network/dns/dns-server.ts';
+import { startServer } from '../../../../agent/network/dns/server-process.ts';
+import { createTableFile } from '../../../../agent/network/dns/table-file.ts';
 import type { NetworkState } from '../../../../lib/domain/assignment.ts';
-import { systemClock } from '../../../../platform/system-clock.ts';
 
 /** The content of the JSON file. */
 export interface NameServerSetting {
@@ -18,19 +19,21 @@ const DNS_PORT = 53;
 const path = process.argv[2] ?? '';
 const read = async (): Promise<NameServerSetting> => JSON.parse(await readFile(path, 'utf8'));
 
-let setting = await read();
-const server = createDnsServer({
-  clock: systemClock,
-  address: setting.address,
-  port: DNS_PORT,
-  networkState: () => setting.networkState,
-  resolvers: () => setting.resolvers,
-  log: () => {},
-});
-await server.listen();
+const runRoot = dirname(path);
+const table = createTableFile(runRoot);
+
+async function writeTable(): Promise<void> {
+  const { networkState, resolvers } = await read();
+  table.markRouted(
+    table.write({ networkState, nodeId: '', upstreams: { ofNode: resolvers, ofClients: new Map() } }),
+  );
+}
+
+await writeTable();
+const { pid } = await startServer({ runRoot, address: (await read()).address, port: DNS_PORT });
 console.log('ready');
 for await (const _ of createInterface({ input: process.stdin })) {
-  setting = await read();
+  await writeTable();
   console.log('ready');
 }
-await server.close();
+process.kill(pid);
