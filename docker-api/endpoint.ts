@@ -33,6 +33,8 @@ export interface DockerRequest {
   body(): Promise<Fields>;
   /** The raw body, for archives. */
   readonly input: AsyncIterable<Uint8Array>;
+  /** The same for all requests of one connection. */
+  readonly connection: object;
   /** Options for every call made for the request. */
   readonly call: Call;
 }

@@ -19,6 +19,7 @@ import { listedTask, shownTask, taskJson } from '../swarm/task-json.ts';
 import { previousForm, withPreviousForm } from '../swarm/written-form.ts';
 import { logOptionsOf, outputsOf } from './log-options.ts';
 import { managerRoutes, networksById } from './managers.ts';
+import { noteCall, noteListing } from './stack-calls.ts';
 
 const serviceInClientForm = (service: Service, networks: NetworksById) =>
   serviceJson(service, networks, false);
@@ -41,14 +42,22 @@ function withStatus(shown: object, status: ServiceStatus): object {
   return json;
 }
 
-async function list({ query, call }: DockerRequest, node: NodeCalls): Promise<Answer> {
-  const isWanted = serviceFilter(filtersOf(query.text('filters'), SERVICE_FILTERS));
+async function list(request: DockerRequest, node: NodeCalls): Promise<Answer> {
+  const { query, call } = request;
+  const filters = filtersOf(query.text('filters'), SERVICE_FILTERS);
+  const isWanted = serviceFilter(filters);
   const [{ services, statuses }, networks] = await Promise.all([
     node.control.listServices({}, call),
     networksById(node, call),
   ]);
   const statusOf = new Map(query.flag('status') ? statuses.map((status) => [status.serviceId, status]) : []);
-  const value = services.filter(isWanted).map((service) => {
+  const wanted = services.filter(isWanted);
+  noteListing(
+    request,
+    filters,
+    wanted.map(({ id }) => id),
+  );
+  const value = wanted.map((service) => {
     const status = statusOf.get(service.id);
     const shown = listedService(service, networks);
     return status === undefined ? shown : withStatus(shown, status);
@@ -91,6 +100,7 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
       spec: await withLocalImage(spec, node, call),
       noResolveImage: version >= CLIENT_RESOLVES_DIGESTS_SINCE,
       ...written,
+      ...noteCall(request),
       ...(registryLogin === undefined ? {} : { registryLogin }),
     },
     call,
@@ -137,6 +147,7 @@ async function update(request: DockerRequest, node: NodeCalls): Promise<Answer> 
       spec: await withLocalImage(spec, node, call),
       noResolveImage: request.version >= CLIENT_RESOLVES_DIGESTS_SINCE,
       ...written,
+      ...noteCall(request, current.id),
       rollback: false,
       ...(registryLogin === undefined ? {} : { registryLogin }),
     },

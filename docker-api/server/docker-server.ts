@@ -134,6 +134,7 @@ async function serve(
         header: (name) => [request.headers[name.toLowerCase()]].flat()[0],
         body: () => readFields(input),
         input,
+        connection: socket,
         call: callOf(caller, socket, closed.signal),
       },
       node,

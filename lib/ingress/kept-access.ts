@@ -43,7 +43,13 @@ import { hostsCovering } from './priorities.ts';
 import { exposingHosts } from './renamed-hosts.ts';
 import type { RouteTable } from './route-table.ts';
 import { listOf, type Options, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
-import { replacementsOf, sitesIn, withoutLeakingSites, withRemainingAccess } from './withdrawn-access.ts';
+import {
+  replacementsOf,
+  type SiteHistory,
+  sitesIn,
+  withoutLeakingSites,
+  withRemainingAccess,
+} from './withdrawn-access.ts';
 
 type Access = Partial<Pick<RouteSettings, 'users' | 'allowed' | 'login' | 'loginHeaders' | 'middlewares'>>;
 
@@ -243,6 +249,8 @@ export interface Rollback {
   readonly serving?: ServiceSpec;
   /** The stored specifications, newest first. They tell who was removed from a list that today's version lacks. */
   readonly history: readonly ServiceSpec[];
+  /** The names of the services in its stack, and the sites that the stack has had. */
+  readonly stack?: { readonly names: readonly string[]; readonly histories: readonly SiteHistory[] };
   /** Returns the routes of all services if this one had `spec`. */
   readonly tableWith: (spec: ServiceSpec) => RouteTable;
 }
@@ -287,15 +295,14 @@ function opens(rollback: Rollback, handover: Handover): boolean {
   return opensClosedPath(handover) || (last !== undefined && admitsMore(last, after.route));
 }
 
-/** Returns the sites that the service got in place of those which only `earlier` has. */
-function replacementsSince({ today, history, tableWith }: Rollback, earlier: ServiceSpec) {
+/** Returns the sites that the service or its stack got in place of those which only `earlier` has. */
+function replacementsSince({ today, history, stack, tableWith }: Rollback, earlier: ServiceSpec) {
   if (today.name !== earlier.name) return [];
-  const sitesOf = (spec: ServiceSpec) => sitesIn(tableWith(spec), [today.name]);
-  return replacementsOf(
-    sitesOf(earlier),
-    sitesOf(today),
+  const sitesOf = (spec: ServiceSpec) => sitesIn(tableWith(spec), [today.name, ...(stack?.names ?? [])]);
+  return replacementsOf(sitesOf(earlier), sitesOf(today), [
     history.map((spec) => () => sitesOf(spec)),
-  );
+    ...(stack?.histories ?? []),
+  ]);
 }
 
 function withListsOfToday(rollback: Rollback, version: ServiceSpec): ServiceSpec {

@@ -1,5 +1,5 @@
-// A change that ends protected sites and begins others may have renamed them. Nothing says which became which, so this
-// counts: whom fewer of the new sites admit than of the ended ones has lost access, and no rollback gives it back.
+// Nothing says what became of a protected site that has ended. So it admits only those whom every site admits that may
+// have taken its place (docs/decisions/0054-protection-outlives-versions.md).
 
 import type { IngressUser, RouteSettings, ServiceSpec, WebMatch, WebRoute } from '../domain/objects.ts';
 import { tryOr } from '../errors.ts';
@@ -27,7 +27,7 @@ import { withSingleDollars } from './traefik-middlewares.ts';
 /** What gets a visitor past a guard: a user with a password, a block of addresses, or the name of a login. */
 type Pass = IngressUser | string;
 
-interface Site {
+export interface Site {
   readonly service: string;
   readonly address: string;
   readonly match: WebMatch;
@@ -35,11 +35,16 @@ interface Site {
   readonly lists: Readonly<Record<GuardKind, readonly (readonly Pass[])[]>>;
 }
 
-/** Sites of which any may have become any other. */
 export interface Replacement {
-  readonly ended: readonly Site[];
-  readonly begun: readonly Site[];
+  readonly ended: Site;
+  /** All that may have taken its place. */
+  readonly heirs: readonly Site[];
+  /** Gives a user the password that has replaced this one. */
+  readonly renewed: (user: IngressUser) => IngressUser;
 }
+
+/** The sites that some services have had, newest first. */
+export type SiteHistory = readonly (() => readonly Site[])[];
 
 function listsOf(table: RouteTable, route: WebRoute): Site['lists'] {
   const { steps } = route;
@@ -82,30 +87,77 @@ function protectedOnlyIn(sites: readonly Site[], others: readonly Site[]): reado
   );
 }
 
-/** Finds what took the place of the `earlier` sites that are gone: today, or else in the newest of the `past` states. */
+/** Returns the protected sites that have outlived `ended` and are gone too, as they were last. */
+function goneAfter(ended: Site, today: readonly Site[], history: SiteHistory): readonly Site[] {
+  const gone: Site[] = [];
+  for (const sitesThen of history) {
+    const sites = sitesThen();
+    const last = sites.filter(({ address }) => address === ended.address);
+    if (last.length > 0) return [...gone, ...last.filter(({ service }) => service !== ended.service)];
+    gone.push(...protectedOnlyIn(sites, [...today, ...gone]));
+  }
+  return gone;
+}
+
+/** The salt of a password depends on its service and domain, so a rename changes the hash. */
+function renewalsOf(ended: readonly Site[], begun: readonly Site[]): (site: Site) => Replacement['renewed'] {
+  const placeOf = ({ service, match }: Site) => `${service} ${addressOfMatch({ ...match, host: '' })}`;
+  const [before, after] = [groupBy(ended, placeOf), groupBy(begun, placeOf)];
+  const groupOf = (one: Site) =>
+    before.get(placeOf(one))?.length === after.get(placeOf(one))?.length ? placeOf(one) : '';
+  const newer = groupBy(begun, groupOf);
+  const renewals = new Map(
+    [...groupBy(ended, groupOf)].map(([group, sites]) => [group, renewalOf(sites, newer.get(group) ?? [])]),
+  );
+  return (site) => renewals.get(groupOf(site)) ?? ((user) => user);
+}
+
+/**
+ * Finds what may have taken the place of the `earlier` sites that are gone: any protected site since. Only if new ones
+ * have exactly the guards of each, the old ones and the copies of the others do not count.
+ */
 export function replacementsOf(
   earlier: readonly Site[],
   today: readonly Site[],
-  past: readonly (() => readonly Site[])[] = [],
+  histories: readonly SiteHistory[] = [],
 ): readonly Replacement[] {
-  const ended = protectedOnlyIn(earlier, today);
-  if (ended.length === 0) return [];
-  let begun = protectedOnlyIn(today, earlier);
-  for (const sitesThen of past) {
-    if (begun.length > 0) break;
-    const sites = sitesThen();
-    if (protectedOnlyIn(ended, sites).length === 0) break;
-    begun = protectedOnlyIn(sites, earlier);
-  }
-  // A path that a service has at as many hosts as before is counted by itself.
-  const placeOf = ({ service, match }: Site) => `${service} ${addressOfMatch({ ...match, host: '' })}`;
-  const [before, after] = [groupBy(ended, placeOf), groupBy(begun, placeOf)];
-  const groupOf = (site: Site) =>
-    before.get(placeOf(site))?.length === after.get(placeOf(site))?.length ? placeOf(site) : '';
-  const heirs = groupBy(begun, groupOf);
-  return [...groupBy(ended, groupOf)]
-    .map(([group, sites]) => ({ ended: sites, begun: heirs.get(group) ?? [] }))
-    .filter((one) => one.begun.length > 0);
+  const [ended, begun] = [protectedOnlyIn(earlier, today), protectedOnlyIn(today, earlier)];
+  const others = [...begun];
+  const renewalAt = renewalsOf(ended, begun);
+  const all = ended.map((site) => {
+    const renewed = renewalAt(site);
+    const password = site.lists.password.map((list) =>
+      list.map((pass) => (typeof pass === 'string' ? pass : renewed(pass))),
+    );
+    const lists = { ...site.lists, password };
+    const at = others.findIndex((other) => isSameData(lists, other.lists));
+    return { ended: site, renewed, heirs: at < 0 ? [] : others.splice(at, 1) };
+  });
+  if (all.every(({ heirs }) => heirs.length > 0))
+    return all.map((one) => ({ ...one, heirs: [...one.heirs, ...others] }));
+  return all
+    .map(({ ended: site, renewed }): Replacement => {
+      const gone = histories.flatMap((history) => goneAfter(site, today, history));
+      return {
+        ended: site,
+        heirs: [...protectedOnlyIn(today, []), ...gone],
+        renewed:
+          begun.length > 0 || gone.length === 0
+            ? renewed
+            : renewalsOf(ended, protectedOnlyIn(gone, earlier))(site),
+      };
+    })
+    .filter(({ heirs }) => heirs.length > 0);
+}
+
+/** Like {@link replacementsOf}, for the sites whose addresses other services have. */
+export function takeoversOf(earlier: readonly Site[], today: readonly Site[]): readonly Replacement[] {
+  return earlier.flatMap((ended) => {
+    const heirs = today.filter(
+      ({ address, service }) => address === ended.address && service !== ended.service,
+    );
+    return heirs.length === 0 ? [] : { ended, heirs, renewed: renewalOf([ended], heirs) };
+  });
 }
 
 function blocksIn(list: readonly Pass[]): readonly string[] {
@@ -121,19 +173,8 @@ function admits(kind: GuardKind, lists: readonly (readonly Pass[])[], pass?: Pas
   );
 }
 
-function remembering<Result>(
-  find: (replacement: Replacement) => Result,
-): (replacement: Replacement) => Result {
-  const known = new WeakMap<Replacement, Result>();
-  return (replacement) => {
-    const result = known.get(replacement) ?? find(replacement);
-    known.set(replacement, result);
-    return result;
-  };
-}
-
 /** Returns a function that gives a user the new password, if exactly one of that name has gone and one has come. */
-const renewalOf = remembering(({ ended, begun }) => {
+function renewalOf(ended: readonly Site[], begun: readonly Site[]): Replacement['renewed'] {
   const usersOf = (sites: readonly Site[]) =>
     groupBy(
       sites.flatMap(({ lists }) => lists.password.flat()).filter((pass) => typeof pass !== 'string'),
@@ -150,56 +191,30 @@ const renewalOf = remembering(({ ended, begun }) => {
       ? { ...user, passwordHash }
       : user;
   };
-});
+}
 
-/** Returns the guards with their new passwords, without those that are on both sides and so have only moved. */
-const changedGuardsOf = remembering((replacement) => {
-  const renewed = (pass: Pass) => (typeof pass === 'string' ? pass : renewalOf(replacement)(pass));
-  const after = replacement.begun.map(({ lists }) => lists);
-  const before = replacement.ended
-    .map(({ lists }) => ({ ...lists, password: lists.password.map((list) => list.map(renewed)) }))
-    .map((lists) => {
-      const at = after.findIndex((other) => isSameData(lists, other));
-      if (at >= 0) after.splice(at, 1);
-      return { lists, hasMoved: at >= 0 };
-    });
-  const changed = before.flatMap(({ lists, hasMoved }) => (hasMoved ? [] : lists));
-  const addresses = replacement.ended.flatMap(({ address }, at) =>
-    changed.some((lists) => isSameData(lists, before[at]?.lists)) ? address : [],
-  );
-  return { before: changed, after, addresses };
-});
-
-function isWithdrawn(replacement: Replacement, address: string, kind: GuardKind, pass?: Pass): boolean {
-  if (typeof pass === 'object' && renewalOf(replacement)(pass) !== pass) return true;
-  const { before, after, addresses } = changedGuardsOf(replacement);
-  const countIn = (all: typeof after) => all.filter((lists) => admits(kind, lists[kind], pass)).length;
-  return addresses.includes(address) && countIn(after) < Math.min(after.length, countIn(before));
+function isWithdrawn({ heirs }: Replacement, kind: GuardKind, pass?: Pass): boolean {
+  return heirs.some(({ lists }) => !admits(kind, lists[kind], pass));
 }
 
 function replacementAt(all: readonly Replacement[], address: string): Replacement | undefined {
-  return all.find(({ ended }) => ended.some((site) => site.address === address));
+  return all.find(({ ended }) => ended.address === address);
 }
 
-type Narrower<Item> = (items: readonly Item[], replacement: Replacement, address: string) => readonly Item[];
+type Narrower<Item> = (items: readonly Item[], replacement: Replacement) => readonly Item[];
 
-const remainingUsers: Narrower<IngressUser> = (users, replacement, address) =>
-  users.map(renewalOf(replacement)).filter((user) => !isWithdrawn(replacement, address, 'password', user));
+const remainingUsers: Narrower<IngressUser> = (users, replacement) =>
+  users.map(replacement.renewed).filter((user) => !isWithdrawn(replacement, 'password', user));
 
-const remainingClients: Narrower<string> = (blocks, replacement, address) => {
-  const remains = (block: string) => !isWithdrawn(replacement, address, 'allow', block);
-  const newer = blocksIn(replacement.begun.flatMap(({ lists }) => lists.allow.flat()));
-  return [
-    ...new Set(
-      blocks.flatMap((block) => (remains(block) ? block : commonRanges([block], newer).filter(remains))),
-    ),
-  ];
-};
+const remainingClients: Narrower<string> = (blocks, { heirs }) =>
+  heirs
+    .flatMap(({ lists }) => lists.allow.map(blocksIn))
+    .reduce((kept, list) => (areClientsAmong(kept, list) ? kept : commonRanges(kept, list)), blocks);
 
 const LABEL_LISTS: Readonly<Record<string, Narrower<string>>> = {
-  'basicauth.users': (texts, ...place) => {
+  'basicauth.users': (texts, replacement) => {
     const users = texts.map((text) => parseUser(withSingleDollars(text)));
-    const kept = remainingUsers(users, ...place);
+    const kept = remainingUsers(users, replacement);
     return isSameData(kept, users) ? texts : kept.map(({ name, passwordHash }) => `${name}:${passwordHash}`);
   },
   'ipallowlist.sourcerange': remainingClients,
@@ -212,7 +227,7 @@ export function withRemainingAccess(spec: ServiceSpec, all: readonly Replacement
   const narrowed = <Item>(items: readonly Item[], addresses: readonly string[], narrow: Narrower<Item>) => {
     const kept = addresses.reduce<readonly Item[]>((rest, address) => {
       const replacement = replacementAt(all, address);
-      return replacement === undefined ? [] : tryOr(() => narrow(rest, replacement, address), []);
+      return replacement === undefined ? [] : tryOr(() => narrow(rest, replacement), []);
     }, items);
     // An empty list admits everybody.
     return kept.length === 0 ? items : kept;
@@ -253,10 +268,7 @@ function admitsAny(lists: Site['lists'], isBarred: (kind: GuardKind, pass?: Pass
 
 function leaks({ address, lists }: Site, all: readonly Replacement[]): boolean {
   const replacement = replacementAt(all, address);
-  return (
-    replacement !== undefined &&
-    admitsAny(lists, (kind, pass) => isWithdrawn(replacement, address, kind, pass))
-  );
+  return replacement !== undefined && admitsAny(lists, (kind, pass) => isWithdrawn(replacement, kind, pass));
 }
 
 /** Reports whether a weaker route of its service gets the requests of a site that the table lacks. */
@@ -283,7 +295,7 @@ export function withoutLeakingSites(
   );
   const isMissing = ({ service, address }: Site) =>
     service === spec.name && !claimedAddresses(rest).includes(address);
-  const absent = [...leaking, ...all.flatMap(({ ended }) => ended.filter(isMissing))];
+  const absent = [...leaking, ...all.map(({ ended }) => ended).filter(isMissing)];
   const exposed = absent.filter((site) => isExposed(site, tableWith(rest), all));
   return withoutHosts(
     rest,

@@ -14,3 +14,7 @@ export function awaitedParts({ parts }: Pick<Deploy, 'parts'>): readonly DeployP
 export function hasChanges({ parts }: Pick<Deploy, 'parts'>): boolean {
   return parts.some(({ change }) => change !== 'unchanged');
 }
+
+export function isRemoval({ scope, parts }: Pick<Deploy, 'scope' | 'parts'>): boolean {
+  return scope === 'service' && parts.length === 1 && parts[0]?.change === 'removed';
+}

@@ -13,7 +13,7 @@ import type {
 import type { Handlers } from '../../proto/method.ts';
 import type { controlMethods } from '../../proto/services.ts';
 import { listDeploys, reportDeploy, rollBackStackRule } from '../rules/deploys/history.ts';
-import { withDeploy } from '../rules/deploys/new-deploy.ts';
+import { withDeploy, withRemoval } from '../rules/deploys/new-deploy.ts';
 import { asAsked } from '../rules/deploys/shared-guards.ts';
 import {
   createFileRule,
@@ -232,16 +232,23 @@ function deployCalls(
   };
 
   return {
-    createService: async (spec: ServiceSpec, extras?: ServiceExtras, source?: DeploySource) => {
-      const rule = deploying({ action: 'deploy' }, extras?.author, source, (view, by) =>
-        createServiceRule(view, by, spec, extras),
+    createService: async (
+      spec: ServiceSpec,
+      extras?: ServiceExtras,
+      source?: DeploySource & Pick<UpdateServiceRequest, 'stackCalls'>,
+    ) => {
+      const rule = deploying(
+        { action: 'deploy', stackCalls: source?.stackCalls },
+        extras?.author,
+        source,
+        (view, by) => createServiceRule(view, by, spec, extras),
       );
       return changeService('Created a service.', rule, extras?.registryLogin);
     },
     /** `answers` are the results of looking up the images. For `author`, see RuleContext. */
     updateService: async (request: UpdateServiceRequest, answers?: ImageAnswers, author?: string) => {
-      const { rollback, rollbackOnFailure } = request;
-      const asked = rollback ? ROLLBACK : ({ action: 'deploy', rollbackOnFailure } as const);
+      const { rollback, rollbackOnFailure, stackCalls } = request;
+      const asked = rollback ? ROLLBACK : ({ action: 'deploy', rollbackOnFailure, stackCalls } as const);
       const rule = deploying(asked, author, request, (view, by) =>
         updateServiceRule(view, by, request, answers),
       );
@@ -250,6 +257,15 @@ function deployCalls(
         rule,
         request.registryLogin,
       );
+    },
+    removeService: async ({ reference }: { readonly reference: string }, author = '') => {
+      const { service, warnings } = await commitEverywhere(dependencies, (watched) =>
+        commit(watched, (view) => withRemoval(view, context(author), removeServiceRule(view, reference))),
+      );
+      log('info', 'Removed a service.', { serviceId: service.id, name: service.spec.name });
+      // Docker's API has no place for these.
+      for (const warning of warnings) log('warn', 'The removal of a service changed a site.', { warning });
+      return warnings.length === 0 ? {} : { warnings };
     },
     abortService: (reference: string, author: string) =>
       changeService(
@@ -310,15 +326,6 @@ function apiCalls(dependencies: ControlApiDependencies) {
     ...taskCalls(dependencies, context, asStored),
     ...networkCalls(dependencies, context),
     ...fileCalls(dependencies, context),
-    removeService: async ({ reference }) => {
-      const { service, warnings } = await commitEverywhere(dependencies, (watched) =>
-        commit(watched, (view) => removeServiceRule(view, reference)),
-      );
-      log('info', 'Removed a service.', { serviceId: service.id, name: service.spec.name });
-      // Docker's API has no place for these.
-      for (const warning of warnings) log('warn', 'The removal of a service changed a site.', { warning });
-      return warnings.length === 0 ? {} : { warnings };
-    },
     getService: async ({ reference }) => withoutLogin(findService(store.view(), reference)),
     listServices: async () => listServices(store.view()),
     listRevisions: async ({ reference }) => ({ revisions: listRevisions(store.view(), reference) }),

@@ -169,6 +169,7 @@ function handlersOver(options: HandlerParts): Control {
       await checkPromotion(store.view(), request);
       return api.updateNode(request);
     },
+    removeService: (request, call) => api.removeService(request, by(call)),
     abortService: ({ reference }, call) => api.abortService(reference, by(call)),
     rollBackService: (request, call) => api.rollBackService(request, by(call)),
     planRollBack: (request, { signal }) =>

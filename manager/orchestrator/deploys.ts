@@ -6,7 +6,7 @@ import type { Deploy, DeployPart, Node } from '../../lib/domain/objects.ts';
 import { taskPlace } from '../../lib/identifiers.ts';
 import { shortList } from '../../lib/lists.ts';
 import { isHeldBack } from '../../lib/services/deploy-commands.ts';
-import { awaitedParts, hasEnded } from '../../lib/services/deploys.ts';
+import { awaitedParts, hasEnded, isRemoval } from '../../lib/services/deploys.ts';
 import { formatDuration, MINUTE_MS } from '../../lib/text/units.ts';
 import { returnHandovers } from '../rules/deploys/handovers.ts';
 import { automaticRollback, surplusOf } from '../rules/deploys/history.ts';
@@ -40,6 +40,8 @@ import { beginTurns, type DeployPass } from './rollout/turns.ts';
 
 /** The limit for a deploy in which nothing is at work, as when a task finds no node. */
 const MAX_IDLE_MS = 60 * MINUTE_MS;
+/** Docker's client may prune all services of a stack before it creates their successors. */
+const EMPTY_STACK_MS = 5 * MINUTE_MS;
 const USUAL_APPLY_MS = 5_000;
 const MAX_APPLY_MS = MINUTE_MS;
 const MIN_POLL_MS = 20;
@@ -70,8 +72,11 @@ export const decideDeploys: Decide = (view, context, focus) => {
     if (hasOtherChanges || isFull(pass)) pass.unfinished.push(deploy.id);
     else if (hasEnded(deploy)) {
       tidied.add(history[0]);
-      for (const old of hasOwner(view, history) ? surplusOf(history) : history.filter(hasEnded))
-        remove(pass, old);
+      const last = history.at(-1) ?? deploy;
+      const isKept =
+        hasOwner(view, history) ||
+        (isRemoval(last) && waitsUntil({ pass, context }, last.createdAtMs + EMPTY_STACK_MS));
+      for (const old of isKept ? surplusOf(history) : history.filter(hasEnded)) remove(pass, old);
     } else if (mayWrite && deploy.updatedAtMs > context.nowMs + MAX_CLOCK_SKEW_MS) {
       // A clock was ahead. Any write corrects the time from which the deploy counts.
       put(pass, { ...deploy, updatedAtMs: context.nowMs });

@@ -3,7 +3,7 @@
 import type { Change, Deploy } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound, SkepError } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
-import { awaitedParts, hasChanges, hasEnded } from '../../../lib/services/deploys.ts';
+import { awaitedParts, hasChanges, hasEnded, isRemoval } from '../../../lib/services/deploys.ts';
 import type {
   DeployReport,
   ListDeploysRequest,
@@ -75,7 +75,11 @@ function defaultTarget(history: readonly Deploy[], isPast = false): number {
   if (last === undefined) return -1;
   const { returnsTo } = last;
   if (returnsTo === undefined) {
-    const earlier = history.findLast(({ number, state }) => number < last.number && state === 'succeeded');
+    // Docker's client prunes first, so the state before its next call was never meant to run.
+    const isHalfway = (deploy: Deploy) => last.scope === 'service' && isRemoval(deploy);
+    const earlier = history.findLast(
+      (one) => one.number < last.number && one.state === 'succeeded' && !isHalfway(one),
+    );
     return earlier?.number ?? (history[0]?.number ?? 0) - 1;
   }
   const isAutomatic = history.some(({ rollbackId }) => rollbackId === last.id);
@@ -122,7 +126,7 @@ function checkMissingServices(view: StoreView, rollback: Deploy, to: number): re
   const missing = [...expected].filter((name) => !present.has(name));
   if (missing.length === 0 && (removed.length === 0 || removed.length < present.size)) return [];
   const subject = missing.length === 0 ? 'all that it had then' : `service ${shortList(missing)}`;
-  const reason = `${subject} was removed by service rm or docker stack deploy --prune, which keep no copy`;
+  const reason = `${subject} was removed, and no deploy has a copy`;
   if (removed.length === 0) return [`${reason}; deploy the earlier files to get it back`];
   throw failedPrecondition(`stack "${stack}" cannot return to deploy ${to}: ${reason}`, {
     help: `deploy the earlier files; to roll back only the rest, first remove ${shortList(removed.map(({ name }) => name))} with skep service rm`,

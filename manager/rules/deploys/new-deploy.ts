@@ -10,12 +10,15 @@ import type {
   RecordedService,
   Service,
   ServiceSpec,
+  StackCalls,
 } from '../../../lib/domain/objects.ts';
 import { invalidArgument } from '../../../lib/errors.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
 import { movingRoutes, withoutDomain } from '../../../lib/ingress/domain-moves.ts';
+import { isWebService } from '../../../lib/ingress/ingress.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { withStateOf } from '../../../lib/services/autoscale.ts';
+import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { hasEnded } from '../../../lib/services/deploys.ts';
 import { filesOfSpec, isSameTaskButForContents, withSecretsOf } from '../../../lib/services/file-versions.ts';
 import { canFallBack, pauseReasonOf, specBefore } from '../../../lib/services/previous-version.ts';
@@ -32,13 +35,17 @@ import { newestFiles } from '../files/file-users.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { phaseOf } from '../versions/phase.ts';
 import { isUnproven, outcomeOf } from '../versions/service-revisions.ts';
+import { closureWarnings, narrowedEarlierCalls } from './predecessors.ts';
+import { isAwaitedCall } from './separate-updates.ts';
 import { withGuardsForStack } from './shared-guards.ts';
 import { withStoppedRoutes } from './stopped-routes.ts';
+import { withInheritedSites } from './successors.ts';
 
 /** A deploy comes on top of the limit of a log entry, and both have to fit into a request to etcd. */
 const MAX_RECORD_BYTES = 192 * 1_024;
 
-export interface DeployRequest extends Pick<Deploy, 'stack' | 'scope' | 'action' | 'parts' | 'returnsTo'> {
+export interface DeployRequest
+  extends Pick<Deploy, 'stack' | 'scope' | 'action' | 'parts' | 'returnsTo' | 'stackCalls'> {
   /** Returns a service as the transaction stores it. */
   readonly serviceAfter: (id: string) => Service | undefined;
   readonly rollbackOnFailure?: RollbackOnFailure | undefined;
@@ -115,7 +122,7 @@ function recordedService(
   const before = change === 'unchanged' ? stored.spec : workingSpecOf(view, stored);
   if ((change === 'updated' || change === 'unchanged') && next !== undefined)
     return [{ name, change: 'updated', before, after: given.reduce(withoutDomain, next.spec) }];
-  const { registryLogin, hasSeparateVolumes } = stored;
+  const { registryLogin, hasSeparateVolumes, inheritedSites } = stored;
   const history = currentHistory(stored, view.tasksOfService(id));
   return [
     {
@@ -125,6 +132,7 @@ function recordedService(
       after: stored.spec,
       ...(registryLogin && { registryLogin }),
       ...(hasSeparateVolumes && { hasSeparateVolumes }),
+      ...(inheritedSites && { inheritedSites }),
       ...(history && { history: { versions: history.versions } }),
     },
   ];
@@ -243,19 +251,23 @@ export function withDeploy(
   view: StoreView,
   context: RuleContext,
   outcome: Outcome<ServiceResponse>,
-  asked: Pick<DeployRequest, 'action' | 'rollbackOnFailure'>,
+  {
+    stackCalls,
+    ...asked
+  }: Pick<DeployRequest, 'action' | 'rollbackOnFailure'> & { readonly stackCalls?: StackCalls | undefined },
 ): Outcome<ServiceResponse> {
   if (!managersHave(view, 'deploys')) return outcome;
   const { changes, result } = outcome;
   const { service, revision } = result;
   const { id, spec } = service;
   const before = view.services.get(id);
-  if (before !== undefined && isScaling(before.spec, spec)) return outcome;
+  const isAwaited = isAwaitedCall(view, service);
+  if (before !== undefined && !isAwaited && isScaling(before.spec, spec)) return outcome;
   const last = view.deploysBy.ofService(id).at(-1);
   // A request with the labels that an update still holds may mean to take that update back.
   const isHolding = last?.scope === 'service' && !hasEnded(last) && last.parts[0]?.lastLabels !== undefined;
   const isSame = isSameData(before?.spec, spec);
-  if (isSame && !isHolding && before?.updateStatus?.state.endsWith('paused') !== true) {
+  if (isSame && !isHolding && !isAwaited && before?.updateStatus?.state.endsWith('paused') !== true) {
     if (last === undefined || last.state === 'succeeded') return outcome;
     if (!hasEnded(last) && last.scope === 'service' && last.parts[0]?.specVersion === service.specVersion)
       return { changes, result: { ...result, deployId: last.id } };
@@ -273,22 +285,68 @@ export function withDeploy(
   const stack = stackOf(service) ?? '';
   const deploy = newDeploy(view, context, {
     ...asked,
+    ...(guarded && stackCalls && { stackCalls }),
     stack,
     scope: 'service',
     parts: [part],
     serviceAfter: () => service,
   });
-  const answer = { ...result, deployId: deploy.id };
-  if (guarded === undefined) return { changes: withStoredDeploy(changes, deploy), result: answer };
+  const answered = { changes, result: { ...result, deployId: deploy.id } };
+  const whole =
+    stack === '' || asked.action !== 'deploy'
+      ? answered
+      : withProtectionInStack(view, answered, guarded, stackCalls);
+  return { ...whole, changes: withStoredDeploy(whole.changes, deploy) };
+}
+
+/** Adds the guards that a service holds or inherits, and takes what it withdraws from the others in its stack. */
+function withProtectionInStack(
+  view: StoreView,
+  outcome: Outcome<ServiceResponse>,
+  guarded: Service | undefined,
+  calls: StackCalls | undefined,
+): Outcome<ServiceResponse> {
+  const { changes, result } = outcome;
+  const { service } = result;
+  if (!guarded && !isWebService(service.spec)) return outcome;
+  const inheritedSites = withInheritedSites(view, changes, [service])[0]?.inheritedSites;
+  const narrowed = narrowedEarlierCalls(view, service, calls?.sentIds ?? []);
+  if (!guarded && !inheritedSites && narrowed.length === 0) return outcome;
+  const guards = { ...(guarded && { spec: guarded.spec }), ...(inheritedSites && { inheritedSites }) };
   const held = changes.map(
     (one): Change =>
-      one.kind === 'put' && one.object.kind === 'service' && one.object.id === id
-        ? { kind: 'put', object: { ...one.object, spec: guarded.spec } }
+      one.kind === 'put' && one.object.kind === 'service' && one.object.id === service.id
+        ? { kind: 'put', object: { ...one.object, ...guards } }
         : one,
   );
-  const warning = `the middlewares of ${spec.name} let more clients in only when the services that use them run their newest versions`;
+  const delay = `the middlewares of ${service.spec.name} let more clients in only when the services that use them run their newest versions`;
+  const warnings = [
+    ...result.warnings,
+    ...(guarded ? [delay] : []),
+    ...closureWarnings(view, changes, narrowed),
+  ];
   return {
-    changes: withStoredDeploy(held, deploy),
-    result: { ...answer, warnings: [...result.warnings, warning] },
+    changes: [...held, ...narrowed.map((object): Change => ({ kind: 'put', object }))],
+    result: { ...result, warnings },
   };
+}
+
+/** Adds a deploy to the removal of a service from a stack, with which Docker's client begins a rename. */
+export function withRemoval(
+  view: StoreView,
+  context: RuleContext,
+  outcome: Outcome<ServiceResponse>,
+): Outcome<ServiceResponse> {
+  const { service } = outcome.result;
+  const stack = stackOf(service);
+  if (stack === undefined || isCommandJob(service) || !managersHave(view, 'deploys')) return outcome;
+  const deploy = newDeploy(view, context, {
+    stack,
+    scope: 'service',
+    action: 'deploy',
+    parts: [{ kind: 'service', id: service.id, name: service.spec.name, change: 'removed' }],
+    serviceAfter: () => undefined,
+  });
+  const ended: Deploy = { ...deploy, state: 'succeeded', endedAtMs: context.nowMs };
+  return { ...outcome, changes: withStoredDeploy(outcome.changes, ended) };
 }

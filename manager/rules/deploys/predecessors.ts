@@ -7,11 +7,23 @@ import { claimOf } from '../../../lib/ingress/domain.ts';
 import { mapRoutes, movingRoutes, withoutDomain, withoutMove } from '../../../lib/ingress/domain-moves.ts';
 import { claimedAddresses } from '../../../lib/ingress/ingress.ts';
 import { loginsOf } from '../../../lib/ingress/kept-access.ts';
-import { replacementsOf, sitesIn, withRemainingAccess } from '../../../lib/ingress/withdrawn-access.ts';
+import { lostAddresses } from '../../../lib/ingress/mixed-routes.ts';
+import {
+  type Replacement,
+  replacementsOf,
+  sitesIn,
+  takeoversOf,
+  withoutLeakingSites,
+  withRemainingAccess,
+} from '../../../lib/ingress/withdrawn-access.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { awaitedParts } from '../../../lib/services/deploys.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
 import { createOverlay } from '../../store/core/overlay.ts';
 import type { StoreView } from '../../store/store.ts';
+import { closedRoutesOf } from '../web/closed-path-rules.ts';
+import { separatelyAsked, webServicesOf } from '../web/past-sites.ts';
 import { withAccessOfHolders } from '../web/rollback-access.ts';
 import { routesOf, webServicesAfter } from '../web/web-routes.ts';
 
@@ -32,6 +44,27 @@ function withGuardsOfHeir(goal: StoreView, successors: readonly Service[], spec:
   // Another login may be one of the services that have yet to work.
   const keepsLogins = loginsOf(spec).every((login) => loginsOf(guarded).includes(login));
   return keepsLogins && isSameData(claimedAddresses(guarded), addresses) ? guarded : spec;
+}
+
+/** A site keeps its login, because the new one may be among the services that have yet to work. */
+function withOwnLogin(replacement: Replacement): Replacement {
+  const { ended, heirs } = replacement;
+  if (ended.lists.login.length === 0) return replacement;
+  return { ...replacement, heirs: heirs.map((heir) => ({ ...heir, lists: { ...heir.lists, login: [] } })) };
+}
+
+/** Names the sites that {@link narrowedPredecessors} has closed. */
+export function closureWarnings(
+  view: StoreView,
+  changes: readonly Change[],
+  narrowed: readonly Service[],
+): readonly string[] {
+  return narrowed.flatMap(({ id, spec }) => {
+    const lost = lostAddresses(webServicesAfter(view, changes).get(id)?.spec ?? spec, spec);
+    return lost.length === 0
+      ? []
+      : `${spec.name} no longer serves ${shortList(lost)}, whose visitors the new file may keep out; to undo that, deploy the earlier file`;
+  });
 }
 
 /** Returns the services whose sites would admit somebody after `changes` whom their successors keep out, without those. */
@@ -73,16 +106,41 @@ export function narrowedPredecessors(
   );
   return predecessors.flatMap((service) => {
     const { name } = service.spec;
-    const taken = sitesIn(today, [name]).flatMap((site) => {
-      const begun = asked.filter((other) => other.address === site.address && other.service !== name);
-      return begun.length === 0 ? [] : { ended: [site], begun };
-    });
+    const taken = takeoversOf(sitesIn(today, [name]), asked);
     const others = successors.filter(({ id }) => id !== service.id);
-    const spec = withGuardsOfHeir(
-      goal.view,
-      others,
-      withRemainingAccess(service.spec, [...taken, ...renamed]),
+    const all = [...taken, ...renamed];
+    const spec = withoutLeakingSites(
+      withGuardsOfHeir(goal.view, others, withRemainingAccess(service.spec, all)),
+      all.map(withOwnLogin),
+      (one) => closedRoutesOf(view, [{ kind: 'put', object: { ...service, spec: one } }]),
     );
     return isSameData(spec, service.spec) ? [] : { ...service, spec };
+  });
+}
+
+/**
+ * Like {@link narrowedPredecessors} for one call of Docker's client. The services that it has sent before may have
+ * failed already, and got back sites whose heirs only arrive now.
+ */
+export function narrowedEarlierCalls(
+  view: StoreView,
+  service: Service,
+  sentIds: readonly string[],
+): readonly Service[] {
+  if (sentIds.length === 0) return [];
+  const members = webServicesOf(view, stackOf(service) ?? '');
+  const names = [service, ...members].map(({ spec }) => spec.name);
+  const isTakenBack = ({ updateStatus }: Service) => updateStatus?.state.startsWith('rollback');
+  const put = (object: Service): Change => ({ kind: 'put', object });
+  return members.flatMap((one) => {
+    const sent =
+      one.id !== service.id && sentIds.includes(one.id) && isTakenBack(one) && separatelyAsked(view, one);
+    if (!sent || lostAddresses(one.spec, sent).length === 0) return [];
+    const asked = routesOf(view, [put(service), put({ ...one, spec: sent })]);
+    const all = replacementsOf(sitesIn(routesOf(view), names), sitesIn(asked, names));
+    const spec = withoutLeakingSites(withRemainingAccess(one.spec, all), all.map(withOwnLogin), (version) =>
+      closedRoutesOf(view, [put({ ...one, spec: version })]),
+    );
+    return isSameData(spec, one.spec) ? [] : { ...one, spec };
   });
 }

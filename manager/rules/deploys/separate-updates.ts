@@ -4,12 +4,13 @@
 import type { Deploy, Service } from '../../../lib/domain/objects.ts';
 import { hasEnded } from '../../../lib/services/deploys.ts';
 import { mayServePrevious } from '../../../lib/services/release.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
 import { MINUTE_MS } from '../../../lib/text/units.ts';
 import type { StoreView } from '../../store/store.ts';
 import { usersOfHeldGuards } from './shared-guards.ts';
 import { createStandings, isStable, startedAtMsOf } from './standing.ts';
 
-/** The longest pause between two updates of one stack, in which the client asks a registry. */
+/** The longest pause between two updates of one stack, if nothing says that they belong together. */
 const MAX_PAUSE_MS = 10_000;
 const MAX_SENDING_MS = 5 * MINUTE_MS;
 
@@ -17,6 +18,22 @@ interface GuardedUpdates {
   readonly isOpen: boolean;
   /** The names of the services that still have their old code. */
   readonly failed: readonly string[];
+}
+
+function isPending({ deploysBy }: StoreView, { stackCalls, number }: Deploy, id: string): boolean {
+  return (
+    stackCalls?.pendingIds.includes(id) === true &&
+    deploysBy.ofService(id).every((one) => one.number < number)
+  );
+}
+
+/** Reports whether a deploy has to hear of the next update of the service, even if that changes nothing. */
+export function isAwaitedCall(view: StoreView, service: Service): boolean {
+  const stack = stackOf(service);
+  return (
+    stack !== undefined &&
+    view.deploysBy.ofStack(stack).some((one) => !hasEnded(one) && isPending(view, one, service.id))
+  );
 }
 
 /** Tells how far the services have come for which the deploy of one service holds a guard. */
@@ -31,9 +48,14 @@ export function guardedUpdatesOf(view: StoreView, deploy: Deploy, nowMs: number)
     startedAtMs,
   );
   const stateOf = (service: Service): 'serves' | 'open' | 'failed' => {
+    // A service that the file no longer has is never sent.
+    if (isPending(view, deploy, service.id) && nowMs < startedAtMs + MAX_SENDING_MS) return 'open';
+    const sinceMs = deploy.stackCalls?.sentIds.includes(service.id)
+      ? startedAtMs - MAX_SENDING_MS
+      : firstAtMs;
     const last = view.deploysBy.ofService(service.id).at(-1);
     const part = last?.parts.find(({ id }) => id === service.id);
-    if (last !== undefined && part !== undefined && (last.endedAtMs ?? nowMs) >= firstAtMs) {
+    if (last !== undefined && part !== undefined && (last.endedAtMs ?? nowMs) >= sinceMs) {
       if (!hasEnded(last) && !isStable(createStandings(view, last)(part), nowMs)) return 'open';
       if (last.action === 'rollback' || (hasEnded(last) && part.result !== 'new')) return 'failed';
     }

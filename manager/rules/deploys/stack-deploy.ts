@@ -15,7 +15,7 @@ import { sortByDependencies } from '../stacks/stack-services.ts';
 import { isUnproven } from '../versions/service-revisions.ts';
 import { type DeployRequest, newDeploy } from './new-deploy.ts';
 import { withTurns } from './order.ts';
-import { narrowedPredecessors } from './predecessors.ts';
+import { closureWarnings, narrowedPredecessors } from './predecessors.ts';
 import { withOldGuards } from './shared-guards.ts';
 import { createStandings, isStable } from './standing.ts';
 import { withInheritedSites } from './successors.ts';
@@ -163,6 +163,7 @@ export function asDeploy(
     ...new Map([...services, ...guarded.values(), ...waiting].map((one) => [one.id, one])).values(),
   ]);
   const inherited = withServices(stored, heirs);
-  const narrowed = withServices(inherited, narrowedPredecessors(view, inherited, ordered));
-  return { changes: withStoredDeploy(narrowed, ordered), deploy: ordered };
+  const narrowed = narrowedPredecessors(view, inherited, ordered);
+  const whole = { ...ordered, warnings: closureWarnings(view, inherited, narrowed) };
+  return { changes: withStoredDeploy(withServices(inherited, narrowed), whole), deploy: whole };
 }

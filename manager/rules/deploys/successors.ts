@@ -12,6 +12,7 @@ import { servingSpecOf } from '../../../lib/services/serving-guards.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import type { StoreView } from '../../store/store.ts';
 import { canRunBeside } from '../stacks/stack-domains.ts';
+import { recordedServices } from '../web/past-sites.ts';
 import { webServicesAfter } from '../web/web-routes.ts';
 
 function removedServices(parts: readonly DeployPart[]): readonly DeployPart[] {
@@ -67,6 +68,31 @@ function sitesTakenBy(
     .map(({ labels, ingress }) => ({ addresses, labels, ...(ingress && { ingress }) }));
 }
 
+/** Like {@link sitesTakenBy}, for the addresses that separate calls have freed. */
+function sitesFreedFor(view: StoreView, service: Service): readonly InheritedSite[] {
+  const stack = stackOf(service);
+  let vacant = claimedAddresses(service.spec).filter(
+    (address) => view.servicesBy.onDomain(address).length === 0,
+  );
+  const sites: InheritedSite[] = [];
+  for (const deploy of stack === undefined ? [] : view.deploysBy.ofStack(stack).toReversed()) {
+    if (vacant.length === 0 || deploy.scope === 'stack') break;
+    for (const { name, before, after, inheritedSites } of recordedServices(deploy)) {
+      const specs = [before ?? [], after ?? []].flat();
+      const held = new Set(specs.flatMap(claimedAddresses));
+      const addresses = vacant.filter((address) => held.has(address));
+      vacant = vacant.filter((address) => !addresses.includes(address));
+      if (addresses.length === 0 || (name === service.spec.name && view.services.has(service.id))) continue;
+      for (const { labels, ingress } of [
+        ...specs.toReversed().map(webSettingsOf),
+        ...(inheritedSites?.items ?? []),
+      ])
+        sites.push({ addresses, labels, ...(ingress && { ingress }) });
+    }
+  }
+  return sites;
+}
+
 /** Returns those of the deployed services that lack a guard of their predecessors, with the sites of those. */
 export function withInheritedSites(
   view: StoreView,
@@ -76,7 +102,7 @@ export function withInheritedSites(
   const settings = view.cluster?.spec.ingress;
   const after = webServicesAfter(view, changes);
   return deployed.flatMap((service) => {
-    const sites = sitesTakenBy(view, after, service);
+    const sites = [...sitesTakenBy(view, after, service), ...sitesFreedFor(view, service)];
     if (sites.length === 0) return [];
     const services = new Map(after);
     const routesWith = (items: readonly InheritedSite[]) => {

@@ -333,7 +333,7 @@ function returnServices(undoing: Undoing): void {
     );
   });
   const leaving = [...earlier.services.keys()].flatMap((key) => members.get(key) ?? []);
-  const specs = withAccessOfSuccessors(view, { leaving, pasts: earlier.pasts }, wanted);
+  const specs = withAccessOfSuccessors(view, { leaving, stack: undoing.last.stack }, wanted);
   const said = specs.flatMap((spec, at) => keptAccessWarnings(wanted[at] ?? spec, spec));
   undoing.warnings.push(...said.filter((warning) => !undoing.warnings.includes(warning)));
   for (const [key, service] of members) {

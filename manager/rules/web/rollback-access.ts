@@ -13,7 +13,9 @@ import { refusedOnlyIn, routeTable } from '../../../lib/ingress/route-table.ts';
 import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import {
   replacementsOf,
+  type Site,
   sitesIn,
+  takeoversOf,
   withoutLeakingSites,
   withRemainingAccess,
 } from '../../../lib/ingress/withdrawn-access.ts';
@@ -27,6 +29,7 @@ import { createOverlay } from '../../store/core/overlay.ts';
 import type { StoreView } from '../../store/store.ts';
 import { historyOf } from '../versions/service-revisions.ts';
 import { closedPathsAfter, closedRoutesOf } from './closed-path-rules.ts';
+import { asIfStored, siteHistoriesOf, webServicesOf } from './past-sites.ts';
 import { closedWarnings } from './route-warnings.ts';
 import { closedPathsOf, routesOf } from './web-routes.ts';
 
@@ -39,7 +42,14 @@ function rollbackOf(view: StoreView, service: Service): Rollback {
     tables.set(spec, table);
     return table;
   };
+  const stack = stackOf(service);
   return {
+    ...(stack !== undefined && {
+      stack: {
+        names: webServicesOf(view, stack).map(({ spec }) => spec.name),
+        histories: siteHistoriesOf(view, stack),
+      },
+    }),
     serviceId: service.id,
     today: service.spec,
     ...(mayServePrevious(service) && { serving: servingSpecOf(service) }),
@@ -162,49 +172,48 @@ export function withLastAccess(
 interface StackReturn {
   /** The services of today that the rollback changes or removes. */
   readonly leaving: readonly Service[];
-  /** The versions that its services have had since, newest first. */
-  readonly pasts: readonly (readonly ServiceSpec[])[];
+  readonly stack: string;
 }
 
 /** Returns the earlier versions of a stack without the access that their sites lost on the way to another service. */
 export function withAccessOfSuccessors(
   view: StoreView,
-  { leaving, pasts }: StackReturn,
+  { leaving, stack }: StackReturn,
   specs: readonly ServiceSpec[],
 ): readonly ServiceSpec[] {
   if (!specs.some(isWebService)) return specs;
   const storedAs = ({ name }: ServiceSpec) => leaving.find(({ spec }) => spec.name === name);
-  const put = (spec: ServiceSpec): Change => {
-    const { id = spec.name, createdAtMs = 0 } = storedAs(spec) ?? {};
-    return {
-      kind: 'put',
-      object: { kind: 'service', id, version: 0, createdAtMs, updatedAtMs: 0, spec, specVersion: 1 },
-    };
-  };
+  const put = (spec: ServiceSpec) => asIfStored(view, spec);
   const changes = [
     ...leaving.map(({ id }): Change => ({ kind: 'remove', objectKind: 'service', id })),
     ...specs.map(put),
   ];
-  const names = [...specs, ...leaving.map(({ spec }) => spec)].map(({ name }) => name);
+  const names = [...specs, ...[...leaving, ...webServicesOf(view, stack)].map(({ spec }) => spec)].map(
+    ({ name }) => name,
+  );
   const earlier = sitesIn(routesOf(view, changes), names);
-  const known = new Set(specs.flatMap(claimedAddresses));
-  const past = pasts
-    .flat()
-    .filter((spec) => claimedAddresses(spec).some((address) => !known.has(address)))
-    .map((spec) => () => sitesIn(routesOf(view, [put(spec)]), [spec.name]));
-  const all = replacementsOf(earlier, sitesIn(routesOf(view), names), past);
+  const today = sitesIn(routesOf(view), names);
+  const all = replacementsOf(earlier, today, siteHistoriesOf(view, stack));
   return specs.map((spec) => {
     const current = storedAs(spec);
     // The rollback of a service knows its own sites.
     const replacements = all.filter(
-      ({ ended, begun }) =>
-        ended.some(({ service }) => service === spec.name) &&
-        (current === undefined || begun.some(({ service }) => service !== spec.name)),
+      ({ ended, heirs }) =>
+        ended.service === spec.name &&
+        (current === undefined || heirs.some(({ service }) => service !== spec.name)),
     );
     const narrowed = withRemainingAccess(spec, replacements);
+    // The rollback of a service gives an address the lists that it had there last, whatever they have become since.
+    const isGiven = ({ service, address }: Site) =>
+      service === current?.spec.name && !heldAddresses(current.spec).includes(address);
+    const taken = takeoversOf(earlier.filter(isGiven), today);
     const kept =
-      current === undefined || narrowed === spec ? narrowed : accessKeeperOf(view, current)(narrowed);
-    return withoutLeakingSites(kept, replacements, (one) => closedRoutesOf(view, [...changes, put(one)]));
+      current === undefined || (narrowed === spec && taken.length === 0)
+        ? narrowed
+        : accessKeeperOf(view, current)(narrowed);
+    return withoutLeakingSites(kept, [...replacements, ...taken], (one) =>
+      closedRoutesOf(view, [...changes, put(one)]),
+    );
   });
 }
 

@@ -171,9 +171,9 @@ describe('a rollback', () => {
     ],
     [
       'domains',
-      withDomains(`a.test:80,auth=${ANN}`, `b.test:80,auth=${BOB}`),
+      withDomains(`a.test:80,auth=${ANN}`, `b.test:80,auth=${NEW_ANN},auth=${BOB}`),
       labelled(guarded(NEW_ANN)),
-      `st_app ${BOB}`,
+      `st_app ${NEW_ANN}`,
     ],
   ] as const)
     inSwarm(`to ${form} from another form brings the earlier sites back`, async (swarm) => {

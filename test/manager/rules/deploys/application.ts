@@ -13,7 +13,7 @@ import { openShop } from '../../orchestrator/rollout/shop.ts';
 
 export const OR_BACK = { rollbackOnFailure: { timeoutMs: 600_000 } };
 
-async function requestOf(file: object): Promise<DeployStackRequest> {
+export async function requestOf(file: object): Promise<DeployStackRequest> {
   const contents = new Map([
     ['/app/stack.yml', Buffer.from(JSON.stringify(file))],
     ['/app/.env', null],

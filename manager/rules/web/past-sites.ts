@@ -1,0 +1,68 @@
+// What the stored deploys tell about the sites that a stack has had.
+
+import type { Change, Deploy, RecordedService, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { isWebService } from '../../../lib/ingress/ingress.ts';
+import { type Site, type SiteHistory, sitesIn } from '../../../lib/ingress/withdrawn-access.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
+import { unpackRecord } from '../../../proto/packed-spec.ts';
+import type { StoreView } from '../../store/store.ts';
+import { routesOf } from './web-routes.ts';
+
+export function recordedServices({ wayBack, packedRecord }: Deploy): readonly RecordedService[] {
+  return wayBack === 'recorded' ? unpackRecord(packedRecord).services : [];
+}
+
+/** Returns what the last deploy of the service asked for, if that was an update of it alone. */
+export function separatelyAsked({ deploysBy }: StoreView, { id }: Service): ServiceSpec | undefined {
+  const last = deploysBy.ofService(id).findLast(({ action }) => action === 'deploy');
+  return last?.scope === 'service' ? recordedServices(last)[0]?.after : undefined;
+}
+
+export function webServicesOf({ servicesBy }: StoreView, stack: string): readonly Service[] {
+  return servicesBy.onWeb().filter((service) => stackOf(service) === stack);
+}
+
+/** Returns a change that only serves to compute the routes of a version. */
+export function asIfStored({ servicesBy }: StoreView, spec: ServiceSpec): Change {
+  const { id = spec.name, createdAtMs = 0 } = servicesBy.named(spec.name)[0] ?? {};
+  return {
+    kind: 'put',
+    object: { kind: 'service', id, version: 0, createdAtMs, updatedAtMs: 0, spec, specVersion: 1 },
+  };
+}
+
+export function siteHistoriesOf(view: StoreView, stack: string): readonly SiteHistory[] {
+  const stateOf = (specsOf: () => readonly ServiceSpec[]) => {
+    let sites: readonly Site[] | undefined;
+    return () => {
+      if (sites !== undefined) return sites;
+      const specs = specsOf().filter(isWebService);
+      sites = sitesIn(
+        routesOf(
+          view,
+          specs.map((spec) => asIfStored(view, spec)),
+        ),
+        specs.map(({ name }) => name),
+      );
+      return sites;
+    };
+  };
+  const deploys = stack === '' ? [] : view.deploysBy.ofStack(stack).toReversed();
+  const recorded = deploys.flatMap((deploy) => [
+    stateOf(() =>
+      recordedServices(deploy).flatMap(({ change, after }) => (change === 'updated' && after) || []),
+    ),
+    stateOf(() =>
+      recordedServices(deploy).flatMap(
+        ({ change, before, after }) => (change === 'removed' ? after : before) ?? [],
+      ),
+    ),
+  ]);
+  // In separate calls, the update that brings an heir can fail before the call that ends the site.
+  const asked = stateOf(() =>
+    [...view.services.values()].flatMap(
+      (one) => (stackOf(one) === stack && separatelyAsked(view, one)) || [],
+    ),
+  );
+  return [recorded, [asked]];
+}
