@@ -4,6 +4,7 @@ export type {
   BackupReference,
   BackupState,
   CopyOrder,
+  CopyStep,
   ExpectedBackup,
   ImageOrder,
   NodeProgress,

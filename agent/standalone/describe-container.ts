@@ -114,8 +114,20 @@ export async function inspectContainer(
   { reference, size }: { readonly reference: string; readonly size: boolean },
 ): Promise<LocalContainerMessage> {
   const found = findOnNode(context, reference);
-  const message = await withSecurityLabels(messageOf(context, found));
+  const message = await withSecurityLabels(await withPauseOfTask(context, messageOf(context, found)));
   return size ? withSize(context, found, message) : message;
+}
+
+/** The worker of the tasks does not hear of pauses, so only the keeper knows. */
+async function withPauseOfTask(
+  { executor }: LocalContext,
+  message: LocalContainerMessage,
+): Promise<LocalContainerMessage> {
+  if (message.taskId === '' || message.state === 'exited') return message;
+  const container = (await executor.list().catch(() => [])).find(({ id }) => id === message.id);
+  return container === undefined
+    ? message
+    : { ...message, state: container.paused === true ? 'paused' : 'running' };
 }
 
 /** Returns the containers of this node, including those of tasks, newest first. */

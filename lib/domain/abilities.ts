@@ -45,6 +45,7 @@ export const ABILITIES = {
 
   backupProofs: 9,
   closedPaths: 9,
+  commonMoments: 9,
   contextLeases: 9,
   deploys: 9,
   imagePlatforms: 9,

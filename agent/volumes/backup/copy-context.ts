@@ -7,12 +7,14 @@ import type { IdentifiedFolder, Reading } from '../volume-content.ts';
 import type { VolumeStore } from '../volume-store.ts';
 import type { BackupPrograms } from './backup-programs.ts';
 import { type CurrentVolume, currentVolumeOf } from './core/stored-backups.ts';
+import type { Moments } from './moments.ts';
 import type { VolumeUsers } from './volume-users.ts';
 
 /** The dependencies of all volume copies on a node. */
 export interface CopyContext {
   readonly volumes: VolumeStore;
   readonly users: VolumeUsers;
+  readonly moments: Moments;
   readonly programs: BackupPrograms;
   readonly nodeName: string;
   readonly clock: Clock;
@@ -56,13 +58,14 @@ export function currentVolumeIn({ volumes }: CopyContext, storage: Storage): Cur
 
 /** Calls `work` while the volume's containers are running, paused or stopped, depending on `during`. */
 export function withUsers<Result>(
-  { users }: CopyContext,
-  { during, volume }: CopyOrder,
-  signal: AbortSignal,
+  { users, moments }: CopyContext,
+  { during, volume, momentId }: CopyOrder,
+  call: CopyCall,
   work: () => Promise<Result>,
 ): Promise<Result> {
+  if (momentId !== undefined) return moments.whilePaused({ ...call, momentId, volume }, work);
   if (during === 'pause') return users.whilePaused(volume, work);
-  if (during === 'stop') return users.whileUnused(volume, signal, work);
+  if (during === 'stop') return users.whileUnused(volume, call.signal, work);
   return work();
 }
 

@@ -53,6 +53,7 @@ interface OpenBackup extends CopyCall {
   readonly repository: Repository;
   /** What the storage had before. */
   readonly snapshots: readonly Snapshot[];
+  readonly isStorageNew: boolean;
   readonly folder: string;
   readonly current: CurrentVolume;
   readonly lineage: string;
@@ -87,6 +88,7 @@ function withOpenBackup(
         order,
         repository,
         snapshots,
+        isStorageNew: !exists,
         folder: folder.mountpoint,
         current,
         lineage,
@@ -99,7 +101,13 @@ function withOpenBackup(
 }
 
 /** Restic does not store again what its index lists, so a new backup would share the damage of the old ones. */
-async function requireIntactStorage({ order, repository, snapshots }: OpenBackup): Promise<void> {
+async function requireIntactStorage({
+  order,
+  repository,
+  snapshots,
+  isStorageNew,
+}: OpenBackup): Promise<void> {
+  if (isStorageNew) return;
   if (snapshots.length > 0 || order.readsStorage === true) await repository.check(order.readsStorage);
 }
 
@@ -191,7 +199,9 @@ export async function makeBackup(
     const { repository, snapshots, lineage, labels, identity, stamping } = backup;
     const isPrepared = order.before !== '' || order.during !== 'run';
     if (!isPrepared) await requireIntactStorage(backup);
-    const earlier = backupsAmong(snapshots).find((candidate) => isOfRun(candidate, order.id));
+    // The copy of an earlier try is of another moment.
+    const reusable = order.momentId === undefined ? backupsAmong(snapshots) : [];
+    const earlier = reusable.find((candidate) => isOfRun(candidate, order.id));
     let made: Saved | undefined = earlier && {
       id: earlier.id,
       missesFiles: false,
@@ -203,7 +213,7 @@ export async function makeBackup(
     // until a backup names those to keep.
     if (!isBehind) await noteStamp();
     try {
-      made ??= await withUsers(context, order, call.signal, async () => {
+      made ??= await withUsers(context, order, call, async () => {
         made = await saveFinally(backup);
         return made;
       });

@@ -12,6 +12,7 @@ import {
   withUsers,
 } from './copy-context.ts';
 import { findBackups, makeBackup, prepareBackup, removeBackups } from './make-backup.ts';
+import { createMoments } from './moments.ts';
 import { pairKeysOfVolume } from './pair-keys.ts';
 import { readStoredFile } from './read-stored-file.ts';
 import { restoreVolume } from './restore-volume.ts';
@@ -53,6 +54,7 @@ export async function createVolumeCopies(options: VolumeCopiesOptions): Promise<
   const context: CopyContext = {
     volumes,
     users,
+    moments: createMoments(users, clock),
     programs,
     nodeName,
     clock,
@@ -64,6 +66,10 @@ export async function createVolumeCopies(options: VolumeCopiesOptions): Promise<
     ...swarmCopies(context, options.images),
     prepareBackup: (order, call) => withProgress(context, call, (run) => prepareBackup(context, order, run)),
     makeBackup: (order, call) => withProgress(context, call, (run) => makeBackup(context, order, run)),
+    async allowCopyStep(step) {
+      context.moments.allow(step);
+      return {};
+    },
     removeBackups: (order, call) => withProgress(context, call, (run) => removeBackups(context, order, run)),
     async *findBackups(storage, { signal }) {
       yield await findBackups(context, storage, signal);
@@ -84,15 +90,15 @@ export async function createVolumeCopies(options: VolumeCopiesOptions): Promise<
 }
 
 /** Creates a snapshot: another volume on this node with the same content. */
-async function copyVolume(context: CopyContext, order: CopyOrder, { signal }: CopyCall): Promise<CopyResult> {
+async function copyVolume(context: CopyContext, order: CopyOrder, call: CopyCall): Promise<CopyResult> {
   const { volumes, programs } = context;
   const { volume, identity, into, during } = order;
   await whileReading(context, volume, { identity, reason: 'is being copied' }, ({ mountpoint }) =>
-    withUsers(context, order, signal, async () => {
+    withUsers(context, order, call, async () => {
       if (during !== 'run') await programs.syncVolume(mountpoint);
       const labels = { [SNAPSHOT_LABEL]: volume };
       await volumes.createWith(into, labels, (temporary) =>
-        programs.copyFolder(mountpoint, temporary, signal),
+        programs.copyFolder(mountpoint, temporary, call.signal),
       );
     }),
   );

@@ -58,7 +58,7 @@ export interface VolumeUsers {
   run(command: BeforeCommand, signal: AbortSignal): Promise<void>;
   /** Throws if a container that is not running has the volume, because it keeps the volume until it is removed. */
   requireReleasable(volume: string): Promise<void>;
-  /** Calls `work` while all containers of the volume are paused. Throws if another container started meanwhile. */
+  /** Calls `work` while all containers of the volume are paused. Throws if one may have written meanwhile. */
   whilePaused<Result>(volume: string, work: () => Promise<Result>): Promise<Result>;
   whileUnused<Result>(volume: string, signal: AbortSignal, work: () => Promise<Result>): Promise<Result>;
 }
@@ -223,6 +223,22 @@ async function requireReleasable({ volumes, containers }: VolumeUsersOptions, vo
   }
 }
 
+/** A task that was prepared before the lock may have started, and a user may have resumed a container. */
+function requireStillPaused(
+  volume: string,
+  paused: readonly RunningUser[],
+  now: readonly RunningUser[],
+): void {
+  const started = now.find(({ id }) => !paused.some((user) => user.id === id));
+  const resumed = paused.find(({ id }) => !now.some((user) => user.id === id && user.isPaused));
+  const writer = started ?? resumed;
+  if (writer === undefined) return;
+  const did = writer === started ? 'started to use' : 'did not stay paused on';
+  throw new SkepError('UNAVAILABLE', `${writer.reference} ${did} volume ${volume} during the copy`, {
+    help: 'try again when the service is running',
+  });
+}
+
 export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
   const { volumes, clock } = options;
   const { runningUsers, pauseAll, resumeAll } = createPauses(options);
@@ -236,15 +252,8 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
       try {
         await pauseAll(volume, paused);
         const result = await work();
-        // A task that was prepared before the lock may have started meanwhile.
-        const pausedIds = new Set(paused.map(({ id }) => id));
-        const newUser = (await runningUsers(volume)).find(({ id }) => !pausedIds.has(id));
-        if (newUser === undefined) return result;
-        throw new SkepError(
-          'UNAVAILABLE',
-          `${newUser.reference} started to use volume ${volume} during the copy`,
-          { help: 'try again when the service is running' },
-        );
+        requireStillPaused(volume, paused, await runningUsers(volume));
+        return result;
       } finally {
         await resumeAll(paused).finally(unlock);
       }

@@ -12,33 +12,27 @@ import {
   swarmTagsOf,
   tagValue,
 } from '../../../lib/backups/snapshots.ts';
-import type { BackupResult, BackupRun, FolderStamp, SwarmBackup } from '../../../lib/domain/objects.ts';
+import type { BackupResult, BackupRun, SwarmBackup } from '../../../lib/domain/objects.ts';
 import { describeError, failedPrecondition, hasCode } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
-import { HOUR_MS } from '../../../lib/text/units.ts';
-import { until } from '../../../platform/until.ts';
-import type { CopyOrder, Omission, RecoveryProgress, Storage } from '../../../proto/backup-messages.ts';
+import type { Omission, RecoveryProgress, Storage } from '../../../proto/backup-messages.ts';
 import { swarmCopiesMethods } from '../../../proto/services.ts';
 import { backupOf } from '../../backup/backup-decoder.ts';
-import { servicesUsing } from '../../rules/check/users.ts';
 import { mayAdopt, recoveryOf, storageForNodes } from '../../rules/swarm/recovery.ts';
-import { nodeVolumeOf } from '../../rules/volumes/node-volumes.ts';
 import { storageCheck } from '../../rules/volumes/verification.ts';
-import { requireNodeOfVolume, runOfBackup } from '../../rules/volumes/volume-holds.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
-import { callNode, type NodeCallOptions, resultOf, streamToNode, withRetries } from '../call-node.ts';
+import { callNode, resultOf, streamToNode, withRetries } from '../call-node.ts';
 import { type Job, startRunner, whileWanted } from '../runner.ts';
-import { failedOutcome, saveVolume } from '../volumes/backups.ts';
-import type { Holds } from '../volumes/holds.ts';
+import { failedOutcome } from '../volumes/backups.ts';
+import { type Attempt, orMissing, prepare, type SwarmBackupOptions } from './backup-attempt.ts';
+import { copyVolumes } from './copy-volumes.ts';
 import {
   CONTENTS_FILE,
   type Contents,
   encodeContents,
   expiredBackups,
-  type MissingPart,
   type Removal,
   type SavedImage,
-  type SavedVolume,
   STATE_FILE,
   storedParts,
   unneededParts,
@@ -49,13 +43,13 @@ import {
   createNeedCheck,
   type ImagePart,
   imageParts,
+  isOfSlot,
   nameOfImage,
-  ownSettingsOf,
   servicesOfUsers,
   unreportedVolumes,
-  type VolumePart,
   volumeParts,
 } from './core/coverage.ts';
+import { planMoments } from './core/moments.ts';
 import {
   endSwarmRun,
   managerFor,
@@ -63,10 +57,9 @@ import {
   requireAbleNode,
   requireFittingStorage,
   storageOfSource,
+  watchedBackup,
 } from './core/swarm-backup-rules.ts';
-import { createSlotTurns } from './slot-turns.ts';
 import {
-  forEachByNode,
   forgetSnapshots,
   listRepository,
   onManager,
@@ -78,119 +71,7 @@ import {
 } from './storage-calls.ts';
 
 const RETRY_MS = 1_000;
-/** How long a volume may be busy with its own backup, a restore or the end of a move. */
-const MAX_BUSY_MS = 6 * HOUR_MS;
 const MAX_PROBLEMS_SHOWN = 3;
-
-export interface SwarmBackupOptions extends NodeCallOptions, Pick<Holds, 'stopServices'> {
-  readonly newId: () => string;
-}
-
-/** One leader's attempt at a run. */
-interface Attempt extends StorageContext, SwarmBackupOptions {
-  readonly id: string;
-  readonly run: BackupRun;
-  readonly storage: Storage;
-  readonly clusterId: string;
-  readonly missing: MissingPart[];
-  readonly warnings: string[];
-  readonly stamps: FolderStamp[];
-  readonly verification: SwarmBackup['verification'];
-}
-
-/** Creates a repository if it is missing, and returns the access to it for any node. */
-async function prepare(attempt: Attempt, path: string, volume: string): Promise<Storage> {
-  const forNodes = storageForNodes({ ...attempt.storage, volume }, path);
-  // The node of a volume checks its repository, before each copy.
-  const order = {
-    storage: { ...attempt.storage, path },
-    nodeKey: forNodes.key,
-    checks: path === IMAGES_PATH,
-    ...storageCheck(attempt.verification),
-  };
-  await onManager(attempt, forNodes, (node) =>
-    resultOf(callNode(node, swarmCopiesMethods.prepareRepository, order)),
-  );
-  return forNodes;
-}
-
-/** Runs the copy of one part. A part that fails makes the backup incomplete, but the others are still saved. */
-async function orMissing(
-  attempt: Attempt,
-  part: Omit<MissingPart, 'reason'>,
-  copy: () => Promise<void>,
-): Promise<void> {
-  await copy().catch((thrown: unknown) => {
-    if (attempt.signal.aborted) throw thrown;
-    attempt.missing.push({ ...part, reason: describeError(thrown) });
-  });
-}
-
-function isBusy(view: StoreView, name: string): boolean {
-  const volume = view.volumes.get(name);
-  return (
-    volume?.hold !== undefined || volume?.move?.phase === 'switching' || runOfBackup(view, name) !== undefined
-  );
-}
-
-function orderFor({ store, id, run, clusterId }: Attempt, part: VolumePart, access: Storage): CopyOrder {
-  const { name, during, isBound } = part;
-  const view = store.view();
-  const { identity, lineage } =
-    (isBound ? view.volumes.get(name) : nodeVolumeOf(view, name, part.nodeId)) ?? {};
-  const { before = '', beforeService, beforeTimeoutMs } = (isBound && ownSettingsOf(view, name)) || {};
-  return {
-    ...{ id, volume: name, during, before, into: '', tags: [`cluster=${clusterId}`] },
-    storage: { ...access, ...(identity && { identity }), ...(lineage && { lineage }) },
-    ...(identity && { identity }),
-    ...(beforeService && { beforeService }),
-    ...(beforeTimeoutMs && { beforeTimeoutMs }),
-    allowsEmpty: run.allowsEmpty === true,
-  };
-}
-
-async function copyVolume(attempt: Attempt, part: VolumePart): Promise<SavedVolume> {
-  const { store, clock, signal, report } = attempt;
-  const { name, isBound } = part;
-  const volumeId = nodeVolumeOf(store.view(), name, part.nodeId)?.id ?? name;
-  report(step(`preparing volume ${name}`));
-  const access = await prepare(attempt, part.path, name);
-  if (isBusy(store.view(), volumeId)) report(step(`waiting for another copy of volume ${name}`));
-  const limits = { watch: store.watch, timeoutMs: MAX_BUSY_MS, signal };
-  if (!(await until(clock, () => !isBusy(store.view(), volumeId), limits))) {
-    throw failedPrecondition(`another copy of it has not ended within ${MAX_BUSY_MS / HOUR_MS} hours`);
-  }
-  return withRetries(attempt, async () => {
-    // A bound volume may have moved since the state was taken.
-    await untilNodeIsBack(attempt, (isBound && store.view().volumes.get(name)?.nodeId) || part.nodeId);
-    const nodeId = isBound ? requireNodeOfVolume(store.view(), name).id : part.nodeId;
-    requireAbleNode(store.view(), nodeId, part.nodeName);
-    const onProgress = ({ doing, copiedBytes, totalBytes }: RecoveryProgress) =>
-      report({ doing: `volume ${name}: ${doing}`, copiedBytes, totalBytes });
-    // Several volumes may be held at a time, and each hold ends by its ID.
-    const stopServices: Holds['stopServices'] = (stopping) =>
-      attempt.stopServices({ ...stopping, id: `${stopping.id}-${name}` });
-    const saved = await saveVolume({ ...attempt, onProgress, stopServices }, nodeId, {
-      ...orderFor(attempt, part, access),
-      ...storageCheck(attempt.verification, store.view().nodes.get(nodeId)),
-    });
-    if (saved.stamp !== undefined) attempt.stamps.push(saved.stamp);
-    if (saved.warning !== undefined) attempt.warnings.push(`volume ${name}: ${saved.warning}`);
-    const { backupId: snapshotId, labels = {}, totalBytes, lineage } = saved;
-    return { ...part, snapshotId, labels, totalBytes, ...(lineage && { lineage }) };
-  });
-}
-
-async function copyVolumes(attempt: Attempt, parts: readonly VolumePart[]): Promise<readonly SavedVolume[]> {
-  const saved = new Map<VolumePart, SavedVolume>();
-  const inTurn = createSlotTurns(attempt, parts);
-  await forEachByNode(attempt, parts, (part, { report }) =>
-    orMissing(attempt, { what: `volume ${part.name} on ${part.nodeName}`, volume: part.name }, async () => {
-      saved.set(part, await inTurn(part, report, (allowed) => copyVolume({ ...attempt, report }, allowed)));
-    }),
-  );
-  return parts.flatMap((part) => saved.get(part) ?? []);
-}
 
 async function copyImage(attempt: Attempt, storage: Storage, part: ImagePart): Promise<string> {
   const { store, report, clusterId } = attempt;
@@ -314,7 +195,9 @@ async function openStorage(attempt: Attempt, backup: SwarmBackup): Promise<reado
     nodeKey: own.key,
     checks: stored !== undefined,
     adopts,
-    ...storageCheck(attempt.verification),
+    ...storageCheck(attempt.verification, {
+      isWatched: watchedBackup(backup, stored ?? [], attempt.clusterId) !== undefined,
+    }),
   };
   await onManager(attempt, storage, (node) =>
     resultOf(callNode(node, swarmCopiesMethods.prepareRepository, order)),
@@ -335,9 +218,15 @@ async function compareWithLast(
   if (last === undefined) return undefined;
   const parts = await readContents(attempt, storage, last.id);
   const isRestored = last.clusterId !== clusterId;
-  const isOfSlot = (name: string) => servicesUsing(store.view(), 'volume', name).length === 0;
+  const services = servicesOfUsers(store.view());
   if (run.allowsEmpty !== true)
-    missing.push(...vanishedVolumes(parts, contents, { isRestored, isNeeded, isOfSlot }));
+    missing.push(
+      ...vanishedVolumes(parts, contents, {
+        isRestored,
+        isNeeded,
+        isOfSlot: (name) => isOfSlot({ name, services }),
+      }),
+    );
   return parts;
 }
 
@@ -372,11 +261,14 @@ async function makeBackup(
 ): Promise<Omit<BackupResult, 'startedAtMs' | 'endedAtMs'>> {
   const { store, clock, storage, missing, warnings, clusterId } = attempt;
   const stored = await openStorage(attempt, backup);
+  const watched = watchedBackup(backup, stored, clusterId);
+  for (const { path } of watched ? storedParts(await readContents(attempt, storage, watched.id)) : [])
+    attempt.watchedPaths.add(path);
   const view = store.view();
   const state = [...backupOf(view, clock.nowMs())];
   const services = servicesOfUsers(view);
   const planned = { volumes: volumeParts(view, backup.spec), images: imageParts(view, services) };
-  const volumes = await copyVolumes(attempt, planned.volumes);
+  const volumes = await copyVolumes(attempt, planned.volumes, planMoments(view, planned.volumes));
   let images: readonly SavedImage[] = [];
   await orMissing(attempt, { what: 'the images' }, async () => {
     images = await copyImages(attempt, planned.images);
@@ -438,6 +330,7 @@ async function runBackup(context: StorageContext & SwarmBackupOptions, backup: S
         missing: [],
         warnings: [],
         stamps: [],
+        watchedPaths: new Set(),
         verification: backup.verification,
       },
       backup,

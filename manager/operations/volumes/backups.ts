@@ -83,6 +83,12 @@ function callForBackup<Request>(
   return withRetries(context, call, CALL_PAUSES_MS);
 }
 
+/** Lets a node run the command, and copy most of a volume while its containers run. */
+export async function makeFirstPass(context: SavingContext, nodeId: string, order: CopyOrder): Promise<void> {
+  if (order.before === '' && order.during === 'run') return;
+  await callForBackup(context, nodeId, volumeCopiesMethods.prepareBackup, order, 'copying');
+}
+
 /** Lets a node copy a volume to a storage, with its services stopped if the order says so. */
 export async function saveVolume(
   context: SavingContext,
@@ -90,11 +96,9 @@ export async function saveVolume(
   order: CopyOrder,
 ): Promise<NodeProgress> {
   const { stopServices, signal, onProgress } = context;
-  const { id, during, before } = order;
+  const { id, during } = order;
   const { volume } = order.storage ?? order;
-  if (before !== '' || during !== 'run') {
-    await callForBackup(context, nodeId, volumeCopiesMethods.prepareBackup, order, 'copying');
-  }
+  await makeFirstPass(context, nodeId, order);
   const reason = `volume ${volume} is being backed up`;
   const onJob = (job: string) =>
     onProgress({ doing: `waiting for job ${job}`, copiedBytes: 0, totalBytes: 0 });

@@ -381,7 +381,7 @@ export function planBackup(view: StoreView, backup: Backup, run: BackupRun): Bac
       ? {}
       : { expected: { id: good.backupId, ...([node.id, ''].includes(good.nodeId) ? {} : { otherNode }) } }),
     ...(run.allowsEmpty === true ? { allowsEmpty: true } : {}),
-    ...storageCheck(backup.verification, node),
+    ...storageCheck(backup.verification, { isWatched: maker !== undefined, node }),
     ...(isRehearsed(view, volume) ? { tags: [REHEARSAL_TAG] } : {}),
   };
   const isCapable = nodeHas(node, 'volumeIdentities') || (storage.lineage ?? good?.lineage) === undefined;

@@ -26,12 +26,15 @@ export function verificationRule(
   return changeRecovery(view, { backups: withSwarmBackup(backups, { ...backup, verification }) });
 }
 
-/** Returns how a node has to check the storage before a backup. Throws if it would build on damage. */
+/**
+ * Returns how a node has to check the storage before a backup. Throws if it would build on damage. A repository outlasts
+ * the settings that know of its damage, so all of it is read unless it `isWatched`: they have their last good backup there.
+ */
 export function storageCheck(
   verification: Verification | undefined,
-  node?: Node,
+  { isWatched, node }: { readonly isWatched: boolean; readonly node?: Node | undefined },
 ): Pick<CopyOrder, 'readsStorage'> {
-  if (verification?.problem === undefined) return {};
+  if (verification?.problem === undefined) return isWatched ? {} : { readsStorage: true };
   if (node === undefined || !verification.isDamaged || nodeHas(node, 'backupProofs'))
     return { readsStorage: true };
   throw failedPrecondition(

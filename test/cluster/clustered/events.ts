@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { hostAddress } from '../../../playground/core/names.ts';
 import { startHost, stopHost } from '../../../playground/playground.ts';
 import { containersOf, destroyHost, eventually, isUp, nodeOf, tasksOf } from '../test-cluster.ts';
-import { type Members, markFolder } from './members.ts';
+import { type Members, markFolder, whileWriting } from './members.ts';
 
 export interface TrialEvent {
   readonly name: string;
-  /** A restore cannot have what was written after its backup. */
+  /** Set if there is no cluster to write to for a part of the event. */
   readonly stopsWriter?: true;
   readonly happen: (members: Members) => Promise<unknown>;
 }
@@ -68,8 +68,12 @@ async function reboot({ cluster }: Members): Promise<void> {
   );
 }
 
-async function restore({ cluster, run }: Members): Promise<void> {
-  await run('mkdir backups; skep swarm backup --to "$PWD/backups"; skep volume backup key >key.txt');
+async function restore(members: Members): Promise<void> {
+  const { cluster, run } = members;
+  // These values may be later than the backup, so the members only have to agree on them.
+  await whileWriting(members, [], () =>
+    run('mkdir backups; skep swarm backup --to "$PWD/backups"; skep volume backup key >key.txt'),
+  );
   await Promise.all(['h1', 'h3'].map((host) => destroyHost(cluster, host)));
   await stopHost(cluster.name, 'h2');
   await startHost(cluster.name, 'h1');

@@ -95,13 +95,16 @@ export async function checkMembers(
 ): Promise<void> {
   await eventually('the members are one cluster, each with its own folder and all values', async () => {
     const identities = new Set<string>();
+    const contents = new Set<string>();
     for (const slot of SLOTS) {
       const task = `${service}.${slot}`;
       identities.add(await exec(task, program.identify));
       const values = new Set((await exec(task, program.read)).match(/value\d+/g));
+      contents.add([...values].sort().join());
       const lost = acknowledged.filter((value) => !values.has(value));
       if (lost.length > 0) return `${task} lacks ${lost.length} of ${acknowledged.length} values`;
     }
+    if (contents.size > 1) return 'the members have different values';
     for (const { task } of all) assert.equal(await exec(task, 'cat /data/owner'), `${task}\n`);
     return identities.size === 1 ? '' : [...identities].join(' is not ');
   });

@@ -10,7 +10,7 @@ export const RECOVERY_BUGS: readonly PlantedBug[] = [
     rule: 'rule 1: ',
     replacements: [
       {
-        module: `${RECOVERY}/swarm-backups`,
+        module: `${RECOVERY}/backup-attempt`,
         from: 'attempt.missing.push(',
         to: 'isPlanted || attempt.missing.push(',
       },

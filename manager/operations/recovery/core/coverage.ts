@@ -22,7 +22,7 @@ import { specBefore } from '../../../../lib/services/previous-version.ts';
 import { mayServePrevious } from '../../../../lib/services/release.ts';
 import { isPerNode } from '../../../../lib/services/service-mode.ts';
 import { containersOf, mountsOf } from '../../../../lib/services/sidecars.ts';
-import { slotsMounting } from '../../../../lib/services/task-volumes.ts';
+import { ownVolumes, slotsMounting } from '../../../../lib/services/task-volumes.ts';
 import {
   folderVolumeNames,
   hasVolumeTemplates,
@@ -128,6 +128,14 @@ export function mountedVolumes(tables: ObjectTables, services: readonly Service[
 /** Returns the node to which the managers have bound the volume; empty if there is none. */
 export function boundNodeOf({ record }: Pick<MountedVolume, 'record'>): string {
   return record?.spec.scope === 'one-node' ? record.nodeId : '';
+}
+
+/** Reports whether a template gives the volume to one replica, also to one that is scaled away. */
+export function isOfSlot({ name, services }: Pick<MountedVolume, 'name' | 'services'>): boolean {
+  return services
+    .flatMap(versionsOf)
+    .flatMap((service) => slotsMounting(service, name).flatMap((slot) => ownVolumes(service, slot)))
+    .some((one) => one.name === name && one.naming !== 'plain');
 }
 
 export function isElsewhere({ name, hasOptions, holders }: MountedVolume): boolean {

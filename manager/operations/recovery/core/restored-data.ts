@@ -12,7 +12,7 @@ import {
 import { failedPrecondition, notFound } from '../../../../lib/errors.ts';
 import { addValue, groupBy, type Multimap, shortList } from '../../../../lib/lists.ts';
 import { mountsOf } from '../../../../lib/services/sidecars.ts';
-import { ownVolumes, slotsMounting, slotsOf } from '../../../../lib/services/task-volumes.ts';
+import { slotsOf } from '../../../../lib/services/task-volumes.ts';
 import { isOnMachine } from '../../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import type { Omission } from '../../../../proto/backup-messages.ts';
@@ -27,6 +27,7 @@ import {
   boundNodeOf,
   imageParts,
   isElsewhere,
+  isOfSlot,
   type MountedVolume,
   mountedVolumes,
   ownSettingsOf,
@@ -172,16 +173,6 @@ function identityOf({ restore }: Restoring, part: SavedVolume, node: Node): stri
   return [restore.id, node.id.slice(0, 8), part.snapshotId.slice(0, 8)].join('-');
 }
 
-function isOfSlot(saved: ObjectTables, { name, services }: MountedVolume): boolean {
-  const own = services.flatMap((service) =>
-    slotsMounting(service, name).flatMap((slot) => ownVolumes(service, slot)),
-  );
-  return (
-    own.some((one) => one.name === name && one.naming !== 'plain') &&
-    nodeVolumesNamed(saved, name).length === 0
-  );
-}
-
 /** Binds the volumes of slots in a backup of an earlier release, as an upgrade of that swarm would have. */
 function withBoundSlots(restoring: Restoring): Restoring {
   const { saved, contents } = restoring;
@@ -237,7 +228,8 @@ function planWithData(
     bound === undefined &&
     first !== undefined &&
     omissions.length > 0 &&
-    isOfSlot(restoring.saved, volume)
+    isOfSlot(volume) &&
+    nodeVolumesNamed(restoring.saved, name).length === 0
   ) {
     const spec = record?.spec ?? specOfVolume(name, volume.services[0]);
     const doubt = `no task used volume ${name}, so any of its folders may be its data; its task waits for skep volume adopt ${name} --node NODE`;

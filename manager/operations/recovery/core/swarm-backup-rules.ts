@@ -238,3 +238,13 @@ export function requireFittingStorage(
     },
   );
 }
+
+/** Returns the last good backup that this swarm has made with these settings, which know of any damage found since. */
+export function watchedBackup(
+  backup: SwarmBackup,
+  stored: readonly SwarmSnapshot[],
+  clusterId: string,
+): SwarmSnapshot | undefined {
+  const good = lastGoodOf(backup);
+  return good && stored.find((one) => one.clusterId === clusterId && one.id.startsWith(good.backupId));
+}

@@ -42,6 +42,21 @@ describe('x-backup for the volumes of slots', () => {
     assert.deepEqual(names(swarm), []);
   });
 
+  it('looks for damage again after the stack was removed', () => {
+    const swarm = slotSwarm();
+    swarm.create(members(1, IN_SHOP, TEMPLATE));
+    deploy(swarm);
+    const stored = () => backups(swarm)[0] ?? assert.fail();
+    const readsAll = () =>
+      planBackup(swarm.plane.view, stored(), { id: 'run', startedAtMs: 0 }).order.readsStorage;
+    const last = { nodeId: 'h1', backupId: 'a', totalBytes: 1, fileCount: 1, startedAtMs: 0, endedAtMs: 1 };
+    swarm.plane.apply([{ kind: 'put', object: { ...stored(), last } }]);
+    assert.equal(readsAll(), undefined);
+    deploy(swarm, []);
+    deploy(swarm);
+    assert.equal(readsAll(), true);
+  });
+
   it('only pauses a replica while another one is away', () => {
     const swarm = slotSwarm();
     swarm.create(members(2, IN_SHOP, TEMPLATE));

@@ -1,0 +1,52 @@
+// A node's part in copies that show one moment. It never relies on the leader to end a pause.
+
+import { type MomentStep, STEP_TIMEOUTS_MS } from '../../../lib/backups/moment-limits.ts';
+import { SkepError, toCancellation } from '../../../lib/errors.ts';
+import type { Clock } from '../../../lib/seams.ts';
+import { createSlots } from '../../../platform/slots.ts';
+import { pause } from '../../../platform/system-clock.ts';
+import type { CopyStep, NodeProgress } from '../../../proto/backup-messages.ts';
+import type { VolumeUsers } from './volume-users.ts';
+
+/** Each one is a process of restic. */
+const MAX_COPIES_AT_ONCE = 3;
+
+interface MomentCopy extends Omit<CopyStep, 'step'> {
+  readonly signal: AbortSignal;
+  readonly reportProgress: (progress: Pick<NodeProgress, 'awaitedStep'>) => void;
+}
+
+export type Moments = ReturnType<typeof createMoments>;
+
+export function createMoments(users: Pick<VolumeUsers, 'whilePaused'>, clock: Clock) {
+  const waiting = new Map<string, AbortController>();
+  const slots = createSlots(MAX_COPIES_AT_ONCE);
+  const keyOf = ({ momentId, volume, step }: CopyStep) => `${momentId} ${volume} ${step}`;
+
+  async function untilAllowed(copy: MomentCopy, step: MomentStep): Promise<void> {
+    const key = keyOf({ ...copy, step });
+    const allowed = new AbortController();
+    waiting.set(key, allowed);
+    copy.reportProgress({ awaitedStep: step });
+    await pause(clock, 2 * STEP_TIMEOUTS_MS[step], AbortSignal.any([copy.signal, allowed.signal]));
+    waiting.delete(key);
+    if (copy.signal.aborted) throw toCancellation(copy.signal);
+    if (!allowed.signal.aborted)
+      throw new SkepError('UNAVAILABLE', `the leader did not say in time when to ${step} the containers`);
+  }
+
+  return {
+    allow: (step: CopyStep): void => waiting.get(keyOf(step))?.abort(),
+    /** Only succeeds if the containers were still paused when the leader knew that all others are. */
+    async whilePaused<Result>(copy: MomentCopy, work: () => Promise<Result>): Promise<Result> {
+      await untilAllowed(copy, 'pause');
+      return users.whilePaused(copy.volume, async () => {
+        const allowed = untilAllowed(copy, 'resume');
+        const working = slots.run(work);
+        await Promise.allSettled([allowed, working]);
+        await allowed;
+        return working;
+      });
+    },
+  };
+}
