@@ -2,9 +2,11 @@ import type { Labels } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { SNAPSHOT_LABEL } from '../../lib/text/labels.ts';
 import { acceptedNotes, type BackupNotes, NO_NOTES } from './core/backup-notes.ts';
+import { folderOnOwnDisk } from './core/data-proof.ts';
 import { hasStorage, isBeingReceived, type VolumeRecord } from './core/volume-record.ts';
+import { restoreInPlace } from './restore-in-place.ts';
 import type { MakeContent, VolumeFolder } from './volume-folder.ts';
-import { accept, note, requireData } from './volume-presence.ts';
+import { accept, note, recheck, requireData } from './volume-presence.ts';
 import {
   createMissing,
   find,
@@ -105,18 +107,20 @@ async function replaceContent(
   }
   requireFree(table, former.name);
   const sight = await disk.look(record);
-  // The mount would go with the former content, and hide the restored files after the next boot.
-  if (sight.kind === 'folder' && sight.isMountPoint === true) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `cannot restore volume ${name}: a disk is mounted on its folder`,
-      {
-        help: 'restore into a new volume with --to NAME, and copy the files from there',
-      },
-    );
+  if (sight.kind === 'unknown' && record.seen?.mountPoint !== undefined) {
+    throw new SkepError('FAILED_PRECONDITION', `cannot restore volume ${name}: its disk does not answer`, {
+      help: 'repair or unmount the disk, or restore into a new volume with --to NAME',
+    });
   }
-  const { seen: _, ...restored } = { ...record, backups: acceptedNotes(record.backups, table.nowMs()) };
   const formerRecord = { ...asCopy(record), ...former, createdAtMs: table.nowMs() };
+  const seen = folderOnOwnDisk(record.seen, sight);
+  if (seen !== undefined) {
+    await restoreInPlace(table, { name, seen }, formerRecord, make);
+    await recheck(table, name);
+    return table.listeners.call(name, true);
+  }
+  const { seen: _seen, exchange: _exchange, ...kept } = record;
+  const restored = { ...kept, backups: acceptedNotes(record.backups, table.nowMs()) };
   await disk.withTemporary(async (temporary) => {
     await make(temporary);
     // Set `returnsTo` first, so that `finishRestores` can undo the rename after a crash.

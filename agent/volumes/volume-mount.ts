@@ -11,7 +11,7 @@ const MOUNT_TIMEOUT_MS = 30_000;
 const UNMOUNT_TIMEOUT_MS = 10_000;
 
 /** Escapes a field of a mount table, fstab(5). */
-function escapeField(text: string): string {
+export function escapeField(text: string): string {
   return text.replace(/[\s\\#]/g, (character) => `\\${character.charCodeAt(0).toString(8).padStart(3, '0')}`);
 }
 

@@ -5,7 +5,10 @@ import { isSameData } from '../../lib/same-data.ts';
 import { acceptedNotes } from './core/backup-notes.ts';
 import { AbsentDataError, whyAbsent } from './core/data-proof.ts';
 import { isBeingReceived, type VolumeRecord } from './core/volume-record.ts';
+import { finishExchange } from './restore-in-place.ts';
 import { find, isUsed, runSerially, usersOf, type VolumeTable } from './volume-table.ts';
+
+const UNFINISHED = 'its restore is not finished';
 
 /** Stores what the node has observed. A full disk stops neither tasks nor backups, so it may stay in memory only. */
 export async function note({ disk, records, log }: VolumeTable, record: VolumeRecord): Promise<void> {
@@ -35,10 +38,16 @@ async function absenceOf(table: VolumeTable, record: VolumeRecord): Promise<stri
   const { name, seen, isOfService = false } = record;
   if (isBeingReceived(record)) return undefined;
   const sight = await table.disk.look(record);
-  if (sight.kind === 'unknown') return table.absences.get(name);
+  if (sight.kind === 'unknown') return table.absences.get(name) ?? (record.exchange && UNFINISHED);
   const absence = whyAbsent(seen, sight, { needsEntries: isOfService });
   if (absence !== undefined || sight.kind === 'missing') return absence;
   const { folder } = sight;
+  if (record.exchange !== undefined) {
+    return finishExchange(table, name, folder.path).then(
+      () => absenceOf(table, find(table, name)),
+      (thrown: unknown) => `${UNFINISHED}: ${describeError(thrown)}`,
+    );
+  }
   const isWorthNoting =
     folder.mountPoint !== undefined || seen !== undefined || (isOfService && folder.entries.length > 0);
   if (isWorthNoting && !isSameData(seen, folder)) await note(table, { ...record, seen: folder });

@@ -69,3 +69,11 @@ export class AbsentDataError extends SkepError {
     });
   }
 }
+
+/** Returns the folder behind a link or a mount point, unless its disk is missing. */
+export function folderOnOwnDisk(seen: SeenFolder | undefined, sight: Sight): SeenFolder | undefined {
+  if (sight.kind !== 'folder' || sight.folder.mountPoint === undefined) return undefined;
+  const hasDisk =
+    sight.isMountPoint === true || whyAbsent(seen, sight, { needsEntries: false }) === undefined;
+  return hasDisk ? sight.folder : undefined;
+}

@@ -4,6 +4,19 @@ import { ANONYMOUS_VOLUME_LABEL } from '../../../lib/text/labels.ts';
 import { type BackupNotes, isBackupNotes } from './backup-notes.ts';
 import { isSeenFolder, type SeenFolder } from './data-proof.ts';
 
+const EXCHANGE_STEPS = ['staging', 'clearing', 'filling'] as const;
+
+/** A restore inside the folder of a volume. With `staging`, the volume is whole, apart from a folder to remove. */
+export interface Exchange {
+  readonly id: string;
+  readonly step: (typeof EXCHANGE_STEPS)[number];
+}
+
+function isExchange(value: unknown): value is Exchange {
+  const { id, step } = (value ?? {}) as Partial<Record<keyof Exchange, unknown>>;
+  return typeof id === 'string' && EXCHANGE_STEPS.some((known) => known === step);
+}
+
 /** The content of `volume.json`. */
 export interface VolumeRecord {
   readonly name: string;
@@ -27,6 +40,7 @@ export interface VolumeRecord {
   readonly isComplete?: boolean;
   /** Set during a restore: the volume's original name, which it gets back after a crash if that name is free. */
   readonly returnsTo?: string;
+  readonly exchange?: Exchange;
   /** The folder in which the node last found the data. */
   readonly seen?: SeenFolder;
   readonly backups?: BackupNotes;
@@ -96,6 +110,7 @@ export function parseVolumeRecord(name: string, text: string): VolumeRecord {
     ...(typeof driver === 'string' ? { driver } : {}),
     ...(begun === undefined ? {} : { begun }),
     ...(typeof moveId === 'string' ? { moveId, isComplete: isComplete === true } : {}),
+    ...(isExchange(value.exchange) ? { exchange: value.exchange } : {}),
     ...(isSeenFolder(value.seen) ? { seen: value.seen } : {}),
     ...(isBackupNotes(value.backups) ? { backups: value.backups } : {}),
     ...(typeof returnsTo === 'string' ? { returnsTo } : {}),

@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import {
+  chmodSync,
   mkdirSync,
   readdirSync,
   readFileSync,
   renameSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
@@ -21,6 +23,7 @@ import { last, openNode } from './backup-node.ts';
 import { openVolumes, user, type VolumePlace, volumePlace, wanted } from './volume-place.ts';
 
 const ASKS = { help: /mounted\?/ };
+const FORMER = { name: 'former', labels: {} };
 const FORMS = ['bind', 'link', 'link to a subfolder', 'mount point'] as const;
 
 function diskAt(test: TestContext, place: VolumePlace, path: string) {
@@ -108,6 +111,44 @@ describe('the data of a volume', { skip: reasonToSkip() }, () => {
     assert.equal(containerVolumes('t1', [mount], { volumes: [] }, expand)[0]?.options?.device, '/srv/2');
   });
 
+  const makeRestored = (place: VolumePlace) => async (temporary: string) => {
+    place.write(join(temporary, 'data', '.restored'), 'two');
+    chmodSync(join(temporary, 'data'), 0o710);
+  };
+
+  for (const form of FORMS.filter((one) => one !== 'bind')) {
+    it(`behind a ${form} stays on its disk in a restore`, async (test) => {
+      const { place, store, disk } = await onDisk(test, form);
+      const folder = join(disk.content, form === 'link to a subfolder' ? 'db' : '');
+      await assert.rejects(
+        store.replaceWith('db', FORMER, () => Promise.reject(new Error('damaged'))),
+        /damaged/,
+      );
+      assert.deepEqual(readdirSync(folder), ['rows']);
+      await store.replaceWith('db', FORMER, makeRestored(place));
+      assert.deepEqual([readdirSync(folder), statSync(folder).mode & 0o777], [['.restored'], 0o710]);
+      assert.deepEqual(readdirSync(place.data('former')), ['rows']);
+      assert.deepEqual(await runTask(await place.open()), ['.restored']);
+    });
+  }
+
+  it('is all old or all new after a crash during a restore on its disk', async (test) => {
+    for (const [step, expected] of [
+      ['staging', 'rows'],
+      ['clearing', '.restored'],
+    ]) {
+      const { place, store, disk } = await onDisk(test, 'link');
+      await makeRestored(place)(join(disk.path, '.skep-restore-1'));
+      const record = { ...store.inspect('db'), exchange: { id: '1', step } };
+      writeFileSync(join(place.volumes, 'db', 'volume.json'), JSON.stringify(record));
+      await disk.unmount();
+      const rebooted = await place.open();
+      await assert.rejects(runTask(rebooted), ASKS);
+      disk.mount();
+      assert.deepEqual(await runTask(rebooted), [expected]);
+    }
+  });
+
   it('may be copied to a bigger disk, but another disk has to be accepted', async (test) => {
     const { store, disk } = await onDisk(test, 'bind');
     const changeDisk = async (script: string) => {
@@ -167,6 +208,7 @@ describe('the data of a volume', { skip: reasonToSkip() }, () => {
     await last(copies.copyVolume(orderWith({ into: 'copy' }), LOCAL_CALL));
     writeFileSync(join(big, 'rows'), 'two');
     await restore();
+    assert.equal(readFileSync(join(big, 'rows'), 'utf8'), 'one');
     for (const name of ['data', 'copy']) assert.equal(readFileSync(place.data(name, 'rows'), 'utf8'), 'one');
   });
 });
