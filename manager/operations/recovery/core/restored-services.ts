@@ -28,13 +28,7 @@ import { mayRestart } from '../../../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../../../lib/services/service-mode.ts';
 import { mapContainers } from '../../../../lib/services/sidecars.ts';
 import { slotMounts } from '../../../../lib/services/task-volumes.ts';
-import {
-  asReturned,
-  currentHistory,
-  hasJustReturned,
-  knownVersion,
-  withKnown,
-} from '../../../../lib/services/version-history.ts';
+import { hasJustReturned, knownVersion } from '../../../../lib/services/version-history.ts';
 import { mayMount } from '../../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
@@ -51,6 +45,7 @@ import { takeBackSaved } from '../../../rules/web/rollback-access.ts';
 import { managersHave } from '../../../store/core/manager-formats.ts';
 import type { DecisionContext, StoreView } from '../../../store/store.ts';
 import { servicesOfUsers } from './coverage.ts';
+import { withGlobalResult } from './global-results.ts';
 import { type NodeMap, renamedConstraint } from './node-map.ts';
 import { newNodeOf, type RestoredData, type Restoring } from './restored-data.ts';
 
@@ -279,20 +274,6 @@ function endedTasks(old: Service, service: Service, tasks: readonly Task[]): rea
   }));
 }
 
-/** The tasks of a global service belong to the old nodes, so it keeps the result of its run as in a rollback. */
-function withGlobalResult(nodes: NodeMap, old: Service, service: Service, tasks: readonly Task[]): Service {
-  if (!isPerNode(service.spec.mode) || isUndecided(old) || scheduleOf(service.spec) !== undefined)
-    return service;
-  const history = currentHistory(old, tasks);
-  const result = history && knownVersion({ ...old, history }, old.spec.task)?.result;
-  if (result === undefined) return service;
-  const endedSlots = result.endedSlots.flatMap((slot) => {
-    const node = newNodeOf(nodes, slot.nodeId);
-    return node === undefined ? [] : { ...slot, nodeId: node.id };
-  });
-  return asReturned(withKnown(service, { result: { ...result, endedSlots } }));
-}
-
 function hasCompleteResult(service: Service): boolean {
   return hasJustReturned(service) && knownVersion(service, service.spec.task)?.result?.isComplete === true;
 }
@@ -373,6 +354,10 @@ function endedWarnings(
     return [
       `service ${name} had completed, and does not run on the new nodes; to run it: skep service update --force ${name}`,
     ];
+  if (isPerNode(mode) && hasJustReturned(service))
+    return [
+      `service ${name} does not run again on the nodes that replace those where it had ended; to run it: skep service update --force ${name}`,
+    ];
   if (kept.length === 0)
     return finishedTasks(old, tasks).length === 0 ? [] : [`service ${name} had ended, and runs again`];
   return restore.choices.emptyVolumes
@@ -416,7 +401,8 @@ export function planServices(
     if (suspended !== replaced && (old.runs?.suspended !== true || isSuspended(saved, old.id)))
       suspendedIds.push(old.id);
     const tasks = oldTasks.get(old.id) ?? [];
-    const service = keepsResults ? withGlobalResult(data.nodes, old, suspended, tasks) : suspended;
+    const hasOneRun = isPerNode(spec.mode) && !isUndecided(old) && scheduleOf(spec) === undefined;
+    const service = keepsResults && hasOneRun ? withGlobalResult(data, old, suspended, tasks) : suspended;
     const ended = endedTasks(old, service, tasks);
     warnings.push(
       ...changeWarnings(old, service, ended),

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import type { Mount } from '../../../../lib/domain/container-spec.ts';
 import { decideGlobal } from '../../../../manager/orchestrator/global.ts';
 import { decideJobResults } from '../../../../manager/orchestrator/job-results.ts';
 import { decideJobs } from '../../../../manager/orchestrator/jobs.ts';
@@ -23,6 +24,39 @@ describe('the services of a restore', () => {
     );
     const { view } = settle(decideJobs, after(ONE_NEW, plan(old, ONE_NEW)));
     assert.deepEqual([...view.tasks.keys()], ['done']);
+  });
+
+  it('run a global job on the machines that lack what it wrote', () => {
+    const statesWith = (mount: Mount) => {
+      const { spec, ...others } = app('seed', [], { mode: { kind: 'global-job' } });
+      const restart = { ...spec.task.restart, condition: 'on-failure' } as const;
+      const once = { ...spec.task, restart, container: { ...spec.task.container, mounts: [mount] } };
+      const done = task('done', 'seed', 'COMPLETE', {
+        nodeId: 'a',
+        slot: 0,
+        desiredState: 'SHUTDOWN',
+        spec: once,
+        specVersion: 9,
+      });
+      const swarm = [
+        ...NEW,
+        host('x', [], { spec: { role: 'manager' } }),
+        ...['p', 'q', 'r', 's'].map((id) => host(id, [])),
+      ];
+      const planned = plan(
+        oldWith({}, { ...others, specVersion: 9, spec: { ...spec, task: once } }, done),
+        swarm,
+      );
+      const { nodes, services, tasks } = settle(decideJobResults, after(swarm, planned)).view;
+      const ended = [...tasks.values()].map((one) => ({ ...one, id: `ended-${one.id}` }));
+      const { view } = settle(decideJobs, [...nodes.values(), ...services.values(), ...ended]);
+      return [...new Set(view.tasksOfService('seed').map(({ status }) => status.state))].sort();
+    };
+    const [volume = assert.fail()] = app('seed', ['assets']).spec.task.container.mounts;
+    const bind = { kind: 'bind', source: '/etc/sysctl.d', target: '/out', readOnly: false } as Mount;
+    assert.deepEqual(statesWith(bind), ['NEW']);
+    assert.deepEqual(statesWith({ ...bind, readOnly: true }), ['COMPLETE']);
+    assert.deepEqual(statesWith(volume), ['COMPLETE', 'NEW']);
   });
 
   it('do not repeat a service that had ended for good, nor a global job', () => {
