@@ -12,6 +12,7 @@ import {
   recoveryOf,
 } from '../rules/swarm/recovery.ts';
 import { namesOfTemplate } from '../rules/volumes/backup-rules.ts';
+import { coveredNodeVolumes } from '../rules/volumes/node-backups.ts';
 import { backupFor } from '../rules/volumes/node-volumes.ts';
 import { isAwaited, MAX_RESTART_MS, otherSlotsOf } from '../rules/volumes/other-slots.ts';
 import { absenceOn, holdersOf, whyLost } from '../rules/volumes/volume-places.ts';
@@ -37,7 +38,10 @@ type Scheduled = Backup | SwarmBackup;
 export const decideBackups: Decide = (view, context) => {
   const pass = createPass();
   const decided = new Map(view.backups);
+  const ofNodes = changesForNodes(view, context);
+  addChanges(pass, ofNodes);
   for (const backup of view.backups.values()) {
+    if (ofNodes.some((change) => change.kind === 'remove' && change.id === backup.id)) continue;
     const mustWait = () =>
       isResting(view, backup) || awaitsOtherSlot({ pass, context }, view, backup, [...decided.values()]);
     const next = withDueRun(pass, context, backup, mustWait);
@@ -65,6 +69,33 @@ function backupsOfNewSlots(view: StoreView, context: DecisionContext): readonly 
     return namesOfTemplate(view, model.stack, model.template)
       .filter((name) => !covered.has(name) && Boolean(view.volumes.get(name)?.nodeId))
       .map((name) => ({ ...backupFor(name, model), ...newObject(context) }));
+  });
+}
+
+/** Gives the volume of each node the settings of `x-backup`, and removes those that then have no volume. */
+function changesForNodes(view: StoreView, context: DecisionContext): readonly Change[] {
+  const all = [...view.backups.values()];
+  const groups = groupBy(
+    all,
+    ({ stack, template, spec }) => `${stack} ${template ?? spec.volume} ${spec.to}`,
+  );
+  return [...groups.values()].flatMap((backups): readonly Change[] => {
+    const [model] = backups;
+    if (model?.stack === undefined) return [];
+    const template = model.template ?? model.spec.volume;
+    const ids = coveredNodeVolumes(view, model.stack, { ...model.spec, volume: template });
+    const covered = new Set(all.flatMap(({ spec }) => (spec.to === model.spec.to ? spec.volume : [])));
+    const added = ids
+      .filter((id) => !covered.has(id))
+      .map((id) => ({ ...backupFor(id, model), ...newObject(context), template }));
+    const hasOwn = added.length > 0 || backups.some(({ spec }) => ids.includes(spec.volume));
+    const removed = backups.filter(
+      ({ spec, run }) => hasOwn && run === undefined && !ids.includes(spec.volume),
+    );
+    return [
+      ...added.map((object): Change => ({ kind: 'put', object })),
+      ...removed.map(({ id }): Change => ({ kind: 'remove', objectKind: 'backup', id })),
+    ];
   });
 }
 

@@ -14,14 +14,15 @@ import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
 import { slotsOf, taskVolumes } from '../../../lib/services/task-volumes.ts';
-import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
+import { folderVolumeNames, volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import type { BackUpVolumeRequest, CopyOrder, Storage } from '../../../proto/backup-messages.ts';
-import { requireAbility } from '../../store/core/manager-formats.ts';
+import { managersHave, requireAbility } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { isRehearsed, lastGoodOf, requireOwnStorage } from '../swarm/recovery.ts';
 import { backupsOf, credentialsIn, findBackup, isFolder, storageOf } from './backup-access.ts';
+import { coveredNodeVolumes, possibleNodeVolumes } from './node-backups.ts';
 import { absentSlots, pausedInstead } from './other-slots.ts';
 import { storageCheck } from './verification.ts';
 import { requireNodeOfVolume } from './volume-holds.ts';
@@ -199,7 +200,12 @@ function whyFailing(view: StoreView, spec: BackupSpec): string | undefined {
   const holders = holdersOf(view, name);
   const bind = `bind it to one node: skep volume create ${name} --node NODE`;
   if (volume?.spec.scope === 'each-node') return 'each node has its own volume with this name';
-  if (volume === undefined) {
+  const isOfNodes =
+    managersHave(view, 'volumesOfSlots') &&
+    services.some(
+      (service) => isPerNode(service.spec.mode) && folderVolumeNames(service.spec.task).includes(name),
+    );
+  if (volume === undefined && !isOfNodes) {
     if (holders.length > 1 && services.some((service) => isPerNode(service.spec.mode)))
       return `each node has its own; use skep swarm backup, or skep volume backup ${name}@NODE`;
     const spread = services.find(
@@ -237,18 +243,22 @@ export function namesOfTemplate(
   return [...new Set(volumes.flatMap(({ name, mount }) => (mount.source === template ? name : [])))];
 }
 
-/** Returns the backups that `x-backup` stands for. With a template, `decideBackups` adds those of later slots. */
+/** Returns the backups that `x-backup` stands for. With a template, `decideBackups` adds those of later slots and nodes. */
 function expandedSpecs(
   view: StoreView,
   stack: string,
   spec: BackupSpec,
 ): readonly { readonly spec: BackupSpec; readonly template?: string }[] {
   const template = spec.volume;
+  const ofNodes = coveredNodeVolumes(view, stack, spec);
+  if (ofNodes.length > 0) return ofNodes.map((volume) => ({ spec: { ...spec, volume }, template }));
   if (!template.includes('{{')) return [{ spec }];
   requireAbility(view, 'volumesOfSlots', 'x-backup for a name with a template');
   const names = namesOfTemplate(view, stack, template).filter(
     (name, index) => index === 0 || view.volumes.has(name),
   );
+  // The settings need a volume until the first task has one.
+  if (names.length === 0) names.push(...possibleNodeVolumes(view, stack, template).slice(0, 1));
   if (names.length === 0) {
     throw invalidArgument(
       `x-backup cannot cover volume ${template}: no replica has it on whichever node it runs`,
@@ -356,11 +366,11 @@ export function planBackup(view: StoreView, backup: Backup, run: BackupRun): Bac
   const ofSlots = (wouldStop ? servicesMounting(view, volume) : []).flatMap((service) =>
     slotsWithVolumes(view, service, () => true),
   );
-  const absent = absentSlots(
-    view,
-    volume,
-    ofSlots.flatMap(taskVolumes).map(({ name }) => name),
-  );
+  const ofNodes = [...view.volumes.values()].flatMap(({ id, isOfNode }) => (wouldStop && isOfNode ? id : []));
+  const absent = absentSlots(view, volume, [
+    ...ofSlots.flatMap(taskVolumes).map(({ name }) => name),
+    ...ofNodes,
+  ]);
   const during = absent.length > 0 ? 'pause' : spec.during;
   const node = requireMaker(view, spec);
   const storage = storageOf(view, spec, { secret: '', environment: {} });

@@ -42,6 +42,39 @@ describe('x-backup for the volumes of slots', () => {
     assert.deepEqual(names(swarm), []);
   });
 
+  for (const source of ['data', 'data-{{.Node.ID}}']) {
+    it(`covers ${source} of a global service on each node, and stops one at a time`, () => {
+      const swarm = slotSwarm();
+      const specs = [{ ...spec, volume: source }];
+      const global = members(0, { ...IN_SHOP, mode: { kind: 'global' } }, source);
+      const placement = { ...global.task.placement, constraints: ['node.id==none'] };
+      swarm.create({ ...global, task: { ...global.task, placement } });
+      assert.deepEqual(deploy(swarm, specs).warnings, []);
+      swarm.update('db', {
+        ...global,
+        task: { ...global.task, placement: { ...placement, constraints: ['node.id!=h1'] } },
+      });
+      swarm.agents.run(10_000);
+      const nameOn = (id: string) => source.replace('{{.Node.ID}}', id);
+      for (const task of swarm.running()) swarm.claim(task, { [nameOn(task.nodeId)]: task.id });
+      swarm.agents.run(60_000);
+      assert.deepEqual(
+        names(swarm),
+        ['h2', 'h3', 'h4'].map((id) => `${nameOn(id)}@${id}`),
+      );
+      assert.equal(backups(swarm).filter(({ run }) => run !== undefined).length, 1);
+      assert.deepEqual(deploy(swarm, specs).changedVolumes, []);
+      const during = () =>
+        planBackup(swarm.plane.view, backups(swarm)[0] ?? assert.fail(), { id: 'run', startedAtMs: 0 }).order
+          .during;
+      assert.equal(during(), 'stop');
+      swarm.setState('h4', 'down');
+      assert.equal(during(), 'pause');
+      deploy(swarm, []);
+      assert.deepEqual(names(swarm), []);
+    });
+  }
+
   it('looks for damage again after the stack was removed', () => {
     const swarm = slotSwarm();
     swarm.create(members(1, IN_SHOP, TEMPLATE));
