@@ -19,6 +19,7 @@ import { clusterHandlers } from '../../manager/calls/cluster-handlers.ts';
 import { controlHandlers } from '../../manager/calls/control-handlers.ts';
 import { answerAtManager, type ControlAnswer } from '../../manager/calls/control-routes.ts';
 import { identifyOnClusterPort } from '../../manager/calls/identify.ts';
+import { createRelay } from '../../manager/calls/relay.ts';
 import { createToLeader, type ToLeader } from '../../manager/calls/to-leader.ts';
 import { probedPortOf } from '../../manager/dispatcher/core/liveness.ts';
 import { parseStoreAddress } from '../../manager/etcd/core/records.ts';
@@ -239,13 +240,14 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
     dependencies.registry,
   );
   const leading = followLeadership({ ...dependencies, replica, quorum, resolve, copies, isMachineAnswering });
-  const toLeader = createToLeader({
+  const toManagers = {
     replica,
     credentials: () => channelCredentials(identities),
     onRenewal: identities.watch,
-    leading: leading.current,
     clock,
-  });
+  };
+  const toLeader = createToLeader({ ...toManagers, leading: leading.current });
+  const relay = createRelay(toManagers);
   const api = createControlApi({
     store,
     nowMs: clock.nowMs,
@@ -274,7 +276,7 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   const answerControl = answerAtManager(handlers, replica, toLeader);
   const readBarrier = () => replica.readBarrier();
   const port = createClusterPort({
-    handlers: clusterHandlers({ toLeader, answerControl, store, readBarrier, clock, random, log }),
+    handlers: clusterHandlers({ toLeader, relay, answerControl, store, readBarrier, clock, random, log }),
     identify: identifyOnClusterPort(authorize),
     recorder: dependencies.recorder,
     caughtUp: async () => (toLeader.isLeading() ? undefined : readBarrier()),
@@ -305,6 +307,7 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
     await replica.close();
     leading.close();
     toLeader.close();
+    relay.close();
     port.close();
   }
   try {

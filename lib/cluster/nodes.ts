@@ -111,3 +111,8 @@ function listNames(nodes: readonly Node[]): string {
 export function hasFullDisk({ description }: Node): boolean {
   return (description?.fullDisk?.percent ?? 0) >= FULL_DISK_PERCENT;
 }
+
+/** Unlike {@link isSilent}, also true for a node that is only late for a new leader. */
+export function isAbsent({ status }: Node): boolean {
+  return status.state === 'disconnected' || status.state === 'down';
+}

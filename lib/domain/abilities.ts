@@ -52,6 +52,7 @@ export const ABILITIES = {
   lateNodes: 9,
   nodeCopies: 9,
   ownProxies: 9,
+  relayedSessions: 9,
   repositoryKeys: 9,
   versionPorts: 9,
   volumesOfSlots: 9,

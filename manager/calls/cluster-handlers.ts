@@ -2,7 +2,7 @@ import { newId } from '../../lib/identifiers.ts';
 import type { Seams } from '../../lib/seams.ts';
 import { guard } from '../../proto/gate.ts';
 import type { Caller, TunnelFrame } from '../../proto/messages.ts';
-import type { Call, Handlers } from '../../proto/rpc.ts';
+import type { Call, Handlers, MethodTable } from '../../proto/rpc.ts';
 import {
   certificateAuthorityMethods,
   controlMethods,
@@ -23,11 +23,13 @@ import type { Replica } from '../store/replica.ts';
 import { type ControlAnswer, controlOf } from './control-routes.ts';
 import { imageBrokerHandlers } from './image-broker.ts';
 import { networkBrokerHandlers } from './network-broker.ts';
+import type { Relay } from './relay.ts';
 import type { ToLeader } from './to-leader.ts';
 import { requireSession } from './to-leader.ts';
 
 export interface ClusterHandlersOptions extends Seams, Pick<Replica, 'store' | 'readBarrier'> {
   readonly toLeader: ToLeader;
+  readonly relay: Relay;
   readonly answerControl: ControlAnswer;
 }
 
@@ -35,7 +37,7 @@ export type GuardedCluster = ReturnType<typeof clusterHandlers>;
 
 /** Returns all that a manager answers for other nodes, behind the gate. */
 export function clusterHandlers(options: ClusterHandlersOptions) {
-  const { store, toLeader, answerControl, clock, random, log } = options;
+  const { store, toLeader, relay, answerControl, clock, random, log } = options;
   const authority = certificateAuthorityHandlers({
     store,
     nowMs: clock.nowMs,
@@ -45,17 +47,30 @@ export function clusterHandlers(options: ClusterHandlersOptions) {
   });
   const nodeIdOf = (sessionId: string, call: Call): string =>
     requireSession(toLeader, sessionId, call).nodeId;
+  const forAgents = <Table extends MethodTable>(table: Table, local: Handlers<Table>) =>
+    guard(table, relay.relayed(table, local));
   return {
     authority: guard(certificateAuthorityMethods, forwardSigningToLeader(authority, toLeader)),
-    dispatcher: guard(dispatcherMethods, dispatcherHandlers(toLeader)),
-    logBroker: guard(logBrokerMethods, logBrokerHandlers(toLeader)),
-    imageBroker: guard(imageBrokerMethods, imageBrokerHandlers(toLeader, options)),
-    networkBroker: guard(networkBrokerMethods, networkBrokerHandlers(toLeader, options)),
-    volumeBroker: guard(volumeBrokerMethods, volumeBrokerHandlers({ ...options, nodeIdOf })),
-    tunnelAgents: guard(tunnelAgentMethods, tunnelAgentHandlers(toLeader)),
+    dispatcher: guard(dispatcherMethods, sessionHandlers(toLeader, relay)),
+    logBroker: forAgents(logBrokerMethods, logBrokerHandlers(toLeader)),
+    imageBroker: forAgents(imageBrokerMethods, imageBrokerHandlers(toLeader, options)),
+    networkBroker: forAgents(networkBrokerMethods, networkBrokerHandlers(toLeader, options)),
+    volumeBroker: forAgents(volumeBrokerMethods, volumeBrokerHandlers({ ...options, nodeIdOf })),
+    tunnelAgents: forAgents(tunnelAgentMethods, tunnelAgentHandlers(toLeader)),
     tunnels: guard(tunnelMethods, tunnelHandlers(toLeader)),
     managers: guard(managersMethods, managersHandlers(toLeader)),
     control: guard(controlMethods, controlOf(answerControl)),
+  };
+}
+
+function sessionHandlers(toLeader: ToLeader, relay: Relay): Handlers<typeof dispatcherMethods> {
+  const local = dispatcherHandlers(toLeader);
+  const relayed = relay.relayed(dispatcherMethods, local);
+  return {
+    ...relayed,
+    leader: async (request, call) => ({ ...(await local.leader(request, call)), canRelay: relay.canRelay() }),
+    // A node that takes this manager for the leader has to look again.
+    session: (request, call) => (request.isRelayed === true ? relayed : local).session(request, call),
   };
 }
 

@@ -1,4 +1,3 @@
-import type { ChannelCredentials } from '@grpc/grpc-js';
 import { nodeName, quorumOf } from '../../lib/cluster/nodes.ts';
 import { hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
@@ -17,6 +16,7 @@ import { ConnectionError } from '../../proto/wire-error.ts';
 import { type CallingNode, callingNodeOf } from '../dispatcher/open-sessions.ts';
 import type { Leading } from '../leading.ts';
 import { notLeading, type Replica } from '../store/replica.ts';
+import type { RelayOptions } from './relay.ts';
 
 /** How long a request waits for a leader: several elections, but less than the timeout of a call. */
 const LEADER_WAIT_MS = 10_000;
@@ -62,13 +62,8 @@ export interface ToLeader {
   close(): void;
 }
 
-export interface ToLeaderOptions {
-  readonly replica: Replica;
-  readonly credentials: () => ChannelCredentials;
-  /** Calls the listener when the credentials have changed. */
-  readonly onRenewal: (listener: () => void) => () => void;
+export interface ToLeaderOptions extends RelayOptions {
   readonly leading: () => Leading | null;
-  readonly clock: Clock;
 }
 
 export function createToLeader(options: ToLeaderOptions): ToLeader {

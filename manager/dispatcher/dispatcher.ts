@@ -367,7 +367,7 @@ async function* streamSession(
   await options.machines.accept(nodeId, address, request);
   // In one transaction, so that a node that lost its containers never appears as ready with running tasks.
   await options.store.update((view) => [
-    ...registerNode(view, nodeId, request.description, address),
+    ...registerNode(view, nodeId, request.description, address, request.isRelayed),
     ...applyReports(view, reports, options.clock.nowMs()),
   ]);
   // The store omits parts of a description that some manager cannot read. Registering the first manager may have
@@ -375,7 +375,7 @@ async function* streamSession(
   await options.store.update((view) => describeCompletely(view, { nodeId, ...request }));
   requireRunning(sessions);
   if (signal.aborted) return;
-  const session = admitNode(sessions, options, caller, request.description);
+  const session = admitNode(sessions, options, caller, request);
   const stream = createWakeup(signal);
   session.streams.add(stream);
   options.log('info', 'A node opened a session.', { nodeId, address });

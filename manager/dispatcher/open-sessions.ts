@@ -4,7 +4,7 @@ import { newId } from '../../lib/identifiers.ts';
 import { hostOfPeer } from '../../lib/network/ip-address.ts';
 import type { Clock, Log, Random } from '../../lib/seams.ts';
 import type { Wakeup } from '../../lib/time/timing.ts';
-import type { ClusterRoots, ManagerAddress } from '../../proto/messages.ts';
+import type { ClusterRoots, ManagerAddress, SessionRequest } from '../../proto/messages.ts';
 import type { Call } from '../../proto/method.ts';
 import type { Store } from '../store/store.ts';
 import { beginTerm, checkNodes, DISCONNECTED_AFTER_MS, heartbeatPeriodMs } from './core/liveness.ts';
@@ -105,7 +105,7 @@ export function admitNode(
   sessions: OpenSessions,
   options: DispatcherOptions,
   caller: CallingNode,
-  description: NodeDescription,
+  { description, isRelayed = false }: SessionRequest,
 ): OpenSession {
   const { nodeId } = caller;
   const id = newId(options.random);
@@ -117,7 +117,7 @@ export function admitNode(
     endSession(sessions, previous, new SkepError('CONFLICT', message));
   }
   const periodMs = heartbeatPeriodMs(options.store.view());
-  openSession(sessions.table, { id, nodeId }, { seenAtMs: options.clock.nowMs(), periodMs });
+  openSession(sessions.table, { id, nodeId, isRelayed }, { seenAtMs: options.clock.nowMs(), periodMs });
   const session: OpenSession = {
     id,
     nodeId,

@@ -15,10 +15,6 @@ import { type ServicePass, wakeAt } from './pass.ts';
  * decides when one state becomes the other.
  */
 
-export function isAbsent({ status }: Node): boolean {
-  return status.state === 'disconnected' || status.state === 'down';
-}
-
 /** Returns when a task on a silent node is replaced. On a drained node, that is at once. */
 function replacementTimeMs(view: StoreView, { spec }: Service, node: Node, task: Task | undefined): number {
   const { onPartition, mode } = spec;

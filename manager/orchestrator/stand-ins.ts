@@ -1,12 +1,13 @@
-import { isSilent, nodeName } from '../../lib/cluster/nodes.ts';
+import { isAbsent, isSilent, nodeName } from '../../lib/cluster/nodes.ts';
 import { hasReached, isTerminal, isWanted, type Node, type Task } from '../../lib/domain/objects.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
+import { hasWritableMount } from '../../lib/services/hidden-volumes.ts';
 import { mayRestart } from '../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { isLastOfEarlierRun } from '../rules/versions/earlier-run.ts';
 import { differsBeyondConstraints } from '../rules/versions/outdated.ts';
 import type { Decide } from '../store/store.ts';
-import { isAbsent, isGivenUp, isReplacedEarly, mayHaveStandIn, outlastsNode } from './absent-nodes.ts';
+import { isGivenUp, isReplacedEarly, mayHaveStandIn, outlastsNode } from './absent-nodes.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from './dependents.ts';
 import {
   createPass,
@@ -115,7 +116,20 @@ function takesOver(scope: ServicePass, original: Task, standIn: Task): boolean {
   // An update has stopped the original, and treats the stand-in in the same way.
   if (!isWanted(original)) return !isTerminal(state);
   const node = scope.view.nodes.get(original.nodeId);
-  return node === undefined || isGivenUp(scope, node, original);
+  if (node === undefined) return true;
+  return (
+    isGivenUp(scope, node, original) && (state === 'RUNNING' || !mayServeMeanwhile(scope, original, node))
+  );
+}
+
+/**
+ * Reports whether the task keeps its clients until its stand-in is healthy, because only its daemon may be away. One
+ * with writable mounts must not continue after another task has written there.
+ */
+function mayServeMeanwhile(scope: ServicePass, task: Task, node: Node): boolean {
+  const isServer =
+    isRunning(task) && jobOf(scope.service.spec) === undefined && task.spec.restart.condition === 'any';
+  return isServer && !hasWritableMount(node, task.spec) && !hasConnectedTask(scope);
 }
 
 function needsStandIn(scope: ServicePass, task: Task, node: Node, hasStandIn: boolean): boolean {
@@ -126,9 +140,13 @@ function needsStandIn(scope: ServicePass, task: Task, node: Node, hasStandIn: bo
   if (hasStandIn) return true;
   if (node.spec.availability === 'drain' || !mayHaveStandIn(view, service, task)) return false;
   // After an election, many nodes may be late. That only matters if nothing else serves.
-  const isServing = (other: Task): boolean =>
-    isRunning(other) && view.nodes.get(other.nodeId)?.status.state === 'ready';
-  return isSilent(node) || !view.tasksOfService(service.id).some(isServing);
+  return isSilent(node) || !hasConnectedTask(scope);
+}
+
+function hasConnectedTask({ view, service }: ServicePass): boolean {
+  return view
+    .tasksOfService(service.id)
+    .some((task) => isRunning(task) && view.nodes.get(task.nodeId)?.status.state === 'ready');
 }
 
 function isRetryDue(scope: ServicePass, standIn: Task): boolean {

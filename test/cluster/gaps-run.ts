@@ -1,15 +1,12 @@
 // Cuts off a worker, a follower and the leader, for a moment and for long: `node dist/test/cluster/gaps-run.js`.
 // The times are printed, not checked. `node --test-name-pattern=build dist/…` runs one part.
 import assert from 'node:assert/strict';
-import { mkdir, writeFile } from 'node:fs/promises';
-import { availableParallelism } from 'node:os';
-import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { CLIENT_HOST } from '../../playground/core/names.ts';
 import { cutHost, execInHost, healHost } from '../../playground/playground.ts';
 import type { GapRequest } from './gap-client.ts';
-import { assertNothingRestarts, awaitCalm, createServices } from './gaps.ts';
+import { assertNothingRestarts, awaitCalm, buildFor, createServices } from './gaps.ts';
 import {
   ask,
   bringUp,
@@ -53,18 +50,6 @@ async function makeGap(cluster: TestCluster, host: string, gapMs: number): Promi
   const returnMs = Date.now() - healedAtMs;
   await pause(AFTERMATH_MS - returnMs);
   return returnMs;
-}
-
-/** Runs a build on the host that keeps all processors busy for this time. */
-async function buildFor(cluster: TestCluster, host: string, durationMs: number): Promise<void> {
-  const folder = join(cluster.folder, 'build');
-  await mkdir(folder, { recursive: true });
-  const loop = `busybox timeout ${Math.ceil(durationMs / 1_000)} busybox sh -c 'while :; do :; done' & `;
-  const command = ['/bin/busybox', 'sh', '-c', `${loop.repeat(2 * availableParallelism())}wait`];
-  await writeFile(join(folder, 'Dockerfile'), `FROM hello-web:1\nRUN ${JSON.stringify(command)}\n`);
-  const startedAtMs = Date.now();
-  await requireSkep(cluster, host, 'build', '--no-cache', '--tag', 'busy:1', folder);
-  assert.ok(Date.now() - startedAtMs >= durationMs, 'the build lasts as long as the gap');
 }
 
 /** Creates a web service whose only task runs on the host, but could run anywhere. */

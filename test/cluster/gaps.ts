@@ -1,4 +1,7 @@
 import assert from 'node:assert/strict';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { availableParallelism } from 'node:os';
+import { join } from 'node:path';
 import { isWanted } from '../../lib/domain/objects.ts';
 import {
   ask,
@@ -53,4 +56,16 @@ export async function assertNothingRestarts(
   await awaitCalm(cluster);
   assert.deepEqual(await running(), before);
   return before.length;
+}
+
+/** Runs a build on the host that keeps all processors busy for this time. */
+export async function buildFor(cluster: TestCluster, host: string, durationMs: number): Promise<void> {
+  const folder = join(cluster.folder, 'build');
+  await mkdir(folder, { recursive: true });
+  const loop = `busybox timeout ${Math.ceil(durationMs / 1_000)} busybox sh -c 'while :; do :; done' & `;
+  const command = ['/bin/busybox', 'sh', '-c', `${loop.repeat(2 * availableParallelism())}wait`];
+  await writeFile(join(folder, 'Dockerfile'), `FROM hello-web:1\nRUN ${JSON.stringify(command)}\n`);
+  const startedAtMs = Date.now();
+  await requireSkep(cluster, host, 'build', '--no-cache', '--tag', 'busy:1', folder);
+  assert.ok(Date.now() - startedAtMs >= durationMs, 'the build lasts as long as the gap');
 }

@@ -59,6 +59,7 @@ export async function bringUp(
     readonly managers: number;
     readonly workers: number;
     readonly dataLimitBytes?: number;
+    readonly hasDisks?: boolean;
     readonly nat?: Routers;
     readonly formsSwarm?: boolean;
     readonly daemonOptions?: readonly string[];

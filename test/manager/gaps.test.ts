@@ -10,6 +10,7 @@ import {
 } from '../../lib/domain/objects.ts';
 import { networkItems } from '../../manager/dispatcher/core/assignment-set.ts';
 import { NODE_DOWN_BEFORE_ORPHANS_MS } from '../../manager/orchestrator/reaper.ts';
+import { decideStandIns } from '../../manager/orchestrator/stand-ins.ts';
 import { serviceStatus } from '../../manager/rules/services/service-status.ts';
 import { THIRD_FORMAT } from '../../proto/log-format.ts';
 import { GIB, port, serviceSpec, taskSpec } from './api/cluster-samples.ts';
@@ -84,6 +85,20 @@ describe('a web service without data, whose node is silent', () => {
       web.tasks().map(({ standsInFor }) => standsInFor),
       [undefined, undefined],
     );
+  });
+
+  it('keeps its traffic until its stand-in is healthy, also when the node is down', () => {
+    const web = running(WEB);
+    const { plane } = web.swarm;
+    web.become('disconnected');
+    const standIn = web.tasks().at(-1) ?? assert.fail();
+    const node = plane.view.nodes.get('h1') ?? assert.fail();
+    plane.apply([
+      { kind: 'put', object: { ...standIn, status: { ...standIn.status, state: 'STARTING' } } },
+      { kind: 'put', object: { ...node, status: { ...node.status, state: 'down' } } },
+    ]);
+    assert.deepEqual(decideStandIns(plane.view, web.swarm.context()).changes, []);
+    assert.deepEqual(web.served(), ['h1']);
   });
 
   it('keeps its first task after it was scaled', () => {
@@ -175,7 +190,8 @@ describe('a task that must not run twice', () => {
     it(`${what} is only replaced when its node is down`, () => {
       const db = running(changes, hosts);
       db.become('disconnected', 'h1', 14_000);
-      assert.deepEqual([db.tasks().length, db.isFirstKept(), db.served()], [1, true, []]);
+      const served = db.spec.endpoint.ports.length === 0 ? [] : ['h1'];
+      assert.deepEqual([db.tasks().length, db.isFirstKept(), db.served()], [1, true, served]);
       db.become('down');
       db.become('ready');
       assert.deepEqual([db.isFirstKept(), db.swarm.places()], [false, ['h2']]);

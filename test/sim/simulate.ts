@@ -8,8 +8,16 @@ import { findUnfinished } from './checks/unfinished.ts';
 import { createCounts } from './checks/volume-cases.ts';
 import { createOracle } from './checks/volume-oracle.ts';
 import { watchStore } from './checks/watch-store.ts';
-import { awaitRecovery, bootstrap, createCluster, inVirtualTime, runFor, step } from './cluster/cluster.ts';
-import { LONG_GAP_MS, makeGap, startFaults } from './cluster/faults.ts';
+import {
+  awaitRecovery,
+  bootstrap,
+  createCluster,
+  inVirtualTime,
+  presentManagers,
+  runFor,
+  step,
+} from './cluster/cluster.ts';
+import { breakLinkToLeader, LONG_GAP_MS, makeGap, startFaults } from './cluster/faults.ts';
 import { checkRule } from './cluster/inputs.ts';
 import { firstObjects } from './cluster/objects.ts';
 import { openShell } from './cluster/shell.ts';
@@ -195,7 +203,10 @@ async function run(world: World): Promise<Tally> {
   if (inputs.chance.happens(LAST_GAP_RATE)) {
     const isShort = inputs.chance.happens(0.6);
     if (isShort && world.view?.cluster?.spec.replaceAfterMs === undefined) inputs.gapCheck.expectNoLoss();
-    makeGap(world, isShort ? SHORT_GAP_MS : LONG_GAP_MS);
+    if (isShort && presentManagers(world).length > 1 && inputs.chance.happens(0.4)) {
+      breakLinkToLeader(world);
+      await runFor(world, LONG_GAP_MS);
+    } else makeGap(world, isShort ? SHORT_GAP_MS : LONG_GAP_MS);
     await repair(world);
   }
   if (parts.some(({ calmCommands }) => calmCommands !== undefined)) {

@@ -90,6 +90,13 @@ export const TRIALS: readonly Trial[] = [
     smallest: { kind: 'test', file: 'cluster/gaps.test.js' },
   },
   {
+    name: 'half-broken',
+    purpose: 'dead daemons, broken links and hanging disks cost no requests, and cause one message each',
+    minutes: 85,
+    program: 'cluster/half-broken/main.js',
+    smallest: { kind: 'test', file: 'cluster/half-broken/control-plane.test.js' },
+  },
+  {
     name: 'upgrade',
     purpose: 'five hosts under load go from 0.1.0 to this version, and back',
     minutes: 6,

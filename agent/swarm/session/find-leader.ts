@@ -1,5 +1,6 @@
 import { hasCode, SkepError } from '../../../lib/errors.ts';
 import type { Clock } from '../../../lib/seams.ts';
+import { pause } from '../../../platform/system-clock.ts';
 import type { SessionMessage } from '../../../proto/messages.ts';
 import type { Connection } from '../../../proto/rpc.ts';
 import type { dispatcherMethods } from '../../../proto/services.ts';
@@ -8,6 +9,7 @@ import type { dispatcherMethods } from '../../../proto/services.ts';
 const MAX_MANAGERS_ASKED = 7;
 /** When a manager knows no leader, how long to keep waiting for the answers of the other managers. */
 const OTHER_ANSWERS_TIMEOUT_MS = 300;
+const DIRECT_RETRY_MS = 5_000;
 
 /** The timeouts and pauses of a search for the leader suit clusters up to this size, with the default heartbeat. */
 const USUAL_NODES = 100;
@@ -36,6 +38,8 @@ export interface LeaderSearch {
   readonly connectTo: (address: string) => Connection<typeof dispatcherMethods>;
   readonly timeoutMs: number;
   readonly clock: Clock;
+  /** Called for each manager that still follows the lost one, and can pass a session on to it. */
+  readonly onRelay?: (address: string) => void;
 }
 
 /** Returns the managers to ask after a session was lost, including the lost one, which comes first. */
@@ -59,6 +63,7 @@ export async function findLeader(search: LeaderSearch, signal: AbortSignal): Pro
       const leader = await connection.call.leader({}, settings);
       if (leader.isSelf) return address;
       if (leader.address !== '' && leader.address !== lost) return leader.address;
+      if (leader.canRelay === true) search.onRelay?.(address);
     } finally {
       connection.close();
     }
@@ -74,6 +79,48 @@ export async function findLeader(search: LeaderSearch, signal: AbortSignal): Pro
   } finally {
     cancel();
     ended.abort();
+  }
+}
+
+/** The way to the leader. */
+export interface Route {
+  readonly leader: string;
+  /** The manager that the node connects to: the leader, or a follower that passes the calls on. */
+  readonly via: string;
+}
+
+export function directRoute(leader: string): Route {
+  return { leader, via: leader };
+}
+
+/** Returns a function like {@link findLeader}. If only followers reach the leader twice in a row, they take turns as relays. */
+export function createRouteSearch(): (search: LeaderSearch, signal: AbortSignal) => Promise<Route> {
+  let misses = 0;
+  return async (search, signal) => {
+    const relays: string[] = [];
+    try {
+      const leader = await findLeader({ ...search, onRelay: (address) => relays.push(address) }, signal);
+      misses = 0;
+      return directRoute(leader);
+    } catch (thrown) {
+      misses = relays.length === 0 ? 0 : misses + 1;
+      const via = relays.sort()[misses % relays.length];
+      if (misses < 2 || via === undefined) throw thrown;
+      return { leader: search.lost, via };
+    }
+  };
+}
+
+/** Resolves with the address of the lost leader once it answers directly; with null if the signal aborts. */
+export async function untilReachable(
+  search: Omit<LeaderSearch, 'managers'>,
+  signal: AbortSignal,
+): Promise<string | null> {
+  for (;;) {
+    await pause(search.clock, DIRECT_RETRY_MS, signal);
+    if (signal.aborted) return null;
+    const leader = await findLeader({ ...search, managers: [search.lost] }, signal).catch(() => null);
+    if (leader !== null) return leader;
   }
 }
 

@@ -21,7 +21,7 @@ export interface HeartbeatOptions {
   readonly periodMs: number;
   /** The result of `searchSlowdown`. */
   readonly slowdown: number;
-  /** The manager of this session. */
+  /** The leader of this session. */
   readonly address: string;
   readonly managers: () => readonly string[];
   readonly connectTo: (address: string) => DispatcherConnection;

@@ -24,7 +24,15 @@ import {
   webPortsOf,
   withdrawnOf,
 } from './core/assignment-state.ts';
-import { findLeader, isNodeRefusal, managersToAsk, searchSlowdown } from './find-leader.ts';
+import {
+  createRouteSearch,
+  directRoute,
+  isNodeRefusal,
+  managersToAsk,
+  type Route,
+  searchSlowdown,
+  untilReachable,
+} from './find-leader.ts';
 import { createNeededServices, heartbeats } from './heartbeats.ts';
 import { createLoadReports, type ReadLoad } from './load-reports.ts';
 import type { Witness } from './seen-state.ts';
@@ -175,12 +183,17 @@ function heartbeatSources({ clock, managers, connectTo, network, readLoad, witne
   };
 }
 
-/** Asks a manager for the leader's address; null if that manager is the leader. Throws NOT_LEADER if it knows none. */
-async function askForLeader(client: Client, timeoutMs: number, signal: AbortSignal): Promise<string | null> {
+/** Asks a manager for the leader's address; null if the route leads to it. Throws NOT_LEADER if it knows none. */
+async function askForLeader(
+  client: Client,
+  route: Route,
+  timeoutMs: number,
+  signal: AbortSignal,
+): Promise<string | null> {
   const { isSelf, address } = await client.leader({}, { timeoutMs, signal });
-  if (isSelf) return null;
-  if (address !== '') return address;
-  throw new SkepError('NOT_LEADER', 'the managers have no leader');
+  const leader = isSelf ? route.via : address;
+  if (leader === '') throw new SkepError('NOT_LEADER', 'the managers have no leader');
+  return leader === route.leader ? null : leader;
 }
 
 function sessionRequest({ describeNode, reporter, witness }: SessionDependencies): SessionRequest {
@@ -197,12 +210,32 @@ function stepAside({ worker, onRejected }: SessionDependencies, thrown: unknown)
   throw thrown;
 }
 
+function describeInSessions(dependencies: SessionDependencies, current: () => OpenSession | null): Describer {
+  const { clock, log } = dependencies;
+  const describer: Describer = createDescriber(clock, async () => {
+    const open = current();
+    if (open === null) return;
+    const { client, sessionId } = open;
+    await client
+      .describe({ sessionId, description: dependencies.describeNode() })
+      .catch((thrown: unknown) => {
+        // The session outlasts a late answer, and the managers may be waiting for a volume or an image.
+        if (hasCode(thrown, 'DEADLINE_EXCEEDED')) return describer.describe();
+        log('warn', 'Cannot send the new description of this node; the next session sends it.', {
+          error: describeError(thrown),
+        });
+      });
+  });
+  return describer;
+}
+
 /**
  * Keeps a session with a manager open: registers the node, sends heartbeats, follows the assignments, and reports
  * statuses. After a failure the session is reopened with the next manager, with growing pauses.
  */
 export function openSession(dependencies: SessionDependencies): Session {
-  const { clock, log, reporter } = dependencies;
+  const { clock, log, reporter, connectTo } = dependencies;
+  const findRoute = createRouteSearch();
   const stop = new AbortController();
   let open: OpenSession | null = null;
   let openedAtMs = Number.POSITIVE_INFINITY;
@@ -220,8 +253,10 @@ export function openSession(dependencies: SessionDependencies): Session {
   }
 
   /** Runs one session. Resolves with the leader's address if another manager is the leader. */
-  async function runOnce(address: string): Promise<string | null> {
-    const connection = dependencies.connectTo(address);
+  async function runOnce(route: Route): Promise<string | null> {
+    const { leader: address, via } = route;
+    const isRelayed = via !== address;
+    const connection = connectTo(via);
     const abort = new AbortController();
     setMaxListeners(MAX_LISTENERS, abort.signal);
     const end = () => abort.abort();
@@ -230,9 +265,9 @@ export function openSession(dependencies: SessionDependencies): Session {
     const client = connection.call;
     let stopListening = (): void => undefined;
     try {
-      const leader = await askForLeader(client, searchTimeoutMs, abort.signal);
+      const leader = await askForLeader(client, route, searchTimeoutMs, abort.signal);
       if (leader !== null) return leader;
-      const request = sessionRequest(dependencies);
+      const request = { ...sessionRequest(dependencies), ...(isRelayed && { isRelayed }) };
       const messages = client.session(request, { signal: abort.signal })[Symbol.asyncIterator]();
       const cancelTimeout = clock.schedule(REGISTER_TIMEOUT_MS * slowdown, end);
       const first = await messages
@@ -245,7 +280,7 @@ export function openSession(dependencies: SessionDependencies): Session {
       open = { client, sessionId };
       openedAtMs = clock.nowMs();
       lastErrors.clear();
-      log('info', 'The session with a manager is open.', { address });
+      log('info', 'The session with a manager is open.', { address, ...(isRelayed && { via }) });
       const needed = createNeededServices();
       stopListening = dependencies.ingress.onNeeded(needed.add);
       const periodMs = first.value.heartbeatPeriodMs;
@@ -258,10 +293,13 @@ export function openSession(dependencies: SessionDependencies): Session {
           const send = () => client.updateTaskStatus({ sessionId, updates }, { signal: abort.signal });
           return retryWhileBusy(send, clock, abort.signal);
         }, abort.signal),
-        dependencies.whileOpen(address, sessionId, abort.signal),
+        dependencies.whileOpen(via, sessionId, abort.signal),
+        ...(isRelayed
+          ? [untilReachable({ lost: address, connectTo, timeoutMs: searchTimeoutMs, clock }, abort.signal)]
+          : []),
       ]);
       if (typeof newLeader !== 'string') return null;
-      log('info', 'Another manager is now the leader.', { address: newLeader });
+      if (newLeader !== address) log('info', 'Another manager is now the leader.', { address: newLeader });
       return newLeader;
     } finally {
       open = null;
@@ -272,13 +310,12 @@ export function openSession(dependencies: SessionDependencies): Session {
     }
   }
 
-  async function search(lost: string): Promise<string> {
+  async function search(lost: string): Promise<Route> {
     const known = dependencies.managers().map((manager) => manager.address);
     const managers = managersToAsk(known, lost);
     if (managers.length === 0) throw new SkepError('UNAVAILABLE', 'this node has no manager address');
-    const { connectTo } = dependencies;
     try {
-      return await findLeader({ managers, lost, connectTo, timeoutMs: searchTimeoutMs, clock }, stop.signal);
+      return await findRoute({ managers, lost, connectTo, timeoutMs: searchTimeoutMs, clock }, stop.signal);
     } catch (thrown) {
       // Wait longer next time, or overloaded managers spend their time on handshakes with nodes that have given up.
       const isLate = hasCode(thrown, 'DEADLINE_EXCEEDED');
@@ -294,15 +331,18 @@ export function openSession(dependencies: SessionDependencies): Session {
     while (!stop.signal.aborted) {
       const wasRedirected = leader !== null;
       let pauses = PAUSES;
+      let route = directRoute(leader ?? address);
       try {
-        address = leader ?? (await search(address));
+        if (!wasRedirected) route = await search(address);
+        address = route.leader;
         leader = null;
-        leader = await runOnce(address);
+        leader = await runOnce(route);
         // Two managers that each name the other as the leader must not cause a loop without pauses.
         if (leader !== null && !wasRedirected) continue;
       } catch (thrown) {
         if (stop.signal.aborted) return;
-        if (isNodeRefusal(thrown)) dependencies.onRejected(thrown);
+        // On a relayed route, the leader may have refused the follower.
+        if (isNodeRefusal(thrown) && route.via === route.leader) dependencies.onRejected(thrown);
         if (hasCode(thrown, 'NOT_LEADER')) pauses = LEADERLESS_PAUSES;
         const error = describeError(thrown);
         // Each error of a manager is logged once, because an outage may be long.
@@ -321,21 +361,8 @@ export function openSession(dependencies: SessionDependencies): Session {
   }
 
   const running = runForever();
-  const describer: Describer = createDescriber(clock, async () => {
-    if (open === null) return;
-    const { client, sessionId } = open;
-    await client
-      .describe({ sessionId, description: dependencies.describeNode() })
-      .catch((thrown: unknown) => {
-        // The session outlasts a late answer, and the managers may be waiting for a volume or an image.
-        if (hasCode(thrown, 'DEADLINE_EXCEEDED')) return describer.describe();
-        log('warn', 'Cannot send the new description of this node; the next session sends it.', {
-          error: describeError(thrown),
-        });
-      });
-  });
   return {
-    ...describer,
+    ...describeInSessions(dependencies, () => open),
     node: () => node,
     reopen: () => endCurrent(),
     async close() {

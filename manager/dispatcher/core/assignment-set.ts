@@ -1,5 +1,5 @@
 import { seenAddressOf } from '../../../lib/cluster/encryption-progress.ts';
-import { isSilent } from '../../../lib/cluster/nodes.ts';
+import { isAbsent, isSilent } from '../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type {
   AssignmentItem,
@@ -115,6 +115,7 @@ export function changedItems(
     items.set(itemKey({ kind: 'peer', id }), node === undefined ? undefined : peerItem(view, node));
     for (const task of view.tasksOfNode(id)) tasks.set(task.id, task);
   }
+  if (changed.nodes.size > 0) for (const item of containerItems(view)) items.set(itemKey(item), item);
   for (const [id, item] of changedBalancers(view, changed))
     items.set(itemKey({ kind: 'balancer', id }), item);
   for (const id of changed.tasks) {
@@ -129,8 +130,7 @@ export function changedItems(
   }
   const services = new Set(changed.servicesOfTasks);
   for (const { serviceId } of tasks.values()) services.add(serviceId);
-  for (const task of tasksOnDisconnectedNodes(view))
-    if (services.has(task.serviceId)) tasks.set(task.id, task);
+  for (const task of tasksOnAbsentNodes(view)) if (services.has(task.serviceId)) tasks.set(task.id, task);
   for (const id of [...services, ...changed.services]) {
     const service = view.services.get(id);
     // During a canary or blue-green update, and in the change that ends it, the traffic share of a task depends on the
@@ -170,10 +170,10 @@ function changedBalancers(
   });
 }
 
-/** Returns the tasks on nodes that are late for a new leader. They get traffic only if no other task is ready. */
-function* tasksOnDisconnectedNodes(view: StoreView): Iterable<Task> {
+/** Whether these tasks get traffic depends on the other tasks of their service. */
+function* tasksOnAbsentNodes(view: StoreView): Iterable<Task> {
   for (const node of view.nodes.values()) {
-    if (node.status.state === 'disconnected' && !isSilent(node)) yield* view.tasksOfNode(node.id);
+    if (isAbsent(node)) yield* view.tasksOfNode(node.id);
   }
 }
 
@@ -323,6 +323,14 @@ function backendItem(
 /** Returns the containers attached to cluster networks: one item for all networks of a container. */
 function containerItems(view: StoreView): readonly BackendItem[] {
   const items = new Map<string, BackendItem>();
+  const namesOn = ({ networkId, aliases }: Pick<TaskAttachment, 'networkId' | 'aliases'>) =>
+    aliases.map((alias) => `${networkId}/${alias}`);
+  const answered = new Set(
+    [...view.attachments.values()].flatMap((attachment) => {
+      const node = view.nodes.get(attachment.nodeId);
+      return node === undefined || isSilent(node) ? [] : namesOn(attachment);
+    }),
+  );
   for (const attachment of view.attachments.values()) {
     const { nodeId, networkId, containerId, containerName, address, address6, aliases } = attachment;
     const node = view.nodes.get(nodeId);
@@ -341,7 +349,8 @@ function containerItems(view: StoreView): readonly BackendItem[] {
       nodeId,
       taskName: containerName,
       attachments: [...(before?.attachments ?? []), taskAttachment],
-      ready: !isSilent(node),
+      ready:
+        !isSilent(node) || before?.ready === true || !namesOn(attachment).some((name) => answered.has(name)),
     });
   }
   return [...items.values()];

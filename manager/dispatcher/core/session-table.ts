@@ -8,6 +8,7 @@ import type { StoreView } from '../../store/store.ts';
 export interface Session {
   readonly id: string;
   readonly nodeId: string;
+  readonly isRelayed?: boolean;
 }
 
 /** The time of a node's last heartbeat, and the period until the next one. */
@@ -47,6 +48,8 @@ export function openSession(
   const previous = table.sessions.get(session.nodeId);
   table.sessions.set(session.nodeId, session);
   table.heartbeats.set(session.nodeId, heartbeat);
+  // The leader's probes do not reach such a node, although it is alive.
+  if (session.isRelayed === true) table.probes.delete(session.nodeId);
   return previous;
 }
 
@@ -176,9 +179,15 @@ export function registerNode(
   nodeId: string,
   description: NodeDescription,
   address: string,
+  isRelayed = false,
 ): readonly Change[] {
   const node = requireKnownNode(view, nodeId);
-  const status = { state: 'ready', message: '', address: reachableAddress(node, address) } as const;
+  const status = {
+    state: 'ready',
+    message: '',
+    address: reachableAddress(node, address),
+    ...(isRelayed && { isRelayed }),
+  } as const;
   const limited = withLimits(view, description);
   if (isSameData(node.status, status) && isSameData(node.description, limited)) return [];
   return [{ kind: 'put', object: { ...node, description: limited, status } }];

@@ -1,6 +1,6 @@
-import { isSilent } from '../../../lib/cluster/nodes.ts';
+import { isAbsent, isSilent } from '../../../lib/cluster/nodes.ts';
 import type { BackendItem, TrafficSplit } from '../../../lib/domain/assignment.ts';
-import type { Service, Task } from '../../../lib/domain/objects.ts';
+import type { Node, Service, Task } from '../../../lib/domain/objects.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { isOfRelease, isReleasing } from '../../../lib/services/release.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -14,15 +14,15 @@ export type TrafficShare = Pick<BackendItem, 'ready' | 'weight' | 'isNew'>;
 
 export function createTrafficShares(view: StoreView): (task: Task) => TrafficShare {
   const weightsByService = new Map<string, VersionWeights>();
-  const connectedServices = new Map<string, boolean>();
+  const othersByService = new Map<string, readonly Node[]>();
+  // Tasks lose their traffic for their node's absence only while others can take it.
   const isReady = (task: Task): boolean => {
     const node = view.nodes.get(task.nodeId);
-    if (!isServing(task) || node === undefined || isSilent(node)) return false;
-    if (node.status.state !== 'disconnected') return true;
-    // A task on a node that is late for a new leader is only used if the service has no task on a connected node.
-    const hasOtherTask = connectedServices.get(task.serviceId) ?? hasConnectedTask(view, task.serviceId);
-    connectedServices.set(task.serviceId, hasOtherTask);
-    return !hasOtherTask;
+    if (!isServing(task) || node === undefined) return false;
+    if (!isAbsent(node)) return true;
+    const others = othersByService.get(task.serviceId) ?? servingNodes(view, task.serviceId);
+    othersByService.set(task.serviceId, others);
+    return isSilent(node) ? others.every(isSilent) : others.every(({ status }) => status.state !== 'ready');
   };
   return (task) => {
     const share: TrafficShare = {
@@ -107,8 +107,12 @@ export function isServing({ status, desiredState }: Task): boolean {
   return state === 'RUNNING' && desiredState === 'RUNNING' && isHealthy;
 }
 
-function hasConnectedTask(view: StoreView, serviceId: string): boolean {
+/** Returns the nodes of the tasks that could take the traffic of a service. A new version without a share cannot. */
+function servingNodes(view: StoreView, serviceId: string): readonly Node[] {
+  const service = view.services.get(serviceId);
+  const release = service !== undefined && isReleasing(service) ? service.release : undefined;
   return view
     .tasksOfService(serviceId)
-    .some((task) => isServing(task) && view.nodes.get(task.nodeId)?.status.state === 'ready');
+    .filter((task) => isServing(task) && !(release?.share === 0 && isOfRelease(release, task)))
+    .flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? []);
 }

@@ -142,6 +142,7 @@ const FIFTH_FIELDS: FieldPaths = {
   node: [
     ['behindSinceMs'],
     ['copies'],
+    ['status', 'isRelayed'],
     ['description', 'runId'],
     ['description', 'images', 'runsTraefik'],
     ['description', 'emulatedPlatforms'],

@@ -67,6 +67,7 @@ describe('the cluster port', () => {
       recorder: NO_RECORDER,
       handlers: clusterHandlers({
         ...{ store, readBarrier: async () => undefined, ...seams },
+        relay: { canRelay: () => false, relayed: (_table, local) => local, close: () => undefined },
         toLeader: new Proxy({}, { get: () => reached }) as ToLeader,
         answerControl: async (_name, _request, { caller }) => {
           callers.push(caller);

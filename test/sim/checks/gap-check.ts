@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { replaceAfterMs } from '../../../lib/cluster/nodes.ts';
+import { isAbsent, replaceAfterMs } from '../../../lib/cluster/nodes.ts';
 import {
   type Change,
   hasReached,
@@ -11,6 +11,8 @@ import {
 import { activeJobVersions } from '../../../lib/schedules/runs.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
+import { getsTraffic } from '../../../lib/services/release.ts';
+import { createTrafficShares, isServing } from '../../../manager/dispatcher/core/traffic-shares.ts';
 import { brokenConstraint } from '../../../manager/orchestrator/leaving.ts';
 import {
   groupSlots,
@@ -39,7 +41,7 @@ export interface GapCheck {
   observed<Observed extends Store>(store: Observed, leaderId: string): Observed;
   /** Called when a heartbeat arrives. A gap has begun at the latest when the next one is missing. */
   noteHeartbeat(nodeId: string, periodMs: number): void;
-  /** Called before a single short gap in a calm cluster. From then on, no node may be down. */
+  /** Called before a single short gap or broken link in a calm cluster. From then on, no node may be down. */
   expectNoLoss(): void;
   counts(): Readonly<Record<'stand-ins' | 'takeovers' | 'nodes down', number>>;
 }
@@ -93,6 +95,7 @@ export function createGapCheck(nowMs: () => number, fail: (error: Error) => void
         checkStop(decided, task);
     }
     removal.check(view, leaderId);
+    if (changes.length > 0) checkLastTasks(view);
   };
 
   return {
@@ -115,6 +118,21 @@ export function createGapCheck(nowMs: () => number, fail: (error: Error) => void
     },
     counts: () => counts,
   };
+}
+
+/** Checks that the absence of a node takes no service down: if its task gets no traffic, another one does. */
+function checkLastTasks(view: StoreView): void {
+  const shareOf = createTrafficShares(view);
+  for (const node of [...view.nodes.values()].filter(isAbsent)) {
+    for (const task of view.tasksOfNode(node.id).filter(isServing)) {
+      const service = view.services.get(task.serviceId);
+      if (service === undefined || !getsTraffic(service, task)) continue;
+      assert.ok(
+        view.tasksOfService(service.id).some((one) => shareOf(one).ready),
+        `gaps: no task of ${service.spec.name} gets traffic, because ${node.id} is silent`,
+      );
+    }
+  }
 }
 
 /** Checks the stop of a running task. */

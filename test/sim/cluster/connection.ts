@@ -1,7 +1,8 @@
 import type { openSession, SessionDependencies } from '../../../agent/swarm/session/session.ts';
 import { DEFAULT_CLUSTER_SPEC } from '../../../lib/defaults.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import type { Caller, CallSettings } from '../world/rpc.ts';
+import type { LeaderResponse } from '../../../proto/messages.ts';
+import type { Caller, CallSettings, Rpc } from '../world/rpc.ts';
 import type { Inputs } from './inputs.ts';
 import { type ManagerMachine, requireLeading } from './manager.ts';
 
@@ -23,6 +24,37 @@ export interface CallingAgent extends Caller {
   readonly nodeId: string;
 }
 
+/** Returns who answers the calls of a node to a manager, and how they get there: a follower relays them. */
+export function wayThrough(
+  { inputs: { rpc }, managerOf }: ManagerFacts,
+  manager: ManagerMachine,
+): { readonly rpc: Rpc; readonly manager: ManagerMachine } {
+  const leader = managerOf(leaderOf(manager).address);
+  const { name, running } = manager;
+  if (leader === undefined || running === undefined) return { rpc, manager };
+  const follower = { name, process: running.process };
+  const term = running.term.signal;
+  const until = (signal: AbortSignal) => ({ signal: AbortSignal.any([signal, term]) });
+  return {
+    manager: leader,
+    rpc: {
+      ...rpc,
+      unary: (caller, to, handle, settings) =>
+        rpc.unary(caller, manager, () => rpc.unary(follower, to, handle, until(term)), settings),
+      stream: (caller, to, handle, settings) =>
+        rpc.stream(caller, manager, (signal) => rpc.stream(follower, to, handle, until(signal)), settings),
+      bidi: (caller, to, requests, handle, settings) =>
+        rpc.bidi(
+          caller,
+          manager,
+          requests,
+          (arrived, signal) => rpc.bidi(follower, to, arrived, handle, until(signal)),
+          settings,
+        ),
+    },
+  };
+}
+
 type Connect = Parameters<typeof openSession>[0]['connectTo'];
 
 /** Returns the connection of a node to the dispatcher of a manager. */
@@ -34,6 +66,7 @@ export function connectionTo(
   const { inputs, managerOf } = facts;
   const manager = managerOf(address);
   if (manager === undefined) throw new SkepError('UNAVAILABLE', `${address} is not a manager`);
+  let way = { rpc: inputs.rpc, manager };
   const closing = new AbortController();
   const identity = (signal: AbortSignal) => ({ nodeId: caller.nodeId, address: `${caller.name}:1`, signal });
   const settingsOf = (settings: CallSettings | undefined): CallSettings => ({
@@ -45,8 +78,8 @@ export function connectionTo(
   const unary =
     <R, T>(handle: Handle<R, T>) =>
     (request: R, settings?: CallSettings): Promise<T> =>
-      inputs.rpc.unary(caller, manager, async () => handle(request), settingsOf(settings));
-  const dispatcher = () => requireLeading(manager).dispatcher;
+      way.rpc.unary(caller, way.manager, async () => handle(request), settingsOf(settings));
+  const dispatcher = () => requireLeading(way.manager).dispatcher;
   const noteHeartbeat = () =>
     inputs.gapCheck.noteHeartbeat(
       caller.nodeId,
@@ -71,20 +104,22 @@ export function connectionTo(
     updateTaskStatus: unary((request: Parameters<ReturnType<typeof dispatcher>['updateTaskStatus']>[0]) =>
       dispatcher().updateTaskStatus(request, identity(never)),
     ),
-    session: (request: Parameters<ReturnType<typeof dispatcher>['session']>[0], settings?: CallSettings) =>
-      inputs.rpc.stream(
+    session: (request: Parameters<ReturnType<typeof dispatcher>['session']>[0], settings?: CallSettings) => {
+      if (request.isRelayed === true) way = wayThrough(facts, manager);
+      return way.rpc.stream(
         caller,
-        manager,
+        way.manager,
         (signal) => {
           noteHeartbeat();
           return dispatcher().session(request, identity(signal));
         },
         settingsOf(settings),
-      ),
+      );
+    },
     assignments: (request: { sessionId: string }, settings?: CallSettings) =>
-      inputs.rpc.stream(
+      way.rpc.stream(
         caller,
-        manager,
+        way.manager,
         (signal) => dispatcher().assignments(request, identity(signal)),
         settingsOf(settings),
       ),
@@ -92,9 +127,10 @@ export function connectionTo(
   return { call, close: () => closing.abort() } as unknown as ReturnType<Connect>;
 }
 
-function leaderOf(manager: ManagerMachine): { isSelf: boolean; address: string } {
+function leaderOf(manager: ManagerMachine): LeaderResponse {
   const { running } = manager;
   if (running?.leading !== undefined) return { isSelf: true, address: '' };
   const leader = running?.member?.leadership().leader ?? 0;
-  return { isSelf: false, address: leader === 0 || leader === manager.raftId ? '' : `m${leader}` };
+  const canRelay = leader !== 0 && leader !== manager.raftId;
+  return { isSelf: false, address: canRelay ? `m${leader}` : '', canRelay };
 }

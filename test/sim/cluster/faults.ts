@@ -114,6 +114,20 @@ export function makeGap(world: World, durationMs: number): void {
   );
 }
 
+/** Breaks only the link between a node and the leader, for longer than a node may be away. */
+export function breakLinkToLeader(world: World): void {
+  const { chance, schedule, network, log } = world.inputs;
+  const [node, manager] = [liveNode(world)?.name, leader(world)?.name];
+  if (node === undefined || manager === undefined) return;
+  const [forth, back] = [`${node}>${manager}`, `${manager}>${node}`];
+  const links = chance.pick([[forth], [back], [forth, back]]);
+  log('info', 'A link breaks.', { links: links.join() });
+  for (const link of links) network.cut.add(link);
+  schedule.after(WORLD, LONG_GAP_MS, 'link repaired', () => {
+    for (const link of links) network.cut.delete(link);
+  });
+}
+
 function pauseProcess({ schedule, inputs }: World, process: SimProcess | undefined, maxMs: number): void {
   if (process !== undefined) process.pausedUntilMs = schedule.nowMs() + inputs.chance.below(maxMs);
 }
@@ -179,6 +193,7 @@ const FAULTS: readonly Fault[] = [
   [3, 'storms', storm],
   [4, 'short gaps', (world) => makeGap(world, world.inputs.chance.fraction() * SHORT_GAP_MS)],
   [1, 'long gaps', (world) => makeGap(world, LONG_GAP_MS)],
+  [2, 'broken links to the leader', breakLinkToLeader],
   [1, 'clock jumps', jumpClock],
 ];
 

@@ -32,6 +32,8 @@ export interface RunningManager {
   /** Undefined during the start. */
   member: Member | undefined;
   readonly api: ControlApi;
+  /** Aborted when the leader changes. */
+  term: AbortController;
   /** The parts that only a leader runs. */
   readonly leading: Leading | undefined;
 }
@@ -99,6 +101,7 @@ async function boot(
     process,
     store,
     member: undefined,
+    term: new AbortController(),
     api: createControlApi({
       store,
       nowMs: inputs.clock.nowMs,
@@ -131,6 +134,8 @@ async function boot(
     restore: store.restore,
     onLeadership: (leadership) => {
       if (leadership.isLeader) inputs.consensusCheck.noteElected();
+      running.term.abort();
+      running.term = new AbortController();
       listeners.call(ofReplica(leadership));
     },
     onFailure: (error) => inputs.fail(new Error(`manager ${machine.name} stopped`, { cause: error })),

@@ -7,7 +7,7 @@ import { guard } from '../../../proto/gate.ts';
 import type { Call, CallSettings, Handlers, RpcClient } from '../../../proto/method.ts';
 import { holdingsMethods, type volumeBrokerMethods, volumeMovesMethods } from '../../../proto/services.ts';
 import type { tunnelAgentMethods } from '../../../proto/tunnel-services.ts';
-import type { CallingAgent } from '../cluster/connection.ts';
+import { type CallingAgent, wayThrough } from '../cluster/connection.ts';
 import { type ManagerMachine, requireLeading } from '../cluster/manager.ts';
 import { callOf } from '../cluster/shell.ts';
 import type { World } from '../cluster/world.ts';
@@ -24,10 +24,11 @@ interface OpenSession {
 }
 
 function tunnelClient(
-  { inputs: { rpc } }: World,
+  world: World,
   caller: CallingAgent,
-  manager: ManagerMachine,
+  called: ManagerMachine,
 ): RpcClient<typeof tunnelAgentMethods> {
+  const { rpc, manager } = wayThrough(world, called);
   const { nodeId } = caller;
   return {
     listen: ({ sessionId }, settings) =>
@@ -53,17 +54,18 @@ function tunnelClient(
 }
 
 function brokerClient(
-  { inputs }: World,
+  world: World,
   { caller, signal }: OpenSession,
-  manager: ManagerMachine,
+  called: ManagerMachine,
 ): RpcClient<typeof volumeBrokerMethods> {
+  const { rpc, manager } = wayThrough(world, called);
   type Broker = Handlers<typeof volumeBrokerMethods>;
   const broker = (): Broker => {
     const { store, dispatcher } = requireLeading(manager);
     return volumeBrokerHandlers({
       store,
       readBarrier: async () => void (await manager.running?.member?.readIndex()),
-      clock: inputs.clock,
+      clock: world.inputs.clock,
       nodeIdOf: (sessionId) => {
         dispatcher.requireSession(caller.nodeId, sessionId);
         return caller.nodeId;
@@ -73,7 +75,7 @@ function brokerClient(
   const unary =
     <Request, Response>(choose: (handlers: Broker) => (request: Request, call: Call) => Promise<Response>) =>
     (request: Request, settings?: CallSettings): Promise<Response> =>
-      inputs.rpc.unary(
+      rpc.unary(
         caller,
         manager,
         async () => choose(broker())(request, callOf(new AbortController().signal)),

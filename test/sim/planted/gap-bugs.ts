@@ -54,4 +54,26 @@ export const GAP_BUGS: readonly PlantedBug[] = [
       },
     ],
   },
+  {
+    name: 'takes the traffic from the last tasks of a service',
+    firstSeed: 1,
+    features: ['scheduling'],
+    rule: 'gaps: no task',
+    replacements: [
+      {
+        module: 'manager/dispatcher/core/traffic-shares',
+        from: 'others.every(isSilent)',
+        to: '!isPlanted && others.every(isSilent)',
+      },
+    ],
+  },
+  {
+    name: 'loses a node that reaches only followers',
+    firstSeed: 1,
+    features: ['scheduling'],
+    rule: 'gaps: node',
+    replacements: [
+      { module: 'agent/swarm/session/find-leader', from: 'misses < 2', to: 'isPlanted || misses < 2' },
+    ],
+  },
 ];
