@@ -48,13 +48,20 @@ export function siteHistoriesOf(view: StoreView, stack: string): readonly SiteHi
     };
   };
   const deploys = stack === '' ? [] : view.deploysBy.ofStack(stack).toReversed();
-  const recorded = deploys.flatMap((deploy) => [
+  // A record has the last version that ran, whose sites a failed one may have ended before.
+  const failedBefore = (at: number, name: string) => {
+    const last = deploys.slice(at + 1).find(({ parts }) => parts.some((part) => part.name === name));
+    if (last === undefined || last.state === 'succeeded') return undefined;
+    return recordedServices(last).find((one) => one.name === name)?.after;
+  };
+  const recorded = deploys.flatMap((deploy, at) => [
     stateOf(() =>
       recordedServices(deploy).flatMap(({ change, after }) => (change === 'updated' && after) || []),
     ),
     stateOf(() =>
       recordedServices(deploy).flatMap(
-        ({ change, before, after }) => (change === 'removed' ? after : before) ?? [],
+        ({ name, change, before, after }) =>
+          (change === 'removed' ? after : before && (failedBefore(at, name) ?? before)) ?? [],
       ),
     ),
   ]);

@@ -12,7 +12,7 @@ import { deployInCalls, rollBackService } from './separate-calls.ts';
 import { ANN, at, BOB, EVE, NEW_ANN, own } from './sites.ts';
 
 /** The later ones have found faults. */
-const SEEDS = [...Array.from({ length: 30 }, (_, index) => index + 1), 95, 97, 255, 317, 334];
+const SEEDS = [...Array.from({ length: 30 }, (_, index) => index + 1), 95, 97, 255, 317, 334, 545, 600];
 const CLIENTS = ['10.1.0.0/16', '10.2.0.0/16', '10.3.0.0/16'];
 
 type Choose = <Item>(items: readonly Item[]) => Item;
