@@ -67,6 +67,8 @@ async function serveNode(
     options,
     engine,
     recorders: audit.recorders,
+    localContainers: () =>
+      [...((handlers && containers.context.records.values()) ?? [])].map(({ stored }) => stored),
     nodeHandlers: () => handlers?.called ?? null,
     ...seams,
   });

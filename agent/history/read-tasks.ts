@@ -1,7 +1,13 @@
 import { open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isSidecar } from '../../lib/services/sidecar-task.ts';
-import { parseUsage, USAGE_FILES, type UsageFigures, usageFolders } from '../standalone/core/usage.ts';
+import {
+  parseOomKills,
+  parseUsage,
+  USAGE_FILES,
+  type UsageFigures,
+  usageFolders,
+} from '../standalone/core/usage.ts';
 import type { ContainerToRead, UsageReader } from '../standalone/usage-reader.ts';
 import type { TaskContainer } from '../swarm/worker/worker.ts';
 import type { TaskCounters } from './core/differences.ts';
@@ -64,4 +70,15 @@ export async function readTaskCounters(
       return [id, { serviceId, startedAtMs, cpuTimeMs, memoryBytes }];
     }),
   );
+}
+
+/** Returns for each control group how many of its processes the kernel has killed for lack of memory. */
+export async function readMemoryKills(cgroupPaths: readonly string[]): Promise<readonly number[]> {
+  if (cgroupPaths.length === 0) return [];
+  const { version, memory } = usageFolders(await readFile('/proc/self/mountinfo', 'latin1'), '');
+  if (memory === undefined) return [];
+  const kills: number[] = [];
+  for (const path of cgroupPaths)
+    kills.push(parseOomKills(await textOf(join(memory, path, USAGE_FILES[version].oomKills))));
+  return kills;
 }

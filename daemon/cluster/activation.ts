@@ -194,6 +194,7 @@ export async function activate(
       state,
       identities,
       managers,
+      localContainers: context.localContainers,
       nodeHandlers: context.nodeHandlers,
       clock,
       random,

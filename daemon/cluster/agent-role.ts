@@ -4,6 +4,7 @@ import { taskLogSources } from '../../agent/containers/logs/forward/log-sources.
 import { openKeptLogs } from '../../agent/containers/logs/kept/kept-logs.ts';
 import { publishLogs } from '../../agent/containers/logs/log-publisher.ts';
 import type { SwarmAgent } from '../../agent/engine.ts';
+import { followSymptoms } from '../../agent/history/follow-symptoms.ts';
 import { type LoadHistory, openLoadHistory } from '../../agent/history/load-history.ts';
 import { readTaskCounters } from '../../agent/history/read-tasks.ts';
 import { machinePlatform } from '../../agent/images/pull/machine-platform.ts';
@@ -18,6 +19,7 @@ import {
 } from '../../agent/launch/secrets/task-secrets.ts';
 import { createNetworkBrokerClient } from '../../agent/network/local/network-broker-client.ts';
 import type { NodeNetwork } from '../../agent/network/node-network.ts';
+import type { StoredContainer } from '../../agent/standalone/core/container-record.ts';
 import { openWitness } from '../../agent/swarm/session/seen-state.ts';
 import { openSession, type Session } from '../../agent/swarm/session/session.ts';
 import { createStatusReporter } from '../../agent/swarm/session/status-reporter.ts';
@@ -81,6 +83,7 @@ export interface AgentDependencies extends NodeSeams {
   readonly managers: () => readonly ManagerAddress[];
   /** Returns the handlers for requests from managers to this node; null while the daemon is starting. */
   readonly nodeHandlers: () => CalledNodeHandlers | null;
+  readonly localContainers: () => readonly StoredContainer[];
   readonly onSession: (message: SessionMessage) => void;
   readonly onRejected: (error: SkepError) => void;
 }
@@ -160,13 +163,20 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   engine.network.resolvers.setTasks(worker.tasks().filter(({ id }) => statuses.has(id) && worker.isLive(id)));
   const disk = await followFullDisk(options.dataRoot, clock);
   const history = openHistory(dependencies, worker);
+  const symptoms = watchFailures(dependencies, worker);
   const witness = await openWitness(join(workerFolder(options.dataRoot), 'seen.json'), clock, log);
   const session: Session = openSession({
     witness,
     managers: dependencies.managers,
     connectTo: (address) => connect(dispatcherMethods, address, channelCredentials(identities)),
     describeNode: () =>
-      describeNode(dependencies, transfer.port, hostRoutes.current(), disk.current(), emulators.current()),
+      describeNode(dependencies, {
+        transferPort: transfer.port,
+        hostRoutes: hostRoutes.current(),
+        fullDisk: disk.current(),
+        emulatedPlatforms: emulators.current(),
+        symptoms: symptoms.current(),
+      }),
     reporter,
     clock,
     log,
@@ -194,10 +204,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     engine.volumes.onChange(session.describe),
     engine.ingress.onChange(session.describe),
     moves.close,
-    hostRoutes.onChange(session.describe),
-    hostRoutes.close,
-    disk.onChange(session.describe),
-    disk.close,
+    ...[hostRoutes, disk, symptoms].flatMap(({ onChange, close }) => [onChange(session.describe), close]),
     emulators.follow(session.describe),
     engine.network.encryption()?.onChange(session.describe) ?? (() => undefined),
     followIdentity(identities, session),
@@ -307,6 +314,18 @@ function openHistory({ options, engine, clock, log }: AgentDependencies, worker:
     hostname: options.hostname,
     readTasks: () => readTaskCounters(worker.containers(), options.cgroupParent, engine.usage),
     readRequests: engine.ingress.totals,
+    clock,
+    log,
+  });
+}
+
+function watchFailures({ options, engine, localContainers, clock, log }: AgentDependencies, worker: Worker) {
+  const { cgroupParent } = options;
+  return followSymptoms({
+    worker,
+    localContainers,
+    readRequests: engine.ingress.failures,
+    cgroupParent,
     clock,
     log,
   });

@@ -3,7 +3,7 @@ import { machinePlatform } from '../../agent/images/pull/machine-platform.ts';
 import type { Image } from '../../agent/images/store/image-store.ts';
 import { describeVolumes } from '../../agent/volumes/volume-claims.ts';
 import { dashboardAddressOf } from '../../dashboard/server/tls-server.ts';
-import type { FullDisk, NodeDescription } from '../../lib/domain/objects.ts';
+import type { FullDisk, NodeDescription, Symptom } from '../../lib/domain/objects.ts';
 import { basePlatform } from '../../lib/images/platform.ts';
 import { reportedPorts } from '../../lib/ingress/default-port.ts';
 import { encryptionStageOf, sendsEncrypted } from '../../lib/network/node-encryption.ts';
@@ -21,6 +21,14 @@ const MAX_IMAGE_VOLUMES = 16;
 interface DescribedNode extends NodeSeams {
   readonly state: NodeState;
   readonly identities: IdentityHolder;
+}
+
+interface Observations {
+  readonly transferPort: number | undefined;
+  readonly hostRoutes: readonly string[];
+  readonly fullDisk: FullDisk | undefined;
+  readonly emulatedPlatforms: readonly string[];
+  readonly symptoms: readonly Symptom[];
 }
 
 function describeImage(image: Image, programPlatform: string | undefined): NodeDescription['images'][number] {
@@ -43,10 +51,7 @@ function describeImage(image: Image, programPlatform: string | undefined): NodeD
 
 export function describeNode(
   { options, state, engine, identities }: DescribedNode,
-  transferPort: number | undefined,
-  hostRoutes: readonly string[],
-  fullDisk: FullDisk | undefined,
-  emulatedPlatforms: readonly string[],
+  { transferPort, hostRoutes, fullDisk, emulatedPlatforms, symptoms }: Observations,
 ): NodeDescription {
   const encryptionKeys = engine.network.encryption()?.keys() ?? [];
   const encryption = engine.network.encryption()?.report();
@@ -82,6 +87,7 @@ export function describeNode(
       ? {}
       : { dashboardAddress: dashboardAddressOf(options.dashboard, innerAddress ?? state.advertiseAddress) }),
     ...(webProblems.length === 0 ? {} : { webProblems: { items: webProblems } }),
+    ...(symptoms.length === 0 ? {} : { symptoms: { items: symptoms } }),
     ...(fullDisk === undefined ? {} : { fullDisk }),
     ...(generic.length === 0 ? {} : { generic: { items: generic } }),
   };

@@ -1,3 +1,4 @@
+import type { StoredContainer } from '../../agent/standalone/core/container-record.ts';
 import { failedPrecondition, SkepError } from '../../lib/errors.ts';
 import type { Recorders } from '../audit/recorders.ts';
 import type { NodeSeams } from '../engine/engine.ts';
@@ -11,6 +12,7 @@ import type { NodeState } from './node-state.ts';
 export interface MembershipDependencies extends NodeSeams {
   /** Returns the handlers for requests from managers to this node; null while the daemon is starting. */
   readonly nodeHandlers: () => CalledNodeHandlers | null;
+  readonly localContainers: () => readonly StoredContainer[];
   readonly recorders: Pick<Recorders, 'clusterPort' | 'ownChanges'>;
 }
 

@@ -1,6 +1,7 @@
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import type { NamedRequests } from '../../agent/history/core/differences.ts';
+import type { FailureCounter } from '../../agent/history/core/symptoms.ts';
 import { type AccessLog, followAccessLog } from '../../agent/network/ingress/access-log.ts';
 import { createIngress, type Ingress } from '../../agent/network/ingress/ingress.ts';
 import type { IngressState } from '../../lib/domain/assignment.ts';
@@ -39,6 +40,7 @@ export interface NodeIngress {
   facts(): Promise<readonly IngressFacts[]>;
   /** Returns the requests since the daemon started, by name of the service. */
   totals(): Promise<ReadonlyMap<string, NamedRequests>>;
+  failures(): Promise<readonly FailureCounter[]>;
   /**
    * Returns the request counts of the services, by service ID and task. Counting starts with the first call. Services
    * that this node does not route are left out.
@@ -150,6 +152,7 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
         open: openCounts.get(serviceFacts.service) ?? 0,
       }));
     },
+    failures: () => failuresOf(accessLog, latest),
     totals: () => totalsOf(accessLog, latest),
     load(serviceIds) {
       if (
@@ -191,6 +194,17 @@ async function totalsOf(accessLog: AccessLog, state: IngressState | undefined) {
     });
   }
   return totals;
+}
+
+async function failuresOf(
+  accessLog: AccessLog,
+  state: IngressState | undefined,
+): Promise<readonly FailureCounter[]> {
+  const ids = new Map(state?.balancers.map(({ name, id }) => [name, id]));
+  return (await accessLog.requests()).flatMap(({ service, outcomes }) => {
+    const id = ids.get(service);
+    return id === undefined ? [] : { kind: 'requests', id, serviceId: id, container: '', ...outcomes };
+  });
 }
 
 interface LoadSources {

@@ -116,3 +116,8 @@ export function hasFullDisk({ description }: Node): boolean {
 export function isAbsent({ status }: Node): boolean {
   return status.state === 'disconnected' || status.state === 'down';
 }
+
+/** Far above the time that a heartbeat travels. */
+export const MAX_CLOCK_OFFSET_MS = 30_000;
+/** For each node. */
+export const MAX_SYMPTOMS = 200;

@@ -44,6 +44,7 @@ export const ABILITIES = {
   volumesOfOtherNodes: 8,
 
   backupProofs: 9,
+  clockOffsets: 9,
   closedPaths: 9,
   commonMoments: 9,
   contextLeases: 9,

@@ -9,7 +9,7 @@ export const MAX_REMEMBERED_RESTARTS = 1_000;
 
 /** Crashes of one slot that are at most this far apart belong together. */
 export const CRASH_WINDOW_MS = 10 * MINUTE_MS;
-const AT_ONCE_MS = 10_000;
+const AT_ONCE_MS = MINUTE_MS;
 
 const ENDED_BY_ITSELF: readonly TaskState[] = ['COMPLETE', 'FAILED', 'REJECTED'];
 

@@ -33,6 +33,7 @@ import { createNetworkStates, type NetworkStates } from './core/network-state.ts
 import {
   describeNode,
   forgetNode,
+  noteClock,
   recordHeartbeat,
   registerNode,
   requireKnownNode,
@@ -187,6 +188,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       connections.note(caller.nodeId, request.serviceRates ?? [], untilMs);
       if (request.load !== undefined) loads.record(store.view(), caller.nodeId, request.load, seenAtMs);
       if (request.neededServices?.length) wakeServices(store, request.neededServices, seenAtMs);
+      if (request.sentAtMs !== undefined) compareClocks(store, caller.nodeId, request.sentAtMs, seenAtMs);
       const measuredServices = loads.services(store.view(), seenAtMs);
       return {
         periodMs,
@@ -241,6 +243,12 @@ function wakeServices(store: Store, serviceIds: readonly string[], nowMs: number
       return object === undefined ? [] : [{ kind: 'put', object }];
     });
   store.update(wake).catch(() => undefined);
+}
+
+/** The next heartbeat repeats a write that fails. */
+function compareClocks(store: Store, nodeId: string, sentAtMs: number, nowMs: number): void {
+  const note = (view: StoreView) => noteClock(view, nodeId, sentAtMs - nowMs, nowMs);
+  if (Number.isFinite(sentAtMs) && note(store.view()).length > 0) store.update(note).catch(() => undefined);
 }
 
 interface ReportedRates {

@@ -135,6 +135,11 @@ function shouldRestart({ spec: { restart }, restartCount }: StoredContainer, exi
   }
 }
 
+/** Reports whether the last run that ended had worked for a while, and succeeded. */
+export function hasEndedCleanly({ exitCode, restartDelayMs }: StoredContainer): boolean {
+  return exitCode === 0 && restartDelayMs <= RESTARTS.firstMs;
+}
+
 /** Applies the end of a run: the restart policy, the user and `autoRemove` decide the next goal. */
 export function afterExit(stored: StoredContainer, run: EndedRun): StoredContainer {
   const { startedAtMs, finishedAtMs, exitCode, oomKilled } = run;

@@ -77,7 +77,13 @@ export async function heartbeats(options: HeartbeatOptions, signal: AbortSignal)
     if (signal.aborted) return null;
     const answered = new AbortController();
     const answer = options.client.heartbeat(
-      { sessionId, serviceRates: connections.current(), ...loads.take(), ...needed.take() },
+      {
+        sessionId,
+        sentAtMs: options.clock.nowMs(),
+        serviceRates: connections.current(),
+        ...loads.take(),
+        ...needed.take(),
+      },
       { timeoutMs: periodMs * 2, signal },
     );
     const result = await Promise.race([

@@ -45,7 +45,7 @@ function newSidecar(context: WorkerContext, main: TaskRecord, spec: Sidecar): Ta
 }
 
 function newRun({ name, startsAfter = false }: Sidecar, main: TaskRecord): SidecarRun {
-  return { name, startsAfter, main, startedAtMs: 0, restartDelayMs: 0, lastError: undefined };
+  return { name, startsAfter, main, startedAtMs: 0, restartDelayMs: 0, crashes: 0, lastError: undefined };
 }
 
 /** Wakes the sidecars of a task, or the task of a sidecar, because they wait for each other. */
@@ -92,6 +92,7 @@ export function startAgain({ clock }: WorkerContext, record: TaskRecord): TaskSt
   if (sidecar !== undefined) {
     sidecar.restartDelayMs = nextDelayMs(status, sidecar);
     sidecar.lastError = status.error;
+    if (status.state !== 'COMPLETE' || sidecar.restartDelayMs > RESTARTS.firstMs) sidecar.crashes += 1;
   }
   record.startTried = false;
   record.stop = null;

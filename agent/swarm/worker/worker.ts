@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { compareTaskStates, isTerminal, type Task, type TaskStatus } from '../../../lib/domain/objects.ts';
 import { describeError, tryOr } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { isSidecar, type SidecarTask } from '../../../lib/services/sidecar-task.ts';
 import { isBuildContainerId, isLocalContainerId } from '../../containers/core/container-ids.ts';
 import type { ContainerState } from '../../containers/executor/executor.ts';
 import type { Health } from '../../launch/supervisor/core/health.ts';
@@ -49,6 +50,8 @@ export interface Worker {
   assign(assigned: AssignedTasks): void;
   statuses(): ReadonlyMap<string, TaskStatus>;
   tasks(): readonly Task[];
+  /** Returns the sidecars of the running tasks, and how often each has crashed. */
+  sidecarCrashes(): readonly { readonly task: SidecarTask; readonly crashes: number }[];
   /** Reports whether an unfinished task or an existing container uses the image. */
   usesImage(imageId: string): boolean;
   logPath(taskId: string): string;
@@ -275,6 +278,10 @@ export async function createWorker(dependencies: WorkerDependencies): Promise<Wo
     statuses: () =>
       new Map(
         [...records].flatMap(([id, { status, sidecar }]) => (sidecar === undefined ? [[id, status]] : [])),
+      ),
+    sidecarCrashes: () =>
+      [...records.values()].flatMap(({ task, sidecar }) =>
+        isSidecar(task) && sidecar?.main.status.state === 'RUNNING' ? { task, crashes: sidecar.crashes } : [],
       ),
     tasks: () => [...records.values()].map((record) => record.task),
     usesImage: (imageId) => [...records.values()].some((record) => usesImage(record, context, imageId)),

@@ -14,11 +14,13 @@ import type { Context } from '../../context.ts';
 import { type Column, type FilterTests, filterRows, formatList, isTable } from '../../format/list.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { actOnEach } from '../each.ts';
+import { listedProblems } from '../listed-problems.ts';
 import { addListCommand, type ListOptions } from '../options.ts';
 import { addMiddleware } from './middlewares.ts';
 
 interface Row extends ListedRoute {
   readonly certificate: CertificateSummary | undefined;
+  readonly isFailing: boolean;
 }
 
 /** Returns the certificate that nodes show for the route. They prefer a name to a wildcard. */
@@ -46,7 +48,8 @@ function protectionText({ protection, state, failsOnNodes }: Row): string {
   return protection.join(', ') || (state === 'not-served' && !failsOnNodes ? '' : 'none');
 }
 
-function statusText({ state, reason, note }: Row): string {
+function statusText({ state, reason, note, isFailing }: Row): string {
+  if (state === 'served' && isFailing) return 'served, but REQUESTS FAIL';
   if (state === 'served') return note === '' ? state : `${state}: ${note}`;
   if (state === 'closed') return `CLOSED: ${reason}`;
   return state === 'waiting' ? `waiting: ${reason}${note && `; then ${note}`}` : `NOT SERVED: ${reason}`;
@@ -128,7 +131,16 @@ async function list(context: Context, options: ListOptions): Promise<void> {
     facts,
     withKeptRoutes(() => table, services, spec.ingress),
   );
-  const all = routes.map((route) => ({ ...route, certificate: certificateOf(certificates, route) }));
+  const failing = new Set(
+    (await listedProblems(context, options)).flatMap(({ kind, object }) =>
+      kind === 'requests-fail' ? object : [],
+    ),
+  );
+  const all = routes.map((route) => ({
+    ...route,
+    isFailing: failing.has(`service/${route.service}`),
+    certificate: certificateOf(certificates, route),
+  }));
   const rows = filterRows(all, options.filter ?? [], FILTERS);
   context.terminal.writeOut(formatList(isTable(options) ? COLUMNS : FIELDS, rows, options, urlOf));
   const isWhole = isTable(options) && options.quiet !== true && options.filter === undefined;

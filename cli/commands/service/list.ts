@@ -1,5 +1,4 @@
 import type { Service } from '../../../lib/domain/objects.ts';
-import { hasCode } from '../../../lib/errors.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import { scheduleOf } from '../../../lib/schedules/schedule.ts';
 import type { Context } from '../../context.ts';
@@ -13,21 +12,8 @@ import {
   serviceFilters,
 } from '../../format/service-list.ts';
 import type { SkepCommand } from '../../usage.ts';
+import { listedProblems } from '../listed-problems.ts';
 import { addListCommand, type ListOptions } from '../options.ts';
-
-function showsProblems({ quiet, format = '' }: ListOptions): boolean {
-  return quiet !== true && (!format.includes('{{') || /Problem|json/.test(format));
-}
-
-/** Returns undefined for a daemon of release 0.3.0 or earlier, which knows no problems. */
-async function problemsByService(context: Context) {
-  try {
-    return groupBy((await context.control().listProblems({})).problems, ({ problem }) => problem.serviceId);
-  } catch (thrown) {
-    if (hasCode(thrown, 'UNIMPLEMENTED')) return undefined;
-    throw thrown;
-  }
-}
 
 /** Prints the matching services, sorted by name. */
 export async function printServices(
@@ -37,7 +23,7 @@ export async function printServices(
 ): Promise<void> {
   const [{ services, statuses }, problems] = await Promise.all([
     context.control().listServices({}),
-    showsProblems(options) ? problemsByService(context) : undefined,
+    listedProblems(context, options).then((all) => groupBy(all, ({ serviceId }) => serviceId)),
   ]);
   const byId = new Map(statuses.map((status) => [status.serviceId, status]));
   const rows = services
@@ -45,7 +31,7 @@ export async function printServices(
     .map((service) => ({
       service,
       status: byId.get(service.id),
-      problems: problems?.get(service.id)?.map(({ problem }) => problem.kind) ?? [],
+      problems: problems.get(service.id)?.map(({ kind }) => kind) ?? [],
     }))
     .sort((left, right) => (left.service.spec.name < right.service.spec.name ? -1 : 1));
   const matching = filterRows(rows, options.filter ?? [], serviceFilters);

@@ -1,5 +1,6 @@
 import type { ServiceRow, TaskRow } from '../../protocol.ts';
 import { useLive } from '../live/live.ts';
+import { problemsOfService } from '../state/problem-view.ts';
 import { imagesOf, isJob, type Standing, standingOf } from '../state/service-state.ts';
 import { stateWord, type Tone, toneOf } from '../state/task-view.ts';
 
@@ -34,8 +35,11 @@ export function Count({ of: service }: { readonly of: ServiceRow }) {
   const { running, desired } = service;
   const shown = isJob(service) ? running : Math.min(running, desired);
   const tone = standingOf(service)?.tone;
-  const mark =
-    tone === 'failed' ? 'troubled' : running < desired ? 'short' : tone === 'starting' ? 'changing' : '';
+  const hasProblem = problemsOfService(useLive().problems, service.id).some(
+    ({ problem }) => problem.severity !== 'hint',
+  );
+  const markIfComplete = tone === 'starting' ? 'changing' : hasProblem ? 'troubled' : '';
+  const mark = tone === 'failed' ? 'troubled' : running < desired ? 'short' : markIfComplete;
   return (
     <span class={`count ${mark}`}>
       <b>{shown}</b>

@@ -48,6 +48,13 @@ export function withoutListed(
   );
 }
 
+export function problemsOfNode(
+  problems: readonly ProblemRow[] | undefined,
+  name: string,
+): readonly ProblemRow[] {
+  return (problems ?? []).filter(({ problem }) => problem.object === `node/${name}`);
+}
+
 const indexes = new WeakMap<readonly ProblemRow[], ReadonlyMap<string, readonly ProblemRow[]>>();
 
 /** Returns the problems of a service, the most serious first. */

@@ -10,6 +10,7 @@ import { Ago } from '../parts/ago.tsx';
 import { CallDialog } from '../parts/dialog.tsx';
 import { Empty, Refused, Waiting } from '../parts/notices.tsx';
 import { PlannedChange } from '../parts/plan.tsx';
+import { Problems } from '../parts/problems.tsx';
 import { type Column, Facts, Table } from '../parts/tables.tsx';
 import { Tabs } from '../parts/tabs.tsx';
 import { Sign } from '../parts/task-signs.tsx';
@@ -17,15 +18,19 @@ import { TaskTable } from '../parts/task-table.tsx';
 import { byName, findRow } from '../state/cluster.ts';
 import { type DiskPart, fullPercent, partsOfDisk } from '../state/disk-view.ts';
 import { trafficText } from '../state/encryption-view.ts';
+import { problemsOfNode } from '../state/problem-view.ts';
 import { hrefOf } from '../state/route.ts';
 import { hasEnded, isDesired } from '../state/task-view.ts';
 import { commandLine, labelsOf, linesOf } from '../state/wanted.ts';
 import { Containers, Images, Networks, Volumes } from './node-holdings.tsx';
 
 function NodeState({ node }: { readonly node: NodeRow }) {
+  const [first] = problemsOfNode(useLive().problems, node.name);
+  const isReady = node.state === 'ready';
   return (
     <span class="state">
-      <Sign tone={node.state === 'ready' ? 'running' : 'failed'} /> {node.state}{' '}
+      <Sign tone={isReady ? (first === undefined ? 'running' : 'sick') : 'failed'} /> {node.state}{' '}
+      {isReady && first !== undefined && <span class="badge">{first.problem.kind}</span>}
       {node.availability !== 'active' && <span class="badge">{node.availability}</span>}
     </span>
   );
@@ -276,7 +281,7 @@ function factsOf(row: NodeRow, node: Node | undefined, withLoad: boolean) {
 
 /** Shows a node: its containers, images, volumes and networks, and its availability. */
 export function NodeView({ reference, part }: { readonly reference: string; readonly part: string }) {
-  const { cluster, groups, isLoaded, visitor } = useLive();
+  const { cluster, groups, isLoaded, visitor, problems } = useLive();
   const row = findRow(cluster.nodes, reference);
   const { answer, refusal } = useAnswer(
     (connection) =>
@@ -296,6 +301,7 @@ export function NodeView({ reference, part }: { readonly reference: string; read
         {answer !== undefined && <NodeActions node={answer} />}
       </header>
       {refusal !== undefined && <Refused refusal={refusal} />}
+      <Problems of={problemsOfNode(problems, row.name)} />
       <Facts of={factsOf(row, answer, seesEverything(visitor))} />
       {seesEverything(visitor) ? (
         <Holdings row={row} node={answer} part={part} />

@@ -1,8 +1,10 @@
+import { MAX_CLOCK_OFFSET_MS, MAX_SYMPTOMS } from '../../../lib/cluster/nodes.ts';
 import type { Change, Node, NodeDescription, NodeEncryption } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { hostOfPeer } from '../../../lib/network/ip-address.ts';
 import { encryptionStageOf } from '../../../lib/network/node-encryption.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 
 export interface Session {
@@ -131,6 +133,7 @@ function withLimits(view: StoreView, reported: NodeDescription): NodeDescription
   const description = {
     ...reported,
     engineVersion: versionOf(reported),
+    ...(reported.symptoms && { symptoms: { items: reported.symptoms.items.slice(0, MAX_SYMPTOMS) } }),
     ...(reported.encryption && { encryption: limitEncryption(view, reported.encryption) }),
   };
   const { images, encryptionKeys = [], trustedRoots = [] } = description;
@@ -191,4 +194,21 @@ export function registerNode(
   const limited = withLimits(view, description);
   if (isSameData(node.status, status) && isSameData(node.description, limited)) return [];
   return [{ kind: 'put', object: { ...node, description: limited, status } }];
+}
+
+/** Returns the change if a node's clock has become wrong or right, or was set again. */
+export function noteClock(
+  view: StoreView,
+  nodeId: string,
+  aheadMs: number,
+  nowMs: number,
+): readonly Change[] {
+  const stored = view.nodes.get(nodeId);
+  if (stored === undefined) return [];
+  const { clockOffset, ...node } = stored;
+  if (Math.abs(aheadMs) < MAX_CLOCK_OFFSET_MS / 2)
+    return clockOffset === undefined ? [] : [{ kind: 'put', object: node }];
+  const isKnown = Math.abs(aheadMs - (clockOffset?.aheadMs ?? 0)) < MAX_CLOCK_OFFSET_MS;
+  if (isKnown || !managersHave(view, 'clockOffsets')) return [];
+  return [{ kind: 'put', object: { ...node, clockOffset: { aheadMs, sinceMs: nowMs } } }];
 }

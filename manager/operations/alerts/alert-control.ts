@@ -30,7 +30,14 @@ type Kinds = readonly Problem['kind'][];
 /** Problems of objects that only admins can list. Their causes may name accounts, storages and repositories. */
 const OF_ADMINS: Kinds = ['access-expires', 'channel-failed', 'no-backup'];
 const CAUSE_FOR_ADMINS: Kinds = ['backup-failed', 'verify-failed', 'restore-failed'];
-const OF_NODES: Kinds = ['node-lost', 'node-behind', 'node-copied', 'quorum-at-risk', 'disk-full'];
+const OF_NODES: Kinds = [
+  'node-lost',
+  'node-behind',
+  'node-copied',
+  'wrong-clock',
+  'quorum-at-risk',
+  'disk-full',
+];
 /** Problems whose next command needs more than the right to see them. */
 const NEXT_FOR_ADMINS: Kinds = [
   'volume-lost',
@@ -43,7 +50,7 @@ const NEXT_FOR_ADMINS: Kinds = [
   'restore-failed',
   'rehearsal',
 ];
-const NEXT_ON_NODE: Kinds = ['node-lost', 'node-behind', 'node-copied', 'disk-full'];
+const NEXT_ON_NODE: Kinds = ['node-lost', 'node-behind', 'node-copied', 'wrong-clock', 'disk-full'];
 const NEXT_FOR_DEPLOYERS: Kinds = ['out-of-memory', 'awaits-promotion', 'commit-failed'];
 
 /** Returns who can take the next step, if the caller cannot. */

@@ -142,6 +142,8 @@ const FIFTH_FIELDS: FieldPaths = {
   node: [
     ['behindSinceMs'],
     ['copies'],
+    ['clockOffset'],
+    ['description', 'symptoms'],
     ['status', 'isRelayed'],
     ['description', 'runId'],
     ['description', 'images', 'runsTraefik'],

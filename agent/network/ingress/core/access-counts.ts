@@ -19,6 +19,8 @@ export interface ServiceRequests {
   readonly errors: ReadonlyMap<RequestError, number>;
   /** The time until a task began to answer. */
   readonly responseSeconds: Distribution;
+  /** Of the requests that were meant for a task, unlike redirects and maintenance pages. */
+  readonly outcomes: { readonly failures: number; readonly successes: number };
 }
 
 /** The requests for a service, by task ID. Requests that found no task have the empty ID. */
@@ -100,10 +102,14 @@ function rememberAnswer(tasks: LastFailures, record: TaskRecord): void {
   if (failures.push(isFailure(record)) > REMEMBERED_ANSWERS) failures.shift();
 }
 
+/** HAProxy answers the other requests itself, for example with a redirect. */
+function isForTask({ task, error }: TaskRecord): boolean {
+  return !task.startsWith('<') || error === 'no_task';
+}
+
 function countTask({ tasks }: CountersByTask, record: TaskRecord): void {
-  const { task, error, waitedMs } = record;
-  // Skip requests that HAProxy answered itself, for example with a redirect.
-  if (task.startsWith('<') && error !== 'no_task') return;
+  const { task, waitedMs } = record;
+  if (!isForTask(record)) return;
   const id = task === NO_TASK ? '' : idInTaskName(task);
   const counters = tasks.get(id) ?? {
     requests: 0,
@@ -134,6 +140,7 @@ function readTaskCounters({ tasks }: CountersByTask, isLive: (taskId: string) =>
 
 interface ServiceCounters {
   readonly lastFailures: LastFailures;
+  readonly outcomes: { failures: number; successes: number };
   readonly statuses: Map<string, number>;
   readonly errors: Map<RequestError, number>;
   readonly responseSeconds: ReturnType<typeof createHistogram>;
@@ -155,6 +162,7 @@ export function createAccessCounts() {
     if (existing !== undefined) return existing;
     const fresh = {
       lastFailures: new Map(),
+      outcomes: { failures: 0, successes: 0 },
       statuses: new Map(),
       errors: new Map(),
       responseSeconds: createHistogram(BOUNDS_SECONDS),
@@ -167,7 +175,7 @@ export function createAccessCounts() {
       for (const [, service = '', task = '', status = '', end = '', ...rest] of lines.matchAll(RECORD)) {
         const [connectMs, responseMs, grpcStatus] = rest;
         if (grpcStatus !== undefined) grpcServices.add(service);
-        const { statuses, errors, responseSeconds, lastFailures } = countersOf(
+        const { statuses, errors, responseSeconds, lastFailures, outcomes } = countersOf(
           service === NO_SERVICE ? '' : service,
         );
         if (status !== ABSENT) increase(statuses, `${status.charAt(0)}xx`);
@@ -188,6 +196,8 @@ export function createAccessCounts() {
           waitedMs,
         };
         rememberAnswer(lastFailures, record);
+        if (isForTask(record) && error !== 'client')
+          outcomes[isFailure(record) ? 'failures' : 'successes'] += 1;
         if (tasks !== undefined) countTask(tasks, record);
       }
     },
@@ -219,8 +229,9 @@ export function createAccessCounts() {
         ]),
       ),
     read: (): readonly ServiceRequests[] =>
-      [...services].map(([service, { statuses, errors, responseSeconds }]) => ({
+      [...services].map(([service, { statuses, errors, responseSeconds, outcomes }]) => ({
         service,
+        outcomes: { ...outcomes },
         statuses,
         errors,
         responseSeconds: responseSeconds.read(),

@@ -67,6 +67,8 @@ export interface SidecarRun {
   /** When the latest run started; 0 if this daemon has not started the sidecar. */
   startedAtMs: number;
   restartDelayMs: number;
+  /** The runs that failed or ended at once, since this daemon started. */
+  crashes: number;
   /** Why the last run ended. */
   lastError: string | undefined;
 }

@@ -19,6 +19,7 @@ import { closedPathsOf, proxyFactsOf } from '../../../rules/web/web-routes.ts';
 import type { StoreView } from '../../../store/store.ts';
 import { backupConditions } from './backup-problems.ts';
 import { diskImageConditions } from './disk-image-problems.ts';
+import { clockConditions, slowLoop, symptomConditions } from './measured-problems.ts';
 import { aboutService, type Condition, REPOSITORY_MS, serviceConditions } from './service-problems.ts';
 import { volumeConditions } from './volume-problems.ts';
 
@@ -98,7 +99,7 @@ function behindCondition(node: Node): Condition | undefined {
     severity: 'critical',
     summary: `node ${name} does not apply changes of domains, ports and tasks`,
     cause: 'it answers, but its kernel or HAProxy keeps an earlier state',
-    help: `on ${name}: journalctl -u skepd`,
+    help: `skep node logs ${name}`,
     sinceMs,
     dueAtMs: sinceMs + NODE_MS,
   };
@@ -319,6 +320,7 @@ function conditionsOf(view: StoreView, nowMs: number): readonly Condition[] {
     ...[...view.repositories.values()].flatMap((repository) => repositoryCondition(repository) ?? []),
     ...services.flatMap((service) => serviceConditions(view, service, nowMs)),
   ];
+  const keys = new Set(reported.map(({ key }) => key));
   return [
     ...[...view.nodes.values()].map(nodeCondition),
     ...[...view.nodes.values()].map(behindCondition),
@@ -327,6 +329,9 @@ function conditionsOf(view: StoreView, nowMs: number): readonly Condition[] {
     ...volumeConditions(view),
     ...reported.map((condition) => withDeployAsCause(view, condition)),
     ...[...stacks].map((stack) => stackCondition(view, stack, reported)),
+    ...services.flatMap((service) => slowLoop(view, service) ?? []).filter(({ key }) => !keys.has(key)),
+    ...symptomConditions(view, reported),
+    ...clockConditions(view),
     ...backupConditions(view),
     ...routeConditions(view),
     ...closedPathConditions(view),

@@ -47,7 +47,7 @@ export interface Condition extends Problem {
 const NO_TASKS_MS = MINUTE_MS;
 const TOO_FEW_TASKS_MS = 5 * MINUTE_MS;
 /** A crash loop is this many failures of one slot within CRASH_WINDOW_MS. */
-const CRASHES = 3;
+export const CRASHES = 3;
 /** A program that fails within this time has not started, perhaps because it needs another one first. */
 const START_MS = 10_000;
 /** How long a backup or restore may keep a service stopped. */

@@ -1,0 +1,154 @@
+// The problems of what runs but does not work: the failures that nodes count, slow crash loops, and wrong clocks.
+
+import { isSilent, MAX_CLOCK_OFFSET_MS, nodeName } from '../../../../lib/cluster/nodes.ts';
+import type { Node, Service, Symptom } from '../../../../lib/domain/objects.ts';
+import { groupBy, shortList } from '../../../../lib/lists.ts';
+import { jobOf } from '../../../../lib/schedules/schedule.ts';
+import { maxReplicasOf } from '../../../../lib/services/autoscale.ts';
+import { CRASH_WINDOW_MS, hasFailed } from '../../../../lib/services/restart-rule.ts';
+import { taskReason } from '../../../../lib/services/task-reason.ts';
+import { counted, MINUTE_MS } from '../../../../lib/text/units.ts';
+import type { StoreView } from '../../../store/store.ts';
+import { aboutService, type Condition, CRASHES } from './service-problems.ts';
+
+type Finding = Pick<Condition, 'kind' | 'summary' | 'help'>;
+
+/** The problems of a service that explain its symptoms. */
+const CAUSES: readonly Condition['kind'][] = ['no-tasks', 'crash-loop', 'out-of-memory'];
+/** The longest time between two crashes of a slow loop. */
+const SLOW_LOOP_MS = 30 * MINUTE_MS;
+
+function findingOf(
+  { kind }: Symptom,
+  subject: string,
+  help: { readonly logs: string; readonly memory: string },
+): Finding {
+  switch (kind) {
+    case 'requests':
+      return { kind: 'requests-fail', summary: `web requests for ${subject} fail`, help: help.logs };
+    case 'memory-kills':
+      return {
+        kind: 'out-of-memory',
+        summary: `a process of ${subject} was killed for lack of memory`,
+        help: help.memory,
+      };
+    default:
+      return { kind: 'crash-loop', summary: `${subject} keeps failing`, help: help.logs };
+  }
+}
+
+function ofService(symptom: Symptom, service: Service) {
+  const { kind, container } = symptom;
+  const { name } = service.spec;
+  const subject = `${container && `sidecar ${container} of `}service ${name}`;
+  const memory =
+    container === ''
+      ? `skep service update --limit-memory SIZE ${name}`
+      : `skep service inspect --pretty ${name}`;
+  return {
+    ...aboutService(service, `${kind}/${container}`),
+    ...findingOf(symptom, subject, { logs: `skep service logs --tail 50 ${name}`, memory }),
+  };
+}
+
+function ofContainer(symptom: Symptom, node: Node) {
+  const { kind, container } = symptom;
+  const host = nodeName(node);
+  const help = {
+    logs: `on ${host}: skep logs --tail 50 ${container}`,
+    memory: `on ${host}: skep update --memory SIZE ${container}`,
+  };
+  return {
+    key: `${kind}/${container}/${node.id}`,
+    object: `container/${container}`,
+    stack: '',
+    ...findingOf(symptom, `container ${container}`, help),
+  };
+}
+
+/** `others` are the conditions that the state of the services shows. */
+export function symptomConditions(view: StoreView, others: readonly Condition[]): readonly Condition[] {
+  const reports = [...view.nodes.values()].flatMap((node) =>
+    (isSilent(node) ? [] : (node.description?.symptoms?.items ?? [])).flatMap((symptom) => {
+      if (symptom.serviceId === '') return { node, symptom, about: ofContainer(symptom, node) };
+      const service = view.services.get(symptom.serviceId);
+      const isStopped = service?.spec.mode.kind === 'replicated' && maxReplicasOf(service.spec) === 0;
+      return service === undefined || isStopped ? [] : { node, symptom, about: ofService(symptom, service) };
+    }),
+  );
+  const causes = new Map(
+    others.filter(({ kind }) => CAUSES.includes(kind)).map((one) => [one.serviceId, one]),
+  );
+  return [...groupBy(reports, ({ about }) => about.key).values()].flatMap((same) =>
+    same.slice(0, 1).map(({ about, symptom }) => {
+      const origin = causes.get(symptom.serviceId);
+      return {
+        ...about,
+        ...(origin && { causedBy: origin.causedBy ?? origin.key }),
+        severity: same.some((one) => one.symptom.isSevere) ? 'critical' : 'warning',
+        cause: `seen on ${shortList([...new Set(same.map(({ node }) => nodeName(node)))])}`,
+        sinceMs: Math.min(...same.map((one) => one.symptom.sinceMs - aheadMsOf(one.node))),
+      };
+    }),
+  );
+}
+
+/** Finds a replica whose tasks each serve for minutes, and then fail. */
+export function slowLoop(view: StoreView, service: Service): Condition | undefined {
+  if (jobOf(service.spec) !== undefined) return undefined;
+  const failures = view
+    .tasksOfService(service.id)
+    .filter((task) => task.specVersion === service.specVersion && hasFailed(task))
+    .sort((left, right) => right.statusAppliedAtMs - left.statusAppliedAtMs);
+  for (const ofSlot of groupBy(failures, ({ slot, nodeId }) => slot || nodeId).values()) {
+    const [last, first] = [ofSlot[0], ofSlot[CRASHES - 1]];
+    if (last === undefined || first === undefined) continue;
+    const spanMs = last.statusAppliedAtMs - first.statusAppliedAtMs;
+    if (spanMs <= CRASH_WINDOW_MS || spanMs > (CRASHES - 1) * SLOW_LOOP_MS) continue;
+    const { name } = service.spec;
+    return {
+      ...aboutService(service, 'tasks'),
+      kind: last.status.container?.oomKilled === true ? 'out-of-memory' : 'crash-loop',
+      severity: 'warning',
+      summary: `a task of service ${name} has failed ${CRASHES} times in ${Math.round(spanMs / MINUTE_MS)} minutes`,
+      cause: taskReason(last),
+      help: `skep service logs --tail 50 ${name}`,
+      sinceMs: first.statusAppliedAtMs,
+      untilMs: last.statusAppliedAtMs + SLOW_LOOP_MS,
+    };
+  }
+  return undefined;
+}
+
+function aheadMsOf({ clockOffset }: Node): number {
+  return clockOffset?.aheadMs ?? 0;
+}
+
+/** The majority has the right time, so that a leader with a wrong clock is the only problem. A tie goes to the leader. */
+export function clockConditions(view: StoreView): readonly Condition[] {
+  const nodes = [...view.nodes.values()].filter((node) => !isSilent(node));
+  const firstMs = Math.min(...nodes.flatMap(({ clockOffset }) => clockOffset?.sinceMs ?? []));
+  const offsets = nodes.map(aheadMsOf).sort((left, right) => left - right);
+  const [low = 0, high = 0] = [Math.floor, Math.ceil].map(
+    (round) => offsets[round((offsets.length - 1) / 2)],
+  );
+  const usualMs = Math.abs(low) < Math.abs(high) ? low : high;
+  return nodes.flatMap((node) => {
+    const aheadMs = aheadMsOf(node) - usualMs;
+    if (Math.abs(aheadMs) < MAX_CLOCK_OFFSET_MS) return [];
+    const name = nodeName(node);
+    const sinceMs = node.clockOffset?.sinceMs ?? firstMs;
+    return {
+      key: `clock/${node.id}`,
+      object: `node/${name}`,
+      stack: '',
+      kind: 'wrong-clock',
+      severity: 'warning',
+      summary: `the clock of node ${name} is about ${counted(Math.round(Math.abs(aheadMs) / MINUTE_MS), 'minute')} ${aheadMs > 0 ? 'ahead' : 'behind'}`,
+      cause: '',
+      help: `on ${name}: timedatectl set-ntp true`,
+      sinceMs,
+      dueAtMs: sinceMs + MINUTE_MS,
+    };
+  });
+}
