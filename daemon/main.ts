@@ -2,10 +2,11 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describeError } from '../lib/errors.ts';
 import { daemonConfigFindings } from '../lib/host-check/daemon-config.ts';
-import type { Log, LogLevel } from '../lib/seams.ts';
+import type { Log } from '../lib/seams.ts';
 import { waitForDistantHosts } from '../platform/distant-hosts.ts';
 import { textOrNull } from '../platform/host-facts/text-or-null.ts';
 import { releaseIdleMemory, releaseOldMemory } from '../platform/idle-memory.ts';
+import { createDaemonLog } from './engine/daemon-log.ts';
 import { type DaemonOptions, parseDaemonOptions } from './options/options.ts';
 import { type Daemon, startDaemon } from './skepd.ts';
 
@@ -14,18 +15,6 @@ const STOP_TIMEOUT_MS = 10_000;
 /** Tells the supervisor not to restart the daemon; also in docs/skepd.service. */
 const STOPPED_EXIT_CODE = 80;
 const RESPONSE_GRACE_MS = 200;
-const LEVEL_ORDER: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, error: 3 };
-
-/** Writes each message as a line to standard error: time, level, sentence, then `key=value` fields. */
-function createDaemonLog(minimum: LogLevel): Log {
-  return (level, message, fields = {}) => {
-    if (LEVEL_ORDER[level] < LEVEL_ORDER[minimum]) return;
-    const rest = Object.entries(fields)
-      .filter(([, value]) => value !== undefined)
-      .map(([key, value]) => ` ${key}=${typeof value === 'string' ? JSON.stringify(value) : value}`);
-    process.stderr.write(`${new Date().toISOString()} ${level.padEnd(5)} ${message}${rest.join('')}\n`);
-  };
-}
 
 /** Shuts the daemon down cleanly on the first signal, or when the node is stopped. Further signals are ignored. */
 function stopOnSignal(daemon: Daemon, log: Log): void {
@@ -78,7 +67,7 @@ async function readOptions(): Promise<DaemonOptions> {
 
 async function main(): Promise<void> {
   const options = await readOptions();
-  const log = createDaemonLog(options.logLevel);
+  const log = createDaemonLog(options.logLevel, options.runRoot);
   process.on('unhandledRejection', (thrown) => {
     // The state on disk is always consistent, so a restart by the supervisor is the safest way to continue.
     log('error', 'An unhandled error ends the daemon.', { error: describeError(thrown) });

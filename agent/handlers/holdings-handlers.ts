@@ -5,11 +5,13 @@ import { portsOfBothFamilies } from '../../lib/network/ports.ts';
 import { runUntilExit } from '../../platform/run-program.ts';
 import { singleFlight } from '../../platform/slots.ts';
 import type {
+  DaemonLog,
   HeldContainer,
   HeldDisk,
   HeldNetwork,
   HeldVolume,
   LocalContainerMessage,
+  NodeLogRequest,
   NodeNetworkMessage,
   PeerChecks,
   VolumeMessage,
@@ -41,6 +43,7 @@ export interface HoldingsSources {
   >;
   readonly networks: Pick<Handlers<typeof nodeNetworksMethods, Cancellable>, 'list'>;
   readonly images: Pick<Handlers<typeof imageMethods, Cancellable>, 'diskUsage'>;
+  readonly readLog: (request: NodeLogRequest) => DaemonLog;
   readonly checkPaths: () => Promise<PeerChecks>;
   /** Returns undefined outside a swarm. */
   readonly history: () => Pick<LoadHistory, 'read'> | undefined;
@@ -169,6 +172,7 @@ export function holdingsHandlers(sources: HoldingsSources): Handlers<typeof hold
       if (history === undefined) throw new SkepError('UNAVAILABLE', 'the node is starting');
       return history.read(request);
     },
+    nodeLog: async (request) => sources.readLog(request),
     nodePaths: singleFlight(sources.checkPaths),
     nodeLoad: async () => ({ loadAverage: loadavg()[0] ?? 0 }),
     createNodeVolume: async ({ name, labels = {} }, call) => {

@@ -37,6 +37,7 @@ import {
 import type { NodeAudit } from '../audit/node-audit.ts';
 import type { CalledNodeHandlers } from '../cluster/agent-role.ts';
 import type { Membership } from '../cluster/membership.ts';
+import { readDaemonLog } from '../engine/daemon-log.ts';
 import { registrySettings } from '../options/image-options.ts';
 import type { DaemonOptions } from '../options/options.ts';
 import { type AskNodeDependencies, type Holdings, routeHoldings } from './ask-node.ts';
@@ -108,6 +109,7 @@ export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
     volumes: volumeHandlers(engine, membership),
     networks: nodeNetworks,
     images,
+    readLog: (request) => readDaemonLog(options.runRoot, request, clock.nowMs()),
     checkPaths: () => checkPaths(engine, membership),
     history: () => membership.active()?.agent.history,
     dataRoot: options.dataRoot,

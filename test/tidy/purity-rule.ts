@@ -74,6 +74,7 @@ const NOT_BLOCKING = [
   'agent/network/dns/table-file.ts',
   'agent/standalone/open-file-cache.ts',
   'agent/standalone/usage-thread.ts',
+  'daemon/engine/daemon-log.ts',
   'platform/project.ts',
 ];
 const SYNC_CALLS = new Set(

@@ -27,6 +27,7 @@ import { addInspectOptions, addListOption, type InspectOptions } from '../option
 import { planWith, printPlans } from '../print-plan.ts';
 import { addTaskListOptions, printTasks, type TaskListOptions } from '../service/inspect.ts';
 import { printLost, volumesKeepingTasks, warnOfDrain } from '../volume/node-volumes.ts';
+import { addLogs } from './logs.ts';
 
 /** Replaces `self` by the ID of this node, as in Docker. */
 async function resolveSelf(context: Context, reference: string): Promise<string> {
@@ -271,6 +272,7 @@ export function addManageCommands(node: SkepCommand, context: Context): void {
   updateCommand.action((reference: string, flags: Flags) => update(context, reference, flags));
 
   addPlan(node, context);
+  addLogs(node, context);
 
   for (const [name, role, description] of [
     ['promote', 'manager', 'Promote nodes to managers in the swarm'],

@@ -56,6 +56,7 @@ function nodeWith(resources: Resources, fields: Partial<HoldingsSources> = {}) {
       removeVolume: async () => ({}),
     },
     history: () => undefined,
+    readLog: () => assert.fail('no test reads the log'),
     checkPaths: () => assert.fail('no test checks paths'),
     networks: { list: async () => ({ networks: resources.networks ?? [] }) },
     images: { diskUsage: async () => ({ ...NO_IMAGES, buildCacheBytes: 0, buildCacheEntries: 0 }) },

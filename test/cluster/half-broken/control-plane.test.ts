@@ -36,6 +36,7 @@ describe('the node of a database', { skip }, () => {
     assert.equal((await nodeOf(cluster, 'h3')).status.address, address);
     await requireSkep(cluster, 'h1', 'service', 'update', '-q', '--env-add', 'WAY=relayed', 'db');
     assert.match(await requireSkep(cluster, 'h1', 'exec', 'db.1', 'busybox', 'env'), /WAY=relayed/);
+    assert.match(await requireSkep(cluster, 'h2', 'node', 'logs', 'h3'), /is open.* via=/);
     await healHost(cluster.name, 'h3');
     await untilStatus('ready');
   });
