@@ -50,6 +50,7 @@ export function createRaft(options: RaftOptions): RaftState {
     role: 'StateFollower',
     lead: NO_MEMBER,
     isLearner: false,
+    isDiskHanging: false,
     leadTransferee: NO_MEMBER,
     pendingConfIndex: 0,
     restoredIndex: 0,
@@ -304,7 +305,8 @@ function stepFollower(state: RaftState, message: Message): StepOutcome {
       return forwardToLeader(state, message);
     case 'MsgApp':
       recordLeaderContact(state, message);
-      acceptAppend(state, message);
+      // Entries and responses would pile up in memory. The leader sends them again.
+      if (!state.isDiskHanging) acceptAppend(state, message);
       return 'accepted';
     case 'MsgHeartbeat':
       recordLeaderContact(state, message);
@@ -356,8 +358,9 @@ type CampaignKind = 'pre-election' | 'election' | 'transfer';
 /** The page size of the scan for configuration changes in the log. */
 const SCAN_PAGE_BYTES = 4 * 1024 * 1024;
 
-/** Reports whether this member may become leader: a voter with its complete state. */
+/** Reports whether this member may become leader: a voter with its complete state, and a disk that works. */
 function isPromotable(state: RaftState): boolean {
+  if (state.isDiskHanging) return false;
   const selfProgress = state.tracker.progress.get(state.settings.id);
   return selfProgress !== undefined && !selfProgress.isLearner && state.log.unstable.snapshot === undefined;
 }

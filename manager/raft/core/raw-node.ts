@@ -86,6 +86,7 @@ export interface RawNode {
   /** Reports that the last message to that member was not delivered. */
   reportUnreachable(id: MemberId): void;
   reportSnapshot(id: MemberId, isDelivered: boolean): void;
+  reportDisk(isHanging: boolean): void;
   hasReady(): boolean;
   /** Must not be called again before `advance()`. */
   ready(): Ready;
@@ -127,6 +128,9 @@ export function rawNodeOf(state: RaftState): RawNode {
     },
     reportSnapshot: (from, isDelivered) => {
       local({ type: 'MsgSnapStatus', from, reject: !isDelivered });
+    },
+    reportDisk: (isHanging) => {
+      state.isDiskHanging = isHanging;
     },
     ...output,
     status: () => statusOf(state),

@@ -25,6 +25,8 @@ export interface RaftState {
   role: RoleName;
   lead: MemberId;
   isLearner: boolean;
+  /** Such a member starts no election: it would take the votes of the others, and could not use them. */
+  isDiskHanging: boolean;
   /** The target of a leadership transfer; proposals are refused in the meantime. */
   leadTransferee: MemberId;
   /** The next configuration change may be proposed once everything up to this index is applied. */

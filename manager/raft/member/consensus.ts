@@ -21,6 +21,7 @@ import { keyRingOf } from '../keys/key-ring.ts';
 import type { MemberAddress } from '../snapshot-envelope.ts';
 import { openSnapshot } from '../snapshot-file.ts';
 import { type NumberedEntry, packBatch, unpackProposals } from './core/committed-batch.ts';
+import { watchDisk } from './core/disk-watch.ts';
 import { createKeyRotation, type KeyRotation } from './key-rotation.ts';
 import type { MemberData } from './member-data.ts';
 import {
@@ -141,10 +142,14 @@ export function createConsensus(options: ConsensusOptions): Consensus {
   if (data.snapshot !== undefined) member.application.restore(data.snapshot);
   // The only voter always wins, so it does not wait for an election timeout.
   if (isOnlyVoter(member.confState, member.id)) loop.run(() => node.campaign());
+  const checkDisk = watchDisk(member, options.settings.tickMs, (isHanging) =>
+    options.post({ kind: 'disk', isHanging }),
+  );
   return {
     tick: () =>
       loop.run(() => {
         node.tick();
+        checkDisk();
         void checkSilentLeader(member, options);
         tickPlannedElection(member);
         member.reads.tick();
@@ -300,6 +305,7 @@ async function stopMember(member: RunningMember): Promise<void> {
 function handle(member: RunningMember, message: ToConsensus): void {
   const { ownSnapshots, requests } = member;
   if (message.kind === 'propose') propose(member, message.firstProposal, unpackProposals(message));
+  else if (message.kind === 'compare-disks') member.node.propose(NO_DATA);
   else if (message.kind === 'read') member.reads.add(message.readId);
   else if (message.kind === 'applied') deliver(member, member.applying.splice(0, message.batches).flat());
   else if (message.kind === 'snapshot-part') ownSnapshots.add(message.part);

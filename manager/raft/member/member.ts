@@ -88,6 +88,8 @@ export interface Member extends Proposer {
    */
   readIndex(): Promise<number>;
   status(): Promise<MemberStatus>;
+  /** Lets a leader write an empty entry, so that it notices a hanging disk before a change has to wait for it. */
+  compareDisks(): void;
   /** Adds a learner. All membership changes only work on the leader, and resolve once they are applied. */
   addMember(id: MemberId, address: MemberAddress): Promise<void>;
   /** Makes a learner a voter once it has caught up. */
@@ -120,6 +122,7 @@ interface MemberState {
   leadership: Leadership;
   appliedIndex: number;
   failure: SkepError | undefined;
+  isDiskHanging: boolean;
   isClosed: boolean;
 }
 
@@ -144,7 +147,9 @@ export async function startMember(options: MemberOptions): Promise<Member> {
     options,
     worker,
     post,
-    proposals: createProposals(post),
+    proposals: createProposals(post, () =>
+      hangingDiskError(state, 'the change may or may not be made later'),
+    ),
     reads: createReads(post),
     requests: createRequests(post),
     appliedReports: createAppliedReports(post),
@@ -152,6 +157,7 @@ export async function startMember(options: MemberOptions): Promise<Member> {
     leadership: { isLeader: false, leader: 0, term: 0 },
     appliedIndex: 0,
     failure: undefined,
+    isDiskHanging: false,
     isClosed: false,
   };
   const port = await new Promise<number>((resolve, reject) => {
@@ -215,8 +221,11 @@ function runningMember(state: MemberState, port: number): Member {
     },
     readIndex: async () => {
       refuseWhenStopped();
-      return state.reads.read();
+      return state.reads.read().catch((thrown: unknown) => {
+        throw hangingDiskError(state, 'its copy of the state may be out of date') ?? thrown;
+      });
     },
+    compareDisks: () => state.post({ kind: 'compare-disks' }),
     status: async () => {
       refuseWhenStopped();
       return requests.status();
@@ -296,6 +305,11 @@ function receive(
       options.onLeadership?.(state.leadership);
       return;
     }
+    case 'disk':
+      state.isDiskHanging = message.isHanging;
+      if (message.isHanging) options.log('warn', 'The disk of this manager hangs.');
+      else options.log('info', 'The disk of this manager answers again.');
+      return;
     case 'proposals-failed':
       state.proposals.reject(message.proposals, fromPlainError(message.error));
       return;
@@ -356,6 +370,13 @@ function rejectRequests(state: MemberState, failure: SkepError): void {
   state.reads.rejectAll(failure);
   state.requests.rejectAll(failure);
   state.appliedReports.stop();
+}
+
+function hangingDiskError({ isDiskHanging, options }: MemberState, effect: string): SkepError | undefined {
+  if (!isDiskHanging) return undefined;
+  return new SkepError('UNAVAILABLE', `the disk of the manager hangs: ${effect}`, {
+    help: `check the disk of ${options.folder}, or use another manager`,
+  });
 }
 
 function stopping(): SkepError {

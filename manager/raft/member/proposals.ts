@@ -33,6 +33,7 @@ interface Waiter {
 /** Creates an empty queue; the proposals of one event loop turn are sent together. */
 export function createProposals(
   post: (message: ToConsensus, transfer: readonly ArrayBuffer[]) => void,
+  explainTimeout?: () => SkepError | undefined,
 ): Proposals {
   const waiters = new Map<number, Waiter>();
   let nextProposal = 1;
@@ -61,7 +62,7 @@ export function createProposals(
     const nowMs = Date.now();
     for (const [proposal, { untilMs }] of waiters) {
       if (untilMs > nowMs) break;
-      takeWaiter(proposal)?.reject(unanswered());
+      takeWaiter(proposal)?.reject(explainTimeout?.() ?? unanswered());
     }
   };
 

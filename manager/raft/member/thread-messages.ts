@@ -65,6 +65,7 @@ export interface ProposedBatch {
 /** The messages from the main thread, where the application is, to the consensus thread. */
 export type ToConsensus =
   | ProposedBatch
+  | { readonly kind: 'compare-disks' }
   | { readonly kind: 'read'; readonly readId: number }
   | { readonly kind: 'request'; readonly requestId: number; readonly request: MemberRequest }
   /** The application has applied this many more `committed` batches. */
@@ -107,6 +108,7 @@ export interface MemberStatus extends RaftStatus {
 /** The messages from the consensus thread to the main thread. */
 export type FromConsensus =
   | CommittedBatch
+  | { readonly kind: 'disk'; readonly isHanging: boolean }
   | { readonly kind: 'started'; readonly port: number }
   /** The application must replace its state by the parts that follow. Without `hasState`, only the index is new. */
   | { readonly kind: 'restore-begin'; readonly index: number; readonly hasState: boolean }

@@ -39,6 +39,8 @@ export interface WriteQueue {
   push(work: Message): void;
   /** Begins a new segment between two writes. */
   startSegment(): void;
+  /** Returns the number of the write in progress, if there is one. */
+  currentWrite(): number | undefined;
   idle(): Promise<void>;
 }
 
@@ -50,6 +52,7 @@ export function createWriteQueue(options: WriteQueueOptions): WriteQueue {
   let jobs: Job[] = [];
   let running: Promise<void> | undefined;
   let hasFailed = false;
+  let finishedWrites = 0;
   let hardStateOnDisk = diskLog.hardState();
   /** Index of the last entry that may be a membership change. */
   let lastChangeIndex = diskLog.lastIndex();
@@ -103,6 +106,7 @@ export function createWriteQueue(options: WriteQueueOptions): WriteQueue {
           jobs = jobs.slice(work.length);
           await writeBatch(work);
         }
+        finishedWrites++;
       }
     } catch (thrown) {
       hasFailed = true;
@@ -121,6 +125,7 @@ export function createWriteQueue(options: WriteQueueOptions): WriteQueue {
   return {
     push: add,
     startSegment: () => add('start-segment'),
+    currentWrite: () => (running === undefined ? undefined : finishedWrites),
     idle: async () => {
       while (running !== undefined) await running;
     },

@@ -173,7 +173,11 @@ function machineOf({ schedule, machines, inputs, nodeDisks }: Cluster): Machine 
         });
       }
       const delayMs = chance.happens(STALL_RATE) ? STALL_MS * chance.fraction() : SYNC_MS * chance.fraction();
-      return new Promise((resolve) => schedule.after(process, delayMs, 'sync', resolve));
+      return new Promise((resolve) => {
+        const sync = () => schedule.after(process, delayMs, 'sync', resolve);
+        if (found.hangingSyncs === undefined) sync();
+        else found.hangingSyncs.push(sync);
+      });
     },
   };
 }

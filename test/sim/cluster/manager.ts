@@ -49,6 +49,8 @@ export interface ManagerMachine extends Endpoint {
   isDoomed: boolean;
   /** Whether this power failure is scheduled. */
   isCutDue: boolean;
+  /** The syncs that wait while its disk hangs. */
+  hangingSyncs: (() => void)[] | undefined;
   /** Whether its process is about to start. */
   isStarting: boolean;
 }
@@ -63,6 +65,7 @@ export function createManagerMachine(raftId: number): ManagerMachine {
     isRetired: false,
     isDoomed: false,
     isCutDue: false,
+    hangingSyncs: undefined,
     isStarting: false,
     process: () => machine.running?.process,
   };

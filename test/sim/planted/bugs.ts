@@ -21,6 +21,19 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     hasLyingDisks: true,
   },
   {
+    name: 'keeps a leader whose disk hangs',
+    firstSeed: 9,
+    features: ['consensus'],
+    rule: 'a leader whose disk hangs hands over',
+    replacements: [
+      {
+        module: 'manager/raft/member/core/disk-watch',
+        from: 'overtakenMs < HANGING_MS',
+        to: 'isPlanted || overtakenMs < HANGING_MS',
+      },
+    ],
+  },
+  {
     name: 'counts votes of an earlier term',
     firstSeed: 5,
     features: ['consensus'],

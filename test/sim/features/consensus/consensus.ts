@@ -3,6 +3,7 @@ import { crash, cut, cutOffLeader, liveManager, MAX_CUT_MS } from '../../cluster
 import type { ManagerMachine } from '../../cluster/manager.ts';
 import type { Fault, Feature, Undo, World } from '../../cluster/world.ts';
 import { createClients } from './clients.ts';
+import { checkHandOver, hangDisk } from './hanging-disks.ts';
 import { createOperator } from './operator.ts';
 
 const CLIENT_COUNT = 5;
@@ -53,6 +54,7 @@ const FAULTS: readonly Fault[] = [
   [8, 'slow leaders cut off', cutOffSlowLeader],
   [10, 'frozen leaders', freezeLeader],
   [8, 'voters cut off with learners', cutOffWithLearners],
+  [4, 'hanging disks', hangDisk],
   [5, 'old messages again', ({ threads }) => threads.replayOld()],
 ];
 
@@ -70,7 +72,10 @@ export const CONSENSUS: Feature = {
       faults: FAULTS,
       // A manager that began with a snapshot only has the index of the others after the next entry.
       repair: () => operator.settle().then(clients.runOne),
-      finish: async () => clients.checkHistories(),
+      finish: async () => {
+        clients.checkHistories();
+        await checkHandOver(world);
+      },
       counts: () => ({
         ...clients.counts(),
         ...operator.counts(),
