@@ -3,6 +3,7 @@
 import { type MomentStep, STEP_TIMEOUTS_MS } from '../../../lib/backups/moment-limits.ts';
 import { SkepError, toCancellation } from '../../../lib/errors.ts';
 import type { Clock } from '../../../lib/seams.ts';
+import { MINUTE_MS } from '../../../lib/text/units.ts';
 import { createSlots } from '../../../platform/slots.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type { CopyStep, NodeProgress } from '../../../proto/backup-messages.ts';
@@ -10,6 +11,17 @@ import type { VolumeUsers } from './volume-users.ts';
 
 /** Each one is a process of restic. */
 const MAX_COPIES_AT_ONCE = 3;
+const MAX_PAUSE_MS = 5 * MINUTE_MS;
+
+function tooLongError(): SkepError {
+  return new SkepError(
+    'FAILED_PRECONDITION',
+    `its changes were not copied within a pause of ${MAX_PAUSE_MS / MINUTE_MS} minutes`,
+    {
+      help: 'use a faster storage, or --stop, which takes one replica at a time',
+    },
+  );
+}
 
 interface MomentCopy extends Omit<CopyStep, 'step'> {
   readonly signal: AbortSignal;
@@ -40,13 +52,21 @@ export function createMoments(users: Pick<VolumeUsers, 'whilePaused'>, clock: Cl
     /** Only succeeds if the containers were still paused when the leader knew that all others are. */
     async whilePaused<Result>(copy: MomentCopy, work: () => Promise<Result>): Promise<Result> {
       await untilAllowed(copy, 'pause');
-      return users.whilePaused(copy.volume, async () => {
-        const allowed = untilAllowed(copy, 'resume');
-        const working = slots.run(work);
-        await Promise.allSettled([allowed, working]);
-        await allowed;
-        return working;
-      });
+      const resumed = new AbortController();
+      let working: Promise<Result> | undefined;
+      try {
+        return await users.whilePaused(copy.volume, async () => {
+          const allowed = untilAllowed(copy, 'resume');
+          working = slots.run(() => (resumed.signal.aborted ? Promise.reject(tooLongError()) : work()));
+          const limit = pause(clock, MAX_PAUSE_MS, resumed.signal).then(() => Promise.reject(tooLongError()));
+          const [result] = await Promise.race([Promise.all([working, allowed]), limit]);
+          return result;
+        });
+      } finally {
+        resumed.abort();
+        // The caller removes a copy that ends too late.
+        await working?.catch(() => undefined);
+      }
     },
   };
 }

@@ -16,6 +16,7 @@ import { newNodeOf, type RestoredData } from './restored-data.ts';
 function placeOfWork({ spec: { task } }: Service): 'volumes' | 'machine' | 'elsewhere' {
   const volumes = namedMounts(task).filter(({ readOnly }) => !readOnly);
   if (volumes.length > 0) return volumes.every(isFolderMount) ? 'volumes' : 'elsewhere';
+  if (task.networks.length > 0) return 'elsewhere';
   return mountsOf(task).some((mount) => mount.kind === 'bind' && !mount.readOnly) ? 'machine' : 'elsewhere';
 }
 

@@ -17,7 +17,13 @@ import { isOnMachine } from '../../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import type { Omission } from '../../../../proto/backup-messages.ts';
 import { nodeVolumesNamed, specOfVolume } from '../../../rules/volumes/node-volumes.ts';
-import { holdersOf, identityOn, newVolume, whyLost } from '../../../rules/volumes/volume-places.ts';
+import {
+  holdersOf,
+  identityOn,
+  isOnOwnDisk,
+  newVolume,
+  whyLost,
+} from '../../../rules/volumes/volume-places.ts';
 import { slotRecords, undecidedNames } from '../../../rules/volumes/volume-tracking.ts';
 import { createTaskLookup } from '../../../rules/volumes/volume-users.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
@@ -110,7 +116,8 @@ export function lostRecord({ nodes }: ObjectTables, { move: _move, hold: _hold, 
 function planWithoutData({ saved, contents }: Restoring, volume: MountedVolume): VolumePlan {
   const { name, record, holders, hasOptions } = volume;
   const what = `volume ${name}`;
-  if (hasOptions)
+  const wasOnDisk = holders.some((node) => node.id === boundNodeOf(volume) && isOnOwnDisk(node, name));
+  if (hasOptions && !wasOnDisk)
     return { omissions: [{ what, reason: 'it is on other storage, which its tasks mount as before' }] };
   const hasFailed = contents.missing.some((omission) => omission.volume === name);
   const why = isElsewhere(volume)

@@ -13,7 +13,7 @@ import { members, slotSwarm } from '../../slot-swarm.ts';
 import { SPEC } from './old-swarm.ts';
 
 /** Copies three volumes, whose containers take different times to pause. */
-async function copyThree(isLost: (volume: string, step: MomentStep) => boolean) {
+async function copyThree(isLost: (volume: string, step: MomentStep) => boolean, copyMs = 0) {
   const { clock, advance } = steppedClock();
   const events: string[] = [];
   const all = ['a', 'b', 'c'].map((volume, index): Member<void> => {
@@ -29,13 +29,15 @@ async function copyThree(isLost: (volume: string, step: MomentStep) => boolean) 
       copy: (signal, onAwaiting) =>
         moments.whilePaused(
           { ...copy, signal, reportProgress: ({ awaitedStep }) => awaitedStep && onAwaiting(awaitedStep) },
-          async () => undefined,
+          async () => {
+            if (copyMs > 0) await pause(clock, copyMs).then(() => events.push('copied'));
+          },
         ),
       allow: async (step) => isLost(volume, step) || moments.allow({ ...copy, step }),
     };
   });
   const outcomes = copyAtOneMoment({ clock, signal: new AbortController().signal }, all);
-  for (let seconds = 0; seconds < 30; seconds++) {
+  for (let seconds = 0; seconds < 30 + copyMs / 1_000; seconds++) {
     await setImmediate();
     advance(1_000);
   }
@@ -53,6 +55,13 @@ describe('copies of one moment', () => {
     assert.deepEqual(await copyThree((volume) => volume === 'b'), [
       'pause pause resume resume',
       [true, false, true],
+    ]);
+  });
+
+  it('resume and fail if the storage stalls', async () => {
+    assert.deepEqual(await copyThree(() => false, 600_000), [
+      `${TOGETHER} copied copied copied`,
+      [false, false, false],
     ]);
   });
 

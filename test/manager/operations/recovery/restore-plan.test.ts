@@ -131,6 +131,18 @@ describe('the volumes of a restore', () => {
     );
   });
 
+  it('wait for the disk of an old node that their options name', () => {
+    const volumeDetails = { identities: {}, onStorage: ['db'], onOwnDisk: ['db'] };
+    const driver = { options: { type: 'none', o: 'bind', device: '/srv/db' } };
+    const db = app('db', [{ kind: 'volume', source: 'db', target: '/data', readOnly: false, driver }]);
+    const planned = plan(
+      [...OLD, host('a', ['db'], { description: { volumeDetails } }), bound('db', 'a'), db],
+      ONE_NEW,
+    );
+    assert.match(notes(planned), /its services wait for it/);
+    assert.ok(whyLost(viewOf(...ONE_NEW), restored(planned, 'volume')[0] ?? assert.fail()));
+  });
+
   it('do not turn from a share into an empty folder', () => {
     const onShare = (name: string) =>
       host(name, ['files'], { description: { volumeDetails: { identities: {}, onStorage: ['files'] } } });

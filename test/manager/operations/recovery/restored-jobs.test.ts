@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Mount } from '../../../../lib/domain/container-spec.ts';
+import type { TaskSpec } from '../../../../lib/domain/objects.ts';
 import { decideGlobal } from '../../../../manager/orchestrator/global.ts';
 import { decideJobResults } from '../../../../manager/orchestrator/job-results.ts';
 import { decideJobs } from '../../../../manager/orchestrator/jobs.ts';
@@ -27,10 +28,15 @@ describe('the services of a restore', () => {
   });
 
   it('run a global job on the machines that lack what it wrote', () => {
-    const statesWith = (mount: Mount) => {
+    const statesWith = (mount: Mount, networks: TaskSpec['networks'] = []) => {
       const { spec, ...others } = app('seed', [], { mode: { kind: 'global-job' } });
       const restart = { ...spec.task.restart, condition: 'on-failure' } as const;
-      const once = { ...spec.task, restart, container: { ...spec.task.container, mounts: [mount] } };
+      const once = {
+        ...spec.task,
+        restart,
+        networks,
+        container: { ...spec.task.container, mounts: [mount] },
+      };
       const done = task('done', 'seed', 'COMPLETE', {
         nodeId: 'a',
         slot: 0,
@@ -55,6 +61,7 @@ describe('the services of a restore', () => {
     const [volume = assert.fail()] = app('seed', ['assets']).spec.task.container.mounts;
     const bind = { kind: 'bind', source: '/etc/sysctl.d', target: '/out', readOnly: false } as Mount;
     assert.deepEqual(statesWith(bind), ['NEW']);
+    assert.deepEqual(statesWith(bind, [{ target: 'host', aliases: [] }]), ['COMPLETE']);
     assert.deepEqual(statesWith({ ...bind, readOnly: true }), ['COMPLETE']);
     assert.deepEqual(statesWith(volume), ['COMPLETE', 'NEW']);
   });
