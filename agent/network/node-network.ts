@@ -17,6 +17,8 @@ import { type LocalPart, mergeNetworkState } from './local/core/merge-network-st
 import { movesQueries } from './mesh/mesh-table.ts';
 import { createNetwork, type Network } from './network.ts';
 import { createPortRelays } from './port-relay.ts';
+import { avoiding } from './reach/core/avoidance.ts';
+import { type PeerWatch, watchPeers } from './reach/peer-watch.ts';
 
 export interface NetworkLink {
   /** The container's address on the default bridge; empty if it has none. */
@@ -90,6 +92,7 @@ export interface NodeNetwork {
   nodeId(): string;
   /** Looks up the upstream name servers of each container. */
   readonly resolvers: ContainerResolvers;
+  readonly peers: PeerWatch;
   /** Stops applying changes. The configuration stays in the kernel. */
   close(): Promise<void>;
 }
@@ -97,6 +100,7 @@ export interface NodeNetwork {
 export interface NodeNetworkOptions {
   readonly executor: Pick<Executor, 'netlink'>;
   readonly runRoot: string;
+  readonly keeperBinaryPath: string;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -112,6 +116,7 @@ interface NodeNetworkState {
   readonly options: NodeNetworkOptions;
   encryption: Encryption | null;
   readonly resolvers: ContainerResolvers;
+  readonly peers: PeerWatch;
   readonly nameServerPort: number;
   current: OpenNetwork | null;
   facts: NodeFacts;
@@ -153,8 +158,13 @@ function open(state: NodeNetworkState): OpenNetwork {
   return state.current;
 }
 
+function applyToKernel({ current, networkState, hasNetworkState, peers }: NodeNetworkState): void {
+  if (hasNetworkState)
+    current?.network.apply(avoiding(networkState, ({ nodeId }) => peers.isAvoided(nodeId)));
+}
+
 function apply(state: NodeNetworkState, networkState: NetworkState): void {
-  const { network, dns } = open(state);
+  const { dns } = open(state);
   state.managed = networkState;
   const part = state.localPart?.();
   state.networkState =
@@ -163,7 +173,8 @@ function apply(state: NodeNetworkState, networkState: NetworkState): void {
       : mergeNetworkState(networkState, { nodeId: state.facts.nodeId, ...part });
   state.resolvers.setContainers(part?.containers ?? []);
   state.hasNetworkState = true;
-  network.apply(state.networkState);
+  state.peers.follow(networkState, state.facts.nodeId);
+  applyToKernel(state);
   dns.apply(state.networkState, state.facts.nodeId);
   void dns.serve(state.nameServerPort);
 }
@@ -255,6 +266,7 @@ async function waitForNetworks(state: NodeNetworkState, { attachments }: LinkMem
 
 async function leave(state: NodeNetworkState): Promise<void> {
   state.facts = NO_SWARM;
+  state.peers.follow(EMPTY_NETWORK_STATE, '');
   state.isManaged = false;
   state.expectsSwarm = false;
   const { current, encryption } = state;
@@ -291,6 +303,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     encryption: null,
     resolvers,
     nameServerPort: await chooseNameServerPort(),
+    peers: watchPeers(options),
     current: null,
     facts: NO_SWARM,
     managed: EMPTY_NETWORK_STATE,
@@ -302,8 +315,10 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     links: new Set(),
     ports: [],
   };
+  state.peers.onAvoided(() => applyToKernel(state));
   return {
     resolvers,
+    peers: state.peers,
     join: (facts) => {
       state.facts = facts;
       const { network } = open(state);
@@ -376,6 +391,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
       (await state.current?.network.serviceConnections(serviceIds)) ?? new Map(),
     nodeId: () => state.facts.nodeId,
     close: async () => {
+      state.peers.close();
       resolvers.close();
       await relays.set([]);
       await state.encryption?.close();

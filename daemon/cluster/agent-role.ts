@@ -203,6 +203,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     engine.images.onChange(session.describe),
     engine.volumes.onChange(session.describe),
     engine.ingress.onChange(session.describe),
+    engine.network.peers.onReported(session.describe),
     moves.close,
     ...[hostRoutes, disk, symptoms].flatMap(({ onChange, close }) => [onChange(session.describe), close]),
     emulators.follow(session.describe),

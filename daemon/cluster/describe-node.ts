@@ -60,6 +60,7 @@ export function describeNode(
   const generic = options.genericResources;
   const webServer = engine.ingress.webServer();
   const webProblems = engine.ingress.problems();
+  const unreached = { nodes: engine.network.peers.reported(), tasks: engine.ingress.silentTasks() };
   return {
     hostname: options.hostname,
     runId: engine.executor.keeperInstance,
@@ -86,6 +87,7 @@ export function describeNode(
     ...(options.dashboard.address === ''
       ? {}
       : { dashboardAddress: dashboardAddressOf(options.dashboard, innerAddress ?? state.advertiseAddress) }),
+    ...(unreached.nodes.length + unreached.tasks.length === 0 ? {} : { unreached }),
     ...(webProblems.length === 0 ? {} : { webProblems: { items: webProblems } }),
     ...(symptoms.length === 0 ? {} : { symptoms: { items: symptoms } }),
     ...(fullDisk === undefined ? {} : { fullDisk }),

@@ -83,6 +83,7 @@ export async function startEngine(options: DaemonOptions, log: Log): Promise<Sta
   const forwarding = createLogForwarding({ hostname: options.hostname, clock: systemClock, log });
   const network = await createNodeNetwork({
     executor,
+    keeperBinaryPath: KEEPER_BINARY,
     runRoot,
     clock: systemClock,
     log,
@@ -99,7 +100,12 @@ export async function startEngine(options: DaemonOptions, log: Log): Promise<Sta
     defaults,
   };
   const seams = { clock: systemClock, random: systemRandom, log };
-  const ingress = await createNodeIngress({ options, keeperBinaryPath: KEEPER_BINARY, ...seams });
+  const ingress = await createNodeIngress({
+    options,
+    peers: network.peers,
+    keeperBinaryPath: KEEPER_BINARY,
+    ...seams,
+  });
   const registry = createRegistryClient(registrySettings(options), seams);
   const authorities = connectAuthorities(registrySettings(options));
   const puller = createImagePuller({ client: registry, exchange: images, ...seams });

@@ -4,8 +4,11 @@ import type { NamedRequests } from '../../agent/history/core/differences.ts';
 import type { FailureCounter } from '../../agent/history/core/symptoms.ts';
 import { type AccessLog, followAccessLog } from '../../agent/network/ingress/access-log.ts';
 import { createIngress, type Ingress } from '../../agent/network/ingress/ingress.ts';
+import { watchTasks } from '../../agent/network/ingress/task-watch.ts';
+import { avoiding } from '../../agent/network/reach/core/avoidance.ts';
+import type { PeerWatch } from '../../agent/network/reach/peer-watch.ts';
 import type { IngressState } from '../../lib/domain/assignment.ts';
-import type { WebProblem } from '../../lib/domain/objects.ts';
+import type { Unanswered, WebProblem } from '../../lib/domain/objects.ts';
 import { isUsableHaproxy } from '../../lib/host-check/check-host.ts';
 import { idInTaskName } from '../../lib/identifiers.ts';
 import { createListeners } from '../../lib/listeners.ts';
@@ -35,6 +38,7 @@ export interface NodeIngress {
   webServer(): string | undefined;
   /** Returns the routes and certificates that HAProxy refuses. */
   problems(): readonly WebProblem[];
+  silentTasks(): readonly Unanswered[];
   /** Calls the listener when these change, and when HAProxy was installed, upgraded or removed. */
   onChange(listener: () => void): () => void;
   facts(): Promise<readonly IngressFacts[]>;
@@ -65,6 +69,7 @@ export interface NodeIngressOptions extends Seams {
   readonly options: Pick<DaemonOptions, 'dataRoot' | 'runRoot' | 'web'>;
   /** The keeper's executable, which is also used to write the access log. */
   readonly keeperBinaryPath: string;
+  readonly peers: Pick<PeerWatch, 'isAvoided' | 'onAvoided'>;
 }
 
 /** The limit to assume if /proc/self/limits cannot be read. */
@@ -75,33 +80,40 @@ async function readVersion(): Promise<string | undefined> {
   return version !== null && isUsableHaproxy(version) ? version : undefined;
 }
 
-/** Looks for HAProxy, then creates the ingress. */
-export async function createNodeIngress(dependencies: NodeIngressOptions): Promise<NodeIngress> {
-  const { options, keeperBinaryPath, clock, random, log } = dependencies;
-  const accessLogPath = join(options.dataRoot, 'web', 'access.log');
-  const place = { folder: join(options.runRoot, 'web'), accessLogPath, keeperBinaryPath };
-  const [hasIpv6, users, limits, firstVersion, accessLog] = await Promise.all([
+async function readFacts({ web }: NodeIngressOptions['options']) {
+  const [hasIpv6, users, limits] = await Promise.all([
     pathExists('/proc/net/if_inet6'),
     textOrNull('/etc/passwd'),
     textOrNull('/proc/self/limits'),
-    readVersion(),
-    followAccessLog(accessLogPath, clock),
   ]);
-  const facts = {
+  return {
     hasIpv6,
     hasOwnUser: /^haproxy:/m.test(users ?? ''),
     memoryBytes: totalmem(),
     maxOpenFiles: Number(/^Max open files +\S+ +(\d+)/m.exec(limits ?? '')?.[1] ?? DEFAULT_MAX_OPEN_FILES),
-    ...options.web,
+    ...web,
   };
-  const createNodeCertificate = async () => {
-    const { keyPem, certificatePem } = await createRootAuthority({
-      nowMs: clock.nowMs(),
-      random,
-      commonName: 'no certificate for this domain yet',
-    });
-    return `${keyPem.trim()}\n${certificatePem}`;
-  };
+}
+
+async function createNodeCertificate({ clock, random }: Seams): Promise<string> {
+  const { keyPem, certificatePem } = await createRootAuthority({
+    nowMs: clock.nowMs(),
+    random,
+    commonName: 'no certificate for this domain yet',
+  });
+  return `${keyPem.trim()}\n${certificatePem}`;
+}
+
+/** Looks for HAProxy, then creates the ingress. */
+export async function createNodeIngress(dependencies: NodeIngressOptions): Promise<NodeIngress> {
+  const { options, keeperBinaryPath, peers, clock, log } = dependencies;
+  const accessLogPath = join(options.dataRoot, 'web', 'access.log');
+  const place = { folder: join(options.runRoot, 'web'), accessLogPath, keeperBinaryPath };
+  const [facts, firstVersion, accessLog] = await Promise.all([
+    readFacts(options),
+    readVersion(),
+    followAccessLog(accessLogPath, clock),
+  ]);
   const neededServices = createListeners<[serviceId: string]>();
   const listeners = createListeners<[]>();
   let version = firstVersion;
@@ -111,7 +123,7 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
       place,
       facts,
       version: () => version ?? '',
-      createNodeCertificate,
+      createNodeCertificate: () => createNodeCertificate(dependencies),
       onNeeded: neededServices.call,
       onProblems(found) {
         problems = found;
@@ -122,17 +134,30 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
     });
   let ingress = open();
   let latest: IngressState | undefined;
+  const applyLatest = (): void => {
+    if (version === undefined || latest === undefined) return;
+    ingress.apply(avoiding(latest, (task) => peers.isAvoided(task.nodeId) || tasks.isAvoided(task.taskName)));
+  };
+  const tasks = watchTasks({
+    activity: () => ingress.activity(),
+    tasks: () => latest?.backends.filter(({ ready, nodeId }) => ready && !peers.isAvoided(nodeId)) ?? [],
+    onAvoided: applyLatest,
+    onReported: listeners.call,
+    clock,
+    log,
+  });
+  peers.onAvoided(applyLatest);
   const stopChecking = runPeriodically(clock, VERSION_PERIOD_MS, async () => {
     const before = version;
     version = await readVersion();
     if (version === before) return;
     if (before !== undefined && version !== undefined) ingress.restart();
-    if (version !== undefined && latest !== undefined) ingress.apply(latest);
+    applyLatest();
     listeners.call();
   });
   const apply = (state: IngressState) => {
     latest = { ...state, judgedGrpcServices: judgedGrpcServicesOf(accessLog, state) };
-    if (version !== undefined) ingress.apply(latest);
+    applyLatest();
   };
   return {
     apply,
@@ -140,6 +165,7 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
     outcome: () => (version === undefined ? { refusals: [] } : ingress.outcome()),
     webServer: () => (version === undefined ? undefined : `HAProxy ${version}`),
     problems: () => problems,
+    silentTasks: tasks.reported,
     onChange: listeners.add,
     onNeeded: neededServices.add,
     async facts() {
@@ -171,6 +197,7 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
     },
     async close() {
       stopChecking();
+      tasks.close();
       await ingress.close();
       await accessLog.close();
     },

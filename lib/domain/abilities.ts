@@ -45,6 +45,7 @@ export const ABILITIES = {
 
   backupProofs: 9,
   clockOffsets: 9,
+  brokenLinks: 9,
   closedPaths: 9,
   commonMoments: 9,
   contextLeases: 9,

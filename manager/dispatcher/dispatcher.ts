@@ -375,7 +375,7 @@ async function* streamSession(
   await options.machines.accept(nodeId, address, request);
   // In one transaction, so that a node that lost its containers never appears as ready with running tasks.
   await options.store.update((view) => [
-    ...registerNode(view, nodeId, request.description, address, request.isRelayed),
+    ...registerNode(view, nodeId, request, address, options.clock.nowMs()),
     ...applyReports(view, reports, options.clock.nowMs()),
   ]);
   // The store omits parts of a description that some manager cannot read. Registering the first manager may have

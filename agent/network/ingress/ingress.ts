@@ -34,6 +34,7 @@ import {
   startProblems,
 } from './refused-parts.ts';
 import { listenToHaproxy } from './runtime-socket.ts';
+import { startWatchdog } from './watchdog.ts';
 import { connectWorkers, RefusedCommand, type Workers } from './workers.ts';
 
 /** Changes within this time cause only one reload. */
@@ -73,6 +74,7 @@ export interface Ingress {
   outcome(): IngressOutcome;
   /** Must be called after another version of HAProxy was installed. */
   restart(): void;
+  activity: Workers['activity'];
   openRequests: Workers['openRequests'];
   /** Returns the number of open requests by the name of their task, for some services. */
   openRequestsByTask: Workers['openRequestsByTask'];
@@ -162,11 +164,13 @@ export function createIngress(options: IngressOptions): Ingress {
     isClosed: false,
   };
   const stopChecking = runPeriodically(clock, CHECK_MS, async () => check(state));
+  const watchdog = startWatchdog(options, () => state.master !== undefined || state.running !== undefined);
   const close = async () => {
     state.isClosed = true;
     state.cancelRetry();
     stopChecking();
     await state.running;
+    watchdog.close();
     state.listener?.close();
     state.done = state.generation;
     releaseWaiters(state);
@@ -189,6 +193,8 @@ export function createIngress(options: IngressOptions): Ingress {
       state.loaded = undefined;
       requestUpdate(state);
     },
+    activity: async () =>
+      state.master !== undefined && watchdog.hasClients() ? state.workers.activity() : new Map(),
     openRequests: () =>
       state.master === undefined ? Promise.resolve(new Map()) : state.workers.openRequests(),
     openRequestsByTask: (services) =>

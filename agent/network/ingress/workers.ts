@@ -7,6 +7,7 @@ import {
   type MapContent,
   type MapFile,
 } from './core/ingress-plan.ts';
+import { activityOf, type StatisticsRow, type TaskActivity } from './core/silent-tasks.ts';
 import { changedBackends, removalCommands, requestTexts, workerCommands } from './core/worker-commands.ts';
 import {
   parseCertificateList,
@@ -32,6 +33,8 @@ export interface Workers {
   forget(): void;
   openRequests(): Promise<ReadonlyMap<string, number>>;
   openRequestsByTask(services: ReadonlySet<string>): Promise<ReadonlyMap<string, number>>;
+  /** Returns the counts of the current worker by the name of the task, for the backends with open requests. */
+  activity(): Promise<ReadonlyMap<string, TaskActivity>>;
   /** HAProxy 2.7 and later answer when they have loaded the configuration, and earlier versions at once. */
   reload(timeoutMs: number): Promise<void>;
 }
@@ -142,11 +145,18 @@ export function connectWorkers(socketPath: string): Workers {
         ({ svname = '' }) => svname,
       );
     },
+    async activity() {
+      const pid = (await processes())?.current;
+      return pid === undefined ? new Map() : readActivity((...commands) => ask(pid, ...commands));
+    },
     reload: async (timeoutMs) => void (await askHaproxy(socketPath, 'reload\n', timeoutMs)),
   };
 }
 
-type StatisticsRow = Readonly<Record<string, string | undefined>>;
+async function readActivity(ask: (...commands: readonly string[]) => Promise<string>) {
+  const busy = parseStatistics(await ask('show stat -1 2 -1')).filter(({ scur }) => Number(scur) > 0);
+  return activityOf(parseStatistics(await ask(...busy.map(({ iid }) => `show stat ${iid} 4 -1`))));
+}
 
 /** Reads answers to `show stat`, whose first line names the columns. */
 function parseStatistics(text: string): readonly StatisticsRow[] {

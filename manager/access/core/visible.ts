@@ -83,7 +83,13 @@ function withoutSecrets(cluster: Cluster): Cluster {
 /** Leaves the images and volumes of these services, and the images that the caller has built for the next ones. */
 function nodeFor(node: Node, services: readonly Service[], isOwnImage: (name: string) => boolean): Node {
   if (node.description === undefined) return node;
-  const { volumeDetails: _, symptoms: _symptoms, webProblems, ...description } = node.description;
+  const {
+    volumeDetails: _,
+    symptoms: _symptoms,
+    unreached: _unreached,
+    webProblems,
+    ...description
+  } = node.description;
   const containers = services.flatMap(({ spec }) => containersOf(spec.task));
   const images = description.images.filter(
     ({ imageId, references, localReferences }) =>

@@ -1,5 +1,11 @@
-import { MAX_CLOCK_OFFSET_MS, MAX_SYMPTOMS } from '../../../lib/cluster/nodes.ts';
-import type { Change, Node, NodeDescription, NodeEncryption } from '../../../lib/domain/objects.ts';
+import { isSilent, MAX_CLOCK_OFFSET_MS, MAX_SYMPTOMS } from '../../../lib/cluster/nodes.ts';
+import type {
+  Change,
+  Node,
+  NodeDescription,
+  NodeEncryption,
+  Unreached,
+} from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { hostOfPeer } from '../../../lib/network/ip-address.ts';
 import { encryptionStageOf } from '../../../lib/network/node-encryption.ts';
@@ -129,11 +135,16 @@ function limitEncryption({ nodes }: StoreView, { stage, unreachedNodeIds }: Node
   return { stage: encryptionStageOf(stage), unreachedNodeIds: kept.sort() };
 }
 
+function limitUnreached({ nodes, tasks }: Unreached): Unreached {
+  return { nodes: nodes.slice(0, MAX_UNREACHED_KEPT), tasks: tasks.slice(0, MAX_UNREACHED_KEPT) };
+}
+
 function withLimits(view: StoreView, reported: NodeDescription): NodeDescription {
   const description = {
     ...reported,
     engineVersion: versionOf(reported),
     ...(reported.symptoms && { symptoms: { items: reported.symptoms.items.slice(0, MAX_SYMPTOMS) } }),
+    ...(reported.unreached && { unreached: limitUnreached(reported.unreached) }),
     ...(reported.encryption && { encryption: limitEncryption(view, reported.encryption) }),
   };
   const { images, encryptionKeys = [], trustedRoots = [] } = description;
@@ -180,9 +191,9 @@ export function reachableAddress({ manager }: Node, address: string): string {
 export function registerNode(
   view: StoreView,
   nodeId: string,
-  description: NodeDescription,
+  { description, isRelayed = false }: { readonly description: NodeDescription; readonly isRelayed?: boolean },
   address: string,
-  isRelayed = false,
+  nowMs: number,
 ): readonly Change[] {
   const node = requireKnownNode(view, nodeId);
   const status = {
@@ -193,7 +204,9 @@ export function registerNode(
   } as const;
   const limited = withLimits(view, description);
   if (isSameData(node.status, status) && isSameData(node.description, limited)) return [];
-  return [{ kind: 'put', object: { ...node, description: limited, status } }];
+  const isBack = isSilent(node) || (isRelayed && node.status.isRelayed !== true);
+  const times = isBack && managersHave(view, 'brokenLinks') ? { reconnectedAtMs: nowMs } : {};
+  return [{ kind: 'put', object: { ...node, ...times, description: limited, status } }];
 }
 
 /** Returns the change if a node's clock has become wrong or right, or was set again. */

@@ -35,6 +35,7 @@ const OF_NODES: Kinds = [
   'node-behind',
   'node-copied',
   'wrong-clock',
+  'link-broken',
   'quorum-at-risk',
   'disk-full',
 ];
@@ -50,8 +51,15 @@ const NEXT_FOR_ADMINS: Kinds = [
   'restore-failed',
   'rehearsal',
 ];
-const NEXT_ON_NODE: Kinds = ['node-lost', 'node-behind', 'node-copied', 'wrong-clock', 'disk-full'];
-const NEXT_FOR_DEPLOYERS: Kinds = ['out-of-memory', 'awaits-promotion', 'commit-failed'];
+const NEXT_ON_NODE: Kinds = [
+  'node-lost',
+  'node-behind',
+  'node-copied',
+  'wrong-clock',
+  'link-broken',
+  'disk-full',
+];
+const NEXT_FOR_DEPLOYERS: Kinds = ['out-of-memory', 'awaits-promotion', 'commit-failed', 'task-silent'];
 
 /** Returns who can take the next step, if the caller cannot. */
 function whoCanAct(

@@ -145,6 +145,8 @@ const FIFTH_FIELDS: FieldPaths = {
     ['clockOffset'],
     ['description', 'symptoms'],
     ['status', 'isRelayed'],
+    ['reconnectedAtMs'],
+    ['description', 'unreached'],
     ['description', 'runId'],
     ['description', 'images', 'runsTraefik'],
     ['description', 'emulatedPlatforms'],

@@ -20,6 +20,7 @@ import type { StoreView } from '../../../store/store.ts';
 import { backupConditions } from './backup-problems.ts';
 import { diskImageConditions } from './disk-image-problems.ts';
 import { clockConditions, slowLoop, symptomConditions } from './measured-problems.ts';
+import { withReachConditions } from './reach-problems.ts';
 import { aboutService, type Condition, REPOSITORY_MS, serviceConditions } from './service-problems.ts';
 import { volumeConditions } from './volume-problems.ts';
 
@@ -360,7 +361,7 @@ function bySeverity(left: Problem, right: Problem): number {
 
 /** Returns the problems that have lasted long enough. A problem whose cause is not due yet waits for it. */
 export function findProblems(view: StoreView, nowMs: number): ProblemList {
-  const conditions = conditionsOf(view, nowMs).filter(
+  const conditions = withReachConditions(view, conditionsOf(view, nowMs)).filter(
     ({ untilMs = Number.POSITIVE_INFINITY }) => untilMs > nowMs,
   );
   const byKey = new Map(conditions.map((condition) => [condition.key, condition]));

@@ -1,0 +1,147 @@
+import type { NetworkState } from '../../../lib/domain/assignment.ts';
+import type { Unanswered } from '../../../lib/domain/objects.ts';
+import { tryOr } from '../../../lib/errors.ts';
+import { createListeners } from '../../../lib/listeners.ts';
+import { isSameData } from '../../../lib/same-data.ts';
+import type { Clock, Log } from '../../../lib/seams.ts';
+import { runPeriodically } from '../../../lib/time/timing.ts';
+import { textOrNull } from '../../../platform/host-facts/text-or-null.ts';
+import { OVERLAY_LINK } from '../core/names.ts';
+import {
+  afterRound,
+  avoidedNodes,
+  NO_ROUNDS,
+  PEERS_PER_ROUND,
+  type PeerRounds,
+  planRound,
+  reportedNodes,
+  type Target,
+  targetsOf,
+} from './core/peer-rounds.ts';
+import { type Echoes, startEchoes } from './echoes.ts';
+
+const ROUND_MS = 1_000;
+/** The last request of each round. If nothing answers, the fault is in the test, and the round does not count. */
+const CONTROL_ADDRESS = '127.0.0.1';
+/** After this many such rounds, the process is replaced, and no node is avoided. */
+const MAX_BLIND_ROUNDS = 10;
+/** How long a packet on the overlay counts as traffic. */
+const TRAFFIC_ROUNDS = 60;
+
+/** Finds the nodes whose kernels do not answer this node over the overlay. */
+export interface PeerWatch {
+  follow(networkState: NetworkState, nodeId: string): void;
+  isAvoided(nodeId: string): boolean;
+  /** Returns the nodes that have been avoided for a while. */
+  reported(): readonly Unanswered[];
+  onAvoided(listener: () => void): () => void;
+  onReported(listener: () => void): () => void;
+  close(): void;
+}
+
+interface PeerWatchOptions {
+  readonly keeperBinaryPath: string;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+interface State {
+  targets: ReadonlyMap<string, Target>;
+  rounds: PeerRounds;
+  asked: ReadonlyMap<string, readonly string[]>;
+  echoes: Echoes | undefined;
+  blindRounds: number;
+}
+
+/** Returns the number of packets that the overlay has sent, less the node's own ICMP messages. */
+async function readSentPackets(): Promise<number> {
+  const devices = (await textOrNull('/proc/net/dev')) ?? '';
+  const protocols = (await textOrNull('/proc/net/snmp')) ?? '';
+  const sent = new RegExp(`${OVERLAY_LINK}: *(?:\\d+ +){9}(\\d+)`).exec(devices)?.[1];
+  const [names = [], counts = []] = (protocols.match(/^Icmp: .*/gm) ?? []).map((line) => line.split(' '));
+  return Number(sent ?? 0) - Number(counts[names.indexOf('OutMsgs')] ?? 0);
+}
+
+/** Returns a function, to be called in each round, that reports whether the node has used the overlay lately. */
+function followTraffic(): () => Promise<boolean> {
+  let before = Number.POSITIVE_INFINITY;
+  let quietRounds = TRAFFIC_ROUNDS;
+  return async () => {
+    const sent = await readSentPackets();
+    quietRounds = sent > before ? 0 : quietRounds + 1;
+    before = sent;
+    return quietRounds < TRAFFIC_ROUNDS;
+  };
+}
+
+function stopAsking(state: State): void {
+  state.echoes?.close();
+  state.echoes = undefined;
+  state.asked = new Map();
+  state.rounds = NO_ROUNDS;
+}
+
+function runRound(
+  state: State,
+  { keeperBinaryPath, clock, log }: PeerWatchOptions,
+  hasTraffic: boolean,
+): void {
+  const answers = state.echoes?.takeAnswers() ?? new Set();
+  state.blindRounds = answers.size === 0 ? state.blindRounds + 1 : 0;
+  if (state.blindRounds === MAX_BLIND_ROUNDS)
+    log('warn', 'Cannot test the overlay; all nodes get traffic.', { error: state.echoes?.error() ?? '' });
+  if (answers.size > 0) {
+    const results = [...state.asked].map(([id, all]) => [id, all.some((one) => answers.has(one))] as const);
+    state.rounds = afterRound(state.rounds, state.targets, new Map(results), clock.nowMs());
+  } else if (state.blindRounds % MAX_BLIND_ROUNDS === 0) stopAsking(state);
+  state.asked = planRound(state.rounds, state.targets, hasTraffic);
+  state.echoes ??= tryOr(() => startEchoes(keeperBinaryPath), undefined);
+  state.echoes?.send([...[...state.asked.values()].flat(), CONTROL_ADDRESS]);
+}
+
+export function watchPeers(options: PeerWatchOptions): PeerWatch {
+  const state: State = {
+    targets: new Map(),
+    rounds: NO_ROUNDS,
+    asked: new Map(),
+    echoes: undefined,
+    blindRounds: 0,
+  };
+  const [onAvoided, onReported] = [createListeners<[]>(), createListeners<[]>()];
+  const readTraffic = followTraffic();
+  let pending: Parameters<typeof targetsOf> | undefined;
+  let avoided: ReadonlySet<string> = new Set();
+  let isClosed = false;
+  const stop = runPeriodically(options.clock, ROUND_MS, async () => {
+    const hasTraffic = state.targets.size > PEERS_PER_ROUND && (await readTraffic());
+    if (isClosed) return;
+    if (pending !== undefined) state.targets = new Map(targetsOf(...pending).map((one) => [one.id, one]));
+    pending = undefined;
+    const reported = reportedNodes(state.rounds);
+    if (state.targets.size === 0) stopAsking(state);
+    else runRound(state, options, hasTraffic);
+    const nodeIds = avoidedNodes(state.rounds);
+    if (!isSameData(nodeIds, [...avoided])) {
+      avoided = new Set(nodeIds);
+      options.log('info', 'The nodes that the overlay does not reach have changed.', {
+        nodeIds: nodeIds.join(),
+      });
+      onAvoided.call();
+    }
+    if (!isSameData(reported, reportedNodes(state.rounds))) onReported.call();
+  });
+  return {
+    follow(...latest) {
+      pending = latest;
+    },
+    isAvoided: (nodeId) => avoided.has(nodeId),
+    reported: () => reportedNodes(state.rounds),
+    onAvoided: onAvoided.add,
+    onReported: onReported.add,
+    close() {
+      isClosed = true;
+      stop();
+      stopAsking(state);
+    },
+  };
+}
