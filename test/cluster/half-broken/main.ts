@@ -1,9 +1,12 @@
 // Breaks a part of a server under requests: `node dist/test/cluster/half-broken/main.js [--minutes N] [ROW…]`.
 // Each row has a swarm of its own. `--minutes` is the length of the harmless faults. Slow requests are only printed.
+
 import assert from 'node:assert/strict';
-import { readFile } from 'node:fs/promises';
+import { readFile, readlink } from 'node:fs/promises';
 import { parseArgs } from 'node:util';
+import { signalProcess } from '../../../agent/network/ingress/haproxy-process.ts';
 import { groupBy } from '../../../lib/lists.ts';
+import { readPids } from '../../../platform/host-facts/port-holders.ts';
 import { hostPaths } from '../../../playground/core/names.ts';
 import { cutHostPartly, freezeHost, killHost, pauseHost, thawHost } from '../../../playground/playground.ts';
 import { buildFor } from '../gaps.ts';
@@ -29,7 +32,13 @@ interface Row {
 async function freezeTask(cluster: TestCluster): Promise<void> {
   const ids = (await tasksOf(cluster, 'web')).map(({ id }) => id);
   const container = (await containersOf(cluster)).find(({ id, host }) => ids.includes(id) && host === 'h3');
-  process.kill(container?.pid ?? assert.fail(), 'SIGSTOP');
+  const pid = container?.pid ?? assert.fail();
+  // The server is a child of the first process.
+  const namespaceOf = (one: number) => readlink(`/proc/${one}/ns/pid`);
+  const namespace = await namespaceOf(pid);
+  assert.notEqual(namespace, await namespaceOf(process.pid));
+  for (const other of await readPids())
+    if ((await namespaceOf(other).catch(() => '')) === namespace) signalProcess(other, 'SIGSTOP');
 }
 
 function losePackets(lossPercent: number): Row['cause'] {
