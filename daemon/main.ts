@@ -6,9 +6,11 @@ import type { Log } from '../lib/seams.ts';
 import { waitForDistantHosts } from '../platform/distant-hosts.ts';
 import { textOrNull } from '../platform/host-facts/text-or-null.ts';
 import { releaseIdleMemory, releaseOldMemory } from '../platform/idle-memory.ts';
+import { systemClock } from '../platform/system-clock.ts';
 import { createDaemonLog } from './engine/daemon-log.ts';
 import { type DaemonOptions, parseDaemonOptions } from './options/options.ts';
 import { type Daemon, startDaemon } from './skepd.ts';
+import { feedWatchdog } from './watchdog.ts';
 
 /** The daemon exits after this time even if its shutdown has not finished. Containers are not affected. */
 const STOP_TIMEOUT_MS = 10_000;
@@ -79,7 +81,11 @@ async function main(): Promise<void> {
     process.exit(1);
   }
   waitForDistantHosts();
+  const environment = { ...process.env };
+  // Programs such as HAProxy must not report their own state as that of the daemon.
+  delete process.env.NOTIFY_SOCKET;
   stopOnSignal(await startDaemon(options, log), log);
+  feedWatchdog(environment, systemClock, log);
   releaseIdleMemory();
   releaseOldMemory(log);
 }

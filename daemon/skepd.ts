@@ -11,7 +11,9 @@ import { describeError } from '../lib/errors.ts';
 import { explainStartFailure, requireSupportedMachine } from '../lib/host-check/start-refusal.ts';
 import type { Log } from '../lib/seams.ts';
 import { specsInUse } from '../lib/services/references.ts';
+import { runPeriodically } from '../lib/time/timing.ts';
 import type { Replica } from '../manager/store/replica.ts';
+import { fillReserve } from '../platform/disk-reserve.ts';
 import { readDiskFacts } from '../platform/host-facts/disk-facts.ts';
 import { readNftVersion } from '../platform/host-facts/read-host-facts.ts';
 import { requireUnusedSocket } from '../platform/listen.ts';
@@ -29,6 +31,8 @@ import { openSkepSocket, serveTokenClient } from './entrances/skep-socket.ts';
 import { createTokenCallers } from './entrances/token-callers.ts';
 import { registrySettings } from './options/image-options.ts';
 import type { DaemonOptions } from './options/options.ts';
+
+const RESERVE_CHECK_MS = 60_000;
 
 export interface Daemon {
   /** Resolves when the node was asked to stop and all its containers have exited. */
@@ -93,7 +97,12 @@ async function serveNode(
   cleanups.push(async () => closeHandlers());
   const nodeId = () => membership.active()?.state.nodeId ?? '';
   const currentManager = () => localManagerOf(membership);
-  const identifyToken = createTokenCallers({ currentManager, control: guarded.control, ...seams });
+  const identifyToken = createTokenCallers({
+    currentManager,
+    managerFailure: () => membership.active()?.managerFailure ?? '',
+    control: guarded.control,
+    ...seams,
+  });
   const { dashboard: settings, hostname } = options;
   const dashboard: Dashboard = createDashboard({
     settings,
@@ -136,6 +145,15 @@ export async function startDaemon(options: DaemonOptions, log: Log): Promise<Dae
   });
 }
 
+async function keepReserve(dataRoot: string, log: Log): Promise<() => void> {
+  const fill = () =>
+    fillReserve(dataRoot).catch((thrown: unknown) =>
+      log('debug', 'Cannot reserve disk space.', { error: describeError(thrown) }),
+    );
+  await fill();
+  return runPeriodically(systemClock, RESERVE_CHECK_MS, fill);
+}
+
 async function start(options: DaemonOptions, log: Log): Promise<Daemon> {
   const socketPath = join(options.runRoot, 'skep.sock');
   await requireUnusedSocket(socketPath);
@@ -144,7 +162,8 @@ async function start(options: DaemonOptions, log: Log): Promise<Daemon> {
     await unlock();
     throw thrown;
   });
-  const cleanups: (() => Promise<unknown>)[] = [unlock, () => engine.close()];
+  const stopReserving = await keepReserve(options.dataRoot, log);
+  const cleanups: (() => Promise<unknown>)[] = [unlock, () => engine.close(), async () => stopReserving()];
   async function close(): Promise<void> {
     for (const cleanUp of cleanups.splice(0).reverse()) await cleanUp();
   }

@@ -71,8 +71,15 @@ function toContainer(container: LocalContainerMessage): HeldContainer {
   };
 }
 
-function toVolume({ name, driver, anonymous, createdAtMs, users }: VolumeMessage): HeldVolume {
-  return { name, driver, anonymous, createdAtMs, users: users.slice(0, MAX_NAMES) };
+function toVolume({ name, driver, anonymous, createdAtMs, users, usedBytes }: VolumeMessage): HeldVolume {
+  return {
+    name,
+    driver,
+    anonymous,
+    createdAtMs,
+    users: users.slice(0, MAX_NAMES),
+    ...(usedBytes === undefined ? {} : { usedBytes }),
+  };
 }
 
 function toNetwork({ network, members }: NodeNetworkMessage): HeldNetwork {
@@ -92,16 +99,17 @@ function toNetwork({ network, members }: NodeNetworkMessage): HeldNetwork {
 /** Several callers share a measurement, so none of them can cancel it. */
 const SHARED: Cancellable = { signal: new AbortController().signal };
 
-async function measureVolumes(
+export async function measureVolumes(
   volumes: readonly VolumeMessage[],
   nowMs: () => number,
-): Promise<readonly HeldVolume[]> {
-  const deadlineMs = nowMs() + VOLUMES_TIMEOUT_MS;
-  const measured: HeldVolume[] = [];
+  timeoutMs: number,
+): Promise<readonly VolumeMessage[]> {
+  const deadlineMs = nowMs() + timeoutMs;
+  const measured: VolumeMessage[] = [];
   for (const volume of volumes) {
     const remainingMs = deadlineMs - nowMs();
     const usedBytes = remainingMs > 0 ? await folderBytes([volume.mountpoint], remainingMs) : undefined;
-    measured.push({ ...toVolume(volume), ...(usedBytes === undefined ? {} : { usedBytes }) });
+    measured.push({ ...volume, ...(usedBytes === undefined ? {} : { usedBytes }) });
   }
   return measured;
 }
@@ -152,7 +160,8 @@ async function measureDisk(sources: HoldingsSources): Promise<HeldDisk> {
 export function holdingsHandlers(sources: HoldingsSources): Handlers<typeof holdingsMethods> {
   const volumes = singleFlight(async () => {
     const all = (await sources.volumes.listVolumes({}, SHARED)).volumes;
-    return { volumes: await measureVolumes(all.slice(0, MAX_ENTRIES), sources.nowMs), total: all.length };
+    const measured = await measureVolumes(all.slice(0, MAX_ENTRIES), sources.nowMs, VOLUMES_TIMEOUT_MS);
+    return { volumes: measured.map(toVolume), total: all.length };
   });
   const disk = singleFlight(() => measureDisk(sources));
   return {

@@ -1,4 +1,5 @@
 import { invalidArgument } from '../../lib/errors.ts';
+import { makeRoomIfFull } from '../../platform/disk-reserve.ts';
 import type { ImageChunk, PruneImagesRequest } from '../../proto/messages.ts';
 import type { Cancellable } from '../../proto/method.ts';
 import type { Handlers } from '../../proto/rpc.ts';
@@ -13,6 +14,7 @@ import { build } from './build-handlers.ts';
 import { type PullHandlerDependencies, pullHandlers } from './pull-handlers.ts';
 
 export interface ImageDependencies extends PullHandlerDependencies {
+  readonly options: { readonly dataRoot: string };
   readonly engine: Engine;
   readonly membership: SwarmLink;
   readonly containers: Pick<LocalContainers, 'usesImage'>;
@@ -43,6 +45,7 @@ async function pruneKeptLogs({ membership }: ImageDependencies, untilMs: number)
 async function prune(dependencies: ImageDependencies, request: PruneImagesRequest): Promise<PrunedImages> {
   const { engine, membership, builder } = dependencies;
   await requireUsageKnown(engine, membership, 'image');
+  await makeRoomIfFull(dependencies.options.dataRoot);
   // The build cache is cleaned first, because it may be the only user of a layer.
   const cache = request.buildCache ? await builder.prune(request.all, request.untilMs) : NOTHING_PRUNED;
   const pruned = request.images

@@ -9,6 +9,9 @@ import { type Engine, requireUsageKnown, type SwarmLink } from '../engine.ts';
 import { isAnonymous, isBeingReceived } from '../volumes/core/volume-record.ts';
 import { neededVolumes, pruneVolumes, removeNamedVolume } from '../volumes/volume-claims.ts';
 import type { Volume } from '../volumes/volume-table.ts';
+import { measureVolumes } from './holdings-handlers.ts';
+
+const MEASURE_TIMEOUT_MS = 120_000;
 
 /** The number of random bytes in a generated volume name, as in Docker. */
 const RANDOM_NAME_BYTES = 32;
@@ -42,16 +45,15 @@ export function volumeHandlers(engine: Engine, membership: SwarmLink) {
           : { name, labels };
       return toMessage(await volumes.create({ ...named, driver, options }));
     },
-    listVolumes: async () => {
+    listVolumes: async ({ size }) => {
       const needed = await neededVolumes(ofNode());
       // Hide volumes that are still being copied to this node.
       const complete = volumes.list().filter((volume) => !isBeingReceived(volume));
-      return {
-        volumes: complete.map((volume) => ({
-          ...toMessage(volume),
-          ...(needed.has(volume.name) && { isNeeded: true }),
-        })),
-      };
+      const listed = complete.map((volume) => ({
+        ...toMessage(volume),
+        ...(needed.has(volume.name) && { isNeeded: true }),
+      }));
+      return { volumes: size === true ? await measureVolumes(listed, Date.now, MEASURE_TIMEOUT_MS) : listed };
     },
     inspectVolume: async ({ reference }) => toMessage(volumes.inspect(reference)),
     removeVolume: async ({ reference, force }) => {

@@ -1,5 +1,5 @@
 import { formatByteSize } from '../../lib/text/units.ts';
-import type { ImageDiskUsage, LocalContainerMessage } from '../../proto/messages.ts';
+import type { ImageDiskUsage, LocalContainerMessage, VolumeMessage } from '../../proto/messages.ts';
 import { type Column, formatList, type ListFormat } from './list.ts';
 
 interface UsageRow {
@@ -14,7 +14,7 @@ interface UsageRow {
 export interface DiskUsage {
   readonly images: ImageDiskUsage;
   readonly containers: readonly Pick<LocalContainerMessage, 'state' | 'writableBytes'>[];
-  readonly volumes: { readonly total: number; readonly inUse: number };
+  readonly volumes: readonly (Pick<VolumeMessage, 'usedBytes' | 'isNeeded'> & { readonly isUsed: boolean })[];
 }
 
 const LIVE: readonly LocalContainerMessage['state'][] = ['running', 'paused', 'restarting'];
@@ -42,7 +42,12 @@ function bytesOf(containers: DiskUsage['containers']): number {
   return containers.reduce((sum, { writableBytes = 0 }) => sum + writableBytes, 0);
 }
 
-/** Formats the table of `system df`. The sizes of volumes are omitted, because measuring them is slow. */
+function bytesOfVolumes(volumes: DiskUsage['volumes']): number | undefined {
+  if (volumes.some(({ usedBytes }) => usedBytes === undefined)) return undefined;
+  return volumes.reduce((sum, { usedBytes = 0 }) => sum + usedBytes, 0);
+}
+
+/** Formats the table of `system df`. */
 export function formatDiskUsage({ images, containers, volumes }: DiskUsage, choices: ListFormat): string {
   const stopped = containers.filter(({ state }) => !LIVE.includes(state));
   const rows: readonly UsageRow[] = [
@@ -62,10 +67,10 @@ export function formatDiskUsage({ images, containers, volumes }: DiskUsage, choi
     },
     {
       type: 'Local Volumes',
-      total: volumes.total,
-      active: volumes.inUse,
-      sizeBytes: undefined,
-      reclaimableBytes: undefined,
+      total: volumes.length,
+      active: volumes.filter(({ isUsed }) => isUsed).length,
+      sizeBytes: bytesOfVolumes(volumes),
+      reclaimableBytes: bytesOfVolumes(volumes.filter(({ isUsed, isNeeded }) => !isUsed && !isNeeded)),
     },
     {
       type: 'Build Cache',

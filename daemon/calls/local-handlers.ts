@@ -7,6 +7,7 @@ import type { Dashboard } from '../../dashboard/server/dashboard.ts';
 import { DEFAULT_DASHBOARD_PORT } from '../../dashboard/server/tls-server.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { VERSION } from '../../lib/version.ts';
+import { makeRoomIfFull } from '../../platform/disk-reserve.ts';
 import { localMachine } from '../../platform/machine.ts';
 import { localOperatingSystem } from '../../platform/operating-system.ts';
 import { systemClock } from '../../platform/system-clock.ts';
@@ -146,6 +147,7 @@ export function localHandlers(dependencies: LocalDependencies): Handlers<typeof 
     inspectImage: async ({ reference }) => images.inspect(reference),
     removeImage: async ({ reference, force }) => {
       await requireUsageKnown(engine, membership, 'image');
+      await makeRoomIfFull(dependencies.options.dataRoot);
       return images.remove(reference, { force, inUse: imageUsersOf(dependencies) });
     },
   };

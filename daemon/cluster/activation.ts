@@ -99,6 +99,7 @@ function restartManager(context: MembershipContext, error: SkepError): void {
     const { manager } = active;
     active.manager = null;
     active.managerFailure = describeError(error);
+    active.stoppedStore = manager.replica.store;
     await manager.close();
     if (hasForgottenEntries(error))
       await remember(context, (state) => ({ ...state, outdatedRaftId: state.raftId }));
@@ -210,6 +211,7 @@ export async function activate(
         );
         context.checkRole();
       },
+      onSlowDisk: () => context.active?.manager?.compareDisks(),
       onRejected: (error) => noteRejection(context, error),
     });
     context.active = { identities, secrets, renewal, manager, managerFailure: '', agent, state };

@@ -34,7 +34,7 @@ import { createVolumeClaims, type VolumeClaims } from '../../agent/volumes/volum
 import { createVolumeMoves, type VolumeMoves } from '../../agent/volumes/volume-moves.ts';
 import { portOnAllAddresses } from '../../dashboard/server/tls-server.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
-import { isTerminal, type Task } from '../../lib/domain/objects.ts';
+import { type DiskFault, isTerminal, type Task } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { platformsOfMachine } from '../../lib/images/platform.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
@@ -64,7 +64,8 @@ import { withManager } from '../identity/ask-managers.ts';
 import { channelCredentials } from '../identity/channel-credentials.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
 import { describeNode } from './describe-node.ts';
-import { followFullDisk, followHostRoutes } from './follow-machine.ts';
+import { followDisk } from './follow-disk.ts';
+import { followHostRoutes } from './follow-machine.ts';
 import type { NodeState } from './node-state.ts';
 import { type NodeTransfer, startNodeTransfer } from './node-transfer.ts';
 
@@ -85,12 +86,14 @@ export interface AgentDependencies extends NodeSeams {
   readonly nodeHandlers: () => CalledNodeHandlers | null;
   readonly localContainers: () => readonly StoredContainer[];
   readonly onSession: (message: SessionMessage) => void;
+  readonly onSlowDisk: () => void;
   readonly onRejected: (error: SkepError) => void;
 }
 
 export interface AgentRole extends SwarmAgent {
   readonly session: Session;
   readonly transfer: NodeTransfer;
+  diskFault(): DiskFault | undefined;
   /** Closes the session. Containers keep running. */
   close(): Promise<void>;
   /** Stops all tasks and removes the node's network. Called instead of `close`. */
@@ -122,12 +125,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   await joinNetwork(dependencies);
   const copies = await openVolumeCopies(dependencies);
   const moves = openVolumeMoves(dependencies);
-  const transfer = await startNodeTransfer({
-    ...dependencies,
-    images: engine.images,
-    sendVolume: moves.send,
-    encryption: engine.network.encryption(),
-  });
+  const transfer = await openTransfer(dependencies, moves);
   const hostRoutes = await followHostRoutes(clock);
   const emulators = await findEmulators(clock);
   const networkBroker = createNetworkBrokerClient();
@@ -161,7 +159,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   const statuses = worker.statuses();
   for (const [taskId, status] of statuses) reporter.add(taskId, status);
   engine.network.resolvers.setTasks(worker.tasks().filter(({ id }) => statuses.has(id) && worker.isLive(id)));
-  const disk = await followFullDisk(options.dataRoot, clock);
+  const disk = await followDisk(options.dataRoot, engine.volumes, dependencies);
   const history = openHistory(dependencies, worker);
   const symptoms = watchFailures(dependencies, worker);
   const witness = await openWitness(join(workerFolder(options.dataRoot), 'seen.json'), clock, log);
@@ -173,7 +171,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
       describeNode(dependencies, {
         transferPort: transfer.port,
         hostRoutes: hostRoutes.current(),
-        fullDisk: disk.current(),
+        ...disk.current(),
         emulatedPlatforms: emulators.current(),
         symptoms: symptoms.current(),
       }),
@@ -232,6 +230,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     transfer,
     networkBroker,
     volumeClaims,
+    diskFault: () => disk.current().diskFault,
     async close() {
       await disconnect();
       await closeWorker();
@@ -245,6 +244,16 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
       await engine.network.leave();
     },
   };
+}
+
+function openTransfer(dependencies: AgentDependencies, moves: VolumeMoves): Promise<NodeTransfer> {
+  const { engine } = dependencies;
+  return startNodeTransfer({
+    ...dependencies,
+    images: engine.images,
+    sendVolume: moves.send,
+    encryption: engine.network.encryption(),
+  });
 }
 
 async function joinNetwork(dependencies: AgentDependencies): Promise<void> {

@@ -3,7 +3,7 @@ import { machinePlatform } from '../../agent/images/pull/machine-platform.ts';
 import type { Image } from '../../agent/images/store/image-store.ts';
 import { describeVolumes } from '../../agent/volumes/volume-claims.ts';
 import { dashboardAddressOf } from '../../dashboard/server/tls-server.ts';
-import type { FullDisk, NodeDescription, Symptom } from '../../lib/domain/objects.ts';
+import type { DiskFault, FullDisk, NodeDescription, Symptom } from '../../lib/domain/objects.ts';
 import { basePlatform } from '../../lib/images/platform.ts';
 import { reportedPorts } from '../../lib/ingress/default-port.ts';
 import { encryptionStageOf, sendsEncrypted } from '../../lib/network/node-encryption.ts';
@@ -26,6 +26,7 @@ interface DescribedNode extends NodeSeams {
 interface Observations {
   readonly transferPort: number | undefined;
   readonly hostRoutes: readonly string[];
+  readonly diskFault: DiskFault | undefined;
   readonly fullDisk: FullDisk | undefined;
   readonly emulatedPlatforms: readonly string[];
   readonly symptoms: readonly Symptom[];
@@ -51,7 +52,7 @@ function describeImage(image: Image, programPlatform: string | undefined): NodeD
 
 export function describeNode(
   { options, state, engine, identities }: DescribedNode,
-  { transferPort, hostRoutes, fullDisk, emulatedPlatforms, symptoms }: Observations,
+  { transferPort, hostRoutes, fullDisk, diskFault, emulatedPlatforms, symptoms }: Observations,
 ): NodeDescription {
   const encryptionKeys = engine.network.encryption()?.keys() ?? [];
   const encryption = engine.network.encryption()?.report();
@@ -90,6 +91,7 @@ export function describeNode(
     ...(unreached.nodes.length + unreached.tasks.length === 0 ? {} : { unreached }),
     ...(webProblems.length === 0 ? {} : { webProblems: { items: webProblems } }),
     ...(symptoms.length === 0 ? {} : { symptoms: { items: symptoms } }),
+    ...(diskFault === undefined ? {} : { diskFault }),
     ...(fullDisk === undefined ? {} : { fullDisk }),
     ...(generic.length === 0 ? {} : { generic: { items: generic } }),
   };

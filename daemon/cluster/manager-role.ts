@@ -27,13 +27,13 @@ import { createEtcdReplica } from '../../manager/etcd/etcd-replica.ts';
 import { followLeadership } from '../../manager/leading.ts';
 import { countAtManager, type ManagerCounts } from '../../manager/manager-counts.ts';
 import { alertControl } from '../../manager/operations/alerts/alert-control.ts';
-import { reportMissingLeader } from '../../manager/operations/alerts/alert-loop.ts';
 import type { SendMessage } from '../../manager/operations/alerts/send-message.ts';
 import { certificateControl } from '../../manager/operations/certificates/certificate-control.ts';
 import { createImageResolver, withPlatformLookup } from '../../manager/operations/images/registry-answers.ts';
 import { repositoryControl } from '../../manager/operations/repositories/repository-control.ts';
 import { createWorkingCopies } from '../../manager/operations/repositories/working-copies.ts';
 import { volumeCalls } from '../../manager/operations/volumes/volume-calls.ts';
+import { keepLogRoom } from '../../manager/raft/log-room.ts';
 import type { Member } from '../../manager/raft/member/member.ts';
 import type { DataKeys, MemberStatus } from '../../manager/raft/member/thread-messages.ts';
 import type { MemberTls } from '../../manager/raft/member/transport-settings.ts';
@@ -104,6 +104,7 @@ export interface ManagerRole {
   quorumInfo(): Promise<QuorumInfo>;
   /** Returns the Raft status for metrics; null when etcd stores the state. */
   consensus(): Promise<MemberStatus | null>;
+  readonly compareDisks: Member['compareDisks'];
   readonly counts: ManagerCounts;
   /** Resolves when this manager has been removed from the quorum. */
   leaveQuorum(): Promise<void>;
@@ -295,11 +296,11 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   });
   const stopAnnouncing = announceWhenMoved({ ...dependencies, replica, toLeader });
   const stopRecording = recordFormats(folder, replica, log);
-  const stopReporting = reportMissingLeader(dependencies, replica, nodeId);
+  const stopReserving = member && keepLogRoom(raftFolder(dependencies.dataRoot), clock, log);
   async function close(): Promise<void> {
     stopAnnouncing();
     stopRecording();
-    stopReporting();
+    stopReserving?.();
     unwatch();
     lock.close();
     counts.close();
@@ -322,6 +323,7 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
     toLeader,
     quorumInfo: () => quorumInfoOf(dependencies, { replica, member }),
     consensus: async () => (await member?.status()) ?? null,
+    compareDisks: () => member?.compareDisks(),
     counts,
     leaveQuorum: () =>
       toLeader.run(

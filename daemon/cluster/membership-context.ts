@@ -1,5 +1,6 @@
 import type { StoredContainer } from '../../agent/standalone/core/container-record.ts';
 import { failedPrecondition, SkepError } from '../../lib/errors.ts';
+import type { Store } from '../../manager/store/store.ts';
 import type { Recorders } from '../audit/recorders.ts';
 import type { NodeSeams } from '../engine/engine.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
@@ -26,6 +27,8 @@ export interface ActiveMember {
   manager: ManagerRole | null;
   /** Why the manager failed to start or stopped; empty if it has not failed. */
   managerFailure: string;
+  /** The last state of a manager that has failed, with the channels to which it reports that. */
+  stoppedStore?: Pick<Store, 'view'> | undefined;
   state: NodeState;
 }
 

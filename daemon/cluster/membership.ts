@@ -14,6 +14,8 @@ import { preparedForRestore } from '../../manager/backup/core/only-manager.ts';
 import { signingRoot, trustedRootsPem } from '../../manager/ca/core/root-rotation.ts';
 import { createRootAuthority } from '../../manager/ca/root-authority.ts';
 import { FIRST_RAFT_ID, firstObjects } from '../../manager/new-cluster.ts';
+import { reportMissingLeader } from '../../manager/operations/alerts/alert-loop.ts';
+import { createSender } from '../../manager/operations/alerts/send-message.ts';
 import { createKeyRing } from '../../manager/raft/keys/key-ring.ts';
 import { seedMember } from '../../manager/raft/member/member-rescue.ts';
 import { encodeParts } from '../../manager/store/replica.ts';
@@ -37,6 +39,7 @@ import {
   newNodeSecrets,
   openNodeSecrets,
 } from '../identity/node-secrets.ts';
+import { registrySettings } from '../options/image-options.ts';
 import { activate, isAdmittedManager, raftAddressOf } from './activation.ts';
 import { currentAddresses, resolveNodeAddresses } from './addresses.ts';
 import { workerFolder } from './agent-role.ts';
@@ -52,6 +55,7 @@ import {
 } from './membership-context.ts';
 import { loadNodeState, type NodeState, removeNodeState, saveNodeState } from './node-state.ts';
 import { becomeManager, checkRole, untilCaughtUp } from './role-change.ts';
+import { watchedManager } from './watched-manager.ts';
 
 const LEAVE_QUORUM_TIMEOUT_MS = 15_000;
 const LEAVE_QUORUM_RETRY_MS = 200;
@@ -351,6 +355,8 @@ export function createMembership(dependencies: MembershipDependencies): Membersh
     checkRole: () => checkRole(context),
     cancelRoleCheck: () => undefined,
   };
+  const send = createSender(registrySettings(context.options).certificateFolders);
+  const stopReporting = reportMissingLeader({ clock: context.clock, send }, () => watchedManager(context));
   return {
     active: () => context.active,
     requireManager: () => requireManager(context),
@@ -366,7 +372,7 @@ export function createMembership(dependencies: MembershipDependencies): Membersh
         return restoreBackup(context, request, backup);
       }),
     resume: () => runSerially(() => resume(context, null)),
-    close: () => runSerially(() => close(context)),
+    close: () => runSerially(() => close(context)).finally(stopReporting),
   };
 }
 

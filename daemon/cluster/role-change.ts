@@ -113,6 +113,7 @@ export async function becomeManager(context: MembershipContext, active: ActiveMe
   }
   active.manager = await startManagerOf(context, active.state, active, { first: null, peers });
   active.managerFailure = '';
+  active.stoppedStore = undefined;
   context.log('info', 'This node is a manager now.', { raftId: active.state.raftId });
 }
 
@@ -179,6 +180,7 @@ async function stopManager(active: ActiveMember): Promise<void> {
 async function dropManager(context: MembershipContext, active: ActiveMember): Promise<void> {
   await stopManager(active);
   active.managerFailure = '';
+  active.stoppedStore = undefined;
   await active.secrets.dropKeys();
   await setState(context, active, { ...active.state, role: 'worker', raftId: 0, storeAddress: '' });
   await rm(managerFolder(context.options.dataRoot), { recursive: true, force: true });

@@ -1,6 +1,7 @@
-import { link, mkdir, rm, writeFile } from 'node:fs/promises';
+import { link, mkdir, rename, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SkepError, systemCodeOf } from '../../lib/errors.ts';
+import { spareFileIfFull } from '../../platform/disk-reserve.ts';
 import { readRecord } from '../../platform/files.ts';
 import { textOrNull } from '../../platform/host-facts/text-or-null.ts';
 
@@ -16,6 +17,15 @@ async function startTimeOf(pid: number): Promise<string | null> {
   return fields[0] === 'Z' ? null : (fields[19] ?? null);
 }
 
+/** Overwrites a spare file, whose other blocks then serve the rest of the start. */
+async function writeEvenIfFull(dataRoot: string, path: string, text: string): Promise<void> {
+  const spare = await spareFileIfFull(dataRoot);
+  if (spare === undefined) return writeFile(path, text);
+  await rename(spare, path);
+  await truncate(path, Buffer.byteLength(text));
+  await writeFile(path, text, { flag: 'r+' });
+}
+
 /**
  * Locks the data root, taking over the lock of a dead process. Throws FAILED_PRECONDITION if a live process holds it.
  */
@@ -23,7 +33,8 @@ export async function lockDataRoot(dataRoot: string): Promise<() => Promise<void
   await mkdir(dataRoot, { recursive: true, mode: 0o700 });
   const path = join(dataRoot, 'skepd.lock');
   const temporaryPath = `${path}.${process.pid}`;
-  await writeFile(
+  await writeEvenIfFull(
+    dataRoot,
     temporaryPath,
     JSON.stringify({ pid: process.pid, startTime: await startTimeOf(process.pid) }),
   );

@@ -14,6 +14,8 @@ const USE_INTERVAL_MS = 10 * 60_000;
 export interface TokenCallersOptions {
   /** Returns undefined when this node is not a manager. */
   readonly currentManager: () => { readonly nodeId: string; readonly store: Store } | undefined;
+  /** Returns why the manager of this node has stopped; empty if it has not. */
+  readonly managerFailure: () => string;
   readonly control: Pick<GuardedNode['control'], 'noteTokenUse'>;
   readonly clock: Clock;
   readonly log: Log;
@@ -24,6 +26,7 @@ export type IdentifyToken = (secret: string) => Caller;
 
 export function createTokenCallers({
   currentManager,
+  managerFailure,
   control,
   clock,
   log,
@@ -42,6 +45,11 @@ export function createTokenCallers({
   };
   return (secret) => {
     const manager = currentManager();
+    if (manager === undefined && managerFailure() !== '') {
+      throw new SkepError('UNAVAILABLE', `the manager of this node is not running: ${managerFailure()}`, {
+        help: 'call another manager, or unset SKEP_TOKEN',
+      });
+    }
     if (manager === undefined) {
       throw new SkepError(
         'FAILED_PRECONDITION',

@@ -1,5 +1,5 @@
 import { DEFAULT_REPLACE_AFTER_MS } from '../defaults.ts';
-import type { ClusterSpec, FullDisk, Node } from '../domain/objects.ts';
+import type { ClusterSpec, DiskFault, FullDisk, Node } from '../domain/objects.ts';
 import { failedPrecondition, type SkepError } from '../errors.ts';
 
 /** Reports whether the node has missed its heartbeats, so that its tasks get no traffic. It may not be down yet. */
@@ -32,6 +32,19 @@ export function fullDiskAfter(
   );
   if (percent === before?.percent) return before;
   return percent === undefined ? undefined : { percent, sinceMs: before?.sinceMs ?? nowMs };
+}
+
+/** Each follows "the disk". */
+export const DISK_FAULT_TEXTS: Readonly<Record<DiskFault['kind'], string>> = {
+  full: 'is full',
+  'read-only': 'is read-only',
+  hanging: 'hangs',
+  failing: 'fails',
+};
+
+/** Such a node cannot start a task, because it first stores that it does. */
+export function hasDiskFault(node: Node | undefined): boolean {
+  return node?.description?.diskFault !== undefined;
 }
 
 export function nodeName(node: Node): string {

@@ -3,13 +3,16 @@ import { stopGraceMsOf } from '../../lib/services/sidecars.ts';
 import type { StoreView } from '../store/store.ts';
 import { isStopAwaited } from './absent-nodes.ts';
 import { createdAtMsOf, hasStopped, type Slot } from './slots.ts';
+import { isStuck } from './stuck-tasks.ts';
 
 /** How long a new task waits for its predecessor beyond the drain and grace periods (swarmkit `restart.go`). */
 export const MAX_STOP_WAIT_MS = 60_000;
 
 /** Returns the tasks that a successor waits for: stopping, and on a node that can still report the end. */
 export function stoppingTasks(view: StoreView, tasks: readonly Task[]): readonly Task[] {
-  return tasks.filter((task) => !isWanted(task) && !hasStopped(task) && isStopAwaited(view, task));
+  return tasks.filter(
+    (task) => !isWanted(task) && !hasStopped(task) && isStopAwaited(view, task) && !isStuck(view, task),
+  );
 }
 
 /** Returns when a task should have stopped, counted from its last change: the stop request, or a later report. */

@@ -46,6 +46,10 @@ import {
   slotKeyOf,
   type TaskVersion,
 } from './slots.ts';
+import { hasOtherPlace, isStuck } from './stuck-tasks.ts';
+
+/** How often a stuck task looks for another node, whose changes do not wake its service. */
+const STUCK_CHECK_MS = 5_000;
 
 /**
  * Replaces tasks that ended, or whose node is down, removed or drained, according to their restart policy, and promotes
@@ -110,6 +114,10 @@ function isLost(scope: RestartPass, task: Task): boolean {
   if (node === undefined) return true;
   if (isGivenUp(scope, node, task)) return !outlastsNode(scope, task, node);
   if (node.status.state === 'down') return false;
+  if (isStuck(view, task)) {
+    if (hasOtherPlace(view, task)) return true;
+    wakeAt(scope.pass, scope.context.nowMs + STUCK_CHECK_MS);
+  }
   if (node.spec.availability !== 'drain' || moves.departureOf(task) !== undefined) return false;
   // A task that has started stays with its volume, until that moves or the deadline of the drain has passed.
   const staysWithVolume = hasReached(task.status.state, 'STARTING') && volumeHere(view, task) !== undefined;

@@ -1,7 +1,7 @@
 import { constants } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, readFile, rm } from 'node:fs/promises';
 import path from 'node:path';
-import { SkepError } from '../../lib/errors.ts';
+import { SkepError, systemCodeOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { createHistogram, type Distribution } from '../../lib/time/histogram.ts';
 import { syncFolder, writeFully } from '../../platform/files.ts';
@@ -213,8 +213,15 @@ function runningLog(state: RunningState): DiskLog {
 
 async function nextSegment(state: RunningState): Promise<void> {
   // An empty segment can be reused, unless its key is being replaced.
-  if (state.active.isEmpty && state.active.sealer.key === newestKey(state.key)) return;
-  await switchSegment(state, undefined);
+  const hasNewestKey = state.active.sealer.key === newestKey(state.key);
+  if (state.active.isEmpty && hasNewestKey) return;
+  try {
+    await switchSegment(state, undefined);
+  } catch (thrown) {
+    if (!hasNewestKey || systemCodeOf(thrown) !== 'ENOSPC') throw thrown;
+    // The present segment has room reserved (log-room.ts), and can go on as long as it is the last one.
+    if ((await findSegments(state.folder)).at(-1)?.number !== state.active.number) throw thrown;
+  }
 }
 
 async function restartLog(state: RunningState, snapshot: EntryId): Promise<void> {

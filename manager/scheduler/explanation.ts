@@ -18,7 +18,7 @@ import {
   type Refusal,
 } from './filter.ts';
 import { missingGeneric } from './generic-resources.ts';
-import type { NodeRow } from './node-row.ts';
+import { isActive, type NodeRow } from './node-row.ts';
 import { countTasksOf, rowWithTasks, withNodeRows } from './node-rows.ts';
 import { hasFailures, nodesWithFailures, rankNode } from './ranking.ts';
 import { isOn, rowWithoutReplaced, withoutTasks } from './replacement-rows.ts';
@@ -157,13 +157,15 @@ function largestFree(
 
 const availability: Remedy = (_demand, refused) => {
   const down = refused.filter(({ node }) => node.status.state !== 'ready');
-  const inactive = refused.filter(({ node }) => node.status.state === 'ready');
+  const inactive = refused.filter(({ node }) => node.status.state === 'ready' && !isActive(node));
+  const unwritable = refused.filter(({ node }) => isActive(node));
   const named = (rows: readonly NodeRow[]): string => {
     const names = rows.slice(0, MAX_VALUES).map(({ node }) => nodeName(node));
     return `${names.join(', ')}${rows.length > MAX_VALUES ? ', …' : ''}`;
   };
   return [
     ...(down.length === 0 ? [] : [`start skepd on ${named(down)}`]),
+    ...(unwritable.length === 0 ? [] : [`free or repair the disk of ${named(unwritable)}`]),
     ...(inactive.length === 0 ? [] : [`skep node update --availability active for ${named(inactive)}`]),
   ].join('; ');
 };

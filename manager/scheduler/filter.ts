@@ -1,4 +1,5 @@
 import { hasWireGuard, stageOfSwarm } from '../../lib/cluster/encryption-progress.ts';
+import { DISK_FAULT_TEXTS } from '../../lib/cluster/nodes.ts';
 import { changesSecurityModules } from '../../lib/containers/security-modules.ts';
 import type { Ability } from '../../lib/domain/abilities.ts';
 import { nodeHas } from '../../lib/domain/abilities.ts';
@@ -20,7 +21,7 @@ import { counted } from '../../lib/text/units.ts';
 import { hasEmulated } from '../rules/placement/placement-check.ts';
 import { hostPortKeys } from '../store/core/node-use.ts';
 import { missingGeneric } from './generic-resources.ts';
-import type { NodeRow } from './node-row.ts';
+import { isActive, type NodeRow } from './node-row.ts';
 import type { NodeRows } from './node-rows.ts';
 import { type DemandContext, type PlacementRule, rulesFor } from './placement-rules.ts';
 
@@ -124,7 +125,13 @@ export interface Filter {
 
 const availability: Filter = {
   concerns: () => true,
-  refusalOf: (_demand, { isOpen }) => (isOpen ? undefined : '{count} not available for new tasks'),
+  refusalOf: (_demand, { isOpen, node }) => {
+    if (isOpen) return undefined;
+    const fault = isActive(node) ? node.description?.diskFault : undefined;
+    return fault === undefined
+      ? '{count} not available for new tasks'
+      : `the disk ${DISK_FAULT_TEXTS[fault.kind]} on {count}`;
+  },
 };
 
 const cpu: Filter = {

@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 
+import { hostPaths } from '../../playground/core/names.ts';
+import { killDaemon } from '../../playground/playground.ts';
 import { breakHost, FAULTS, type Fault, mendHost } from './manager-faults.ts';
 import { randomNumbers, startingSeed } from './random-numbers.ts';
 import { bringUp, eventually, pause, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
@@ -18,6 +22,7 @@ const WRITE_PAUSE_MS = 50;
 const SHORTEST_FAULT_MS = 300;
 const LONGEST_FAULT_MS = 4_000;
 const MAX_PAUSE_MS = 1_500;
+const LABELS_TO_USE_RESERVE = Array.from({ length: 50 }, (_, number) => `label${number}`);
 const DATA_LIMIT_BYTES = 192 * 1024 * 1024;
 
 /** Causes a random fault on one or two managers, and ends it after a while. */
@@ -88,18 +93,49 @@ describe('the only manager, with a full disk', { skip }, () => {
 
   after(() => cluster?.close());
 
+  it('goes on, starts again, names the largest volume, and lets the user remove things', async () => {
+    const run = (line: string) => requireSkep(cluster, 'h1', ...line.split(' '));
+    const shows = (line: string, pattern: RegExp) =>
+      eventually(`${line} shows ${pattern}`, async () => {
+        const { stdout, stderr } = await skep(cluster, 'h1', ...line.split(' '));
+        return pattern.test(stdout) ? '' : `not yet: ${stdout}${stderr}`;
+      });
+    await run('tag hello-web:1 spare:1');
+    await run('volume create uploads');
+    await writeFile(
+      join(hostPaths(cluster.name, 'h1').data, 'volumes/uploads/data/file'),
+      Buffer.alloc(5_000_000),
+    );
+    await breakHost(cluster, 'h1', 'full disk');
+    await run(`node update --label-add a=${'a'.repeat(4_000)} --label-add b=${'b'.repeat(4_000)} h1`);
+    await killDaemon(cluster.name, 'h1');
+    await shows('alert ls --format json', /^(?=.*h1 is full).*largest volume is uploads/m);
+    await run('service create -d --name web hello-web:1');
+    await shows('service ps --no-trunc web', /the disk is full on 1 node/);
+    await shows('system df', /Local Volumes +1 +0 +5/);
+    await breakHost(cluster, 'h1', 'full disk');
+    await run('image rm spare:1');
+    await run('volume rm uploads');
+    await shows('service ls', /1\/1/);
+    await run('service rm web');
+    await mendHost(cluster, 'h1', 'full disk');
+  });
+
   it('does not leave without --force, and keeps the state of the swarm', async () => {
     await requireSkep(cluster, 'h1', 'network', 'create', '--driver', 'overlay', 'kept');
     await breakHost(cluster, 'h1', 'full disk');
     let attempt = 0;
     await eventually('swarm leave meets a manager that is not running', async () => {
+      attempt++;
       await skep(
         cluster,
         'h1',
         'node',
         'update',
-        '--label-add',
-        `a=${String(attempt++).repeat(4_000)}`,
+        ...LABELS_TO_USE_RESERVE.flatMap((name) => [
+          '--label-add',
+          `${name}=${String(attempt % 10).repeat(4_000)}`,
+        ]),
         'h1',
       );
       const { exitCode, stderr } = await skep(cluster, 'h1', 'swarm', 'leave');

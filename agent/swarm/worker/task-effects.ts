@@ -45,6 +45,16 @@ function save(context: WorkerContext, record: TaskRecord): Promise<void> {
   return context.files.save({ task, status, startedBy, imageId, fileVersions });
 }
 
+/** How long the end of a task waits for a disk that hangs. Its replacement waits too. */
+const SAVE_PATIENCE_MS = 10_000;
+
+function saveOrGoOn(context: WorkerContext, record: TaskRecord): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const cancel = context.clock.schedule(SAVE_PATIENCE_MS, resolve);
+    void save(context, record).finally(cancel).then(resolve, reject);
+  });
+}
+
 /** Reports the status to the managers. Sidecars are skipped, because the managers do not track them. */
 function report(context: WorkerContext, { task, status, sidecar }: TaskRecord): void {
   if (sidecar === undefined) context.report(task.id, status);
@@ -63,7 +73,7 @@ async function setStatus(context: WorkerContext, record: TaskRecord, status: Tas
     error: status.error,
   });
   try {
-    await save(context, record);
+    await (isTerminal(status.state) ? saveOrGoOn : save)(context, record);
   } finally {
     // Report the state even if the disk is full, because no later step would.
     report(context, record);
@@ -242,7 +252,7 @@ async function checkPorts({ clock }: WorkerContext, record: TaskRecord): Promise
  */
 async function saveBeforeStop(context: WorkerContext, record: TaskRecord): Promise<void> {
   if (record.stop?.signalledAtMs !== null || record.stop.killedAtMs !== null) return;
-  await save(context, record).catch((thrown: unknown) =>
+  await saveOrGoOn(context, record).catch((thrown: unknown) =>
     context.log('warn', 'A task is stopped although its state cannot be saved.', {
       taskId: record.task.id,
       error: describeError(thrown),

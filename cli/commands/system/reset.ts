@@ -204,7 +204,7 @@ const VOLUMES = 'volumes';
 /** Skep's files in the data directory; others are left alone. */
 const SKEP_FILES: readonly string[] = [
   VOLUMES,
-  ...'audit build certificates containers containers.local image manager networks node.json skepd.lock worker'.split(
+  ...'audit build certificates containers containers.local image manager networks node.json probe probe.new reserve skepd.lock worker'.split(
     ' ',
   ),
 ];

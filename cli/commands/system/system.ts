@@ -195,14 +195,17 @@ async function diskUsage(context: Context, format: string | undefined): Promise<
   const settings = { timeoutMs: MEASURE_TIMEOUT_MS };
   const images = await context.images().diskUsage({}, settings);
   const { containers } = await context.containers().list({ all: true, size: true }, settings);
-  const { volumes } = await context.local().listVolumes({}, settings);
+  const { volumes } = await context.local().listVolumes({ size: true }, settings);
   const used = new Set(
     containers.flatMap(({ spec }) =>
       spec.container.mounts.flatMap((mount) => (mount.kind === 'volume' ? [mount.source] : [])),
     ),
   );
-  const volumesInUse = volumes.filter(({ name }) => used.has(name)).length;
-  const usage = { images, containers, volumes: { total: volumes.length, inUse: volumesInUse } };
+  const usage = {
+    images,
+    containers,
+    volumes: volumes.map((volume) => ({ ...volume, isUsed: used.has(volume.name) })),
+  };
   context.terminal.writeOut(formatDiskUsage(usage, { format }));
 }
 

@@ -88,8 +88,13 @@ function nodeFor(node: Node, services: readonly Service[], isOwnImage: (name: st
     symptoms: _symptoms,
     unreached: _unreached,
     webProblems,
-    ...description
+    fullDisk,
+    ...rest
   } = node.description;
+  const description = {
+    ...rest,
+    ...(fullDisk && { fullDisk: { percent: fullDisk.percent, sinceMs: fullDisk.sinceMs } }),
+  };
   const containers = services.flatMap(({ spec }) => containersOf(spec.task));
   const images = description.images.filter(
     ({ imageId, references, localReferences }) =>

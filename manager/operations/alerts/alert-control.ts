@@ -38,6 +38,7 @@ const OF_NODES: Kinds = [
   'link-broken',
   'quorum-at-risk',
   'disk-full',
+  'disk-failed',
 ];
 /** Problems whose next command needs more than the right to see them. */
 const NEXT_FOR_ADMINS: Kinds = [
@@ -58,6 +59,7 @@ const NEXT_ON_NODE: Kinds = [
   'wrong-clock',
   'link-broken',
   'disk-full',
+  'disk-failed',
 ];
 const NEXT_FOR_DEPLOYERS: Kinds = ['out-of-memory', 'awaits-promotion', 'commit-failed', 'task-silent'];
 
@@ -88,8 +90,8 @@ function visibleProblem(view: StoreView, caller: Caller, problem: Problem): read
   const isHidden =
     CAUSE_FOR_ADMINS.includes(kind) ||
     (kind === 'commit-failed' && !may(caller, 'deploy', { stack })) ||
-    // The reason may name a service of another stack.
-    (kind === 'route-not-served' && !seesEverything(caller));
+    // The reason may name a service or volume of another stack.
+    ((kind === 'route-not-served' || kind === 'disk-full') && !seesEverything(caller));
   const other = whoCanAct(caller, problem, service?.spec.name);
   const help = other === undefined ? problem.help : `tell ${other}, who can act on it`;
   return [{ ...problem, help, ...(isHidden ? { cause: '' } : {}) }];

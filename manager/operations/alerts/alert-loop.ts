@@ -9,7 +9,6 @@ import { groupBy } from '../../../lib/lists.ts';
 import type { Seams } from '../../../lib/seams.ts';
 import { HOUR_MS, MINUTE_MS } from '../../../lib/text/units.ts';
 import { createDelayedRun, pauseAfterMs, runPeriodically } from '../../../lib/time/timing.ts';
-import type { Replica } from '../../store/replica.ts';
 import type { Store, StoreView } from '../../store/store.ts';
 import { type Job, startRunner } from '../runner.ts';
 import {
@@ -38,6 +37,8 @@ const HEARTBEAT_MS = MINUTE_MS;
 const HEARTBEAT: Delivery = { receivers: [''], alerts: [] };
 const LEADER_CHECK_MS = 10_000;
 const NO_LEADER_MS = MINUTE_MS;
+/** No election is about to end a fault of the manager itself. */
+const OWN_FAULT_MS = 20_000;
 
 export interface AlertDependencies extends Seams {
   readonly store: Store;
@@ -162,8 +163,18 @@ export function startAlertLoop(dependencies: AlertDependencies): () => void {
   };
 }
 
-function noLeaderProblem(view: StoreView, nodeId: string, sinceMs: number): Problem {
-  const node = view.nodes.get(nodeId);
+/** The manager of this node, which may have stopped. */
+export interface WatchedManager {
+  readonly nodeId: string;
+  readonly store: Pick<Store, 'view'>;
+  /** Why it cannot work; absent if it can. */
+  readonly fault?: string | undefined;
+  /** Reports whether there is a leader that can store and send alerts. */
+  hasLeader(): Promise<boolean>;
+}
+
+function noLeaderProblem({ store, nodeId, fault }: WatchedManager, sinceMs: number): Problem {
+  const node = store.view().nodes.get(nodeId);
   const name = node === undefined ? nodeId : nodeName(node);
   return {
     ...{
@@ -174,8 +185,8 @@ function noLeaderProblem(view: StoreView, nodeId: string, sinceMs: number): Prob
       stack: '',
       sinceMs,
     },
-    summary: `manager ${name} has no leader, so nothing can be changed or repaired from it`,
-    cause: 'too few managers answer; running tasks continue',
+    summary: `manager ${name} ${fault === undefined ? 'has no leader' : 'cannot work'}, so nothing can be changed or repaired from it`,
+    cause: `${fault ?? 'too few managers answer'}; running tasks continue`,
     help: `on ${name}: skep info`,
   };
 }
@@ -183,16 +194,20 @@ function noLeaderProblem(view: StoreView, nodeId: string, sinceMs: number): Prob
 /** Lets any manager report that it has no leader, and when it has one again. Returns a function that stops this. */
 export function reportMissingLeader(
   { clock, send }: Pick<AlertDependencies, 'clock' | 'send'>,
-  replica: Pick<Replica, 'store' | 'readBarrier'>,
-  nodeId: string,
+  current: () => WatchedManager | undefined,
 ): () => void {
   const abort = new AbortController();
   let missingSinceMs: number | undefined;
   /** The problems that have been accepted, by `CHANNEL/RECEIVER`. */
   const told = new Map<string, Problem>();
 
-  async function tell(channel: AlertChannel, receivers: readonly string[], notice: Notice): Promise<void> {
-    const message = { swarm: swarmNameOf(replica.store.view()), notices: [notice] };
+  async function tell(
+    view: StoreView,
+    channel: AlertChannel,
+    receivers: readonly string[],
+    notice: Notice,
+  ): Promise<void> {
+    const message = { swarm: swarmNameOf(view), notices: [notice] };
     const refusal = await send(onlyFor(channel, receivers), message, abort.signal);
     for (const receiver of refusal === undefined ? receivers : (refusal.reached ?? [])) {
       if (notice.endedAtMs === undefined) told.set(`${channel.id}/${receiver}`, notice.problem);
@@ -201,23 +216,24 @@ export function reportMissingLeader(
   }
 
   const stop = runPeriodically(clock, LEADER_CHECK_MS, async () => {
-    if (channelsOf(replica.store.view()).length === 0) return;
+    const manager = current();
+    if (manager === undefined || channelsOf(manager.store.view()).length === 0) {
+      missingSinceMs = undefined;
+      return;
+    }
     const askedAtMs = clock.nowMs();
-    const hasLeader = await replica.readBarrier().then(
-      () => true,
-      () => false,
-    );
+    const hasLeader = await manager.hasLeader();
     missingSinceMs = hasLeader ? undefined : (missingSinceMs ?? askedAtMs);
-    const [view, nowMs] = [replica.store.view(), clock.nowMs()];
-    const problem = noLeaderProblem(view, nodeId, missingSinceMs ?? nowMs);
+    const [view, nowMs] = [manager.store.view(), clock.nowMs()];
+    const problem = noLeaderProblem(manager, missingSinceMs ?? nowMs);
     const isDue =
-      nowMs >= problem.sinceMs + NO_LEADER_MS &&
+      nowMs >= problem.sinceMs + (manager.fault === undefined ? NO_LEADER_MS : OWN_FAULT_MS) &&
       silencedUntilMs(alertingOf(view).silences, problem, nowMs) === undefined;
     const sendings = channelsOf(view).flatMap((channel) =>
       [...groupBy(receiversOf(channel), (one) => told.get(`${channel.id}/${one}`))].flatMap(
         ([known, receivers]) => {
-          if (known === undefined) return isDue ? tell(channel, receivers, { problem }) : [];
-          return hasLeader ? tell(channel, receivers, { problem: known, endedAtMs: nowMs }) : [];
+          if (known === undefined) return isDue ? tell(view, channel, receivers, { problem }) : [];
+          return hasLeader ? tell(view, channel, receivers, { problem: known, endedAtMs: nowMs }) : [];
         },
       ),
     );

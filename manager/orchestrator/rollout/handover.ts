@@ -1,3 +1,4 @@
+import { hasDiskFault } from '../../../lib/cluster/nodes.ts';
 import { hasReached, isTerminal, type Service, type Task } from '../../../lib/domain/objects.ts';
 import type { StopBudget } from '../../../lib/services/disruption-budget.ts';
 import { hasPlatform, platformNeeds } from '../../../lib/services/image-platforms.ts';
@@ -45,7 +46,10 @@ export function replaceOldTasks(
     if (hasWrongOrder(context, successor, others)) put(pass, shutDown(successor));
     if (!waitsForPredecessor(successor)) continue;
     const isDeadlocked =
-      successor.status.state === 'PENDING' && context.mustStopFirst() && hasPlatformFor(context, successor);
+      successor.status.state === 'PENDING' &&
+      context.mustStopFirst() &&
+      hasPlatformFor(context, successor) &&
+      !others.some(({ nodeId }) => hasDiskFault(context.view.nodes.get(nodeId)));
     if (!canStart(context.view.nodes, successor) && !isDeadlocked) continue;
     const notBeforeMs = successor.startNotBeforeMs ?? 0;
     if (context.nowMs < notBeforeMs) {

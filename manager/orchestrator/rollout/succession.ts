@@ -1,3 +1,4 @@
+import { hasDiskFault } from '../../../lib/cluster/nodes.ts';
 import { hasReached, isTerminal, type Node, type Service, type Task } from '../../../lib/domain/objects.ts';
 import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
 import { arrivingVolume, stopFirstVolume } from '../../rules/volumes/volume-places.ts';
@@ -13,7 +14,12 @@ export function isPrepared({ status }: Task): boolean {
 /** Reports whether a prepared task could start now because its node is available. */
 export function canStart(nodes: Pick<ReadonlyMap<string, Node>, 'get'>, task: Task): boolean {
   const node = nodes.get(task.nodeId);
-  return isPrepared(task) && node?.status.state === 'ready' && node.spec.availability !== 'drain';
+  return (
+    isPrepared(task) &&
+    node?.status.state === 'ready' &&
+    node.spec.availability !== 'drain' &&
+    !hasDiskFault(node)
+  );
 }
 
 /** Reports whether a task was prepared before it ended or lost its node. */

@@ -144,6 +144,8 @@ const FIFTH_FIELDS: FieldPaths = {
     ['copies'],
     ['clockOffset'],
     ['description', 'symptoms'],
+    ['description', 'diskFault'],
+    ['description', 'fullDisk', 'largestVolume'],
     ['status', 'isRelayed'],
     ['reconnectedAtMs'],
     ['description', 'unreached'],

@@ -158,7 +158,17 @@ describe('the disk usage', () => {
       { state: 'running', writableBytes: 1_000 },
       { state: 'exited', writableBytes: 3_000 },
     ] as const;
-    const text = formatDiskUsage({ images, containers, volumes: { total: 2, inUse: 1 } }, {});
+    const text = formatDiskUsage(
+      {
+        images,
+        containers,
+        volumes: [
+          { isUsed: true, usedBytes: 300 },
+          { isUsed: false, usedBytes: 100 },
+        ],
+      },
+      {},
+    );
     assert.deepEqual(
       text
         .trimEnd()
@@ -168,7 +178,7 @@ describe('the disk usage', () => {
         ['TYPE', 'TOTAL', 'ACTIVE', 'SIZE', 'RECLAIMABLE'],
         ['Images', '4', '1', '2MB', '500kB (25%)'],
         ['Containers', '2', '1', '4kB', '3kB (75%)'],
-        ['Local Volumes', '2', '1', '-', '-'],
+        ['Local Volumes', '2', '1', '400B', '100B (25%)'],
         ['Build Cache', '7', '0', '3kB', '3kB (100%)'],
       ],
     );

@@ -1,7 +1,7 @@
 // The list of what is wrong with a swarm. `skep alert ls`, the metrics and the messages all show it.
 
 import { accessOf, contextsOf } from '../../../../lib/access/accounts.ts';
-import { downSinceMs, isSilent, nodeName, quorumOf } from '../../../../lib/cluster/nodes.ts';
+import { downSinceMs, hasDiskFault, isSilent, nodeName, quorumOf } from '../../../../lib/cluster/nodes.ts';
 import type { Node, Problem, Repository, SiteCertificate } from '../../../../lib/domain/objects.ts';
 import { addressOfClosed, releaseCommand } from '../../../../lib/ingress/closed-paths.ts';
 import { listRoutes, obstacleFor, unreachableServices } from '../../../../lib/ingress/route-list.ts';
@@ -19,6 +19,7 @@ import { closedPathsOf, proxyFactsOf } from '../../../rules/web/web-routes.ts';
 import type { StoreView } from '../../../store/store.ts';
 import { backupConditions } from './backup-problems.ts';
 import { diskImageConditions } from './disk-image-problems.ts';
+import { causedByDisk, diskProblem } from './disk-problems.ts';
 import { clockConditions, slowLoop, symptomConditions } from './measured-problems.ts';
 import { withReachConditions } from './reach-problems.ts';
 import { aboutService, type Condition, REPOSITORY_MS, serviceConditions } from './service-problems.ts';
@@ -38,7 +39,6 @@ const FAILED_UPDATES: readonly Problem['kind'][] = [
   'run-failed',
 ];
 const SHORT_COMMIT_LENGTH = 7;
-const CRITICAL_DISK_PERCENT = 95;
 /** Longer causes are cut off; the next command shows all of it. */
 const MAX_CAUSE_LENGTH = 500;
 /** Further problems stay on the list, and get their messages when others have ended. */
@@ -77,16 +77,7 @@ function nodeCondition(node: Node): Condition | undefined {
       ...{ help: `on ${name}: systemctl status skepd`, sinceMs, dueAtMs: sinceMs + NODE_MS },
     };
   }
-  const disk = node.description?.fullDisk;
-  if (disk === undefined) return undefined;
-  return {
-    ...about('node', name),
-    key: `disk/${node.id}`,
-    kind: 'disk-full',
-    severity: disk.percent >= CRITICAL_DISK_PERCENT ? 'critical' : 'warning',
-    summary: `the disk of node ${name} has passed ${disk.percent} % of its size`,
-    ...{ cause: '', help: `on ${name}: skep system df`, sinceMs: disk.sinceMs },
-  };
+  return diskProblem(node);
 }
 
 function behindCondition(node: Node): Condition | undefined {
@@ -95,6 +86,7 @@ function behindCondition(node: Node): Condition | undefined {
   const name = nodeName(node);
   return {
     ...about('node', name),
+    ...causedByDisk(node),
     key: `behind/${id}`,
     kind: 'node-behind',
     severity: 'critical',
@@ -109,7 +101,12 @@ function behindCondition(node: Node): Condition | undefined {
 /** A drained manager counts too, because it votes. */
 function quorumCondition({ nodes, cluster }: StoreView): Condition | undefined {
   const managers = [...nodes.values()].filter(({ manager }) => manager !== undefined);
-  const away = managers.filter((node) => isSilent(node) || node.manager?.reachability === 'unreachable');
+  const away = managers.filter(
+    (node) =>
+      isSilent(node) ||
+      node.manager?.reachability === 'unreachable' ||
+      (cluster?.storeAddress === '' && node.description?.diskFault?.kind === 'hanging'),
+  );
   const reachable = managers.length - away.length;
   const needed = cluster?.storeAddress === '' ? quorumOf(managers.length) : 1;
   if (away.length === 0 || reachable > needed) return undefined;
@@ -117,6 +114,7 @@ function quorumCondition({ nodes, cluster }: StoreView): Condition | undefined {
   return {
     ...{ key: 'quorum', object: 'swarm', stack: '', kind: 'quorum-at-risk', severity: 'critical' },
     summary: `${reachable} of ${managers.length} managers ${reachable === 1 ? 'is' : 'are'} reachable, and the loss of another one stops all changes`,
+    ...(away.every(hasDiskFault) && causedByDisk(away[0])),
     cause: `no answer from ${shortList(away.map(nodeName))}`,
     ...{ help: 'skep node ls', sinceMs, dueAtMs: sinceMs + NODE_MS },
   };

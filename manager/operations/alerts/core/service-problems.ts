@@ -35,6 +35,7 @@ import { isUpdating } from '../../../orchestrator/rollout/update-progress.ts';
 import { createPlacementCheck } from '../../../rules/placement/placement-check.ts';
 import { volumesOfService, whyLost } from '../../../rules/volumes/volume-places.ts';
 import type { StoreView } from '../../../store/store.ts';
+import { causedByDisk } from './disk-problems.ts';
 
 /** A problem, with the times between which it is on the list if nothing changes. */
 export interface Condition extends Problem {
@@ -139,7 +140,9 @@ function lossBehind(view: StoreView, service: Service, tasks: readonly Task[]): 
   const nodeId = [...volumes, ...tasks]
     .map((user) => user.nodeId)
     .find((id) => isSilent(view.nodes.get(id) ?? { status: { state: 'ready', message: '', address: '' } }));
-  return nodeId === undefined ? undefined : `node/${nodeId}`;
+  if (nodeId !== undefined) return `node/${nodeId}`;
+  const waiting = [...volumes, ...tasks.filter(({ status }) => status.state !== 'RUNNING')];
+  return waiting.map((user) => causedByDisk(view.nodes.get(user.nodeId)).causedBy).find(Boolean);
 }
 
 /**

@@ -315,11 +315,9 @@ describe('a manager without a leader', () => {
     const swarm = await openWatchedSwarm();
     const told: string[] = [];
     let hasLeader = false;
-    const readBarrier = async () => assert.ok(hasLeader);
     reportMissingLeader(
       { clock: swarm.clock, send: async (_, message) => void told.push(brief(message)) },
-      { store: swarm.store, readBarrier },
-      'm1',
+      () => ({ store: swarm.store, nodeId: 'm1', hasLeader: async () => hasLeader }),
     );
     await swarm.pass(55);
     assert.deepEqual(told, []);
@@ -332,12 +330,11 @@ describe('a manager without a leader', () => {
   it('does not repeat its mail for all recipients because one is refused', async () => {
     const { swarm, mails } = await openMailedSwarm();
     let hasLeader = false;
-    const readBarrier = async () => assert.ok(hasLeader);
-    reportMissingLeader(
-      { clock: swarm.clock, send: swarm.answer },
-      { store: swarm.store, readBarrier },
-      'm1',
-    );
+    reportMissingLeader({ clock: swarm.clock, send: swarm.answer }, () => ({
+      store: swarm.store,
+      nodeId: 'm1',
+      hasLeader: async () => hasLeader,
+    }));
     await swarm.pass(200);
     hasLeader = true;
     await swarm.pass(60);

@@ -1,0 +1,23 @@
+import { hasDiskFault } from '../../lib/cluster/nodes.ts';
+import { hasReached, type Task } from '../../lib/domain/objects.ts';
+import { createPlacementCheck } from '../rules/placement/placement-check.ts';
+import { volumeHere } from '../rules/volumes/volume-places.ts';
+import type { StoreView } from '../store/store.ts';
+
+/** Reports whether the disk of its node keeps a task from starting. */
+export function isStuck({ nodes }: Pick<StoreView, 'nodes'>, { status, nodeId }: Task): boolean {
+  return !hasReached(status.state, 'STARTING') && hasDiskFault(nodes.get(nodeId));
+}
+
+/** A task that has no other place stays, because a slow disk may be busy with its image. */
+export function hasOtherPlace(view: StoreView, task: Task): boolean {
+  if (volumeHere(view, task) !== undefined) return false;
+  const violated = createPlacementCheck();
+  return [...view.nodes.values()].some(
+    (node) =>
+      node.status.state === 'ready' &&
+      node.spec.availability === 'active' &&
+      !hasDiskFault(node) &&
+      violated(task.spec.placement.constraints, node) === undefined,
+  );
+}
