@@ -46,8 +46,9 @@ async function measureNode(folder: string, tar: Uint8Array): Promise<void> {
   try {
     const measure = async () => {
       await sleep(SETTLE_MS);
-      const [daemon, keeper] = await Promise.all([node.daemonPid, node.keeperPid].map(residentBytes));
-      return { daemon: daemon ?? 0, keeper: keeper ?? 0 };
+      const pids = [node.daemonPid, node.keeperPid, ...(await node.nameServerPids())];
+      const [daemon = 0, keeper = 0, nameServer = 0] = await Promise.all(pids.map(residentBytes));
+      return { daemon, keeper: keeper + nameServer };
     };
     const idle = await measure();
     for (let count = 0; count < CONTAINERS; count += STARTS_AT_ONCE) {
@@ -56,7 +57,7 @@ async function measureNode(folder: string, tar: Uint8Array): Promise<void> {
     const full = await measure();
     const each = (key: 'daemon' | 'keeper') => (full[key] - idle[key]) / CONTAINERS / 1e3;
     const sum = (sizes: typeof idle) => megabytes(sizes.daemon + sizes.keeper);
-    console.log('resident memory of a node without a swarm, MB: daemon + keeper');
+    console.log('resident memory of a node without a swarm, MB: daemon + keeper with name server');
     console.log(
       `  idle                  ${megabytes(idle.daemon)} + ${megabytes(idle.keeper)} = ${sum(idle)}   goal: 80`,
     );

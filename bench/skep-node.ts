@@ -4,7 +4,7 @@ import type { LocalContainerSpec } from '../lib/domain/local-container.ts';
 import { blankTaskSpec } from '../lib/services/blank-service.ts';
 import { type Connection, connect } from '../proto/rpc.ts';
 import { containerMethods, localMethods } from '../proto/services.ts';
-import { findProcess } from './memory/processes.ts';
+import { findProcess, findProcesses } from './memory/processes.ts';
 import { startSkepDaemon } from './skep-daemon.ts';
 
 /** A daemon without a swarm that is used over its socket. */
@@ -12,6 +12,8 @@ export interface SkepNode {
   readonly calls: Connection<typeof containerMethods>['call'];
   readonly daemonPid: number;
   readonly keeperPid: number;
+  /** Empty in 0.4.0 and earlier. */
+  nameServerPids(): Promise<readonly number[]>;
   /** Runs a container on the bridge network, and waits for its removal. */
   run(argv: readonly string[]): Promise<void>;
   /** Starts a container in the background, and returns its ID. */
@@ -84,6 +86,7 @@ export async function startSkepNode(folder: string, rootfsTar: Uint8Array): Prom
       calls,
       daemonPid: daemon.pid,
       keeperPid: await findProcess(['skep-keeper', daemon.runRoot]),
+      nameServerPids: () => findProcesses(['skep-dns', daemon.runRoot]),
       run: async (argv) => {
         const { id } = await calls.create({ spec: specOf(argv, true) });
         const removed = calls.wait({ reference: id, condition: 'removed' }, NO_TIMEOUT);
