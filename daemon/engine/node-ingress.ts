@@ -5,7 +5,7 @@ import type { FailureCounter } from '../../agent/history/core/symptoms.ts';
 import { type AccessLog, followAccessLog } from '../../agent/network/ingress/access-log.ts';
 import { createIngress, type Ingress } from '../../agent/network/ingress/ingress.ts';
 import { watchTasks } from '../../agent/network/ingress/task-watch.ts';
-import { avoiding } from '../../agent/network/reach/core/avoidance.ts';
+import { avoiding, MAX_SILENT_SHARE } from '../../agent/network/reach/core/avoidance.ts';
 import type { PeerWatch } from '../../agent/network/reach/peer-watch.ts';
 import type { IngressState } from '../../lib/domain/assignment.ts';
 import type { Unanswered, WebProblem } from '../../lib/domain/objects.ts';
@@ -136,7 +136,8 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
   let latest: IngressState | undefined;
   const applyLatest = (): void => {
     if (version === undefined || latest === undefined) return;
-    ingress.apply(avoiding(latest, (task) => peers.isAvoided(task.nodeId) || tasks.isAvoided(task.taskName)));
+    const reachable = avoiding(latest, ({ nodeId }) => peers.isAvoided(nodeId));
+    ingress.apply(avoiding(reachable, ({ taskName }) => tasks.isAvoided(taskName), MAX_SILENT_SHARE));
   };
   const tasks = watchTasks({
     activity: () => ingress.activity(),

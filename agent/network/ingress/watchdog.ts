@@ -23,11 +23,11 @@ interface WatchdogOptions {
   readonly log: Log;
 }
 
-/** Reports whether a thread of the process runs, or waits for a processor or a disk. */
-async function isAtWork(pid: number): Promise<boolean> {
-  for (const thread of await readdir(`/proc/${pid}/task`).catch(() => []))
-    if (/\) [RD] /.test((await textOrNull(`/proc/${pid}/task/${thread}/stat`)) ?? '')) return true;
-  return false;
+/** Returns the states of the threads of a process: R if one runs or waits for a processor, D if for a disk. */
+async function threadStates(pid: number): Promise<readonly string[]> {
+  const threads = await readdir(`/proc/${pid}/task`).catch(() => []);
+  const lines = await Promise.all(threads.map((thread) => textOrNull(`/proc/${pid}/task/${thread}/stat`)));
+  return lines.flatMap((line) => /\) (\w) /.exec(line ?? '')?.[1] ?? []);
 }
 
 /** Kills a HAProxy whose master or current worker does not answer. The ingress then starts another one. */
@@ -52,9 +52,10 @@ export function startWatchdog({ place, clock, log }: WatchdogOptions, isExpected
     const current = missed;
     if (current.rounds++ === 0) return;
     const pids = await findHaproxy(place);
-    if (pids.length === 0) return reset();
-    const isIdle = !(await Promise.all(pids.map(isAtWork))).includes(true);
-    current.idleRounds = isIdle ? current.idleRounds + 1 : 0;
+    const states = (await Promise.all(pids.map(threadStates))).flat();
+    // The workers may still serve from memory, and a new HAProxy would wait for the same disk.
+    if (pids.length === 0 || states.includes('D')) return reset();
+    current.idleRounds = states.includes('R') ? 0 : current.idleRounds + 1;
     if (missed.idleRounds < MAX_IDLE_ROUNDS && missed.rounds < MAX_ROUNDS) return;
     log('error', 'HAProxy does not answer; replacing it.', {});
     for (const pid of pids) signalProcess(pid, 'SIGKILL');

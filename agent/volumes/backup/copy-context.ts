@@ -1,4 +1,5 @@
 import { splitVolume } from '../../../lib/backups/volume-reference.ts';
+import type { SkepError } from '../../../lib/errors.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type { CopyOrder, NodeProgress, Storage } from '../../../proto/backup-messages.ts';
@@ -28,6 +29,8 @@ export interface CopyContext {
 export type CopyResult = Partial<NodeProgress>;
 export interface CopyCall {
   readonly signal: AbortSignal;
+  /** Aborts `signal`. */
+  readonly cancel: (reason: SkepError) => void;
   readonly reportProgress: (progress: CopyResult) => void;
 }
 
@@ -92,9 +95,12 @@ export async function* withProgress(
   const reportProgress = (update: CopyResult): void => {
     progress = { ...progress, ...update };
   };
-  const working = work({ reportProgress, signal: AbortSignal.any([signal, end.signal]) }).then((ended) => {
-    result = ended;
-  });
+  const cancel = (reason: SkepError) => end.abort(reason);
+  const working = work({ reportProgress, cancel, signal: AbortSignal.any([signal, end.signal]) }).then(
+    (ended) => {
+      result = ended;
+    },
+  );
   working.catch(() => undefined);
   try {
     while (result === undefined) {

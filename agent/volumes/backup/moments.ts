@@ -25,6 +25,7 @@ function tooLongError(): SkepError {
 
 interface MomentCopy extends Omit<CopyStep, 'step'> {
   readonly signal: AbortSignal;
+  readonly cancel: (reason: SkepError) => void;
   readonly reportProgress: (progress: Pick<NodeProgress, 'awaitedStep'>) => void;
 }
 
@@ -52,21 +53,17 @@ export function createMoments(users: Pick<VolumeUsers, 'whilePaused'>, clock: Cl
     /** Only succeeds if the containers were still paused when the leader knew that all others are. */
     async whilePaused<Result>(copy: MomentCopy, work: () => Promise<Result>): Promise<Result> {
       await untilAllowed(copy, 'pause');
-      const resumed = new AbortController();
-      let working: Promise<Result> | undefined;
-      try {
-        return await users.whilePaused(copy.volume, async () => {
-          const allowed = untilAllowed(copy, 'resume');
-          working = slots.run(() => (resumed.signal.aborted ? Promise.reject(tooLongError()) : work()));
-          const limit = pause(clock, MAX_PAUSE_MS, resumed.signal).then(() => Promise.reject(tooLongError()));
-          const [result] = await Promise.race([Promise.all([working, allowed]), limit]);
-          return result;
-        });
-      } finally {
-        resumed.abort();
-        // The caller removes a copy that ends too late.
-        await working?.catch(() => undefined);
-      }
+      return users.whilePaused(copy.volume, async () => {
+        // The copy has to end before the containers resume, or it could store files that they are changing.
+        const cancelLimit = clock.schedule(MAX_PAUSE_MS, () => copy.cancel(tooLongError()));
+        const allowed = untilAllowed(copy, 'resume');
+        const working = slots.run(work);
+        await Promise.allSettled([allowed, working]);
+        cancelLimit();
+        if (copy.signal.aborted) throw toCancellation(copy.signal);
+        await allowed;
+        return working;
+      });
     },
   };
 }

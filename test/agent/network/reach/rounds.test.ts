@@ -64,6 +64,14 @@ it('bad tasks are avoided while their version has others', () => {
   assert.deepEqual([unready('a'), unready('a', 'b'), unready('new')], [['a'], [], []]);
 });
 
+it('most tasks of a busy service are not avoided for the rest', () => {
+  const backends = ['a', 'b', 'c'].map((id) => ({ id, serviceId: 'web', ready: true }) as BackendItem);
+  assert.deepEqual(
+    avoiding({ backends }, ({ id }) => id !== 'c', 0.5),
+    { backends },
+  );
+});
+
 describe('the test of tasks', () => {
   function run(countsOf: (round: number) => object | undefined, passes: boolean) {
     let watched: WatchedTasks = new Map();

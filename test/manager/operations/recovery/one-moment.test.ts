@@ -23,14 +23,20 @@ async function copyThree(isLost: (volume: string, step: MomentStep) => boolean, 
       return work().finally(() => events.push('resume'));
     };
     const moments = createMoments({ whilePaused }, clock);
+    const limit = new AbortController();
     const copy = { momentId: 'one', volume };
     return {
       nodeId: `h${index % 2}`,
       copy: (signal, onAwaiting) =>
         moments.whilePaused(
-          { ...copy, signal, reportProgress: ({ awaitedStep }) => awaitedStep && onAwaiting(awaitedStep) },
+          {
+            ...copy,
+            signal: AbortSignal.any([signal, limit.signal]),
+            cancel: (reason) => limit.abort(reason),
+            reportProgress: ({ awaitedStep }) => awaitedStep && onAwaiting(awaitedStep),
+          },
           async () => {
-            if (copyMs > 0) await pause(clock, copyMs).then(() => events.push('copied'));
+            if (copyMs > 0) await pause(clock, copyMs, limit.signal).then(() => events.push('end'));
           },
         ),
       allow: async (step) => isLost(volume, step) || moments.allow({ ...copy, step }),
@@ -60,7 +66,7 @@ describe('copies of one moment', () => {
 
   it('resume and fail if the storage stalls', async () => {
     assert.deepEqual(await copyThree(() => false, 600_000), [
-      `${TOGETHER} copied copied copied`,
+      'pause pause pause end resume end resume end resume',
       [false, false, false],
     ]);
   });
