@@ -19,7 +19,7 @@ import { listedTask, shownTask, taskJson } from '../swarm/task-json.ts';
 import { previousForm, withPreviousForm } from '../swarm/written-form.ts';
 import { logOptionsOf, outputsOf } from './log-options.ts';
 import { managerRoutes, networksById } from './managers.ts';
-import { noteCall, noteListing } from './stack-calls.ts';
+import { noteCall, noteListing, noteRemoval } from './stack-calls.ts';
 
 const serviceInClientForm = (service: Service, networks: NetworksById) =>
   serviceJson(service, networks, false);
@@ -158,8 +158,9 @@ async function update(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   return { kind: 'json', value: { Warnings: all.length === 0 ? null : all } };
 }
 
-async function remove({ parameters, call }: DockerRequest, { control }: NodeCalls): Promise<Answer> {
-  await control.removeService({ reference: parameters.id ?? '' }, call);
+async function remove(request: DockerRequest, { control }: NodeCalls): Promise<Answer> {
+  const reference = request.parameters.id ?? '';
+  await control.removeService({ reference, ...noteRemoval(request, reference) }, request.call);
   return { kind: 'empty', status: 200 };
 }
 

@@ -1,27 +1,48 @@
-// `docker stack deploy` lists the services of its stack, and then sends each of them over the same connection.
+// `docker stack deploy` lists the services of its stack, and then sends each of them over the same connection. With
+// `--prune`, another listing and the removals come first.
 
+import { randomUUID } from 'node:crypto';
 import type { StackCalls } from '../../lib/domain/objects.ts';
 import { STACK_LABEL } from '../../lib/text/labels.ts';
 import type { DockerRequest } from '../endpoint.ts';
 import type { Filters } from '../filters.ts';
 
-const progress = new WeakMap<DockerRequest['connection'], StackCalls>();
+type Caller = Pick<DockerRequest, 'connection'>;
 
-export function noteListing(
-  { connection }: DockerRequest,
-  filters: Filters,
-  pendingIds: readonly string[],
-): void {
-  if (filters.values('label').some((label) => label.startsWith(`${STACK_LABEL}=`)))
-    progress.set(connection, { sentIds: [], pendingIds });
-  else progress.delete(connection);
+interface Run {
+  readonly runId: string;
+  readonly lastStep: 'listing' | 'removal' | 'sending';
+  readonly calls: StackCalls;
 }
 
-/** Returns the field that tells the managers of the other calls. A new service has no ID. */
-export function noteCall({ connection }: DockerRequest, id?: string): { readonly stackCalls?: StackCalls } {
-  const known = progress.get(connection);
-  if (known === undefined || (id !== undefined && !known.pendingIds.includes(id))) return {};
-  const stackCalls = { ...known, pendingIds: known.pendingIds.filter((other) => other !== id) };
-  if (id !== undefined) progress.set(connection, { ...stackCalls, sentIds: [...known.sentIds, id] });
-  return { stackCalls };
+const runs = new WeakMap<Caller['connection'], Run>();
+
+export function noteListing({ connection }: Caller, filters: Filters, pendingIds: readonly string[]): void {
+  const run = runs.get(connection);
+  if (filters.values('label').some((label) => label.startsWith(`${STACK_LABEL}=`))) {
+    const runId = run?.lastStep === 'removal' ? run.runId : randomUUID();
+    runs.set(connection, { runId, lastStep: 'listing', calls: { sentIds: [], pendingIds } });
+  } else runs.delete(connection);
+}
+
+/** Returns the field that ties a removal to the other calls. */
+export function noteRemoval({ connection }: Caller, id: string): { readonly runId?: string } {
+  const run = runs.get(connection);
+  if (run === undefined || run.lastStep === 'sending' || !run.calls.pendingIds.includes(id)) return {};
+  runs.set(connection, { ...run, lastStep: 'removal' });
+  return { runId: run.runId };
+}
+
+/** Returns the fields that tell the managers of the other calls. A new service has no ID. */
+export function noteCall(
+  { connection }: Caller,
+  id?: string,
+): { readonly runId?: string; readonly stackCalls?: StackCalls } {
+  const run = runs.get(connection);
+  if (run === undefined || (id !== undefined && !run.calls.pendingIds.includes(id))) return {};
+  const { runId, calls } = run;
+  const stackCalls = { ...calls, pendingIds: calls.pendingIds.filter((other) => other !== id) };
+  const sentIds = id === undefined ? calls.sentIds : [...calls.sentIds, id];
+  runs.set(connection, { runId, lastStep: 'sending', calls: { ...stackCalls, sentIds } });
+  return { runId, stackCalls };
 }

@@ -45,7 +45,7 @@ import type { RouteTable } from './route-table.ts';
 import { listOf, type Options, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
 import {
   replacementsOf,
-  type SiteHistory,
+  type SitePast,
   sitesIn,
   withoutLeakingSites,
   withRemainingAccess,
@@ -250,7 +250,7 @@ export interface Rollback {
   /** The stored specifications, newest first. They tell who was removed from a list that today's version lacks. */
   readonly history: readonly ServiceSpec[];
   /** The names of the services in its stack, and the sites that the stack has had. */
-  readonly stack?: { readonly names: readonly string[]; readonly histories: readonly SiteHistory[] };
+  readonly stack?: { readonly names: readonly string[]; readonly past: SitePast };
   /** Returns the routes of all services if this one had `spec`. */
   readonly tableWith: (spec: ServiceSpec) => RouteTable;
 }
@@ -299,10 +299,10 @@ function opens(rollback: Rollback, handover: Handover): boolean {
 function replacementsSince({ today, history, stack, tableWith }: Rollback, earlier: ServiceSpec) {
   if (today.name !== earlier.name) return [];
   const sitesOf = (spec: ServiceSpec) => sitesIn(tableWith(spec), [today.name, ...(stack?.names ?? [])]);
-  return replacementsOf(sitesOf(earlier), sitesOf(today), [
-    history.map((spec) => () => sitesOf(spec)),
-    ...(stack?.histories ?? []),
-  ]);
+  return replacementsOf(sitesOf(earlier), sitesOf(today), {
+    ...stack?.past,
+    histories: [history.map((spec) => () => sitesOf(spec)), ...(stack?.past.histories ?? [])],
+  });
 }
 
 function withListsOfToday(rollback: Rollback, version: ServiceSpec): ServiceSpec {

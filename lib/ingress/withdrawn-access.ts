@@ -39,12 +39,20 @@ export interface Replacement {
   readonly ended: Site;
   /** All that may have taken its place. */
   readonly heirs: readonly Site[];
+  /** True if no site has begun or become stricter, so that it may just as well have been removed. */
+  readonly mayBeRemoved?: boolean;
   /** Gives a user the password that has replaced this one. */
   readonly renewed: (user: IngressUser) => IngressUser;
 }
 
 /** The sites that some services have had, newest first. */
 export type SiteHistory = readonly (() => readonly Site[])[];
+
+export interface SitePast {
+  readonly histories: readonly SiteHistory[];
+  /** Returns the sites of the stack before the change that ended this one, if that is recorded. */
+  readonly sitesBeside?: (ended: Site) => readonly Site[] | undefined;
+}
 
 function listsOf(table: RouteTable, route: WebRoute): Site['lists'] {
   const { steps } = route;
@@ -112,35 +120,86 @@ function renewalsOf(ended: readonly Site[], begun: readonly Site[]): (site: Site
   return (site) => renewals.get(groupOf(site)) ?? ((user) => user);
 }
 
+function admitsAllOf(lists: Site['lists'], site: Site): boolean {
+  return !admitsAny(lists, (kind, pass) => !admits(kind, site.lists[kind], pass));
+}
+
+function nameOf(pass: Pass): string {
+  return typeof pass === 'string' ? pass : pass.name;
+}
+
+/** Reports whether they have a kind of guard in common, and somebody passes both in each such kind. */
+function shareVisitors(one: Site, other: Site): boolean {
+  const kinds = GUARDS.filter((kind) => one.lists[kind].length > 0 && other.lists[kind].length > 0);
+  const overlaps = (kind: GuardKind) => {
+    const [own = [], others = []] = [one, other].map(({ lists }) => lists[kind].flat().map(nameOf));
+    return kind === 'allow'
+      ? commonRanges(own, others).length > 0
+      : own.some((name) => others.includes(name));
+  };
+  return kinds.length > 0 && kinds.every(overlaps);
+}
+
+/** Chooses the sites that are new or stricter than in one of the `earlier` states, or else those that share visitors. */
+function heirsAmong(
+  candidates: readonly Site[],
+  ended: Site,
+  earlier: readonly (readonly Site[])[],
+): Pick<Replacement, 'heirs' | 'mayBeRemoved'> {
+  const holdsBefore = (site: Site, test: (old: Site) => boolean) =>
+    earlier.every((sites) => sites.some((old) => old.address === site.address && test(old)));
+  const changed = candidates.filter((site) => !holdsBefore(site, ({ lists }) => admitsAllOf(lists, site)));
+  if (changed.length > 0) return { heirs: changed };
+  const users = ended.lists.password.flat();
+  const heirs = candidates
+    .filter((site) => shareVisitors(ended, site))
+    .map((site) => {
+      // A password that was there before has replaced none, and may only differ in its salt.
+      const withNamesakes = (pass: Pass) =>
+        holdsBefore(site, ({ lists }) => admits('password', lists.password, pass))
+          ? [pass, ...users.filter((user) => nameOf(user) === nameOf(pass))]
+          : [pass];
+      const password = site.lists.password.map((list) => list.flatMap(withNamesakes));
+      return { ...site, lists: { ...site.lists, password } };
+    });
+  return { heirs, mayBeRemoved: true };
+}
+
 /**
- * Finds what may have taken the place of the `earlier` sites that are gone: any protected site since. Only if new ones
- * have exactly the guards of each, the old ones and the copies of the others do not count.
+ * Finds what may have taken the place of the `earlier` sites that are gone. If each has a new one of its own that
+ * admits all its visitors, the old ones and the copies of the others do not count.
  */
 export function replacementsOf(
   earlier: readonly Site[],
   today: readonly Site[],
-  histories: readonly SiteHistory[] = [],
+  { histories, sitesBeside }: SitePast = { histories: [] },
 ): readonly Replacement[] {
   const [ended, begun] = [protectedOnlyIn(earlier, today), protectedOnlyIn(today, earlier)];
-  const others = [...begun];
   const renewalAt = renewalsOf(ended, begun);
-  const all = ended.map((site) => {
-    const renewed = renewalAt(site);
-    const password = site.lists.password.map((list) =>
-      list.map((pass) => (typeof pass === 'string' ? pass : renewed(pass))),
-    );
-    const lists = { ...site.lists, password };
-    const at = others.findIndex((other) => isSameData(lists, other.lists));
-    return { ended: site, renewed, heirs: at < 0 ? [] : others.splice(at, 1) };
-  });
-  if (all.every(({ heirs }) => heirs.length > 0))
-    return all.map((one) => ({ ...one, heirs: [...one.heirs, ...others] }));
-  return all
-    .map(({ ended: site, renewed }): Replacement => {
+  const copies = new Map<Site, readonly Site[]>();
+  const others = [...begun];
+  for (const isExact of [true, false]) {
+    for (const site of ended.filter((one) => !copies.has(one))) {
+      const password = site.lists.password.map((list) =>
+        list.map((pass) => (typeof pass === 'string' ? pass : renewalAt(site)(pass))),
+      );
+      const lists = { ...site.lists, password };
+      const at = others.findIndex((one) =>
+        isExact ? isSameData(lists, one.lists) : admitsAllOf(lists, one),
+      );
+      if (at >= 0) copies.set(site, others.splice(at, 1));
+    }
+  }
+  return ended
+    .map((site): Replacement => {
+      const renewed = renewalAt(site);
+      if (copies.size === ended.length)
+        return { ended: site, renewed, heirs: [...(copies.get(site) ?? []), ...others] };
       const gone = histories.flatMap((history) => goneAfter(site, today, history));
+      const candidates = [...protectedOnlyIn(today, []), ...gone];
       return {
         ended: site,
-        heirs: [...protectedOnlyIn(today, []), ...gone],
+        ...heirsAmong(candidates, site, [earlier, sitesBeside?.(site) ?? earlier]),
         renewed:
           begun.length > 0 || gone.length === 0
             ? renewed
@@ -276,7 +335,7 @@ function isExposed(site: Site, table: RouteTable, all: readonly Replacement[]): 
   const matches = (['http', 'https'] as const).map((scheme) => ({ ...site.match, scheme }));
   return heirsOf(table, { matches, spared: [] }).some(({ service, route }) => {
     const lists = listsOf(table, route);
-    const isWeaker = admitsAny(lists, (kind, pass) => !admits(kind, site.lists[kind], pass));
+    const isWeaker = !admitsAllOf(lists, site);
     return service.name === site.service && (isWeaker || leaks({ ...site, lists }, all));
   });
 }

@@ -18,3 +18,7 @@ export function hasChanges({ parts }: Pick<Deploy, 'parts'>): boolean {
 export function isRemoval({ scope, parts }: Pick<Deploy, 'scope' | 'parts'>): boolean {
   return scope === 'service' && parts.length === 1 && parts[0]?.change === 'removed';
 }
+
+export function isSameRun(one: Pick<Deploy, 'runId'>, other: Pick<Deploy, 'runId'>): boolean {
+  return one.runId !== undefined && one.runId === other.runId;
+}

@@ -4,6 +4,7 @@ import { failedPrecondition, SkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import type {
   DeployStackRequest,
+  RemoveServiceRequest,
   RollBackServiceRequest,
   RollBackStackRequest,
   ServiceResponse,
@@ -235,10 +236,10 @@ function deployCalls(
     createService: async (
       spec: ServiceSpec,
       extras?: ServiceExtras,
-      source?: DeploySource & Pick<UpdateServiceRequest, 'stackCalls'>,
+      source?: DeploySource & Pick<UpdateServiceRequest, 'stackCalls' | 'runId'>,
     ) => {
       const rule = deploying(
-        { action: 'deploy', stackCalls: source?.stackCalls },
+        { action: 'deploy', stackCalls: source?.stackCalls, runId: source?.runId },
         extras?.author,
         source,
         (view, by) => createServiceRule(view, by, spec, extras),
@@ -247,8 +248,10 @@ function deployCalls(
     },
     /** `answers` are the results of looking up the images. For `author`, see RuleContext. */
     updateService: async (request: UpdateServiceRequest, answers?: ImageAnswers, author?: string) => {
-      const { rollback, rollbackOnFailure, stackCalls } = request;
-      const asked = rollback ? ROLLBACK : ({ action: 'deploy', rollbackOnFailure, stackCalls } as const);
+      const { rollback, rollbackOnFailure, stackCalls, runId } = request;
+      const asked = rollback
+        ? ROLLBACK
+        : ({ action: 'deploy', rollbackOnFailure, stackCalls, runId } as const);
       const rule = deploying(asked, author, request, (view, by) =>
         updateServiceRule(view, by, request, answers),
       );
@@ -258,9 +261,11 @@ function deployCalls(
         request.registryLogin,
       );
     },
-    removeService: async ({ reference }: { readonly reference: string }, author = '') => {
+    removeService: async ({ reference, runId }: RemoveServiceRequest, author = '') => {
       const { service, warnings } = await commitEverywhere(dependencies, (watched) =>
-        commit(watched, (view) => withRemoval(view, context(author), removeServiceRule(view, reference))),
+        commit(watched, (view) =>
+          withRemoval(view, context(author), removeServiceRule(view, reference), runId),
+        ),
       );
       log('info', 'Removed a service.', { serviceId: service.id, name: service.spec.name });
       // Docker's API has no place for these.

@@ -178,7 +178,7 @@ function haveGuardedUpdatesPassed(scope: DeployPass): boolean {
   const { pass, view, context, deploy } = scope;
   const [part] = deploy.parts;
   if (deploy.scope !== 'service' || part?.lastLabels === undefined) return true;
-  const { isOpen, failed } = guardedUpdatesOf(view, deploy, context.nowMs);
+  const { isOpen, failed, unsent } = guardedUpdatesOf(view, deploy, context.nowMs);
   if (view.deploysBy.ofService(part.id).at(-1)?.id !== deploy.id) end(scope, OVERTAKEN);
   else if (isOpen) {
     if (!endsLate(scope, [])) wakeAt(pass, context.nowMs + OTHER_DEPLOYS_POLL_MS);
@@ -188,6 +188,12 @@ function haveGuardedUpdatesPassed(scope: DeployPass): boolean {
       state: 'failed',
       message,
       help: 'repair or roll back that service, then repeat this update',
+    });
+  } else if (unsent.length > 0) {
+    end(scope, {
+      state: 'failed',
+      message: `its middlewares guard service ${shortList(unsent)}, which the client has not sent in time`,
+      help: 'deploy again with that service in the file or with --prune, or use skep stack deploy',
     });
   } else return true;
   return false;

@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { killDaemon, releaseDaemon } from '../../playground/playground.ts';
-import { bringUp, serviceOf, skip, type TestCluster } from '../cluster/test-cluster.ts';
+import { ask, bringUp, serviceOf, skip, type TestCluster } from '../cluster/test-cluster.ts';
 import { reasonToSkip as noRegistry, startRegistry, type TestRegistry } from '../registry/programs.ts';
 import { fill, makeImage } from '../registry/sample-image.ts';
 import type { Line, Restart } from './command-lines/line.ts';
@@ -143,6 +143,13 @@ describe("docker's command line with a cluster", {
         const earlier = await idAfter('skep service rollback --detach rebuilt_a');
         assert.notEqual(earlier, third);
         assert.equal(await idAfter('docker service update -d --force rebuilt_a'), earlier);
+        const renamed = JSON.stringify({ ...stack, services: { b: stack.services.a } });
+        await must(`echo '${renamed}' | docker stack deploy --prune -c - rebuilt`);
+        const { deploys } = await ask(cluster, (call) =>
+          call.listDeploys({ of: 'stack', reference: 'rebuilt' }),
+        );
+        const [removal, creation] = deploys.slice(-2);
+        assert.ok(removal?.runId !== undefined && removal.runId === creation?.runId);
         await must('docker stack rm rebuilt');
       });
 

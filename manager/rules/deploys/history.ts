@@ -3,7 +3,7 @@
 import type { Change, Deploy } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound, SkepError } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
-import { awaitedParts, hasChanges, hasEnded, isRemoval } from '../../../lib/services/deploys.ts';
+import { awaitedParts, hasChanges, hasEnded, isRemoval, isSameRun } from '../../../lib/services/deploys.ts';
 import type {
   DeployReport,
   ListDeploysRequest,
@@ -76,7 +76,7 @@ function defaultTarget(history: readonly Deploy[], isPast = false): number {
   const { returnsTo } = last;
   if (returnsTo === undefined) {
     // Docker's client prunes first, so the state before its next call was never meant to run.
-    const isHalfway = (deploy: Deploy) => last.scope === 'service' && isRemoval(deploy);
+    const isHalfway = (deploy: Deploy) => isRemoval(deploy) && isSameRun(deploy, last);
     const earlier = history.findLast(
       (one) => one.number < last.number && one.state === 'succeeded' && !isHalfway(one),
     );
@@ -126,7 +126,9 @@ function checkMissingServices(view: StoreView, rollback: Deploy, to: number): re
   const missing = [...expected].filter((name) => !present.has(name));
   if (missing.length === 0 && (removed.length === 0 || removed.length < present.size)) return [];
   const subject = missing.length === 0 ? 'all that it had then' : `service ${shortList(missing)}`;
-  const reason = `${subject} was removed, and no deploy has a copy`;
+  const wasEmpty =
+    missing.length === 0 && view.deploysBy.ofStack(stack).some((one) => one.number === to && isRemoval(one));
+  const reason = wasEmpty ? 'it had no services then' : `${subject} was removed, and no deploy has a copy`;
   if (removed.length === 0) return [`${reason}; deploy the earlier files to get it back`];
   throw failedPrecondition(`stack "${stack}" cannot return to deploy ${to}: ${reason}`, {
     help: `deploy the earlier files; to roll back only the rest, first remove ${shortList(removed.map(({ name }) => name))} with skep service rm`,

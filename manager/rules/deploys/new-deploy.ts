@@ -43,12 +43,14 @@ import { withInheritedSites } from './successors.ts';
 
 /** A deploy comes on top of the limit of a log entry, and both have to fit into a request to etcd. */
 const MAX_RECORD_BYTES = 192 * 1_024;
+const MAX_RUN_ID_LENGTH = 64;
 
 export interface DeployRequest
   extends Pick<Deploy, 'stack' | 'scope' | 'action' | 'parts' | 'returnsTo' | 'stackCalls'> {
   /** Returns a service as the transaction stores it. */
   readonly serviceAfter: (id: string) => Service | undefined;
   readonly rollbackOnFailure?: RollbackOnFailure | undefined;
+  readonly runId?: string | undefined;
 }
 
 /** Returns the deploys that are numbered together with this one, oldest first. */
@@ -212,7 +214,7 @@ function wayBackOf(
 
 /** `view` is the state before the change. */
 export function newDeploy(view: StoreView, context: RuleContext, request: DeployRequest): Deploy {
-  const { serviceAfter, rollbackOnFailure, parts, ...fields } = request;
+  const { serviceAfter, rollbackOnFailure, parts, runId, ...fields } = request;
   const { author = '', commit } = context;
   const timeoutMs = rollbackOnFailure?.timeoutMs ?? 0;
   if (!Number.isFinite(timeoutMs) || timeoutMs < 0)
@@ -222,6 +224,7 @@ export function newDeploy(view: StoreView, context: RuleContext, request: Deploy
     kind: 'deploy',
     ...newObject(context),
     ...fields,
+    ...(runId && { runId: runId.slice(0, MAX_RUN_ID_LENGTH) }),
     number: (historyAround(view, request).at(-1)?.number ?? 0) + 1,
     author,
     ...(commit !== undefined && { commit }),
@@ -254,7 +257,9 @@ export function withDeploy(
   {
     stackCalls,
     ...asked
-  }: Pick<DeployRequest, 'action' | 'rollbackOnFailure'> & { readonly stackCalls?: StackCalls | undefined },
+  }: Pick<DeployRequest, 'action' | 'rollbackOnFailure' | 'runId'> & {
+    readonly stackCalls?: StackCalls | undefined;
+  },
 ): Outcome<ServiceResponse> {
   if (!managersHave(view, 'deploys')) return outcome;
   const { changes, result } = outcome;
@@ -336,6 +341,7 @@ export function withRemoval(
   view: StoreView,
   context: RuleContext,
   outcome: Outcome<ServiceResponse>,
+  runId?: string,
 ): Outcome<ServiceResponse> {
   const { service } = outcome.result;
   const stack = stackOf(service);
@@ -346,6 +352,7 @@ export function withRemoval(
     action: 'deploy',
     parts: [{ kind: 'service', id: service.id, name: service.spec.name, change: 'removed' }],
     serviceAfter: () => undefined,
+    runId,
   });
   const ended: Deploy = { ...deploy, state: 'succeeded', endedAtMs: context.nowMs };
   return { ...outcome, changes: withStoredDeploy(outcome.changes, ended) };

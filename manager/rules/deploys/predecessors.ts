@@ -11,6 +11,7 @@ import { lostAddresses } from '../../../lib/ingress/mixed-routes.ts';
 import {
   type Replacement,
   replacementsOf,
+  type Site,
   sitesIn,
   takeoversOf,
   withoutLeakingSites,
@@ -51,6 +52,11 @@ function withOwnLogin(replacement: Replacement): Replacement {
   const { ended, heirs } = replacement;
   if (ended.lists.login.length === 0) return replacement;
   return { ...replacement, heirs: heirs.map((heir) => ({ ...heir, lists: { ...heir.lists, login: [] } })) };
+}
+
+/** A file that only leaves a site out has withdrawn nothing while that site still runs. */
+function successionsOf(today: readonly Site[], asked: readonly Site[]): readonly Replacement[] {
+  return replacementsOf(today, asked).filter(({ mayBeRemoved }) => !mayBeRemoved);
 }
 
 /** Names the sites that {@link narrowedPredecessors} has closed. */
@@ -97,7 +103,7 @@ export function narrowedPredecessors(
   const established = services.filter(
     ({ id }) => !isLeftOver(view, id) || predecessors.some((one) => one.id === id),
   );
-  const renamed = replacementsOf(
+  const renamed = successionsOf(
     sitesIn(
       today,
       established.map(({ name }) => name),
@@ -137,7 +143,7 @@ export function narrowedEarlierCalls(
       one.id !== service.id && sentIds.includes(one.id) && isTakenBack(one) && separatelyAsked(view, one);
     if (!sent || lostAddresses(one.spec, sent).length === 0) return [];
     const asked = routesOf(view, [put(service), put({ ...one, spec: sent })]);
-    const all = replacementsOf(sitesIn(routesOf(view), names), sitesIn(asked, names));
+    const all = successionsOf(sitesIn(routesOf(view), names), sitesIn(asked, names));
     const spec = withoutLeakingSites(withRemainingAccess(one.spec, all), all.map(withOwnLogin), (version) =>
       closedRoutesOf(view, [put({ ...one, spec: version })]),
     );

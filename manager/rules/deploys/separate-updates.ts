@@ -2,7 +2,7 @@
 // services waits for those that arrive around it.
 
 import type { Deploy, Service } from '../../../lib/domain/objects.ts';
-import { hasEnded } from '../../../lib/services/deploys.ts';
+import { hasEnded, isSameRun } from '../../../lib/services/deploys.ts';
 import { mayServePrevious } from '../../../lib/services/release.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { MINUTE_MS } from '../../../lib/text/units.ts';
@@ -18,6 +18,8 @@ interface GuardedUpdates {
   readonly isOpen: boolean;
   /** The names of the services that still have their old code. */
   readonly failed: readonly string[];
+  /** The names of those whose updates have not arrived in time. */
+  readonly unsent: readonly string[];
 }
 
 function isPending({ deploysBy }: StoreView, { stackCalls, number }: Deploy, id: string): boolean {
@@ -47,11 +49,11 @@ export function guardedUpdatesOf(view: StoreView, deploy: Deploy, nowMs: number)
     (first, atMs) => (first - atMs <= MAX_PAUSE_MS ? Math.min(first, atMs) : first),
     startedAtMs,
   );
-  const stateOf = (service: Service): 'serves' | 'open' | 'failed' => {
-    // A service that the file no longer has is never sent.
-    if (isPending(view, deploy, service.id) && nowMs < startedAtMs + MAX_SENDING_MS) return 'open';
+  const firstOfRun = view.deploysBy.ofStack(deploy.stack).find((one) => isSameRun(one, deploy)) ?? deploy;
+  const stateOf = (service: Service): 'serves' | 'open' | 'failed' | 'unsent' => {
+    if (isPending(view, deploy, service.id)) return nowMs < startedAtMs + MAX_SENDING_MS ? 'open' : 'unsent';
     const sinceMs = deploy.stackCalls?.sentIds.includes(service.id)
-      ? startedAtMs - MAX_SENDING_MS
+      ? Math.min(startedAtMs - MAX_SENDING_MS, startedAtMsOf(firstOfRun))
       : firstAtMs;
     const last = view.deploysBy.ofService(service.id).at(-1);
     const part = last?.parts.find(({ id }) => id === service.id);
@@ -65,6 +67,7 @@ export function guardedUpdatesOf(view: StoreView, deploy: Deploy, nowMs: number)
   const users = usersOfHeldGuards(view, deploy);
   return {
     isOpen: nowMs < Math.max(...times) + MAX_PAUSE_MS || users.some((one) => stateOf(one) === 'open'),
+    unsent: users.filter((one) => stateOf(one) === 'unsent').map(({ spec }) => spec.name),
     failed: users.filter((one) => stateOf(one) === 'failed').map(({ spec }) => spec.name),
   };
 }

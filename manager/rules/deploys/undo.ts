@@ -11,9 +11,16 @@ import type {
 } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
 import { claimOf } from '../../../lib/ingress/domain.ts';
-import { leavingRoutes, movingRoutes, withoutDomain } from '../../../lib/ingress/domain-moves.ts';
+import {
+  leavingRoutes,
+  mapRoutes,
+  movingRoutes,
+  withoutDomain,
+  withoutMove,
+} from '../../../lib/ingress/domain-moves.ts';
 import { isWebService } from '../../../lib/ingress/ingress.ts';
 import { withNewestLists } from '../../../lib/ingress/kept-access.ts';
+import { groupBy } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { awaitedParts } from '../../../lib/services/deploys.ts';
 import { fileIdOf, filesOfSpec, versionOf, withSecretsOf } from '../../../lib/services/file-versions.ts';
@@ -42,6 +49,7 @@ import { abortRelease, canAbort, contentWarnings } from '../versions/release-rul
 import { rollBackTo } from '../versions/rollback-rules.ts';
 import { replaceSpec } from '../versions/service-revisions.ts';
 import { withMoves } from '../web/domain-moves.ts';
+import { recordedServices } from '../web/past-sites.ts';
 import {
   keptAccessWarnings,
   requireKeptTogether,
@@ -354,6 +362,16 @@ function returnServices(undoing: Undoing): void {
     decideAbout(spec.name, () => returnService(undoing, spec));
 }
 
+/** A pruned service may have lost access with the deploy, so only the record tells what does not return. */
+function warnOfNarrowed({ undone, draft, warnings }: Undoing): void {
+  for (const [name, [first]] of groupBy(undone.flatMap(recordedServices), (one) => one.name)) {
+    const [service] = draft.view.servicesBy.named(name);
+    if (first?.change !== 'removed' || first.before === undefined || service === undefined) continue;
+    const said = keptAccessWarnings(first.before, mapRoutes(service.spec, withoutMove));
+    warnings.push(...said.filter((warning) => !warnings.includes(warning)));
+  }
+}
+
 /** The networks that the deploys created go once they are unused, and those that return no longer do. */
 function returnNetworks({ draft, undone, last, parts }: Undoing): void {
   const { stacks, networks } = draft.view;
@@ -440,6 +458,7 @@ export function undoRule(
   const { parts } = undoing;
   restoreRemoved(undoing);
   returnServices(undoing);
+  if (!undo.keepsVersions) warnOfNarrowed(undoing);
   requireFreeAfterPrune(members, draft.view);
   returnNetworks(undoing);
   for (const service of undo.keepsVersions ? [] : earlier.services.values()) {

@@ -1,8 +1,9 @@
 // What the stored deploys tell about the sites that a stack has had.
 
 import type { Change, Deploy, RecordedService, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
-import { isWebService } from '../../../lib/ingress/ingress.ts';
-import { type Site, type SiteHistory, sitesIn } from '../../../lib/ingress/withdrawn-access.ts';
+import { claimedAddresses, isWebService } from '../../../lib/ingress/ingress.ts';
+import { type Site, type SitePast, sitesIn } from '../../../lib/ingress/withdrawn-access.ts';
+import { isSameRun } from '../../../lib/services/deploys.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { unpackRecord } from '../../../proto/packed-spec.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -31,7 +32,32 @@ export function asIfStored({ servicesBy }: StoreView, spec: ServiceSpec): Change
   };
 }
 
-export function siteHistoriesOf(view: StoreView, stack: string): readonly SiteHistory[] {
+/** Returns the index, among the newest first, of the deploy with which the change began that ended a site, or -1. */
+function endingOf(deploys: readonly Deploy[], { address }: Site): number {
+  const hasSite = (spec?: ServiceSpec) => spec !== undefined && claimedAddresses(spec).includes(address);
+  const ends = ({ change, before, after }: RecordedService) =>
+    hasSite(before) && (change === 'removed' || !hasSite(after));
+  const ending = deploys.find((one) => one.action === 'deploy' && recordedServices(one).some(ends));
+  if (ending === undefined) return -1;
+  let at = deploys.findLastIndex((one) => one === ending || isSameRun(one, ending));
+  // An earlier attempt may have brought the heir.
+  while (deploys[at + 1]?.state === 'failed' || deploys[at + 1]?.state === 'replaced') at++;
+  return at;
+}
+
+function specsWithout(
+  view: StoreView,
+  stack: string,
+  newestFirst: readonly Deploy[],
+): readonly ServiceSpec[] {
+  const specs = new Map([
+    ...webServicesOf(view, stack).map(({ spec }) => [spec.name, spec] as const),
+    ...newestFirst.flatMap(recordedServices).map(({ name, before }) => [name, before] as const),
+  ]);
+  return [...specs.values()].filter((spec) => spec !== undefined);
+}
+
+export function sitePastOf(view: StoreView, stack: string): SitePast {
   const stateOf = (specsOf: () => readonly ServiceSpec[]) => {
     let sites: readonly Site[] | undefined;
     return () => {
@@ -71,5 +97,6 @@ export function siteHistoriesOf(view: StoreView, stack: string): readonly SiteHi
       (one) => (stackOf(one) === stack && separatelyAsked(view, one)) || [],
     ),
   );
-  return [recorded, [asked]];
+  const before = deploys.map((_, at) => stateOf(() => specsWithout(view, stack, deploys.slice(0, at + 1))));
+  return { histories: [recorded, [asked]], sitesBeside: (ended) => before[endingOf(deploys, ended)]?.() };
 }

@@ -29,7 +29,7 @@ import { createOverlay } from '../../store/core/overlay.ts';
 import type { StoreView } from '../../store/store.ts';
 import { historyOf } from '../versions/service-revisions.ts';
 import { closedPathsAfter, closedRoutesOf } from './closed-path-rules.ts';
-import { asIfStored, siteHistoriesOf, webServicesOf } from './past-sites.ts';
+import { asIfStored, sitePastOf, webServicesOf } from './past-sites.ts';
 import { closedWarnings } from './route-warnings.ts';
 import { closedPathsOf, routesOf } from './web-routes.ts';
 
@@ -47,7 +47,7 @@ function rollbackOf(view: StoreView, service: Service): Rollback {
     ...(stack !== undefined && {
       stack: {
         names: webServicesOf(view, stack).map(({ spec }) => spec.name),
-        histories: siteHistoriesOf(view, stack),
+        past: sitePastOf(view, stack),
       },
     }),
     serviceId: service.id,
@@ -193,7 +193,7 @@ export function withAccessOfSuccessors(
   );
   const earlier = sitesIn(routesOf(view, changes), names);
   const today = sitesIn(routesOf(view), names);
-  const all = replacementsOf(earlier, today, siteHistoriesOf(view, stack));
+  const all = replacementsOf(earlier, today, sitePastOf(view, stack));
   return specs.map((spec) => {
     const current = storedAs(spec);
     // The rollback of a service knows its own sites.

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { rollBackStackRule } from '../../../../manager/rules/deploys/history.ts';
 import { withRemoval } from '../../../../manager/rules/deploys/new-deploy.ts';
 import { removeServiceRule } from '../../../../manager/rules/services/service-rules.ts';
-import { openApplication } from './application.ts';
+import { OR_BACK, openApplication } from './application.ts';
 import { deployInCalls, rollBackService } from './separate-calls.ts';
 import { ANN, at, BOB, EVE, labelled, own, sitesIn } from './sites.ts';
 
@@ -10,7 +11,7 @@ const serving = (...domains: readonly string[]) => ({
   image: 'web:1',
   ...(domains.length > 0 && own(...domains)),
 });
-const crashing = (domain: string) => ({ ...serving(domain), image: 'web:crash' });
+const crashing = (...domains: readonly string[]) => ({ ...serving(...domains), image: 'web:crash' });
 
 it('a failed deploy that replaces service, host and users closes only the old site', async () => {
   const app = openApplication();
@@ -23,7 +24,8 @@ it('a failed deploy that replaces service, host and users closes only the old si
   );
   assert.deepEqual(sitesIn(app.view), ['b.test eve', 'w.test bob']);
   assert.match(warnings.join(), /no longer serves a.test.*deploy the earlier file/);
-  app.rollBack();
+  const rollback = app.ask((view, by) => rollBackStackRule(view, by, { name: 'app' }));
+  assert.match(rollback.warnings.join(), /does not get a.test back/);
   assert.deepEqual(sitesIn(app.view), ['w.test bob']);
   await app.deploy(earlier);
   assert.deepEqual(sitesIn(app.view), ['a.test bob', 'w.test bob']);
@@ -79,12 +81,13 @@ it('the history of a stack goes some minutes after its last service', async () =
 });
 
 for (const isGuardFirst of [true, false]) {
-  for (const [image, block] of [
-    ['web:1', '10.0.0.0/8'],
-    ['web:2', '10.0.0.0/8'],
-    ['web:crash', '10.1.0.0/16'],
+  for (const [image, block, pauseMs] of [
+    ['web:1', '10.0.0.0/8', 0],
+    ['web:2', '10.0.0.0/8', 0],
+    ['web:crash', '10.1.0.0/16', 0],
+    ['web:crash', '10.1.0.0/16', 600_000],
   ] as const) {
-    it(`a wider list that comes long ${isGuardFirst ? 'before' : 'after'} ${image} ends as ${block}`, async () => {
+    it(`a wider list that comes ${pauseMs > 0 ? 'very ' : ''}long ${isGuardFirst ? 'before' : 'after'} ${image} ends as ${block}`, async () => {
       const app = openApplication();
       for (const [version, list] of [
         ['web:1', '10.1.0.0/16'],
@@ -99,9 +102,76 @@ for (const isGuardFirst of [true, false]) {
           image: version,
           deploy: { ...labelled('a.test', 'office').deploy, update_config: { failure_action: 'rollback' } },
         };
-        await deployInCalls(app, { services: isGuardFirst ? { a: guard, b: web } : { a: web, b: guard } });
+        await deployInCalls(
+          app,
+          { services: isGuardFirst ? { a: guard, b: web } : { a: web, b: guard } },
+          pauseMs,
+        );
       }
       assert.deepEqual(sitesIn(app.view), [`a.test ${block}`]);
     });
   }
 }
+
+const [WIKI, OPEN] = [at('w.test', BOB), at('a.test')];
+for (const [what, earlier, newer, wiki] of [
+  ['renames a host and adds a user', [at('a.test', ANN)], [at('b.test', ANN, EVE)], WIKI],
+  ['does so with a user of another site', [at('a.test', ANN, BOB)], [at('b.test', ANN, BOB, EVE)], WIKI],
+  ['renames two hosts and adds a user', [at('a.test', ANN)], [at('b.test', ANN, EVE)], at('x.test', BOB)],
+  ['renames a path', [OPEN, at('a.test/admin', ANN)], [OPEN, at('a.test/manage', ANN, EVE)], WIKI],
+  ['drops a path', [OPEN, at('a.test/admin', ANN)], [OPEN], WIKI],
+  ['drops a path and widens another site', [OPEN, at('a.test/admin', ANN)], [OPEN], at('w.test', BOB, EVE)],
+] as const) {
+  it(`all sites return after a failed deploy that ${what}`, async () => {
+    const app = openApplication();
+    await app.deploy({ services: { wiki: serving(WIKI), web: serving(...earlier) } });
+    const sites = sitesIn(app.view);
+    await app.deploy({ services: { wiki: serving(wiki), web: crashing(...newer) } }, OR_BACK);
+    assert.deepEqual(sitesIn(app.view), sites);
+  });
+}
+
+for (const [what, ofWeb, ofWiki, fails] of [
+  ['other users', [ANN], BOB, false],
+  ['other users', [ANN], BOB, true],
+  ['the same user with another salt', ['ann:1'], 'ann:1', false],
+  ['fewer users', [ANN, BOB], BOB, true],
+] as const) {
+  it(`a site beside one with ${what} returns after a prune that ${fails ? 'fails' : 'succeeds'}`, async () => {
+    const app = openApplication();
+    const wiki = serving(at('w.test', ofWiki));
+    await app.deploy({ services: { wiki, job: serving(), web: serving(at('a.test', ...ofWeb)) } });
+    const sites = sitesIn(app.view);
+    await app.deploy(
+      { services: { wiki, job: fails ? crashing() : serving() } },
+      { prune: true, ...OR_BACK },
+    );
+    if (!fails) app.rollBack();
+    assert.deepEqual(sitesIn(app.view), sites);
+  });
+}
+
+it('the rollback of one service knows that the site of another one is new', async () => {
+  const app = openApplication();
+  await app.deploy({ services: { web: serving(at('a.test', ANN)) } });
+  await deployInCalls(app, { services: { next: serving(at('b.test', EVE)), web: serving() } });
+  rollBackService(app, 'web');
+  assert.deepEqual(sitesIn(app.view), ['b.test eve']);
+});
+
+it('the rollback of an update leaves an earlier removal alone', async () => {
+  const app = openApplication();
+  await deployInCalls(app, { services: { web: serving(), old: { image: 'old:1' } } });
+  app.ask((view, by) => withRemoval(view, by, removeServiceRule(view, 'app_old')));
+  await deployInCalls(app, { services: { web: { image: 'web:2' } } });
+  app.rollBack();
+  assert.deepEqual(app.running(), ['web:1']);
+});
+
+it('a rollback does not bring back a removed stack of the same name', async () => {
+  const app = openApplication();
+  await deployInCalls(app, { services: { old: { image: 'old:1' } } });
+  app.ask((view, by) => withRemoval(view, by, removeServiceRule(view, 'app_old'), 'stack-rm'));
+  await deployInCalls(app, { services: { web: serving() } });
+  assert.throws(() => app.rollBack(), /had no services then/);
+});

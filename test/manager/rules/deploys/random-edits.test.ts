@@ -11,8 +11,19 @@ import { OR_BACK, openApplication } from './application.ts';
 import { deployInCalls, rollBackService } from './separate-calls.ts';
 import { ANN, at, BOB, EVE, NEW_ANN, own } from './sites.ts';
 
+/** Lower seeds never add a user, so that they keep their stories. */
+const FIRST_WIDENING_SEED = 1_000;
 /** The later ones have found faults. */
-const SEEDS = [...Array.from({ length: 30 }, (_, index) => index + 1), 95, 97, 255, 317, 334, 545, 600];
+const SEEDS = [
+  ...Array.from({ length: 15 }, (_, index) => [index + 1, index + FIRST_WIDENING_SEED]).flat(),
+  95,
+  97,
+  255,
+  317,
+  334,
+  545,
+  600,
+];
 const CLIENTS = ['10.1.0.0/16', '10.2.0.0/16', '10.3.0.0/16'];
 
 type Choose = <Item>(items: readonly Item[]) => Item;
@@ -26,7 +37,7 @@ interface Site {
   readonly origins: readonly string[];
 }
 
-function edited(choose: Choose, sites: readonly Site[], step: number): readonly Site[] {
+function edited(choose: Choose, sites: readonly Site[], step: number, widens: boolean): readonly Site[] {
   const [site, other] = [choose(sites), choose(sites)];
   const rest = sites.filter((one) => one !== site);
   const access = choose([
@@ -35,6 +46,7 @@ function edited(choose: Choose, sites: readonly Site[], step: number): readonly 
     { users: [choose([EVE, NEW_ANN])] },
     { clients: site.clients.slice(0, 1) },
     { clients: CLIENTS.slice(2) },
+    ...(widens ? [{ users: [...new Set([...site.users, EVE])] }, { clients: [] }] : []),
   ]);
   const address = choose([`new${step}.test`, site.address.replace(/\/.*|$/, `/p${step}`)]);
   const service = choose([site.service, other.service, `next${step}`]);
@@ -77,6 +89,31 @@ function visitorsAt(view: StoreView, address: string) {
     );
 }
 
+function admitsAllOf(old: Site, { users, clients }: Site): boolean {
+  const hasClients = old.clients.length > 0 && old.clients.every((client) => clients.includes(client));
+  return old.users.every((user) => users.includes(user)) && (clients.length === 0 || hasClients);
+}
+
+/** Tells what the manual promises for a site of the first file, within the limits that it states. */
+function promisesFor(site: Site, first: readonly Site[], second: readonly Site[]) {
+  const heirs = second.filter(({ origins }) => origins.includes(site.address));
+  const changed = second.filter(
+    (one) => !first.some((old) => old.address === one.address && admitsAllOf(old, one)),
+  );
+  const sharing = second.filter(({ users }) => users.some((user) => site.users.includes(user)));
+  const suspects = changed.length > 0 ? changed : sharing;
+  // The rollback of a service ends a site that it has taken over.
+  const stays = heirs.some(({ address, service }) => address === site.address && service === site.service);
+  const isPruned = second.every(({ service }) => service !== site.service);
+  const isMerged = heirs.every(({ origins }) => origins[0] !== site.address);
+  return {
+    heirs,
+    isGuarded:
+      !isMerged || (heirs.some((one) => suspects.includes(one)) && (changed.length > 0 || !isPruned)),
+    returns: [...heirs, ...(stays ? [] : suspects)].every((one) => admitsAllOf(site, one)),
+  };
+}
+
 async function isAccepted(request: () => unknown): Promise<boolean> {
   try {
     await request();
@@ -100,7 +137,7 @@ async function tryEdits(seed: number): Promise<boolean> {
   });
   const [first, untouched] = [[siteAt('a.test'), siteAt('b.test/x')], siteAt('u.test', 'untouched')];
   const second = choose([[1], [1, 2]]).reduce<readonly Site[]>(
-    (sites, step) => edited(choose, sites, step),
+    (sites, step) => edited(choose, sites, step, seed >= FIRST_WIDENING_SEED),
     first,
   );
   const [way, action] = [choose(['own', 'automatic', 'calls']), choose(['pause', 'rollback'])];
@@ -108,11 +145,17 @@ async function tryEdits(seed: number): Promise<boolean> {
   await app.deploy(fileOf([...first, untouched], () => 'web:1', action));
   const regulars = visitorsAt(app.view, untouched.address);
   const file = fileOf([...second, untouched], () => choose(['web:2', 'web:crash']), action);
+  const promises = first.map((site) => ({
+    address: site.address,
+    visitors: visitorsAt(app.view, site.address),
+    ...promisesFor(site, [...first, untouched], [...second, untouched]),
+  }));
+  const storyOf = (when: string) =>
+    `seed ${seed}, ${way}, ${action}, after ${when}: ${JSON.stringify([first, untouched, file])}`;
   const check = (when: string) => {
-    const story = `seed ${seed}, ${way}, ${action}, after ${when}: ${JSON.stringify([first, file])}`;
+    const story = storyOf(when);
     assert.deepEqual(visitorsAt(app.view, untouched.address), regulars, story);
-    for (const { address } of first) {
-      const heirs = second.filter(({ origins }) => origins.includes(address));
+    for (const { address, heirs } of promises.filter(({ isGuarded }) => isGuarded)) {
       const intruder = visitorsAt(app.view, address).find(
         ({ user, client }) =>
           !heirs.some(
@@ -135,10 +178,12 @@ async function tryEdits(seed: number): Promise<boolean> {
   }
   await isAccepted(() => app.rollBack(1));
   check('the rollback of the stack');
+  for (const { address, visitors } of promises.filter(({ returns }) => returns))
+    assert.deepEqual(visitorsAt(app.view, address), visitors, `${address} is not back; ${storyOf('all')}`);
   return true;
 }
 
-it('no failure or rollback admits whom random edits have shut out, or closes an untouched site', async () => {
+it('no failure or rollback admits whom random edits have shut out, or keeps out anybody else', async () => {
   let accepted = 0;
   for (const seed of SEEDS) if (await tryEdits(seed)) accepted++;
   assert.ok(accepted > SEEDS.length / 2);

@@ -14,7 +14,7 @@ const CASES: Record<string, readonly [object, object, readonly string[]]> = {
   'a removed host instead': [
     own(at('a.test', ANN), at('c.test', BOB)),
     own(at('a.test', ANN)),
-    ['a.test ann'],
+    ['a.test ann', 'c.test bob'],
   ],
   'a dropped path': [
     own(at('a.test'), at('a.test/x', 'ann:1'), at('a.test/y', 'ann:1')),

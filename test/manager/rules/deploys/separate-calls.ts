@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { withDeploy, withRemoval } from '../../../../manager/rules/deploys/new-deploy.ts';
 import {
   createServiceRule,
@@ -9,16 +10,21 @@ import { type openApplication, requestOf } from './application.ts';
 type Application = ReturnType<typeof openApplication>;
 
 /** Deploys like `docker stack deploy --prune`: removals first, then a call for each service, with long pauses. */
-export async function deployInCalls(app: Application, file: object): Promise<void> {
+export async function deployInCalls(app: Application, file: object, pauseMs = 0): Promise<void> {
   const specs = (await requestOf(file)).services.map(({ spec }) => ({
     ...spec,
     task: { ...spec.task, networks: [] },
   }));
+  const runId = randomUUID();
   for (const { id, spec } of [...app.view.services.values()])
     if (specs.every(({ name }) => name !== spec.name))
-      app.ask((view, by) => withRemoval(view, by, removeServiceRule(view, id)));
+      app.ask((view, by) => withRemoval(view, by, removeServiceRule(view, id), runId));
   const sentIds: string[] = [];
-  for (const spec of specs)
+  for (const spec of specs) {
+    if (pauseMs > 0) {
+      app.moveClock(pauseMs);
+      app.wait();
+    }
     app.ask((view, by) => {
       const outcome =
         view.servicesBy.named(spec.name).length === 0
@@ -30,8 +36,9 @@ export async function deployInCalls(app: Application, file: object): Promise<voi
       );
       const stackCalls = { sentIds: [...sentIds], pendingIds };
       sentIds.push(id);
-      return withDeploy(view, by, outcome, { action: 'deploy', stackCalls });
+      return withDeploy(view, by, outcome, { action: 'deploy', stackCalls, runId });
     });
+  }
 }
 
 export function rollBackService(app: Application, name: string): void {
