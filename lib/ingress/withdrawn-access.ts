@@ -140,34 +140,41 @@ function shareVisitors(one: Site, other: Site): boolean {
   return kinds.length > 0 && kinds.every(overlaps);
 }
 
-/** Chooses the sites that are new or stricter than in one of the `earlier` states, or else those that share visitors. */
+type States = readonly (readonly Site[])[];
+
+function heldIn(earlier: States, site: Site, test: (old: Site) => boolean): boolean {
+  return earlier.every((sites) => sites.some((old) => old.address === site.address && test(old)));
+}
+
+function newOrStricter(sites: readonly Site[], earlier: States): readonly Site[] {
+  return sites.filter((site) => !heldIn(earlier, site, ({ lists }) => admitsAllOf(lists, site)));
+}
+
+/** Chooses the sites that are new or stricter than in one of the `earlier` states, and those that share visitors. */
 function heirsAmong(
   candidates: readonly Site[],
   ended: Site,
-  earlier: readonly (readonly Site[])[],
+  earlier: States,
 ): Pick<Replacement, 'heirs' | 'mayBeRemoved'> {
-  const holdsBefore = (site: Site, test: (old: Site) => boolean) =>
-    earlier.every((sites) => sites.some((old) => old.address === site.address && test(old)));
-  const changed = candidates.filter((site) => !holdsBefore(site, ({ lists }) => admitsAllOf(lists, site)));
-  if (changed.length > 0) return { heirs: changed };
+  const changed = newOrStricter(candidates, earlier);
   const users = ended.lists.password.flat();
   const heirs = candidates
-    .filter((site) => shareVisitors(ended, site))
+    .filter((site) => !changed.includes(site) && shareVisitors(ended, site))
     .map((site) => {
       // A password that was there before has replaced none, and may only differ in its salt.
       const withNamesakes = (pass: Pass) =>
-        holdsBefore(site, ({ lists }) => admits('password', lists.password, pass))
+        heldIn(earlier, site, ({ lists }) => admits('password', lists.password, pass))
           ? [pass, ...users.filter((user) => nameOf(user) === nameOf(pass))]
           : [pass];
       const password = site.lists.password.map((list) => list.flatMap(withNamesakes));
       return { ...site, lists: { ...site.lists, password } };
     });
-  return { heirs, mayBeRemoved: true };
+  return changed.length > 0 ? { heirs: [...changed, ...heirs] } : { heirs, mayBeRemoved: true };
 }
 
 /**
  * Finds what may have taken the place of the `earlier` sites that are gone. If each has a new one of its own that
- * admits all its visitors, the old ones and the copies of the others do not count.
+ * admits all its visitors, the unchanged ones do not count, nor do exact copies of the others.
  */
 export function replacementsOf(
   earlier: readonly Site[],
@@ -178,6 +185,7 @@ export function replacementsOf(
   const renewalAt = renewalsOf(ended, begun);
   const copies = new Map<Site, readonly Site[]>();
   const others = [...begun];
+  let isPlainRename = false;
   for (const isExact of [true, false]) {
     for (const site of ended.filter((one) => !copies.has(one))) {
       const password = site.lists.password.map((list) =>
@@ -189,12 +197,22 @@ export function replacementsOf(
       );
       if (at >= 0) copies.set(site, others.splice(at, 1));
     }
+    if (isExact) isPlainRename = copies.size === ended.length;
   }
+  const rivals = isPlainRename ? [] : newOrStricter(protectedOnlyIn(today, []), [earlier]);
   return ended
     .map((site): Replacement => {
       const renewed = renewalAt(site);
       if (copies.size === ended.length)
-        return { ended: site, renewed, heirs: [...(copies.get(site) ?? []), ...others] };
+        return {
+          ended: site,
+          renewed,
+          heirs: [
+            ...(copies.get(site) ?? []),
+            ...others,
+            ...rivals.filter((one) => shareVisitors(site, one)),
+          ],
+        };
       const gone = histories.flatMap((history) => goneAfter(site, today, history));
       const candidates = [...protectedOnlyIn(today, []), ...gone];
       return {

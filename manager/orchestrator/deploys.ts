@@ -193,7 +193,7 @@ function haveGuardedUpdatesPassed(scope: DeployPass): boolean {
     end(scope, {
       state: 'failed',
       message: `its middlewares guard service ${shortList(unsent)}, which the client has not sent in time`,
-      help: 'deploy again with that service in the file or with --prune, or use skep stack deploy',
+      help: 'deploy again with that service in the file, or use skep stack deploy',
     });
   } else return true;
   return false;

@@ -175,3 +175,19 @@ it('a rollback does not bring back a removed stack of the same name', async () =
   await deployInCalls(app, { services: { web: serving() } });
   assert.throws(() => app.rollBack(), /had no services then/);
 });
+
+it('a wider new site does not hide the heir that has lost a user', async () => {
+  const app = openApplication();
+  await app.deploy({ services: { web: serving(at('a.test', ANN, BOB), at('b.test', ANN)) } });
+  await app.deploy({ services: { web: serving(at('c.test', ANN), at('d.test', ANN, BOB, EVE)) } });
+  app.rollBack();
+  assert.deepEqual(sitesIn(app.view), ['a.test ann', 'b.test ann']);
+});
+
+it('an unrelated new site does not hide a merge', async () => {
+  const app = openApplication();
+  await app.deploy({ services: { web: serving(at('a.test', ANN, BOB), at('c.test', ANN)) } });
+  await app.deploy({ services: { web: serving(at('c.test', ANN), at('d.test', BOB, EVE)) } });
+  app.rollBack();
+  assert.doesNotMatch(sitesIn(app.view).join(), /a.test[^,]*bob/);
+});

@@ -101,7 +101,7 @@ function promisesFor(site: Site, first: readonly Site[], second: readonly Site[]
     (one) => !first.some((old) => old.address === one.address && admitsAllOf(old, one)),
   );
   const sharing = second.filter(({ users }) => users.some((user) => site.users.includes(user)));
-  const suspects = changed.length > 0 ? changed : sharing;
+  const suspects = [...changed, ...sharing];
   // The rollback of a service ends a site that it has taken over.
   const stays = heirs.some(({ address, service }) => address === site.address && service === site.service);
   const isPruned = second.every(({ service }) => service !== site.service);
