@@ -25,10 +25,11 @@ export function backUpSwarm(
 /** Makes a backup that has to succeed. A volume stays lost if its service has no replicas that would wait for it. */
 function backUpWhatIsLeft(world: World): Promise<boolean> {
   const view = world.view ?? assert.fail();
-  const lost = mountedIn(view).filter((name) => {
-    const volume = view.volumes.get(name);
-    return volume !== undefined && whyLost(view, volume) !== undefined;
-  });
+  const lost = mountedIn(view).filter((name) =>
+    [...view.volumes.values()].some(
+      (volume) => volume.spec.name === name && whyLost(view, volume) !== undefined,
+    ),
+  );
   return backUpSwarm(world, Object.fromEntries(lost.map((name) => [name, 'exclude'])), true);
 }
 
