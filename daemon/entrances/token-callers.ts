@@ -46,9 +46,13 @@ export function createTokenCallers({
   return (secret) => {
     const manager = currentManager();
     if (manager === undefined && managerFailure() !== '') {
-      throw new SkepError('UNAVAILABLE', `the manager of this node is not running: ${managerFailure()}`, {
-        help: 'call another manager, or unset SKEP_TOKEN',
-      });
+      throw new SkepError(
+        'UNAVAILABLE',
+        'the manager of this node has stopped; skep info on the node shows why',
+        {
+          help: 'call another manager, or unset SKEP_TOKEN',
+        },
+      );
     }
     if (manager === undefined) {
       throw new SkepError(

@@ -1,3 +1,4 @@
+import { hasDiskFault } from '../../lib/cluster/nodes.ts';
 import { DEFAULT_UPDATE_POLICY } from '../../lib/defaults.ts';
 import {
   hasReached,
@@ -214,9 +215,14 @@ const RESCHEDULE_MS = 1_000;
 
 /** Reports whether a node that may have room for the task is only away for a moment, or has just returned. */
 function mayFindNodeSoon(scope: ServicePass, task: Task): boolean {
-  return [...scope.view.nodes.values()].some(({ spec, status, updatedAtMs }) => {
+  return [...scope.view.nodes.values()].some((node) => {
+    const { spec, status, updatedAtMs } = node;
     if (spec.availability !== 'active') return false;
-    if (status.state === 'disconnected' || status.state === 'unknown')
+    if (
+      status.state === 'disconnected' ||
+      status.state === 'unknown' ||
+      (status.state === 'ready' && hasDiskFault(node))
+    )
       return waitsUntil(scope, scope.context.nowMs + RESCHEDULE_MS);
     return updatedAtMs > task.updatedAtMs && waitsUntil(scope, updatedAtMs + RESCHEDULE_MS);
   });

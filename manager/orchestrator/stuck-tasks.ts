@@ -1,5 +1,6 @@
 import { hasDiskFault } from '../../lib/cluster/nodes.ts';
 import { hasReached, type Task } from '../../lib/domain/objects.ts';
+import { endedByItself } from '../../lib/services/restart-rule.ts';
 import { createPlacementCheck } from '../rules/placement/placement-check.ts';
 import { volumeHere } from '../rules/volumes/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
@@ -12,6 +13,11 @@ export function isStuck({ nodes }: Pick<StoreView, 'nodes'>, { status, nodeId }:
 /** A task that has no other place stays, because a slow disk may be busy with its image. */
 export function hasOtherPlace(view: StoreView, task: Task): boolean {
   if (volumeHere(view, task) !== undefined) return false;
+  // Slow disks must not pass a large image back and forth.
+  const before = view
+    .tasksOfService(task.serviceId)
+    .findLast(({ id, slot }) => slot === task.slot && id !== task.id);
+  if (before !== undefined && before.runningSinceMs === undefined && !endedByItself(before)) return false;
   const violated = createPlacementCheck();
   return [...view.nodes.values()].some(
     (node) =>
