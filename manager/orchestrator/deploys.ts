@@ -140,7 +140,9 @@ function advance(scope: DeployPass): void {
     const standing = standingOf(part);
     return standing.kind === 'running' ? Math.max(atMs, standing.stableAtMs) : atMs;
   }, startedAtMsOf(deploy) + STABLE_MS);
-  const isUnstable = waitsUntil(scope, stableAtMs);
+  // After a clock was ahead, each write moves the start, so the two states would take turns.
+  const isResting = deploy.state === 'awaiting-promotion' && those('awaiting-promotion').length > 0;
+  const isUnstable = !isResting && waitsUntil(scope, stableAtMs);
   if (busy.length > 0 || isUnstable) {
     const { isInLastWait, ...others } = deploy;
     if (deploy.state !== 'running' || isInLastWait) put(pass, { ...others, state: 'running' });

@@ -407,3 +407,19 @@ describe('a deploy', () => {
     assert.match(app.view.deploys.get(id)?.message ?? '', /^timeout after 1h.*app_web \(no suitable node/);
   });
 });
+
+it('a deploy from a clock that was ahead rests while it awaits a promotion', async () => {
+  const app = openApplication();
+  const deploy = { 'x-canary': { steps: '50%', promote: 'manual' } };
+  await app.deploy({ services: { api: { image: 'api:1', deploy } } });
+  app.moveClock(3_600_000);
+  const { id } = await app.deploy({ services: { api: { image: 'api:2', deploy } } });
+  app.moveClock(-3_600_000);
+  app.wait();
+  const before = app.view.deploys.get(id);
+  app.wait();
+  assert.deepEqual(
+    [before?.state, before?.version],
+    ['awaiting-promotion', app.view.deploys.get(id)?.version],
+  );
+});
