@@ -27,6 +27,8 @@ interface Row {
   /** Matches the kind and summary of the only message. */
   readonly message?: RegExp;
   readonly mayFail?: Attempt['kind'];
+  /** The share of requests that may fail, because TCP itself needs more than their time for some. */
+  readonly lostShare?: number;
 }
 
 async function freezeTask(cluster: TestCluster): Promise<void> {
@@ -85,7 +87,7 @@ const ROWS: Readonly<Record<string, Row>> = {
   },
   'frozen-task': { kind: 'traffic', cause: freezeTask, message: /web/, mayFail: 'port' },
   'loss-2': { kind: 'harmless', cause: losePackets(2) },
-  'loss-10': { kind: 'harmless', cause: losePackets(10) },
+  'loss-10': { kind: 'harmless', cause: losePackets(10), lostShare: 0.01 },
   'delay-80': { kind: 'harmless', cause: ({ name }) => delayHost(name, 'h5', 80) },
   'delay-320': { kind: 'harmless', cause: ({ name }) => delayHost(name, 'h5', 320) },
   'disk-pauses': { kind: 'harmless', cause: pauseDisk },
@@ -111,7 +113,7 @@ function judge(row: Row, { attempts, messages }: Scene, faultAtMs: number): read
     const slow = all.filter(({ isGood, tookMs }) => isGood && tookMs > SLOW_MS);
     console.log(`  ${kind}: of ${all.length}, ${failed.length} failed and ${slow.length} were slow`);
     const seconds = failed.slice(0, 10).map(({ atMs }) => Math.round((atMs - faultAtMs) / 1_000));
-    if (failed.length > 0 && kind !== row.mayFail)
+    if (failed.length > all.length * (row.lostShare ?? 0) && kind !== row.mayFail)
       problems.push(`${kind} failed after ${seconds.join(', ')} s`);
   }
   const texts = messages.map(({ name, summary }) => `${name}: ${summary}`);
