@@ -232,7 +232,10 @@ function previousAfter(
   if (keepsPreviousSpec && service.previousSpec !== undefined) {
     const previousSpec = previousAfterChange(service, next);
     const previousOutcome = previousOutcomeOf(service);
-    return previousOutcome === 'ran' ? { previousSpec } : { previousSpec, previousOutcome };
+    if (previousOutcome === 'ran') return { previousSpec };
+    // Both may be one version, whose other settings were changed during its migration.
+    const hasFailedToo = deployment?.phase === 'failed' && isSameTaskSpec(previousSpec.task, spec.task);
+    return { previousSpec, previousOutcome: hasFailedToo ? 'failed' : previousOutcome };
   }
   if (!isHeldBack(service)) return { previousSpec: spec };
   return { previousSpec: spec, previousOutcome: deployment?.phase === 'failed' ? 'failed' : 'untried' };
