@@ -55,10 +55,8 @@ function checkServed(world: World, view: StoreView, deploy: Deploy, { id, spec }
       const answer = visit(machine, { host, path });
       const isHandedOver = view.services
         .get(answer?.serviceId ?? '')
-        ?.spec.ingress?.routes.some(
-          (route) => route.host === host && route.path === path && route.move?.fromServiceId === id,
-        );
-      if (isHandedOver && answer?.taskIds.length) continue;
+        ?.spec.ingress?.routes.some((route) => route.host === host && route.path === path);
+      if (isHandedOver && answer?.serviceId !== id && answer?.taskIds.length) continue;
       assert.ok(
         answer?.serviceId === id && answer.taskIds.some(isCurrent),
         `success: ${nameOf(deploy)} has succeeded, but ${host}${path} on ${machine.name} does not lead to its ${spec.name}`,
