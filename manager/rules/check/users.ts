@@ -1,7 +1,16 @@
 // Who uses an object. Removals, prunes and the lists that explain them all ask here.
 
-import type { Config, Network, Secret, Service, Task, Volume } from '../../../lib/domain/objects.ts';
-import { hasReached, isTerminal } from '../../../lib/domain/objects.ts';
+import {
+  type Config,
+  hasReached,
+  isTerminal,
+  isWanted,
+  type Network,
+  type Secret,
+  type Service,
+  type Task,
+  type Volume,
+} from '../../../lib/domain/objects.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { fileIdOf } from '../../../lib/services/file-versions.ts';
@@ -51,6 +60,15 @@ function* networkUsers(view: StoreView, { id, spec }: Network): Generator<Object
     if (isPublished(service)) yield { kind: 'service', name: service.spec.name, service };
   for (const task of view.tasksOfNetwork(id))
     if (!isTerminal(task.status.state)) yield { kind: 'task', name: task.serviceName, task };
+  // Until its update ends, a task restarts with its own version, and has no address in between.
+  for (const service of view.services.values()) {
+    if (service.updateStatus?.state.endsWith('completed') !== false) continue;
+    for (const task of view.tasksOfService(service.id).filter(isWanted)) {
+      const isBetweenRuns = task.attachments.length === 0 || isTerminal(task.status.state);
+      if (isBetweenRuns && task.spec.networks.some(({ target }) => target === id))
+        yield { kind: 'task', name: task.serviceName, task };
+    }
+  }
   for (const { networkId, containerName: name, nodeId } of view.attachments.values()) {
     if (networkId === id)
       yield { kind: 'container', name, nodeName: view.nodes.get(nodeId)?.description?.hostname ?? nodeId };

@@ -5,10 +5,12 @@ import { filesOfTask } from '../../../../lib/services/file-versions.ts';
 import { createLoadRecorder } from '../../../../manager/dispatcher/core/load-recorder.ts';
 import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
 import { decideDeploys } from '../../../../manager/orchestrator/deploys.ts';
+import { usersOfObject } from '../../../../manager/rules/check/users.ts';
 import { reportDeploy } from '../../../../manager/rules/deploys/history.ts';
 import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
 import { progressOfServices } from '../../../../manager/rules/versions/service-progress.ts';
 import { routesOf } from '../../../../manager/rules/web/web-routes.ts';
+import { stateFromObjects, viewOfState } from '../../../../manager/store/core/memory-state.ts';
 import { OR_BACK, openApplication, resultsOf } from './application.ts';
 
 const COMPLETED = { migrate: { condition: 'service_completed_successfully' } };
@@ -434,4 +436,25 @@ it('a first version that got other labels before its migration failed is nothing
   app.endTask('api.deploy', 'FAILED');
   await app.deploy(fileOf('api:2'));
   assert.equal(app.service('api').previousOutcome, 'failed');
+});
+
+it('a task of a version between two others keeps its network while it restarts', async () => {
+  const app = openApplication();
+  await app.deploy({ services: { api: { image: 'api:1' } } });
+  await app.deploy({ services: { api: { image: 'api:crash' } } });
+  const [other = assert.fail()] = [...app.view.networks.values()].filter(({ spec }) => !spec.ingress);
+  const network = { ...other, id: 'between' };
+  const [first = assert.fail()] = app.view.tasksOfService(app.service('api').id);
+  const spec = { ...first.spec, networks: [{ target: network.id, aliases: [] }] };
+  for (const state of ['FAILED', 'NEW'] as const) {
+    const task = {
+      ...first,
+      spec,
+      attachments: [],
+      desiredState: 'RUNNING',
+      status: { ...first.status, state },
+    } as const;
+    const view = viewOfState(stateFromObjects([app.service('api'), network, task], 1));
+    assert.equal(usersOfObject(view, network).length, 1);
+  }
 });
