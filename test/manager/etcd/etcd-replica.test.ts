@@ -200,6 +200,8 @@ describe('replicas with etcd', { skip: SKIP_REASON }, () => {
       await write(leader, 't0');
       server.freeze();
       const sent = outcome(write(leader, 't1'));
+      // Writes of the same turn are sent together, and on a busy machine the timer can come before its end.
+      await new Promise((resolve) => setImmediate(resolve));
       await new Promise((resolve) => setTimeout(resolve, 100));
       const waiting = outcome(write(leader, 't2'));
       assert.equal(await waiting, 'NOT_LEADER');

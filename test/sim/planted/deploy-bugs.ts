@@ -17,7 +17,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'rolls back onto a domain that another service has taken',
-    firstSeed: 30,
+    firstSeed: 33,
     features: ['stacks'],
     rule: 'traffic: ',
     replacements: [
@@ -67,7 +67,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'opens a protected path when its service is removed',
-    firstSeed: 13,
+    firstSeed: 14,
     features: ['protection'],
     rule: 'protection: ',
     replacements: [
@@ -80,7 +80,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'brings back an old password with a rollback',
-    firstSeed: 29,
+    firstSeed: 40,
     features: ['protection'],
     rule: 'protection: ',
     replacements: [
@@ -111,7 +111,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'turns a failed deploy green when it is repeated',
-    firstSeed: 76,
+    firstSeed: 101,
     features: ['migrations'],
     rule: 'success: ',
     replacements: [
@@ -142,7 +142,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets an old version wait for a later migration',
-    firstSeed: 12,
+    firstSeed: 21,
     features: ['migrations'],
     rule: 'restart: ',
     replacements: [
@@ -168,7 +168,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'rolls a service back to the version of a refused push',
-    firstSeed: 14,
+    firstSeed: 15,
     features: ['migrations'],
     rule: 'undo: ',
     replacements: [

@@ -4,7 +4,7 @@ import type { PlantedBug } from './planted-bug.ts';
 export const GAP_BUGS: readonly PlantedBug[] = [
   {
     name: 'replaces the tasks of a silent node at once',
-    firstSeed: 6,
+    firstSeed: 14,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -30,7 +30,7 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops a task that can only run on its node',
-    firstSeed: 18,
+    firstSeed: 24,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -69,7 +69,7 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'loses a node that reaches only followers',
-    firstSeed: 1,
+    firstSeed: 4,
     features: ['scheduling'],
     rule: 'gaps: node',
     replacements: [

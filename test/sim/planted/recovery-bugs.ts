@@ -44,7 +44,7 @@ export const RECOVERY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'backs up to the storage of the old swarm during a rehearsal',
-    firstSeed: 1,
+    firstSeed: 2,
     features: ['recovery'],
     rule: 'rule 4: ',
     replacements: [

@@ -50,7 +50,7 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'gives a service without tasks a new version without its canary',
-    firstSeed: 24,
+    firstSeed: 27,
     features: ['releases'],
     rule: 'rule 1: ',
     replacements: [

@@ -20,7 +20,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'creates an empty volume after its node was removed',
-    firstSeed: 8,
+    firstSeed: 9,
     features: ['volumes'],
     rule: 'rule 2: ',
     replacements: [
@@ -59,7 +59,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets the backups of a new volume push out those of an earlier one',
-    firstSeed: 17,
+    firstSeed: 20,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
@@ -85,7 +85,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'restores a backup below the mount of other storage',
-    firstSeed: 96,
+    firstSeed: 139,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
