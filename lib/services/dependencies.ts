@@ -6,6 +6,8 @@ import {
   type ServiceSpec,
   type Task,
 } from '../domain/objects.ts';
+import { tryOr } from '../errors.ts';
+import { nodeMatches, parseConstraints } from '../placement/placement.ts';
 import { findOneNamed, isSameName } from '../text/same-name.ts';
 import { isJob, isPerNode } from './service-mode.ts';
 import { hasJustReturned, isCleared, versionKey } from './version-history.ts';
@@ -175,6 +177,11 @@ function isCompletedJobTask({ spec, specVersion }: Service, task: Task): boolean
   return isJob(spec.mode) && task.specVersion === specVersion && task.status.state === 'COMPLETE';
 }
 
+function mayRunOn({ task }: ServiceSpec, node: Node | undefined): boolean {
+  if (node === undefined || node.spec.availability === 'drain') return false;
+  return tryOr(() => nodeMatches(parseConstraints(task.placement.constraints), node), true);
+}
+
 /**
  * Counts completed tasks: for a job, those of its current run; for other services, the slots whose last task succeeded.
  */
@@ -187,7 +194,16 @@ function countCompletedSlots(view: ServicesAndTasks, { id, spec, specVersion }: 
     slots.set(key, isComplete || (isJob(spec.mode) && slots.get(key) === true));
   }
   const done = [...slots.values()].filter(Boolean).length;
-  return { done, wanted: 'replicas' in spec.mode ? spec.mode.replicas : slots.size };
+  if ('replicas' in spec.mode) return { done, wanted: spec.mode.replicas };
+  const busy = new Set(
+    view
+      .tasksOfService(id)
+      .flatMap((task) => (isWanted(task) || task.status.state === 'RUNNING' ? task.nodeId : [])),
+  );
+  const open = [...slots].filter(
+    ([nodeId, isDone]) => !isDone && (busy.has(nodeId) || mayRunOn(spec, view.nodes.get(nodeId))),
+  );
+  return { done, wanted: done + open.length };
 }
 
 /**
