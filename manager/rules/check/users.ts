@@ -55,13 +55,14 @@ function isPublished({ spec }: Service): boolean {
 }
 
 function* networkUsers(view: StoreView, { id, spec }: Network): Generator<ObjectUser, void> {
-  yield* servicesUsing(view, 'network', id);
+  const services = servicesUsing(view, 'network', id);
+  yield* services;
   for (const service of spec.ingress ? view.services.values() : [])
     if (isPublished(service)) yield { kind: 'service', name: service.spec.name, service };
   for (const task of view.tasksOfNetwork(id))
     if (!isTerminal(task.status.state)) yield { kind: 'task', name: task.serviceName, task };
   // Until its update ends, a task restarts with its own version, and has no address in between.
-  for (const service of view.services.values()) {
+  for (const service of services.length === 0 ? view.services.values() : []) {
     if (service.updateStatus?.state.endsWith('completed') !== false) continue;
     for (const task of view.tasksOfService(service.id).filter(isWanted)) {
       const isBetweenRuns = task.attachments.length === 0 || isTerminal(task.status.state);
