@@ -6,6 +6,7 @@ export type {
   CopyOrder,
   CopyStep,
   ExpectedBackup,
+  HostFolder,
   ImageOrder,
   NodeProgress,
   Omission,
@@ -36,4 +37,5 @@ export type {
   SwarmSource,
   VolumeProgress,
   VolumeSnapshot,
+  VolumeSource,
 } from './generated/skep.js';

@@ -1,6 +1,6 @@
 import { lstat, opendir, readdir, readFile, readlink, realpath } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import { volumeMountOf } from '../../lib/validation/volume-driver.ts';
+import { isBind, volumeMountOf } from '../../lib/validation/volume-driver.ts';
 import { nullIfMissing } from '../../platform/files.ts';
 import { runUntilExit } from '../../platform/run-program.ts';
 import type { SeenFolder, Sight } from './core/data-proof.ts';
@@ -25,7 +25,7 @@ function fewOf(names: readonly string[]): readonly string[] {
 }
 
 /** Returns the deepest file system at or above a path, from a table in the format of fstab(5). */
-async function mountAbove(path: string, table: string) {
+export async function mountAbove(path: string, table: string) {
   const lines = ((await nullIfMissing(readFile(table, 'utf8'))) ?? '').split('\n');
   const mounts = lines.flatMap((line) => {
     const [device = '', escaped = '', type = '', options = ''] = line.trim().split(/[ \t]+/);
@@ -98,8 +98,8 @@ export async function lookAtData(
 ): Promise<Sight> {
   const { seen, driver, options = {}, isOfService } = record;
   if (!hasStorage(record)) return lookAtFolder(dataFolder, seen, fstabPath);
-  const { device, options: words } = volumeMountOf(options);
-  if (driver !== undefined || !words.some((word) => word === 'bind' || word === 'rbind')) return UNKNOWN;
+  const { device } = volumeMountOf(options);
+  if (driver !== undefined || !isBind(options)) return UNKNOWN;
   const source = await lookElsewhere(device, seen, fstabPath);
   // The mount reports a folder that never existed.
   if (source.kind === 'missing' && seen === undefined && isOfService !== true) return UNKNOWN;

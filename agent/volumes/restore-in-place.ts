@@ -35,7 +35,7 @@ cp --archive -- "$1/data/." .`,
   staging: { script: 'rm -rf --one-file-system -- "$1"' },
 };
 
-function stagingName(id: string): string {
+export function stagingName(id: string): string {
   return `.skep-restore-${id}`;
 }
 

@@ -1,3 +1,4 @@
+import { isSystemPath } from '../../lib/backups/host-paths.ts';
 import { MAX_REPORTED_VOLUMES } from '../../lib/defaults.ts';
 import type { NodeDescription } from '../../lib/domain/objects.ts';
 import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
@@ -198,6 +199,7 @@ export async function pruneVolumes(
 
 function isOnOwnDisk(volume: Volume): boolean {
   const { driver, seen, options } = volume;
+  if (seen !== undefined && isSystemPath(seen.path)) return false;
   return hasStorage(volume) && driver === undefined && isDiskType(seen?.fileSystem ?? options?.type ?? '');
 }
 

@@ -4,6 +4,7 @@ import { SNAPSHOT_LABEL } from '../../lib/text/labels.ts';
 import { acceptedNotes, type BackupNotes, NO_NOTES } from './core/backup-notes.ts';
 import { folderOnOwnDisk } from './core/data-proof.ts';
 import { hasStorage, isBeingReceived, type VolumeRecord } from './core/volume-record.ts';
+import { type FolderToFill, fillHostFolder } from './host-folder.ts';
 import { restoreInPlace } from './restore-in-place.ts';
 import type { MakeContent, VolumeFolder } from './volume-folder.ts';
 import { accept, note, recheck, requireData } from './volume-presence.ts';
@@ -157,6 +158,28 @@ async function removeLeftover(table: VolumeTable, existing: VolumeRecord): Promi
   await removeVolume(table, name);
 }
 
+type RestoredRecord = Required<Pick<VolumeRecord, 'name' | 'labels' | 'identity'>>;
+
+async function createOnce(
+  table: VolumeTable,
+  restored: RestoredRecord,
+  make: MakeContent,
+  folder: FolderToFill | undefined,
+): Promise<void> {
+  const { name, identity } = restored;
+  if (table.records.get(name)?.identity === identity) return;
+  requireFree(table, name);
+  const record = { ...restored, taskId: '', isOfService: true };
+  if (folder === undefined) return void (await createMissing(table, record, { make }));
+  await fillHostFolder(restored, folder, make, table.fstabPath);
+  await createMissing(table, {
+    ...record,
+    options: folder.options,
+    exchange: { id: identity, step: 'staging' },
+  });
+  await requireData(table, name);
+}
+
 export type VolumeContent = ReturnType<typeof volumeContent>;
 
 /** Returns what copies need: reading a volume, and creating one that appears only when its content is complete. */
@@ -193,12 +216,8 @@ export function volumeContent(table: VolumeTable) {
         await createMissing(table, { name, labels, taskId: '' }, { make });
       }),
     /** Like `createWith`, for the volume of a service. Does nothing if the volume exists with this identity. */
-    createOnce: (record: Required<Pick<VolumeRecord, 'name' | 'labels' | 'identity'>>, make: MakeContent) =>
-      serially(record.name, async () => {
-        if (table.records.get(record.name)?.identity === record.identity) return;
-        requireFree(table, record.name);
-        await createMissing(table, { ...record, taskId: '', isOfService: true }, { make });
-      }),
+    createOnce: (record: RestoredRecord, make: MakeContent, folder?: FolderToFill) =>
+      serially(record.name, () => createOnce(table, record, make, folder)),
     /** Replaces the content of an unused volume, which keeps its identity. The old content becomes `former`. */
     replaceWith: (name: string, former: Pick<VolumeRecord, 'name' | 'labels'>, make: MakeContent) =>
       serially(name, () => replaceContent(table, name, former, make)),

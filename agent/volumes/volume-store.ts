@@ -316,7 +316,7 @@ export async function createVolumeStore(options: VolumeStoreOptions): Promise<Vo
 export async function loadVolumeStore(
   disk: VolumeFolder,
   storageOf: (save: (record: VolumeRecord) => Promise<void>) => VolumeStorage,
-  options: Pick<StoreContext, 'copyBinaryPath' | 'newIdentity' | 'nowMs' | 'log'>,
+  options: Pick<StoreContext, 'copyBinaryPath' | 'fstabPath' | 'newIdentity' | 'nowMs' | 'log'>,
 ): Promise<VolumeStore> {
   const loaded = await finishRestores(disk, await disk.load());
   const records = new Map(loaded.map((record) => [record.name, record]));

@@ -41,6 +41,8 @@ export interface VolumeTable {
   readonly locks: Set<VolumeWork>;
   /** The copies that read a volume, which must stay and keep its storage mounted. */
   readonly readers: Set<VolumeWork>;
+  /** Absent = /etc/fstab. */
+  readonly fstabPath?: string;
   readonly newIdentity: () => string;
   readonly nowMs: () => number;
   readonly log: Log;

@@ -361,6 +361,7 @@ function openVolumeCopies(dependencies: AgentDependencies): Promise<VolumeCopies
     nodeName: hostname,
     clock,
     log,
+    dataRoot,
     cacheFolder: join(dataRoot, 'backups'),
     keyFolder: join(runRoot, 'backup-keys'),
     pausedFolder: pausedFolder(options),

@@ -50,6 +50,7 @@ export const ABILITIES = {
   commonMoments: 9,
   contextLeases: 9,
   deploys: 9,
+  hostFolders: 9,
   imagePlatforms: 9,
   lateNodes: 9,
   nodeCopies: 9,

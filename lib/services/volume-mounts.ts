@@ -44,13 +44,15 @@ export function ownVolumeNames({ spec, hasSeparateVolumes }: Service): readonly 
 
 /** Reports whether a task of the service may mount a volume with this name, also through a template. */
 export function mayMount(spec: ServiceSpec, name: string): boolean {
-  return namedMounts(spec.task).some(({ source }) => {
-    if (!source.includes('{{')) return source === name;
-    // No later task gets the volume of an earlier one.
-    if (/\.Task\.(ID|Name)\b/.test(source)) return false;
-    const known = source.replace(/\{\{\s*\.Service\.Name\s*\}\}/g, spec.name);
-    return hasParts(name, known.split(/\{\{[^{}]*\}\}/));
-  });
+  return namedMounts(spec.task).some((mount) => mayName(spec, mount, name));
+}
+
+export function mayName(spec: ServiceSpec, { source }: VolumeMount, name: string): boolean {
+  if (!source.includes('{{')) return source === name;
+  // No later task gets the volume of an earlier one.
+  if (/\.Task\.(ID|Name)\b/.test(source)) return false;
+  const known = source.replace(/\{\{\s*\.Service\.Name\s*\}\}/g, spec.name);
+  return hasParts(name, known.split(/\{\{[^{}]*\}\}/));
 }
 
 /** Reports whether the name consists of the parts with any text between them. */

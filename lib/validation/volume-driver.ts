@@ -115,3 +115,7 @@ export function volumeMountOf(driverOptions: Readonly<Record<string, string>>): 
     ...(share === undefined ? {} : { address: { option: 'ip', host: share } }),
   };
 }
+
+export function isBind(driverOptions: Readonly<Record<string, string>>): boolean {
+  return volumeMountOf(driverOptions).options.some((word) => word === 'bind' || word === 'rbind');
+}

@@ -12,6 +12,8 @@ export interface BackupSize {
 export interface Saving {
   /** The `mountpoint` of a volume. */
   readonly folder: string;
+  /** The real path of a folder of the host that is mounted there, and the paths of the host to leave out. */
+  readonly bound?: { readonly path: string; readonly excluded: readonly string[] };
   readonly tags: readonly string[];
   /** True to read also the files that look unchanged. */
   readonly readsAll: boolean;

@@ -1,3 +1,4 @@
+import { isWithin } from '../../../lib/backups/host-paths.ts';
 import { splitVolume } from '../../../lib/backups/volume-reference.ts';
 import type { SkepError } from '../../../lib/errors.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
@@ -18,6 +19,8 @@ export interface CopyContext {
   readonly moments: Moments;
   readonly programs: BackupPrograms;
   readonly nodeName: string;
+  /** Absent = no volume can contain it. */
+  readonly dataRoot?: string | undefined;
   readonly clock: Clock;
   readonly log: Log;
   /** When the last partial copy began, by volume name. A partial copy is made while containers still write. */
@@ -49,6 +52,18 @@ export async function whileReading<Result>(
   } finally {
     readers.delete(reader);
   }
+}
+
+/** Returns the folders of Skep that may lie in a folder of the host, and are no part of it in a backup of the swarm. */
+export function foldersOfSkep(
+  { dataRoot }: CopyContext,
+  storage: Storage | undefined,
+  device: string,
+): readonly string[] {
+  if (storage?.path === undefined) return [];
+  const { to } = storage;
+  const stored = isWithin(device, to) ? `${to}/_swarm` : to;
+  return [...(dataRoot === undefined ? [] : [dataRoot]), ...(to.startsWith('/') ? [stored] : [])];
 }
 
 /** Returns what this node knows of the volume of a storage, which may be on another node. */

@@ -15,6 +15,7 @@ import {
   type CopyContext,
   type CopyResult,
   currentVolumeIn,
+  foldersOfSkep,
   whileReading,
   withUsers,
 } from './copy-context.ts';
@@ -133,8 +134,11 @@ async function save(
   const { context, order, repository, folder, lineage, signal, reportProgress } = backup;
   const isEmpty = !(await context.programs.hasFiles(folder, signal));
   if (isEmpty) await requireMayBeEmpty(backup);
+  const { options, seen } = context.volumes.inspect(order.volume);
   return repository.save({
     folder,
+    ...(options &&
+      seen && { bound: { path: seen.path, excluded: foldersOfSkep(context, order.storage, seen.path) } }),
     tags: [
       ...tagsOf({ runId: order.id, nodeName: context.nodeName, lineage, isPartial, isEmpty }),
       ...backup.stamping.tags,
@@ -239,7 +243,9 @@ export async function makeBackup(
     ]
       .filter((text) => text !== undefined)
       .join('; ');
+    const { options: { device } = {}, seen } = context.volumes.inspect(order.volume);
     return {
+      ...(device && { source: { device, mountPoint: seen?.mountPoint ?? '' } }),
       backupId,
       totalBytes,
       fileCount,

@@ -1,5 +1,6 @@
 import { appendFile, lstat, mkdir, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, relative, resolve } from 'node:path';
+import { isWithin } from '../../../lib/backups/host-paths.ts';
 import {
   hasRefusedRemoval,
   problemOf,
@@ -23,6 +24,7 @@ import {
 } from '../../../platform/restic/run-restic.ts';
 import { runProgram } from '../../../platform/run-program.ts';
 import { diskSpaceOf } from '../../images/store/upkeep.ts';
+import { realPaths } from '../host-folder.ts';
 import type { BackupSize, FilePiece, Repository, Saved, Saving } from './backup-programs.ts';
 
 const EXIT_SOME_FILES_UNREAD = 3;
@@ -59,6 +61,16 @@ async function otherFileSystemsIn(folder: string, signal: AbortSignal): Promise<
   const script = `find "$1" -xdev -type d -printf '%D %P\\0' | grep -azv "^$(stat -c %d "$1") " | head -zn 10`;
   const found = await runProgram('sh', ['-c', script, 'sh', folder], { signal });
   return found.split('\0').flatMap((line) => /^\d+ (.+)$/s.exec(line)?.[1] ?? []);
+}
+
+/** Restic compares patterns with the absolute paths below its working folder. */
+async function excludeFlags({ bound }: Saving, cwd: string): Promise<readonly string[]> {
+  if (bound === undefined) return [];
+  const [realCwd = cwd, ...excluded] = await realPaths([cwd, ...bound.excluded]);
+  return excluded
+    .filter((path) => path !== bound.path && isWithin(path, bound.path))
+    .map((path) => join(realCwd, 'data', relative(bound.path, path)))
+    .flatMap((path) => ['--exclude', path.replace(/[\\*?[]/g, '\\$&')]);
 }
 
 interface RepositoryPlace {
@@ -99,6 +111,7 @@ async function save(
   const hasOtherName = basename(folder) !== 'data';
   const cwd = hasOtherName ? join(memory, 'linked') : dirname(folder);
   if (hasOtherName) await mkdir(join(cwd, 'data'), { recursive: true, mode: 0o700 });
+  args.push(...(await excludeFlags(saving, cwd)));
   const sinceMs = Date.now();
   const end = await runResticUnchecked(access, args, {
     signal,

@@ -10,6 +10,7 @@ import {
   type CopyContext,
   type CopyResult,
   currentVolumeIn,
+  foldersOfSkep,
   whileReading,
 } from './copy-context.ts';
 import {
@@ -90,7 +91,7 @@ function requireReplaceable({ volumes, readers }: CopyContext, volume: string): 
 
 async function restoreWith(
   context: CopyContext,
-  { volume, into, verify, identity, labels = {} }: RestoreOrder,
+  { volume, into, verify, identity, labels = {}, folder, storage }: RestoreOrder,
   signal: AbortSignal,
   fill: Fill,
 ): Promise<CopyResult> {
@@ -104,7 +105,11 @@ async function restoreWith(
     return result;
   }
   if (identity !== undefined) {
-    await volumes.createOnce({ name: volume, labels, identity }, make);
+    const target = folder && {
+      ...folder,
+      ownPaths: foldersOfSkep(context, storage, folder.options.device ?? ''),
+    };
+    await volumes.createOnce({ name: volume, labels, identity }, make, target);
     return result;
   }
   const exists = volumes.list().some(({ name }) => name === volume);

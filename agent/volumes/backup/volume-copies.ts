@@ -20,7 +20,8 @@ import { type SavedImages, swarmCopies } from './swarm-copies.ts';
 import { openSystemPrograms } from './system-programs.ts';
 import { type ContainerCalls, createVolumeUsers } from './volume-users.ts';
 
-export interface VolumeCopiesOptions extends Pick<CopyContext, 'volumes' | 'nodeName' | 'clock' | 'log'> {
+export interface VolumeCopiesOptions
+  extends Pick<CopyContext, 'volumes' | 'nodeName' | 'dataRoot' | 'clock' | 'log'> {
   readonly containers: () => ContainerCalls;
   readonly images: SavedImages;
   /** A folder on disk, which may be removed at any time. */
@@ -57,6 +58,7 @@ export async function createVolumeCopies(options: VolumeCopiesOptions): Promise<
     moments: createMoments(users, clock),
     programs,
     nodeName,
+    dataRoot: options.dataRoot,
     clock,
     log,
     partialSinceMs: new Map(),

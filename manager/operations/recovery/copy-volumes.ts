@@ -184,10 +184,18 @@ export async function copyVolumes(
   return parts.flatMap((part) => {
     const copy = copies.get(part);
     if (copy === undefined) return [];
-    const { backupId: snapshotId, labels = {}, totalBytes, lineage, stamp, warning } = copy;
+    const { backupId: snapshotId, labels = {}, totalBytes, lineage, stamp, warning, source } = copy;
     if (stamp !== undefined) attempt.stamps.push(stamp);
     if (warning !== undefined) attempt.warnings.push(`volume ${part.name}: ${warning}`);
     const { during } = alone.get(part) ?? part;
-    return { ...part, during, snapshotId, labels, totalBytes, ...(lineage && { lineage }) };
+    return {
+      ...part,
+      during,
+      snapshotId,
+      labels,
+      totalBytes,
+      ...(lineage && { lineage }),
+      ...(source && { source }),
+    };
   });
 }

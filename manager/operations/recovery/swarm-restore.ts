@@ -2,6 +2,7 @@
 // none can start without its data. Every step can be repeated, which is all that a new leader does.
 
 import { IMAGES_PATH, STATE_PATH } from '../../../lib/backups/snapshots.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Change, SwarmRestore } from '../../../lib/domain/objects.ts';
 import { describeError, failedPrecondition, hasCode, SkepError } from '../../../lib/errors.ts';
 import type { Clock } from '../../../lib/seams.ts';
@@ -24,7 +25,8 @@ import type { SavedImage, SavedVolume } from './core/contents.ts';
 import { nameOfImage } from './core/coverage.ts';
 import { takeOverStep } from './core/rehearsal.ts';
 import { batchesOf, isMissing, type Plan, planRestore, restoringChanges } from './core/restore-plan.ts';
-import type { PlacedImage, PlacedVolume } from './core/restored-data.ts';
+import type { PlacedImage } from './core/restored-data.ts';
+import type { PlacedVolume } from './core/restored-sources.ts';
 import { requireAbleNode } from './core/swarm-backup-rules.ts';
 import {
   forEachByNode,
@@ -91,6 +93,7 @@ async function bring(
             ...volumeOrder(storage, placed.part),
             identity: placed.identity,
             labels: placed.part.labels,
+            ...(placed.folder && { folder: placed.folder }),
           })
         : callNode(node, swarmCopiesMethods.restoreImage, {
             ...imageOrder(storage, placed.part),
@@ -102,7 +105,10 @@ async function bring(
       throw new SkepError('UNAVAILABLE', 'its node does not report it');
   };
   await withRetries(context, copy).catch((cause: unknown) => {
-    throw failedPrecondition(`${what} was not restored: ${partProblem(cause)}`);
+    const host = 'folder' in placed && store.view().nodes.get(nodeId);
+    throw failedPrecondition(
+      `${what} was not restored${host ? ` on ${nodeName(host)}` : ''}: ${partProblem(cause)}`,
+    );
   });
 }
 

@@ -12,7 +12,7 @@ import type { Labels, SwarmBackupSpec } from '../../../../lib/domain/objects.ts'
 import { failedPrecondition, SkepError, tryOr } from '../../../../lib/errors.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
 import { counted } from '../../../../lib/text/units.ts';
-import type { Omission } from '../../../../proto/backup-messages.ts';
+import type { Omission, VolumeSource } from '../../../../proto/backup-messages.ts';
 import type { ImagePart, VolumePart } from './coverage.ts';
 
 export const STATE_FILE = 'state.backup';
@@ -24,6 +24,7 @@ export interface SavedVolume extends VolumePart {
   /** Differs for a folder that was removed and created again. */
   readonly lineage?: string;
   readonly labels: Labels;
+  readonly source?: VolumeSource;
   readonly totalBytes: number;
 }
 

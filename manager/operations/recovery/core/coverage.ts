@@ -4,6 +4,7 @@ import { volumePath } from '../../../../lib/backups/snapshots.ts';
 import { nodeName } from '../../../../lib/cluster/nodes.ts';
 import { imageVolumeTargets } from '../../../../lib/containers/anonymous-volumes.ts';
 import { MAX_REPORTED_VOLUMES } from '../../../../lib/defaults.ts';
+import { nodeHas } from '../../../../lib/domain/abilities.ts';
 import type { ContainerSpec } from '../../../../lib/domain/container-spec.ts';
 import type {
   BackupSpec,
@@ -27,14 +28,18 @@ import {
   folderVolumeNames,
   hasVolumeTemplates,
   isCopyName,
+  isFolderMount,
+  isOnMachine,
   mayMount,
+  mayName,
+  namedMounts,
   volumeMounts,
 } from '../../../../lib/services/volume-mounts.ts';
 import { SNAPSHOT_LABEL } from '../../../../lib/text/labels.ts';
 import { formatAgo } from '../../../../lib/text/units.ts';
 import type { Omission, SwarmCoverage } from '../../../../proto/backup-messages.ts';
 import { hasUsedKeyOfSwarm, lastGoodOf, recoveryOf } from '../../../rules/swarm/recovery.ts';
-import { isOnStorage } from '../../../rules/volumes/volume-places.ts';
+import { isOnStorage, mayBeShared } from '../../../rules/volumes/volume-places.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
 import type { StoreView } from '../../../store/store.ts';
 
@@ -142,6 +147,38 @@ export function isElsewhere({ name, hasOptions, holders }: MountedVolume): boole
   return holders.length === 0 ? hasOptions : holders.every((node) => isOnStorage(node, name));
 }
 
+/** Returns the mounts that may mean the volume, each with its version of a service. */
+export function mountsOfVolume({ name, services }: MountedVolume) {
+  return services
+    .flatMap(versionsOf)
+    .flatMap((service) =>
+      namedMounts(service.spec.task).flatMap((mount) =>
+        mayName(service.spec, mount, name) ? { service, mount } : [],
+      ),
+    );
+}
+
+/** Returns why a backup has no folder of a volume; undefined if it needs those on the disks of the nodes. */
+function whyLeftOut(spec: SwarmBackupSpec, volume: MountedVolume): string | undefined {
+  const { name, holders } = volume;
+  if (isExcluded(spec, name)) return 'it is excluded';
+  if (!isElsewhere(volume)) return undefined;
+  const mounts = mountsOfVolume(volume).map(({ mount }) => mount);
+  const isBound = boundNodeOf(volume) !== '';
+  const namesPath = mounts.some((mount) => !isFolderMount(mount) && isOnMachine(mount));
+  if (holders.length === 0 && isBound && namesPath) return undefined;
+  if (holders.every((node) => mayBeShared(node, name))) {
+    if (!namesPath) return 'it is on other storage';
+    const old = holders.find((node) => !nodeHas(node, 'hostFolders'));
+    return old
+      ? `node ${nodeName(old)} has to be upgraded first`
+      : 'it is on other storage, or a folder of the system';
+  }
+  const isData =
+    isBound || ownEntry(spec.volumes, name) !== undefined || mounts.some(({ readOnly }) => !readOnly);
+  return isData ? undefined : `services only read this folder of the node; --live ${name} copies it`;
+}
+
 /** Returns the settings of the volume's own backups that do most for a consistent copy, if any do something. */
 export function ownSettingsOf(
   { backups }: Pick<ObjectTables, 'backups'>,
@@ -158,7 +195,7 @@ function partsOf(tables: ObjectTables, spec: SwarmBackupSpec, volume: MountedVol
   const boundId = boundNodeOf(volume);
   const hasOthers = boundId === '' || isMountedAnywhere;
   const others = holders
-    .filter((node) => hasOthers && node.id !== boundId && !isOnStorage(node, name))
+    .filter((node) => hasOthers && node.id !== boundId && !mayBeShared(node, name))
     .map(
       (node): VolumePart => ({
         ...{
@@ -184,7 +221,7 @@ function isExcluded(spec: SwarmBackupSpec, name: string): boolean {
 
 export function volumeParts(tables: ObjectTables, spec: SwarmBackupSpec): readonly VolumePart[] {
   return mountedVolumes(tables, servicesOfUsers(tables))
-    .filter((volume) => !isExcluded(spec, volume.name) && !isElsewhere(volume))
+    .filter((volume) => whyLeftOut(spec, volume) === undefined)
     .flatMap((volume) => partsOf(tables, spec, volume));
 }
 
@@ -321,9 +358,8 @@ export function coverageOf(tables: ObjectTables, spec: SwarmBackupSpec): SwarmCo
     hasCommand: isBound && Boolean(ownSettingsOf(tables, name)?.before),
   }));
   const leftOut = mounted.flatMap((volume) => {
-    const what = `volume ${volume.name}`;
-    if (isExcluded(spec, volume.name)) return [{ what, reason: 'it is excluded' }];
-    return isElsewhere(volume) ? [{ what, reason: 'it is on other storage' }] : [];
+    const reason = whyLeftOut(spec, volume);
+    return reason === undefined ? [] : { what: `volume ${volume.name}`, reason };
   });
   return {
     volumes,

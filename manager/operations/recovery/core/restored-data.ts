@@ -40,6 +40,7 @@ import {
   servicesOfUsers,
 } from './coverage.ts';
 import { mapNodes, type NodeMap } from './node-map.ts';
+import { type PlacedVolume, placeSources } from './restored-sources.ts';
 
 /** A backup, and the swarm that it is restored into. */
 export interface Restoring {
@@ -47,13 +48,6 @@ export interface Restoring {
   readonly saved: ObjectTables;
   readonly contents: Contents;
   readonly restore: SwarmRestore;
-}
-
-export interface PlacedVolume {
-  readonly part: SavedVolume;
-  readonly nodeId: string;
-  /** Shows in the description of the node that this restore has brought the folder. */
-  readonly identity: string;
 }
 
 export interface PlacedImage {
@@ -117,12 +111,13 @@ function planWithoutData({ saved, contents }: Restoring, volume: MountedVolume):
   const { name, record, holders, hasOptions } = volume;
   const what = `volume ${name}`;
   const wasOnDisk = holders.some((node) => node.id === boundNodeOf(volume) && isOnOwnDisk(node, name));
-  if (hasOptions && !wasOnDisk)
-    return { omissions: [{ what, reason: 'it is on other storage, which its tasks mount as before' }] };
   const hasFailed = contents.missing.some((omission) => omission.volume === name);
-  const why = isElsewhere(volume)
-    ? 'it was on other storage'
-    : `it was ${hasFailed ? 'not copied' : 'excluded'}`;
+  if (hasOptions && !wasOnDisk && !hasFailed)
+    return { omissions: [{ what, reason: 'it is on other storage, which its tasks mount as before' }] };
+  const why =
+    isElsewhere(volume) && !hasFailed && !wasOnDisk
+      ? 'it was on other storage'
+      : `it was ${hasFailed ? 'not copied' : 'excluded'}`;
   if (record !== undefined && boundNodeOf(volume) !== '') {
     const way = isElsewhere(volume)
       ? `run skep volume create ${name} with its options, best before the restore; afterwards also skep volume adopt ${name} --node NODE`
@@ -293,7 +288,7 @@ function planVolume(
         },
       );
     }
-    requireOnAllNodes(restoring, volume);
+    if (!hasData) requireOnAllNodes(restoring, volume);
     const stored = restoring.view.volumes.get(name);
     const isKnown = stored !== undefined && whyLost(restoring.view, stored) === undefined;
     // The nodes that lack their own folder still get it.
@@ -396,7 +391,8 @@ export function planData(asSaved: Restoring): RestoredData {
   const nodes = mapNodes(view, olds, restore.choices.nodes);
   const partsOf = groupBy(contents.volumes, ({ name }) => name);
   const plans = mounted.map((volume) => planVolume(restoring, nodes, volume, partsOf.get(volume.name) ?? []));
-  const volumes = plans.flatMap((plan) => plan.volumes ?? []);
+  const brought = plans.flatMap((plan) => plan.volumes ?? []);
+  const { volumes, warnings: ofSources } = placeSources(restoring, byName, brought);
   const images = placeImages(restoring, nodes, services);
   const takenNames = images.flatMap(({ part, names }) => part.names.filter((name) => !names.includes(name)));
   const volumesOf: Multimap<string, PlacedVolume> = new Map();
@@ -411,6 +407,7 @@ export function planData(asSaved: Restoring): RestoredData {
     omissions: plans.flatMap(({ omissions = [] }) => omissions),
     warnings: [
       ...plans.flatMap(({ warnings = [] }) => warnings),
+      ...ofSources,
       ...takenNames.map(
         (name) =>
           `this swarm has another image ${name}; the restored services get theirs, but their next deploy or update --force may take the other one`,

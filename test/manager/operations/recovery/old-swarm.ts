@@ -12,6 +12,7 @@ import type {
   SwarmBackupSpec,
   Volume,
 } from '../../../../lib/domain/objects.ts';
+import type { SavedVolume } from '../../../../manager/operations/recovery/core/contents.ts';
 import {
   imageParts,
   servicesOfUsers,
@@ -122,16 +123,24 @@ interface Case extends Partial<RestoreChoices> {
   /** The folders that could not be copied: `db on a`. */
   readonly failed?: readonly string[];
   readonly hasSettings?: boolean;
+  /** What the copies have reported, by the name of the volume. */
+  readonly copied?: Readonly<Record<string, Partial<SavedVolume>>>;
 }
 
 /** Plans the restore of a backup of the objects `old` into a swarm with the objects `present`. */
 export function plan(old: readonly StoreObject[], present: readonly StoreObject[], given: Case = {}): Plan {
-  const { volumes = {}, failed = [], hasSettings = false, ...chosen } = given;
+  const { volumes = {}, failed = [], hasSettings = false, copied = {}, ...chosen } = given;
   const saved = viewOf(...old);
   const contents = {
     volumes: volumeParts(saved, { ...SPEC, volumes })
       .filter(({ name, nodeName }) => !failed.includes(`${name} on ${nodeName}`))
-      .map((part) => ({ ...part, snapshotId: part.nodeId, labels: {}, totalBytes: 1_000 })),
+      .map((part) => ({
+        ...part,
+        snapshotId: part.nodeId,
+        labels: {},
+        totalBytes: 1_000,
+        ...copied[part.name],
+      })),
     images: imageParts(saved, servicesOfUsers(saved)).map((part) => ({ ...part, snapshotId: 'image' })),
     missing: failed.map((part) => ({
       volume: part.split(' ')[0] ?? '',

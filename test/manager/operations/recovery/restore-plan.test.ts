@@ -138,6 +138,7 @@ describe('the volumes of a restore', () => {
     const planned = plan(
       [...OLD, host('a', ['db'], { description: { volumeDetails } }), bound('db', 'a'), db],
       ONE_NEW,
+      { volumes: { db: 'exclude' } },
     );
     assert.match(notes(planned), /its services wait for it/);
     assert.ok(whyLost(viewOf(...ONE_NEW), restored(planned, 'volume')[0] ?? assert.fail()));
