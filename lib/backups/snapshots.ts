@@ -78,6 +78,8 @@ export interface SwarmFacts {
   readonly imageKeys: readonly string[];
   readonly totalBytes: number;
   readonly isComplete: boolean;
+  /** How many the volumes of a service show. Version 0.4.0 did not record it. */
+  readonly moments: 'one' | 'several' | 'unknown';
 }
 
 export interface SwarmSnapshot extends SwarmFacts, Omit<Snapshot, 'tags'> {
@@ -92,7 +94,7 @@ export function imageKeyOf(imageId: string): string {
 export function swarmTagsOf(facts: SwarmFacts): readonly string[] {
   const { clusterId, runId, serviceCount, volumeCount, imageKeys, totalBytes, isComplete } = facts;
   return [
-    ...[SWARM_TAG, `cluster=${clusterId}`, `run=${runId}`],
+    ...[SWARM_TAG, `cluster=${clusterId}`, `run=${runId}`, `moments=${facts.moments}`],
     ...[`services=${serviceCount}`, `volumes=${volumeCount}`, `bytes=${totalBytes}`],
     ...imageKeys.map((key) => `image=${key}`),
     ...(isComplete ? [] : [INCOMPLETE_TAG]),
@@ -103,7 +105,7 @@ export function swarmTagsOf(facts: SwarmFacts): readonly string[] {
 export function swarmBackupsAmong(snapshots: readonly Snapshot[]): readonly SwarmSnapshot[] {
   return snapshots
     .filter(({ tags }) => tags.includes(SWARM_TAG))
-    .map((snapshot) => {
+    .map((snapshot): SwarmSnapshot => {
       const count = (name: string): number => Number(tagValue(snapshot, name)) || 0;
       const imageKeys = tagValues(snapshot, 'image');
       return {
@@ -117,6 +119,8 @@ export function swarmBackupsAmong(snapshots: readonly Snapshot[]): readonly Swar
         imageCount: imageKeys.length,
         totalBytes: count('bytes'),
         isComplete: !snapshot.tags.includes(INCOMPLETE_TAG),
+        moments:
+          (['one', 'several'] as const).find((word) => word === tagValue(snapshot, 'moments')) ?? 'unknown',
       };
     })
     .sort((left, right) => right.createdAtMs - left.createdAtMs);

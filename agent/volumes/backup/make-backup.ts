@@ -37,6 +37,7 @@ import {
   unsharedStorageError,
   vanishedStorageError,
 } from './core/stored-backups.ts';
+import { repeatWhileShrinking } from './moments.ts';
 
 const MISSED_FILES =
   'some files changed or disappeared while they were copied; --pause or --stop prevents that';
@@ -169,7 +170,7 @@ export async function prepareBackup(
     }
     if (during === 'run') return {};
     const sinceMs = clock.nowMs();
-    await save(backup, { isPartial: true, readsAll: false });
+    await repeatWhileShrinking(clock, () => save(backup, { isPartial: true, readsAll: false }));
     partialSinceMs.set(volume, sinceMs);
     return {};
   });

@@ -12,6 +12,20 @@ import type { VolumeUsers } from './volume-users.ts';
 /** Each one is a process of restic. */
 const MAX_COPIES_AT_ONCE = 3;
 const MAX_PAUSE_MS = 5 * MINUTE_MS;
+const SHORT_PASS_MS = MINUTE_MS;
+const MAX_LIVE_PASSES = 5;
+
+/** Each pass copies what has changed during the one before, so that less is left for the pause. */
+export async function repeatWhileShrinking(clock: Clock, pass: () => Promise<unknown>): Promise<void> {
+  let previousMs = Number.POSITIVE_INFINITY;
+  for (let count = 0; count < MAX_LIVE_PASSES; count++) {
+    const startMs = clock.nowMs();
+    await pass();
+    const tookMs = clock.nowMs() - startMs;
+    if (tookMs < SHORT_PASS_MS || tookMs > 0.75 * previousMs) return;
+    previousMs = tookMs;
+  }
+}
 
 function tooLongError(): SkepError {
   return new SkepError(

@@ -237,6 +237,7 @@ function storedColumns(nowMs: number): readonly Column<StoredSwarmBackup>[] {
     { title: 'VOLUMES', field: 'Volumes', cell: ({ volumeCount }) => String(volumeCount) },
     { title: 'IMAGES', field: 'Images', cell: ({ imageCount }) => String(imageCount) },
     { title: 'SIZE', field: 'Size', cell: ({ totalBytes }) => formatByteSize(totalBytes) },
+    { title: 'MOMENTS', field: 'Moments', cell: ({ moments = 'unknown' }) => moments },
     { title: 'NOTE', field: 'Note', cell: ({ isComplete }) => (isComplete ? '' : 'incomplete') },
   ];
 }

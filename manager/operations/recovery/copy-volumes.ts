@@ -11,7 +11,7 @@ import { storageCheck } from '../../rules/volumes/verification.ts';
 import { requireNodeOfVolume, runOfBackup } from '../../rules/volumes/volume-holds.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, callNode, resultOf, withRetries } from '../call-node.ts';
-import { makeFirstPass, saveVolume } from '../volumes/backups.ts';
+import { makeFirstPass, makeLastPass, saveVolume } from '../volumes/backups.ts';
 import type { Holds } from '../volumes/holds.ts';
 import { type Attempt, orMissing, prepare } from './backup-attempt.ts';
 import type { MissingPart, SavedVolume } from './core/contents.ts';
@@ -31,7 +31,13 @@ interface PlacedOrder {
   readonly order: CopyOrder;
 }
 
-type Copies = Map<VolumePart, NodeProgress>;
+type Copy = NodeProgress & Partial<Pick<SavedVolume, 'momentId' | 'during'>>;
+
+interface Copies {
+  readonly made: Map<VolumePart, Copy>;
+  /** The parts that have missed a common moment. They are copied on their own, so that no data is left out for it. */
+  readonly late: VolumePart[];
+}
 
 function isBusy(view: StoreView, name: string): boolean {
   const volume = view.volumes.get(name);
@@ -134,14 +140,26 @@ function memberOf(
   };
 }
 
-/** If one copy has to be repeated, all are, because the moment has passed. */
-async function copyTogether(attempt: Attempt, parts: readonly VolumePart[], tries = 1): Promise<Copies> {
-  const prepared = await forEachPart(attempt, parts, (own, part) =>
+function makeFirstPasses(
+  attempt: Attempt,
+  parts: readonly VolumePart[],
+): Promise<Map<VolumePart, PlacedOrder>> {
+  return forEachPart(attempt, parts, (own, part) =>
     withOrder(own, part, async (placed) => {
       await makeFirstPass(savingOf(own, part.name), placed.nodeId, placed.order);
       return placed;
     }),
   );
+}
+
+/** If one copy has to be repeated, all are, because the moment has passed. */
+async function copyTogether(
+  attempt: Attempt,
+  parts: readonly VolumePart[],
+  copies: Copies,
+  tries = 1,
+): Promise<void> {
+  const prepared = await makeFirstPasses(attempt, parts);
   attempt.report(step(`copying ${shortList([...new Set(parts.map(({ name }) => name))])} at one moment`));
   const momentId = attempt.newId();
   const outcomes = await copyAtOneMoment(
@@ -149,53 +167,78 @@ async function copyTogether(attempt: Attempt, parts: readonly VolumePart[], trie
     [...prepared.values()].map((placed) => memberOf(attempt, momentId, placed)),
   );
   if (attempt.signal.aborted) throw toCancellation(attempt.signal);
-  const copies: Copies = new Map();
+  const made = new Map<VolumePart, Copy>();
   const interrupted: VolumePart[] = [];
   for (const [index, part] of [...prepared.keys()].entries()) {
     const outcome = outcomes[index];
-    if (outcome?.status === 'fulfilled') copies.set(part, outcome.value);
+    if (outcome?.status === 'fulfilled') made.set(part, { ...outcome.value, momentId });
     else if (tries < MAX_TRIES_OF_GROUP && hasCode(outcome?.reason, 'UNAVAILABLE')) interrupted.push(part);
-    else attempt.missing.push({ ...asMissing(part), reason: describeError(outcome?.reason) });
+    else {
+      copies.late.push(part);
+      attempt.warnings.push(`volume ${part.name} was copied on its own: ${describeError(outcome?.reason)}`);
+    }
   }
-  return interrupted.length === 0
-    ? copies
-    : copyTogether(attempt, [...copies.keys(), ...interrupted], tries + 1);
+  if (interrupted.length > 0)
+    return copyTogether(attempt, [...made.keys(), ...interrupted], copies, tries + 1);
+  for (const [part, copy] of made) copies.made.set(part, copy);
+}
+
+/** Copies a volume, and its companions when its tasks are stopped for the first time. */
+async function copySingle(
+  attempt: Attempt,
+  part: VolumePart,
+  companions: readonly VolumePart[],
+  { made, late }: Copies,
+): Promise<Copy> {
+  const waiting = await makeFirstPasses(attempt, companions);
+  const saving = savingOf(attempt, part.name);
+  let moment: Pick<Copy, 'momentId'> = {};
+  const stopServices: Holds['stopServices'] = async (stopping) => {
+    const resume = await saving.stopServices(stopping);
+    moment = waiting.size === 0 ? {} : { momentId: attempt.newId() };
+    for (const [other, { nodeId, order }] of waiting) {
+      await makeLastPass(savingOf(attempt, other.name), nodeId, order).then(
+        (copy) => made.set(other, { ...copy, ...moment }),
+        () => late.push(other),
+      );
+    }
+    waiting.clear();
+    return resume;
+  };
+  const copy = await withOrder(attempt, part, ({ nodeId, order }) =>
+    saveVolume({ ...saving, stopServices }, nodeId, order),
+  ).finally(() => late.push(...waiting.keys()));
+  return { ...copy, ...moment, during: part.during };
 }
 
 export async function copyVolumes(
   attempt: Attempt,
   parts: readonly VolumePart[],
-  { groups, singles, warnings }: MomentPlan,
+  { groups, singles, companions, warnings }: MomentPlan,
 ): Promise<readonly SavedVolume[]> {
   attempt.warnings.push(...warnings);
-  const together: [VolumePart, NodeProgress][] = [];
+  const copies: Copies = { made: new Map(), late: [] };
   // Nothing else is copied meanwhile, because it may have to run a command in the same containers, or stop them.
-  for (const group of groups) together.push(...(await copyTogether(attempt, group)));
+  for (const group of groups) await copyTogether(attempt, group, copies);
   const inTurn = createSlotTurns(attempt, parts);
-  const alone = await forEachPart(attempt, singles, (own, part) =>
-    inTurn(part, own.report, (allowed) =>
-      withOrder(own, allowed, async ({ nodeId, order }) => ({
-        ...(await saveVolume(savingOf(own, part.name), nodeId, order)),
-        during: allowed.during,
-      })),
-    ),
-  );
-  const copies: Copies = new Map([...together, ...alone]);
+  const copyInTurn = (own: Attempt, part: VolumePart) =>
+    inTurn(part, own.report, async (allowed) => {
+      copies.made.set(part, await copySingle(own, allowed, companions.get(part) ?? [], copies));
+    });
+  await forEachPart(attempt, singles, copyInTurn);
+  // These pauses may be long, so the other replicas serve meanwhile.
+  for (const part of copies.late) await forEachPart(attempt, [part], copyInTurn);
   return parts.flatMap((part) => {
-    const copy = copies.get(part);
+    const copy = copies.made.get(part);
     if (copy === undefined) return [];
-    const { backupId: snapshotId, labels = {}, totalBytes, lineage, stamp, warning, source } = copy;
+    const { backupId: snapshotId, labels = {}, totalBytes, lineage, stamp, warning, source, momentId } = copy;
     if (stamp !== undefined) attempt.stamps.push(stamp);
     if (warning !== undefined) attempt.warnings.push(`volume ${part.name}: ${warning}`);
-    const { during } = alone.get(part) ?? part;
     return {
-      ...part,
-      during,
-      snapshotId,
-      labels,
-      totalBytes,
+      ...{ ...part, during: copy.during ?? part.during, snapshotId, labels, totalBytes },
       ...(lineage && { lineage }),
       ...(source && { source }),
+      ...(momentId && { momentId }),
     };
   });
 }

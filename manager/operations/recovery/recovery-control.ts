@@ -185,7 +185,13 @@ function choiceWarnings(all: readonly SwarmSnapshot[], backup: SwarmSnapshot): r
     ({ createdAtMs, isComplete }) => !isComplete && createdAtMs > backup.createdAtMs,
   ).length;
   const others = all.filter(({ clusterId }) => clusterId !== backup.clusterId).length;
+  const agreeing = all.find(
+    ({ clusterId, isComplete, moments }) => clusterId === backup.clusterId && isComplete && moments === 'one',
+  );
   return [
+    ...(backup.moments === 'several' && agreeing
+      ? [`backup ${agreeing.id.slice(0, 8)} is the newest in which each service shows one moment`]
+      : []),
     ...(newer > 0
       ? [
           `the storage also has ${counted(newer, 'newer backup')} with missing parts; skep swarm backup ls lists all`,

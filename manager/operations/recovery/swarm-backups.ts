@@ -44,12 +44,13 @@ import {
   type ImagePart,
   imageParts,
   isOfSlot,
+  mountedVolumes,
   nameOfImage,
   servicesOfUsers,
   unreportedVolumes,
   volumeParts,
 } from './core/coverage.ts';
-import { planMoments } from './core/moments.ts';
+import { momentWarnings, planMoments, servicesOfSeveralMoments } from './core/moments.ts';
 import {
   endSwarmRun,
   managerFor,
@@ -278,7 +279,10 @@ async function makeBackup(
   missing.push(...unreportedVolumes(view));
   const known = await findParts(attempt, contents);
   const totalBytes = [...volumes, ...images].reduce((sum, part) => sum + part.totalBytes, 0);
+  const apart = servicesOfSeveralMoments(mountedVolumes(view, services), volumes);
+  warnings.unshift(...momentWarnings(apart));
   const tags = swarmTagsOf({
+    moments: apart.length === 0 ? 'one' : 'several',
     ...{
       clusterId,
       runId: attempt.id,

@@ -89,6 +89,14 @@ export async function makeFirstPass(context: SavingContext, nodeId: string, orde
   await callForBackup(context, nodeId, volumeCopiesMethods.prepareBackup, order, 'copying');
 }
 
+export function makeLastPass(
+  context: SavingContext,
+  nodeId: string,
+  order: CopyOrder,
+): Promise<NodeProgress> {
+  return callForBackup(context, nodeId, volumeCopiesMethods.makeBackup, order, 'copying');
+}
+
 /** Lets a node copy a volume to a storage, with its services stopped if the order says so. */
 export async function saveVolume(
   context: SavingContext,
@@ -103,7 +111,7 @@ export async function saveVolume(
   const onJob = (job: string) =>
     onProgress({ doing: `waiting for job ${job}`, copiedBytes: 0, totalBytes: 0 });
   const resume = during === 'stop' ? await stopServices({ volume, id, reason, onJob, signal }) : undefined;
-  return callForBackup(context, nodeId, volumeCopiesMethods.makeBackup, order, 'copying').finally(resume);
+  return makeLastPass(context, nodeId, order).finally(resume);
 }
 
 /** Runs `save` once more if it has lost its node, and that returns as after a restart. No service is held meanwhile. */

@@ -23,6 +23,8 @@ export interface SavedVolume extends VolumePart {
   readonly snapshotId: string;
   /** Differs for a folder that was removed and created again. */
   readonly lineage?: string;
+  /** The same for copies that show one moment. Absent = it shares its moment with no other. */
+  readonly momentId?: string;
   readonly labels: Labels;
   readonly source?: VolumeSource;
   readonly totalBytes: number;
@@ -153,6 +155,8 @@ export function expiredBackups(
       timeZone,
     ),
   );
+  // Backups whose volumes may disagree do not replace the last one in which they agree.
+  outdated.delete(own.find(({ isComplete, moments }) => isComplete && moments === 'one')?.id ?? '');
   // After a clock was set back, the backup that was just made does not have the latest time.
   return own.filter(({ id, isComplete }) => id !== newestId && (!isComplete || outdated.has(id)));
 }

@@ -39,6 +39,7 @@ import {
   ownSettingsOf,
   servicesOfUsers,
 } from './coverage.ts';
+import { momentWarnings, servicesOfSeveralMoments } from './moments.ts';
 import { mapNodes, type NodeMap } from './node-map.ts';
 import { type PlacedVolume, placeSources } from './restored-sources.ts';
 
@@ -393,6 +394,7 @@ export function planData(asSaved: Restoring): RestoredData {
   const plans = mounted.map((volume) => planVolume(restoring, nodes, volume, partsOf.get(volume.name) ?? []));
   const brought = plans.flatMap((plan) => plan.volumes ?? []);
   const { volumes, warnings: ofSources } = placeSources(restoring, byName, brought);
+  const parts = volumes.map(({ part }) => part);
   const images = placeImages(restoring, nodes, services);
   const takenNames = images.flatMap(({ part, names }) => part.names.filter((name) => !names.includes(name)));
   const volumesOf: Multimap<string, PlacedVolume> = new Map();
@@ -408,6 +410,7 @@ export function planData(asSaved: Restoring): RestoredData {
     warnings: [
       ...plans.flatMap(({ warnings = [] }) => warnings),
       ...ofSources,
+      ...momentWarnings(servicesOfSeveralMoments(mounted, parts)),
       ...takenNames.map(
         (name) =>
           `this swarm has another image ${name}; the restored services get theirs, but their next deploy or update --force may take the other one`,

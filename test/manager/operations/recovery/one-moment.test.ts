@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { createMoments } from '../../../../agent/volumes/backup/moments.ts';
+import { createMoments, repeatWhileShrinking } from '../../../../agent/volumes/backup/moments.ts';
 import type { MomentStep } from '../../../../lib/backups/moment-limits.ts';
 import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
 import { volumeParts } from '../../../../manager/operations/recovery/core/coverage.ts';
@@ -69,6 +69,14 @@ describe('copies of one moment', () => {
       'pause pause pause end resume end resume end resume',
       [false, false, false],
     ]);
+  });
+
+  it('follow live passes, as long as these are long and get shorter', async () => {
+    for (const minutes of [[0], [60, 10, 0], [60, 20, 19]]) {
+      const { clock, advance } = steppedClock();
+      await repeatWhileShrinking(clock, async () => advance((minutes.shift() ?? assert.fail()) * 60_000));
+      assert.deepEqual(minutes, []);
+    }
   });
 
   it('resume and fail if the leader falls silent', async () => {

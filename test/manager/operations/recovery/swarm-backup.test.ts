@@ -72,6 +72,7 @@ function stored(...all: readonly Partial<SwarmFacts>[]) {
     imageKeys: [],
     totalBytes: 1,
     isComplete: true,
+    moments: 'one' as const,
   };
   return swarmBackupsAmong(
     all.map((facts, index) => ({
