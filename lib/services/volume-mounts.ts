@@ -47,6 +47,10 @@ export function mayMount(spec: ServiceSpec, name: string): boolean {
   return namedMounts(spec.task).some((mount) => mayName(spec, mount, name));
 }
 
+export function mayWrite(spec: ServiceSpec, name: string): boolean {
+  return namedMounts(spec.task).some((mount) => !mount.readOnly && mayName(spec, mount, name));
+}
+
 export function mayName(spec: ServiceSpec, { source }: VolumeMount, name: string): boolean {
   if (!source.includes('{{')) return source === name;
   // No later task gets the volume of an earlier one.

@@ -13,6 +13,7 @@ import {
   slotsMounting,
   taskVolumes,
 } from '../../../lib/services/task-volumes.ts';
+import { mayWrite } from '../../../lib/services/volume-mounts.ts';
 import { requireLabels, requireVolumeName } from '../../../lib/text/names.ts';
 import type {
   ClusterVolume,
@@ -29,6 +30,7 @@ import {
   countsAsRemovedAtMs,
   holdersOf,
   isOnStorage,
+  mayBeShared,
   newVolume,
   oneNodeVolumes,
   twinNodeOf,
@@ -296,8 +298,9 @@ export function onlyCopies(
   for (const { node, name } of folders) {
     const volume = view.volumes.get(name) ?? nodeVolumeOf(view, name, node.id);
     const isDecided = volume !== undefined && (volume.nodeId !== '' || volume.spec.scope === 'each-node');
-    if (isDecided || isOnStorage(node, name)) continue;
-    if (servicesOf(name).length > 0) add(node.id, name);
+    if (isDecided || mayBeShared(node, name)) continue;
+    if (servicesOf(name).some(({ spec }) => !isOnStorage(node, name) || mayWrite(spec, name)))
+      add(node.id, name);
   }
   return found;
 }

@@ -3,6 +3,7 @@ import { describe, it } from 'node:test';
 import type { StoreObject } from '../../../../lib/domain/objects.ts';
 import { volumeParts } from '../../../../manager/operations/recovery/core/coverage.ts';
 import type { Plan } from '../../../../manager/operations/recovery/core/restore-plan.ts';
+import { onlyCopies } from '../../../../manager/rules/volumes/volume-rules.ts';
 import { viewOf } from '../../api/cluster-samples.ts';
 import { app, bound, host, notes, OLD, ONE_NEW, plan, SPEC } from './old-swarm.ts';
 
@@ -75,5 +76,13 @@ describe('the restore of volumes with o=bind', () => {
   it('does not start without a folder that was not copied', () => {
     const old = [...OLD, holder('a', ['db']), app('db', [bind('db', '/srv/db')], GLOBAL)];
     assert.throws(() => plan(old, ONE_NEW, { failed: ['db on a'] }), /it was not copied/);
+  });
+});
+
+describe('the folder that a global service binds', () => {
+  it('is an only copy if it is written, and on no share', () => {
+    const agent = app('agent', [bind('db', '/srv/db'), bind('logs', '/srv/logs', true)], GLOBAL);
+    const view = viewOf(...OLD, holder('a', ['db', 'logs']), holder('b', ['db'], []), agent);
+    assert.deepEqual([...onlyCopies(view)], [['a', new Set(['db'])]]);
   });
 });
