@@ -35,6 +35,8 @@ export interface LocalNetwork {
     before: LinkMembership,
     after: LinkMembership,
   ): Promise<{ readonly localAddress: string }>;
+  /** Resolves when the name server has the latest changes. */
+  namesWritten(): Promise<void>;
   /** Takes over a running container after the start of the daemon. */
   adopt(containerId: string): void;
   release(containerId: string): void;
@@ -64,6 +66,7 @@ export interface NodeNetwork {
   apply(networkState: NetworkState): void;
   /** Resolves when the latest network state is in the kernel. */
   applied(): Promise<void>;
+  readonly namesWritten: LocalNetwork['namesWritten'];
   /** Throws UNAVAILABLE before the first network state is in the kernel. */
   linkFor(task: Task): ContainerNetwork;
   /** Removes the swarm's configuration from the kernel, or everything if no standalone container has a link. */
@@ -242,6 +245,7 @@ async function reserveLink<Link>(
   state.links.add(containerId);
   try {
     const network = await waitUntilReady(state, `container ${containerId}`);
+    await state.current?.dns.written();
     state.current?.dns.requireCurrent();
     return await createLink(network);
   } catch (thrown) {
@@ -343,7 +347,8 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
       apply(state, networkState);
       state.encryption?.apply(networkState);
     },
-    applied: () => state.current?.network.applied() ?? Promise.resolve(),
+    applied: async () =>
+      void (await Promise.all([state.current?.network.applied(), state.current?.dns.written()])),
     linkFor: (task) => {
       if (!state.isManaged) throw noNetworkState(task);
       open(state).dns.requireCurrent();
@@ -362,6 +367,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     change: async (containerId, before, after) => {
       const network = await waitUntilReady(state, `container ${containerId}`);
       await waitForNetworks(state, after);
+      await state.current?.dns.written();
       return network.attachmentsChanged(containerId, before, after);
     },
     addToNetworkState: (part) => {
@@ -370,6 +376,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     refresh: () => {
       if (state.hasNetworkState) apply(state, state.managed);
     },
+    namesWritten: async () => state.current?.dns.written(),
     adopt: (containerId) => {
       state.links.add(containerId);
     },

@@ -201,6 +201,7 @@ export async function prepareRun(context: LocalContext, record: LocalRecord): Pr
   const request = requestOf(context, record, image, network, volumeFolders);
   await Promise.all([
     context.files.save(record.stored),
+    context.network.namesWritten(),
     wanted.length === 0 ? undefined : context.network.publish(localPorts(context.records.values())),
   ]);
   return request;

@@ -156,7 +156,8 @@ describe('the name server of containers', { skip }, () => {
   it('is replaced when it has ended or hangs', async () => {
     for (const signal of ['KILL', 'STOP']) {
       const before = await serverPids('h1');
-      await execInHost(cluster.name, 'h1', ['kill', `-${signal}`, before.trim()]);
+      const parent = await execInHost(cluster.name, 'h1', ['ps', '-o', 'ppid=', before.trim()]);
+      await execInHost(cluster.name, 'h1', ['kill', `-${signal}`, parent.stdout.trim(), before.trim()]);
       await awaitOtherServer('h1', before);
       await resolves(web, 'asker', 'web');
     }

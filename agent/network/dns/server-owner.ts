@@ -11,7 +11,7 @@ const RESTART_MS = 50;
 interface ServerOwnerOptions {
   readonly runRoot: string;
   /** Called before each start. */
-  readonly prepare: () => void;
+  readonly prepare: () => Promise<void>;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -22,10 +22,11 @@ export function createServerOwner({ runRoot, prepare, clock, log }: ServerOwnerO
   let servedPort: number | null = null;
   let checking = Promise.resolve();
   const next = createDelayedRun(clock, check);
+  const onFailure = (reason: string) => log('warn', 'The name server has failed.', { reason });
 
   async function start(port: number): Promise<void> {
-    prepare();
-    const { ended } = await startServer({ runRoot, address: GATEWAY_ADDRESS, port });
+    await prepare();
+    const { ended } = await startServer({ runRoot, address: GATEWAY_ADDRESS, port, onFailure });
     servedPort = port;
     void ended.then((reason) => {
       if (wantedPort !== port) return;

@@ -19,9 +19,12 @@ export interface ServerOptions {
   readonly address: string;
   readonly port: number;
   readonly binaryPath?: string;
+  /** Also gets the failures from which the server recovers by itself. */
+  readonly onFailure?: (reason: string) => void;
 }
 
 export interface StartedServer {
+  /** Of the parent of the process that answers, and of the process group of both. */
   readonly pid: number;
   /** Resolves with the reason. */
   readonly ended: Promise<string>;
@@ -41,8 +44,9 @@ export function startServer(options: ServerOptions): Promise<StartedServer> {
     child.on('error', ({ message }) => resolve(message));
     child.on('close', (code, signal) => resolve(errors.trim() || (signal ?? `exit code ${code}`)));
   });
-  child.stderr.once('data', (chunk: Buffer) => {
-    errors = chunk.toString();
+  child.stderr.on('data', (chunk: Buffer) => {
+    errors ||= chunk.toString();
+    options.onFailure?.(chunk.toString().trim());
   });
   for (const handle of [child, child.stdout as Socket, child.stderr as Socket]) handle.unref();
   // A daemon that was paused reads the report of the start first.

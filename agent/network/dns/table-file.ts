@@ -17,6 +17,7 @@ import {
   createTablePlanner,
   nodeResolverEntries,
   parseTable,
+  type Steps,
   type TableChange,
   type TableInput,
 } from './core/name-table.ts';
@@ -48,8 +49,8 @@ export async function removeTable(runRoot: string): Promise<void> {
 }
 
 /**
- * Writes are synchronous: no container may start before the table knows it, and a hanging disk can occupy all threads
- * that do asynchronous writes. The run root is in memory.
+ * Writes are synchronous: a hanging disk can occupy all threads that do asynchronous writes.
+ * The run root is in memory.
  */
 export function createTableFile(runRoot: string) {
   const folder = jailFolder(runRoot);
@@ -74,7 +75,7 @@ export function createTableFile(runRoot: string) {
   function append(change: TableChange): boolean {
     const text = changeText(change);
     roomBytes = tryOr(() => {
-      if (!existsSync(path)) return 0;
+      if (roomBytes <= 0 || !existsSync(path)) return 0;
       appendFileSync(path, text);
       return roomBytes - text.length;
     }, 0);
@@ -83,15 +84,18 @@ export function createTableFile(runRoot: string) {
 
   return {
     /** Returns the number of the change. Answers wait a moment for `markRouted` with it. */
-    write(input: TableInput): number {
+    *write(input: TableInput): Steps<number> {
       const number = String(++changes);
-      if (roomBytes > 0 && append(plan(input).set('change', number))) return changes;
+      if (roomBytes > 0 && append((yield* plan(input)).set('change', number))) return changes;
       plan = createTablePlanner();
-      roomBytes = Math.max(MIN_GROWTH_BYTES, MAX_GROWTH * replace(plan(input).set('change', number)));
+      roomBytes = Math.max(
+        MIN_GROWTH_BYTES,
+        MAX_GROWTH * replace((yield* plan(input)).set('change', number)),
+      );
       return changes;
     },
     markRouted(change: number): void {
-      if (roomBytes > 0) append(new Map([['routed', String(change)]]));
+      append(new Map([['routed', String(change)]]));
     },
     /** Keeps the table of an earlier daemon, apart from the node's resolvers. Returns false if there is none. */
     keep(upstreams: Upstreams): boolean {

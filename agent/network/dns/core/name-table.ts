@@ -34,18 +34,22 @@ interface Zone {
   readonly networks: readonly IndexedNetwork[];
 }
 
+/** A calculation that yields whenever it has done much work. It has to end before the next one begins. */
+export type Steps<Result> = Generator<void, Result, void>;
+
+const NAMES_PER_STEP = 2_000;
 const ABSENT = 'absent';
 const REVERSE_ZONE = 'reverse';
 const NODE_ZONE = 'node';
 
 /** Returns a function that gives the whole table at its first call, and afterwards what has changed. */
-export function createTablePlanner(): (input: TableInput) => TableChange {
+export function createTablePlanner(): (input: TableInput) => Steps<TableChange> {
   const indexOf = createNetworkStateIndexer();
   let before: NetworkState = { peers: [], networks: [], balancers: [], backends: [] };
   let zonesBefore = new Map<string, Zone>();
   let clientsBefore: TableChange = new Map();
   let zoneCount = 0;
-  return (input) => {
+  return function* (input) {
     const { balancers, backends } = input.networkState;
     const index = indexOf(input.networkState);
     const zones = new Map<string, Zone>();
@@ -61,10 +65,13 @@ export function createTablePlanner(): (input: TableInput) => TableChange {
       ...changedItems(before.balancers, balancers),
       ...changedItems(before.backends, backends),
     ];
+    let nameCount = 0;
     for (const [key, zone] of zones) {
       const isNew = !zonesBefore.has(key);
       const names = namesAffectedBy(index, zone.networks, isNew ? [...balancers, ...backends] : changed);
-      for (const name of [...names].filter(isWord)) {
+      for (const name of names) {
+        if (++nameCount % NAMES_PER_STEP === 0) yield;
+        if (!isWord(name)) continue;
         const answer = answerOf(index, zone, name);
         if (answer !== null || !isNew) change.set(`name ${zone.id} ${name}`, answer);
       }

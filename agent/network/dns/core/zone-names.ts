@@ -9,11 +9,38 @@ import {
   namesOf,
 } from './name-index.ts';
 
+const ITEMS_AT_ONCE = 250;
+
+function serviceOf(item: AddressOwner): string {
+  return item.kind === 'backend' ? item.serviceId : item.id;
+}
+
 /**
  * Returns all names whose answers can depend on these items, for clients on these networks. The items may have left the
  * index. Names are in lower case, and also in the spelling of each service and container that has them.
  */
-export function namesAffectedBy(
+export function* namesAffectedBy(
+  index: NetworkStateIndex,
+  networks: readonly IndexedNetwork[],
+  items: readonly AddressOwner[],
+): Iterable<string> {
+  const balancers = items.filter((item) => item.kind === 'balancer');
+  const seen = new Set<string>();
+  for (let start = 0; start < items.length; start += ITEMS_AT_ONCE) {
+    const part = items.slice(start, start + ITEMS_AT_ONCE);
+    // Only its tasks show in which zones a removed service without a VIP had its name.
+    const serviceIds = new Set(part.map(serviceOf));
+    for (const name of namesOfPart(index, networks, [
+      ...part,
+      ...balancers.filter(({ id }) => serviceIds.has(id)),
+    ])) {
+      if (!seen.has(name)) yield name;
+      seen.add(name);
+    }
+  }
+}
+
+function namesOfPart(
   index: NetworkStateIndex,
   networks: readonly IndexedNetwork[],
   items: readonly AddressOwner[],
@@ -25,7 +52,6 @@ export function namesAffectedBy(
   const visibleAddresses = (item: AddressOwner) =>
     [...(item.kind === 'backend' ? item.attachments : item.vips)].filter(isVisible);
   const isInZone = (item: AddressOwner) => visibleAddresses(item).length > 0;
-  const serviceOf = (item: AddressOwner) => (item.kind === 'backend' ? item.serviceId : item.id);
   const tasksOf = (id: string) => [...(index.tasks.get(id)?.values() ?? [])];
   const visible = items.filter(isInZone);
   const serviceIds = new Set(visible.map(serviceOf));

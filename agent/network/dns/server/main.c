@@ -10,8 +10,9 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 
-enum { NOBODY = 65534, MAX_FAREWELL_MS = 15000 };
+enum { NOBODY = 65534, MAX_FAREWELL_MS = 15000, MAX_ROUND_SECONDS = 10, RESTART_MS = 100 };
 
 /* A daemon of 0.4.0 writes this file in the run root. After a downgrade, it needs the port for its own name server. */
 #define EARLIER_NAMES "names.json"
@@ -43,11 +44,36 @@ static void drop_privileges(void) {
   require(syscall(SYS_capset, &header, none) == 0, "drop the capabilities");
   require(prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L) == 0, "forbid new privileges");
   require(prctl(PR_SET_DUMPABLE, 0L, 0L, 0L, 0L) == 0, "forbid tracing");
+}
+
+/* Returns true if the child has finished its work. */
+static bool await_child(pid_t child) {
+  int status;
+  do {
+    require(waitpid(child, &status, WUNTRACED) == child, "wait for the server");
+    if (WIFSTOPPED(status)) (void)kill(child, SIGKILL);
+  } while (WIFSTOPPED(status));
+  if (WIFSIGNALED(status)) (void)fprintf(stderr, "ended by signal %d\n", WTERMSIG(status));
+#ifdef __SANITIZE_ADDRESS__
+  /* A restart would hide a finding from the tests. */
+  if (status != 0 && !(WIFSIGNALED(status) && (WTERMSIG(status) == SIGKILL || WTERMSIG(status) == SIGALRM))) _exit(1);
+#endif
+  return status == 0;
+}
+
+/* Returns in a child, and again in a new one after each failure. The parent keeps the sockets, so queries wait. */
+static void supervise(const struct listeners *listeners) {
+  (void)prctl(PR_SET_NAME, "skep-dns-parent");
+  for (pid_t child; (child = fork()) != 0; (void)poll(NULL, 0, RESTART_MS))
+    if ((child > 0 && await_child(child)) || has_successor(listeners)) _exit(0);
+  (void)prctl(PR_SET_NAME, "skep-dns");
   require(setrlimit(RLIMIT_NPROC, &(struct rlimit){0, 0}) == 0, "forbid new processes");
 }
 
 static void serve(struct listeners *listeners, struct channel *run_root) {
   while (table_refresh() && !has_successor(listeners) && !is_downgraded(run_root)) {
+    /* The signal ends a server that hangs. */
+    (void)alarm(MAX_ROUND_SECONDS);
     if (listeners->control.is_ready) offer_listeners(listeners);
     if (listeners->udp.is_ready) receive_datagrams(&listeners->udp);
     if (listeners->tcp.is_ready) accept_connection(&listeners->tcp);
@@ -58,6 +84,7 @@ static void serve(struct listeners *listeners, struct channel *run_root) {
     wake_for(run_root, POLLIN);
     await_events();
   }
+  (void)alarm(MAX_FAREWELL_MS / 1000 + MAX_ROUND_SECONDS);
   int64_t end_at_ms = now_ms() + MAX_FAREWELL_MS;
   while (table_refresh() && advance_exchanges(listeners->udp.descriptor) && now_ms() < end_at_ms) await_events();
 }
@@ -72,11 +99,12 @@ int main(int count, char **arguments) {
   require(signal(SIGPIPE, SIG_IGN) != SIG_ERR, "ignore SIGPIPE");
   require(chdir(arguments[1]) == 0, "enter the run root");
   struct channel run_root = {.descriptor = watch_run_root()};
-  require(chdir(JAIL) == 0 && table_refresh(), "find the table");
+  require(chdir(JAIL) == 0 && access(TABLE_FILE, R_OK) == 0, "find the table");
   struct listeners listeners = open_listeners(address);
   drop_privileges();
   /* The daemon may have ended in the meantime. */
   require(write(STDOUT_FILENO, "\n", 1) == 1 || errno == EPIPE, "report the start");
+  supervise(&listeners);
   serve(&listeners, &run_root);
   return 0;
 }

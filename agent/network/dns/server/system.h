@@ -11,7 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
-/* Ends the server if the action has failed. The daemon starts another one. */
+/* Ends the server if the action has failed. Its parent starts another one. */
 static inline void require(bool has_succeeded, const char *action) {
   if (has_succeeded) return;
   (void)fprintf(stderr, "cannot %s: %s\n", action, strerror(errno));

@@ -3,7 +3,6 @@
 #include <stdarg.h>
 #include <sys/stat.h>
 
-#define TABLE_FILE "table"
 #define BUCKETS 16384
 #define MAX_KEY_BYTES 512
 

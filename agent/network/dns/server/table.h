@@ -4,6 +4,8 @@
 
 #include "system.h"
 
+#define TABLE_FILE "table"
+
 /* Reads what has changed, which ends the life of all values. Returns false if the file was removed. */
 bool table_refresh(void);
 /* Returns the value of the formatted key, or NULL. */

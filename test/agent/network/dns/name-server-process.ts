@@ -1,5 +1,6 @@
 // The name server of a node as a process, for tests in a network namespace. Its argument is a JSON file with
 // the settings, which it reads again after every line on standard input. It exits at the end of its input.
+
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -7,6 +8,7 @@ import type { Resolver } from '../../../../agent/network/dns/core/resolvers.ts';
 import { startServer } from '../../../../agent/network/dns/server-process.ts';
 import { createTableFile } from '../../../../agent/network/dns/table-file.ts';
 import type { NetworkState } from '../../../../lib/domain/assignment.ts';
+import { allSteps } from './all-steps.ts';
 
 /** The content of the JSON file. */
 export interface NameServerSetting {
@@ -25,7 +27,9 @@ const table = createTableFile(runRoot);
 async function writeTable(): Promise<void> {
   const { networkState, resolvers } = await read();
   table.markRouted(
-    table.write({ networkState, nodeId: '', upstreams: { ofNode: resolvers, ofClients: new Map() } }),
+    allSteps(
+      table.write({ networkState, nodeId: '', upstreams: { ofNode: resolvers, ofClients: new Map() } }),
+    ),
   );
 }
 
@@ -36,4 +40,4 @@ for await (const _ of createInterface({ input: process.stdin })) {
   await writeTable();
   console.log('ready');
 }
-process.kill(pid);
+process.kill(-pid);

@@ -1,10 +1,22 @@
 import assert from 'node:assert/strict';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { networksOf, recordsOfName } from '../../../../agent/network/dns/core/answers.ts';
 import { createNetworkStateIndexer } from '../../../../agent/network/dns/core/name-index.ts';
-import { changeText, createTablePlanner, parseTable } from '../../../../agent/network/dns/core/name-table.ts';
+import {
+  changeText,
+  createTablePlanner,
+  parseTable,
+  type TableInput,
+} from '../../../../agent/network/dns/core/name-table.ts';
+import { createNodeDns } from '../../../../agent/network/dns/node-dns.ts';
+import { jailFolder } from '../../../../agent/network/dns/table-file.ts';
 import type { BackendItem, BalancerItem, NetworkState } from '../../../../lib/domain/assignment.ts';
+import { steppedClock } from '../../../harness/stepped-clock.ts';
+import { allSteps } from './all-steps.ts';
 import { networkState, withMoreOfDb } from './network-state.ts';
 
 const STATE = networkState({ shop: '10.1.0.21', stranger: '10.3.0.21' });
@@ -13,6 +25,11 @@ const inputOf = (state: NetworkState, nodeId = 'node1') => ({
   nodeId,
   upstreams: { ofNode: [], ofClients: new Map() },
 });
+
+function createPlanner() {
+  const plan = createTablePlanner();
+  return (input: TableInput) => allSteps(plan(input));
+}
 
 const PREFIXES = { f: '10.1.0', b: '10.2.0' } as const;
 const PLACES = [0, 1, 2, 3];
@@ -83,7 +100,7 @@ describe('the table of the name server', () => {
     });
     fc.assert(
       fc.property(steps, (changes) => {
-        const plan = createTablePlanner();
+        const plan = createPlanner();
         let items: readonly (BackendItem | BalancerItem)[] = [];
         let text = '';
         for (const [item, luck] of changes) {
@@ -100,7 +117,7 @@ describe('the table of the name server', () => {
 
   it('changes as few entries for one more task in a large service as in a small one', () => {
     const entriesFor = (count: number) => {
-      const plan = createTablePlanner();
+      const plan = createPlanner();
       plan(inputOf(withMoreOfDb(STATE, count)));
       return plan(inputOf(withMoreOfDb(STATE, count + 1))).size;
     };
@@ -108,7 +125,7 @@ describe('the table of the name server', () => {
   });
 
   it('has no names on a node without containers', () => {
-    assert.doesNotMatch(changeText(createTablePlanner()(inputOf(STATE, 'idle'))), /web/);
+    assert.doesNotMatch(changeText(createPlanner()(inputOf(STATE, 'idle'))), /web/);
   });
 
   it('gets no lines from names', () => {
@@ -116,6 +133,31 @@ describe('the table of the name server', () => {
       ...one,
       taskName: 'a\nforward reverse\t192.0.2.1 53\n',
     }));
-    assert.doesNotMatch(changeText(createTablePlanner()(inputOf({ ...STATE, backends }))), /forward reverse/);
+    assert.doesNotMatch(changeText(createPlanner()(inputOf({ ...STATE, backends }))), /forward reverse/);
+  });
+
+  it('is calculated in steps if it is large, while containers wait and later states are kept', async (test) => {
+    const runRoot = await mkdtemp(join(tmpdir(), 'dns-'));
+    test.after(() => rm(runRoot, { recursive: true }));
+    const { clock, timers, advance } = steppedClock();
+    const { upstreams } = inputOf(STATE);
+    const dns = createNodeDns({
+      runRoot,
+      clock,
+      routesApplied: async () => undefined,
+      upstreams: () => upstreams,
+      log: () => undefined,
+    });
+    dns.apply(STATE, 'node1');
+    dns.requireCurrent();
+    dns.apply(withMoreOfDb(STATE, 1_000), 'node1');
+    assert.throws(dns.requireCurrent, { code: 'UNAVAILABLE' });
+    const written = dns.written();
+    dns.apply(withMoreOfDb(STATE, 900), 'node1');
+    while (timers.size > 0) advance(0);
+    await written;
+    dns.requireCurrent();
+    const table = parseTable(await readFile(join(jailFolder(runRoot), 'table'), 'utf8'));
+    assert.equal(new Set([...table.keys()].flatMap((key) => / m\d+$/.exec(key) ?? [])).size, 900);
   });
 });

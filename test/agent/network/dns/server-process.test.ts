@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { appendFile, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, it } from 'node:test';
@@ -6,6 +8,7 @@ import { decode, encode } from 'dns-packet';
 import { probeServer } from '../../../../agent/network/dns/server-process.ts';
 import { createTableFile, jailFolder } from '../../../../agent/network/dns/table-file.ts';
 import { replaceFile } from '../../../../platform/files.ts';
+import { eventually } from '../../../harness/eventually.ts';
 import { networkState, withMoreOfDb } from './network-state.ts';
 import { startTestServer, type TestServer } from './test-server.ts';
 
@@ -46,6 +49,16 @@ describe('the process of the name server', () => {
     await Promise.all(asking);
     assert.equal(await first.ended, 'exit code 0');
     assert.equal(await probeServer(server.runRoot), 'alive');
+  });
+
+  it('goes on answering without a daemon after it was killed or stopped', async () => {
+    for (const signal of ['SIGKILL', 'SIGSTOP']) {
+      assert.equal(await countTasks(), 2);
+      const child = execFileSync('pgrep', ['--parent', String(server.running().pid)], { encoding: 'utf8' });
+      process.kill(Number(child), signal);
+      await eventually('the end of the process', async () => !existsSync(`/proc/${Number(child)}`));
+      assert.equal(await countTasks('tcp'), 2);
+    }
   });
 
   it('ignores a change that a killed daemon did not complete, and so does the next daemon', async () => {

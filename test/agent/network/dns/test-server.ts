@@ -12,6 +12,7 @@ import { createTableFile } from '../../../../agent/network/dns/table-file.ts';
 import type { NetworkState } from '../../../../lib/domain/assignment.ts';
 import { tryOr } from '../../../../lib/errors.ts';
 import { projectRoot } from '../../../../platform/project.ts';
+import { allSteps } from './all-steps.ts';
 
 const ADDRESS = '127.0.0.1';
 const DEADLINE_MS = 60_000;
@@ -56,7 +57,7 @@ export async function startTestServer(networkState: NetworkState, resolvers: rea
   const runRoot = await mkdtemp(join(tmpdir(), 'dns-'));
   const table = createTableFile(runRoot);
   const write = (state: NetworkState, ofNode = resolvers) =>
-    table.write({ networkState: state, nodeId: '', upstreams: { ofNode, ofClients: new Map() } });
+    allSteps(table.write({ networkState: state, nodeId: '', upstreams: { ofNode, ofClients: new Map() } }));
   table.markRouted(write(networkState));
   let port = 0;
   const start = () => startServer({ runRoot, address: ADDRESS, port, binaryPath });
@@ -80,7 +81,7 @@ export async function startTestServer(networkState: NetworkState, resolvers: rea
     },
     async close() {
       if ((await Promise.race([running.ended, null])) === null)
-        tryOr(() => process.kill(running.pid, 'SIGKILL'), false);
+        tryOr(() => process.kill(-running.pid, 'SIGKILL'), false);
       await rm(runRoot, { recursive: true, force: true });
     },
   };
