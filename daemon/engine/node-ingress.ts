@@ -4,8 +4,8 @@ import type { NamedRequests } from '../../agent/history/core/differences.ts';
 import type { FailureCounter } from '../../agent/history/core/symptoms.ts';
 import { type AccessLog, followAccessLog } from '../../agent/network/ingress/access-log.ts';
 import { createIngress, type Ingress } from '../../agent/network/ingress/ingress.ts';
-import { watchTasks } from '../../agent/network/ingress/task-watch.ts';
-import { avoiding, MAX_SILENT_SHARE } from '../../agent/network/reach/core/avoidance.ts';
+import { avoidingSilent, watchTasks } from '../../agent/network/ingress/task-watch.ts';
+import { avoiding } from '../../agent/network/reach/core/avoidance.ts';
 import type { PeerWatch } from '../../agent/network/reach/peer-watch.ts';
 import type { IngressState } from '../../lib/domain/assignment.ts';
 import type { Unanswered, WebProblem } from '../../lib/domain/objects.ts';
@@ -137,7 +137,7 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
   const applyLatest = (): void => {
     if (version === undefined || latest === undefined) return;
     const reachable = avoiding(latest, ({ nodeId }) => peers.isAvoided(nodeId));
-    ingress.apply(avoiding(reachable, ({ taskName }) => tasks.isAvoided(taskName), MAX_SILENT_SHARE));
+    ingress.apply(avoidingSilent(reachable, tasks));
   };
   const tasks = watchTasks({
     activity: () => ingress.activity(),

@@ -231,5 +231,7 @@ export interface IngressState {
   readonly trustedProxies?: readonly string[];
   /** The names of the judged services for which this node has seen calls of gRPC. */
   readonly judgedGrpcServices?: readonly string[];
+  /** The names of tasks that this node avoids, but that keep the clients which a cookie ties to them. */
+  readonly stickyOnlyTasks?: readonly string[];
   readonly dashboard?: DashboardSite;
 }

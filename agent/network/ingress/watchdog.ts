@@ -23,7 +23,7 @@ interface WatchdogOptions {
   readonly log: Log;
 }
 
-/** Returns the states of the threads of a process: R if one runs or waits for a processor, D if for a disk. */
+/** Returns the states of the threads of a process: R if one runs or waits for a processor, D if for a disk, T if stopped. */
 async function threadStates(pid: number): Promise<readonly string[]> {
   const threads = await readdir(`/proc/${pid}/task`).catch(() => []);
   const lines = await Promise.all(threads.map((thread) => textOrNull(`/proc/${pid}/task/${thread}/stat`)));
@@ -53,6 +53,11 @@ export function startWatchdog({ place, clock, log }: WatchdogOptions, isExpected
     if (current.rounds++ === 0) return;
     const pids = await findHaproxy(place);
     const states = (await Promise.all(pids.map(threadStates))).flat();
+    if (states.includes('T')) {
+      log('warn', 'A signal has stopped HAProxy; letting it continue.', {});
+      for (const pid of pids) signalProcess(pid, 'SIGCONT');
+      return reset();
+    }
     // The workers may still serve from memory, and a new HAProxy would wait for the same disk.
     if (pids.length === 0 || states.includes('D')) return reset();
     current.idleRounds = states.includes('R') ? 0 : current.idleRounds + 1;

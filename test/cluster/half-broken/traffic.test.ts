@@ -56,14 +56,12 @@ describe('a node with two tasks to choose from', { skip }, () => {
     await untilServedBy(2, 80);
   });
 
-  it('replaces a frozen HAProxy', async () => {
-    assert.doesNotMatch(
-      await readFile(hostPaths(cluster.name, 'h1').log, 'utf8'),
-      /HAProxy does not answer;/,
-    );
-    const { stdout } = await execInHost(cluster.name, 'h1', ['pgrep', '--newest', '--exact', 'haproxy']);
-    const { exitCode } = await execInHost(cluster.name, 'h1', ['kill', '-STOP', stdout.trim()]);
-    assert.equal(exitCode, 0);
+  it('lets a stopped HAProxy continue', async () => {
+    const pids = async () => (await execInHost(cluster.name, 'h1', ['pgrep', '--exact', 'haproxy'])).stdout;
+    await execInHost(cluster.name, 'h1', ['kill', '-STOP', ...(await pids()).trim().split('\n')]);
     await untilServedBy(2, 80);
+    const log = await readFile(hostPaths(cluster.name, 'h1').log, 'utf8');
+    assert.match(log, /A signal has stopped HAProxy/);
+    assert.doesNotMatch(log, /HAProxy does not answer;/);
   });
 });

@@ -37,7 +37,7 @@ export type MapContent = ReadonlyMap<string, string>;
 export interface PlannedServer {
   readonly address: string;
   readonly port: number;
-  /** Out of 100. */
+  /** Out of 100. With 0, only a cookie leads to the server. */
   readonly weight: number;
   /** True when a cookie keeps each client with one server. */
   readonly isSticky?: true;
@@ -175,13 +175,18 @@ interface ReadyTask {
   /** In relation to the other tasks. */
   readonly weight: number;
   readonly isNew: boolean;
+  readonly isStickyOnly?: boolean;
   readonly ownTargets?: BackendItem['ownTargets'];
 }
 
-function tasksByService({ backends, networkId }: IngressState): ReadonlyMap<string, readonly ReadyTask[]> {
+function tasksByService({
+  backends,
+  networkId,
+  stickyOnlyTasks = [],
+}: IngressState): ReadonlyMap<string, readonly ReadyTask[]> {
   const tasks = new Map<string, ReadyTask[]>();
   for (const backend of backends) {
-    const task = readyTask(backend, networkId);
+    const task = readyTask(backend, networkId, stickyOnlyTasks.includes(backend.taskName));
     if (task === undefined) continue;
     const serviceTasks = tasks.get(backend.serviceId);
     if (serviceTasks === undefined) tasks.set(backend.serviceId, [task]);
@@ -193,21 +198,22 @@ function tasksByService({ backends, networkId }: IngressState): ReadonlyMap<stri
 function readyTask(
   { ready, attachments, taskName, weight = FULL_WEIGHT, isNew = false, ownTargets }: BackendItem,
   networkId: string,
+  isStickyOnly: boolean,
 ): ReadyTask | undefined {
   const attachment = attachments.find((candidate) => candidate.networkId === networkId);
-  if (!ready || attachment === undefined || attachment.address === '') return undefined;
-  return { name: taskName, address: attachment.address, weight, isNew, ownTargets };
+  if (!(ready || isStickyOnly) || attachment === undefined || attachment.address === '') return undefined;
+  return { name: taskName, address: attachment.address, weight, isNew, isStickyOnly, ownTargets };
 }
 
 function serversFor(tasks: readonly ReadyTask[], target: WebTarget): PlannedServers {
   const largest = tasks.reduce((max, { weight }) => Math.max(max, weight), FULL_WEIGHT);
   return new Map(
-    tasks.map(({ name, address, weight, ownTargets }) => {
+    tasks.map(({ name, address, weight, isStickyOnly, ownTargets }) => {
       const { port, protocol, stickyCookie } = targetForTask(target, ownTargets);
       const server: PlannedServer = {
         address,
         port,
-        weight: Math.max(1, Math.round((weight / largest) * 100)),
+        weight: isStickyOnly ? 0 : Math.max(1, Math.round((weight / largest) * 100)),
         ...(stickyCookie !== undefined && { isSticky: true }),
         ...(protocol !== 'http' && { protocol }),
       };

@@ -24,6 +24,9 @@ export type WatchedTasks = ReadonlyMap<string, WatchedTask>;
 /** Four tests have then had their time, which lost packets do not all delay. */
 const SILENT_ROUNDS = 5;
 
+/** A client that gets another task loses its session, which is worse than to wait for a task that is only busy. */
+const STICKY_ROUNDS = 30;
+
 export interface TaskRound {
   /** Has at least the tasks with open requests. */
   readonly activity: ReadonlyMap<string, TaskActivity>;
@@ -54,6 +57,11 @@ export function afterTaskRound(before: WatchedTasks, { activity, passed, nowMs }
 
 export function silentTasks(tasks: WatchedTasks): readonly string[] {
   return [...tasks].flatMap(([name, { rounds }]) => (rounds >= SILENT_ROUNDS ? name : []));
+}
+
+/** Returns the silent tasks that still keep their sticky clients. */
+export function brieflySilentTasks(tasks: WatchedTasks): readonly string[] {
+  return silentTasks(new Map([...tasks].filter(([, { rounds }]) => rounds < STICKY_ROUNDS)));
 }
 
 export type StatisticsRow = Readonly<Record<string, string | undefined>>;

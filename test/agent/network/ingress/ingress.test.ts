@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { masterSocketPath } from '../../../../agent/network/ingress/haproxy-process.ts';
 import { askHaproxy } from '../../../../agent/network/ingress/runtime-socket.ts';
+import { avoidingSilent } from '../../../../agent/network/ingress/task-watch.ts';
 import { connectWorkers } from '../../../../agent/network/ingress/workers.ts';
 import type { IngressState } from '../../../../lib/domain/assignment.ts';
 import { eventually } from '../../../harness/eventually.ts';
@@ -217,6 +218,22 @@ describe('the ingress of a node', { skip }, () => {
     for (let count = 0; count < 4; count++) {
       const { body } = await http('cart.example', { headers: { cookie } });
       assert.equal(requestIn(body).address, requestIn(first.body).address);
+    }
+  });
+
+  it('leaves a briefly silent task its sticky clients, and gives it no others', async () => {
+    const state = stateOf({ cart: { stickyCookie: 'task', tasks: ['127.0.0.2', '127.0.0.3'] } });
+    await apply(state);
+    const first = await http('cart.example');
+    const { address } = requestIn(first.body);
+    const silent = state.backends.find(({ attachments }) => attachments[0]?.address === address);
+    const isAvoided = (name: string) => name === silent?.taskName;
+    const reaches = async (cookie = 'none=1') =>
+      requestIn((await http('cart.example', { headers: { cookie } })).body).address === address;
+    const cookie = first.headers['set-cookie']?.[0]?.split(';')[0];
+    for (const isBrief of [true, false]) {
+      await apply(avoidingSilent(state, { isAvoided, keepsClients: () => isBrief }));
+      assert.deepEqual([await reaches(cookie), await reaches(), await reaches()], [isBrief, false, false]);
     }
   });
 
