@@ -13,7 +13,8 @@ import type { Log } from '../lib/seams.ts';
 import { specsInUse } from '../lib/services/references.ts';
 import { runPeriodically } from '../lib/time/timing.ts';
 import type { Replica } from '../manager/store/replica.ts';
-import { fillReserve } from '../platform/disk-reserve.ts';
+import { fillReserve, makeRoomIfFull } from '../platform/disk-reserve.ts';
+import { ifWritable } from '../platform/files.ts';
 import { readDiskFacts } from '../platform/host-facts/disk-facts.ts';
 import { readNftVersion } from '../platform/host-facts/read-host-facts.ts';
 import { requireUnusedSocket } from '../platform/listen.ts';
@@ -22,7 +23,8 @@ import { openNodeAudit } from './audit/node-audit.ts';
 import { createNodeHandlers, type NodeHandlers } from './calls/node-handlers.ts';
 import { createMembership, type Membership } from './cluster/membership.ts';
 import { openNodeContainers } from './cluster/node-containers.ts';
-import { lockDataRoot } from './engine/data-root-lock.ts';
+import { stoppedManagerOf } from './cluster/stopped-manager.ts';
+import { lockDataRoot, recordOwner } from './engine/data-root-lock.ts';
 import { imageFolder, type StartedEngine, startEngine } from './engine/engine.ts';
 import { linkDockerSocket } from './entrances/docker-link.ts';
 import { openDockerSockets } from './entrances/docker-sockets.ts';
@@ -97,17 +99,13 @@ async function serveNode(
   cleanups.push(async () => closeHandlers());
   const nodeId = () => membership.active()?.state.nodeId ?? '';
   const currentManager = () => localManagerOf(membership);
-  const identifyToken = createTokenCallers({
-    currentManager,
-    managerFailure: () => membership.active()?.managerFailure ?? '',
-    control: guarded.control,
-    ...seams,
-  });
+  const manager = { currentManager, stoppedManager: () => stoppedManagerOf(membership.active()) };
+  const identifyToken = createTokenCallers({ ...manager, control: guarded.control, ...seams });
   const { dashboard: settings, hostname } = options;
   const dashboard: Dashboard = createDashboard({
     settings,
     hostname,
-    currentManager,
+    ...manager,
     services: guarded,
     recorder: guarded.recorder,
     entrance: { identify: identifyToken, serve: (...client) => serveTokenClient(guarded, ...client) },
@@ -145,11 +143,14 @@ export async function startDaemon(options: DaemonOptions, log: Log): Promise<Dae
   });
 }
 
+/** Writes what a full or read-only disk may have refused so far. */
 async function keepReserve(dataRoot: string, log: Log): Promise<() => void> {
   const fill = () =>
-    fillReserve(dataRoot).catch((thrown: unknown) =>
-      log('debug', 'Cannot reserve disk space.', { error: describeError(thrown) }),
-    );
+    recordOwner(dataRoot)
+      .then(() => fillReserve(dataRoot))
+      .catch((thrown: unknown) =>
+        log('debug', 'Cannot reserve disk space.', { error: describeError(thrown) }),
+      );
   await fill();
   return runPeriodically(systemClock, RESERVE_CHECK_MS, fill);
 }
@@ -157,6 +158,7 @@ async function keepReserve(dataRoot: string, log: Log): Promise<() => void> {
 async function start(options: DaemonOptions, log: Log): Promise<Daemon> {
   const socketPath = join(options.runRoot, 'skep.sock');
   await requireUnusedSocket(socketPath);
+  await ifWritable(makeRoomIfFull(options.dataRoot));
   const unlock = await lockDataRoot(options.dataRoot);
   const engine = await startEngine(options, log).catch(async (thrown: unknown) => {
     await unlock();

@@ -42,14 +42,9 @@ export async function fillReserve(dataRoot: string): Promise<void> {
   }
 }
 
-/** Returns the path of a spare file, if the disk is full and one is left. */
-export async function spareFileIfFull(dataRoot: string): Promise<string | undefined> {
+/** Gives up a spare file, if the disk is full and one is left. */
+export async function makeRoomIfFull(dataRoot: string): Promise<void> {
   const folder = join(dataRoot, 'reserve');
   const [name] = await readdir(folder).catch(() => []);
-  return name !== undefined && (await isDiskFull(dataRoot)) ? join(folder, name) : undefined;
-}
-
-export async function makeRoomIfFull(dataRoot: string): Promise<void> {
-  const spare = await spareFileIfFull(dataRoot);
-  if (spare !== undefined) await rm(spare, { force: true });
+  if (name !== undefined && (await isDiskFull(dataRoot))) await rm(join(folder, name), { force: true });
 }

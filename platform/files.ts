@@ -118,6 +118,23 @@ export async function nullIfMissing<Result>(call: Promise<Result>): Promise<Resu
   }
 }
 
+/** For work that can wait for a later start: a full or read-only disk must not keep the daemon from starting. */
+export async function ifWritable(work: Promise<unknown>): Promise<void> {
+  try {
+    await work;
+  } catch (thrown) {
+    if (!['ENOSPC', 'EDQUOT', 'EROFS'].includes(systemCodeOf(thrown))) throw thrown;
+  }
+}
+
+/** Creates a private folder, or removes its content. The folder stays, because a full disk has no room for a new one. */
+export async function clearWorkFolder(folder: string): Promise<void> {
+  await mkdir(folder, { recursive: true, mode: 0o700 });
+  // A process of a killed daemon may still write there for a moment.
+  const options = { recursive: true, force: true, maxRetries: 10, retryDelay: 50 };
+  for (const name of await readdir(folder)) await ifWritable(rm(join(folder, name), options));
+}
+
 const READ_AT_ONCE = 64;
 
 export function recordPath(folder: string, id: string): string {
@@ -157,7 +174,7 @@ export async function readRecordFolder<Stored>(
 ): Promise<readonly Stored[]> {
   await mkdir(folder, { recursive: true, mode: 0o700 });
   const names = await readdir(folder);
-  for (const name of names) if (name.endsWith('.new')) await rm(join(folder, name));
+  for (const name of names) if (name.endsWith('.new')) await ifWritable(rm(join(folder, name)));
   const records = names.filter((name) => name.endsWith('.json'));
   return readRecords(records, (name) => readRecord<Stored>(join(folder, name), onUnreadable));
 }

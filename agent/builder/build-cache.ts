@@ -3,7 +3,7 @@ import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ensureError, hasCode, tryOr } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
-import { replaceFile } from '../../platform/files.ts';
+import { ifWritable, replaceFile } from '../../platform/files.ts';
 import type { ImageStore } from '../images/store/image-store.ts';
 import {
   CACHE_LIMITS,
@@ -58,7 +58,7 @@ async function readRecords(folder: string): Promise<Map<string, CacheRecord>> {
   for (const name of await readdir(folder)) {
     const path = join(folder, name);
     const record = parseCacheRecord(await readFile(path, 'utf8'));
-    if (record === null || `${hexOf(record.key)}.json` !== name) await rm(path, { force: true });
+    if (record === null || `${hexOf(record.key)}.json` !== name) await ifWritable(rm(path, { force: true }));
     else records.set(record.key, record);
   }
   return records;

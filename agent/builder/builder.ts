@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { describeError, invalidArgument, SkepError } from '../../lib/errors.ts';
 import { isDigest } from '../../lib/images/image-reference.ts';
 import { formatPlatform } from '../../lib/images/platform.ts';
+import { clearWorkFolder } from '../../platform/files.ts';
 import { createKeyLocks, createSlots } from '../../platform/slots.ts';
 import type { BuildHeader } from '../../proto/messages.ts';
 import { isBuildContainerId } from '../containers/core/container-ids.ts';
@@ -217,10 +218,7 @@ async function clearLeftovers({ executor, clock, folder, secretFolder }: BuildDe
   for (const { id } of await executor.list()) {
     if (isBuildContainerId(id)) await clearContainer(executor, clock, id);
   }
-  for (const path of [join(folder, 'work'), secretFolder]) {
-    await rm(path, { recursive: true, force: true });
-    await mkdir(path, { recursive: true, mode: 0o700 });
-  }
+  for (const path of [join(folder, 'work'), secretFolder]) await clearWorkFolder(path);
 }
 
 async function openTools(dependencies: BuildDependencies): Promise<BuilderTools> {

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ifWritable } from '../../platform/files.ts';
 import { createHolds, createSerialQueue, createSlots, type Slots } from '../../platform/slots.ts';
 
 type Sharing = 'shared' | 'private' | 'locked';
@@ -28,7 +29,7 @@ export async function openCacheMounts(folder: string): Promise<CacheMounts> {
   await mkdir(folder, { recursive: true, mode: 0o700 });
   // A killed daemon may have left folders that are partly filled or removed.
   for (const name of await readdir(folder)) {
-    if (isTemporary(name)) await rm(join(folder, name), { recursive: true, force: true });
+    if (isTemporary(name)) await ifWritable(rm(join(folder, name), { recursive: true, force: true }));
   }
   const users = createHolds();
   // A build must not find a cache that `clear` is about to rename.

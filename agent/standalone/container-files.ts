@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describeError, SkepError, systemCodeOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { MS_PER_SECOND, NANOSECONDS_PER_MS } from '../../lib/text/units.ts';
-import { readRecord, readRecords, replaceFile, syncFolder } from '../../platform/files.ts';
+import { ifWritable, readRecord, readRecords, replaceFile, syncFolder } from '../../platform/files.ts';
 import type { CopyToHeader, CopyToRequest, PathStat } from '../../proto/messages.ts';
 import { openDiscardedFolders, removeTree } from '../containers/executor/writable-layers.ts';
 import { createRecordWriter } from '../launch/supervisor/record-files.ts';
@@ -42,7 +42,7 @@ interface PendingWrite {
 function loadRecord(folder: string, id: string, log: Log): Promise<StoredContainer | null> {
   return readRecord(join(folder, id, RECORD), async (path, thrown) => {
     // There is no record, so the creation never finished and no user has this ID. The files are discarded.
-    if (systemCodeOf(thrown) === 'ENOENT') await rename(join(folder, id), join(folder, GONE, id));
+    if (systemCodeOf(thrown) === 'ENOENT') await ifWritable(rename(join(folder, id), join(folder, GONE, id)));
     else
       log('error', 'Cannot read the data of a container; it is ignored.', {
         path,

@@ -192,8 +192,9 @@ export async function openVolumeFolder(
   await mkdir(temporaryRoot, { recursive: true, mode: FOLDER_MODE });
   for (const name of await readdir(temporaryRoot)) await removeLeftover(join(temporaryRoot, name), log);
 
+  const temporaryPath = (): string => join(temporaryRoot, randomBytes(8).toString('hex'));
   const newTemporary = async (): Promise<string> => {
-    const path = join(temporaryRoot, randomBytes(8).toString('hex'));
+    const path = temporaryPath();
     await mkdir(path, { recursive: true, mode: FOLDER_MODE });
     return path;
   };
@@ -244,8 +245,8 @@ export async function openVolumeFolder(
     detach: async (name) => {
       // Storage that is still mounted would be deleted with the folder.
       await unmountVolume(dataFolder(name));
-      const removed = await newTemporary();
-      await rename(join(folder, name), join(removed, 'volume'));
+      const removed = temporaryPath();
+      await rename(join(folder, name), removed);
       await syncFolder(folder);
       return removed;
     },

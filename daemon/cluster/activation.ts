@@ -22,9 +22,10 @@ import {
   mayBeCopy,
   withConfirmedMachine,
 } from './disk-images.ts';
+import { probeDisk } from './follow-disk.ts';
 import { type ManagerRole, startManager } from './manager-role.ts';
 import type { MembershipContext } from './membership-context.ts';
-import { type NodeState, saveNodeState } from './node-state.ts';
+import { loadNodeState, type NodeState, saveNodeState } from './node-state.ts';
 
 /** The pause before a manager that failed is restarted. */
 const RESTART_DELAY_MS = 5_000;
@@ -150,6 +151,17 @@ async function requireFreeNodePorts(state: NodeState): Promise<void> {
   requireFreePorts(needed, host, await readPortHolders(needed), process.pid);
 }
 
+/** A node whose manager cannot write goes on without it. The check of its role then tries again. */
+async function unlessDiskFails(starting: Promise<ManagerRole> | null, dataRoot: string) {
+  try {
+    return { manager: await starting, managerFailure: '' };
+  } catch (thrown) {
+    // A new or restored swarm has no stored membership yet, and its command has to fail.
+    if ((await loadNodeState(dataRoot)) === null || (await probeDisk(dataRoot)) === undefined) throw thrown;
+    return { manager: null, managerFailure: describeError(thrown) };
+  }
+}
+
 /**
  * Starts everything that a node in a cluster runs. `first` contains the initial objects of a new cluster, and is null
  * for an existing cluster. A manager that has not been admitted yet starts as a worker and requests admission.
@@ -167,9 +179,10 @@ export async function activate(
   context.standing = mayBeCopy(state) ? 'unconfirmed' : 'node';
   const mayStart =
     isAdmittedManager(state) && !isOutdated(state) && !(await awaitsSession(context, state, identities));
-  const manager = mayStart
-    ? await startManagerOf(context, state, { identities, secrets }, { first, peers: [] })
+  const starting = mayStart
+    ? startManagerOf(context, state, { identities, secrets }, { first, peers: [] })
     : null;
+  const { manager, managerFailure } = await unlessDiskFails(starting, options.dataRoot);
   const managers = () => {
     const current = context.active ?? { state, manager };
     // The machine that this one was copied from may be the only manager.
@@ -214,7 +227,7 @@ export async function activate(
       onSlowDisk: () => context.active?.manager?.compareDisks(),
       onRejected: (error) => noteRejection(context, error),
     });
-    context.active = { identities, secrets, renewal, manager, managerFailure: '', agent, state };
+    context.active = { identities, secrets, renewal, manager, managerFailure, agent, state };
   } catch (thrown) {
     renewal.stop();
     await manager?.close();

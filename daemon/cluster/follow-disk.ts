@@ -59,7 +59,7 @@ async function followFullDisk(folder: string, volumes: VolumeStore, clock: Clock
   return { current: () => current, check, onChange: listeners.add, close };
 }
 
-async function probe(dataRoot: string): Promise<DiskFault['kind'] | undefined> {
+export async function probeDisk(dataRoot: string): Promise<DiskFault['kind'] | undefined> {
   try {
     await writeFile(join(dataRoot, 'probe'), '\n', { flag: OVERWRITE, mode: 0o600 });
     return (await isDiskFull(dataRoot)) ? 'full' : undefined;
@@ -93,7 +93,7 @@ function followDiskFault(dataRoot: string, { onSlowDisk, clock, log }: ProbeOpti
       if (++steps === 1) onSlowDisk();
       if (steps === HANGING_STEPS) note('hanging');
     });
-    note(await probe(dataRoot));
+    note(await probeDisk(dataRoot));
     stopCounting();
   });
   return {

@@ -19,6 +19,7 @@ import { createSender } from '../../manager/operations/alerts/send-message.ts';
 import { createKeyRing } from '../../manager/raft/keys/key-ring.ts';
 import { seedMember } from '../../manager/raft/member/member-rescue.ts';
 import { encodeParts } from '../../manager/store/replica.ts';
+import { ifWritable } from '../../platform/files.ts';
 import { readHostRoutes } from '../../platform/host-facts/host-routes.ts';
 import { createSerialQueue } from '../../platform/slots.ts';
 import { pause } from '../../platform/system-clock.ts';
@@ -55,7 +56,7 @@ import {
 } from './membership-context.ts';
 import { loadNodeState, type NodeState, removeNodeState, saveNodeState } from './node-state.ts';
 import { becomeManager, checkRole, untilCaughtUp } from './role-change.ts';
-import { watchedManager } from './watched-manager.ts';
+import { watchedManager } from './stopped-manager.ts';
 
 const LEAVE_QUORUM_TIMEOUT_MS = 15_000;
 const LEAVE_QUORUM_RETRY_MS = 200;
@@ -304,7 +305,7 @@ async function resume(context: MembershipContext, unlockKey: Uint8Array | null):
   const { secrets } = opened;
   if (stored.role === 'manager' && secrets.keys() === null) await secrets.addKeys(null);
   const state = withCurrentAddress(context, stored);
-  if (state !== stored) await saveNodeState(dataRoot, state);
+  if (state !== stored) await ifWritable(saveNodeState(dataRoot, state));
   await activate(context, state, opened, null);
   checkRole(context);
 }

@@ -1,11 +1,11 @@
-import { link, mkdir, rename, rm, truncate, writeFile } from 'node:fs/promises';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { SkepError, systemCodeOf } from '../../lib/errors.ts';
-import { spareFileIfFull } from '../../platform/disk-reserve.ts';
-import { readRecord } from '../../platform/files.ts';
+import { SkepError } from '../../lib/errors.ts';
+import { ifWritable, readRecord } from '../../platform/files.ts';
+import { lockFolder } from '../../platform/folder-lock.ts';
 import { textOrNull } from '../../platform/host-facts/text-or-null.ts';
 
-const LOCK_ATTEMPTS = 3;
+const OWNER_FILE = 'skepd.lock';
 
 /** Returns a process's start time in clock ticks since boot (proc(5), field 22 of stat); null when it has ended. */
 async function startTimeOf(pid: number): Promise<string | null> {
@@ -17,48 +17,34 @@ async function startTimeOf(pid: number): Promise<string | null> {
   return fields[0] === 'Z' ? null : (fields[19] ?? null);
 }
 
-/** Overwrites a spare file, whose other blocks then serve the rest of the start. */
-async function writeEvenIfFull(dataRoot: string, path: string, text: string): Promise<void> {
-  const spare = await spareFileIfFull(dataRoot);
-  if (spare === undefined) return writeFile(path, text);
-  await rename(spare, path);
-  await truncate(path, Buffer.byteLength(text));
-  await writeFile(path, text, { flag: 'r+' });
+async function livingOwner(dataRoot: string): Promise<number | undefined> {
+  const owner = await readRecord<{ pid: number; startTime: string }>(
+    join(dataRoot, OWNER_FILE),
+    () => undefined,
+  );
+  return owner !== null && owner.startTime === (await startTimeOf(owner.pid)) ? owner.pid : undefined;
 }
 
-/**
- * Locks the data root, taking over the lock of a dead process. Throws FAILED_PRECONDITION if a live process holds it.
- */
+/** Names this process in the locked data root, if its disk allows that. Up to 0.4.0, that file was the lock. */
+export async function recordOwner(dataRoot: string): Promise<void> {
+  if ((await livingOwner(dataRoot)) === process.pid) return;
+  const owner = { pid: process.pid, startTime: await startTimeOf(process.pid) };
+  await ifWritable(writeFile(join(dataRoot, OWNER_FILE), JSON.stringify(owner)));
+}
+
+/** Throws FAILED_PRECONDITION if another daemon uses the data root. */
 export async function lockDataRoot(dataRoot: string): Promise<() => Promise<void>> {
   await mkdir(dataRoot, { recursive: true, mode: 0o700 });
-  const path = join(dataRoot, 'skepd.lock');
-  const temporaryPath = `${path}.${process.pid}`;
-  await writeEvenIfFull(
-    dataRoot,
-    temporaryPath,
-    JSON.stringify({ pid: process.pid, startTime: await startTimeOf(process.pid) }),
-  );
-  try {
-    for (let attempt = 0; attempt < LOCK_ATTEMPTS; attempt++) {
-      try {
-        // Creating a link is atomic, so two daemons that start at once cannot both get the lock.
-        await link(temporaryPath, path);
-        return () => rm(path, { force: true });
-      } catch (thrown) {
-        if (systemCodeOf(thrown) !== 'EEXIST') throw thrown;
-      }
-      const holder = await readRecord<{ pid: number; startTime: string }>(path, () => undefined);
-      if (holder !== null && holder.startTime === (await startTimeOf(holder.pid))) {
-        throw new SkepError(
-          'FAILED_PRECONDITION',
-          `data root ${dataRoot} is in use by another skepd (process ${holder.pid})`,
-          { help: 'stop that daemon, or use another --data-root' },
-        );
-      }
-      await rm(path, { force: true });
-    }
-  } finally {
-    await rm(temporaryPath, { force: true });
+  const lock = await lockFolder(dataRoot);
+  const pid = await livingOwner(dataRoot);
+  if (lock === null || pid !== undefined) {
+    await lock?.close();
+    throw new SkepError(
+      'FAILED_PRECONDITION',
+      `data root ${dataRoot} is in use by another skepd${pid === undefined ? '' : ` (process ${pid})`}`,
+      { help: 'stop that daemon, or use another --data-root' },
+    );
   }
-  throw new SkepError('UNAVAILABLE', `cannot lock data root ${dataRoot}: other processes keep locking it`);
+  await recordOwner(dataRoot);
+  return () => ifWritable(rm(join(dataRoot, OWNER_FILE), { force: true })).finally(() => lock.close());
 }

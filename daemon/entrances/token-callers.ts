@@ -14,8 +14,7 @@ const USE_INTERVAL_MS = 10 * 60_000;
 export interface TokenCallersOptions {
   /** Returns undefined when this node is not a manager. */
   readonly currentManager: () => { readonly nodeId: string; readonly store: Store } | undefined;
-  /** Returns why the manager of this node has stopped; empty if it has not. */
-  readonly managerFailure: () => string;
+  readonly stoppedManager: () => { readonly refusal: SkepError } | undefined;
   readonly control: Pick<GuardedNode['control'], 'noteTokenUse'>;
   readonly clock: Clock;
   readonly log: Log;
@@ -26,7 +25,7 @@ export type IdentifyToken = (secret: string) => Caller;
 
 export function createTokenCallers({
   currentManager,
-  managerFailure,
+  stoppedManager,
   control,
   clock,
   log,
@@ -45,15 +44,8 @@ export function createTokenCallers({
   };
   return (secret) => {
     const manager = currentManager();
-    if (manager === undefined && managerFailure() !== '') {
-      throw new SkepError(
-        'UNAVAILABLE',
-        'the manager of this node has stopped; skep info on the node shows why',
-        {
-          help: 'call another manager, or unset SKEP_TOKEN',
-        },
-      );
-    }
+    const stopped = stoppedManager();
+    if (stopped !== undefined) throw stopped.refusal;
     if (manager === undefined) {
       throw new SkepError(
         'FAILED_PRECONDITION',

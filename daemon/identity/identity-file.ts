@@ -5,7 +5,7 @@ import { failedPrecondition, SkepError, systemCodeOf } from '../../lib/errors.ts
 import type { Random } from '../../lib/seams.ts';
 import { signNodeCertificate } from '../../manager/ca/sign-certificate.ts';
 import { createSealer, KEY_CHECK_BYTES, newSalt, SALT_BYTES, sealerOfFile } from '../../manager/raft/seal.ts';
-import { replaceFile } from '../../platform/files.ts';
+import { ifWritable, replaceFile } from '../../platform/files.ts';
 import { createSigningRequest, type NodeIdentity, readIdentity } from './node-identity.ts';
 
 const FOLDER = 'certificates';
@@ -48,7 +48,7 @@ export async function loadStoredIdentity(
 ): Promise<StoredIdentity | undefined> {
   const path = join(dataRoot, FOLDER, FILE);
   // Remove the temporary file that a crash during a write may have left, because its permissions may be too wide.
-  await rm(`${path}.new`, { force: true });
+  await ifWritable(rm(`${path}.new`, { force: true }));
   let text: string;
   try {
     text = await readFile(path, 'utf8');

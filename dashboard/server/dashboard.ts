@@ -15,7 +15,7 @@ import { addLink, hasValidToken, LINK_MS, noSessions } from './core/sessions.ts'
 import { createGate, newToken } from './logins.ts';
 import type { PageServices } from './page-calls.ts';
 import { createPageConnections, type LocalManager } from './page-connections.ts';
-import { createPageServer, type PageFile, readPageFiles } from './page-server.ts';
+import { createPageServer, type PageFile, readPageFiles, type StoppedManager } from './page-server.ts';
 import { type DashboardSettings, openTlsServer } from './tls-server.ts';
 import { refreshLink } from './visitors.ts';
 
@@ -29,6 +29,7 @@ export interface DashboardDependencies extends Seams {
   readonly hostname: string;
   /** Returns undefined when this node is not a manager. */
   readonly currentManager: () => LocalManager | undefined;
+  readonly stoppedManager: () => StoppedManager | undefined;
   readonly services: PageServices;
   readonly entrance: TokenEntrance;
   readonly recorder: Pick<Recorder, 'record'>;
@@ -72,7 +73,7 @@ interface LoopbackServer {
 
 /** Creates the dashboard. Its loopback port is open only while a login link or a session is valid. */
 export function createDashboard(dependencies: DashboardDependencies): Dashboard {
-  const { settings, currentManager, services, clock, random, log } = dependencies;
+  const { settings, currentManager, stoppedManager, services, clock, random, log } = dependencies;
   const sessions = noSessions();
   const pageConnections = createPageConnections({ currentManager, services, clock });
   const gate = createGate({
@@ -96,7 +97,7 @@ export function createDashboard(dependencies: DashboardDependencies): Dashboard 
 
   const startLoopbackServer = async (): Promise<LoopbackServer> => {
     const pageAddress = { scheme: 'http', isKnownName: () => false } as const;
-    const server = createPageServer({ pageAddress, gate, files: await readFiles(), log });
+    const server = createPageServer({ pageAddress, gate, stoppedManager, files: await readFiles(), log });
     const port = await listenOnAnyPort(server);
     const stopChecking = runPeriodically(clock, CHECK_PERIOD_MS, async () => {
       pageConnections.check();

@@ -10,6 +10,7 @@ import { type WebSocket, WebSocketServer } from 'ws';
 import { describeError, type ErrorCode, SkepError, toSkepError } from '../../lib/errors.ts';
 import { PROXY_KEY_HEADER } from '../../lib/ingress/swarm-settings.ts';
 import type { Log } from '../../lib/seams.ts';
+import type { Store } from '../../manager/store/store.ts';
 import { errorToDetail } from '../../proto/error-detail.ts';
 import type { CommandLines } from './command-lines.ts';
 import {
@@ -70,7 +71,16 @@ export interface Gate {
   receive(socket: WebSocket, cookies: string | undefined, address: string): void;
 }
 
+/** A manager that has failed, and that its node tries to start again. */
+export interface StoppedManager {
+  readonly refusal: SkepError;
+  /** Its last state; undefined if it has not run since the daemon started. */
+  readonly store: Pick<Store, 'view'> | undefined;
+  readonly advertiseAddress: string;
+}
+
 export interface PageServerOptions {
+  readonly stoppedManager?: () => StoppedManager | undefined;
   readonly pageAddress: PageAddress;
   readonly gate: Gate;
   readonly files: ReadonlyMap<string, PageFile>;
@@ -185,6 +195,8 @@ async function answer(
 ): Promise<void> {
   const { pageAddress, gate, files, onHook } = options;
   const route = findRoute(headOf(request, false), pageAddress);
+  const stopped = options.stoppedManager?.();
+  if (stopped !== undefined && route.kind !== 'logout') throw stopped.refusal;
   const { cookie } = request.headers;
   switch (route.kind) {
     case 'link': {

@@ -17,7 +17,7 @@ import { createLoginTokens } from './login-tokens.ts';
 import { createGate } from './logins.ts';
 import type { PageServices } from './page-calls.ts';
 import type { LocalManager, PageConnections } from './page-connections.ts';
-import { createSecurePageServer, type PageFile } from './page-server.ts';
+import { createSecurePageServer, type PageFile, type StoppedManager } from './page-server.ts';
 import { createPasswordCheck } from './passwords.ts';
 import { createSignOns } from './sign-on.ts';
 import { refreshVisitor, visitorOfAccount } from './visitors.ts';
@@ -43,6 +43,7 @@ export interface TlsServerOptions extends Seams {
   readonly hostname: string;
   /** Returns undefined when this node is not a manager. */
   readonly currentManager: () => LocalManager | undefined;
+  readonly stoppedManager: () => StoppedManager | undefined;
   readonly pageConnections: PageConnections;
   readonly control: PageServices['control'];
   readonly entrance: TokenEntrance;
@@ -89,12 +90,12 @@ function certificateOf(server: Server, options: TlsServerOptions) {
   }
   const certify = createCertifier(server, options);
   const check = async (): Promise<void> => {
-    const manager = currentManager();
+    const manager = currentManager() ?? options.stoppedManager();
     const { host } = splitHostPort(
       dashboardAddressOf(settings, manager?.advertiseAddress ?? ''),
       DEFAULT_DASHBOARD_PORT,
     );
-    await certify(manager?.store.view().cluster?.dashboardAccess?.authority, [host, ...hostNames]);
+    await certify(manager?.store?.view().cluster?.dashboardAccess?.authority, [host, ...hostNames]);
   };
   return { check, knows: (name: string) => hostNames.includes(name) };
 }
@@ -144,8 +145,8 @@ function createEntrances(options: TlsServerOptions) {
  * a file is unreadable.
  */
 export async function openTlsServer(options: TlsServerOptions): Promise<{ close(): void }> {
-  const { settings, currentManager, pageConnections, files, clock, log } = options;
-  const cluster = () => currentManager()?.store.view().cluster;
+  const { settings, currentManager, stoppedManager, pageConnections, files, clock, log } = options;
+  const cluster = () => (currentManager() ?? stoppedManager())?.store?.view().cluster;
   const { gate, signOns, commandLines } = createEntrances(options);
   const isKnownName = (name: string) =>
     name === cluster()?.spec.ingress?.dashboardDomain || certificate.knows(name);
@@ -170,6 +171,7 @@ export async function openTlsServer(options: TlsServerOptions): Promise<{ close(
     log,
     onHook,
     proxyKey,
+    stoppedManager,
     signOns,
     commandLines,
   });

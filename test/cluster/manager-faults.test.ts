@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 
 import { hostPaths } from '../../playground/core/names.ts';
-import { killDaemon } from '../../playground/playground.ts';
+import { execInHost, killDaemon } from '../../playground/playground.ts';
 import { breakHost, FAULTS, type Fault, mendHost } from './manager-faults.ts';
 import { randomNumbers, startingSeed } from './random-numbers.ts';
 import { bringUp, eventually, pause, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
@@ -88,7 +88,12 @@ describe('the only manager, with a full disk', { skip }, () => {
   let cluster: TestCluster;
 
   before(async () => {
-    cluster = await bringUp('full', { managers: 1, workers: 0, dataLimitBytes: DATA_LIMIT_BYTES });
+    cluster = await bringUp('full', {
+      managers: 1,
+      workers: 0,
+      dataLimitBytes: DATA_LIMIT_BYTES,
+      daemonOptions: ['--dashboard', '127.0.0.1:8443'],
+    });
   });
 
   after(() => cluster?.close());
@@ -123,9 +128,10 @@ describe('the only manager, with a full disk', { skip }, () => {
 
   it('does not leave without --force, and keeps the state of the swarm', async () => {
     await requireSkep(cluster, 'h1', 'network', 'create', '--driver', 'overlay', 'kept');
+    await requireSkep(cluster, 'h1', 'token', 'create', '--role', 'viewer', 'first');
     await breakHost(cluster, 'h1', 'full disk');
     let attempt = 0;
-    await eventually('swarm leave meets a manager that is not running', async () => {
+    const useReserve = async () => {
       attempt++;
       await skep(
         cluster,
@@ -138,8 +144,21 @@ describe('the only manager, with a full disk', { skip }, () => {
         ]),
         'h1',
       );
+    };
+    await eventually('swarm leave meets a manager that is not running', async () => {
+      await useReserve();
       const { exitCode, stderr } = await skep(cluster, 'h1', 'swarm', 'leave');
       return exitCode === 0 || /its manager is not running/.test(stderr) ? '' : stderr;
+    });
+    await eventually('the dashboard says why', async () => {
+      const { stdout, stderr } = await execInHost(cluster.name, 'h1', [
+        'curl',
+        '-sSk',
+        'https://127.0.0.1:8443/',
+      ]);
+      if (stdout.includes('has stopped, because its disk is full')) return '';
+      await useReserve();
+      return `not yet: ${stdout}${stderr}`;
     });
     await mendHost(cluster, 'h1', 'full disk');
     await eventually('the manager runs again', async () => {

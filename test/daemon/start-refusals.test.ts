@@ -39,11 +39,14 @@ describe('a daemon that cannot start reports the reason in one line', {
   };
 
   const REFUSALS: Readonly<Record<string, readonly [script: string, message: RegExp]>> = {
-    'the disk is full': [
-      'dd if=/dev/zero of=data/all bs=1M 2>/dev/null; skepd',
+    'the disk has no room for its first folders': [
+      'dd if=/dev/zero of=data/all bs=1M 2>/dev/null; mount -o remount,nr_inodes=2 data; skepd',
       /the disk of \S+data is full \(/,
     ],
-    'the disk is read-only': ['mount -o remount,ro data; skepd', /the disk of \S+data is read-only \(/],
+    'the disk is read-only at its first start': [
+      'mount -o remount,ro data; skepd',
+      /the disk of \S+data is read-only \(/,
+    ],
     'its run folder is read-only': ['mount -o remount,ro run; skepd', /the disk of \S+run is read-only \(/],
     'nft is not installed': [
       'PATH=$(dirname $(command -v node)):/bin; mount --bind /dev/null /usr/sbin/nft; skepd',

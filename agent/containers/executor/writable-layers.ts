@@ -3,7 +3,7 @@ import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError, systemCodeOf } from '../../../lib/errors.ts';
 import type { Log } from '../../../lib/seams.ts';
-import { nullIfMissing } from '../../../platform/files.ts';
+import { ifWritable, nullIfMissing } from '../../../platform/files.ts';
 import { runProgram } from '../../../platform/run-program.ts';
 import {
   additionalCgroupFolders,
@@ -36,7 +36,7 @@ export async function openWritableLayers(folder: string, log: Log): Promise<Writ
     discard: (id) => discarded.discard(folderOf(id)),
     async removeOrphans(owned) {
       const orphans = (await readdir(folder)).filter((name) => name !== GONE && !owned.has(name));
-      for (const name of orphans) await discarded.discard(folderOf(name));
+      for (const name of orphans) await ifWritable(discarded.discard(folderOf(name)));
       return orphans.length;
     },
   };

@@ -6,6 +6,7 @@ import { formatReference, parseReferenceOrNull } from '../../../lib/images/image
 import type { Log } from '../../../lib/seams.ts';
 import { asList, asRecord, parseJson, textOrEmpty } from '../../../lib/text/json-fields.ts';
 import { paddingFor, TAR_END } from '../../../platform/archive/core/tar-codec.ts';
+import { ifWritable } from '../../../platform/files.ts';
 import { createSerialQueue, createSlots } from '../../../platform/slots.ts';
 import type { ImageHistoryEntry, VerifyImagesMessage } from '../../../proto/messages.ts';
 import { findImage, intermediateIds, listImages } from './core/image-catalog.ts';
@@ -78,7 +79,7 @@ async function openCore(options: ImageStoreOptions): Promise<StoreCore> {
   const boot = await readBootId();
   const { suspect, pending } = await findUnsynced(disk, boot);
   const { catalog, facts } = await readState(disk, suspect, log);
-  await cleanDownloads(disk.downloads, nowMs());
+  await ifWritable(cleanDownloads(disk.downloads, nowMs()));
   const runSerially = createSerialQueue();
   const layerStore = createLayerStore({
     disk,

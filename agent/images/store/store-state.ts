@@ -5,7 +5,14 @@ import { ensureError, SkepError } from '../../../lib/errors.ts';
 import { digestOf } from '../../../lib/images/digest.ts';
 import type { Log } from '../../../lib/seams.ts';
 import { asList, asRecord, asText, countOrZero, parseJson } from '../../../lib/text/json-fields.ts';
-import { nullIfMissing, pathExists, replaceFile, syncFolder } from '../../../platform/files.ts';
+import {
+  clearWorkFolder,
+  ifWritable,
+  nullIfMissing,
+  pathExists,
+  replaceFile,
+  syncFolder,
+} from '../../../platform/files.ts';
 import { type ImageCatalog, neededLayers, neededManifests } from './core/image-catalog.ts';
 import { parseReferenceFile, type ReferenceFile } from './core/reference-file.ts';
 import { parseImageDocument } from './image-config.ts';
@@ -140,7 +147,7 @@ export async function readState(
   };
   // Keep everything when the store is damaged, so that a person can inspect it.
   if (isDamaged) return { catalog, facts };
-  await removeLeftovers(disk, catalog);
+  await ifWritable(removeLeftovers(disk, catalog));
   const needed = neededLayers(catalog);
   return { catalog, facts: new Map([...facts].filter(([layer]) => needed.has(layer))) };
 }
@@ -162,7 +169,7 @@ export type StoreFolder = Awaited<ReturnType<typeof openStoreFolder>>;
 
 /** Images contain devices and set-user-ID programs, so only root may enter. */
 const FOLDER_MODE = 0o700;
-/** Programs of a killed daemon may keep writing for a moment. */
+/** Programs that were just killed may keep writing for a moment. */
 const REMOVE_OPTIONS = { recursive: true, force: true, maxRetries: 10, retryDelay: 50 } as const;
 
 function hexOf(digest: string): string {
@@ -181,13 +188,14 @@ export async function openStoreFolder(folder: string) {
   const manifests = join(folder, 'manifests', 'sha256');
   const downloads = join(folder, 'downloads');
   await mkdir(folder, { recursive: true, mode: FOLDER_MODE });
-  await rm(temporary, REMOVE_OPTIONS);
-  for (const path of [temporary, layers, images, manifests, downloads]) {
+  await clearWorkFolder(temporary);
+  for (const path of [layers, images, manifests, downloads]) {
     await mkdir(path, { recursive: true, mode: FOLDER_MODE });
   }
 
+  const temporaryPath = (): string => join(temporary, randomBytes(8).toString('hex'));
   const newTemporary = async (): Promise<string> => {
-    const path = join(temporary, randomBytes(8).toString('hex'));
+    const path = temporaryPath();
     await mkdir(path, { mode: FOLDER_MODE });
     return path;
   };
@@ -198,8 +206,8 @@ export async function openStoreFolder(folder: string) {
   const layerFolder = (digest: string): string => join(layers, hexOf(digest));
   const dropLayer = async (digest: string): Promise<void> => {
     // Move the layer away first, so that a crash cannot leave a partial layer in the store.
-    const removed = await newTemporary();
-    await rename(layerFolder(digest), join(removed, 'layer'));
+    const removed = temporaryPath();
+    await rename(layerFolder(digest), removed);
     await syncFolder(layers);
     await discard(removed);
   };

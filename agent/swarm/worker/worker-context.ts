@@ -5,7 +5,7 @@ import type { Task, TaskStatus } from '../../../lib/domain/objects.ts';
 import { describeError } from '../../../lib/errors.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
-import { readRecordFolder, recordPath, replaceFile } from '../../../platform/files.ts';
+import { ifWritable, readRecordFolder, recordPath, replaceFile } from '../../../platform/files.ts';
 import type { ContainerNetwork, Executor, ProcessSettings } from '../../containers/executor/executor.ts';
 import type { ImageStore } from '../../images/store/image-store.ts';
 import type { ImageSupply } from '../../images/supply/image-supply.ts';
@@ -98,7 +98,7 @@ export function createTaskFiles(folder: string, log: Log): TaskFiles {
   });
   const setAside = (path: string, thrown: unknown): Promise<void> => {
     log('warn', 'A stored task cannot be read and is set aside.', { path, error: describeError(thrown) });
-    return rename(path, `${path}.unreadable`);
+    return ifWritable(rename(path, `${path}.unreadable`));
   };
   return {
     save: (stored) => writer.write(stored.task.id, stored),

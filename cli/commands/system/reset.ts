@@ -12,6 +12,7 @@ import {
 } from '../../../lib/host-check/daemon-config.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { nullIfMissing, pathExists } from '../../../platform/files.ts';
+import { lockFolder } from '../../../platform/folder-lock.ts';
 import { projectRoot } from '../../../platform/project.ts';
 import type { NodeInfo } from '../../../proto/messages.ts';
 import { SWARM_CALL_TIMEOUT_MS } from '../../../proto/method.ts';
@@ -247,10 +248,17 @@ export async function requireSameFiles({ dataRoot, pid }: Pick<NodeInfo, 'dataRo
 async function requireUnused(dataRoot: string): Promise<void> {
   const pid = await lockOwnerOf(dataRoot);
   const argv = pid === undefined ? '' : await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
-  if (!argv.includes('skepd')) return;
-  throw failedPrecondition(`skepd (process ${pid}) uses ${dataRoot} and does not answer`, {
-    help: 'stop it first: systemctl stop skepd',
-  });
+  const isNamed = argv.includes('skepd');
+  // A daemon that has started on a full disk could not write its PID.
+  const lock = (await pathExists(dataRoot)) ? await lockFolder(dataRoot) : undefined;
+  await lock?.close();
+  if (!isNamed && lock !== null) return;
+  throw failedPrecondition(
+    `skepd${isNamed ? ` (process ${pid})` : ''} uses ${dataRoot} and does not answer`,
+    {
+      help: 'stop it first: systemctl stop skepd',
+    },
+  );
 }
 
 /** Deletes Skep's files in the data directory, volumes only with `removesVolumes`; `onRemove` gets each path. */

@@ -1,6 +1,7 @@
 import { mkdir, open, rm } from 'node:fs/promises';
 import path from 'node:path';
 import { SkepError } from '../../../lib/errors.ts';
+import { ifWritable } from '../../../platform/files.ts';
 import { createSerialQueue } from '../../../platform/slots.ts';
 import { putFile, temporaryName } from '../unfinished-file.ts';
 import {
@@ -158,7 +159,7 @@ const OTHERS_MAY_READ = 0o077;
 /** Throws FAILED_PRECONDITION when others may read the file. */
 async function readKeyFile(file: string, unlockKey: Uint8Array | null): Promise<KeyFileContent | undefined> {
   // A crash may have left a temporary file with keys that are less protected than those in the file itself.
-  await rm(temporaryName(file), { force: true });
+  await ifWritable(rm(temporaryName(file), { force: true }));
   const bytes = await readPrivateFile(file);
   return bytes === undefined ? undefined : decodeEnvelope(file, bytes, unlockKey);
 }

@@ -47,8 +47,14 @@ describe('the lock of a data folder', () => {
   });
 
   it('is acquired by only one of several daemons that start at the same time', async () => {
-    // Both calls use the same temporary file, but the second one finds the lock in use.
     const results = await Promise.allSettled([lockDataRoot(folder), lockDataRoot(folder)]);
     assert.equal(results.filter(({ status }) => status === 'fulfilled').length, 1);
+    for (const result of results) if (result.status === 'fulfilled') await result.value();
+  });
+
+  it('holds without its file, which a full disk refuses', async () => {
+    const unlock = await lockDataRoot(folder);
+    rmSync(path());
+    await assert.rejects(lockDataRoot(folder), /in use by another skepd/).finally(unlock);
   });
 });

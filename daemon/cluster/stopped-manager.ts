@@ -1,8 +1,26 @@
+// What a node tells its users and its alert channels while its manager cannot work.
+
+import type { StoppedManager } from '../../dashboard/server/page-server.ts';
 import { DISK_FAULT_TEXTS, quorumOf } from '../../lib/cluster/nodes.ts';
+import { SkepError } from '../../lib/errors.ts';
 import type { WatchedManager } from '../../manager/operations/alerts/alert-loop.ts';
 import { managersFor } from './activation.ts';
 import { hasLeaderElsewhere } from './disk-images.ts';
-import type { MembershipContext } from './membership-context.ts';
+import type { ActiveMember, MembershipContext } from './membership-context.ts';
+
+/** Strangers get the refusal too, so it leaves out the error itself, which may name paths and other managers. */
+export function stoppedManagerOf(active: ActiveMember | null): StoppedManager | undefined {
+  if (active === null || active.manager !== null || active.managerFailure === '') return undefined;
+  const disk = active.agent.diskFault();
+  const reason = disk === undefined ? '' : `, because its disk ${DISK_FAULT_TEXTS[disk.kind]}`;
+  return {
+    refusal: new SkepError('UNAVAILABLE', `the manager of this node has stopped${reason}`, {
+      help: 'use another manager; skep info on this node, without SKEP_TOKEN, shows more',
+    }),
+    store: active.stoppedStore,
+    advertiseAddress: active.state.advertiseAddress,
+  };
+}
 
 /** A manager that cannot work speaks for itself only if the others cannot, so that one cause gives one message. */
 export function watchedManager({ active, standing, clock }: MembershipContext): WatchedManager | undefined {
