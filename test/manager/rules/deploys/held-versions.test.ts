@@ -5,8 +5,10 @@ import { allPortsOf } from '../../../../lib/domain/assignment.ts';
 import { siteOf } from '../../../../lib/ingress/matches.ts';
 import { networkItems } from '../../../../manager/dispatcher/core/assignment-set.ts';
 import { createNetworkStates } from '../../../../manager/dispatcher/core/network-state.ts';
+import { usersOfObject } from '../../../../manager/rules/check/users.ts';
 import { rollBackStackRule } from '../../../../manager/rules/deploys/history.ts';
 import { servedRoutesOf } from '../../../../manager/rules/web/web-routes.ts';
+import { stateFromObjects, viewOfState } from '../../../../manager/store/core/memory-state.ts';
 import { openApplication } from './application.ts';
 
 const [ANN, BOB, EVE] = ['ann', 'bob', 'eve'].map((name) => `${name}:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=`);
@@ -280,4 +282,25 @@ describe('a host that the newer version lacks', () => {
     const { routes = [], users = [] } = app.service('web').spec.ingress ?? {};
     assert.deepEqual([routes.map(({ host }) => host), users.map(({ name }) => name)], [['b.test'], ['ann']]);
   });
+});
+
+it('a task of a version between two others keeps its network while it restarts', async () => {
+  const app = openApplication();
+  await app.deploy({ services: { api: { image: 'api:1' } } });
+  await app.deploy({ services: { api: { image: 'api:crash' } } });
+  const [other = assert.fail()] = [...app.view.networks.values()].filter(({ spec }) => !spec.ingress);
+  const network = { ...other, id: 'between' };
+  const [first = assert.fail()] = app.view.tasksOfService(app.service('api').id);
+  const spec = { ...first.spec, networks: [{ target: network.id, aliases: [] }] };
+  for (const state of ['FAILED', 'NEW'] as const) {
+    const task = {
+      ...first,
+      spec,
+      attachments: [],
+      desiredState: 'RUNNING',
+      status: { ...first.status, state },
+    } as const;
+    const view = viewOfState(stateFromObjects([app.service('api'), network, task], 1));
+    assert.equal(usersOfObject(view, network).length, 1);
+  }
 });

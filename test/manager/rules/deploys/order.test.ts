@@ -5,12 +5,10 @@ import { filesOfTask } from '../../../../lib/services/file-versions.ts';
 import { createLoadRecorder } from '../../../../manager/dispatcher/core/load-recorder.ts';
 import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
 import { decideDeploys } from '../../../../manager/orchestrator/deploys.ts';
-import { usersOfObject } from '../../../../manager/rules/check/users.ts';
 import { reportDeploy } from '../../../../manager/rules/deploys/history.ts';
 import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
 import { progressOfServices } from '../../../../manager/rules/versions/service-progress.ts';
 import { routesOf } from '../../../../manager/rules/web/web-routes.ts';
-import { stateFromObjects, viewOfState } from '../../../../manager/store/core/memory-state.ts';
 import { OR_BACK, openApplication, resultsOf } from './application.ts';
 
 const COMPLETED = { migrate: { condition: 'service_completed_successfully' } };
@@ -199,6 +197,22 @@ describe('a deploy', () => {
       ['awaiting-promotion', 'settled', 2],
     );
     assert.match(progress()?.note ?? '', /app_api.*skep service promote/);
+  });
+
+  it('rests while it awaits a promotion, also if it is from a clock that was ahead', async () => {
+    const app = openApplication();
+    const deploy = { 'x-canary': { steps: '50%', promote: 'manual' } };
+    await app.deploy({ services: { api: { image: 'api:1', deploy } } });
+    app.moveClock(3_600_000);
+    const { id } = await app.deploy({ services: { api: { image: 'api:2', deploy } } });
+    app.moveClock(-3_600_000);
+    app.wait();
+    const before = app.view.deploys.get(id);
+    app.wait();
+    assert.deepEqual(
+      [before?.state, before?.version],
+      ['awaiting-promotion', app.view.deploys.get(id)?.version],
+    );
   });
 
   it('does not call a service settled that has no task behind a promotion', async () => {
@@ -408,65 +422,4 @@ describe('a deploy', () => {
     app.wait();
     assert.match(app.view.deploys.get(id)?.message ?? '', /^timeout after 1h.*app_web \(no suitable node/);
   });
-});
-
-it('a deploy from a clock that was ahead rests while it awaits a promotion', async () => {
-  const app = openApplication();
-  const deploy = { 'x-canary': { steps: '50%', promote: 'manual' } };
-  await app.deploy({ services: { api: { image: 'api:1', deploy } } });
-  app.moveClock(3_600_000);
-  const { id } = await app.deploy({ services: { api: { image: 'api:2', deploy } } });
-  app.moveClock(-3_600_000);
-  app.wait();
-  const before = app.view.deploys.get(id);
-  app.wait();
-  assert.deepEqual(
-    [before?.state, before?.version],
-    ['awaiting-promotion', app.view.deploys.get(id)?.version],
-  );
-});
-
-it('a first version that got other labels before its migration failed is nothing to roll back to', async () => {
-  const app = openApplication();
-  const fileOf = (image: string, labels = {}) => ({
-    services: { api: { image, 'x-before-deploy': 'migrate', deploy: { labels } } },
-  });
-  await app.deploy(fileOf('api:slow'));
-  await app.deploy(fileOf('api:slow', { team: 'shop' }));
-  app.endTask('api.deploy', 'FAILED');
-  await app.deploy(fileOf('api:2'));
-  assert.equal(app.service('api').previousOutcome, 'failed');
-});
-
-it('a task of a version between two others keeps its network while it restarts', async () => {
-  const app = openApplication();
-  await app.deploy({ services: { api: { image: 'api:1' } } });
-  await app.deploy({ services: { api: { image: 'api:crash' } } });
-  const [other = assert.fail()] = [...app.view.networks.values()].filter(({ spec }) => !spec.ingress);
-  const network = { ...other, id: 'between' };
-  const [first = assert.fail()] = app.view.tasksOfService(app.service('api').id);
-  const spec = { ...first.spec, networks: [{ target: network.id, aliases: [] }] };
-  for (const state of ['FAILED', 'NEW'] as const) {
-    const task = {
-      ...first,
-      spec,
-      attachments: [],
-      desiredState: 'RUNNING',
-      status: { ...first.status, state },
-    } as const;
-    const view = viewOfState(stateFromObjects([app.service('api'), network, task], 1));
-    assert.equal(usersOfObject(view, network).length, 1);
-  }
-});
-
-it('nothing waits for a global job on a node that it has left', async () => {
-  const app = openApplication();
-  const job = { image: 'job:slow', command: 'prepare', deploy: { mode: 'global-job' } };
-  const web = { image: 'web:1', depends_on: { job: { condition: 'service_completed_successfully' } } };
-  await app.deploy({ services: { job, web } });
-  app.endTask('job', 'COMPLETE');
-  const node = app.view.nodes.get('n1') ?? assert.fail();
-  const object = { ...node, spec: { ...node.spec, availability: 'drain' } } as const;
-  app.ask(() => ({ changes: [{ kind: 'put', object }], result: undefined }));
-  assert.deepEqual(app.running(), ['web:1']);
 });

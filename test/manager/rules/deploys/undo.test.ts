@@ -318,3 +318,15 @@ describe('a failed deploy that asked for a rollback', () => {
     assert.ok(app.running().includes('db:1'));
   });
 });
+
+it('a first version that got other labels before its migration failed is nothing to roll back to', async () => {
+  const app = openApplication();
+  const fileOf = (image: string, labels = {}) => ({
+    services: { api: { image, 'x-before-deploy': 'migrate', deploy: { labels } } },
+  });
+  await app.deploy(fileOf('api:slow'));
+  await app.deploy(fileOf('api:slow', { team: 'shop' }));
+  app.endTask('api.deploy', 'FAILED');
+  await app.deploy(fileOf('api:2'));
+  assert.equal(app.service('api').previousOutcome, 'failed');
+});

@@ -29,3 +29,15 @@ for (const [then, options] of [
     assert.ok(app.starts.includes('report report:1'));
   });
 }
+
+it('nothing waits for a global job on a node that it has left', async () => {
+  const app = openApplication();
+  const job = { image: 'job:slow', command: 'prepare', deploy: { mode: 'global-job' } };
+  const web = { image: 'web:1', depends_on: { job: { condition: 'service_completed_successfully' } } };
+  await app.deploy({ services: { job, web } });
+  app.endTask('job', 'COMPLETE');
+  const node = app.view.nodes.get('n1') ?? assert.fail();
+  const object = { ...node, spec: { ...node.spec, availability: 'drain' } } as const;
+  app.ask(() => ({ changes: [{ kind: 'put', object }], result: undefined }));
+  assert.deepEqual(app.running(), ['web:1']);
+});
