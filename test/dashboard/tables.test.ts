@@ -57,4 +57,23 @@ describe('tables of the dashboard', () => {
     await browser.page.getByLabel('Show 1 former task').check();
     assert.deepEqual(await names(), ['web.1', 'web.1']);
   });
+
+  for (const [view, about, marks] of [
+    [
+      'services',
+      { object: 'service/web', kind: 'requests-fail', serviceId: serviceRow('web').id },
+      ['.count.troubled'],
+    ],
+    ['nodes', { object: 'node/h1', kind: 'disk-failed' }, ['.state .sick', '.badge:text("disk-failed")']],
+  ] as const) {
+    it(`mark ${view} while they have a problem`, async () => {
+      await show(view);
+      const texts = { key: 'k', stack: '', summary: 'it fails', cause: '', help: '' };
+      const problem = { ...about, ...texts, severity: 'warning', sinceMs: 0 } as const;
+      double.broadcast({ kind: 'problems', problems: [{ problem }] });
+      for (const mark of marks) await browser.page.locator(`tbody ${mark}`).waitFor();
+      double.broadcast({ kind: 'problems', problems: [] });
+      for (const mark of marks) await browser.page.locator(`tbody ${mark}`).waitFor({ state: 'detached' });
+    });
+  }
 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { findProblems } from '../../manager/operations/alerts/core/problems.ts';
-import { filler, members, slotSwarm, withEnv } from './slot-swarm.ts';
+import { filler, HOSTS, members, slotSwarm, withEnv } from './slot-swarm.ts';
 
 const HANGS = { diskFault: { kind: 'hanging', sinceMs: 0 } } as const;
 
@@ -49,6 +49,38 @@ describe('a node whose disk hangs', () => {
       );
     });
   }
+
+  it('keeps such a task if it has already left another slow disk', () => {
+    const swarm = slotSwarm();
+    swarm.create(anywhere(1));
+    const staysWhenStuck = () => {
+      const [{ runningSinceMs: _, ...task } = assert.fail()] = swarm.running();
+      swarm.describe(task.nodeId, HANGS);
+      swarm.plane.apply([
+        { kind: 'put', object: { ...task, status: { ...task.status, state: 'ASSIGNED' } } },
+      ]);
+      swarm.agents.run(10_000);
+      return swarm.wanted()[0]?.id === task.id;
+    };
+    assert.deepEqual([staysWhenStuck(), staysWhenStuck()], [false, true]);
+  });
+
+  it('is awaited by the only task of a drained node', () => {
+    const swarm = slotSwarm();
+    swarm.create(anywhere(1));
+    const [drained = ''] = swarm.nodes();
+    const others = HOSTS.filter((id) => id !== drained);
+    for (const id of others) swarm.describe(id, HANGS);
+    const node = swarm.plane.view.nodes.get(drained) ?? assert.fail();
+    swarm.plane.apply([{ kind: 'put', object: { ...node, spec: { ...node.spec, availability: 'drain' } } }]);
+    swarm.agents.run(30_000);
+    assert.deepEqual(swarm.nodes(), [drained]);
+    const { description, ...healed } = swarm.plane.view.nodes.get(others[0] ?? '') ?? assert.fail();
+    const { diskFault: _, ...working } = description ?? assert.fail();
+    swarm.plane.apply([{ kind: 'put', object: { ...healed, description: working } }]);
+    swarm.agents.run(30_000);
+    assert.deepEqual(swarm.nodes(), [healed.id]);
+  });
 
   it('is one problem, also if it is behind', () => {
     const { plane, describe: report } = slotSwarm();

@@ -10,6 +10,7 @@ import { type CommandResult, requireCommand, runCommand } from '../../playground
 import { closeInAnyCase } from '../harness/ended-early.ts';
 import { layOutServerFiles, NEXT_VERSION } from './server/files.ts';
 import { bootInNamespaces } from './server/in-namespaces.ts';
+import { hangDaemon } from './server/lifecycle.ts';
 import { type Machine, runOn } from './server/machine.ts';
 import { loseNoQuery } from './server/steady-names.ts';
 
@@ -90,6 +91,8 @@ export function describePublished(packages: () => string): void {
       }
       assert.match(answer, /^task=\S* node=\S* client=\S+ version=\S*$/m);
     });
+
+    it('let systemd replace a daemon that hangs', () => hangDaemon(server));
 
     it('upgrade Skep with the commands of docs/upgrades.md, but change nothing without a newer version', async () => {
       const printState = `${VERSION}; pgrep --exact 'skep-keeper|httpd'; systemctl show --property MainPID skepd; md5sum ${SOURCE}`;

@@ -43,6 +43,19 @@ export async function upgradeDaemon(machine: Machine): Promise<void> {
   await runOn(machine, waitFor(REQUEST));
 }
 
+/** Stops the process of the daemon, and checks that systemd replaces it while the containers keep running. */
+export async function hangDaemon(machine: Machine): Promise<void> {
+  const show = 'systemctl show skepd --value --property';
+  await runOn(machine, waitFor(`[ "$(${show} WatchdogUSec)" = 2min ]`));
+  const before = await runOn(machine, PROCESSES);
+  const pid = (await runOn(machine, `${show} MainPID`)).trim();
+  await runOn(machine, `kill -STOP ${pid}`);
+  // Repeated, because a last message of the daemon may be on its way.
+  const shorten = `NOTIFY_SOCKET=/run/systemd/notify systemd-notify --pid=${pid} WATCHDOG_USEC=1`;
+  await runOn(machine, waitFor(`${shorten}; [ ! -e /proc/${pid} ]`) + waitFor('skep service ls'));
+  assert.equal(await runOn(machine, PROCESSES), before);
+}
+
 /** Reboots the machine, and checks that containers stop cleanly before it and run again after it. */
 export async function restartMachine(machine: Machine): Promise<void> {
   const volume = '--mount type=volume,source=database,target=/data';
