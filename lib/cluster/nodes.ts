@@ -47,6 +47,14 @@ export function hasDiskFault(node: Node | undefined): boolean {
   return node?.description?.diskFault !== undefined;
 }
 
+export function isActive({ status, spec }: Node): boolean {
+  return status.state === 'ready' && spec.availability === 'active';
+}
+
+export function takesNewTasks(node: Node): boolean {
+  return isActive(node) && !hasDiskFault(node);
+}
+
 export function nodeName(node: Node): string {
   return node.description?.hostname ?? node.id;
 }

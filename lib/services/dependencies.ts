@@ -6,8 +6,7 @@ import {
   type ServiceSpec,
   type Task,
 } from '../domain/objects.ts';
-import { tryOr } from '../errors.ts';
-import { nodeMatches, parseConstraints } from '../placement/placement.ts';
+import { createPlacementCheck, mayRunOn } from '../placement/placement-check.ts';
 import { findOneNamed, isSameName } from '../text/same-name.ts';
 import { isJob, isPerNode } from './service-mode.ts';
 import { hasJustReturned, isCleared, versionKey } from './version-history.ts';
@@ -177,11 +176,6 @@ function isCompletedJobTask({ spec, specVersion }: Service, task: Task): boolean
   return isJob(spec.mode) && task.specVersion === specVersion && task.status.state === 'COMPLETE';
 }
 
-function mayRunOn({ task }: ServiceSpec, node: Node | undefined): boolean {
-  if (node === undefined || node.spec.availability === 'drain') return false;
-  return tryOr(() => nodeMatches(parseConstraints(task.placement.constraints), node), true);
-}
-
 /**
  * Counts completed tasks: for a job, those of its current run; for other services, the slots whose last task succeeded.
  */
@@ -195,13 +189,15 @@ function countCompletedSlots(view: ServicesAndTasks, { id, spec, specVersion }: 
   }
   const done = [...slots.values()].filter(Boolean).length;
   if ('replicas' in spec.mode) return { done, wanted: spec.mode.replicas };
+  const placement = createPlacementCheck();
   const busy = new Set(
     view
       .tasksOfService(id)
       .flatMap((task) => (isWanted(task) || task.status.state === 'RUNNING' ? task.nodeId : [])),
   );
   const open = [...slots].filter(
-    ([nodeId, isDone]) => !isDone && (busy.has(nodeId) || mayRunOn(spec, view.nodes.get(nodeId))),
+    ([nodeId, isDone]) =>
+      !isDone && (busy.has(nodeId) || mayRunOn(spec.task, view.nodes.get(nodeId), placement)),
   );
   return { done, wanted: done + open.length };
 }

@@ -9,7 +9,7 @@ export const MAX_REMEMBERED_RESTARTS = 1_000;
 
 /** Crashes of one slot that are at most this far apart belong together. */
 export const CRASH_WINDOW_MS = 10 * MINUTE_MS;
-const AT_ONCE_MS = MINUTE_MS;
+const AT_ONCE_MS = 10_000;
 
 const ENDED_BY_ITSELF: readonly TaskState[] = ['COMPLETE', 'FAILED', 'REJECTED'];
 
@@ -45,9 +45,9 @@ export function hasOwnDelay({ spec }: Task): boolean {
 }
 
 /** A server that puts itself into the background ends at once with the exit code 0, again and again. */
-export function endsAtOnce(task: Task): boolean {
+export function endsAtOnce(task: Task, withinMs = AT_ONCE_MS): boolean {
   const ranMs = task.statusAppliedAtMs - (task.runningSinceMs ?? task.statusAppliedAtMs);
-  return task.status.state === 'COMPLETE' && ranMs < AT_ONCE_MS && mayRestart(task) && !hasOwnDelay(task);
+  return task.status.state === 'COMPLETE' && ranMs < withinMs && mayRestart(task) && !hasOwnDelay(task);
 }
 
 /** Returns when the series of crashes began that an ended task belongs to; undefined if it has not crashed. */

@@ -6,10 +6,10 @@ import {
   type Service,
   type Task,
 } from '../../lib/domain/objects.ts';
+import { createPlacementCheck, type PlacementCheck } from '../../lib/placement/placement-check.ts';
 import { type StopBudget, stopBudget } from '../../lib/services/disruption-budget.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
-import { createPlacementCheck, type PlacementCheck } from '../rules/placement/placement-check.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
 import { mayKeepGlobalTask } from './global.ts';
 import { brokenConstraint, constraintReason, stoppedByManagers } from './leaving.ts';

@@ -1,13 +1,10 @@
 import type { Node, Service } from '../../lib/domain/objects.ts';
+import { createPlacementCheck, mayRunOn, type PlacementCheck } from '../../lib/placement/placement-check.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { awaitsRun } from '../../lib/services/dependencies.ts';
 import { stopBudget } from '../../lib/services/disruption-budget.ts';
 import { platformObstacle } from '../../lib/services/image-platforms.ts';
-import {
-  createPlacementCheck,
-  hasEmulated,
-  type PlacementCheck,
-} from '../rules/placement/placement-check.ts';
+import { hasEmulated } from '../rules/placement/emulation.ts';
 import { createOutdatedCheck } from '../rules/versions/outdated.ts';
 import type { Decide } from '../store/store.ts';
 import { isGivenUp, outlastsNode } from './absent-nodes.ts';
@@ -26,12 +23,7 @@ export function mayKeepGlobalTask(
   node: Node | undefined,
   placement: PlacementCheck,
 ): boolean {
-  return (
-    node !== undefined &&
-    node.status.state !== 'down' &&
-    node.spec.availability !== 'drain' &&
-    placement(service.spec.task.placement.constraints, node) === undefined
-  );
+  return node?.status.state !== 'down' && mayRunOn(service.spec.task, node, placement);
 }
 
 /** Reports whether the node takes new tasks of a global service, whatever their images. A paused node does not. */

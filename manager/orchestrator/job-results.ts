@@ -1,4 +1,5 @@
 import { type EndedSlot, isWanted, type Service, type VersionHistory } from '../../lib/domain/objects.ts';
+import { createPlacementCheck } from '../../lib/placement/placement-check.ts';
 import { scheduleOf } from '../../lib/schedules/schedule.ts';
 import { awaitedRuns, awaitsRun } from '../../lib/services/dependencies.ts';
 import { isHeldBack } from '../../lib/services/deploy-commands.ts';
@@ -13,7 +14,6 @@ import {
   withLateResult,
 } from '../../lib/services/version-history.ts';
 import { isSameName } from '../../lib/text/same-name.ts';
-import { createPlacementCheck } from '../rules/placement/placement-check.ts';
 import { earlierRunOf } from '../rules/versions/earlier-run.ts';
 import { tasksForEndedSlots } from '../rules/versions/ended-slots.ts';
 import { managersHave } from '../store/core/manager-formats.ts';

@@ -1,8 +1,8 @@
 import { isWanted, type Service, type Task } from '../../lib/domain/objects.ts';
+import { createPlacementCheck, type PlacementCheck } from '../../lib/placement/placement-check.ts';
 import { activeJobVersions, openRuns } from '../../lib/schedules/runs.ts';
 import { jobOf, scheduleOf } from '../../lib/schedules/schedule.ts';
 import { isHeldBack } from '../../lib/services/deploy-commands.ts';
-import { createPlacementCheck, type PlacementCheck } from '../rules/placement/placement-check.ts';
 import type { Decide } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
 import { awaitsReturn, isOnWrongPlatform, mayKeepGlobalTask, needsGlobalTask } from './global.ts';

@@ -9,11 +9,11 @@ import {
   type Task,
   type TaskStatus,
 } from '../../lib/domain/objects.ts';
+import type { PlacementCheck } from '../../lib/placement/placement-check.ts';
 import { budgetReason, type StopBudget, stopBudget } from '../../lib/services/disruption-budget.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { slotsOf } from '../../lib/services/task-volumes.ts';
-import type { PlacementCheck } from '../rules/placement/placement-check.ts';
 import { differsBeyondConstraints } from '../rules/versions/outdated.ts';
 import { arrivingVolume, volumeElsewhere, volumeHere } from '../rules/volumes/volume-places.ts';
 import type { StoreView } from '../store/store.ts';

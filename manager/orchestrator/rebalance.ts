@@ -1,5 +1,6 @@
+import { isActive } from '../../lib/cluster/nodes.ts';
 import { isWanted, type Node, type Rebalancing, type Service, type Task } from '../../lib/domain/objects.ts';
-import { createPlacementCheck, type PlacementCheck } from '../rules/placement/placement-check.ts';
+import { createPlacementCheck, type PlacementCheck } from '../../lib/placement/placement-check.ts';
 import { phaseOf } from '../rules/versions/phase.ts';
 import { wholeFocus } from '../store/core/draft.ts';
 import type { Decide, DecisionContext, Focus, StoreView } from '../store/store.ts';
@@ -112,7 +113,7 @@ function isUnconfirmed(node: Node | undefined): boolean {
 /** Only tasks on ready, active nodes are moved: a paused node keeps its tasks, and a node that is down may return. */
 function isOnActiveNode({ nodes }: StoreView, { nodeId }: Task): boolean {
   const node = nodes.get(nodeId);
-  return node?.status.state === 'ready' && node.spec.availability === 'active';
+  return node !== undefined && isActive(node);
 }
 
 function isForced(departure: Departure | undefined): boolean {

@@ -1,10 +1,10 @@
 import type { Service, Task } from '../../lib/domain/objects.ts';
+import { createPlacementCheck, type PlacementCheck } from '../../lib/placement/placement-check.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { awaitsRun } from '../../lib/services/dependencies.ts';
 import { stopBudget } from '../../lib/services/disruption-budget.ts';
 import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { namingOf, slotMounts } from '../../lib/services/task-volumes.ts';
-import { createPlacementCheck, type PlacementCheck } from '../rules/placement/placement-check.ts';
 import { createOutdatedCheck } from '../rules/versions/outdated.ts';
 import { slotsWithVolumes } from '../rules/volumes/volume-users.ts';
 import type { Decide } from '../store/store.ts';

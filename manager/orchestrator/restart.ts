@@ -6,12 +6,12 @@ import {
   type Service,
   type Task,
 } from '../../lib/domain/objects.ts';
+import { createPlacementCheck } from '../../lib/placement/placement-check.ts';
 import { jobOf, scheduleOf } from '../../lib/schedules/schedule.ts';
 import { awaitsRun } from '../../lib/services/dependencies.ts';
 import { mayRestart } from '../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
-import { createPlacementCheck } from '../rules/placement/placement-check.ts';
 import { isLastOfEarlierRun } from '../rules/versions/earlier-run.ts';
 import {
   createOutdatedCheck,

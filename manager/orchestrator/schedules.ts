@@ -7,6 +7,7 @@ import {
   type ServiceRun,
   type Task,
 } from '../../lib/domain/objects.ts';
+import { createPlacementCheck, type PlacementCheck } from '../../lib/placement/placement-check.ts';
 import {
   openRuns,
   withAdoptedRun,
@@ -19,7 +20,6 @@ import { isHeldBack } from '../../lib/services/deploy-commands.ts';
 import { platformObstacle } from '../../lib/services/image-platforms.ts';
 import { isJob, type Job } from '../../lib/services/service-mode.ts';
 import { MINUTE_MS } from '../../lib/text/units.ts';
-import { createPlacementCheck, type PlacementCheck } from '../rules/placement/placement-check.ts';
 import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { isGivenUp, mayReportLate } from './absent-nodes.ts';

@@ -1,7 +1,7 @@
-import { hasDiskFault } from '../../lib/cluster/nodes.ts';
+import { hasDiskFault, takesNewTasks } from '../../lib/cluster/nodes.ts';
 import { hasReached, type Task } from '../../lib/domain/objects.ts';
+import { createPlacementCheck } from '../../lib/placement/placement-check.ts';
 import { endedByItself } from '../../lib/services/restart-rule.ts';
-import { createPlacementCheck } from '../rules/placement/placement-check.ts';
 import { volumeHere } from '../rules/volumes/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
 
@@ -20,10 +20,6 @@ export function hasOtherPlace(view: StoreView, task: Task): boolean {
   if (before !== undefined && before.runningSinceMs === undefined && !endedByItself(before)) return false;
   const violated = createPlacementCheck();
   return [...view.nodes.values()].some(
-    (node) =>
-      node.status.state === 'ready' &&
-      node.spec.availability === 'active' &&
-      !hasDiskFault(node) &&
-      violated(task.spec.placement.constraints, node) === undefined,
+    (node) => takesNewTasks(node) && violated(task.spec.placement.constraints, node) === undefined,
   );
 }

@@ -1,4 +1,4 @@
-import { nodeName } from '../../lib/cluster/nodes.ts';
+import { isActive, nodeName } from '../../lib/cluster/nodes.ts';
 import type { Node, Task } from '../../lib/domain/objects.ts';
 import { nodeValue } from '../../lib/placement/node-value.ts';
 import { type Constraint, nodeMatches } from '../../lib/placement/placement.ts';
@@ -18,7 +18,7 @@ import {
   type Refusal,
 } from './filter.ts';
 import { missingGeneric } from './generic-resources.ts';
-import { isActive, type NodeRow } from './node-row.ts';
+import type { NodeRow } from './node-row.ts';
 import { countTasksOf, rowWithTasks, withNodeRows } from './node-rows.ts';
 import { hasFailures, nodesWithFailures, rankNode } from './ranking.ts';
 import { isOn, rowWithoutReplaced, withoutTasks } from './replacement-rows.ts';

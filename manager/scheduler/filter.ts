@@ -1,5 +1,5 @@
 import { hasWireGuard, stageOfSwarm } from '../../lib/cluster/encryption-progress.ts';
-import { DISK_FAULT_TEXTS } from '../../lib/cluster/nodes.ts';
+import { DISK_FAULT_TEXTS, isActive } from '../../lib/cluster/nodes.ts';
 import { changesSecurityModules } from '../../lib/containers/security-modules.ts';
 import type { Ability } from '../../lib/domain/abilities.ts';
 import { nodeHas } from '../../lib/domain/abilities.ts';
@@ -18,10 +18,10 @@ import {
 } from '../../lib/services/image-platforms.ts';
 import { containersOf, mainContainerOf } from '../../lib/services/sidecars.ts';
 import { counted } from '../../lib/text/units.ts';
-import { hasEmulated } from '../rules/placement/placement-check.ts';
+import { hasEmulated } from '../rules/placement/emulation.ts';
 import { hostPortKeys } from '../store/core/node-use.ts';
 import { missingGeneric } from './generic-resources.ts';
-import { isActive, type NodeRow } from './node-row.ts';
+import type { NodeRow } from './node-row.ts';
 import type { NodeRows } from './node-rows.ts';
 import { type DemandContext, type PlacementRule, rulesFor } from './placement-rules.ts';
 

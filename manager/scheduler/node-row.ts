@@ -1,4 +1,4 @@
-import { hasDiskFault } from '../../lib/cluster/nodes.ts';
+import { takesNewTasks } from '../../lib/cluster/nodes.ts';
 import { compareTaskStates, type Node, type Resources, type Task } from '../../lib/domain/objects.ts';
 import { hostPortKeys, type NodeUse } from '../store/core/node-use.ts';
 import { type FreeGeneric, genericOf, releaseGeneric, takeGeneric } from './generic-resources.ts';
@@ -55,16 +55,12 @@ export function vacate(row: NodeRow, { spec, ports, assignedGeneric, desiredStat
   row.taskCountOfService -= 1;
 }
 
-export function isActive({ status, spec }: Node): boolean {
-  return status.state === 'ready' && spec.availability === 'active';
-}
-
 export function emptyRow(node: Node): NodeRow {
   const totalNanoCpus = node.description?.nanoCpus ?? 0;
   const totalMemoryBytes = node.description?.memoryBytes ?? 0;
   return {
     node,
-    isOpen: isActive(node) && !hasDiskFault(node),
+    isOpen: takesNewTasks(node),
     totalNanoCpus,
     totalMemoryBytes,
     freeNanoCpus: totalNanoCpus,

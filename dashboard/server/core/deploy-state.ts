@@ -1,9 +1,9 @@
 import { isWanted, type Service } from '../../../lib/domain/objects.ts';
 import { imageWithoutDigest } from '../../../lib/images/image-reference.ts';
+import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { isClearedBy, isSetBack, lastRequested } from '../../../lib/services/deploy-results.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
-import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
 import { createOutdatedCheck } from '../../../manager/rules/versions/outdated.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import type { ServiceRow, Setback } from '../../protocol.ts';

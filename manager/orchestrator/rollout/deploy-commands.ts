@@ -10,6 +10,7 @@ import {
   type TaskSpec,
   type UpdateStatus,
 } from '../../../lib/domain/objects.ts';
+import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import {
   commandProblem,
@@ -22,7 +23,6 @@ import {
 import { isLeftBehind } from '../../../lib/services/service-mode.ts';
 import { mainContainerOf, mapContainers } from '../../../lib/services/sidecars.ts';
 import { formatDuration } from '../../../lib/text/units.ts';
-import { createPlacementCheck } from '../../rules/placement/placement-check.ts';
 import { commandTaskOf } from '../../rules/versions/deploy-course.ts';
 import { createOutdatedCheck } from '../../rules/versions/outdated.ts';
 import { heldServices } from '../../rules/volumes/volume-holds.ts';

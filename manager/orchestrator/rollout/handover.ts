@@ -1,9 +1,9 @@
-import { hasDiskFault } from '../../../lib/cluster/nodes.ts';
+import { hasDiskFault, isActive } from '../../../lib/cluster/nodes.ts';
 import { hasReached, isTerminal, type Service, type Task } from '../../../lib/domain/objects.ts';
+import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import type { StopBudget } from '../../../lib/services/disruption-budget.ts';
 import { hasPlatform, platformNeeds } from '../../../lib/services/image-platforms.ts';
 import { waitsForPredecessor } from '../../../lib/services/sibling-tasks.ts';
-import { createPlacementCheck } from '../../rules/placement/placement-check.ts';
 import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
 import type { StoreView } from '../../store/store.ts';
 import { holdBack, type Turns } from '../leaving.ts';
@@ -81,8 +81,7 @@ function hasPlatformFor({ view, service }: HandoverContext, { nodeId, spec }: Ta
   return [...view.nodes.values()].some(
     (node) =>
       (nodeId === '' || node.id === nodeId) &&
-      node.status.state === 'ready' &&
-      node.spec.availability === 'active' &&
+      isActive(node) &&
       violatedConstraint(spec.placement.constraints, node) === undefined &&
       needs.every(({ platforms }) => hasPlatform(node, platforms)),
   );

@@ -8,13 +8,13 @@ import {
 } from '../../../lib/domain/objects.ts';
 import { taskPlace } from '../../../lib/identifiers.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
+import { createPlacementCheck, type PlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { stopBudget } from '../../../lib/services/disruption-budget.ts';
 import { isWatchedUpdate } from '../../../lib/services/load-windows.ts';
 import { canFallBack, takeBack } from '../../../lib/services/previous-version.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../../lib/services/sibling-tasks.ts';
-import { createPlacementCheck, type PlacementCheck } from '../../rules/placement/placement-check.ts';
 import { withoutTakenClaims } from '../../rules/versions/held-claims.ts';
 import { createOutdatedCheck, type OutdatedCheck } from '../../rules/versions/outdated.ts';
 import { type ByPhase, phaseOf } from '../../rules/versions/phase.ts';

@@ -6,6 +6,7 @@ import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import { isWanted, type Node, type NodeDescription, type Service } from '../../../lib/domain/objects.ts';
 import { isDigest } from '../../../lib/images/image-reference.ts';
 import { shortList } from '../../../lib/lists.ts';
+import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import {
   formatNeed,
@@ -21,7 +22,6 @@ import {
 import { containersOf } from '../../../lib/services/sidecars.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
-import { createPlacementCheck } from '../placement/placement-check.ts';
 
 /** These stay known for rollbacks to earlier revisions. */
 const RECENT_IMAGES = 10;

@@ -6,6 +6,7 @@ import {
   type Service,
   type Task,
 } from '../../../lib/domain/objects.ts';
+import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { runVersion } from '../../../lib/schedules/runs.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
@@ -14,7 +15,6 @@ import type { ListServicesResponse, ServiceStatus } from '../../../proto/message
 import type { Journal } from '../../store/core/journal.ts';
 import type { StoreView } from '../../store/store.ts';
 import { withoutLogin } from '../images/registry-logins.ts';
-import { createPlacementCheck } from '../placement/placement-check.ts';
 import { createOutdatedCheck } from '../versions/outdated.ts';
 
 /** Counts running and desired tasks. Tasks that are stopping or on lost nodes do not count as running. */

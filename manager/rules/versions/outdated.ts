@@ -2,10 +2,10 @@ import { hasReached, type Service, type Task, type TaskSpec } from '../../../lib
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { canServePorts } from '../../../lib/network/ports.ts';
 import { withoutConstraints } from '../../../lib/placement/placement.ts';
+import type { PlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { isSameTaskSpec } from '../../../lib/services/file-versions.ts';
 import type { StoreView } from '../../store/store.ts';
-import type { PlacementCheck } from '../placement/placement-check.ts';
 
 /** Reports whether a task is outdated and must be replaced by an update. */
 export type OutdatedCheck = (task: Task) => boolean;

@@ -13,6 +13,7 @@ import { claimOf } from '../../../lib/ingress/domain.ts';
 import { GIVEN_UP, movingRoutes } from '../../../lib/ingress/domain-moves.ts';
 import { groupBy, shortList } from '../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
+import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { scheduleOf } from '../../../lib/schedules/schedule.ts';
 import { noPlatformReason } from '../../../lib/services/image-platforms.ts';
 import { keepsChanges } from '../../../lib/services/kept-changes.ts';
@@ -23,7 +24,6 @@ import { isJob, isLeftBehind, isPerNode } from '../../../lib/services/service-mo
 import { imageProgress, taskReason } from '../../../lib/services/task-reason.ts';
 import type { ProgressQuestion, ServiceProgress, SlotProgress } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
-import { createPlacementCheck } from '../placement/placement-check.ts';
 import { withWaitingReason } from '../services/dependency-rules.ts';
 import { earlierRunReason } from './earlier-run.ts';
 import { createOutdatedCheck, type OutdatedCheck } from './outdated.ts';

@@ -1,9 +1,9 @@
 import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Service, Task } from '../../../lib/domain/objects.ts';
+import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
-import { createPlacementCheck } from '../placement/placement-check.ts';
 import { createOutdatedCheck } from '../versions/outdated.ts';
 import { isUnproven } from '../versions/service-revisions.ts';
 

@@ -12,12 +12,12 @@ import {
   type TaskState,
   type UpdatePolicy,
 } from '../../../lib/domain/objects.ts';
+import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { minAvailableOf } from '../../../lib/services/disruption-budget.ts';
 import { getsTraffic, isReleasing } from '../../../lib/services/release.ts';
 import { needsGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { decideUpdate } from '../../../manager/orchestrator/rollout/update.ts';
 import { groupSlots, isRunning } from '../../../manager/orchestrator/slots.ts';
-import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import {
   CONTROLLERS,

@@ -8,11 +8,11 @@ import {
   type ServiceSpec,
   type Task,
 } from '../../../lib/domain/objects.ts';
+import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { getsTraffic } from '../../../lib/services/release.ts';
 import { mayKeepGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { isPaced } from '../../../manager/orchestrator/leaving.ts';
 import { isRunning } from '../../../manager/orchestrator/slots.ts';
-import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
 import { volumesOf } from '../cluster/mounts.ts';
 import { mayStart } from './dependencies.ts';
 import type { Moment, Present } from './present.ts';

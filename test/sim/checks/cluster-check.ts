@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { type Change, hasReached, isTerminal, type Service, type Task } from '../../../lib/domain/objects.ts';
+import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { mayRestart } from '../../../lib/services/restart-rule.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { mayKeepGlobalTask, needsGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { isPrepared } from '../../../manager/orchestrator/rollout/succession.ts';
 import { activePolicy } from '../../../manager/orchestrator/rollout/update-progress.ts';
 import { groupSlots, isRunning, type Slot } from '../../../manager/orchestrator/slots.ts';
-import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { CHANGE_RULES } from './change-rules.ts';
 import { createFreshStart } from './fresh-start.ts';

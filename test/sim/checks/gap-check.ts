@@ -8,6 +8,7 @@ import {
   type Service,
   type Task,
 } from '../../../lib/domain/objects.ts';
+import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { activeJobVersions } from '../../../lib/schedules/runs.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
@@ -21,7 +22,6 @@ import {
   slotKeyOf,
   slotPhase,
 } from '../../../manager/orchestrator/slots.ts';
-import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
 import { createOutdatedCheck } from '../../../manager/rules/versions/outdated.ts';
 import { oneNodeVolumes } from '../../../manager/rules/volumes/volume-places.ts';
 import { commonFormat } from '../../../manager/store/core/manager-formats.ts';

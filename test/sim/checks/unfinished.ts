@@ -1,9 +1,9 @@
 import { isWanted, type Service, type Task } from '../../../lib/domain/objects.ts';
+import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { activeJobVersions } from '../../../lib/schedules/runs.ts';
 import { isJob, isPerNode, replicasOf } from '../../../lib/services/service-mode.ts';
 import { needsGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { groupSlots, isRunning, type Slot } from '../../../manager/orchestrator/slots.ts';
-import { createPlacementCheck } from '../../../manager/rules/placement/placement-check.ts';
 import { withWaitingReason } from '../../../manager/rules/services/dependency-rules.ts';
 import { isUnderWay, phaseOf } from '../../../manager/rules/versions/phase.ts';
 import type { StoreView } from '../../../manager/store/store.ts';

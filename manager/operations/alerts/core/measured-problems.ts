@@ -1,22 +1,17 @@
-// The problems of what runs but does not work: the failures that nodes count, slow crash loops, and wrong clocks.
+// The problems of what runs but does not work: the failures that nodes count, and wrong clocks.
 
 import { isSilent, MAX_CLOCK_OFFSET_MS, nodeName } from '../../../../lib/cluster/nodes.ts';
 import type { Node, Service, Symptom } from '../../../../lib/domain/objects.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
-import { jobOf } from '../../../../lib/schedules/schedule.ts';
 import { maxReplicasOf } from '../../../../lib/services/autoscale.ts';
-import { CRASH_WINDOW_MS, hasFailed } from '../../../../lib/services/restart-rule.ts';
-import { taskReason } from '../../../../lib/services/task-reason.ts';
 import { counted, MINUTE_MS } from '../../../../lib/text/units.ts';
 import type { StoreView } from '../../../store/store.ts';
-import { aboutService, type Condition, CRASHES } from './service-problems.ts';
+import { aboutService, type Condition } from './service-problems.ts';
 
 type Finding = Pick<Condition, 'kind' | 'summary' | 'help'>;
 
 /** The problems of a service that explain its symptoms. */
 const CAUSES: readonly Condition['kind'][] = ['no-tasks', 'crash-loop', 'out-of-memory'];
-/** The longest time between two crashes of a slow loop. */
-const SLOW_LOOP_MS = 30 * MINUTE_MS;
 
 function findingOf(
   { kind }: Symptom,
@@ -77,7 +72,9 @@ export function symptomConditions(view: StoreView, others: readonly Condition[])
     }),
   );
   const causes = new Map(
-    others.filter(({ kind }) => CAUSES.includes(kind)).map((one) => [one.serviceId, one]),
+    others
+      .filter(({ kind, severity }) => CAUSES.includes(kind) && severity === 'critical')
+      .map((one) => [one.serviceId, one]),
   );
   return [...groupBy(reports, ({ about }) => about.key).values()].flatMap((same) =>
     same.slice(0, 1).map(({ about, symptom }) => {
@@ -91,33 +88,6 @@ export function symptomConditions(view: StoreView, others: readonly Condition[])
       };
     }),
   );
-}
-
-/** Finds a replica whose tasks each serve for minutes, and then fail. */
-export function slowLoop(view: StoreView, service: Service): Condition | undefined {
-  if (jobOf(service.spec) !== undefined) return undefined;
-  const failures = view
-    .tasksOfService(service.id)
-    .filter((task) => task.specVersion === service.specVersion && hasFailed(task))
-    .sort((left, right) => right.statusAppliedAtMs - left.statusAppliedAtMs);
-  for (const ofSlot of groupBy(failures, ({ slot, nodeId }) => slot || nodeId).values()) {
-    const [last, first] = [ofSlot[0], ofSlot[CRASHES - 1]];
-    if (last === undefined || first === undefined) continue;
-    const spanMs = last.statusAppliedAtMs - first.statusAppliedAtMs;
-    if (spanMs <= CRASH_WINDOW_MS || spanMs > (CRASHES - 1) * SLOW_LOOP_MS) continue;
-    const { name } = service.spec;
-    return {
-      ...aboutService(service, 'tasks'),
-      kind: last.status.container?.oomKilled === true ? 'out-of-memory' : 'crash-loop',
-      severity: 'warning',
-      summary: `a task of service ${name} has failed ${CRASHES} times in ${Math.round(spanMs / MINUTE_MS)} minutes`,
-      cause: taskReason(last),
-      help: `skep service logs --tail 50 ${name}`,
-      sinceMs: first.statusAppliedAtMs,
-      untilMs: last.statusAppliedAtMs + SLOW_LOOP_MS,
-    };
-  }
-  return undefined;
 }
 
 function aheadMsOf({ clockOffset }: Node): number {

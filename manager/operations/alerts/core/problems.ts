@@ -20,7 +20,7 @@ import type { StoreView } from '../../../store/store.ts';
 import { backupConditions } from './backup-problems.ts';
 import { diskImageConditions } from './disk-image-problems.ts';
 import { causedByDisk, diskProblem } from './disk-problems.ts';
-import { clockConditions, slowLoop, symptomConditions } from './measured-problems.ts';
+import { clockConditions, symptomConditions } from './measured-problems.ts';
 import { withReachConditions } from './reach-problems.ts';
 import { aboutService, type Condition, REPOSITORY_MS, serviceConditions } from './service-problems.ts';
 import { volumeConditions } from './volume-problems.ts';
@@ -319,7 +319,6 @@ function conditionsOf(view: StoreView, nowMs: number): readonly Condition[] {
     ...[...view.repositories.values()].flatMap((repository) => repositoryCondition(repository) ?? []),
     ...services.flatMap((service) => serviceConditions(view, service, nowMs)),
   ];
-  const keys = new Set(reported.map(({ key }) => key));
   return [
     ...[...view.nodes.values()].map(nodeCondition),
     ...[...view.nodes.values()].map(behindCondition),
@@ -328,7 +327,6 @@ function conditionsOf(view: StoreView, nowMs: number): readonly Condition[] {
     ...volumeConditions(view),
     ...reported.map((condition) => withDeployAsCause(view, condition)),
     ...[...stacks].map((stack) => stackCondition(view, stack, reported)),
-    ...services.flatMap((service) => slowLoop(view, service) ?? []).filter(({ key }) => !keys.has(key)),
     ...symptomConditions(view, reported),
     ...clockConditions(view),
     ...backupConditions(view),

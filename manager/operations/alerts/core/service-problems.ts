@@ -9,6 +9,7 @@ import {
   type Task,
 } from '../../../../lib/domain/objects.ts';
 import { groupBy } from '../../../../lib/lists.ts';
+import { createPlacementCheck } from '../../../../lib/placement/placement-check.ts';
 import { runReason } from '../../../../lib/schedules/run-text.ts';
 import { lastResult } from '../../../../lib/schedules/runs.ts';
 import { DEFAULT_RUN_HISTORY, jobOf, scheduleOf } from '../../../../lib/schedules/schedule.ts';
@@ -17,24 +18,16 @@ import { isClearedBy, lastRequested } from '../../../../lib/services/deploy-resu
 import { noPlatformReason } from '../../../../lib/services/image-platforms.ts';
 import { failedLookup } from '../../../../lib/services/image-tracking.ts';
 import { DEFAULT_PAUSE_MS, releaseText } from '../../../../lib/services/release.ts';
-import {
-  CRASH_WINDOW_MS,
-  endedByItself,
-  endsAtOnce,
-  failingSinceMs,
-  hasFailed,
-  hasOwnDelay,
-  mayRestart,
-} from '../../../../lib/services/restart-rule.ts';
+import { endedByItself, hasFailed, hasOwnDelay, mayRestart } from '../../../../lib/services/restart-rule.ts';
 import { isLeftBehind } from '../../../../lib/services/service-mode.ts';
 import { imageProgress, taskReason } from '../../../../lib/services/task-reason.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { counted, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { isServing } from '../../../dispatcher/core/traffic-shares.ts';
 import { isUpdating } from '../../../orchestrator/rollout/update-progress.ts';
-import { createPlacementCheck } from '../../../rules/placement/placement-check.ts';
 import { volumesOfService, whyLost } from '../../../rules/volumes/volume-places.ts';
 import type { StoreView } from '../../../store/store.ts';
+import { crashLoop, latest, slotOf } from './crash-loops.ts';
 import { causedByDisk } from './disk-problems.ts';
 
 /** A problem, with the times between which it is on the list if nothing changes. */
@@ -47,10 +40,6 @@ export interface Condition extends Problem {
 
 const NO_TASKS_MS = MINUTE_MS;
 const TOO_FEW_TASKS_MS = 5 * MINUTE_MS;
-/** A crash loop is this many failures of one slot within CRASH_WINDOW_MS. */
-export const CRASHES = 3;
-/** A program that fails within this time has not started, perhaps because it needs another one first. */
-const START_MS = 10_000;
 /** How long a backup or restore may keep a service stopped. */
 const HOLD_MS = 60 * MINUTE_MS;
 /** A person who has just deployed needs no message that the new version waits. */
@@ -70,65 +59,6 @@ export function aboutService(service: Service, topic: string) {
     object: `service/${spec.name}`,
     stack: stackOf(service) ?? '',
     serviceId: id,
-  };
-}
-
-function slotOf({ slot, nodeId }: Task): number | string {
-  return slot || nodeId;
-}
-
-function latest(tasks: readonly Task[]): Task | undefined {
-  return tasks.reduce<Task | undefined>(
-    (last, task) => (last === undefined || task.statusAppliedAtMs > last.statusAppliedAtMs ? task : last),
-    undefined,
-  );
-}
-
-function isLooping(failures: readonly Task[]): boolean {
-  const times = failures
-    .map(({ statusAppliedAtMs }) => statusAppliedAtMs)
-    .sort((left, right) => right - left);
-  // The managers may keep fewer tasks than have failed.
-  const isQuick = (latest(failures)?.restarts?.quickFailures ?? 0) >= CRASHES - 1;
-  return isQuick || (times[0] ?? 0) - (times[CRASHES - 1] ?? Number.NEGATIVE_INFINITY) <= CRASH_WINDOW_MS;
-}
-
-function hasFailedToStart({ status, statusAppliedAtMs, runningSinceMs = statusAppliedAtMs }: Task): boolean {
-  return statusAppliedAtMs - runningSinceMs < START_MS && status.container?.oomKilled !== true;
-}
-
-/** Failed starts count once they have lasted, and are over when a task of each slot has got further. */
-function loopTimes(tasks: readonly Task[], loops: readonly (readonly Task[])[]) {
-  const lastFailures = loops.flatMap((ofSlot) => latest(ofSlot) ?? []);
-  const sinceMs = Math.min(...lastFailures.flatMap((task) => failingSinceMs(task) ?? []));
-  const untilMs = (latest(lastFailures)?.statusAppliedAtMs ?? 0) + CRASH_WINDOW_MS;
-  if (!loops.flat().every(hasFailedToStart)) return { sinceMs, untilMs };
-  const starts = new Map(tasks.filter(isServing).map((task) => [slotOf(task), task.runningSinceMs]));
-  const startedAtMs = Math.max(...lastFailures.map((task) => starts.get(slotOf(task)) ?? untilMs));
-  return { sinceMs, dueAtMs: sinceMs + NO_TASKS_MS, untilMs: Math.min(untilMs, startedAtMs + START_MS) };
-}
-
-function crashLoop(service: Service, tasks: readonly Task[]): Condition | undefined {
-  const isServer = jobOf(service.spec) === undefined;
-  const failures = tasks.filter(
-    (task) => task.specVersion === service.specVersion && (hasFailed(task) || (isServer && endsAtOnce(task))),
-  );
-  const slots = groupBy(failures, slotOf);
-  const loops = [...slots.values()].filter(isLooping);
-  const last = latest(loops.flat());
-  if (last === undefined) return undefined;
-  const { name } = service.spec;
-  const isOutOfMemory = last.status.container?.oomKilled === true;
-  return {
-    ...aboutService(service, 'tasks'),
-    kind: isOutOfMemory ? 'out-of-memory' : 'crash-loop',
-    severity: 'critical',
-    summary: `the tasks of service ${name} ${isOutOfMemory ? 'keep running out of memory' : 'keep failing'}`,
-    cause: taskReason(last) || 'the program ends at once, with the exit code 0',
-    help: isOutOfMemory
-      ? `skep service update --limit-memory SIZE ${name}`
-      : `skep service ${last.status.state === 'REJECTED' ? 'ps --no-trunc' : 'logs --tail 50'} ${name}`,
-    ...loopTimes(tasks, loops),
   };
 }
 
@@ -459,18 +389,29 @@ export function serviceConditions(view: StoreView, service: Service, nowMs: numb
   return [taskConditions(view, service, nowMs), lookupProblem(service) ?? []].flat();
 }
 
+/** A slow loop stands for the short gaps between its tasks, but hides no long one. */
+function worseOf(
+  loop: Condition | undefined,
+  missing: Condition | undefined,
+  nowMs: number,
+): Condition | undefined {
+  if (loop?.severity !== 'warning' || missing === undefined) return loop ?? missing;
+  const { dueAtMs = nowMs } = missing;
+  return dueAtMs <= nowMs ? missing : { ...loop, untilMs: Math.min(dueAtMs, loop.untilMs ?? dueAtMs) };
+}
+
 function taskConditions(view: StoreView, service: Service, nowMs: number): readonly Condition[] {
   if (scheduleOf(service.spec) !== undefined) return [runProblem(view, service) ?? []].flat();
   const tasks = view.tasksOfService(service.id);
   const { mode } = service.spec;
   const isStopped = 'replicas' in mode && mode.replicas === 0;
-  const loop = isStopped ? undefined : crashLoop(service, tasks);
+  const loop = isStopped ? undefined : crashLoop(view, service, nowMs);
   const found =
     jobOf(service.spec) === undefined
       ? (missingTasks(view, service, tasks) ?? unplacedService(view, service, tasks))
       : failedJob(service, tasks);
   const missing = found && afterHold(view, service, found);
-  const ofTasks = loop !== undefined && nowMs < (loop.untilMs ?? 0) ? loop : missing;
+  const ofTasks = worseOf(loop && { ...aboutService(service, 'tasks'), ...loop }, missing, nowMs);
   const deploy = deployProblem(view, service);
   const isExplained = deploy?.kind === 'update-paused' || service.deployment?.phase === 'failed';
   if (deploy === undefined || ofTasks === undefined || !isExplained)

@@ -1,6 +1,7 @@
 // On which new nodes a global service counts as having ended. On the others it runs, as on any node that joins.
 
 import type { Service, Task } from '../../../../lib/domain/objects.ts';
+import { createPlacementCheck } from '../../../../lib/placement/placement-check.ts';
 import { mountsOf } from '../../../../lib/services/sidecars.ts';
 import {
   asReturned,
@@ -9,7 +10,6 @@ import {
   withKnown,
 } from '../../../../lib/services/version-history.ts';
 import { isFolderMount, namedMounts } from '../../../../lib/services/volume-mounts.ts';
-import { createPlacementCheck } from '../../../rules/placement/placement-check.ts';
 import { newNodeOf, type RestoredData } from './restored-data.ts';
 
 /** Returns where a run has left its work. `elsewhere` may be a restored database, which must not get it twice. */

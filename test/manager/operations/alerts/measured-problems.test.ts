@@ -38,15 +38,31 @@ describe('what Skep measures', () => {
     assert.deepEqual(told(), ['+service/web crash-loop']);
   });
 
-  for (const [what, crash] of [
-    ['crashes every 310 s', { afterMs: 310_000 }],
-    ['exits with 0 every 20 s', { afterMs: 20_000, status: { state: 'COMPLETE' } }],
+  const ports = [{ protocol: 'tcp', targetPort: 80, publishedPort: 8080, publishMode: 'ingress' }] as const;
+  const server = { ...WEB, spec: { ...WEB.spec, endpoint: { ...WEB.spec.endpoint, ports } } };
+  const status = { state: 'COMPLETE' } as const;
+  for (const [what, subject, crash, severities] of [
+    ['one warning for a program that crashes every 310 s', WEB, { afterMs: 310_000 }, ['warning']],
+    [
+      'one warning for a server that exits with 0 every 20 s',
+      server,
+      { afterMs: 20_000, status },
+      ['warning'],
+    ],
+    ['no message for a worker that exits with 0 every 20 s', WEB, { afterMs: 20_000, status }, []],
   ] as const) {
-    it(`gives one message for a server that ${what}`, async () => {
-      const { swarm, told } = await watch(WEB);
+    it(`gives ${what}`, async () => {
+      const { swarm, told } = await watch(subject);
       swarm.crash = crash;
-      await swarm.pass((6 * crash.afterMs) / 1_000);
-      assert.deepEqual(told(), ['+service/web crash-loop']);
+      await swarm.pass((7 * crash.afterMs) / 1_000);
+      assert.deepEqual(
+        told(),
+        severities.map(() => '+service/web crash-loop'),
+      );
+      assert.deepEqual(
+        swarm.problems().map(({ severity }) => severity),
+        severities,
+      );
     });
   }
 

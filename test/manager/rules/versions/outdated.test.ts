@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { PortConfig } from '../../../../lib/domain/objects.ts';
-import { createPlacementCheck } from '../../../../manager/rules/placement/placement-check.ts';
+import { createPlacementCheck } from '../../../../lib/placement/placement-check.ts';
 import { createOutdatedCheck } from '../../../../manager/rules/versions/outdated.ts';
 import { modelStore } from '../../orchestrator/model-store.ts';
 import { changed, node, service, task } from '../../orchestrator/objects.ts';

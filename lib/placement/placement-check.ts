@@ -1,10 +1,5 @@
-import { nodeHas } from '../../../lib/domain/abilities.ts';
-import type { Node, TaskSpec } from '../../../lib/domain/objects.ts';
-import { type Constraint, nodeMatches, parseConstraint } from '../../../lib/placement/placement.ts';
-import { isSameData } from '../../../lib/same-data.ts';
-import { pinnedImageOf } from '../../../lib/services/image-platforms.ts';
-import { containersOf } from '../../../lib/services/sidecars.ts';
-import type { StoreView } from '../../store/store.ts';
+import type { Node, TaskSpec } from '../domain/objects.ts';
+import { type Constraint, nodeMatches, parseConstraint } from './placement.ts';
 
 /** Returns the first constraint that the node does not satisfy; undefined when it satisfies all. */
 export type PlacementCheck = (constraints: readonly string[], node: Node) => string | undefined;
@@ -46,11 +41,11 @@ function tryParse(text: string): Constraint | undefined {
   }
 }
 
-/** Earlier versions do not report their emulators, so such a node may run the images that it has run before. */
-export function hasEmulated(view: StoreView, node: Node, spec: TaskSpec): boolean {
-  if (nodeHas(node, 'imagePlatforms')) return false;
-  const imagesOf = (task: TaskSpec) => containersOf(task).map(pinnedImageOf);
-  return view
-    .tasksOfNode(node.id)
-    .some((task) => task.runningSinceMs !== undefined && isSameData(imagesOf(task.spec), imagesOf(spec)));
+/** Reports whether the settings of a node let these tasks stay on it, whatever its state. */
+export function mayRunOn({ placement }: TaskSpec, node: Node | undefined, violated: PlacementCheck): boolean {
+  return (
+    node !== undefined &&
+    node.spec.availability !== 'drain' &&
+    violated(placement.constraints, node) === undefined
+  );
 }
