@@ -35,8 +35,10 @@ export function explainStartFailure(thrown: unknown, disks: readonly DiskFacts[]
       help: `dmesg may show the reason; mount -o remount,rw makes the disk writable again`,
     });
   }
-  const isFull = codesOf(thrown).some((code) => ['ENOSPC', 'EDQUOT', 'RESOURCE_EXHAUSTED'].includes(code));
   const [fullest] = disks.toSorted((left, right) => left.freeBytes - right.freeBytes);
+  // A recursive mkdir of Node.js reports a lack of room as ENOENT.
+  const codes = ['ENOSPC', 'EDQUOT', 'RESOURCE_EXHAUSTED', ...(fullest?.freeBytes === 0 ? ['ENOENT'] : [])];
+  const isFull = codesOf(thrown).some((code) => codes.includes(code));
   if (!isFull || fullest === undefined) return thrown;
   return new SkepError('RESOURCE_EXHAUSTED', `the disk of ${fullest.folder} is full`, {
     help: `du -xh --max-depth=2 ${fullest.folder} | sort -h shows what uses the space`,
