@@ -14,6 +14,8 @@ export interface Saving {
   readonly folder: string;
   /** The real path of a folder of the host that is mounted there, and the paths of the host to leave out. */
   readonly bound?: { readonly path: string; readonly excluded: readonly string[] };
+  /** More to leave out, relative to `folder`. */
+  readonly storageFolders?: readonly string[];
   readonly tags: readonly string[];
   /** True to read also the files that look unchanged. */
   readonly readsAll: boolean;
@@ -39,6 +41,8 @@ export interface FilePiece {
 export interface Repository {
   /** Reports whether the storage has a repository. Throws if it does not answer, or the key is wrong. */
   exists(): Promise<boolean>;
+  /** Returns the folders `_swarm` below a folder, relative to it, in which a server keeps this repository at `path`. */
+  placesIn(folder: string, path: string): Promise<readonly string[]>;
   create(): Promise<void>;
   /** Throws DATA_LOSS if a file of the repository is missing, or its lists are damaged. Only `readsData` finds other damage. */
   check(readsData?: boolean): Promise<void>;

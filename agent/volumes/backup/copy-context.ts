@@ -10,6 +10,7 @@ import type { VolumeStore } from '../volume-store.ts';
 import type { BackupPrograms } from './backup-programs.ts';
 import { type CurrentVolume, currentVolumeOf } from './core/stored-backups.ts';
 import type { Moments } from './moments.ts';
+import type { PauseLimits } from './pause-limits.ts';
 import type { VolumeUsers } from './volume-users.ts';
 
 /** The dependencies of all volume copies on a node. */
@@ -17,6 +18,9 @@ export interface CopyContext {
   readonly volumes: VolumeStore;
   readonly users: VolumeUsers;
   readonly moments: Moments;
+  readonly pauseLimits: PauseLimits;
+  /** The volumes in which their last backup of the swarm found its own storage. */
+  readonly storageVolumes: Set<string>;
   readonly programs: BackupPrograms;
   readonly nodeName: string;
   /** Absent = no volume can contain it. */

@@ -1,6 +1,6 @@
 import type { Snapshot } from '../../../lib/backups/snapshots.ts';
 import type { Labels } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
 import type {
   CopyOrder,
@@ -38,7 +38,9 @@ import {
   vanishedStorageError,
 } from './core/stored-backups.ts';
 import { repeatWhileShrinking } from './moments.ts';
+import { silentStorageError } from './pause-limits.ts';
 
+const NOT_PAUSED = 'it was copied without a pause, because its containers provide the backup storage';
 const MISSED_FILES =
   'some files changed or disappeared while they were copied; --pause or --stop prevents that';
 
@@ -56,12 +58,32 @@ interface OpenBackup extends CopyCall {
   /** What the storage had before. */
   readonly snapshots: readonly Snapshot[];
   readonly isStorageNew: boolean;
+  readonly answerMs: number;
   readonly folder: string;
+  /** Where the server of the storage keeps the backups in `folder`. */
+  readonly storageFolders: readonly string[];
   readonly current: CurrentVolume;
   readonly lineage: string;
   readonly labels: Labels;
   readonly identity: string;
   readonly stamping: Stamping;
+}
+
+/** Returns the order without its pause, if that would pause the storage. Throws if it does so for an unknown reason. */
+function withPossiblePause(
+  { volumes, storageVolumes, pauseLimits }: CopyContext,
+  order: CopyOrder,
+): CopyOrder {
+  const { volume, during, storage } = order;
+  if (during !== 'pause' || storage?.path === undefined) return order;
+  if (!storageVolumes.has(volume)) {
+    if (!pauseLimits.hasSilencedStorage(order)) return order;
+    const servers = volumes.list().flatMap(({ name, users }) => (storageVolumes.has(name) ? users : []));
+    if (!volumes.inspect(volume).users.every((user) => servers.includes(user)))
+      throw silentStorageError(volume);
+  }
+  if (order.momentId !== undefined) throw failedPrecondition('its containers provide the backup storage');
+  return { ...order, during: 'run' };
 }
 
 function withOpenBackup(
@@ -74,7 +96,9 @@ function withOpenBackup(
   if (storage === undefined) throw new SkepError('INVALID_ARGUMENT', 'no backup storage was specified');
   return whileReading(context, volume, { identity, reason: 'is being backed up' }, (folder) =>
     context.programs.withRepository(storage, call.signal, async (repository) => {
+      const askedAtMs = context.clock.nowMs();
       const exists = await repository.exists();
+      const answerMs = Math.max(0, context.clock.nowMs() - askedAtMs);
       if (!exists && expected !== undefined) throw vanishedStorageError(storage, expected);
       if (!exists && storage.path !== undefined) throw unsharedStorageError(storage, context.nodeName);
       if (!exists) await repository.create();
@@ -84,10 +108,19 @@ function withOpenBackup(
       const lineage = current.lineage ?? folder.identity;
       const notes = context.volumes.inspect(volume).backups ?? NO_NOTES;
       const facts = { storage, snapshots, current, identity: folder.identity, notes };
+      let storageFolders: readonly string[] = [];
+      if (storage.path !== undefined) {
+        if (!storage.to.startsWith('/'))
+          storageFolders = await repository.placesIn(folder.mountpoint, storage.path);
+        if (storageFolders.length > 0) context.storageVolumes.add(volume);
+        else context.storageVolumes.delete(volume);
+      }
       return work({
         ...call,
         context,
-        order,
+        order: withPossiblePause(context, order),
+        answerMs,
+        storageFolders,
         repository,
         snapshots,
         isStorageNew: !exists,
@@ -138,6 +171,7 @@ async function save(
   const { options, seen } = context.volumes.inspect(order.volume);
   return repository.save({
     folder,
+    storageFolders: backup.storageFolders,
     ...(options &&
       seen && { bound: { path: seen.path, excluded: foldersOfSkep(context, order.storage, seen.path) } }),
     tags: [
@@ -168,7 +202,7 @@ export async function prepareBackup(
       await users.run(order, call.signal);
       call.reportProgress({ isInCommand: false });
     }
-    if (during === 'run') return {};
+    if (backup.order.during === 'run') return {};
     const sinceMs = clock.nowMs();
     await repeatWhileShrinking(clock, () => save(backup, { isPartial: true, readsAll: false }));
     partialSinceMs.set(volume, sinceMs);
@@ -192,6 +226,19 @@ async function saveFinally(backup: OpenBackup): Promise<Saved> {
   const saved = await save(backup, { isPartial: false, readsAll });
   partialSinceMs.delete(order.volume);
   return saved;
+}
+
+function saveWithinLimits(backup: OpenBackup): Promise<Saved> {
+  if (backup.order.during !== 'pause') return saveFinally(backup);
+  return backup.context.pauseLimits.watch(backup, (onAnswer) =>
+    saveFinally({
+      ...backup,
+      reportProgress(progress) {
+        if (progress.totalBytes) onAnswer();
+        backup.reportProgress(progress);
+      },
+    }),
+  );
 }
 
 /** Makes the backup, or finds the backup that an interrupted call has made. */
@@ -218,12 +265,12 @@ export async function makeBackup(
     // until a backup names those to keep.
     if (!isBehind) await noteStamp();
     try {
-      made ??= await withUsers(context, order, call, async () => {
-        made = await saveFinally(backup);
+      made ??= await withUsers(context, backup.order, call, async () => {
+        made = await saveWithinLimits(backup);
         return made;
       });
       // The files may have vanished after `save` looked for them.
-      if (made.fileCount === 0) await requireMayBeEmpty(backup);
+      if (made.fileCount === 0 && backup.storageFolders.length === 0) await requireMayBeEmpty(backup);
     } catch (thrown) {
       // The backup is empty, or another container may have written to the volume during the copy.
       if (made !== undefined) await repository.forget([made.id]);
@@ -237,7 +284,8 @@ export async function makeBackup(
     const missing = earlier === undefined ? missingBackupWarning(snapshots, order.expected) : undefined;
     const warning = [
       older,
-      fileCount === 0 ? alwaysEmptyWarning(backup) : undefined,
+      backup.order.during === order.during ? undefined : NOT_PAUSED,
+      fileCount === 0 && backup.storageFolders.length === 0 ? alwaysEmptyWarning(backup) : undefined,
       missing,
       missesFiles ? MISSED_FILES : undefined,
       skippedFoldersWarning(skippedFolders),

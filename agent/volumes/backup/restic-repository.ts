@@ -22,7 +22,7 @@ import {
   runRestic,
   runResticUnchecked,
 } from '../../../platform/restic/run-restic.ts';
-import { runProgram } from '../../../platform/run-program.ts';
+import { runProgram, runUntilExit } from '../../../platform/run-program.ts';
 import { diskSpaceOf } from '../../images/store/upkeep.ts';
 import { realPaths } from '../host-folder.ts';
 import type { BackupSize, FilePiece, Repository, Saved, Saving } from './backup-programs.ts';
@@ -64,13 +64,39 @@ async function otherFileSystemsIn(folder: string, signal: AbortSignal): Promise<
 }
 
 /** Restic compares patterns with the absolute paths below its working folder. */
-async function excludeFlags({ bound }: Saving, cwd: string): Promise<readonly string[]> {
-  if (bound === undefined) return [];
-  const [realCwd = cwd, ...excluded] = await realPaths([cwd, ...bound.excluded]);
-  return excluded
-    .filter((path) => path !== bound.path && isWithin(path, bound.path))
-    .map((path) => join(realCwd, 'data', relative(bound.path, path)))
+async function excludeFlags({ bound, storageFolders = [] }: Saving, cwd: string): Promise<readonly string[]> {
+  const [realCwd = cwd, ...excluded] = await realPaths([cwd, ...(bound?.excluded ?? [])]);
+  const inside = excluded.flatMap((path) =>
+    bound && path !== bound.path && isWithin(path, bound.path) ? relative(bound.path, path) : [],
+  );
+  return [...inside, ...storageFolders]
+    .map((path) => join(realCwd, 'data', path))
     .flatMap((path) => ['--exclude', path.replace(/[\\*?[]/g, '\\$&')]);
+}
+
+/** The name of a key is unique. SFTP servers store it as a file, and MinIO as a folder. */
+async function placesIn(
+  access: ResticAccess,
+  { folder, path }: { readonly folder: string; readonly path: string },
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const args = [folder, ...'-xdev -maxdepth 8 -name _swarm -type d -prune -printf %P\\0'.split(' ')];
+  // The exit code says nothing, because containers may remove folders meanwhile.
+  const candidates = (await runUntilExit('find', args, { signal })).stdout.split('\0').slice(0, -1);
+  if (candidates.length === 0) return [];
+  let listed = '';
+  const onBytes = (bytes: Uint8Array): void => {
+    listed += Buffer.from(bytes);
+  };
+  await runRestic(access, ['list', 'keys', '--no-lock'], { signal, onBytes, timeoutMs: OPEN_TIMEOUT_MS });
+  const [key] = /^[0-9a-f]{64}$/m.exec(listed) ?? [];
+  if (key === undefined) return [];
+  const places: string[] = [];
+  for (const candidate of candidates) {
+    const file = join(folder, dirname(candidate), path, 'keys', key);
+    if (await lstat(file).catch(() => undefined)) places.push(candidate);
+  }
+  return places;
 }
 
 interface RepositoryPlace {
@@ -248,6 +274,7 @@ export function resticRepository(
   const opening = { signal, timeoutMs: OPEN_TIMEOUT_MS };
   return {
     exists: () => hasRepository(access, signal),
+    placesIn: (folder, path) => placesIn(access, { folder, path }, signal),
     create: () => runRestic(access, ['init'], opening),
     // With a lock, that of a failed node would stop all backups for half an hour.
     check: (readsData) =>

@@ -14,6 +14,7 @@ import {
 import { findBackups, makeBackup, prepareBackup, removeBackups } from './make-backup.ts';
 import { createMoments } from './moments.ts';
 import { pairKeysOfVolume } from './pair-keys.ts';
+import { createPauseLimits } from './pause-limits.ts';
 import { readStoredFile } from './read-stored-file.ts';
 import { restoreVolume } from './restore-volume.ts';
 import { type SavedImages, swarmCopies } from './swarm-copies.ts';
@@ -56,6 +57,8 @@ export async function createVolumeCopies(options: VolumeCopiesOptions): Promise<
     volumes,
     users,
     moments: createMoments(users, clock),
+    pauseLimits: createPauseLimits(clock),
+    storageVolumes: new Set(),
     programs,
     nodeName,
     dataRoot: options.dataRoot,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { createVolumeCopies } from '../../../agent/volumes/backup/volume-copies.ts';
+import { createVolumeCopies, type VolumeCopiesOptions } from '../../../agent/volumes/backup/volume-copies.ts';
 import { KEEP_ALL } from '../../../lib/backups/retention.ts';
 import { systemClock } from '../../../platform/system-clock.ts';
 import type { CopyOrder, NodeProgress, RestoreOrder, Storage } from '../../../proto/backup-messages.ts';
@@ -18,7 +18,11 @@ export async function last<Step>(steps: AsyncIterable<Step>): Promise<Step> {
 }
 
 /** Creates a node with a volume `data` that has one file. Every container of the node has exited. */
-export async function openNode(test: TestContext, place = volumePlace(test)) {
+export async function openNode(
+  test: TestContext,
+  place = volumePlace(test),
+  options: Partial<VolumeCopiesOptions> = {},
+) {
   const store = await place.open();
   await store.create({ name: 'data', driver: 'local', labels: {} });
   writeFileSync(place.data('data', 'rows'), 'one');
@@ -29,6 +33,7 @@ export async function openNode(test: TestContext, place = volumePlace(test)) {
     cacheFolder: join(place.folder, 'cache'),
     keyFolder: join(place.folder, 'keys'),
     pausedFolder: join(place.folder, 'paused'),
+    ...options,
   });
   const storage: Storage = {
     volume: 'data',

@@ -86,9 +86,11 @@ describe('a volume in a folder of the host', { skip: reasonToSkip() }, () => {
     assert.deepEqual(describeVolumes(volumes).volumeDetails?.onOwnDisk, ['/var/lib/db']);
   });
 
-  it('is backed up with the swarm without the storage in it', async (test) => {
-    const { place, store, storage, backUp } = await openNode(test);
+  it('is backed up with the swarm without the storage and the data root in it', async (test) => {
     const device = makeFolder();
+    const dataRoot = join(device, 'skep');
+    const { place, store, storage, backUp } = await openNode(test, undefined, { dataRoot });
+    place.write(join(dataRoot, 'key'), 'secret');
     place.write(join(device, 'rows'), 'one');
     await store.create({ name: 'all', driver: 'local', labels: {}, options: bind(device) });
     const inside = { ...storage, volume: 'all', to: join(device, 'kept[1]') };

@@ -37,6 +37,7 @@ function openRepository(
   const sizeOf = ({ rows }: SavedRows) => ({ fileCount: rows.size, totalBytes: rows.size });
   return {
     exists: () => work().then(() => repositories.has(name)),
+    placesIn: async () => [],
     create: async () => void repositories.set(name, snapshots()),
     addKey: () => work(),
     snapshots: () => work().then(() => [...snapshots()]),

@@ -82,6 +82,18 @@ describe('volumes without a common pause', () => {
     assert.match(said, SEVERAL);
   });
 
+  it('are each planned once if a service has more than 100', () => {
+    const names = (node: string, length: number) => Array.from({ length }, (_, index) => `${node}${index}`);
+    const [few, many] = [names('a', 2), names('b', 101)];
+    const view = viewOf(
+      ...[...OLD, host('a', few), host('b', many), app('db', [...few, ...many])],
+      ...[...few.map((name) => bound(name, 'a')), ...many.map((name) => bound(name, 'b'))],
+    );
+    const { groups, singles, warnings } = planMoments(view, volumeParts(view, SPEC));
+    assert.deepEqual([groups.map(({ length }) => length), singles.length], [[2], 101]);
+    assert.match(warnings.join(), /at most 100/);
+  });
+
   it('do not push out the last backup of one moment', () => {
     const all = swarmBackupsAmong(
       ['one', 'one', 'several', 'several'].map((moments, index) => ({
