@@ -151,12 +151,10 @@ describe('the only manager, with a full disk', { skip }, () => {
       return exitCode === 0 || /its manager is not running/.test(stderr) ? '' : stderr;
     });
     await eventually('the dashboard says why', async () => {
-      const { stdout, stderr } = await execInHost(cluster.name, 'h1', [
-        'curl',
-        '-sSk',
-        'https://127.0.0.1:8443/',
-      ]);
-      if (stdout.includes('has stopped, because its disk is full')) return '';
+      // The server checks its certificate every second, so the second answer shows that it has kept it.
+      const twice = 'for seconds in 0 1.5; do sleep $seconds; curl -sSk https://127.0.0.1:8443/; done';
+      const { stdout, stderr } = await execInHost(cluster.name, 'h1', ['sh', '-c', twice]);
+      if (stdout.match(/has stopped, because its disk is full/g)?.length === 2) return '';
       await useReserve();
       return `not yet: ${stdout}${stderr}`;
     });
