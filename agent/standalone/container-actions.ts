@@ -1,4 +1,5 @@
 import { failedPrecondition, ignoreNotFound, type SkepError } from '../../lib/errors.ts';
+import { isOutOfSpace } from '../../platform/disk-reserve.ts';
 import type {
   KillContainerRequest,
   RemoveContainerRequest,
@@ -181,7 +182,12 @@ export async function removeContainer(
   const removesVolumes = volumes || record.stored.removesVolumes || record.stored.spec.autoRemove;
   record.stored = { ...record.stored, goal: 'removed', removesVolumes };
   // Removing a running container takes time, so save the goal in case the daemon restarts meanwhile.
-  if (hasRunningProcess(record) || record.busy) await context.files.save(record.stored);
+  if (hasRunningProcess(record) || record.busy) {
+    await context.files.save(record.stored).catch((thrown: unknown) => {
+      // This may be the container that fills the disk.
+      if (!isOutOfSpace(thrown)) throw thrown;
+    });
+  }
   context.drive(record);
   await untilTrue(record, () => record.isGone);
 }

@@ -52,11 +52,12 @@ describe('a daemon that cannot write', { skip }, () => {
   it('starts on a full disk without a reserve, reports it, and removes things', async () => {
     await run('h1', 'tag hello-web:1 spare:1');
     await run('h1', 'create --name old hello-web:1');
+    await run('h1', 'run -d --name writer hello-web:1');
     await run('h1', 'volume create uploads');
     await shell('h1', `head -c 5000000 /dev/zero > ${DATA}/volumes/uploads/data/file`);
     await startAfter('h1', `cd ${DATA}; rm -rf reserve probe skepd.lock; ${FILL}`);
     await shows('h1', 'alert ls --format json', /h1 is full/);
-    for (const line of ['rm old', 'volume rm uploads']) {
+    for (const line of ['rm -f writer', 'rm old', 'volume rm uploads']) {
       await shell('h1', FILL);
       await run('h1', line);
     }
