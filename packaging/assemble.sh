@@ -83,7 +83,7 @@ lay_out() {
   rm -r "$root/usr/lib/skep/build"
   mkdir "$root/usr/lib/skep/build"
   cp "$fetched/$architecture/skep-keeper" "$fetched/$architecture/skep-unpack" "$fetched/$architecture/skep-dns" \
-    "$fetched/$architecture/trim-heap.node" \
+    "$fetched/$architecture/system-calls.node" \
     "$root/usr/lib/skep/build/"
   write_copyright "$node" >"$root/usr/share/doc/skep/copyright"
   chmod -R u=rwX,go=rX "$root"

@@ -31,7 +31,7 @@ build() {
   mkdir -p "$work/build" "$work/$sources"
   list_sources | tar --create --null --files-from - | tar --extract --directory "$work"
   cp -al node_modules "$work/" 2>/dev/null || { rm -rf "$work/node_modules" && cp -a node_modules "$work/"; }
-  cp -a build/skep-keeper build/skep-unpack build/skep-dns build/trim-heap.node build/copyright "$work/build/"
+  cp -a build/skep-keeper build/skep-unpack build/skep-dns build/system-calls.node build/copyright "$work/build/"
   ln -s "$clone/build/package" "$work/build/package"
   SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
   export SOURCE_DATE_EPOCH

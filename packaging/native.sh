@@ -34,4 +34,4 @@ fi
 make -s -C agent/images/store/unpack CC="$compiler" OUTPUT="$output" ISAL= CFLAGS="$options" \
   LIBRARIES="-static -Wl,-z,relro -lisal -lzstd -llzma -lbz2 -lcrypto"
 make -s -C agent/network/dns/server CC="$compiler" OUTPUT="$output"
-make -s -C platform/trim-heap CC="$compiler" OUTPUT="$output"
+make -s -C platform/system-calls CC="$compiler" OUTPUT="$output"

@@ -37,7 +37,7 @@ export function collectYoungGarbage(): void {
  */
 export function loadHeapTrimmer(): () => void {
   const module = { exports: (): void => undefined };
-  process.dlopen(module, join(projectRoot(), 'build', 'trim-heap.node'));
+  process.dlopen(module, join(projectRoot(), 'build', 'system-calls.node'));
   return module.exports;
 }
 

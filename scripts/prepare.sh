@@ -20,7 +20,7 @@ missing_packages() {
 
 build_native() {
   make -q -C agent/containers/keeper 2>/dev/null && make -q -C agent/images/store/unpack 2>/dev/null &&
-    make -q -C agent/network/dns/server 2>/dev/null && make -q -C platform/trim-heap 2>/dev/null && return
+    make -q -C agent/network/dns/server 2>/dev/null && make -q -C platform/system-calls 2>/dev/null && return
   missing=$(missing_packages)
   if [ -n "$missing" ]; then
     echo "skep: to build it, packages are missing on this machine: apt-get install$missing" >&2
@@ -34,7 +34,7 @@ build_native() {
   make -s -j "$(nproc)" -C agent/containers/keeper
   make -s -j "$(nproc)" -C agent/images/store/unpack
   make -s -C agent/network/dns/server
-  make -s -C platform/trim-heap
+  make -s -C platform/system-calls
 }
 
 # Packages contain the licenses of the libraries in the native programs. Minimal systems do not have these files.

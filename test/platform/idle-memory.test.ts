@@ -21,7 +21,7 @@ console.log((before - process.memoryUsage.rss()) / 1e6);
 
 describe('trimming the heap of the C library', () => {
   it('gives back free pages between used ones', async () => {
-    await promisify(execFile)('make', ['-s', '-C', join(projectRoot(), 'platform', 'trim-heap')]);
+    await promisify(execFile)('make', ['-s', '-C', join(projectRoot(), 'platform', 'system-calls')]);
     const module = join(projectRoot(), 'dist', 'platform', 'idle-memory.js');
     const argv = ['--expose-gc', '--input-type=module', '--eval', PROGRAM, module];
     const { stdout } = await promisify(execFile)(process.execPath, argv);
