@@ -43,7 +43,7 @@ export async function startDockerHosts(playground: string, workers: number): Pro
   const close = () => down(playground);
   await close();
   try {
-    const { hosts: states } = await up({ name: playground, managers: 1, workers, daemon });
+    const { hosts: states } = await up({ name: playground, isOffline: true, managers: 1, workers, daemon });
     const engines = states.filter(({ role }) => role !== 'client');
     const addressOf = (host: string) => engines.find((engine) => engine.host === host)?.address ?? '';
     const hosts = engines.map(({ host }) => host);

@@ -1,4 +1,5 @@
 // `npm run bench -- NAME... [--against COMMIT [--runs N]]`: all benchmarks without a name. README.md lists them.
+
 import { parseArgs } from 'node:util';
 import { describeError, SkepError } from '../lib/errors.ts';
 import { buildCommit, compareBuilds, type Subject } from './against.ts';
@@ -13,6 +14,7 @@ import { benchIngress } from './ingress.ts';
 import { benchMemory } from './memory.ts';
 import { benchMesh } from './mesh.ts';
 import { benchMetrics } from './metrics.ts';
+import { benchNodes } from './nodes.ts';
 import { benchOverlay } from './overlay.ts';
 import { findUnpackedDocker } from './peer-programs.ts';
 import { benchPull } from './pull.ts';
@@ -46,6 +48,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   encryption: { run: benchEncryption, subject: 'modules' },
   swarm: { run: benchSwarm, subject: 'programs' },
   update: { run: benchUpdate, subject: 'programs' },
+  nodes: { run: benchNodes, subject: 'modules' },
   secret: { run: benchSecret, subject: 'programs' },
   nomad: { run: benchNomad, subject: 'programs' },
   converge: { run: benchConverge, subject: 'modules' },

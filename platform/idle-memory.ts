@@ -1,9 +1,8 @@
-import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { getHeapSpaceStatistics } from 'node:v8';
 import { describeError } from '../lib/errors.ts';
 import type { Log } from '../lib/seams.ts';
-import { projectRoot } from './project.ts';
+import { loadSystemCalls } from './system-calls.ts';
 
 const PERIOD_MS = 2_000;
 /** Garbage is collected only if V8's young generation is larger than this. */
@@ -30,17 +29,6 @@ export function collectYoungGarbage(): void {
   if ((young?.space_size ?? 0) > LARGE_BYTES) globalThis.gc?.({ type: 'minor' });
 }
 
-/**
- * Returns a function that gives the free pages of the C library's heap back to the system. By itself, the library only
- * returns those at the end of its heap, so it would keep what V8 once needed to compile, and the buffers of transfers.
- * Throws if the native module cannot be loaded.
- */
-export function loadHeapTrimmer(): () => void {
-  const module = { exports: (): void => undefined };
-  process.dlopen(module, join(projectRoot(), 'build', 'system-calls.node'));
-  return module.exports;
-}
-
 function oldBytes(): number {
   const spaces = getHeapSpaceStatistics().filter(({ space_name: name }) => !name.startsWith('new_'));
   return spaces.reduce((sum, { space_used_size: bytes }) => sum + bytes, 0);
@@ -53,7 +41,7 @@ function oldBytes(): number {
 export function releaseOldMemory(log: Log): void {
   let trimHeap = (): void => undefined;
   try {
-    trimHeap = loadHeapTrimmer();
+    trimHeap = loadSystemCalls().trimHeap;
   } catch (thrown) {
     log('info', 'The daemon cannot give all unused memory back to the system.', {
       error: describeError(thrown),

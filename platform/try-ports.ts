@@ -5,9 +5,9 @@ import type { TestedPort } from '../lib/host-check/peer-check.ts';
 /** Long enough for two retransmissions of a lost SYN, which happen after one and three seconds. */
 const CONNECT_TIMEOUT_MS = 4_000;
 
-function tryPort(host: string, port: number): Promise<PortState> {
+export function tryPort(host: string, port: number, timeoutMs = CONNECT_TIMEOUT_MS): Promise<PortState> {
   return new Promise((resolve) => {
-    const socket = connect({ host, port, timeout: CONNECT_TIMEOUT_MS });
+    const socket = connect({ host, port, timeout: timeoutMs });
     const end = (state: PortState) => {
       socket.destroy();
       resolve(state);

@@ -8,7 +8,7 @@ import type { NodeInfo } from '../proto/messages.ts';
 import type { RpcClient } from '../proto/method.ts';
 import { SWARM_CALL_TIMEOUT_MS } from '../proto/method.ts';
 import type { controlMethods, localMethods } from '../proto/services.ts';
-import { hostPaths } from './core/names.ts';
+import { hostPaths, inBatches } from './core/names.ts';
 import { advertisedAddress, type Layout, needsEncryption } from './core/nat.ts';
 
 /** A daemon starts within a second or two; several on a small machine take longer. */
@@ -144,6 +144,7 @@ export interface Formation {
   /** Test hosts with a daemon, managers first. */
   readonly hosts: readonly string[];
   readonly managers: number;
+  readonly onProgress?: (message: string) => void;
 }
 
 /** Waits until a new manager is a Raft voter, because a learner adds no fault tolerance. */
@@ -175,7 +176,7 @@ function findManager(hosts: readonly string[], infos: readonly NodeInfo[]): stri
 }
 
 /** Adds the test hosts to a swarm if necessary, and waits until all are ready. */
-export async function formSwarm({ name, layout, hosts, managers }: Formation): Promise<void> {
+export async function formSwarm({ name, layout, hosts, managers, onProgress }: Formation): Promise<void> {
   const infos = await Promise.all(hosts.map((host) => awaitSwarmState(name, host)));
   const [first = 'h1'] = hosts;
   const found = findManager(hosts, infos);
@@ -190,6 +191,12 @@ export async function formSwarm({ name, layout, hosts, managers }: Formation): P
   };
   // Managers join one by one, as each changes the quorum; workers are independent.
   for (const host of hosts.slice(0, managers)) await join(host, joinTokens.manager);
-  await Promise.all(hosts.slice(managers).map((host) => join(host, joinTokens.worker)));
+  let count = managers;
+  for (const batch of inBatches(hosts.slice(managers))) {
+    await Promise.all(batch.map((host) => join(host, joinTokens.worker)));
+    await awaitReady(name, via, batch);
+    count += batch.length;
+    if (count < hosts.length) onProgress?.(`${count} of ${hosts.length} nodes are ready`);
+  }
   await awaitReady(name, via, hosts);
 }

@@ -35,6 +35,7 @@ import {
   type HostPaths,
   hostNames,
   hostPaths,
+  inBatches,
   RUN_ROOT,
   requirePlaygroundName,
 } from './core/names.ts';
@@ -181,15 +182,21 @@ export async function up(options: UpOptions = {}): Promise<PlaygroundState> {
   const hosts = hostNames(config.managers + config.workers);
   await writeFile(join(RUN_ROOT, name, 'hosts'), hostsFile(config, hosts));
   await ensureSwitch(name, config);
-  const booted = await Promise.all(hosts.map((host) => ensureHost(hierarchies, config, host)));
-  const bootedHosts = hosts.filter((_, index) => booted[index]);
-  if (bootedHosts.length > 0) report(`booted ${bootedHosts.join(', ')}`);
-  await Promise.all(hosts.map((host) => reviveDaemon(hierarchies, hostPaths(name, host))));
+  const bootedHosts: string[] = [];
+  for (const batch of inBatches(hosts)) {
+    const results = await Promise.all(batch.map((host) => ensureHost(hierarchies, config, host)));
+    const booted = batch.filter((_, index) => results[index]);
+    if (booted.length > 0) report(`booted ${booted.join(', ')}`);
+    bootedHosts.push(...booted);
+    await Promise.all(batch.map((host) => reviveDaemon(hierarchies, hostPaths(name, host))));
+    if (config.daemon.length === 0 && batch.at(-1) !== hosts.at(-1))
+      await Promise.all(booted.map((host) => awaitAnswer(name, host)));
+  }
   if (options.formsSwarm === false)
     await Promise.all(daemonHosts(hosts).map((host) => awaitAnswer(name, host)));
   else if (config.daemon.length === 0) {
     const members = daemonHosts(hosts);
-    await formSwarm({ name, layout: config, hosts: members, managers: config.managers });
+    await formSwarm({ name, layout: config, hosts: members, managers: config.managers, onProgress: report });
     report(`${members.length} nodes are ready`);
     if (bootedHosts.length > 0 && config.managers > 1 && config.managers % 2 === 0) {
       const tolerance = (managers: number) =>

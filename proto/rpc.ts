@@ -362,6 +362,11 @@ export interface Connection<Table extends MethodTable> {
   close(): void;
 }
 
+export interface SharedConnection<Table extends MethodTable> extends Connection<Table> {
+  /** Returns a client for another service at the same port. */
+  callsOf<Other extends MethodTable>(table: Other): RpcClient<Other>;
+}
+
 /** Returns a lazy client for `host:port` or `unix:/path`. Calls have timeouts; errors are SkepErrors. */
 export function connect<Table extends MethodTable>(
   table: Table,
@@ -369,7 +374,7 @@ export function connect<Table extends MethodTable>(
   credentials: ChannelCredentials,
   options: ClientOptions = {},
   running: RunningCalls = new Set(),
-): Connection<Table> {
+): SharedConnection<Table> {
   const client = new Client(address, credentials, {
     'grpc.max_receive_message_length': MAX_MESSAGE_BYTES,
     'grpc.max_send_message_length': MAX_MESSAGE_BYTES,
@@ -387,8 +392,11 @@ export function connect<Table extends MethodTable>(
     bidi: callBidi,
   } as const;
   const link: Link = { client, address, running };
-  const entries = Object.entries(table).map(([name, method]) => [name, callers[method.kind](link, method)]);
-  return { call: Object.fromEntries(entries) as RpcClient<Table>, close: () => closeClient(client) };
+  const callsOf = <Other extends MethodTable>(other: Other) => {
+    const entries = Object.entries(other).map(([name, method]) => [name, callers[method.kind](link, method)]);
+    return Object.fromEntries(entries) as RpcClient<Other>;
+  };
+  return { call: callsOf(table), callsOf, close: () => closeClient(client) };
 }
 
 /** Encodes long lists in pieces and lets other calls run in between. The message must not change meanwhile. */

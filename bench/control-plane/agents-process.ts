@@ -1,8 +1,9 @@
 // Many agents in one process, with real sessions and reports. They report assigned tasks as running immediately.
 
+import type { ManagerConnection } from '../../agent/swarm/session/manager-links.ts';
 import { type AssignedTasks, openSession } from '../../agent/swarm/session/session.ts';
 import { createStatusReporter } from '../../agent/swarm/session/status-reporter.ts';
-import { channelCredentials } from '../../daemon/identity/channel-credentials.ts';
+import { connectToManager } from '../../daemon/identity/manager-connection.ts';
 import {
   createIdentityHolder,
   createSigningRequest,
@@ -14,8 +15,6 @@ import type { NodeDescription, RootAuthority } from '../../lib/domain/objects.ts
 import { signNodeCertificate } from '../../manager/ca/sign-certificate.ts';
 import { systemClock, systemRandom } from '../../platform/system-clock.ts';
 import type { ManagerAddress } from '../../proto/messages.ts';
-import { type Connection, connect } from '../../proto/rpc.ts';
-import { dispatcherMethods } from '../../proto/services.ts';
 import { eventually } from '../../test/harness/eventually.ts';
 import { serveQuestions } from '../raft/child.ts';
 
@@ -50,9 +49,7 @@ function figures(): AgentsFigures {
   return { processorMs: (user + system) / 1_000, ...counted };
 }
 
-type DispatcherConnection = Connection<typeof dispatcherMethods>;
-
-function countReports({ call, close }: DispatcherConnection): DispatcherConnection {
+function countReports({ call, ...rest }: ManagerConnection): ManagerConnection {
   const updateTaskStatus: typeof call.updateTaskStatus = (request, settings) => {
     counted.reports += 1;
     return call.updateTaskStatus(request, settings).catch((thrown: unknown) => {
@@ -60,7 +57,7 @@ function countReports({ call, close }: DispatcherConnection): DispatcherConnecti
       throw thrown;
     });
   };
-  return { call: { ...call, updateTaskStatus }, close };
+  return { call: { ...call, updateTaskStatus }, ...rest };
 }
 
 /** All agents of a process share a key, because creating a thousand keys would take too long. */
@@ -84,7 +81,7 @@ function startAgent(
   description: NodeDescription,
   managers: readonly ManagerAddress[],
 ): void {
-  const credentials = channelCredentials(createIdentityHolder(identity));
+  const identities = createIdentityHolder(identity);
   const reporter = createStatusReporter();
   const known = new Set<string>();
   const assign = ({ tasks }: AssignedTasks): void => {
@@ -98,7 +95,8 @@ function startAgent(
   };
   openSession({
     managers: () => managers,
-    connectTo: (address) => countReports(connect(dispatcherMethods, address, credentials)),
+    connectTo: (address) => countReports(connectToManager(address, identities)),
+    random: systemRandom,
     describeNode: () => description,
     reporter,
     clock: systemClock,

@@ -30,7 +30,7 @@ import {
   createVolumeCopies,
   type VolumeCopies,
 } from '../../agent/volumes/backup/volume-copies.ts';
-import { createVolumeClaims, type VolumeClaims } from '../../agent/volumes/volume-claims.ts';
+import { createVolumeClaims } from '../../agent/volumes/volume-claims.ts';
 import { createVolumeMoves, type VolumeMoves } from '../../agent/volumes/volume-moves.ts';
 import { portOnAllAddresses } from '../../dashboard/server/tls-server.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
@@ -47,11 +47,11 @@ import { pause, untilAborted } from '../../platform/system-clock.ts';
 import { guard } from '../../proto/gate.ts';
 import type { ManagerAddress, ServiceLoad, SessionMessage, TaskLoad } from '../../proto/messages.ts';
 import type { Cancellable } from '../../proto/method.ts';
-import { connect, type Handlers } from '../../proto/rpc.ts';
+import { connect, type Handlers, type RpcClient } from '../../proto/rpc.ts';
 import {
   type containerMethods,
-  dispatcherMethods,
   type holdingsMethods,
+  imageBrokerMethods,
   logBrokerMethods,
   networkBrokerMethods,
   type nodeAuditMethods,
@@ -60,8 +60,8 @@ import {
 } from '../../proto/services.ts';
 import { calledNodeMethods, tunnelAgentMethods } from '../../proto/tunnel-services.ts';
 import { type NodeSeams, pausedFolder } from '../engine/engine.ts';
-import { withManager } from '../identity/ask-managers.ts';
-import { channelCredentials } from '../identity/channel-credentials.ts';
+import { channelCredentials, PATIENT } from '../identity/channel-credentials.ts';
+import { connectToManager } from '../identity/manager-connection.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
 import { describeNode } from './describe-node.ts';
 import { followDisk } from './follow-disk.ts';
@@ -165,8 +165,9 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   const witness = await openWitness(join(workerFolder(options.dataRoot), 'seen.json'), clock, log);
   const session: Session = openSession({
     witness,
+    random: dependencies.random,
     managers: dependencies.managers,
-    connectTo: (address) => connect(dispatcherMethods, address, channelCredentials(identities)),
+    connectTo: (address) => connectToManager(address, identities),
     describeNode: () =>
       describeNode(dependencies, {
         transferPort: transfer.port,
@@ -184,18 +185,26 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     readLoad: (serviceIds) => readLoad(dependencies, worker, serviceIds),
     onSession: dependencies.onSession,
     onRejected: dependencies.onRejected,
-    whileOpen: (address, sessionId, signal) =>
-      Promise.race([
-        transfer.whileOpen(address, sessionId, signal),
-        withManager(networkBrokerMethods, address, channelCredentials(identities), async (calls) => {
-          const end = networkBroker.open({ calls, sessionId });
-          await untilAborted(signal);
-          end();
-        }),
-        askAboutVolumes(dependencies, volumeClaims, { address, sessionId, signal }),
-        serveLogs(dependencies, { worker, keptLogs }, address, sessionId, signal),
-        serveContainers(dependencies, { moves, copies }, address, sessionId, signal),
-      ]),
+    async whileOpen(address, sessionId, signal) {
+      // A second connection, so that the data of containers does not delay heartbeats.
+      const { callsOf, close } = connect({}, address, channelCredentials(identities, PATIENT));
+      const ends = [
+        transfer.broker.attach({ calls: callsOf(imageBrokerMethods), sessionId }),
+        networkBroker.open({ calls: callsOf(networkBrokerMethods), sessionId }),
+        volumeClaims.open({ calls: callsOf(volumeBrokerMethods), sessionId }),
+        startCheckingVolumes(dependencies),
+        close,
+      ];
+      try {
+        await Promise.race([
+          untilAborted(signal),
+          serveLogs(dependencies, { worker, keptLogs }, callsOf(logBrokerMethods), sessionId, signal),
+          serveContainers(dependencies, { moves, copies }, callsOf(tunnelAgentMethods), sessionId, signal),
+        ]);
+      } finally {
+        for (const end of ends) end();
+      }
+    },
   });
   const cleanups = [
     engine.images.onChange(session.describe),
@@ -410,49 +419,31 @@ async function readLoad(
 /** How often the node looks whether the volumes of services are still on its disk. */
 const VOLUME_CHECK_PERIOD_MS = 10_000;
 
-/** Lets the node ask the leader about its volumes, and report those that vanish, until the signal aborts. */
-function askAboutVolumes(
-  { identities, engine, clock, log }: AgentDependencies,
-  claims: VolumeClaims,
-  {
-    address,
-    sessionId,
-    signal,
-  }: { readonly address: string; readonly sessionId: string; readonly signal: AbortSignal },
-): Promise<void> {
-  return withManager(volumeBrokerMethods, address, channelCredentials(identities), async (calls) => {
-    const end = claims.open({ calls, sessionId });
-    const stopChecking = runPeriodically(clock, VOLUME_CHECK_PERIOD_MS, () =>
-      engine.volumes.recheck().catch((thrown: unknown) => {
-        log('warn', 'Cannot compare the volumes with the disk.', { error: describeError(thrown) });
-      }),
-    );
-    await untilAborted(signal);
-    stopChecking();
-    end();
-  });
+function startCheckingVolumes({ engine, clock, log }: AgentDependencies): () => void {
+  return runPeriodically(clock, VOLUME_CHECK_PERIOD_MS, () =>
+    engine.volumes.recheck().catch((thrown: unknown) => {
+      log('warn', 'Cannot compare the volumes with the disk.', { error: describeError(thrown) });
+    }),
+  );
 }
 
 async function serveLogs(
-  { options, identities, state, clock, log }: AgentDependencies,
+  { options, state, clock, log }: AgentDependencies,
   { worker, keptLogs }: Pick<SwarmAgent, 'worker' | 'keptLogs'>,
-  address: string,
+  calls: RpcClient<typeof logBrokerMethods>,
   sessionId: string,
   signal: AbortSignal,
 ): Promise<void> {
   const { tasks, isLive, logPath } = worker;
   const { logDriver } = options;
   const publisher = { nodeId: state.nodeId, tasks, isLive, logPath, keptLogs, logDriver, clock, log };
-  await withManager(logBrokerMethods, address, channelCredentials(identities), (calls) =>
-    publishLogs(calls, sessionId, publisher, signal),
-  );
+  await publishLogs(calls, sessionId, publisher, signal);
 }
 
-/** Serves requests to this node's containers on a separate connection, so that their data does not delay heartbeats. */
 async function serveContainers(
-  { identities, nodeHandlers }: AgentDependencies,
+  { nodeHandlers }: AgentDependencies,
   { moves, copies }: { readonly moves: VolumeMoves; readonly copies: VolumeCopies },
-  address: string,
+  calls: RpcClient<typeof tunnelAgentMethods>,
   sessionId: string,
   signal: AbortSignal,
 ): Promise<void> {
@@ -460,9 +451,7 @@ async function serveContainers(
   if (handlers === null) return new Promise(() => undefined);
   const table = { ...calledNodeMethods, ...volumeMovesMethods, ...copiesMethods };
   const service = { table, handlers: guard(table, { ...handlers, ...moves.handlers, ...copies }) };
-  await withManager(tunnelAgentMethods, address, channelCredentials(identities), (calls) =>
-    serveTunnels(calls, sessionId, service, signal),
-  );
+  await serveTunnels(calls, sessionId, service, signal);
 }
 
 /** Resolves when no task is left, or after a timeout. */

@@ -2,7 +2,6 @@
 
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
-import { findLeader } from '../../agent/swarm/session/find-leader.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { hasCode, SkepError } from '../../lib/errors.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
@@ -12,8 +11,8 @@ import { FORGOTTEN_ENTRIES } from '../../manager/raft/core/accept.ts';
 import { pause } from '../../platform/system-clock.ts';
 import { findPortState } from '../../platform/try-ports.ts';
 import type { ManagerAddress } from '../../proto/messages.ts';
-import { connect } from '../../proto/rpc.ts';
 import { dispatcherMethods } from '../../proto/services.ts';
+import { withManager } from '../identity/ask-managers.ts';
 import { channelCredentials } from '../identity/channel-credentials.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
 import { isOnInterface, usableAddresses } from './addresses.ts';
@@ -57,20 +56,21 @@ export async function hasLeaderElsewhere(
   identities: IdentityHolder,
   clock: Clock,
 ): Promise<boolean> {
-  const search = {
-    managers: known.map(({ address }) => address),
-    lost: '',
-    connectTo: (address: string) => connect(dispatcherMethods, address, channelCredentials(identities)),
-    timeoutMs: ASK_TIMEOUT_MS,
-    clock,
-  };
+  const ask = ({ address }: ManagerAddress) =>
+    withManager(dispatcherMethods, address, channelCredentials(identities), async (calls) => {
+      const leader = await calls.leader({}, { timeoutMs: ASK_TIMEOUT_MS });
+      if (!leader.isSelf && leader.address === '')
+        throw new SkepError('NOT_LEADER', 'the managers have no leader');
+    });
   const untilMs = clock.nowMs() + ELECTION_TIMEOUT_MS;
   for (;;) {
     try {
-      await findLeader(search, new AbortController().signal);
+      await Promise.any(known.map(ask));
       return true;
     } catch (thrown) {
-      if (!hasCode(thrown, 'NOT_LEADER') || clock.nowMs() >= untilMs) return false;
+      const isElecting =
+        thrown instanceof AggregateError && thrown.errors.some((one) => hasCode(one, 'NOT_LEADER'));
+      if (!isElecting || clock.nowMs() >= untilMs) return false;
     }
     await pause(clock, ASK_AGAIN_MS);
   }

@@ -19,10 +19,6 @@ import { describeError } from '../../lib/errors.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
 import type { Seams } from '../../lib/seams.ts';
 import { authenticatePeer } from '../../manager/ca/authenticate.ts';
-import { untilAborted } from '../../platform/system-clock.ts';
-import { imageBrokerMethods } from '../../proto/services.ts';
-import { withManager } from '../identity/ask-managers.ts';
-import { channelCredentials } from '../identity/channel-credentials.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
 import type { DaemonOptions } from '../options/options.ts';
 import { isOnInterface } from './addresses.ts';
@@ -49,8 +45,6 @@ export interface NodeTransfer {
   readonly reach: PeerClient['reach'];
   /** Returns the bytes of layers that were exchanged since the node joined. */
   exchangedBytes(): { readonly sent: number; readonly received: number };
-  /** Stays connected to the leader's image broker until the signal aborts. The broker knows where each image is. */
-  whileOpen(address: string, sessionId: string, signal: AbortSignal): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -133,12 +127,6 @@ export async function startNodeTransfer(dependencies: NodeTransferOptions): Prom
     port: server?.port,
     reach: client.reach,
     exchangedBytes: () => ({ sent: server?.sentBytes() ?? 0, received: receivedBytes() }),
-    whileOpen: (address, sessionId, signal) =>
-      withManager(imageBrokerMethods, address, channelCredentials(identities), async (calls) => {
-        const detach = broker.attach({ calls, sessionId });
-        await untilAborted(signal);
-        detach();
-      }),
     async close() {
       stopFollowing();
       fetcher.close();

@@ -11,7 +11,16 @@ import { UNIT_OF_ROLE } from '../../manager/ca/sign-certificate.ts';
 import { UNKNOWN_ROOT } from '../../proto/wire-error.ts';
 import type { IdentityHolder, NodeIdentity } from './node-identity.ts';
 
-const HANDSHAKE_TIMEOUT_MS = 5_000;
+interface HandshakeSettings {
+  readonly timeoutMs: number;
+  /** Called before the handshake, and throws to prevent it. */
+  readonly onSocket?: (socket: Socket) => void;
+}
+
+/** For callers that can turn to another manager. */
+const QUICK: HandshakeSettings = { timeoutMs: 5_000 };
+/** For callers that would only begin again, which makes a busy manager busier. */
+export const PATIENT: HandshakeSettings = { timeoutMs: 60_000 };
 
 /** OpenSSL's codes for a certificate of an unknown root. */
 const UNKNOWN_ROOT_CODES: ReadonlySet<unknown> = new Set([
@@ -26,8 +35,8 @@ type ServerNameCheck = (name: string, certificate: PeerCertificate) => Error | u
  * Returns credentials for calls to managers. The server needs a manager's certificate from this cluster; host names are
  * not checked. Each new connection uses the node's current certificate.
  */
-export function channelCredentials(identities: IdentityHolder): ChannelCredentials {
-  return new HandshakeCredentials(() => optionsOf(identities.current()));
+export function channelCredentials(identities: IdentityHolder, settings = QUICK): ChannelCredentials {
+  return new HandshakeCredentials(() => optionsOf(identities.current()), settings);
 }
 
 /** A cache, because parsing the certificates and the key takes as long as a handshake. */
@@ -46,13 +55,16 @@ function optionsOf(identity: NodeIdentity): ConnectionOptions {
 /** Returns credentials for a joining node. The server needs a manager certificate signed by the given root. */
 export function joiningCredentials(rootCertificatePem: string): ChannelCredentials {
   const secureContext = createSecureContext({ ca: rootCertificatePem, minVersion: 'TLSv1.3' });
-  return new HandshakeCredentials(() => ({ secureContext, checkServerIdentity: managerCheck(undefined) }));
+  return new HandshakeCredentials(
+    () => ({ secureContext, checkServerIdentity: managerCheck(undefined) }),
+    PATIENT,
+  );
 }
 
 /** Returns credentials that accept any server, for fetching a root certificate with a known hash. */
 export function unverifiedCredentials(): ChannelCredentials {
   const secureContext = createSecureContext({ minVersion: 'TLSv1.3' });
-  return new HandshakeCredentials(() => ({ secureContext, rejectUnauthorized: false }));
+  return new HandshakeCredentials(() => ({ secureContext, rejectUnauthorized: false }), PATIENT);
 }
 
 function managerCheck(clusterId: string | undefined): ServerNameCheck {
@@ -71,9 +83,11 @@ function managerCheck(clusterId: string | undefined): ServerNameCheck {
  */
 class HandshakeCredentials extends ChannelCredentials {
   readonly #options: () => ConnectionOptions;
+  readonly #settings: HandshakeSettings;
 
-  constructor(options: () => ConnectionOptions) {
+  constructor(options: () => ConnectionOptions, settings: HandshakeSettings) {
     super();
+    this.#settings = settings;
     this.#options = options;
   }
 
@@ -91,7 +105,7 @@ class HandshakeCredentials extends ChannelCredentials {
     callCredentials?: CallCredentials,
   ): experimental.SecureConnector {
     return {
-      connect: (socket) => handshake(socket, this.#options),
+      connect: (socket) => handshake(socket, this.#options, this.#settings),
       waitForReady: async () => undefined,
       getCallCredentials: () => callCredentials ?? CallCredentials.createEmpty(),
       destroy: () => undefined,
@@ -102,8 +116,10 @@ class HandshakeCredentials extends ChannelCredentials {
 function handshake(
   socket: Socket,
   options: () => ConnectionOptions,
+  { timeoutMs, onSocket }: HandshakeSettings,
 ): Promise<experimental.SecureConnectResult> {
   return new Promise((resolve, reject) => {
+    onSocket?.(socket);
     const secured = tlsConnect({
       rejectUnauthorized: true,
       ...options(),
@@ -112,10 +128,7 @@ function handshake(
       // SNI does not allow IP addresses. Any name will do, because the role in the certificate is checked instead.
       servername: 'swarm-manager',
     });
-    const timer = setTimeout(
-      () => secured.destroy(new Error('TLS handshake timed out')),
-      HANDSHAKE_TIMEOUT_MS,
-    );
+    const timer = setTimeout(() => secured.destroy(new Error('TLS handshake timed out')), timeoutMs);
     const fail = (thrown: unknown) => {
       clearTimeout(timer);
       secured.destroy();

@@ -1,7 +1,10 @@
 import { parseJoinToken } from '../../lib/cluster/join-token.ts';
+import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import type { NodeAvailability } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { hasCode, SkepError } from '../../lib/errors.ts';
+import { splitHostPort } from '../../lib/network/host-port.ts';
 import { isVouchedFor, outdatedTokenError, rootCertificateHash } from '../../manager/ca/root-authority.ts';
+import { tryPort } from '../../platform/try-ports.ts';
 import type { CheckJoinResponse } from '../../proto/messages.ts';
 import type { CallSettings } from '../../proto/rpc.ts';
 import { certificateAuthorityMethods } from '../../proto/services.ts';
@@ -15,8 +18,10 @@ import {
   rootHashes,
 } from './node-identity.ts';
 
-/** The timeout is long enough for a slow quorum, but short enough for a waiting user. */
+/** Long enough for a slow quorum. */
 const CALL_SETTINGS: CallSettings = { timeoutMs: 15_000 };
+/** For all calls of a join, and below the time of a handshake. */
+const JOIN_TIMEOUT_MS = 55_000;
 
 /** Calls `CheckJoin` with the token of the join. */
 export type AskLeader = (callBacks: readonly string[]) => Promise<CheckJoinResponse>;
@@ -44,14 +49,48 @@ export interface JoinedNode extends NodeIdentity {
  * the hash in the token. Throws INVALID_ARGUMENT for a malformed token, PERMISSION_DENIED for a wrong root or token,
  * and UNAVAILABLE if the manager cannot be reached.
  */
-export async function joinCluster(request: JoinRequest): Promise<JoinedNode> {
+export async function joinCluster(request: JoinRequest, timeoutMs = JOIN_TIMEOUT_MS): Promise<JoinedNode> {
+  const { address } = request;
+  const { rootHash } = parseJoinToken(request.token);
+  await requireListener(address);
+  const untilMs = performance.now() + timeoutMs;
+  try {
+    return await requestIdentity(request, rootHash, () => ({ timeoutMs: untilMs - performance.now() }));
+  } catch (thrown) {
+    if (!hasCode(thrown, 'DEADLINE_EXCEEDED')) throw thrown;
+    throw new SkepError(
+      'DEADLINE_EXCEEDED',
+      `cannot join: the machine at ${address} accepts connections, but no manager has answered within ${timeoutMs / 1_000} s`,
+      {
+        help: 'it may be overloaded, or hang: try again, or join through another manager',
+      },
+    );
+  }
+}
+
+/** Only a manager that may be busy is worth a long wait. */
+async function requireListener(address: string): Promise<void> {
+  const { host, port } = splitHostPort(address, DEFAULT_API_PORT);
+  const state = await tryPort(host, port, CALL_SETTINGS.timeoutMs);
+  if (state === 'open') return;
+  const [reason, help] =
+    state === 'refused'
+      ? ['the connection is refused', 'check that this is a manager, and that its daemon runs']
+      : ['no machine answers there', `check the address, and that firewalls allow TCP port ${port}`];
+  throw new SkepError('UNAVAILABLE', `cannot reach ${address}: ${reason}`, { help });
+}
+
+async function requestIdentity(
+  request: JoinRequest,
+  rootHash: string,
+  settings: () => CallSettings,
+): Promise<JoinedNode> {
   const { address, token } = request;
-  const { rootHash } = parseJoinToken(token);
-  const rootCertificatePem = await fetchRoots(address, rootHash);
+  const rootCertificatePem = await fetchRoots(address, rootHash, settings);
   const { keyPem, signingRequestPem } = await createSigningRequest();
   const credentials = joiningCredentials(rootCertificatePem);
   return withManager(certificateAuthorityMethods, address, credentials, async (calls) => {
-    await request.check?.((callBacks) => calls.checkJoin({ token: token.trim(), callBacks }, CALL_SETTINGS));
+    await request.check?.((callBacks) => calls.checkJoin({ token: token.trim(), callBacks }, settings()));
     const certificateRequest = {
       signingRequestPem,
       token: token.trim(),
@@ -61,7 +100,7 @@ export async function joinCluster(request: JoinRequest): Promise<JoinedNode> {
     };
     const { certificatePem, dataPathPort, encrypts } = await calls.issueCertificate(
       certificateRequest,
-      CALL_SETTINGS,
+      settings(),
     );
     return {
       ...readIdentity(rootCertificatePem, certificatePem, keyPem),
@@ -72,10 +111,10 @@ export async function joinCluster(request: JoinRequest): Promise<JoinedNode> {
 }
 
 /** Returns the root certificate whose hash is in the token and, during a rotation, the roots that it has signed. */
-async function fetchRoots(address: string, rootHash: string): Promise<string> {
+async function fetchRoots(address: string, rootHash: string, settings: () => CallSettings): Promise<string> {
   const credentials = unverifiedCredentials();
   const answer = await withManager(certificateAuthorityMethods, address, credentials, (calls) =>
-    calls.getRootCertificate({}, CALL_SETTINGS),
+    calls.getRootCertificate({}, settings()),
   );
   const { certificatePem, others = [], formerRoots = [] } = answer;
   if (rootCertificateHash(certificatePem) === rootHash) {

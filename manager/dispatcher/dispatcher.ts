@@ -46,6 +46,7 @@ import {
   admitNode,
   type CallingNode,
   callingNodeOf,
+  createAdmission,
   createOpenSessions,
   type DispatcherOptions,
   endAllSessions,
@@ -130,6 +131,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
   const { store, clock, random } = options;
   const sessions = createOpenSessions();
   const machines = createMachineCheck(sessions, options);
+  const awaitTurn = createAdmission(clock);
   const networkStates = createNetworkStates();
   const reports = createReportQueue(store, clock);
   const drains = createDrainTracker(networkStates, () => rounds.request());
@@ -173,7 +175,8 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       reports.stop(reason);
       endAllSessions(sessions, reason);
     },
-    session: (request, caller) => streamSession(sessions, { ...options, machines }, request, caller),
+    session: (request, caller) =>
+      streamSession(sessions, { ...options, machines, awaitTurn }, request, caller),
     async *assignments(request, caller) {
       const session = requireOpenSession(sessions, caller.nodeId, request.sessionId);
       const sources = { networkStates, drains, noteMessage: rounds.noteMessage };
@@ -361,12 +364,14 @@ function describeCompletely(
 /** Registers the node and sends updates about itself and the managers until the session ends. */
 async function* streamSession(
   sessions: OpenSessions,
-  options: DispatcherOptions & { readonly machines: MachineCheck },
+  options: DispatcherOptions & { readonly machines: MachineCheck; readonly awaitTurn: () => Promise<void> },
   request: SessionRequest,
   caller: CallingNode,
 ): AsyncGenerator<SessionMessage> {
-  requireRunning(sessions);
   const { nodeId, signal } = caller;
+  await options.awaitTurn();
+  requireRunning(sessions);
+  if (signal.aborted) return;
   const address = hostOfPeer(caller.address);
   const reports = request.updates.map((update) => ({ nodeId, ...update }));
   // Before the contact counts, so that a refused node goes down and its tasks are replaced.

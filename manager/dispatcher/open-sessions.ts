@@ -7,7 +7,13 @@ import type { Wakeup } from '../../lib/time/timing.ts';
 import type { ClusterRoots, ManagerAddress, SessionRequest } from '../../proto/messages.ts';
 import type { Call } from '../../proto/method.ts';
 import type { Store } from '../store/store.ts';
-import { beginTerm, checkNodes, DISCONNECTED_AFTER_MS, heartbeatPeriodMs } from './core/liveness.ts';
+import {
+  beginTerm,
+  checkNodes,
+  DISCONNECTED_AFTER_MS,
+  heartbeatPeriodMs,
+  shiftTerm,
+} from './core/liveness.ts';
 import {
   closeSession,
   createSessionTable,
@@ -100,6 +106,27 @@ export function requireOpenSession(sessions: OpenSessions, nodeId: string, sessi
   });
 }
 
+const SESSIONS_PER_TURN = 4;
+
+/**
+ * Returns a function that waits until a node may register. Only a few do so in each turn of the event loop, and the
+ * calls of open sessions come in between. So the busier the leader is, the slower it lets nodes in.
+ */
+export function createAdmission(clock: Clock): () => Promise<void> {
+  const waiting: (() => void)[] = [];
+  let admitted = 0;
+  function nextTurn(): void {
+    const next = waiting.splice(0, SESSIONS_PER_TURN);
+    admitted = next.length;
+    if (admitted > 0) clock.schedule(0, nextTurn);
+    for (const resume of next) resume();
+  }
+  return async () => {
+    if (admitted === SESSIONS_PER_TURN) return new Promise((resume) => waiting.push(resume));
+    if (admitted++ === 0) clock.schedule(0, nextTurn);
+  };
+}
+
 /** Opens a session and ends an earlier one of the same node. */
 export function admitNode(
   sessions: OpenSessions,
@@ -149,9 +176,9 @@ export async function probeMachine(
   nodeId: string,
 ): Promise<boolean> {
   const node = options.store.view().nodes.get(nodeId);
-  if (node === undefined || options.isMachineAnswering === undefined) return true;
+  if (node === undefined) return true;
   const triedAtMs = options.clock.nowMs();
-  const isAnswering = await options.isMachineAnswering(node);
+  const isAnswering = node.status.address !== '' && (await options.isMachineAnswering?.(node)) === true;
   recordProbe(sessions.table, nodeId, { isAnswering, triedAtMs });
   return isAnswering;
 }
@@ -181,7 +208,11 @@ export function startLivenessCheck(
 
   const check = (): void => {
     const nowMs = clock.nowMs();
-    const decision = checkNodes(store.view(), sessions.table, term, nowMs);
+    const checked = term;
+    const decision = checkNodes(store.view(), sessions.table, checked, nowMs);
+    if (term.doubt === undefined && decision.doubt !== undefined)
+      log('debug', 'Many nodes are late; those whose machines answer get more time.');
+    term = { ...term, doubt: decision.doubt };
     for (const nodeId of decision.expired) {
       log('warn', 'A node missed its heartbeats.', { nodeId });
       const session = sessions.byNode.get(nodeId);
@@ -194,7 +225,7 @@ export function startLivenessCheck(
     }
     if (decision.changes.length > 0) {
       store
-        .update((view) => checkNodes(view, sessions.table, term, nowMs).changes)
+        .update((view) => checkNodes(view, sessions.table, checked, nowMs).changes)
         .catch((thrown: unknown) => {
           log('warn', 'Cannot store the state of nodes.', { reason: describeError(thrown) });
         });
@@ -214,7 +245,7 @@ export function startLivenessCheck(
       if (Math.abs(lateByMs) <= periodMs) return check();
       // If this process was stalled, heartbeats may be waiting unread. Postpone the check, or nodes would seem silent.
       skipTime(sessions.table, lateByMs, clock.nowMs());
-      term = { ...term, startedAtMs: term.startedAtMs + lateByMs };
+      term = shiftTerm(term, lateByMs);
       schedule(undefined);
     });
   };

@@ -1,6 +1,11 @@
-// A module for Node.js whose only export is malloc_trim(3), which JavaScript cannot call. See platform/idle-memory.ts.
+// A module for Node.js with the calls that JavaScript cannot make. See platform/system-calls.ts.
 #include <malloc.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
+#include <sys/socket.h>
 
 // From the stable interface of Node.js (Node-API, version 1), so that the build does not need its headers.
 typedef void *napi_env;
@@ -8,6 +13,11 @@ typedef void *napi_value;
 typedef napi_value (*napi_callback)(napi_env env, void *call);
 int napi_create_function(napi_env env, const char *name, size_t length, napi_callback callback, void *data,
                          napi_value *result);
+int napi_set_named_property(napi_env env, napi_value object, const char *name, napi_value value);
+int napi_get_cb_info(napi_env env, void *call, size_t *count, napi_value *arguments, napi_value *self, void **data);
+int napi_get_value_int32(napi_env env, napi_value value, int32_t *result);
+int napi_get_boolean(napi_env env, bool value, napi_value *result);
+#define NAPI_AUTO_LENGTH SIZE_MAX
 
 static napi_value trim_heap(napi_env env, void *call) {
   (void)env;
@@ -16,9 +26,27 @@ static napi_value trim_heap(napi_env env, void *call) {
   return NULL;
 }
 
-napi_value napi_register_module_v1(napi_env env, napi_value exports) {
-  (void)exports;
-  static const char name[] = "trimHeap";
+static napi_value set_user_timeout(napi_env env, void *call) {
+  napi_value arguments[2];
+  size_t count = 2;
+  int32_t descriptor = -1;
+  int32_t timeout_ms = 0;
+  bool is_set = napi_get_cb_info(env, call, &count, arguments, NULL, NULL) == 0 &&
+                napi_get_value_int32(env, arguments[0], &descriptor) == 0 &&
+                napi_get_value_int32(env, arguments[1], &timeout_ms) == 0 &&
+                setsockopt(descriptor, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof timeout_ms) == 0;
+  napi_value result = NULL;
+  return napi_get_boolean(env, is_set, &result) == 0 ? result : NULL;
+}
+
+static bool add_function(napi_env env, napi_value exports, const char *name, napi_callback callback) {
   napi_value function = NULL;
-  return napi_create_function(env, name, sizeof name - 1, trim_heap, NULL, &function) == 0 ? function : NULL;
+  return napi_create_function(env, name, NAPI_AUTO_LENGTH, callback, NULL, &function) == 0 &&
+         napi_set_named_property(env, exports, name, function) == 0;
+}
+
+napi_value napi_register_module_v1(napi_env env, napi_value exports) {
+  bool is_whole = add_function(env, exports, "trimHeap", trim_heap) &&
+                  add_function(env, exports, "setUserTimeout", set_user_timeout);
+  return is_whole ? exports : NULL;
 }

@@ -3,7 +3,7 @@ import { UsageError } from '../../lib/errors.ts';
 export const DEFAULT_PLAYGROUND = 'default';
 export const CLIENT_HOST = 'client';
 /** A sanity limit, because every test host runs a daemon. */
-export const MAX_HOSTS = 64;
+export const MAX_HOSTS = 128;
 
 /** Data and logs of all playgrounds. */
 export const DATA_ROOT = '/var/lib/skep-playground';
@@ -36,9 +36,18 @@ export function hostNames(hosts: number): readonly string[] {
   return [...Array.from({ length: hosts }, (_, index) => `h${index + 1}`), CLIENT_HOST];
 }
 
+const BATCH_HOSTS = 10;
+
+/** Splits hosts into those that start or join together, so that each is done in time on a small machine. */
+export function inBatches(hosts: readonly string[]): readonly (readonly string[])[] {
+  return Array.from({ length: Math.ceil(hosts.length / BATCH_HOSTS) }, (_, index) =>
+    hosts.slice(index * BATCH_HOSTS, (index + 1) * BATCH_HOSTS),
+  );
+}
+
 /** Returns the number of a test host, 1 for `h1`; undefined for the client and other names. */
 export function hostNumber(host: string): number | undefined {
-  const match = /^h([1-9]\d?)$/.exec(host);
+  const match = /^h([1-9]\d{0,2})$/.exec(host);
   return match === null || Number(match[1]) > MAX_HOSTS ? undefined : Number(match[1]);
 }
 

@@ -1,5 +1,5 @@
 // Runs on a test host and continuously sends requests to a published port, with new and existing connections.
-// Usage: steady-client ADDRESS:PORT,ADDRESS:PORT… [any|each-once]
+// Usage: steady-client ADDRESS:PORT,ADDRESS:PORT… [any|each-once [MAX_KEPT_CONNECTIONS [PAGE]]]
 // With `each-once`, each connection has a different local port. Nodes of the first release confuse two connections from
 //   the same port to one task.
 // For each input line, prints a line of JSON about the time since the last report, after all earlier requests have
@@ -50,7 +50,7 @@ function nextPort(): { readonly localPort?: number } {
 function request(target: string, agent: Agent | false): Promise<string> {
   return new Promise((resolve, reject) => {
     const call = get(
-      `http://${target}/`,
+      `http://${target}/${process.argv[5] ?? ''}`,
       { agent, timeout: REQUEST_TIMEOUT_MS, ...(agent === false ? nextPort() : {}) },
       (response) => {
         let body = '';
@@ -108,7 +108,8 @@ async function keptConnections(target: string): Promise<void> {
 }
 
 void newConnections();
-for (const target of [...targets, ...targets]) void keptConnections(target);
+for (const target of [...targets, ...targets].slice(0, Number(process.argv[4] ?? Number.POSITIVE_INFINITY)))
+  void keptConnections(target);
 const lines = createInterface({ input: process.stdin });
 lines.on('line', async (line) => {
   if (line !== '') excluded.add(line);

@@ -65,13 +65,17 @@ export interface Load {
 }
 
 /** Continuously sends requests to all hosts. `ports` determines the local ports: see steady-client.ts. */
-export async function startLoad(cluster: TestCluster, ports: 'any' | 'each-once' = 'any'): Promise<Load> {
+export async function startLoad(
+  cluster: TestCluster,
+  ports: 'any' | 'each-once' = 'any',
+  { maxKept = Number.POSITIVE_INFINITY, page = '' } = {},
+): Promise<Load> {
   const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js';
   const script = fileURLToPath(new URL(`./steady-client.${extension}`, import.meta.url));
   const targets = cluster.state.hosts
     .filter(({ host }) => host !== CLIENT_HOST)
     .map(({ address }) => `${address}:${PORT}`);
-  const argv = [process.execPath, ...process.execArgv, script, targets.join(), ports];
+  const argv = [process.execPath, ...process.execArgv, script, targets.join(), ports, String(maxKept), page];
   const child: ChildProcess = await spawnInHost(cluster.name, CLIENT_HOST, argv);
   const { stdin, stdout } = child;
   assert.ok(stdin !== null && stdout !== null);

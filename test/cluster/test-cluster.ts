@@ -7,7 +7,7 @@ import type { Node, Service, ServiceSpec, Task } from '../../lib/domain/objects.
 import { projectRoot } from '../../platform/project.ts';
 import { readHierarchies } from '../../playground/cgroup.ts';
 import { type CommandResult, requireCommand } from '../../playground/command.ts';
-import { CLIENT_HOST, DATA_ROOT, hostPaths } from '../../playground/core/names.ts';
+import { CLIENT_HOST, DATA_ROOT, hostPaths, inBatches } from '../../playground/core/names.ts';
 import type { Routers } from '../../playground/core/nat.ts';
 import { connectControl } from '../../playground/form.ts';
 import {
@@ -136,11 +136,12 @@ export async function importArchive(
   reference: string,
   change: string,
 ): Promise<void> {
-  await Promise.all(
-    cluster.hosts.map((host) =>
-      requireSkep(cluster, host, 'image', 'import', archive, reference, '--change', change),
-    ),
-  );
+  for (const batch of inBatches(cluster.hosts))
+    await Promise.all(
+      batch.map((host) =>
+        requireSkep(cluster, host, 'image', 'import', archive, reference, '--change', change),
+      ),
+    );
 }
 
 /** Runs `skep` on a host, and returns its result even if it fails. */

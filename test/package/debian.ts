@@ -114,7 +114,7 @@ export function describeForDebian(npmPackage: () => string): void {
       // The keeper must not read its own path from /proc, because that is the path of the emulator.
       assert.match(await run(...ARM64, join(library, 'build', 'skep-keeper'), '--build'), /^[0-9a-f]{16}\n$/);
       await assert.rejects(run(...ARM64, join(library, 'build', 'skep-dns')), /usage: skep-dns/);
-      const trim = `require(${JSON.stringify(join(library, 'build', 'system-calls.node'))})(); console.log('trimmed')`;
+      const trim = `require(${JSON.stringify(join(library, 'build', 'system-calls.node'))}).trimHeap(); console.log('trimmed')`;
       assert.equal(await run(...ARM64, join(library, 'bin', 'node'), '--eval', trim), 'trimmed\n');
       const layer = join(folder, 'layer.gz');
       const text = 'a small layer\n'.repeat(10_000);

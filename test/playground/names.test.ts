@@ -9,9 +9,9 @@ import { hostsFile } from '../../playground/wires.ts';
 describe('names in a playground', () => {
   it('number the hosts from one, followed by the client', () => {
     assert.deepEqual(names.hostNames(3), ['h1', 'h2', 'h3', 'client']);
-    assert.deepEqual(['h1', 'h64', 'h65', 'h0', 'h01', 'client'].map(names.hostNumber), [
+    assert.deepEqual(['h1', 'h128', 'h129', 'h0', 'h01', 'client'].map(names.hostNumber), [
       1,
-      64,
+      128,
       undefined,
       undefined,
       undefined,

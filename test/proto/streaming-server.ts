@@ -7,7 +7,7 @@ import type { Codec } from '../../proto/codec.ts';
 import { connectLocally } from '../../proto/local/local-call.ts';
 import { createLocalServer } from '../../proto/local/local-server.ts';
 import type { Arrival } from '../../proto/method.ts';
-import { bidi, clientStream, connect, type Handlers } from '../../proto/rpc.ts';
+import { bidi, type Connection, clientStream, connect, type Handlers } from '../../proto/rpc.ts';
 import { SAMPLE_RULE } from '../samples/call.ts';
 
 /** A codec whose messages are strings. */
@@ -23,7 +23,7 @@ type Served = Handlers<typeof methods, Arrival>;
 type Connected = ReturnType<typeof connect<typeof methods>>['call'];
 
 /** Connects to the server at this address. */
-type Connect = (address: string) => ReturnType<typeof connect<typeof methods>>;
+type Connect = (address: string) => Connection<typeof methods>;
 export const CONNECTS: Readonly<Record<string, Connect>> = {
   'with gRPC': (address) => connect(methods, address, ChannelCredentials.createInsecure()),
   'with the local protocol': (address) => ({

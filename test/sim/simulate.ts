@@ -20,6 +20,7 @@ import {
 import { breakLinkToLeader, LONG_GAP_MS, makeGap, startFaults } from './cluster/faults.ts';
 import { checkRule } from './cluster/inputs.ts';
 import { firstObjects } from './cluster/objects.ts';
+import { overloadManagers } from './cluster/overload.ts';
 import { openShell } from './cluster/shell.ts';
 import { activateNodes, repairUntil, runCommands, startUsers } from './cluster/users.ts';
 import { createVersions } from './cluster/versions.ts';
@@ -66,6 +67,7 @@ const CALM_MS = 1_000;
 const BUSY_MS = 2_000;
 /** The share of seeds that end with a gap alone, which no other fault makes longer. */
 const LAST_GAP_RATE = 0.2;
+const OVERLOAD_RATE = 0.1;
 /** The share of seeds that end with the removal of all services. */
 const REMOVAL_RATE = 0.3;
 /** A heartbeat that a fault has lost can disconnect its node this much later. */
@@ -207,6 +209,10 @@ async function run(world: World): Promise<Tally> {
       breakLinkToLeader(world);
       await runFor(world, LONG_GAP_MS);
     } else makeGap(world, isShort ? SHORT_GAP_MS : LONG_GAP_MS);
+    await repair(world);
+  }
+  if (inputs.chance.happens(OVERLOAD_RATE)) {
+    await overloadManagers(world);
     await repair(world);
   }
   if (parts.some(({ calmCommands }) => calmCommands !== undefined)) {

@@ -1,85 +1,32 @@
-import { hasCode, SkepError } from '../../../lib/errors.ts';
-import type { Clock } from '../../../lib/seams.ts';
+import { setMaxListeners } from 'node:events';
+import { SkepError } from '../../../lib/errors.ts';
+import type { Clock, Random } from '../../../lib/seams.ts';
+import { nextPauseMs, type RetryPauses, runPeriodically } from '../../../lib/time/timing.ts';
 import { pause } from '../../../platform/system-clock.ts';
-import type { SessionMessage } from '../../../proto/messages.ts';
-import type { Connection } from '../../../proto/rpc.ts';
-import type { dispatcherMethods } from '../../../proto/services.ts';
+import type { LeaderResponse } from '../../../proto/messages.ts';
+import type { ManagerLink, ManagerLinks } from './manager-links.ts';
 
-/** The number of managers to ask at once. */
 const MAX_MANAGERS_ASKED = 7;
-/** When a manager knows no leader, how long to keep waiting for the answers of the other managers. */
-const OTHER_ANSWERS_TIMEOUT_MS = 300;
+export const PAUSES: RetryPauses = { firstMs: 100, longestMs: 2_000 };
+/** The pause between two questions during an election, which takes about a second. Later, pauses grow. */
+const ELECTION_PAUSE_MS = 300;
+const SHARE_OF_WAIT = 0.1;
+/** Usually the first manager is the leader, and the others need no connection. */
+const HEAD_START_MS = 50;
+const LIST_PERIOD_MS = 1_000;
+/** A follower that is behind refuses a new node, so a refusal waits for the other answers. */
+const OTHER_ANSWERS_TIMEOUT_MS = 1_000;
+/** How long followers have to name a leader that this node cannot reach, or that is only late, to become relays. */
+const UNREACHABLE_LEADER_MS = 1_000;
+const LATE_LEADER_MS = 8_000;
 const DIRECT_RETRY_MS = 5_000;
 
-/** The timeouts and pauses of a search for the leader suit clusters up to this size, with the default heartbeat. */
-const USUAL_NODES = 100;
-const USUAL_HEARTBEAT_MS = 1_000;
-
-/**
- * Returns the factor for the timeouts and pauses of a search for the leader. Each question is a new TLS connection. If
- * a thousand nodes ask as often as a hundred, the managers answer too late, and all nodes keep asking. The factor grows
- * no faster than the heartbeat period, so that a node still finds the leader before it counts as down.
- */
-export function searchSlowdown({
-  nodeCount = 0,
-  heartbeatPeriodMs,
-}: Pick<SessionMessage, 'nodeCount' | 'heartbeatPeriodMs'>): number {
-  return Math.max(1, Math.min(nodeCount / USUAL_NODES, heartbeatPeriodMs / USUAL_HEARTBEAT_MS));
-}
-
 export interface LeaderSearch {
-  /** Addresses of the managers to ask. */
-  readonly managers: readonly string[];
-  /**
-   * The manager of the last lost session; empty = none. The other managers keep naming it as the leader until they
-   * elect a new one, so it counts as the leader only if it says so itself.
-   */
-  readonly lost: string;
-  readonly connectTo: (address: string) => Connection<typeof dispatcherMethods>;
-  readonly timeoutMs: number;
+  /** Returns the addresses to ask, the likely leader first. */
+  readonly managers: () => readonly string[];
+  readonly links: ManagerLinks;
   readonly clock: Clock;
-  /** Called for each manager that still follows the lost one, and can pass a session on to it. */
-  readonly onRelay?: (address: string) => void;
-}
-
-/** Returns the managers to ask after a session was lost, including the lost one, which comes first. */
-export function managersToAsk(known: readonly string[], lost: string): readonly string[] {
-  return [...new Set(lost === '' ? known : [lost, ...known])];
-}
-
-/** Returns the leader's address. Throws NOT_LEADER if the managers know none, or else the most informative error. */
-export async function findLeader(search: LeaderSearch, signal: AbortSignal): Promise<string> {
-  const { managers, lost, connectTo, timeoutMs, clock } = search;
-  const ended = new AbortController();
-  let cancel = (): void => undefined;
-  let rejectNoLeader: (reason: SkepError) => void = () => undefined;
-  const noLeader = new Promise<never>((_, reject) => {
-    rejectNoLeader = reject;
-  });
-  const ask = async (address: string): Promise<string> => {
-    const connection = connectTo(address);
-    try {
-      const settings = { timeoutMs, signal: AbortSignal.any([signal, ended.signal]) };
-      const leader = await connection.call.leader({}, settings);
-      if (leader.isSelf) return address;
-      if (leader.address !== '' && leader.address !== lost) return leader.address;
-      if (leader.canRelay === true) search.onRelay?.(address);
-    } finally {
-      connection.close();
-    }
-    const error = new SkepError('NOT_LEADER', 'the managers have no leader');
-    cancel();
-    cancel = clock.schedule(OTHER_ANSWERS_TIMEOUT_MS, () => rejectNoLeader(error));
-    throw error;
-  };
-  try {
-    return await Promise.race([Promise.any(managers.slice(0, MAX_MANAGERS_ASKED).map(ask)), noLeader]);
-  } catch (thrown) {
-    throw thrown instanceof AggregateError ? mostInformative(thrown.errors) : thrown;
-  } finally {
-    cancel();
-    ended.abort();
-  }
+  readonly random: Random;
 }
 
 /** The way to the leader. */
@@ -89,48 +36,172 @@ export interface Route {
   readonly via: string;
 }
 
-export function directRoute(leader: string): Route {
-  return { leader, via: leader };
+interface Listener {
+  readonly onAnswer: (answer: LeaderResponse) => void;
+  readonly onFailure?: (thrown: unknown) => void;
 }
 
-/** Returns a function like {@link findLeader}. If only followers reach the leader twice in a row, they take turns as relays. */
-export function createRouteSearch(): (search: LeaderSearch, signal: AbortSignal) => Promise<Route> {
-  let misses = 0;
-  return async (search, signal) => {
-    const relays: string[] = [];
+/** Keeps nodes that have failed together from returning together. */
+export function jittered(random: Random, pauseMs: number): number {
+  return Math.round(pauseMs * (1 - random.fraction() / 2));
+}
+
+/** Asks one manager again and again. The slower it answers, the longer it is left alone. */
+async function keepAsking(
+  { links, clock, random }: LeaderSearch,
+  address: string,
+  { onAnswer, onFailure }: Listener,
+  signal: AbortSignal,
+): Promise<void> {
+  let [pauseMs, waitedMs] = [0, 0];
+  while (!signal.aborted) {
+    const askedAtMs = clock.nowMs();
     try {
-      const leader = await findLeader({ ...search, onRelay: (address) => relays.push(address) }, signal);
-      misses = 0;
-      return directRoute(leader);
+      const answer = await links.askForLeader(address);
+      if (!signal.aborted) onAnswer(answer);
+      const longestMs = Math.max(ELECTION_PAUSE_MS, waitedMs * SHARE_OF_WAIT);
+      pauseMs = Math.max(nextPauseMs({ ...PAUSES, longestMs }, pauseMs), clock.nowMs() - askedAtMs);
     } catch (thrown) {
-      misses = relays.length === 0 ? 0 : misses + 1;
-      const via = relays.sort()[misses % relays.length];
-      if (misses < 2 || via === undefined) throw thrown;
-      return { leader: search.lost, via };
+      if (!signal.aborted) onFailure?.(thrown);
+      pauseMs = nextPauseMs(PAUSES, pauseMs);
+    }
+    pauseMs = Math.min(PAUSES.longestMs, pauseMs);
+    waitedMs += pauseMs;
+    await pause(clock, jittered(random, pauseMs), signal);
+  }
+}
+
+/** Returns a controller for the questions to all managers; Node.js warns of a leak above ten listeners. */
+function createEnd(): AbortController {
+  const end = new AbortController();
+  setMaxListeners(0, end.signal);
+  return end;
+}
+
+/**
+ * Asks until a manager says that it leads, or a follower can relay. Throws if the managers refuse this node, or the
+ * signal aborts. `onFailure` hears why the search goes on.
+ */
+export async function findRoute(
+  search: LeaderSearch,
+  onFailure: (address: string, thrown: unknown) => void,
+  signal: AbortSignal,
+): Promise<Route> {
+  const { clock } = search;
+  const ended = createEnd();
+  const cleanUps = [() => ended.abort()];
+  const states = new Map<string, 'asked' | 'answers' | 'fails'>();
+  const namedAtMs = new Map<string, number>();
+  const needsRelay = (leader: string): boolean => {
+    const sinceMs = namedAtMs.get(leader) ?? clock.nowMs();
+    namedAtMs.set(leader, sinceMs);
+    const limitMs = states.get(leader) === 'fails' ? UNREACHABLE_LEADER_MS : LATE_LEADER_MS;
+    return Math.abs(clock.nowMs() - sinceMs) >= limitMs;
+  };
+  try {
+    return await new Promise<Route>((resolve, reject) => {
+      const listenerOf = (via: string): Listener => ({
+        onAnswer({ isSelf, address, canRelay }) {
+          states.set(via, 'answers');
+          if (isSelf) return resolve({ leader: via, via });
+          if (address === '')
+            return onFailure(via, new SkepError('NOT_LEADER', 'the managers have no leader'));
+          ask(address);
+          if (canRelay === true && needsRelay(address)) resolve({ leader: address, via });
+        },
+        onFailure(thrown) {
+          states.set(via, 'fails');
+          if (isNodeRefusal(thrown))
+            cleanUps.push(clock.schedule(OTHER_ANSWERS_TIMEOUT_MS, () => reject(thrown)));
+          else onFailure(via, thrown);
+        },
+      });
+      function ask(address: string): void {
+        if (states.has(address)) return;
+        states.set(address, 'asked');
+        void keepAsking(search, address, listenerOf(address), ended.signal);
+      }
+      const askAll = async () => search.managers().slice(0, MAX_MANAGERS_ASKED).forEach(ask);
+      const [first] = search.managers();
+      if (first === undefined) throw new SkepError('UNAVAILABLE', 'this node has no manager address');
+      signal.throwIfAborted();
+      signal.addEventListener('abort', reject);
+      cleanUps.push(
+        () => signal.removeEventListener('abort', reject),
+        clock.schedule(HEAD_START_MS, askAll),
+        runPeriodically(clock, LIST_PERIOD_MS, askAll),
+      );
+      ask(first);
+    });
+  } finally {
+    for (const cleanUp of cleanUps) cleanUp();
+  }
+}
+
+/** Resolves once the leader of a relayed session answers directly, or the signal aborts. */
+export async function untilReachable(
+  { links, clock }: LeaderSearch,
+  leader: string,
+  signal: AbortSignal,
+): Promise<void> {
+  for (;;) {
+    await pause(clock, DIRECT_RETRY_MS, signal);
+    if (signal.aborted || (await links.askForLeader(leader).catch(() => undefined)) !== undefined) return;
+  }
+}
+
+/** After this time without an answer, another manager may be the leader. A slow leader gets twice its last time. */
+const LATE_MS = 700;
+const MAX_LATE_MS = 3_000;
+
+export type AwaitLeader = <Answer>(answer: Promise<Answer>, machineTimeoutMs: number) => Promise<Answer>;
+
+/**
+ * Returns a function that waits for an answer of the leader. While that is late, it watches the connection, and asks
+ * the other managers, because a leader that hangs or loses power closes nothing.
+ */
+export function createLeaderWatch(
+  search: LeaderSearch,
+  { leader, via }: Route,
+  link: ManagerLink,
+  onNewLeader: (address: string) => void,
+): AwaitLeader {
+  const { clock } = search;
+  let lateMs = LATE_MS;
+  function suspect(machineTimeoutMs: number): () => void {
+    const ended = createEnd();
+    const stopWatching = link.watch(machineTimeoutMs);
+    const others = search.managers().filter((address) => address !== leader && address !== via);
+    for (const other of others.slice(0, MAX_MANAGERS_ASKED)) {
+      const onAnswer = ({ isSelf, address }: LeaderResponse): void => {
+        const named = isSelf ? other : address;
+        if (named !== '' && named !== leader) onNewLeader(named);
+      };
+      void keepAsking(search, other, { onAnswer }, ended.signal);
+    }
+    // A relay that hangs is still a follower, so nobody would tell.
+    const cancel = via === leader ? undefined : clock.schedule(2 * MAX_LATE_MS, () => onNewLeader(leader));
+    return () => {
+      cancel?.();
+      ended.abort();
+      stopWatching();
+    };
+  }
+  return async (answer, machineTimeoutMs) => {
+    const askedAtMs = clock.nowMs();
+    let stop = clock.schedule(lateMs, () => {
+      stop = suspect(machineTimeoutMs);
+    });
+    try {
+      return await answer;
+    } finally {
+      stop();
+      lateMs = Math.min(MAX_LATE_MS, Math.max(LATE_MS, lateMs / 2, 2 * (clock.nowMs() - askedAtMs)));
     }
   };
-}
-
-/** Resolves with the address of the lost leader once it answers directly; with null if the signal aborts. */
-export async function untilReachable(
-  search: Omit<LeaderSearch, 'managers'>,
-  signal: AbortSignal,
-): Promise<string | null> {
-  for (;;) {
-    await pause(search.clock, DIRECT_RETRY_MS, signal);
-    if (signal.aborted) return null;
-    const leader = await findLeader({ ...search, managers: [search.lost] }, signal).catch(() => null);
-    if (leader !== null) return leader;
-  }
 }
 
 /** A manager refuses a node whose certificate is invalid, or that was removed from the cluster. */
 export function isNodeRefusal(thrown: unknown): thrown is SkepError {
   return thrown instanceof SkepError && ['UNAUTHENTICATED', 'PERMISSION_DENIED'].includes(thrown.code);
-}
-
-/** Prefers a refusal of this node, then an election in progress, then an unreachable manager. */
-function mostInformative(errors: readonly unknown[]): unknown {
-  const isLeaderless = (error: unknown) => hasCode(error, 'NOT_LEADER');
-  return errors.find(isNodeRefusal) ?? errors.find(isLeaderless) ?? errors[0];
 }

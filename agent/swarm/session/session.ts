@@ -2,8 +2,8 @@ import { setMaxListeners } from 'node:events';
 import type { IngressState, NetworkState } from '../../../lib/domain/assignment.ts';
 import type { Node, NodeDescription, Task } from '../../../lib/domain/objects.ts';
 import { describeError, hasCode, SkepError } from '../../../lib/errors.ts';
-import type { Clock, Log } from '../../../lib/seams.ts';
-import { nextPauseMs, type RetryPauses } from '../../../lib/time/timing.ts';
+import type { Clock, Log, Random } from '../../../lib/seams.ts';
+import { nextPauseMs } from '../../../lib/time/timing.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type {
   IngressOutcome,
@@ -11,8 +11,6 @@ import type {
   SessionMessage,
   SessionRequest,
 } from '../../../proto/messages.ts';
-import type { Connection } from '../../../proto/rpc.ts';
-import type { dispatcherMethods } from '../../../proto/services.ts';
 import { createConnectionRates } from './connection-rates.ts';
 import {
   type AssignmentState,
@@ -25,28 +23,28 @@ import {
   withdrawnOf,
 } from './core/assignment-state.ts';
 import {
-  createRouteSearch,
-  directRoute,
+  createLeaderWatch,
+  findRoute,
   isNodeRefusal,
-  managersToAsk,
+  jittered,
+  type LeaderSearch,
+  PAUSES,
   type Route,
-  searchSlowdown,
   untilReachable,
 } from './find-leader.ts';
 import { createNeededServices, heartbeats } from './heartbeats.ts';
 import { createLoadReports, type ReadLoad } from './load-reports.ts';
+import {
+  createManagerLinks,
+  MACHINE_TIMEOUT_MS,
+  type ManagerClient,
+  type ManagerConnection,
+  PATIENCE_MS,
+} from './manager-links.ts';
 import type { Witness } from './seen-state.ts';
 import { retryWhileBusy, type StatusReporter } from './status-reporter.ts';
 
-const PAUSES: RetryPauses = { firstMs: 100, longestMs: 2_000 };
-/** Pauses during an election, which takes about a second. */
-const LEADERLESS_PAUSES: RetryPauses = { ...PAUSES, longestMs: 300 };
-/** The timeout of a session's first message. */
-const REGISTER_TIMEOUT_MS = 5_000;
-const LEADER_TIMEOUT_MS = 2_000;
 const CONFIRM_RETRY_MS = 500;
-/** The timeout of the search for the leader doubles up to this limit while no manager answers in time. */
-const MAX_SEARCH_TIMEOUT_MS = 8_000;
 /** Each call and stream listens to the session's abort signal, and Node warns of a leak above ten listeners. */
 const MAX_LISTENERS = 40;
 
@@ -61,10 +59,11 @@ export interface AssignedTasks {
 export interface SessionDependencies {
   /** Returns the known manager addresses. The list changes as the managers report others. */
   readonly managers: () => readonly ManagerAddress[];
-  readonly connectTo: (address: string) => Connection<typeof dispatcherMethods>;
+  readonly connectTo: (address: string) => ManagerConnection;
   readonly describeNode: () => NodeDescription;
   readonly reporter: StatusReporter;
   readonly clock: Clock;
+  readonly random: Random;
   readonly log: Log;
   readonly worker: { readonly assign: (assigned: AssignedTasks) => void };
   readonly network: {
@@ -88,7 +87,7 @@ export interface SessionDependencies {
   readonly readLoad: ReadLoad;
   /** Called with the node as the managers see it, and their addresses. */
   readonly onSession: (message: SessionMessage) => void;
-  /** Runs other streams over the same connection while the session is open. */
+  /** Runs other streams to the same manager while the session is open. */
   readonly whileOpen: (address: string, sessionId: string, signal: AbortSignal) => Promise<void>;
   readonly witness?: Witness;
   /** Called when the managers do not know this node, or with ALREADY_EXISTS when another machine is this node. */
@@ -101,8 +100,6 @@ export interface Session extends Describer {
   reopen(): void;
   close(): Promise<void>;
 }
-
-type Client = Connection<typeof dispatcherMethods>['call'];
 
 /** Returns a function that confirms a message once it is in effect, and again when the ingress fails or recovers. */
 function startConfirming(
@@ -131,7 +128,7 @@ function startConfirming(
 }
 
 async function followAssignments(
-  client: Client,
+  client: ManagerClient,
   sessionId: string,
   dependencies: SessionDependencies,
   signal: AbortSignal,
@@ -168,32 +165,17 @@ async function followSessionMessages(
 }
 
 interface OpenSession {
-  readonly client: Client;
+  readonly client: ManagerClient;
   readonly sessionId: string;
 }
 
-function heartbeatSources({ clock, managers, connectTo, network, readLoad, witness }: SessionDependencies) {
+function heartbeatSources({ clock, network, readLoad, witness }: SessionDependencies) {
   return {
     onSeen: witness?.note,
     clock,
-    connectTo,
-    managers: () => managers().map((manager) => manager.address),
     connections: createConnectionRates((ids) => network.serviceConnections(ids), clock),
     loads: createLoadReports(readLoad, clock),
   };
-}
-
-/** Asks a manager for the leader's address; null if the route leads to it. Throws NOT_LEADER if it knows none. */
-async function askForLeader(
-  client: Client,
-  route: Route,
-  timeoutMs: number,
-  signal: AbortSignal,
-): Promise<string | null> {
-  const { isSelf, address } = await client.leader({}, { timeoutMs, signal });
-  const leader = isSelf ? route.via : address;
-  if (leader === '') throw new SkepError('NOT_LEADER', 'the managers have no leader');
-  return leader === route.leader ? null : leader;
 }
 
 function sessionRequest({ describeNode, reporter, witness }: SessionDependencies): SessionRequest {
@@ -229,145 +211,147 @@ function describeInSessions(dependencies: SessionDependencies, current: () => Op
   return describer;
 }
 
+interface SessionState {
+  open: OpenSession | null;
+  openedAtMs: number;
+  node: Node | null;
+  /** The manager to ask first. */
+  likelyLeader: string | undefined;
+  /** By address. Each error of a manager is logged once, because an outage may be long. */
+  readonly lastErrors: Map<string, string>;
+}
+
+interface SessionContext extends SessionDependencies {
+  readonly search: LeaderSearch;
+  readonly state: SessionState;
+}
+
+/** Runs one session, until it fails, `abort` ends it, or there is a better route. */
+async function runSession(context: SessionContext, route: Route, abort: AbortController): Promise<void> {
+  const { search, state, reporter, clock, log } = context;
+  const { signal } = abort;
+  const { leader: address, via } = route;
+  const isRelayed = via !== address;
+  const link = search.links.take(via);
+  const client = link.call;
+  const awaitLeader = createLeaderWatch(search, route, link, (leader) => {
+    if (leader !== state.likelyLeader) log('info', 'Another manager is now the leader.', { address: leader });
+    state.likelyLeader = leader;
+    abort.abort();
+  });
+  const handle = (message: SessionMessage): void => {
+    state.node = message.node;
+    context.onSession(message);
+  };
+  let stopListening = (): void => undefined;
+  try {
+    const request = { ...sessionRequest(context), ...(isRelayed && { isRelayed }) };
+    const messages = client.session(request, { signal })[Symbol.asyncIterator]();
+    const cancelTimeout = clock.schedule(PATIENCE_MS, () => abort.abort());
+    const first = await awaitLeader(messages.next(), MACHINE_TIMEOUT_MS)
+      .catch((thrown: unknown) => stepAside(context, thrown))
+      .finally(cancelTimeout);
+    if (first.done === true) throw new SkepError('UNAVAILABLE', `${address} did not open a session`);
+    const { sessionId, heartbeatPeriodMs: periodMs } = first.value;
+    handle(first.value);
+    state.open = { client, sessionId };
+    state.openedAtMs = clock.nowMs();
+    state.lastErrors.clear();
+    log('info', 'The session with a manager is open.', { address, ...(isRelayed && { via }) });
+    const needed = createNeededServices();
+    stopListening = context.ingress.onNeeded(needed.add);
+    await Promise.race([
+      followSessionMessages(messages, handle),
+      heartbeats({ client, sessionId, periodMs, needed, awaitLeader, ...heartbeatSources(context) }, signal),
+      followAssignments(client, sessionId, context, signal),
+      reporter.run((updates) => {
+        const send = () => client.updateTaskStatus({ sessionId, updates }, { signal });
+        return retryWhileBusy(send, clock, signal);
+      }, signal),
+      context.whileOpen(via, sessionId, signal),
+      ...(isRelayed ? [untilReachable(search, address, signal)] : []),
+    ]);
+  } finally {
+    state.open = null;
+    stopListening();
+    link.release();
+  }
+}
+
 /**
- * Keeps a session with a manager open: registers the node, sends heartbeats, follows the assignments, and reports
- * statuses. After a failure the session is reopened with the next manager, with growing pauses.
+ * Keeps a session with the leader open: registers the node, sends heartbeats, follows the assignments, and reports
+ * statuses. After a failure the session is reopened, with growing pauses.
  */
 export function openSession(dependencies: SessionDependencies): Session {
-  const { clock, log, reporter, connectTo } = dependencies;
-  const findRoute = createRouteSearch();
+  const { clock, random, log } = dependencies;
   const stop = new AbortController();
-  let open: OpenSession | null = null;
-  let openedAtMs = Number.POSITIVE_INFINITY;
-  let node: Node | null = null;
-  let slowdown = 1;
-  let searchTimeoutMs = LEADER_TIMEOUT_MS;
-  const lastErrors = new Map<string, string>();
-  let endCurrent: () => void = () => undefined;
+  let attempt = new AbortController();
+  const state: SessionState = {
+    open: null,
+    openedAtMs: Number.POSITIVE_INFINITY,
+    node: null,
+    likelyLeader: undefined,
+    lastErrors: new Map(),
+  };
+  const links = createManagerLinks(dependencies.connectTo, clock);
+  const managers = () => {
+    const known = dependencies.managers().map(({ address }) => address);
+    return state.likelyLeader === undefined ? known : [...new Set([state.likelyLeader, ...known])];
+  };
+  const search = { managers, links, clock, random };
 
-  function handle(message: SessionMessage): void {
-    node = message.node;
-    slowdown = searchSlowdown(message);
-    searchTimeoutMs = LEADER_TIMEOUT_MS * slowdown;
-    dependencies.onSession(message);
+  function noteFailure(address: string, thrown: unknown): void {
+    const error = describeError(thrown);
+    if (state.lastErrors.get(address) !== error)
+      log('warn', 'The session with a manager ended.', { address, error });
+    state.lastErrors.set(address, error);
   }
 
-  /** Runs one session. Resolves with the leader's address if another manager is the leader. */
-  async function runOnce(route: Route): Promise<string | null> {
-    const { leader: address, via } = route;
-    const isRelayed = via !== address;
-    const connection = connectTo(via);
-    const abort = new AbortController();
-    setMaxListeners(MAX_LISTENERS, abort.signal);
-    const end = () => abort.abort();
-    endCurrent = end;
-    stop.signal.addEventListener('abort', end);
-    const client = connection.call;
-    let stopListening = (): void => undefined;
+  async function runOnce(): Promise<void> {
+    attempt = new AbortController();
+    setMaxListeners(MAX_LISTENERS, attempt.signal);
+    let route: Route | undefined;
     try {
-      const leader = await askForLeader(client, route, searchTimeoutMs, abort.signal);
-      if (leader !== null) return leader;
-      const request = { ...sessionRequest(dependencies), ...(isRelayed && { isRelayed }) };
-      const messages = client.session(request, { signal: abort.signal })[Symbol.asyncIterator]();
-      const cancelTimeout = clock.schedule(REGISTER_TIMEOUT_MS * slowdown, end);
-      const first = await messages
-        .next()
-        .catch((thrown: unknown) => stepAside(dependencies, thrown))
-        .finally(cancelTimeout);
-      if (first.done === true) throw new SkepError('UNAVAILABLE', `${address} did not open a session`);
-      const { sessionId } = first.value;
-      handle(first.value);
-      open = { client, sessionId };
-      openedAtMs = clock.nowMs();
-      lastErrors.clear();
-      log('info', 'The session with a manager is open.', { address, ...(isRelayed && { via }) });
-      const needed = createNeededServices();
-      stopListening = dependencies.ingress.onNeeded(needed.add);
-      const periodMs = first.value.heartbeatPeriodMs;
-      const session = { client, sessionId, address, periodMs, slowdown, needed };
-      const newLeader = await Promise.race([
-        followSessionMessages(messages, handle),
-        heartbeats({ ...session, ...heartbeatSources(dependencies) }, abort.signal),
-        followAssignments(client, sessionId, dependencies, abort.signal),
-        reporter.run((updates) => {
-          const send = () => client.updateTaskStatus({ sessionId, updates }, { signal: abort.signal });
-          return retryWhileBusy(send, clock, abort.signal);
-        }, abort.signal),
-        dependencies.whileOpen(via, sessionId, abort.signal),
-        ...(isRelayed
-          ? [untilReachable({ lost: address, connectTo, timeoutMs: searchTimeoutMs, clock }, abort.signal)]
-          : []),
-      ]);
-      if (typeof newLeader !== 'string') return null;
-      if (newLeader !== address) log('info', 'Another manager is now the leader.', { address: newLeader });
-      return newLeader;
-    } finally {
-      open = null;
-      stopListening();
-      stop.signal.removeEventListener('abort', end);
-      end();
-      connection.close();
-    }
-  }
-
-  async function search(lost: string): Promise<Route> {
-    const known = dependencies.managers().map((manager) => manager.address);
-    const managers = managersToAsk(known, lost);
-    if (managers.length === 0) throw new SkepError('UNAVAILABLE', 'this node has no manager address');
-    try {
-      return await findRoute({ managers, lost, connectTo, timeoutMs: searchTimeoutMs, clock }, stop.signal);
+      route = await findRoute(search, noteFailure, attempt.signal);
+      state.likelyLeader = route.leader;
+      await runSession({ ...dependencies, search, state }, route, attempt);
     } catch (thrown) {
-      // Wait longer next time, or overloaded managers spend their time on handshakes with nodes that have given up.
-      const isLate = hasCode(thrown, 'DEADLINE_EXCEEDED');
-      if (isLate && searchTimeoutMs < MAX_SEARCH_TIMEOUT_MS) searchTimeoutMs *= 2;
-      throw thrown;
+      if (attempt.signal.aborted) return;
+      // On a relayed route, the leader may have refused the follower.
+      if (isNodeRefusal(thrown) && route?.via === route?.leader) dependencies.onRejected(thrown);
+      noteFailure(state.likelyLeader ?? '', thrown);
+    } finally {
+      attempt.abort();
     }
   }
 
   async function runForever(): Promise<void> {
     let pauseMs = 0;
-    let leader: string | null = null;
-    let address = '';
     while (!stop.signal.aborted) {
-      const wasRedirected = leader !== null;
-      let pauses = PAUSES;
-      let route = directRoute(leader ?? address);
-      try {
-        if (!wasRedirected) route = await search(address);
-        address = route.leader;
-        leader = null;
-        leader = await runOnce(route);
-        // Two managers that each name the other as the leader must not cause a loop without pauses.
-        if (leader !== null && !wasRedirected) continue;
-      } catch (thrown) {
-        if (stop.signal.aborted) return;
-        // On a relayed route, the leader may have refused the follower.
-        if (isNodeRefusal(thrown) && route.via === route.leader) dependencies.onRejected(thrown);
-        if (hasCode(thrown, 'NOT_LEADER')) pauses = LEADERLESS_PAUSES;
-        const error = describeError(thrown);
-        // Each error of a manager is logged once, because an outage may be long.
-        if (lastErrors.get(address) !== error) {
-          log('warn', 'The session with a manager ended.', { address, error });
-        }
-        lastErrors.set(address, error);
-      }
-      // Reset the backoff only after a session has stayed open for a while. Time spent connecting does not count, or
-      // the nodes would overload managers that are already slow to answer.
-      if (clock.nowMs() - openedAtMs > PAUSES.longestMs) pauseMs = 0;
-      openedAtMs = Number.POSITIVE_INFINITY;
-      pauseMs = nextPauseMs(pauses, pauseMs);
-      await pause(clock, pauseMs * slowdown, stop.signal);
+      await runOnce();
+      // Time spent connecting does not count, or the nodes would overload managers that are already slow to answer.
+      if (clock.nowMs() - state.openedAtMs > PAUSES.longestMs) pauseMs = 0;
+      state.openedAtMs = Number.POSITIVE_INFINITY;
+      pauseMs = nextPauseMs(PAUSES, pauseMs);
+      await pause(clock, jittered(random, pauseMs), stop.signal);
     }
+  }
+
+  function reopen(): void {
+    attempt.abort();
+    links.disconnect();
   }
 
   const running = runForever();
   return {
-    ...describeInSessions(dependencies, () => open),
-    node: () => node,
-    reopen: () => endCurrent(),
+    ...describeInSessions(dependencies, () => state.open),
+    node: () => state.node,
+    reopen,
     async close() {
       stop.abort();
+      attempt.abort();
       await running;
+      links.disconnect();
     },
   };
 }

@@ -56,7 +56,7 @@ const BUSY_PAUSES: RetryPauses = { firstMs: 250, longestMs: 2_000 };
 const MAX_BUSY_RETRIES = 10;
 
 /**
- * Repeats a call that the leader refuses because too many statuses are waiting. Without the retries, the error would
+ * Repeats a call for which the leader is too busy. Without the retries, the error would
  * end the session, and the new sessions of many nodes would overload the leader even more.
  */
 export async function retryWhileBusy(
@@ -69,7 +69,7 @@ export async function retryWhileBusy(
       await send();
       return;
     } catch (thrown) {
-      const isBusy = hasCode(thrown, 'RESOURCE_EXHAUSTED');
+      const isBusy = hasCode(thrown, 'RESOURCE_EXHAUSTED') || hasCode(thrown, 'DEADLINE_EXCEEDED');
       if (!isBusy || failures > MAX_BUSY_RETRIES || signal.aborted) throw thrown;
     }
     await pause(clock, pauseAfterMs(BUSY_PAUSES, failures), signal);

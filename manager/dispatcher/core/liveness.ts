@@ -3,8 +3,9 @@ import { DEFAULT_CLUSTER_SPEC, HEARTBEATS_BEFORE_SILENT } from '../../../lib/def
 import type { Change, Node, NodeState } from '../../../lib/domain/objects.ts';
 import { encryptionStageOf } from '../../../lib/network/node-encryption.ts';
 import { DEFAULT_TRANSFER_PORT } from '../../../lib/network/ports.ts';
+import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
-import type { Heartbeat, ProbeResult, SessionTable } from './session-table.ts';
+import type { Heartbeat, LastProbe, SessionTable } from './session-table.ts';
 
 /** The additional time for agents to find a new leader: one failed attempt (5 s) and a pause (2 s). */
 export const LEADER_START_GRACE_MS = 7_000;
@@ -22,6 +23,17 @@ const PERIODS_BETWEEN_PROBES = 0.25;
 const PERIODS_BETWEEN_CHECKS = 0.1;
 /** The random part of the heartbeat period, which keeps agents from synchronizing. */
 const PERIOD_JITTER = 0.1;
+/** Every node gets this multiple of the usual delay of heartbeats as additional time. */
+const SLACK_FACTOR = 3;
+const MAX_SLACK_MS = 10_000;
+/** So many nodes are rarely late for reasons of their own, and the leader doubts itself. */
+const MANY_NODES = 4;
+/** The last nodes return long after the first, so a doubt goes on for twice as long as its cause, up to this time. */
+const MAX_AFTERMATH_MS = 60_000;
+/** How long a doubt spares a node whose machine answers. */
+const MAX_SPARED_MS = 180_000;
+const PERIODS_BETWEEN_PROBES_IN_DOUBT = 5;
+const DOWN_INTERVAL_MS = 2_000;
 
 export function heartbeatPeriodMs(view: StoreView): number {
   return view.cluster?.spec.heartbeatPeriodMs ?? DEFAULT_CLUSTER_SPEC.heartbeatPeriodMs;
@@ -34,12 +46,21 @@ export function jitteredPeriodMs(periodMs: number, fraction: number): number {
 
 export interface LivenessDecision {
   readonly changes: readonly Change[];
-  /** Nodes whose session missed too many heartbeats. */
+  /** Nodes whose session ends. One that is only late keeps it, because a new one costs more than a heartbeat. */
   readonly expired: readonly string[];
   /** Nodes whose machine the leader should try to reach now. */
   readonly suspects: readonly string[];
   /** When the nodes must be checked again; undefined if all of them are down. */
   readonly nextAtMs: number | undefined;
+  /** For the next check. */
+  readonly doubt: Doubt | undefined;
+}
+
+/** The time in which many nodes are late, and its aftermath (docs/decisions/0062-being-late.md). */
+interface Doubt {
+  readonly sinceMs: number;
+  readonly untilMs: number;
+  readonly nextDownAtMs: number;
 }
 
 /** The leader that checks the nodes. */
@@ -48,11 +69,41 @@ export interface Term {
   /** Empty if it is unknown. */
   readonly formerLeaderId: string;
   readonly startedAtMs: number;
+  readonly doubt?: Doubt | undefined;
+}
+
+/** Leaves out time that the leader has not observed. */
+export function shiftTerm({ doubt, ...term }: Term, byMs: number): Term {
+  return {
+    ...term,
+    startedAtMs: term.startedAtMs + byMs,
+    doubt: doubt && {
+      sinceMs: doubt.sinceMs + byMs,
+      untilMs: doubt.untilMs + byMs,
+      nextDownAtMs: doubt.nextDownAtMs + byMs,
+    },
+  };
 }
 
 export function beginTerm({ nodes }: StoreView, leaderId: string, startedAtMs: number): Term {
   const former = [...nodes.values()].find(({ manager }) => manager?.leader === true);
   return { leaderId, formerLeaderId: former?.id ?? '', startedAtMs };
+}
+
+/** One look at all nodes. */
+interface Check {
+  readonly view: StoreView;
+  readonly table: SessionTable;
+  readonly term: Term;
+  readonly nowMs: number;
+  readonly slackMs: number;
+  readonly hasMostHeartbeats: boolean;
+  readonly hasMostSessions: boolean;
+  readonly changes: Change[];
+  readonly expired: string[];
+  readonly suspects: string[];
+  nextAtMs: number | undefined;
+  doubt: Doubt | undefined;
 }
 
 /**
@@ -68,52 +119,119 @@ export function checkNodes(
   term: Term,
   nowMs: number,
 ): LivenessDecision {
-  const changes: Change[] = [];
-  const expired: string[] = [];
-  const suspects: string[] = [];
-  const hasMostHeartbeats = receivesMostHeartbeats(view, table, nowMs);
-  let nextAtMs: number | undefined;
-  const disconnectedAtMs = term.startedAtMs + DISCONNECTED_AFTER_MS;
-  const hasMostSessions = isMajorityConnected(view, table);
+  const check: Check = {
+    view,
+    table,
+    term,
+    nowMs,
+    slackMs: slackOf(view, table),
+    hasMostHeartbeats: receivesMostHeartbeats(view, table, nowMs),
+    hasMostSessions: isMajorityConnected(view, table),
+    changes: [],
+    expired: [],
+    suspects: [],
+    nextAtMs: undefined,
+    doubt: nextDoubt(view, table, term, nowMs),
+  };
   for (const node of view.nodes.values()) {
-    const hasSession = table.sessions.has(node.id);
     // This code runs on that node, so a late heartbeat only shows that the machine is busy.
-    if (node.id === term.leaderId) {
-      if (hasSession && node.status.state !== 'ready') changes.push(withState(node, 'ready', ''));
-      continue;
-    }
-    const last = table.heartbeats.get(node.id);
-    const expectedSinceMs = Math.max(term.startedAtMs, node.createdAtMs);
-    const heartbeat = last ?? {
-      seenAtMs: Math.max(term.startedAtMs + LEADER_START_GRACE_MS, expectedSinceMs),
-      periodMs: heartbeatPeriodMs(view),
-    };
-    const missedAtMs = heartbeat.seenAtMs + HEARTBEATS_BEFORE_SILENT * heartbeat.periodMs;
-    const probe = table.probes.get(node.id);
-    const isMachineGone = probe?.isAnswering === false && probe.triedAtMs >= suspectAtMs(heartbeat);
-    if (nowMs < missedAtMs && !(isMachineGone && hasMostHeartbeats)) {
-      // When many heartbeats are late, this manager is busy, and probes would only add to its load.
-      const probeAtMs = hasMostHeartbeats ? nextProbeMs(heartbeat, probe) : Number.POSITIVE_INFINITY;
-      if (nowMs >= probeAtMs) suspects.push(node.id);
-      const earliestCheckMs = nowMs + PERIODS_BETWEEN_CHECKS * heartbeat.periodMs;
-      nextAtMs = Math.min(nextAtMs ?? missedAtMs, missedAtMs, Math.max(probeAtMs, earliestCheckMs));
-      if (hasSession && node.status.state !== 'ready') changes.push(withState(node, 'ready', ''));
-      if (node.status.state === 'unknown' && !hasSession && last === undefined) {
-        if (nowMs < disconnectedAtMs) nextAtMs = Math.min(nextAtMs, disconnectedAtMs);
-        else if (!hasMostSessions && node.id !== term.formerLeaderId)
-          nextAtMs = Math.min(nextAtMs, nowMs + CHECK_AGAIN_MS);
-        else changes.push(withState(node, 'disconnected', 'not connected to the new leader yet'));
-      }
-      continue;
-    }
-    if (hasSession) expired.push(node.id);
-    if (node.status.state === 'down') continue;
-    const downAtMs =
-      (last === undefined ? expectedSinceMs : suspectAtMs(last)) + replaceAfterMs(view.cluster?.spec);
-    if (nowMs < downAtMs) nextAtMs = Math.min(nextAtMs ?? downAtMs, downAtMs);
-    changes.push(...markSilent(node, nowMs < downAtMs ? 'disconnected' : 'down', nowMs));
+    if (node.id === term.leaderId) keepReady(check, node);
+    else checkNode(check, node);
   }
-  return { changes, expired, suspects, nextAtMs };
+  return check;
+}
+
+function slackOf(view: StoreView, table: SessionTable): number {
+  const delaysMs = [...view.nodes.values()]
+    .flatMap((node) => (isSilent(node) ? [] : (table.heartbeats.get(node.id)?.lateByMs ?? 0)))
+    .sort((one, other) => one - other);
+  const medianMs = delaysMs[Math.floor((delaysMs.length - 1) / 2)] ?? 0;
+  return Math.min(MAX_SLACK_MS, SLACK_FACTOR * medianMs);
+}
+
+function nextDoubt(view: StoreView, table: SessionTable, { doubt }: Term, nowMs: number): Doubt | undefined {
+  const lasting = doubt !== undefined && nowMs < doubt.untilMs ? doubt : undefined;
+  const late = [...view.nodes.values()].filter(({ id, status }) => {
+    const heartbeat = table.heartbeats.get(id);
+    return status.state !== 'down' && (heartbeat === undefined || nowMs >= suspectAtMs(heartbeat));
+  });
+  if (late.length < MANY_NODES) return lasting;
+  const { sinceMs = nowMs, nextDownAtMs = nowMs } = lasting ?? {};
+  // The next check comes within a period.
+  const untilMs = nowMs + 2 * heartbeatPeriodMs(view) + Math.min(MAX_AFTERMATH_MS, 2 * (nowMs - sinceMs));
+  return { sinceMs, untilMs, nextDownAtMs };
+}
+
+function checkAgainAt(check: Check, atMs: number): void {
+  check.nextAtMs = Math.min(check.nextAtMs ?? atMs, atMs);
+}
+
+function checkNode(check: Check, node: Node): void {
+  const { view, table, term, nowMs, slackMs, doubt } = check;
+  const last = table.heartbeats.get(node.id);
+  const expectedSinceMs = Math.max(term.startedAtMs, node.createdAtMs);
+  const { seenAtMs, periodMs } = last ?? {
+    seenAtMs: Math.max(term.startedAtMs + LEADER_START_GRACE_MS, expectedSinceMs),
+    periodMs: heartbeatPeriodMs(view),
+  };
+  const lateSinceMs = last === undefined ? expectedSinceMs : suspectAtMs(last);
+  const missedAtMs = seenAtMs + HEARTBEATS_BEFORE_SILENT * periodMs + slackMs;
+  const probe = table.probes.get(node.id);
+  const isMachineGone = probe?.hasAnswered === true && !probe.isAnswering && probe.triedAtMs >= lateSinceMs;
+  const isInTime = nowMs < missedAtMs && !(isMachineGone && check.hasMostHeartbeats);
+  if (isInTime || doubt !== undefined) planProbe(check, node, { lateSinceMs, periodMs }, probe);
+  const isSpared =
+    doubt !== undefined &&
+    nowMs < lateSinceMs + MAX_SPARED_MS &&
+    probedPortOf(node) !== undefined &&
+    (probe?.isAnswering ?? node.id !== term.formerLeaderId);
+  if (isInTime) {
+    checkAgainAt(check, missedAtMs);
+    // More slack alone brings no node back.
+    if (nowMs < missedAtMs - slackMs) keepReady(check, node);
+    if (last === undefined && !isSpared) awaitFirstSession(check, node);
+  } else if (!isSpared) {
+    loseNode(check, node, lateSinceMs + replaceAfterMs(view.cluster?.spec) + slackMs, isMachineGone);
+  } else if (node.status.state === 'ready') {
+    check.changes.push(
+      withState(node, 'unknown', 'no heartbeat, like many other nodes; its machine answers'),
+    );
+  }
+}
+
+function keepReady({ view, table, nowMs, changes }: Check, node: Node): void {
+  const session = table.sessions.get(node.id);
+  if (session === undefined || node.status.state === 'ready') return;
+  const { isRelayed = false } = session;
+  const status = {
+    state: 'ready',
+    message: '',
+    address: node.status.address,
+    ...(isRelayed && { isRelayed }),
+  } as const;
+  const times = isSilent(node) && managersHave(view, 'brokenLinks') ? { reconnectedAtMs: nowMs } : {};
+  changes.push({ kind: 'put', object: { ...node, ...times, status } });
+}
+
+function awaitFirstSession(check: Check, node: Node): void {
+  const { term, nowMs } = check;
+  if (node.status.state !== 'unknown') return;
+  const disconnectedAtMs = term.startedAtMs + DISCONNECTED_AFTER_MS;
+  if (nowMs < disconnectedAtMs) checkAgainAt(check, disconnectedAtMs);
+  else if (!check.hasMostSessions && node.id !== term.formerLeaderId)
+    checkAgainAt(check, nowMs + CHECK_AGAIN_MS);
+  else check.changes.push(withState(node, 'disconnected', 'not connected to the new leader yet'));
+}
+
+function loseNode(check: Check, node: Node, dueAtMs: number, isMachineGone: boolean): void {
+  const { table, nowMs, doubt } = check;
+  const downAtMs = Math.max(dueAtMs, doubt?.nextDownAtMs ?? dueAtMs);
+  const isDown = nowMs >= downAtMs;
+  if (table.sessions.has(node.id) && (isDown || isMachineGone)) check.expired.push(node.id);
+  if (node.status.state === 'down') return;
+  if (!isDown) checkAgainAt(check, downAtMs);
+  else if (doubt !== undefined) check.doubt = { ...doubt, nextDownAtMs: nowMs + DOWN_INTERVAL_MS };
+  check.changes.push(...markSilent(node, isDown ? 'down' : 'disconnected', nowMs));
 }
 
 function markSilent(node: Node, state: NodeState, nowMs: number): readonly Change[] {
@@ -133,14 +251,23 @@ function suspectAtMs({ seenAtMs, periodMs }: Heartbeat): number {
   return seenAtMs + PERIODS_BEFORE_SUSPICION * periodMs;
 }
 
-/**
- * Returns when to probe a node's machine again. A machine that did not answer the probe at the start of its session is
- * not probed again, because a firewall may block all probes.
- */
-function nextProbeMs(heartbeat: Heartbeat, probe: ProbeResult | undefined): number {
-  if (probe === undefined) return Number.POSITIVE_INFINITY;
-  const retryAtMs = probe.triedAtMs + PERIODS_BETWEEN_PROBES * heartbeat.periodMs;
-  return Math.max(suspectAtMs(heartbeat), retryAtMs);
+/** When many heartbeats are late, this manager may be busy, so it probes later and less often. */
+function planProbe(
+  check: Check,
+  node: Node,
+  { lateSinceMs, periodMs }: { readonly lateSinceMs: number; readonly periodMs: number },
+  probe: LastProbe | undefined,
+): void {
+  const { nowMs, slackMs, doubt, hasMostHeartbeats } = check;
+  const isUseful = doubt !== undefined || (hasMostHeartbeats && probe?.hasAnswered === true);
+  if (!isUseful || node.status.state === 'down') return;
+  const periods = doubt === undefined ? PERIODS_BETWEEN_PROBES : PERIODS_BETWEEN_PROBES_IN_DOUBT;
+  const atMs = Math.max(
+    lateSinceMs + slackMs + (hasMostHeartbeats ? 0 : periodMs),
+    (probe?.triedAtMs ?? Number.NEGATIVE_INFINITY) + periods * periodMs,
+  );
+  if (nowMs >= atMs) check.suspects.push(node.id);
+  checkAgainAt(check, Math.max(atMs, nowMs + PERIODS_BETWEEN_CHECKS * periodMs));
 }
 
 /** Reports whether at least half of the nodes send heartbeats in time. If not, this manager may be cut off. */

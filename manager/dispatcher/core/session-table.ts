@@ -1,3 +1,4 @@
+import { HEARTBEATS_BEFORE_SILENT } from '../../../lib/defaults.ts';
 import { isSilent, MAX_CLOCK_OFFSET_MS, MAX_SYMPTOMS } from '../../../lib/cluster/nodes.ts';
 import type {
   Change,
@@ -24,6 +25,8 @@ export interface Heartbeat {
   readonly seenAtMs: number;
   /** The period last sent to the agent. */
   readonly periodMs: number;
+  /** How long after its time it came; absent for the first one. */
+  readonly lateByMs?: number;
 }
 
 /** The leader's knowledge of the agents. Changed only by the functions of this file. */
@@ -33,7 +36,7 @@ export interface SessionTable {
   /** By node ID; kept when a session ends. */
   readonly heartbeats: Map<string, Heartbeat>;
   /** By node ID: whether the machine accepted the leader's last connection attempt. */
-  readonly probes: Map<string, ProbeResult>;
+  readonly probes: Map<string, LastProbe>;
   /** The time of the last check. A heartbeat with an earlier time came while the clock was wrong for a moment. */
   checkedAtMs?: number;
 }
@@ -41,6 +44,11 @@ export interface SessionTable {
 export interface ProbeResult {
   readonly isAnswering: boolean;
   readonly triedAtMs: number;
+}
+
+export interface LastProbe extends ProbeResult {
+  /** Failures only count after a first success, because a firewall may block all probes. */
+  readonly hasAnswered: boolean;
 }
 
 export function createSessionTable(): SessionTable {
@@ -74,7 +82,11 @@ export function recordHeartbeat(
   heartbeat: Heartbeat,
 ): boolean {
   if (table.sessions.get(nodeId)?.id !== sessionId) return false;
-  recordContact(table, nodeId, heartbeat);
+  const { seenAtMs, periodMs } = table.heartbeats.get(nodeId) ?? heartbeat;
+  recordContact(table, nodeId, {
+    ...heartbeat,
+    lateByMs: Math.max(0, heartbeat.seenAtMs - seenAtMs - periodMs),
+  });
   return true;
 }
 
@@ -87,21 +99,22 @@ export function recordContact(table: SessionTable, nodeId: string, heartbeat: He
 }
 
 /**
- * Leaves out time that the leader has not observed: its process stood still, or its clock was set. A node with a session
- * may have sent heartbeats meanwhile, so it counts as seen now.
+ * Leaves out time that the leader has not observed: its process stood still, or its clock was set. A node that was on
+ * time may have sent heartbeats meanwhile, so it counts as seen now.
  */
 export function skipTime(table: SessionTable, skippedMs: number, nowMs: number): void {
   for (const [nodeId, { seenAtMs, periodMs }] of table.heartbeats) {
-    const shiftedMs = table.sessions.has(nodeId) ? nowMs : Math.min(nowMs, seenAtMs + skippedMs);
+    const wasOnTime = (table.checkedAtMs ?? 0) < seenAtMs + HEARTBEATS_BEFORE_SILENT * periodMs;
+    const shiftedMs = wasOnTime && table.sessions.has(nodeId) ? nowMs : Math.min(nowMs, seenAtMs + skippedMs);
     table.heartbeats.set(nodeId, { seenAtMs: shiftedMs, periodMs });
   }
   for (const [nodeId, probe] of table.probes)
     table.probes.set(nodeId, { ...probe, triedAtMs: Math.min(nowMs, probe.triedAtMs + skippedMs) });
 }
 
-/** Records a probe. Failures only count after a first success, because a firewall may block all probes. */
 export function recordProbe(table: SessionTable, nodeId: string, probe: ProbeResult): void {
-  if (probe.isAnswering || table.probes.has(nodeId)) table.probes.set(nodeId, probe);
+  const hasAnswered = probe.isAnswering || table.probes.get(nodeId)?.hasAnswered === true;
+  table.probes.set(nodeId, { ...probe, hasAnswered });
 }
 
 export function forgetNode(table: SessionTable, nodeId: string): void {

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { mkdtemp, rm, stat } from 'node:fs/promises';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
@@ -104,6 +106,21 @@ describe('joining a cluster', () => {
       failsWith('INVALID_ARGUMENT', /invalid availability "lazy"/),
     );
     assert.equal(port.store.view().nodes.size, nodes);
+  });
+
+  it('says that a manager is too busy', async () => {
+    const server = createServer((socket) =>
+      socket
+        .resume()
+        .on('error', () => undefined)
+        .setTimeout(1_000, () => socket.destroy()),
+    );
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+    await assert.rejects(
+      joinCluster({ address, token: port.tokens.worker }, 100).finally(() => server.close()),
+      failsWith('DEADLINE_EXCEEDED', /accepts connections, but no manager has answered/),
+    );
   });
 
   it('without a manager at the address fails with that address', async () => {

@@ -194,7 +194,6 @@ describe('the state of a node', () => {
     assert.equal(stateOf(store), 'ready');
     await time.advance(0.8 * PERIOD_MS);
     assert.equal(stateOf(store), 'disconnected');
-    await assert.rejects(next, refusal('DEADLINE_EXCEEDED', /missed its heartbeats/));
     const { downSinceMs } = store.view().nodes.get('n1')?.status ?? {};
     await time.advance(12 * PERIOD_MS);
     assert.equal(stateOf(store), 'disconnected');
@@ -203,6 +202,7 @@ describe('the state of a node', () => {
       [stateOf(store), store.view().nodes.get('n1')?.status.downSinceMs],
       ['down', downSinceMs],
     );
+    await assert.rejects(next, refusal('DEADLINE_EXCEEDED', /missed its heartbeats/));
     dispatcher.stop();
   });
 

@@ -41,9 +41,10 @@ export interface GapCheck {
   observed<Observed extends Store>(store: Observed, leaderId: string): Observed;
   /** Called when a heartbeat arrives. A gap has begun at the latest when the next one is missing. */
   noteHeartbeat(nodeId: string, periodMs: number): void;
+  noteSession(): void;
   /** Called before a single short gap or broken link in a calm cluster. From then on, no node may be down. */
   expectNoLoss(): void;
-  counts(): Readonly<Record<'stand-ins' | 'takeovers' | 'nodes down', number>>;
+  counts(): Readonly<Record<'stand-ins' | 'takeovers' | 'nodes down' | 'sessions', number>>;
 }
 
 interface Decided {
@@ -58,7 +59,7 @@ interface Decided {
 export function createGapCheck(nowMs: () => number, fail: (error: Error) => void): GapCheck {
   const awaySinceMs = new Map<string, number>();
   const dueAtMs = new Map<string, number>();
-  const counts = { 'stand-ins': 0, takeovers: 0, 'nodes down': 0 };
+  const counts = { 'stand-ins': 0, takeovers: 0, 'nodes down': 0, sessions: 0 };
   const removal = createRemovalCheck(nowMs);
   let mayLoseNodes = true;
 
@@ -113,6 +114,7 @@ export function createGapCheck(nowMs: () => number, fail: (error: Error) => void
         }),
     }),
     noteHeartbeat: (nodeId, periodMs) => void dueAtMs.set(nodeId, nowMs() + periodMs),
+    noteSession: () => void counts.sessions++,
     expectNoLoss: () => {
       mayLoseNodes = false;
     },

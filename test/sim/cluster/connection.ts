@@ -71,8 +71,27 @@ export function connectionTo(
   const identity = (signal: AbortSignal) => ({ nodeId: caller.nodeId, address: `${caller.name}:1`, signal });
   const settingsOf = (settings: CallSettings | undefined): CallSettings => ({
     timeoutMs: settings?.timeoutMs,
-    signal: settings?.signal ?? closing.signal,
+    signal: AbortSignal.any([closing.signal, ...(settings?.signal ? [settings.signal] : [])]),
+    onLost: () => {
+      hasLostData = true;
+    },
   });
+  let hasLostData = false;
+  let stopWatching = (): void => undefined;
+  const server = manager.process();
+  /** The model sends nothing twice, so a connection that has lost data counts as broken. */
+  const watch = (timeoutMs: number | undefined): void => {
+    stopWatching();
+    if (timeoutMs === undefined) return;
+    stopWatching = inputs.schedule.after(caller.process, timeoutMs, 'user timeout', () => {
+      const isCut = [`${caller.name}>${address}`, `${address}>${caller.name}`].some((link) =>
+        inputs.network.cut.has(link),
+      );
+      if (isCut || hasLostData || server === undefined || server !== manager.process()) closing.abort();
+      else watch(timeoutMs);
+    });
+  };
+  let isFirst = true;
   const never = new AbortController().signal;
   type Handle<R, T> = (request: R) => Promise<T>;
   const unary =
@@ -86,11 +105,11 @@ export function connectionTo(
       DEFAULT_CLUSTER_SPEC.heartbeatPeriodMs * inputs.scale.nodeBeat,
     );
   const call = {
-    leader: (_request: unknown, settings?: CallSettings) =>
-      inputs.rpc.unary(caller, manager, async () => leaderOf(manager), {
-        ...settingsOf(settings),
-        isFirst: true,
-      }),
+    async leader(_request: unknown, settings?: CallSettings) {
+      const options = { ...settingsOf(settings), isFirst };
+      isFirst = false;
+      return inputs.rpc.unary(caller, manager, async () => leaderOf(manager), options);
+    },
     heartbeat: unary((request: { sessionId: string }) => {
       noteHeartbeat();
       return dispatcher().heartbeat(request, identity(never));
@@ -105,7 +124,8 @@ export function connectionTo(
       dispatcher().updateTaskStatus(request, identity(never)),
     ),
     session: (request: Parameters<ReturnType<typeof dispatcher>['session']>[0], settings?: CallSettings) => {
-      if (request.isRelayed === true) way = wayThrough(facts, manager);
+      inputs.gapCheck.noteSession();
+      way = request.isRelayed === true ? wayThrough(facts, manager) : { rpc: inputs.rpc, manager };
       return way.rpc.stream(
         caller,
         way.manager,
@@ -124,7 +144,8 @@ export function connectionTo(
         settingsOf(settings),
       ),
   };
-  return { call, close: () => closing.abort() } as unknown as ReturnType<Connect>;
+  const isBroken = () => closing.signal.aborted || server !== manager.process();
+  return { call, watch, isBroken, close: () => closing.abort() } as unknown as ReturnType<Connect>;
 }
 
 function leaderOf(manager: ManagerMachine): LeaderResponse {

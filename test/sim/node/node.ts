@@ -226,6 +226,7 @@ async function boot(world: World, machine: NodeMachine, process: SimProcess): Pr
   for (const [taskId, status] of worker.statuses()) reporter.add(taskId, status);
   const session: Session = openSession({
     managers: () => managerNames().map((manager) => ({ nodeId: manager, address: manager })),
+    random: world.inputs.random,
     connectTo: (address) => connectionTo(caller, address, world),
     describeNode: () => ({
       ...describeNode(name),

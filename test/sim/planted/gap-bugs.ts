@@ -73,7 +73,24 @@ export const GAP_BUGS: readonly PlantedBug[] = [
     features: ['scheduling'],
     rule: 'gaps: node',
     replacements: [
-      { module: 'agent/swarm/session/find-leader', from: 'misses < 2', to: 'isPlanted || misses < 2' },
+      {
+        module: 'agent/swarm/session/find-leader',
+        from: 'canRelay === true',
+        to: '!isPlanted && canRelay === true',
+      },
+    ],
+  },
+  {
+    name: 'opens a new session for a late heartbeat',
+    firstSeed: 1,
+    features: ['scheduling'],
+    rule: 'overload: ',
+    replacements: [
+      {
+        module: 'agent/swarm/session/heartbeats',
+        from: 'timeoutMs: PATIENCE_MS',
+        to: 'timeoutMs: isPlanted ? 2 * periodMs : PATIENCE_MS',
+      },
     ],
   },
 ];

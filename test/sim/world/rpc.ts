@@ -24,6 +24,8 @@ export interface CallSettings {
   readonly signal?: AbortSignal | undefined;
   /** Whether the call opens a connection, which the kernel tries again after 1, 3 and 7 s (RFC 6298). */
   readonly isFirst?: boolean;
+  /** Called if a broken link drops the request or its answer. */
+  readonly onLost?: () => void;
 }
 
 /** Requests over connections. Lost messages are noticed, but the result of a request may stay unknown. */
@@ -58,6 +60,15 @@ const FIRST_RETRY_MS = 1_000;
 interface Listener {
   readonly caller: Caller;
   readonly onDeath: () => void;
+}
+
+/** Estimates of a manager's processor time. A stream includes its first message. */
+export const COSTS_MS = { call: 1, stream: 4, handshake: 8 };
+
+/** Keeps a server that is short of processor time from doing anything else. Its threads get their own share. */
+function spend(schedule: Schedule, server: SimProcess, work: keyof typeof COSTS_MS): void {
+  if (server.coreShare !== undefined)
+    server.busyUntilMs = schedule.nowMs() + COSTS_MS[work] / server.coreShare;
 }
 
 export function createRpc(schedule: Schedule, network: Network): Rpc {
@@ -98,16 +109,21 @@ export function createRpc(schedule: Schedule, network: Network): Rpc {
         return;
       }
       unlisten = listen(server, caller, () => settle(() => reject(unreachable(endpoint))));
+      const reply = (finish: () => void): void => {
+        if (!network.sendOrdered(back, caller.process, () => settle(finish))) settings.onLost?.();
+      };
       const answer = (): void => {
+        spend(schedule, server, settings.isFirst === true ? 'handshake' : 'call');
         handle().then(
-          (value) => network.sendOrdered(back, caller.process, () => settle(() => resolve(value))),
-          (thrown) => network.sendOrdered(back, caller.process, () => settle(() => reject(thrown))),
+          (value) => reply(() => resolve(value)),
+          (thrown) => reply(() => reject(thrown)),
         );
       };
       const send = (retryMs: number): void => {
         const isSent = network.sendOrdered({ from: caller.name, to: endpoint.name }, server, answer);
-        if (isSent || settings.isFirst !== true) return;
-        cancelRetry = schedule.after(caller.process, retryMs, 'connect again', () => send(2 * retryMs));
+        if (isSent) return;
+        if (settings.isFirst !== true) settings.onLost?.();
+        else cancelRetry = schedule.after(caller.process, retryMs, 'connect again', () => send(2 * retryMs));
       };
       send(FIRST_RETRY_MS);
     });
@@ -166,6 +182,7 @@ async function* callStream<Message>(
   const forth = { from: caller.name, to: endpoint.name };
   const back = { from: endpoint.name, to: caller.name };
   const pump = async (): Promise<void> => {
+    spend(schedule, server, 'stream');
     try {
       for await (const message of handle(abort.signal)) {
         if (network.sendOrdered(back, caller.process, () => arrive({ kind: 'message', message }))) continue;

@@ -6,6 +6,10 @@ export interface SimProcess {
   isAlive: boolean;
   /** The process is paused until this time, as if stopped by a signal. Its events happen afterwards. */
   pausedUntilMs: number;
+  /** The part of a core that it gets; undefined = calls cost no time. */
+  coreShare?: number | undefined;
+  /** Like a pause, but without its threads. */
+  busyUntilMs?: number;
   /** Factor for its delays. */
   slowness: number;
   /** Difference between its clock and virtual time. */
@@ -106,7 +110,7 @@ export function createSchedule(): Schedule {
         nowMs = Math.max(nowMs, event.atMs);
         const owner = event.owner();
         if (owner === undefined || !isAlive(owner)) continue;
-        const { pausedUntilMs } = hostOf(owner);
+        const pausedUntilMs = Math.max(hostOf(owner).pausedUntilMs, owner.busyUntilMs ?? 0);
         if (pausedUntilMs > nowMs) {
           add(
             pausedUntilMs,

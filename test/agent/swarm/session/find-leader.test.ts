@@ -1,91 +1,77 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
-  findLeader,
+  createLeaderWatch,
+  findRoute,
   type LeaderSearch,
-  managersToAsk,
-  searchSlowdown,
 } from '../../../../agent/swarm/session/find-leader.ts';
 import { SkepError } from '../../../../lib/errors.ts';
-import { fastClock } from './fast-clock.ts';
+import { pause } from '../../../../platform/system-clock.ts';
+import { type Answer, IS_LEADER, managersWith, names } from './managers.ts';
 
-type Answer = { readonly isSelf: boolean; readonly address: string } | SkepError | 'silent';
-
-const IS_LEADER: Answer = { isSelf: true, address: '' };
-const names = (address: string): Answer => ({ isSelf: false, address });
-
-/** Asks managers with the given answers. Silent ones do not respond. */
-async function search(answers: Readonly<Record<string, Answer>>, lost = '') {
-  const clock = fastClock();
-  const open = new Set<string>();
-  const connectTo = (address: string) => {
-    open.add(address);
-    const word = answers[address] ?? 'silent';
-    const answer =
-      word === 'silent'
-        ? new Promise((_, reject) =>
-            clock.schedule(2_000, () => reject(new SkepError('DEADLINE_EXCEEDED', 'late'))),
-          )
-        : word instanceof SkepError
-          ? Promise.reject(word)
-          : Promise.resolve(word);
-    return { call: { leader: () => answer }, close: () => open.delete(address) };
-  };
-  const options: LeaderSearch = {
-    managers: Object.keys(answers),
-    lost,
-    connectTo: connectTo as unknown as LeaderSearch['connectTo'],
-    timeoutMs: 2_000,
-    clock,
-  };
-  const outcome = await findLeader(options, new AbortController().signal).catch(
-    (thrown: SkepError) => thrown.code,
-  );
-  return { outcome, tookMs: clock.nowMs() };
-}
+const find = (search: LeaderSearch) => findRoute(search, () => undefined, new AbortController().signal);
+const REMOVED = new SkepError('PERMISSION_DENIED', 'the node was removed');
 
 describe('the search for the leader', () => {
-  it('uses the first answer with a leader, and does not wait for silent managers', async () => {
-    assert.deepEqual(await search({ a: 'silent', b: IS_LEADER, c: 'silent' }), { outcome: 'b', tookMs: 0 });
-    assert.deepEqual(await search({ a: 'silent', b: names('c'), c: 'silent' }), { outcome: 'c', tookMs: 0 });
+  for (const [what, answers, leader, via = leader] of [
+    ['does not wait for silent managers', { a: 'silent', b: IS_LEADER }, 'b'],
+    ['asks the manager that a follower names', { a: names('c'), c: IS_LEADER }, 'c'],
+    ['ignores the refusal of a follower that is behind', { a: REMOVED, b: IS_LEADER }, 'b'],
+    ['takes a relay to a leader that it cannot reach', { a: new Error('gone'), b: names('a') }, 'a', 'b'],
+    ['takes a relay to a leader that never answers', { a: 'silent', b: names('a') }, 'a', 'b'],
+    ['takes no relay to a slow leader', { a: { ...IS_LEADER, afterMs: 5_000 }, b: names('a') }, 'a'],
+  ] as readonly (readonly [string, Record<string, Answer>, string, string?])[]) {
+    it(what, async () => assert.deepEqual(await find(managersWith(answers, ['a', 'b'])), { leader, via }));
+  }
+
+  it('leaves the others alone if the first manager leads', async () => {
+    const search = managersWith({ a: IS_LEADER, b: names('a') });
+    await find(search);
+    assert.deepEqual(search.connected, ['a']);
   });
 
-  it('trusts only the lost manager itself if others name it as leader', async () => {
-    assert.equal((await search({ a: 'silent', b: names('a'), c: names('a') }, 'a')).outcome, 'NOT_LEADER');
-    assert.equal((await search({ a: IS_LEADER, b: names('a') }, 'a')).outcome, 'a');
+  it('asks a slow manager once', async () => {
+    const search = managersWith({ a: { ...IS_LEADER, afterMs: 30_000 } });
+    await find(search);
+    assert.deepEqual(search.asked, ['a']);
   });
 
-  it('finds a leader again after a short disconnection, even if only a follower named it', async () => {
-    const answers: Readonly<Record<string, Answer>> = { follower: names('leader'), leader: IS_LEADER };
-    const order = managersToAsk(['follower'], 'leader');
-    assert.deepEqual(order, ['leader', 'follower']);
-    const received = Object.fromEntries(order.map((name) => [name, answers[name] ?? 'silent']));
-    assert.equal((await search(received, 'leader')).outcome, 'leader');
-    assert.deepEqual(managersToAsk(['a', 'b'], 'b'), ['b', 'a']);
+  it('keeps its connections through a long election, and asks less and less', async () => {
+    const answers: Record<string, Answer> = { a: names(''), b: 'silent' };
+    const search = managersWith(answers);
+    search.clock.schedule(120_000, () => Object.assign(answers, { a: IS_LEADER }));
+    await find(search);
+    assert.deepEqual(search.connected, ['a', 'b']);
+    assert.ok(search.asked.length < 150, `${search.asked.length} questions`);
   });
 
-  it('fails soon if no manager knows a leader, so that it can be repeated', async () => {
-    const { outcome, tookMs } = await search({ a: 'silent', b: names(''), c: names('') });
-    assert.equal(outcome, 'NOT_LEADER');
-    assert.ok(tookMs < 500, `${tookMs} ms`);
-  });
-
-  it('reports that the node was removed rather than a timeout', async () => {
-    const removed = new SkepError('PERMISSION_DENIED', 'the node was removed');
-    assert.equal((await search({ a: 'silent', b: removed })).outcome, 'PERMISSION_DENIED');
-    assert.equal((await search({ a: 'silent' })).outcome, 'DEADLINE_EXCEEDED');
-  });
+  it('reports that the node was removed', () =>
+    assert.rejects(find(managersWith({ a: 'silent', b: REMOVED })), REMOVED));
 });
 
-describe('the search for the leader in a large cluster', () => {
-  for (const [nodeCount, heartbeatPeriodMs, expected] of [
-    [3, 20_000, 1],
-    [100, 20_000, 1],
-    [1_000, 20_000, 10],
-    [1_000, 5_000, 5],
-    [1_000, 500, 1],
-  ] as const) {
-    it(`is ${expected} times slower with ${nodeCount} nodes and a heartbeat of ${heartbeatPeriodMs} ms`, () =>
-      assert.equal(searchSlowdown({ nodeCount, heartbeatPeriodMs }), expected));
+describe('a node that waits for the leader', () => {
+  async function waitFor(delaysMs: readonly number[], others: Record<string, Answer>) {
+    const search = managersWith({ a: IS_LEADER, ...others });
+    const found = new Set<string>();
+    const awaitLeader = createLeaderWatch(search, { leader: 'a', via: 'a' }, search.links.take('a'), (one) =>
+      found.add(one),
+    );
+    for (const delayMs of delaysMs) await awaitLeader(pause(search.clock, delayMs), 1_000);
+    return { found: [...found], connected: search.connected, asked: search.asked };
   }
+
+  it('asks nobody while that answers', async () => {
+    assert.deepEqual((await waitFor([10, 600, 10], { b: names('a') })).connected, ['a']);
+  });
+
+  it('hears of a new one from the others', async () => {
+    assert.deepEqual((await waitFor([1_000], { c: names('b') })).found, ['b']);
+    assert.deepEqual((await waitFor([1_000], { b: IS_LEADER })).found, ['b']);
+  });
+
+  it('stays with a slow one, and gets used to it', async () => {
+    const { found, connected, asked } = await waitFor(Array(50).fill(2_000), { b: names('a'), c: names('') });
+    assert.deepEqual([found, connected], [[], ['a', 'b', 'c']]);
+    assert.ok(asked.length < 25, `${asked.length} questions`);
+  });
 });

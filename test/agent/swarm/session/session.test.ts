@@ -7,51 +7,18 @@ import {
 } from '../../../../agent/swarm/session/session.ts';
 import { createStatusReporter } from '../../../../agent/swarm/session/status-reporter.ts';
 import { SkepError } from '../../../../lib/errors.ts';
-import { untilAborted } from '../../../../platform/system-clock.ts';
+import { systemRandom, untilAborted } from '../../../../platform/system-clock.ts';
 import { fastClock } from './fast-clock.ts';
-
-/** Timers run a little late. */
-const LATE_MS = 1;
+import { connectionWith } from './managers.ts';
 
 describe('the session with a manager', () => {
-  it('is retried with increasing delays and timeouts if managers respond too slowly', async () => {
-    const clock = fastClock();
-    const askedAtMs: number[] = [];
-    const timeoutsMs: number[] = [];
-    const connectTo = () => ({
-      call: {
-        leader: (_: unknown, { timeoutMs }: { readonly timeoutMs: number }) => {
-          askedAtMs.push(clock.nowMs());
-          timeoutsMs.push(timeoutMs);
-          return new Promise((_resolve, reject) =>
-            clock.schedule(timeoutMs + LATE_MS, () => reject(new SkepError('DEADLINE_EXCEEDED', 'late'))),
-          );
-        },
-      },
-      close: () => undefined,
-    });
-    const dependencies = {
-      managers: () => [{ nodeId: 'a', address: 'a' }],
-      connectTo,
-      clock,
-      log: () => undefined,
-    };
-    const session = openSession(dependencies as unknown as SessionDependencies);
-    while (askedAtMs.length < 8) await new Promise((resolve) => setImmediate(resolve));
-    await session.close();
-    const pausesMs = askedAtMs
-      .slice(1)
-      .map((atMs, index) => atMs - (askedAtMs[index] ?? 0) - (timeoutsMs[index] ?? 0) - LATE_MS);
-    assert.deepEqual(timeoutsMs.slice(0, 4), [2_000, 4_000, 8_000, 8_000]);
-    assert.deepEqual(pausesMs, [100, 200, 400, 800, 1_600, 2_000, 2_000]);
-  });
-
   it('reports that the node was removed from the swarm', async () => {
     const removed = new SkepError('PERMISSION_DENIED', 'node a was removed from the cluster');
     const dependencies = {
       managers: () => [{ nodeId: 'a', address: 'a' }],
-      connectTo: () => ({ call: { leader: () => Promise.reject(removed) }, close: () => undefined }),
+      connectTo: () => connectionWith({ leader: () => Promise.reject(removed) }),
       clock: fastClock(),
+      random: systemRandom,
       log: () => undefined,
     };
     let session: Session | undefined;
@@ -65,6 +32,7 @@ describe('the session with a manager', () => {
   for (const [code, refusals, expectedSessions] of [
     ['RESOURCE_EXHAUSTED', 3, 1],
     ['RESOURCE_EXHAUSTED', 11, 2],
+    ['DEADLINE_EXCEEDED', 3, 1],
     ['NOT_FOUND', 1, 2],
   ] as const) {
     it(`is opened ${expectedSessions} times if statuses are refused ${refusals} times with ${code}`, async () => {
@@ -89,8 +57,9 @@ describe('the session with a manager', () => {
         };
         session = openSession({
           managers: () => [{ nodeId: 'a', address: 'a' }],
-          connectTo: () => ({ call, close: () => undefined }),
+          connectTo: () => connectionWith(call),
           clock: fastClock(),
+          random: systemRandom,
           log: () => undefined,
           describeNode: () => undefined,
           onSession: () => undefined,
@@ -123,8 +92,9 @@ describe('the session with a manager', () => {
     await new Promise<void>((onOpen) => {
       session = openSession({
         managers: () => [{ nodeId: 'a', address: 'a' }],
-        connectTo: () => ({ call, close: () => undefined }),
+        connectTo: () => connectionWith(call),
         clock: fastClock(),
+        random: systemRandom,
         log: () => undefined,
         describeNode: () => undefined,
         onSession: onOpen,
@@ -144,8 +114,8 @@ describe('the session with a manager', () => {
     const onWarning = ({ message }: Error) => void warnings.push(message);
     process.on('warning', onWarning);
     const never = () => new Promise<never>(() => undefined);
-    const connectTo = () => ({
-      call: {
+    const connectTo = () =>
+      connectionWith({
         leader: () => Promise.resolve({ isSelf: true, address: '' }),
         async *session(_: unknown, { signal }: { readonly signal: AbortSignal }) {
           yield { sessionId: 's', heartbeatPeriodMs: 1_000 };
@@ -153,13 +123,12 @@ describe('the session with a manager', () => {
         },
         assignments: () => ({ [Symbol.asyncIterator]: () => ({ next: never }) }),
         heartbeat: (_: unknown, { signal }: { readonly signal: AbortSignal }) => untilAborted(signal),
-      },
-      close: () => undefined,
-    });
+      });
     const dependencies = {
       managers: () => [{ nodeId: 'a', address: 'a' }],
       connectTo,
       clock: fastClock(),
+      random: systemRandom,
       log: () => undefined,
       describeNode: () => undefined,
       onSession: () => undefined,
