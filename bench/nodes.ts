@@ -21,7 +21,7 @@ import { DOCKER_PLAYGROUND } from './swarm/docker-peer.ts';
 
 const FEW_NODES = 10;
 /** Daemons collect the garbage of their start. */
-const SETTLE_MS = 60_000;
+const SETTLE_MS = 75_000;
 const IDLE_MS = 60_000;
 const READY_MS = 600_000;
 const STARVED_MS = 120_000;

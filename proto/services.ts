@@ -6,6 +6,7 @@ export {
   controlMethods,
   detailsMethods,
   dispatcherMethods,
+  heartbeatsMethods,
   holdingsMethods,
   imageBrokerMethods,
   imagesMethods as imageMethods,

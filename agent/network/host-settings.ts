@@ -1,5 +1,5 @@
 import { readFile, writeFile } from 'node:fs/promises';
-import { textOrNull } from '../../platform/host-facts/text-or-null.ts';
+import { kernelText } from '../../platform/host-facts/text-or-null.ts';
 import type { KernelLink } from './core/kernel-state.ts';
 import { OVERLAY_LINK, TASK_LINK_PREFIX } from './core/names.ts';
 
@@ -18,7 +18,7 @@ const ACCEPT_RA_ALWAYS = '2';
 
 /** The settings of this process's network namespace. */
 export const kernelSettings: KernelSettings = {
-  read: async (path) => (await textOrNull(`/proc/sys/${path}`))?.trim() ?? null,
+  read: async (path) => kernelText(`/proc/sys/${path}`)?.trim() ?? null,
   write: async (path, value) => {
     const file = `/proc/sys/${path}`;
     if ((await readFile(file, 'utf8')).trim() !== value) await writeFile(file, value);

@@ -33,6 +33,7 @@ export type SendNetlink = (
 const BATCH_MESSAGES = 1_000;
 /** The number of refused changes that an error message describes. */
 const MAX_NAMED_FAILURES = 3;
+const HEADER_BYTES = 16;
 
 /** A kernel can load its module for IPv6 later, but never unloads it. */
 let hadIpv6 = false;
@@ -65,6 +66,11 @@ export async function sendAll(
     answers.push(...batchAnswers);
   }
   return answers;
+}
+
+/** Returns the answers without their headers, which have the number of the request. */
+export function contentOf(answers: readonly NetlinkAnswer[]): Buffer {
+  return Buffer.concat(answers.flatMap(({ messages }) => messages.map((one) => one.subarray(HEADER_BYTES))));
 }
 
 /** Reads the part of the kernel's network state that plans are compared with. */

@@ -22,8 +22,8 @@ import { encryptionStage, linkWithAddress } from './core/underlay.ts';
 import { usableNetworks } from './core/usable-networks.ts';
 import type { Firewall } from './firewall/firewall.ts';
 import { enableForwarding, type KernelSettings } from './host-settings.ts';
-import { readKernelState, type SendNetlink, sendAll } from './kernel-port.ts';
-import { planMesh } from './mesh/core/mesh-plan.ts';
+import { contentOf, readKernelState, type SendNetlink, sendAll } from './kernel-port.ts';
+import { type MeshPlan, planMesh } from './mesh/core/mesh-plan.ts';
 import {
   applyMeshChange,
   changeSize,
@@ -32,9 +32,9 @@ import {
   meshChange,
   meshFamilies,
 } from './mesh/mesh-pump.ts';
-import { type Guard, needsGuard } from './mesh/mesh-table.ts';
+import { type Guard, needsGuard, READ_GENERATION } from './mesh/mesh-table.ts';
 import type { RunNft } from './mesh/nft-command.ts';
-import { hasDrifted, QUICK_CHECK_MS } from './quick-check.ts';
+import { createDriftCheck, QUICK_CHECK_MS } from './quick-check.ts';
 
 const FULL_COMPARE_MS = 60_000;
 const RETRIES: RetryPauses = { firstMs: 100, longestMs: 15_000 };
@@ -64,6 +64,7 @@ export interface PumpOptions {
 
 interface PumpContext extends PumpOptions {
   readonly narrow: ReturnType<typeof createNetworkStateNarrower>;
+  readonly compareTables: ReturnType<typeof createTableComparison>;
 }
 
 /** The input for plans that comes from the managers and the node. */
@@ -110,7 +111,11 @@ export type NetworkPump = ReturnType<typeof createNetworkPump>;
 
 /** The first network state starts a full comparison. */
 export function createNetworkPump(pumpOptions: PumpOptions) {
-  const options: PumpContext = { ...pumpOptions, narrow: createNetworkStateNarrower() };
+  const options: PumpContext = {
+    ...pumpOptions,
+    narrow: createNetworkStateNarrower(),
+    compareTables: createTableComparison(pumpOptions),
+  };
   const { clock, log } = options;
   const state: PumpState = {
     latest: null,
@@ -136,11 +141,12 @@ export function createNetworkPump(pumpOptions: PumpOptions) {
     refresh();
   };
   const stopComparing = runPeriodically(clock, FULL_COMPARE_MS, async () => compare());
+  const hasDrifted = createDriftCheck(options);
   const stopChecking = runPeriodically(clock, QUICK_CHECK_MS, async () => {
     const { known, running } = state;
     if (known === null || running !== null) return;
     await options.guard.check();
-    const drifted = await hasDrifted(options, known).catch(() => false);
+    const drifted = await hasDrifted(known).catch(() => false);
     // Ignore the result if an update was applied during the check, because the update may explain the difference.
     if (drifted && state.known === known && !state.closed) compare();
   });
@@ -270,9 +276,24 @@ function needsKernelFacts(before: NetworkInputs, after: NetworkInputs): boolean 
   );
 }
 
+/** Listing the tables takes processes, so it is left out if neither side has changed since they were equal. */
+function createTableComparison(options: PumpOptions) {
+  let equal: { readonly inputs: NetworkInputs; readonly generation: Buffer } | undefined;
+  return async (inputs: NetworkInputs, plan: MeshPlan): Promise<MeshChange> => {
+    const generation = contentOf(await sendAll(options.send, [READ_GENERATION]));
+    const isSame = (['networkState', 'facts', 'localPorts'] as const).every(
+      (key) => equal?.inputs[key] === inputs[key],
+    );
+    if (isSame && equal?.generation.equals(generation)) return { kind: 'none' };
+    const change = await compareMesh(options, plan);
+    equal = change.kind === 'none' ? { inputs, generation } : undefined;
+    return change;
+  };
+}
+
 /** Reads the kernel's state, and changes it to match the input. */
 async function compareWithKernel(
-  options: PumpOptions,
+  options: PumpContext,
   { networkState, facts, localPorts }: NetworkInputs,
   phase: 'start' | 'running',
 ): Promise<KernelFacts> {
@@ -285,7 +306,7 @@ async function compareWithKernel(
   const hasDataPathAddress = linkWithAddress(before, facts.dataPathAddress) !== undefined;
   const changes = reconcile(planNode(networkState, facts, mtu, ipv6, hasDataPathAddress), before);
   const plan = planMesh(networkState, facts, localPorts);
-  const mesh = await compareMesh(options, plan);
+  const mesh = await options.compareTables({ networkState, facts, localPorts }, plan);
   await applyChangesInOrder(options, changes, mesh);
   await options.firewall.open(networkState, facts);
   options.cleanup.addOrphans();

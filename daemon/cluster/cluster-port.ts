@@ -10,6 +10,7 @@ import {
   certificateAuthorityMethods,
   controlMethods,
   dispatcherMethods,
+  heartbeatsMethods,
   imageBrokerMethods,
   logBrokerMethods,
   managersMethods,
@@ -51,7 +52,18 @@ export function createClusterPort({
   const open = <Table extends MethodTable>(table: Table, guarded: Guarded<Table>): void =>
     serve(server, table, admit(table, recorded(table, guarded, recorder), identify));
   open(certificateAuthorityMethods, handlers.authority);
-  open(dispatcherMethods, handlers.dispatcher);
+  const dispatcher = admit(
+    dispatcherMethods,
+    recorded(dispatcherMethods, handlers.dispatcher, recorder),
+    identify,
+  );
+  serve(server, dispatcherMethods, dispatcher);
+  serve(server, heartbeatsMethods, {
+    // Each one passes the gate, because a certificate may expire, or lose its root.
+    async *exchange(requests, arrival) {
+      for await (const request of requests) yield dispatcher.heartbeat(request, arrival);
+    },
+  });
   open(logBrokerMethods, handlers.logBroker);
   open(imageBrokerMethods, handlers.imageBroker);
   open(networkBrokerMethods, handlers.networkBroker);

@@ -1,3 +1,4 @@
+import { stat } from 'node:fs/promises';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import type { NamedRequests } from '../../agent/history/core/differences.ts';
@@ -80,6 +81,32 @@ async function readVersion(): Promise<string | undefined> {
   return version !== null && isUsableHaproxy(version) ? version : undefined;
 }
 
+/** Returns a text that changes when HAProxy is installed, upgraded or removed, and costs no process. */
+async function readProgramTimes(): Promise<string> {
+  const paths = (process.env.PATH ?? '').split(':').map((folder) => join(folder, 'haproxy'));
+  return (
+    await Promise.all(
+      paths.map((path) =>
+        stat(path).then(
+          ({ ctimeMs }) => ctimeMs,
+          () => '',
+        ),
+      ),
+    )
+  ).join('');
+}
+
+/** Returns a function that reads the version again if the program has changed, or did not work. */
+function followVersion(): () => Promise<string | undefined> {
+  let known: { readonly times: string; readonly version: string | undefined } | undefined;
+  return async () => {
+    const times = await readProgramTimes();
+    if (known?.times !== times || (times !== '' && !known.version))
+      known = { times, version: await readVersion() };
+    return known.version;
+  };
+}
+
 async function readFacts({ web }: NodeIngressOptions['options']) {
   const [hasIpv6, users, limits] = await Promise.all([
     pathExists('/proc/net/if_inet6'),
@@ -109,9 +136,10 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
   const { options, keeperBinaryPath, peers, clock, log } = dependencies;
   const accessLogPath = join(options.dataRoot, 'web', 'access.log');
   const place = { folder: join(options.runRoot, 'web'), accessLogPath, keeperBinaryPath };
+  const currentVersion = followVersion();
   const [facts, firstVersion, accessLog] = await Promise.all([
     readFacts(options),
-    readVersion(),
+    currentVersion(),
     followAccessLog(accessLogPath, clock),
   ]);
   const neededServices = createListeners<[serviceId: string]>();
@@ -150,7 +178,7 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
   peers.onAvoided(applyLatest);
   const stopChecking = runPeriodically(clock, VERSION_PERIOD_MS, async () => {
     const before = version;
-    version = await readVersion();
+    version = await currentVersion();
     if (version === before) return;
     if (before !== undefined && version !== undefined) ingress.restart();
     applyLatest();

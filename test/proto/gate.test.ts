@@ -89,7 +89,7 @@ const FOR_ADMINISTRATORS = ofServices(
   'NodeAudit',
 ).filter((name) => !['Control/NoteTokenUse', 'Control/CreateLogin'].includes(name));
 const FOR_WORKERS = [
-  ...ofServices('Dispatcher', 'ImageBroker', 'LogBroker', 'NetworkBroker', 'VolumeBroker'),
+  ...ofServices('Dispatcher', 'Heartbeats', 'ImageBroker', 'LogBroker', 'NetworkBroker', 'VolumeBroker'),
   ...['Tunnel/Listen', 'Tunnel/Serve', 'Managers/Leave'],
 ];
 

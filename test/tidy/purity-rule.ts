@@ -75,6 +75,7 @@ const NOT_BLOCKING = [
   'agent/standalone/open-file-cache.ts',
   'agent/standalone/usage-thread.ts',
   'daemon/engine/daemon-log.ts',
+  'platform/host-facts/text-or-null.ts',
   'platform/project.ts',
 ];
 const SYNC_CALLS = new Set(

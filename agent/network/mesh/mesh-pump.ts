@@ -14,6 +14,7 @@ import {
 } from './core/mesh-ruleset.ts';
 import { encodeDifferences } from './core/nft-codec.ts';
 import { dumpCounters, parseCounters, readCounter } from './counter-codec.ts';
+import { hasMeshTable } from './mesh-table.ts';
 import type { RunNft } from './nft-command.ts';
 
 export interface MeshPort {
@@ -128,13 +129,11 @@ function renderDifferences(differences: Readonly<Record<MeshFamily, ElementDiffe
 
 /** Returns the elements to change, or the plan for a new table when the table is missing or has other rules. */
 async function tableDifference(
-  { runNft }: MeshPort,
+  { send, runNft }: MeshPort,
   plan: FamilyPlan,
 ): Promise<ElementDifference | FamilyPlan> {
   const { family } = plan;
-  // Listing a missing table fails, so its name is searched in the list of tables first.
-  const tables = await runNft(['-j', 'list', 'tables', family], '');
-  if (!new RegExp(`"name":\\s*"${MESH_TABLE}"`).test(tables)) return plan;
+  if (!(await hasMeshTable(send, family))) return plan;
   const listing = await runNft(['-j', '--numeric-protocol', 'list', 'table', family, MESH_TABLE], '');
   const listed = readListing(listing, plan);
   return listed === null ? replacementPlan(listing, plan) : elementDifference(listed, plan.elements);

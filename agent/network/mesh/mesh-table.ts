@@ -13,14 +13,26 @@ import {
   textAttribute,
 } from '../netlink/core/netlink-attributes.ts';
 import { createGuard, deleteGuard, FAMILY_INET, GUARD_TABLE } from './core/guard-codec.ts';
-import { FAMILY_NUMBERS } from './core/mesh-family.ts';
+import { FAMILY_NUMBERS, type MeshFamily } from './core/mesh-family.ts';
 import { MESH_TABLE, QUERY_CHAIN } from './core/mesh-ruleset.ts';
 
 // Numbers from linux/netfilter/nfnetlink.h and nf_tables.h.
 const GET_TABLE = (10 << 8) | 1;
 const GET_CHAIN = (10 << 8) | 4;
+const GET_GENERATION = (10 << 8) | 16;
 const TABLE_NAME = 1;
 const CHAIN_NAME = 3;
+
+/** Asks for a number that grows with each change of any table. */
+export const READ_GENERATION = encodeMessage({
+  protocol: NETLINK_NETFILTER,
+  type: GET_GENERATION,
+  flags: NLM_F_REQUEST | NLM_F_ACK,
+  head: new Uint8Array(4),
+  attributes: [],
+  tolerated: [],
+  description: 'read the generation of the ruleset',
+});
 
 /** With `chain`, reports whether the table has this chain. */
 async function hasTable(send: SendNetlink, family: number, name: string, chain?: string): Promise<boolean> {
@@ -40,9 +52,9 @@ async function hasTable(send: SendNetlink, family: number, name: string, chain?:
   return answer?.errno !== ENOENT;
 }
 
-/** Reports whether the table for IPv4 exists. Without it, published ports are closed and networks are not isolated. */
-export function hasMeshTable(send: SendNetlink): Promise<boolean> {
-  return hasTable(send, FAMILY_NUMBERS.ip, MESH_TABLE);
+/** Reports whether the table exists. Without it, published ports are closed and networks are not isolated. */
+export function hasMeshTable(send: SendNetlink, family: MeshFamily = 'ip'): Promise<boolean> {
+  return hasTable(send, FAMILY_NUMBERS[family], MESH_TABLE);
 }
 
 /** Reports whether the kernel moves DNS queries to another port. The tables of earlier versions do not. */

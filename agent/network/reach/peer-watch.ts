@@ -5,13 +5,12 @@ import { createListeners } from '../../../lib/listeners.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { runPeriodically } from '../../../lib/time/timing.ts';
-import { textOrNull } from '../../../platform/host-facts/text-or-null.ts';
+import { kernelText } from '../../../platform/host-facts/text-or-null.ts';
 import { OVERLAY_LINK } from '../core/names.ts';
 import {
   afterRound,
   avoidedNodes,
   NO_ROUNDS,
-  PEERS_PER_ROUND,
   type PeerRounds,
   planRound,
   reportedNodes,
@@ -27,6 +26,8 @@ const CONTROL_ADDRESS = '127.0.0.1';
 const MAX_BLIND_ROUNDS = 10;
 /** How long a packet on the overlay counts as traffic. */
 const TRAFFIC_ROUNDS = 60;
+/** A node without traffic and suspects leaves out so many rounds after each. */
+const REST_ROUNDS = 4;
 
 /** Finds the nodes whose kernels do not answer this node over the overlay. */
 export interface PeerWatch {
@@ -51,23 +52,25 @@ interface State {
   asked: ReadonlyMap<string, readonly string[]>;
   echoes: Echoes | undefined;
   blindRounds: number;
+  /** The rounds since the last requests. */
+  restedRounds: number;
 }
 
 /** Returns the number of packets that the overlay has sent, less the node's own ICMP messages. */
-async function readSentPackets(): Promise<number> {
-  const devices = (await textOrNull('/proc/net/dev')) ?? '';
-  const protocols = (await textOrNull('/proc/net/snmp')) ?? '';
+function readSentPackets(): number {
+  const devices = kernelText('/proc/net/dev') ?? '';
+  const protocols = kernelText('/proc/net/snmp') ?? '';
   const sent = new RegExp(`${OVERLAY_LINK}: *(?:\\d+ +){9}(\\d+)`).exec(devices)?.[1];
   const [names = [], counts = []] = (protocols.match(/^Icmp: .*/gm) ?? []).map((line) => line.split(' '));
   return Number(sent ?? 0) - Number(counts[names.indexOf('OutMsgs')] ?? 0);
 }
 
 /** Returns a function, to be called in each round, that reports whether the node has used the overlay lately. */
-function followTraffic(): () => Promise<boolean> {
+function followTraffic(): () => boolean {
   let before = Number.POSITIVE_INFINITY;
   let quietRounds = TRAFFIC_ROUNDS;
-  return async () => {
-    const sent = await readSentPackets();
+  return () => {
+    const sent = readSentPackets();
     quietRounds = sent > before ? 0 : quietRounds + 1;
     before = sent;
     return quietRounds < TRAFFIC_ROUNDS;
@@ -81,11 +84,7 @@ function stopAsking(state: State): void {
   state.rounds = NO_ROUNDS;
 }
 
-function runRound(
-  state: State,
-  { keeperBinaryPath, clock, log }: PeerWatchOptions,
-  hasTraffic: boolean,
-): void {
+function readAnswers(state: State, { clock, log }: PeerWatchOptions): void {
   const answers = state.echoes?.takeAnswers() ?? new Set();
   state.blindRounds = answers.size === 0 ? state.blindRounds + 1 : 0;
   if (state.blindRounds === MAX_BLIND_ROUNDS)
@@ -94,8 +93,15 @@ function runRound(
     const results = [...state.asked].map(([id, all]) => [id, all.some((one) => answers.has(one))] as const);
     state.rounds = afterRound(state.rounds, state.targets, new Map(results), clock.nowMs());
   } else if (state.blindRounds % MAX_BLIND_ROUNDS === 0) stopAsking(state);
+}
+
+function runRound(state: State, options: PeerWatchOptions, hasTraffic: boolean): void {
+  if (state.restedRounds === 0) readAnswers(state, options);
+  const isIdle = !hasTraffic && state.rounds.suspects.size === 0 && state.blindRounds === 0;
+  state.restedRounds = isIdle && state.restedRounds < REST_ROUNDS ? state.restedRounds + 1 : 0;
+  if (state.restedRounds > 0) return;
   state.asked = planRound(state.rounds, state.targets, hasTraffic);
-  state.echoes ??= tryOr(() => startEchoes(keeperBinaryPath), undefined);
+  state.echoes ??= tryOr(() => startEchoes(options.keeperBinaryPath), undefined);
   state.echoes?.send([...[...state.asked.values()].flat(), CONTROL_ADDRESS]);
 }
 
@@ -106,16 +112,20 @@ export function watchPeers(options: PeerWatchOptions): PeerWatch {
     asked: new Map(),
     echoes: undefined,
     blindRounds: 0,
+    restedRounds: 0,
   };
   const [onAvoided, onReported] = [createListeners<[]>(), createListeners<[]>()];
   const readTraffic = followTraffic();
   let pending: Parameters<typeof targetsOf> | undefined;
   let avoided: ReadonlySet<string> = new Set();
-  let isClosed = false;
+  let havePeersTasks = false;
   const stop = runPeriodically(options.clock, ROUND_MS, async () => {
-    const hasTraffic = state.targets.size > PEERS_PER_ROUND && (await readTraffic());
-    if (isClosed) return;
-    if (pending !== undefined) state.targets = new Map(targetsOf(...pending).map((one) => [one.id, one]));
+    if (pending !== undefined) {
+      const targets = targetsOf(...pending);
+      state.targets = new Map(targets.map((one) => [one.id, one]));
+      havePeersTasks = targets.some(({ hasTasks }) => hasTasks);
+    }
+    const hasTraffic = havePeersTasks && readTraffic();
     pending = undefined;
     const reported = reportedNodes(state.rounds);
     if (state.targets.size === 0) stopAsking(state);
@@ -139,7 +149,6 @@ export function watchPeers(options: PeerWatchOptions): PeerWatch {
     onAvoided: onAvoided.add,
     onReported: onReported.add,
     close() {
-      isClosed = true;
       stop();
       stopAsking(state);
     },

@@ -1,5 +1,5 @@
-import { HEARTBEATS_BEFORE_SILENT } from '../../../lib/defaults.ts';
 import { isSilent, MAX_CLOCK_OFFSET_MS, MAX_SYMPTOMS } from '../../../lib/cluster/nodes.ts';
+import { HEARTBEATS_BEFORE_SILENT } from '../../../lib/defaults.ts';
 import type {
   Change,
   Node,
