@@ -33,6 +33,7 @@ export interface Site {
   readonly match: WebMatch;
   /** For each kind, the lists in all of which a visitor has to be. */
   readonly lists: Readonly<Record<GuardKind, readonly (readonly Pass[])[]>>;
+  readonly loginServiceIds: readonly string[];
 }
 
 export interface Replacement {
@@ -80,6 +81,7 @@ export function sitesIn(table: RouteTable, names: readonly string[]): readonly S
             address: addressOfMatch(match),
             match,
             lists: listsOf(table, route),
+            loginServiceIds: route.steps.flatMap(({ login }) => login?.serviceId ?? []),
           })),
         ),
     );

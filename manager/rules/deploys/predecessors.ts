@@ -35,23 +35,40 @@ function isLeftOver({ deploysBy }: StoreView, id: string): boolean {
   return isCreated && tries.every(({ state }) => state !== 'succeeded');
 }
 
+/** A login at a service that has never worked has shut nobody out, so it replaces no other. */
+function hasUntriedLogin(view: StoreView, { loginServiceIds }: Site): boolean {
+  return loginServiceIds.some((id) => !routesOf(view).has(id) || isLeftOver(view, id));
+}
+
 /** Adds the guards of a service that gets all sites of this one, unless that would cost a site. */
-function withGuardsOfHeir(goal: StoreView, successors: readonly Service[], spec: ServiceSpec): ServiceSpec {
+function withGuardsOfHeir(
+  view: StoreView,
+  goal: StoreView,
+  successors: readonly Service[],
+  spec: ServiceSpec,
+): ServiceSpec {
   const addresses = claimedAddresses(spec);
   const heirs = successors.filter((one) =>
     addresses.every((address) => claimedAddresses(one.spec).includes(address)),
   );
   const guarded = tryOr(() => withAccessOfHolders(goal, heirs, spec, undefined), spec);
-  // Another login may be one of the services that have yet to work.
   const keepsLogins = loginsOf(spec).every((login) => loginsOf(guarded).includes(login));
-  return keepsLogins && isSameData(claimedAddresses(guarded), addresses) ? guarded : spec;
+  const sites = sitesIn(
+    routesOf(goal),
+    heirs.map((one) => one.spec.name),
+  );
+  const hasWorkingLogins = keepsLogins || !sites.some((site) => hasUntriedLogin(view, site));
+  return hasWorkingLogins && isSameData(claimedAddresses(guarded), addresses) ? guarded : spec;
 }
 
-/** A site keeps its login, because the new one may be among the services that have yet to work. */
-function withOwnLogin(replacement: Replacement): Replacement {
-  const { ended, heirs } = replacement;
-  if (ended.lists.login.length === 0) return replacement;
-  return { ...replacement, heirs: heirs.map((heir) => ({ ...heir, lists: { ...heir.lists, login: [] } })) };
+function withoutUntriedLogins(view: StoreView, all: readonly Replacement[]): readonly Replacement[] {
+  return all.map((replacement) => {
+    if (replacement.ended.lists.login.length === 0) return replacement;
+    const heirs = replacement.heirs.map((heir) =>
+      hasUntriedLogin(view, heir) ? { ...heir, lists: { ...heir.lists, login: [] } } : heir,
+    );
+    return { ...replacement, heirs };
+  });
 }
 
 /** A file that only leaves a site out has withdrawn nothing while that site still runs. */
@@ -116,8 +133,8 @@ export function narrowedPredecessors(
     const others = successors.filter(({ id }) => id !== service.id);
     const all = [...taken, ...renamed];
     const spec = withoutLeakingSites(
-      withGuardsOfHeir(goal.view, others, withRemainingAccess(service.spec, all)),
-      all.map(withOwnLogin),
+      withGuardsOfHeir(view, goal.view, others, withRemainingAccess(service.spec, all)),
+      withoutUntriedLogins(view, all),
       (one) => closedRoutesOf(view, [{ kind: 'put', object: { ...service, spec: one } }]),
     );
     return isSameData(spec, service.spec) ? [] : { ...service, spec };
@@ -144,8 +161,10 @@ export function narrowedEarlierCalls(
     if (!sent || lostAddresses(one.spec, sent).length === 0) return [];
     const asked = routesOf(view, [put(service), put({ ...one, spec: sent })]);
     const all = successionsOf(sitesIn(routesOf(view), names), sitesIn(asked, names));
-    const spec = withoutLeakingSites(withRemainingAccess(one.spec, all), all.map(withOwnLogin), (version) =>
-      closedRoutesOf(view, [put({ ...one, spec: version })]),
+    const spec = withoutLeakingSites(
+      withRemainingAccess(one.spec, all),
+      withoutUntriedLogins(view, all),
+      (version) => closedRoutesOf(view, [put({ ...one, spec: version })]),
     );
     return isSameData(spec, one.spec) ? [] : { ...one, spec };
   });

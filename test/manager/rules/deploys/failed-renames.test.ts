@@ -99,6 +99,24 @@ it('a failed rename leaves a site with the login that works', async () => {
   assert.ok(sitesIn(app.view).includes('a.test /web'));
 });
 
+for (const [host, expected] of [
+  ['a.test', ['a.test /staff']],
+  ['b.test', ['b.test /staff']],
+] as const) {
+  it(`a failed rename to ${host} ends a login that a running service has replaced`, async () => {
+    const app = openApplication();
+    const api = { image: 'api:1', ...own(at('api.test')) };
+    await app.deploy({
+      services: { api, web: { image: 'web:1', ...own('a.test:80,login=http://api/all') } },
+    });
+    const next = { image: 'next:crash', ...own(`${host}:80,login=http://api/staff`) };
+    await app.deploy({ services: { api, next } }, { prune: true });
+    assert.deepEqual(sitesIn(app.view), expected);
+    app.rollBack();
+    assert.deepEqual(sitesIn(app.view), host === 'a.test' ? expected : []);
+  });
+}
+
 it('a failed rename leaves the site of a service that defines the same middleware', async () => {
   const app = openApplication();
   const labels = labelled('c.test', 'm', ANN, BOB).deploy.labels.map((label) =>
