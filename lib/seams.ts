@@ -5,6 +5,8 @@ export interface Clock {
   nowMs(): number;
   /** Calls `callback` once after `delayMs`; the returned function cancels it. */
   schedule(delayMs: number, callback: () => void): () => void;
+  /** Like `schedule`, but may move the call by up to half a second, so that many timers wake the process only once. */
+  scheduleRoughly?(delayMs: number, callback: () => void): () => void;
 }
 
 export interface Random {

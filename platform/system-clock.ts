@@ -1,11 +1,18 @@
 import { randomBytes, randomFillSync } from 'node:crypto';
 import type { Clock, Random } from '../lib/seams.ts';
 
+const TICK_MS = 1_000;
+
 export const systemClock: Clock = {
   nowMs: () => Date.now(),
   schedule(delayMs, callback) {
     const timer = setTimeout(callback, delayMs);
     return () => clearTimeout(timer);
+  },
+  scheduleRoughly(delayMs, callback) {
+    if (delayMs < TICK_MS) return this.schedule(delayMs, callback);
+    const nowMs = performance.now();
+    return this.schedule(Math.ceil(Math.round((nowMs + delayMs) / TICK_MS) * TICK_MS - nowMs), callback);
   },
 };
 

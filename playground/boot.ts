@@ -126,6 +126,8 @@ export interface HostPlan {
   /** The command line of the daemon; empty for a host without a daemon. */
   readonly daemon: readonly string[];
   readonly disk: DiskConfig;
+  /** Its share of busy processors, relative to the other hosts. */
+  readonly cpuWeight: number;
 }
 
 /** Boots a stopped test host: groups, namespaces, mounts, network, then its daemon. */
@@ -144,6 +146,7 @@ export async function bootHost(hierarchies: readonly Hierarchy[], plan: HostPlan
   await mountDisk(paths.data, plan.disk);
   await createGroups(hierarchies, paths.cgroup);
   await setCpuWeight(hierarchies, CGROUP_ROOT, CPU_WEIGHT_OF_HOSTS);
+  await setCpuWeight(hierarchies, paths.cgroup, plan.cpuWeight);
   const log = await open(paths.log, 'a');
   const namespaces = [
     '--mount',

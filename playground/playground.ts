@@ -34,6 +34,7 @@ import {
   DEFAULT_PLAYGROUND,
   type HostPaths,
   hostNames,
+  hostNumber,
   hostPaths,
   inBatches,
   RUN_ROOT,
@@ -59,6 +60,8 @@ import {
 /** A killed process ends immediately, unless it is blocked in a system call. */
 const DEATH_TIMEOUT_MS = 20_000;
 const DEATH_POLL_MS = 20;
+/** Real workers take no processor time from their managers. Here, a hundred would leave them a hundredth. */
+const WORKERS_PER_WEIGHT = 5;
 /** The number of consecutive checks without a daemon before it counts as killed. */
 const CHECKS_WITHOUT_DAEMON = 3;
 
@@ -130,6 +133,7 @@ async function boot(
   config: PlaygroundConfig,
   host: string,
 ): Promise<void> {
+  const isManager = (hostNumber(host) ?? Number.POSITIVE_INFINITY) <= config.managers;
   await bootHost(hierarchies, {
     name: config.name,
     host,
@@ -137,6 +141,7 @@ async function boot(
     hostsFile: join(RUN_ROOT, config.name, 'hosts'),
     daemon: daemonCommand(config, host),
     disk: host === CLIENT_HOST ? {} : config,
+    cpuWeight: isManager ? 1 + Math.floor(config.workers / WORKERS_PER_WEIGHT) : 1,
   });
 }
 

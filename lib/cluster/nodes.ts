@@ -7,6 +7,11 @@ export function isSilent({ status }: Pick<Node, 'status'>): boolean {
   return status.state === 'down' || (status.state === 'disconnected' && status.downSinceMs !== undefined);
 }
 
+/** Like {@link isSilent}, but also while the leader spares the node, because it misses many. */
+export function hasMissedHeartbeats(node: Pick<Node, 'status'>): boolean {
+  return isSilent(node) || node.status.downSinceMs !== undefined;
+}
+
 export function replaceAfterMs(spec: Pick<ClusterSpec, 'replaceAfterMs'> | undefined): number {
   return spec?.replaceAfterMs ?? DEFAULT_REPLACE_AFTER_MS;
 }

@@ -47,7 +47,7 @@ export function createWakeup(signal: AbortSignal): Wakeup {
 /**
  * Returns a timer that calls `run` at the scheduled time. If `run` returns a promise, the promise must never reject.
  */
-export function createDelayedRun(clock: Clock, run: () => unknown) {
+export function createDelayedRun(clock: Pick<Clock, 'schedule'>, run: () => unknown) {
   let isClosed = false;
   let cancel: () => void = () => undefined;
   return {
@@ -64,9 +64,10 @@ export function createDelayedRun(clock: Clock, run: () => unknown) {
   };
 }
 
-/** Calls `run` repeatedly, `periodMs` after each call has finished. Returns a function that stops the calls. */
+/** Calls `run` repeatedly, about `periodMs` after each call has finished. Returns a function that stops this. */
 export function runPeriodically(clock: Clock, periodMs: number, run: () => Promise<void>): () => void {
-  const next = createDelayedRun(clock, () => run().finally(() => next.in(periodMs)));
+  const schedule = (clock.scheduleRoughly ?? clock.schedule).bind(clock);
+  const next = createDelayedRun({ schedule }, () => run().finally(() => next.in(periodMs)));
   next.in(periodMs);
   return next.close;
 }

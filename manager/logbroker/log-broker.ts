@@ -1,4 +1,4 @@
-import { isSilent } from '../../lib/cluster/nodes.ts';
+import { hasMissedHeartbeats } from '../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../lib/domain/abilities.ts';
 import { hasReached, type Node, type Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
@@ -419,7 +419,7 @@ function selectionExists(view: StoreView, selector: LogsRequest['selector']): bo
 function whyUnavailable(nodeId: string, node: Node | undefined, isExpected: boolean): string | undefined {
   const name = node?.description?.hostname ?? nodeId;
   if (node === undefined) return `node ${name} was removed from the cluster`;
-  if (isSilent(node)) return `node ${name} is ${node.status.state}`;
+  if (hasMissedHeartbeats(node)) return `node ${name} is ${node.status.state}`;
   return isExpected ? undefined : `node ${name} is not connected`;
 }
 

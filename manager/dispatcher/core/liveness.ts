@@ -1,4 +1,4 @@
-import { isSilent, replaceAfterMs } from '../../../lib/cluster/nodes.ts';
+import { hasMissedHeartbeats, isAbsent, isSilent, replaceAfterMs } from '../../../lib/cluster/nodes.ts';
 import { DEFAULT_CLUSTER_SPEC, HEARTBEATS_BEFORE_SILENT } from '../../../lib/defaults.ts';
 import type { Change, Node, NodeState } from '../../../lib/domain/objects.ts';
 import { encryptionStageOf } from '../../../lib/network/node-encryption.ts';
@@ -192,9 +192,9 @@ function checkNode(check: Check, node: Node): void {
     if (last === undefined && !isSpared) awaitFirstSession(check, node);
   } else if (!isSpared) {
     loseNode(check, node, lateSinceMs + replaceAfterMs(view.cluster?.spec) + slackMs, isMachineGone);
-  } else if (node.status.state === 'ready') {
+  } else if (!isAbsent(node) && !hasMissedHeartbeats(node)) {
     check.changes.push(
-      withState(node, 'unknown', 'no heartbeat, like many other nodes; its machine answers'),
+      withState(node, 'unknown', 'no heartbeat, like many other nodes; its machine answers', nowMs),
     );
   }
 }

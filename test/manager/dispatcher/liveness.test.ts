@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { hasMissedHeartbeats } from '../../../lib/cluster/nodes.ts';
 import { checkNodes, type Term } from '../../../manager/dispatcher/core/liveness.ts';
 import {
   createSessionTable,
@@ -118,6 +119,7 @@ async function follow({ beats, isDead = () => false }: Story) {
     for (const change of changes) {
       if (change.kind !== 'put' || change.object.kind !== 'node') continue;
       const { state } = change.object.status;
+      assert.equal(hasMissedHeartbeats(change.object), state !== 'ready', 'alerts and logs know of it');
       seconds[state] = [...(seconds[state] ?? []), second];
     }
   }

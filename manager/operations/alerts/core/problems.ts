@@ -1,7 +1,14 @@
 // The list of what is wrong with a swarm. `skep alert ls`, the metrics and the messages all show it.
 
 import { accessOf, contextsOf } from '../../../../lib/access/accounts.ts';
-import { downSinceMs, hasDiskFault, isSilent, nodeName, quorumOf } from '../../../../lib/cluster/nodes.ts';
+import {
+  downSinceMs,
+  hasDiskFault,
+  hasMissedHeartbeats,
+  isSilent,
+  nodeName,
+  quorumOf,
+} from '../../../../lib/cluster/nodes.ts';
 import type { Node, Problem, Repository, SiteCertificate } from '../../../../lib/domain/objects.ts';
 import { addressOfClosed, releaseCommand } from '../../../../lib/ingress/closed-paths.ts';
 import { listRoutes, obstacleFor, unreachableServices } from '../../../../lib/ingress/route-list.ts';
@@ -63,7 +70,7 @@ function dayOf(timeMs: number): string {
 
 function nodeCondition(node: Node): Condition | undefined {
   const name = nodeName(node);
-  if (isSilent(node)) {
+  if (hasMissedHeartbeats(node)) {
     if (node.spec.availability === 'drain') return undefined;
     const sinceMs = downSinceMs(node);
     return {
@@ -82,7 +89,7 @@ function nodeCondition(node: Node): Condition | undefined {
 
 function behindCondition(node: Node): Condition | undefined {
   const { id, behindSinceMs: sinceMs } = node;
-  if (sinceMs === undefined || isSilent(node)) return undefined;
+  if (sinceMs === undefined || hasMissedHeartbeats(node)) return undefined;
   const name = nodeName(node);
   return {
     ...about('node', name),
