@@ -33,6 +33,7 @@ export interface Site {
   readonly match: WebMatch;
   /** For each kind, the lists in all of which a visitor has to be. */
   readonly lists: Readonly<Record<GuardKind, readonly (readonly Pass[])[]>>;
+  /** In the order of `lists.login`. */
   readonly loginServiceIds: readonly string[];
 }
 

@@ -36,8 +36,8 @@ function isLeftOver({ deploysBy }: StoreView, id: string): boolean {
 }
 
 /** A login at a service that has never worked has shut nobody out, so it replaces no other. */
-function hasUntriedLogin(view: StoreView, { loginServiceIds }: Site): boolean {
-  return loginServiceIds.some((id) => !routesOf(view).has(id) || isLeftOver(view, id));
+function isUntried(view: StoreView, loginServiceId: string): boolean {
+  return !routesOf(view).has(loginServiceId) || isLeftOver(view, loginServiceId);
 }
 
 /** Adds the guards of a service that gets all sites of this one, unless that would cost a site. */
@@ -56,17 +56,19 @@ function withGuardsOfHeir(
   const sites = sitesIn(
     routesOf(goal),
     heirs.map((one) => one.spec.name),
-  );
-  const hasWorkingLogins = keepsLogins || !sites.some((site) => hasUntriedLogin(view, site));
+  ).filter(({ address }) => addresses.includes(address));
+  const hasWorkingLogins =
+    keepsLogins || !sites.some((site) => site.loginServiceIds.some((id) => isUntried(view, id)));
   return hasWorkingLogins && isSameData(claimedAddresses(guarded), addresses) ? guarded : spec;
 }
 
 function withoutUntriedLogins(view: StoreView, all: readonly Replacement[]): readonly Replacement[] {
   return all.map((replacement) => {
     if (replacement.ended.lists.login.length === 0) return replacement;
-    const heirs = replacement.heirs.map((heir) =>
-      hasUntriedLogin(view, heir) ? { ...heir, lists: { ...heir.lists, login: [] } } : heir,
-    );
+    const heirs = replacement.heirs.map((heir) => {
+      const login = heir.lists.login.filter((_, at) => !isUntried(view, heir.loginServiceIds[at] ?? ''));
+      return { ...heir, lists: { ...heir.lists, login } };
+    });
     return { ...replacement, heirs };
   });
 }
