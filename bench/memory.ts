@@ -47,8 +47,8 @@ async function measureNode(folder: string, tar: Uint8Array): Promise<void> {
     const measure = async () => {
       await sleep(SETTLE_MS);
       const pids = [node.daemonPid, node.keeperPid, ...(await node.nameServerPids())];
-      const [daemon = 0, keeper = 0, nameServer = 0] = await Promise.all(pids.map(residentBytes));
-      return { daemon, keeper: keeper + nameServer };
+      const [daemon = 0, ...others] = await Promise.all(pids.map(residentBytes));
+      return { daemon, keeper: others.reduce((sum, bytes) => sum + bytes, 0) };
     };
     const idle = await measure();
     for (let count = 0; count < CONTAINERS; count += STARTS_AT_ONCE) {

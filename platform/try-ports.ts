@@ -59,9 +59,10 @@ export function findPortState(
     const timers = ATTEMPTS_AT_MS.map((atMs) => setTimeout(attempt, atMs));
     const startedAtMs = performance.now();
     const giveUp = () => {
-      // If this process was busy, it may have missed the answer, so assume that the port is open.
+      // If this process was busy, it may have sent its attempts only now.
       const lateByMs = performance.now() - startedAtMs - answerTimeoutMs;
-      end(lateByMs > MAX_LATE_MS ? 'open' : 'silent');
+      if (lateByMs <= MAX_LATE_MS) end('silent');
+      else timers.push(setTimeout(() => setImmediate(() => end('silent')), answerTimeoutMs));
     };
     // `setImmediate` lets answers that have already arrived come first.
     timers.push(setTimeout(() => setImmediate(giveUp), answerTimeoutMs));

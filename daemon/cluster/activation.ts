@@ -208,6 +208,7 @@ export async function activate(
       state,
       identities,
       managers,
+      ownManager: localManagerAddress(state).address,
       localContainers: context.localContainers,
       nodeHandlers: context.nodeHandlers,
       clock,

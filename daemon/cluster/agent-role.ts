@@ -82,6 +82,7 @@ export interface AgentDependencies extends NodeSeams {
   readonly state: NodeState;
   readonly identities: IdentityHolder;
   readonly managers: () => readonly ManagerAddress[];
+  readonly ownManager: string;
   /** Returns the handlers for requests from managers to this node; null while the daemon is starting. */
   readonly nodeHandlers: () => CalledNodeHandlers | null;
   readonly localContainers: () => readonly StoredContainer[];
@@ -167,6 +168,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     witness,
     random: dependencies.random,
     managers: dependencies.managers,
+    ownManager: dependencies.ownManager,
     connectTo: (address) => connectToManager(address, identities),
     describeNode: () =>
       describeNode(dependencies, {

@@ -1,3 +1,4 @@
+import { MAX_CLOCK_OFFSET_MS } from '../../lib/cluster/nodes.ts';
 import { HEARTBEATS_BEFORE_SILENT } from '../../lib/defaults.ts';
 import type { AssignmentMessage } from '../../lib/domain/assignment.ts';
 import type { Change, Node } from '../../lib/domain/objects.ts';
@@ -183,15 +184,18 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       yield* streamAssignments(store, sources, session, caller);
     },
     async heartbeat(request, caller) {
-      requireOpenSession(sessions, caller.nodeId, request.sessionId).beatAtMs = clock.nowMs();
+      const session = requireOpenSession(sessions, caller.nodeId, request.sessionId);
       const periodMs = jitteredPeriodMs(heartbeatPeriodMs(store.view()), random.fraction());
       const seenAtMs = clock.nowMs();
+      const mayHaveWaited = seenAtMs - (session.beatAtMs ?? seenAtMs) > periodMs + MAX_CLOCK_OFFSET_MS / 2;
+      session.beatAtMs = seenAtMs;
       recordHeartbeat(sessions.table, caller.nodeId, request.sessionId, { seenAtMs, periodMs });
       const untilMs = seenAtMs + periodMs * HEARTBEATS_BEFORE_SILENT;
       connections.note(caller.nodeId, request.serviceRates ?? [], untilMs);
       if (request.load !== undefined) loads.record(store.view(), caller.nodeId, request.load, seenAtMs);
       if (request.neededServices?.length) wakeServices(store, request.neededServices, seenAtMs);
-      if (request.sentAtMs !== undefined) compareClocks(store, caller.nodeId, request.sentAtMs, seenAtMs);
+      if (request.sentAtMs !== undefined && !mayHaveWaited)
+        compareClocks(store, caller.nodeId, request.sentAtMs, seenAtMs);
       const measuredServices = loads.services(store.view(), seenAtMs);
       return {
         periodMs,

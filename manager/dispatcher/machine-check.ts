@@ -101,7 +101,7 @@ function isTaken(
   if (isKnownCopy(node, machine)) return true;
   const session = sessions.byNode.get(node.id);
   // A late node keeps its session, but its machine may have rebooted.
-  if (session !== undefined && node.status.state === 'ready')
+  if (session !== undefined && (node.status.state === 'ready' || isStranger(node, machine)))
     return !isSameMachine(machineAt(node.status.address, session.description.runId), machine);
   const seenAtMs = sessions.table.heartbeats.get(node.id)?.seenAtMs ?? node.status.downSinceMs ?? startedAtMs;
   return isStranger(node, machine) && keepsPlace(clock.nowMs() - seenAtMs, isAnswering);

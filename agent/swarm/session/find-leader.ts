@@ -24,6 +24,7 @@ const DIRECT_RETRY_MS = 5_000;
 export interface LeaderSearch {
   /** Returns the addresses to ask, the likely leader first. */
   readonly managers: () => readonly string[];
+  readonly ownManager?: string | undefined;
   readonly links: ManagerLinks;
   readonly clock: Clock;
   readonly random: Random;
@@ -92,6 +93,7 @@ export async function findRoute(
   const cleanUps = [() => ended.abort()];
   const states = new Map<string, 'asked' | 'answers' | 'fails'>();
   const namedAtMs = new Map<string, number>();
+  const isAccepted = () => [...states.values()].includes('answers');
   const needsRelay = (leader: string): boolean => {
     const sinceMs = namedAtMs.get(leader) ?? clock.nowMs();
     namedAtMs.set(leader, sinceMs);
@@ -112,7 +114,7 @@ export async function findRoute(
         onFailure(thrown) {
           states.set(via, 'fails');
           if (isNodeRefusal(thrown))
-            cleanUps.push(clock.schedule(OTHER_ANSWERS_TIMEOUT_MS, () => reject(thrown)));
+            cleanUps.push(clock.schedule(OTHER_ANSWERS_TIMEOUT_MS, () => isAccepted() || reject(thrown)));
           else onFailure(via, thrown);
         },
       });
@@ -167,15 +169,20 @@ export function createLeaderWatch(
   onNewLeader: (address: string) => void,
 ): AwaitLeader {
   const { clock } = search;
+  // The others know this node's own manager by another address, and it ends its sessions when it stops leading.
+  if (leader === search.ownManager) return (answer) => answer;
   let lateMs = LATE_MS;
   function suspect(machineTimeoutMs: number): () => void {
     const ended = createEnd();
+    const sinceMs = clock.nowMs();
     const stopWatching = link.watch(machineTimeoutMs);
     const others = search.managers().filter((address) => address !== leader && address !== via);
     for (const other of others.slice(0, MAX_MANAGERS_ASKED)) {
       const onAnswer = ({ isSelf, address }: LeaderResponse): void => {
-        const named = isSelf ? other : address;
-        if (named !== '' && named !== leader) onNewLeader(named);
+        // A manager that has stopped names the last leader that it knew.
+        const isOverdue = Math.abs(clock.nowMs() - sinceMs) >= MAX_LATE_MS;
+        if (isSelf) onNewLeader(other);
+        else if (isOverdue && !['', leader, other].includes(address)) onNewLeader(address);
       };
       void keepAsking(search, other, { onAnswer }, ended.signal);
     }

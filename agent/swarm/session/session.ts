@@ -59,6 +59,8 @@ export interface AssignedTasks {
 export interface SessionDependencies {
   /** Returns the known manager addresses. The list changes as the managers report others. */
   readonly managers: () => readonly ManagerAddress[];
+  /** The address at which a manager on this node would listen. */
+  readonly ownManager?: string;
   readonly connectTo: (address: string) => ManagerConnection;
   readonly describeNode: () => NodeDescription;
   readonly reporter: StatusReporter;
@@ -298,7 +300,7 @@ export function openSession(dependencies: SessionDependencies): Session {
     const known = dependencies.managers().map(({ address }) => address);
     return state.likelyLeader === undefined ? known : [...new Set([state.likelyLeader, ...known])];
   };
-  const search = { managers, links, clock, random };
+  const search = { managers, ownManager: dependencies.ownManager, links, clock, random };
 
   function noteFailure(address: string, thrown: unknown): void {
     const error = describeError(thrown);

@@ -226,11 +226,13 @@ function awaitFirstSession(check: Check, node: Node): void {
 function loseNode(check: Check, node: Node, dueAtMs: number, isMachineGone: boolean): void {
   const { table, nowMs, doubt } = check;
   const downAtMs = Math.max(dueAtMs, doubt?.nextDownAtMs ?? dueAtMs);
-  const isDown = nowMs >= downAtMs;
+  // The time of a spared node has passed already, so one lost probe would be its end.
+  const awaitsProbe = doubt !== undefined && table.probes.get(node.id)?.isFirstFailure === true;
+  const isDown = nowMs >= downAtMs && !awaitsProbe;
   if (table.sessions.has(node.id) && (isDown || isMachineGone)) check.expired.push(node.id);
   if (node.status.state === 'down') return;
-  if (!isDown) checkAgainAt(check, downAtMs);
-  else if (doubt !== undefined) check.doubt = { ...doubt, nextDownAtMs: nowMs + DOWN_INTERVAL_MS };
+  if (nowMs < downAtMs) checkAgainAt(check, downAtMs);
+  if (isDown && doubt !== undefined) check.doubt = { ...doubt, nextDownAtMs: nowMs + DOWN_INTERVAL_MS };
   check.changes.push(...markSilent(node, isDown ? 'down' : 'disconnected', nowMs));
 }
 

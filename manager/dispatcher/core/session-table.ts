@@ -49,6 +49,7 @@ export interface ProbeResult {
 export interface LastProbe extends ProbeResult {
   /** Failures only count after a first success, because a firewall may block all probes. */
   readonly hasAnswered: boolean;
+  readonly isFirstFailure: boolean;
 }
 
 export function createSessionTable(): SessionTable {
@@ -113,8 +114,13 @@ export function skipTime(table: SessionTable, skippedMs: number, nowMs: number):
 }
 
 export function recordProbe(table: SessionTable, nodeId: string, probe: ProbeResult): void {
-  const hasAnswered = probe.isAnswering || table.probes.get(nodeId)?.hasAnswered === true;
-  table.probes.set(nodeId, { ...probe, hasAnswered });
+  const last = table.probes.get(nodeId);
+  const hasAnswered = probe.isAnswering || last?.hasAnswered === true;
+  table.probes.set(nodeId, {
+    ...probe,
+    hasAnswered,
+    isFirstFailure: !probe.isAnswering && last?.isAnswering === true,
+  });
 }
 
 export function forgetNode(table: SessionTable, nodeId: string): void {

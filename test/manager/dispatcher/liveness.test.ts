@@ -91,7 +91,7 @@ describe('a node without recent heartbeats', () => {
 interface Story {
   /** Reports whether a node of the twenty sends a heartbeat in this second. */
   readonly beats: (index: number, second: number) => boolean;
-  readonly isDead?: (index: number) => boolean;
+  readonly isDead?: (index: number, second: number) => boolean;
 }
 
 /** Returns the seconds at which nodes got each state, and the nodes that lost their sessions. */
@@ -108,14 +108,14 @@ async function follow({ beats, isDead = () => false }: Story) {
   const ended = new Set<string>();
   for (let second = 1; second <= 240; second++) {
     const nowMs = second * 1_000;
-    for (const id of ids.filter((_, index) => !isDead(index) && beats(index, second)))
+    for (const id of ids.filter((_, index) => !isDead(index, second) && beats(index, second)))
       recordHeartbeat(table, id, id, { seenAtMs: nowMs, periodMs: PERIOD_MS });
     const { changes, suspects, expired, doubt } = checkNodes(store.view(), table, term, nowMs);
     term = { ...term, doubt };
     await store.update(() => changes);
     for (const id of expired) ended.add(id);
     for (const id of suspects)
-      recordProbe(table, id, { isAnswering: !isDead(ids.indexOf(id)), triedAtMs: nowMs });
+      recordProbe(table, id, { isAnswering: !isDead(ids.indexOf(id), second), triedAtMs: nowMs });
     for (const change of changes) {
       if (change.kind !== 'put' || change.object.kind !== 'node') continue;
       const { state } = change.object.status;
@@ -149,6 +149,12 @@ describe('a leader of twenty nodes', () => {
   it('takes the traffic from many dead machines at once, and gives them up one by one', async () => {
     const { seconds } = await follow({ beats: () => true, isDead: (index) => index < 5 });
     assert.deepEqual(seconds, { disconnected: [3, 3, 3, 3, 3], down: [17, 19, 21, 23, 25] });
+  });
+
+  it('gives up none of them for one lost probe', async () => {
+    const isDead = (index: number, second: number) => index === 0 && second >= 30 && second < 35;
+    const { seconds } = await follow({ beats: (_, second) => second > 60, isDead });
+    assert.deepEqual([seconds.disconnected?.length, seconds.down], [1, undefined]);
   });
 
   it('gives up many daemons that never return', async () => {

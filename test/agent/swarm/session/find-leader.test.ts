@@ -24,6 +24,11 @@ describe('the search for the leader', () => {
     it(what, async () => assert.deepEqual(await find(managersWith(answers, ['a', 'b'])), { leader, via }));
   }
 
+  it('takes a relay although another follower refuses the node', async () => {
+    const search = managersWith({ a: 'silent', b: REMOVED, c: names('a') });
+    assert.deepEqual(await find(search), { leader: 'a', via: 'c' });
+  });
+
   it('leaves the others alone if the first manager leads', async () => {
     const search = managersWith({ a: IS_LEADER, b: names('a') });
     await find(search);
@@ -65,8 +70,13 @@ describe('a node that waits for the leader', () => {
   });
 
   it('hears of a new one from the others', async () => {
-    assert.deepEqual((await waitFor([1_000], { c: names('b') })).found, ['b']);
+    assert.deepEqual((await waitFor([5_000], { c: names('b') })).found, ['b']);
     assert.deepEqual((await waitFor([1_000], { b: IS_LEADER })).found, ['b']);
+  });
+
+  it('does not leave it for the word of a manager that is behind', async () => {
+    assert.deepEqual((await waitFor([2_000], { b: names('a'), c: names('b') })).found, []);
+    assert.deepEqual((await waitFor([9_000], { b: names('a'), c: names('c') })).found, []);
   });
 
   it('stays with a slow one, and gets used to it', async () => {
