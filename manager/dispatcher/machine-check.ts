@@ -1,3 +1,4 @@
+import { isSilent } from '../../lib/cluster/nodes.ts';
 import type { Node } from '../../lib/domain/objects.ts';
 import { newId } from '../../lib/identifiers.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
@@ -101,7 +102,7 @@ function isTaken(
   if (isKnownCopy(node, machine)) return true;
   const session = sessions.byNode.get(node.id);
   // A late node keeps its session, but its machine may have rebooted.
-  if (session !== undefined && (node.status.state === 'ready' || isStranger(node, machine)))
+  if (session !== undefined && (isStranger(node, machine) ? !isSilent(node) : node.status.state === 'ready'))
     return !isSameMachine(machineAt(node.status.address, session.description.runId), machine);
   const seenAtMs = sessions.table.heartbeats.get(node.id)?.seenAtMs ?? node.status.downSinceMs ?? startedAtMs;
   return isStranger(node, machine) && keepsPlace(clock.nowMs() - seenAtMs, isAnswering);
