@@ -98,7 +98,7 @@ function keepOnNodes(scope: ServicePass, placement: PlacementCheck): void {
       else reportBudgetWait(pass, service, task);
     }
   }
-  stopSurplus({ pass, service, budget }, keptSlots, rules);
+  stopSurplus({ pass, view, service, budget }, keptSlots, rules);
   const taskVersion = versionToStart(view, service);
   if (taskVersion === undefined) return;
   for (const node of view.nodes.values()) {

@@ -1,3 +1,4 @@
+import { losesReach } from '../../lib/cluster/cut-off.ts';
 import { hasDiskFault } from '../../lib/cluster/nodes.ts';
 import { DEFAULT_UPDATE_POLICY } from '../../lib/defaults.ts';
 import {
@@ -117,6 +118,12 @@ export function createMoves(scope: MovesContext): Moves {
       const successor = slot.wanted.findLast(
         (other) => other !== task && !lost.includes(other) && departureOf(other) === undefined,
       );
+      if (
+        successor !== undefined &&
+        losesReach(view.nodes, task, successor) &&
+        waitsUntil(scope, createdAtMsOf(successor) + MAX_DRAIN_WAIT_MS)
+      )
+        return false;
       if (!shouldStopNow(scope, departure, successor, lost)) return false;
       budget ??= stopBudget(service, view.tasksOfService(service.id), view.nodes);
       const waiting =

@@ -1,3 +1,4 @@
+import { isCutOff } from '../../lib/cluster/cut-off.ts';
 import type { Service, Task } from '../../lib/domain/objects.ts';
 import { createPlacementCheck, type PlacementCheck } from '../../lib/placement/placement-check.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
@@ -72,7 +73,7 @@ function fillSlots(
   }
   const surplus = hasNumberedMembers(service)
     ? filled.toSorted((left, right) => Number(left.key) - Number(right.key)).slice(replicas)
-    : slotsToRemove(filled, filled.length - replicas);
+    : slotsToRemove(filled, filled.length - replicas, (task) => isCutOff(view.nodes, task));
   const slotsToDrop = new Set(surplus);
   const missing = Math.max(0, replicas - filled.length);
   // Reuse the numbers of empty slots before adding new ones.
@@ -88,7 +89,7 @@ function fillSlots(
     awaitsRun: awaitsRun(view, service),
   };
   const keptSlots = filled.filter((slot) => !slotsToDrop.has(slot));
-  stopSurplus({ pass, service, budget: stopBudget(service, tasks, view.nodes) }, keptSlots, rules);
+  stopSurplus({ pass, view, service, budget: stopBudget(service, tasks, view.nodes) }, keptSlots, rules);
   for (const slot of slotsToDrop) {
     if (isFull(pass)) return;
     for (const task of slot.tasks) put(pass, markForRemoval(task));

@@ -1,3 +1,4 @@
+import { isCutOff, losesReach } from '../../lib/cluster/cut-off.ts';
 import { isAbsent, isSilent, nodeName } from '../../lib/cluster/nodes.ts';
 import { hasReached, isTerminal, isWanted, type Node, type Task } from '../../lib/domain/objects.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
@@ -117,19 +118,24 @@ function takesOver(scope: ServicePass, original: Task, standIn: Task): boolean {
   if (!isWanted(original)) return !isTerminal(state);
   const node = scope.view.nodes.get(original.nodeId);
   if (node === undefined) return true;
+  if (losesReach(scope.view.nodes, original, standIn) && mayRunTwice(scope, original, node)) return false;
   return (
     isGivenUp(scope, node, original) && (state === 'RUNNING' || !mayServeMeanwhile(scope, original, node))
   );
 }
 
 /**
- * Reports whether the task keeps its clients until its stand-in is healthy, because only its daemon may be away. One
- * with writable mounts must not continue after another task has written there.
+ * Reports whether the task keeps its clients until its stand-in is healthy, because only its daemon may be away.
  */
 function mayServeMeanwhile(scope: ServicePass, task: Task, node: Node): boolean {
+  return mayRunTwice(scope, task, node) && !hasConnectedTask(scope);
+}
+
+/** A task with writable mounts must not continue after another task has written there. */
+function mayRunTwice(scope: ServicePass, task: Task, node: Node): boolean {
   const isServer =
     isRunning(task) && jobOf(scope.service.spec) === undefined && task.spec.restart.condition === 'any';
-  return isServer && !hasWritableMount(node, task.spec) && !hasConnectedTask(scope);
+  return isServer && !hasWritableMount(node, task.spec);
 }
 
 function needsStandIn(scope: ServicePass, task: Task, node: Node, hasStandIn: boolean): boolean {
@@ -146,7 +152,12 @@ function needsStandIn(scope: ServicePass, task: Task, node: Node, hasStandIn: bo
 function hasConnectedTask({ view, service }: ServicePass): boolean {
   return view
     .tasksOfService(service.id)
-    .some((task) => isRunning(task) && view.nodes.get(task.nodeId)?.status.state === 'ready');
+    .some(
+      (task) =>
+        isRunning(task) &&
+        view.nodes.get(task.nodeId)?.status.state === 'ready' &&
+        !isCutOff(view.nodes, task),
+    );
 }
 
 function isRetryDue(scope: ServicePass, standIn: Task): boolean {

@@ -1,6 +1,8 @@
+import { losesReach } from '../../lib/cluster/cut-off.ts';
 import type { Service, Task } from '../../lib/domain/objects.ts';
 import type { StopBudget } from '../../lib/services/disruption-budget.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
+import type { StoreView } from '../store/store.ts';
 import { reportBudgetWait } from './leaving.ts';
 import { type Pass, put } from './pass.ts';
 import { isPrepared, isSuccessorOf, type SuccessionRules } from './rollout/succession.ts';
@@ -8,19 +10,24 @@ import { isRunning, type Slot, shutDown } from './slots.ts';
 
 interface SurplusContext {
   readonly pass: Pass;
+  readonly view: StoreView;
   readonly service: Service;
   readonly budget: StopBudget;
 }
 
 /** Stops the unneeded tasks of each slot, as far as the disruption budget allows. */
 export function stopSurplus(
-  { pass, service, budget }: SurplusContext,
+  { pass, view, service, budget }: SurplusContext,
   slots: readonly Slot[],
   rules: SuccessionRules,
 ): void {
   for (const { wanted } of slots) {
     const surplus = surplusTasks(wanted, rules);
     for (const task of surplus) {
+      const isLastInReach = wanted.every(
+        (other) => surplus.includes(other) || losesReach(view.nodes, task, other),
+      );
+      if (isLastInReach && isRunning(task)) continue;
       if (budget.take(task)) put(pass, shutDown(task));
       else reportBudgetWait(pass, service, task);
     }
@@ -84,15 +91,23 @@ interface RankedSlot {
 }
 
 /**
- * Selects `count` slots to remove: first those without a node, then from the nodes with the most replicas; tasks that
- * are not running first, then the highest slot (swarmkit `orchestrator/replicated`, `slotsByRunningState` and
- * `slotsByNode`).
+ * Selects `count` slots to remove: first those without a node or cut off, then from the nodes with the most replicas;
+ * tasks that are not running first, then the highest slot (swarmkit `orchestrator/replicated`, `slotsByRunningState`
+ * and `slotsByNode`).
  */
-export function slotsToRemove(filled: readonly Slot[], count: number): readonly Slot[] {
+export function slotsToRemove(
+  filled: readonly Slot[],
+  count: number,
+  isCutOff: (task: Task) => boolean = () => false,
+): readonly Slot[] {
   if (count <= 0) return [];
+  const useless = new Set(
+    filled.filter(({ wanted }) => wanted.every((task) => task.nodeId === '' || isCutOff(task))),
+  );
   return rankSlots(filled)
     .sort(
       (left, right) =>
+        Number(useless.has(right.slot)) - Number(useless.has(left.slot)) ||
         compareNumbers(right.copyOnNode, left.copyOnNode) ||
         Number(left.isRunning) - Number(right.isRunning) ||
         right.number - left.number,

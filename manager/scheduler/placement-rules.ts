@@ -1,3 +1,4 @@
+import { cutOffNodeIds, needsOverlay } from '../../lib/cluster/cut-off.ts';
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import {
   isWanted,
@@ -33,7 +34,7 @@ import type { AntiAffineService } from './replacement-rows.ts';
  * value of a label, and treats all nodes of a domain alike.
  */
 export interface PlacementRule {
-  readonly filter: 'spread' | 'affinity' | 'anti-affinity' | 'volumes';
+  readonly filter: 'spread' | 'affinity' | 'anti-affinity' | 'volumes' | 'reach';
   /** The rule as written by the user. */
   readonly text: string;
   /**
@@ -83,11 +84,15 @@ export function rulesFor(task: Task, context: RuleContext): readonly PlacementRu
   // A task of a global service (slot 0) needs no volume rule, because it uses the volumes of its own node.
   const volumes = task.slot === 0 ? NO_RULES : volumeRules(task, context);
   const folders = folderRules(task, context);
-  if (hasNoRules && antiAffine.size === 0 && volumes.length === 0) return folders;
+  const reach = reachRules(task, context);
+  if (hasNoRules && antiAffine.size === 0 && volumes.length === 0) return [...folders, ...reach];
+  // A replica does not leave its data for a broken link.
+  const [first, last] = folders.length === 0 ? [reach, NO_RULES] : [NO_RULES, reach];
   const service = context.view.services.get(task.serviceId);
   const affinities = affinitiesOf(task.spec.placement);
   return [
     ...volumes,
+    ...first,
     ...affinities.near.map((rule) => affinityRule(rule, task, context)),
     ...affinities.apart.map((rule) => antiAffinityRule(rule, task, context)),
     ...[...antiAffine.values()].flatMap((other) =>
@@ -96,6 +101,23 @@ export function rulesFor(task: Task, context: RuleContext): readonly PlacementRu
     ...(preferences?.bounds?.items ?? []).map((bound) => boundRule(bound, context)),
     ...spreadRules(spreadOf(task.spec.placement), context),
     ...folders,
+    ...last,
+  ];
+}
+
+function reachRules(task: Task, { view }: RuleContext): readonly PlacementRule[] {
+  if (task.slot === 0 || !needsOverlay(task)) return NO_RULES;
+  const cutOff = cutOffNodeIds(view.nodes);
+  if (cutOff.size === 0) return NO_RULES;
+  return [
+    {
+      filter: 'reach',
+      text: 'the need to be reached by other nodes',
+      isHard: false,
+      domainOf: ({ id }) => String(cutOff.has(id)),
+      excessAt: ({ node }) => Number(cutOff.has(node.id)),
+      note: () => undefined,
+    },
   ];
 }
 

@@ -1,3 +1,4 @@
+import { isCutOff } from '../../lib/cluster/cut-off.ts';
 import type { Task } from '../../lib/domain/objects.ts';
 import { type NodeProperty, nodeValue } from '../../lib/placement/node-value.ts';
 import { spreadOf } from '../../lib/placement/placement.ts';
@@ -52,6 +53,7 @@ export function planRebalance(
       const to = candidates.best();
       const task = to === undefined ? undefined : bestMove(rows, spread, remaining, to);
       if (to === undefined || task === undefined) break;
+      if (isCutOff(view.nodes, { ...task, nodeId: to.node.id })) break;
       tasks.push(task);
       remaining.delete(task);
       const from = rows.byId.get(task.nodeId);

@@ -1,6 +1,6 @@
 import { groupBy } from '../../../lib/lists.ts';
 import type { ServiceRow, TaskRow } from '../../protocol.ts';
-import { hasEnded, newestFirst, slotKey } from './task-view.ts';
+import { hasEnded, isDesired, newestFirst, slotKey } from './task-view.ts';
 
 type Group = readonly TaskRow[];
 
@@ -60,7 +60,9 @@ function unreplacedFailures(tasks: readonly TaskRow[]): ReadonlySet<TaskRow> {
 export function groupTasks(tasks: ReadonlyMap<string, TaskRow>, before: TaskGroups): TaskGroups {
   const all = [...tasks.values()];
   const failures = unreplacedFailures(all);
-  const current = all.filter((task) => !hasEnded(task) || failures.has(task));
+  // A task that is stopped before it has a node keeps its state for ever.
+  const isOver = (task: TaskRow) => hasEnded(task) || (task.nodeId === '' && !isDesired(task));
+  const current = all.filter((task) => !isOver(task) || failures.has(task));
   const unsorted = {
     byNode: groupBy(current, (task) => task.nodeId),
     byService: groupBy(all, (task) => task.serviceId),

@@ -10,7 +10,7 @@ import { Count, ServiceNote, Sign } from '../parts/task-signs.tsx';
 import { type Concern, concernsOf, underusedNodes } from '../state/attention.ts';
 import { byName, type Cluster } from '../state/cluster.ts';
 import { hasRoomForNames, movesBetween } from '../state/map.ts';
-import { problemsOfService, withoutListed } from '../state/problem-view.ts';
+import { problemsOfNode, problemsOfService, withoutListed } from '../state/problem-view.ts';
 import { hrefOf } from '../state/route.ts';
 import { stateWord, TONE_WORDS, type Tone, taskLabel, toneOf } from '../state/task-view.ts';
 
@@ -21,6 +21,7 @@ const MOVE_MS = 450;
 
 interface ColumnProps {
   readonly node: NodeRow | undefined;
+  readonly problemKind?: string | undefined;
   readonly tasks: readonly TaskRow[];
   readonly services: Cluster['services'];
   readonly isNamed: boolean;
@@ -28,16 +29,16 @@ interface ColumnProps {
   readonly marked: string;
 }
 
-function columnClass(node: NodeRow | undefined): string {
+function columnClass(node: NodeRow | undefined, hasProblem: boolean): string {
   if (node === undefined) return 'column nowhere';
-  const state = node.state === 'ready' ? '' : ' away';
+  const state = node.state === 'ready' ? (hasProblem ? ' troubled' : '') : ' away';
   return `column${state}${node.availability === 'active' ? '' : ' closed'}`;
 }
 
 /** Describes the state and role of a node. A ready, active worker is just `worker`. */
-function nodeNote({ state, availability, isLeader, role }: NodeRow): string {
+function nodeNote({ state, availability, isLeader, role }: NodeRow, problemKind: string | undefined): string {
   const words = [
-    ...(state === 'ready' ? [] : [state]),
+    ...(state === 'ready' ? (problemKind === undefined ? [] : [problemKind]) : [state]),
     ...(availability === 'active' ? [] : [availability]),
     ...(role === 'worker' ? [] : [isLeader ? 'leader' : role]),
   ];
@@ -56,10 +57,10 @@ function CellName({ label }: { readonly label: string }) {
 }
 
 /** A node with its tasks. The tasks are rendered inline, because thousands of components would be slow. */
-const Column = memo(({ node, tasks, services, isNamed, marked }: ColumnProps) => {
-  const note = node === undefined ? 'waiting' : nodeNote(node);
+const Column = memo(({ node, problemKind, tasks, services, isNamed, marked }: ColumnProps) => {
+  const note = node === undefined ? 'waiting' : nodeNote(node, problemKind);
   return (
-    <li class={columnClass(node)} id={`node-${node?.id ?? ''}`}>
+    <li class={columnClass(node, problemKind !== undefined)} id={`node-${node?.id ?? ''}`}>
       <h3>
         {node === undefined ? 'Without a node' : <a href={hrefOf('nodes', node.name)}>{node.name}</a>}
         <small class={note === 'worker' ? 'usual' : ''}>{note}</small>
@@ -225,6 +226,11 @@ function useWindowSize(): { readonly width: number; readonly height: number } {
   return size;
 }
 
+function columnOf({ groups, problems }: Live, node: NodeRow) {
+  const problemKind = problemsOfNode(problems, node.name)[0]?.problem.kind;
+  return { node, problemKind, tasks: groups.byNode.get(node.id) ?? [] };
+}
+
 /** Shows the cluster: nodes as columns with their tasks, and services with their running and wanted tasks. */
 export function MapView() {
   const live = useLive();
@@ -239,7 +245,7 @@ export function MapView() {
   );
   // The columns need only service names. Keep the same map until a name changes, so that they do not render again.
   const namedServices = useMemo(() => cluster.services, [nameList]);
-  const columns = nodes.map((node) => ({ node, tasks: groups.byNode.get(node.id) ?? [] }));
+  const columns = nodes.map((node) => columnOf(live, node));
   const window = useWindowSize();
   const fullest = Math.max(...columns.map(({ tasks }) => tasks.length));
   const isNamed = hasRoomForNames({ nodes: nodes.length, tasks: fullest, ...window });
@@ -281,8 +287,8 @@ export function MapView() {
           </div>
           <ul class={`columns ${density}`} onKeyDown={moveFocus}>
             {unassigned.length > 0 && <Column node={undefined} tasks={unassigned} {...common} />}
-            {columns.map(({ node, tasks }) => (
-              <Column key={node.id} node={node} tasks={tasks} {...common} />
+            {columns.map((column) => (
+              <Column key={column.node.id} {...column} {...common} />
             ))}
           </ul>
           {underused.map((node) => (

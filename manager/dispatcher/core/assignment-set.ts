@@ -1,3 +1,4 @@
+import { suspectedNodes } from '../../../lib/cluster/cut-off.ts';
 import { seenAddressOf } from '../../../lib/cluster/encryption-progress.ts';
 import { isAbsent, isSilent } from '../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
@@ -130,6 +131,8 @@ export function changedItems(
   }
   const services = new Set(changed.servicesOfTasks);
   for (const { serviceId } of tasks.values()) services.add(serviceId);
+  for (const { id } of changed.nodes.size > 0 ? suspectedNodes(view.nodes) : [])
+    for (const { serviceId } of view.tasksOfNode(id)) services.add(serviceId);
   for (const task of tasksOnAbsentNodes(view)) if (services.has(task.serviceId)) tasks.set(task.id, task);
   for (const id of [...services, ...changed.services]) {
     const service = view.services.get(id);

@@ -1,3 +1,4 @@
+import { isCutOff } from '../../../lib/cluster/cut-off.ts';
 import { isAbsent, isSilent } from '../../../lib/cluster/nodes.ts';
 import type { BackendItem, TrafficSplit } from '../../../lib/domain/assignment.ts';
 import type { Node, Service, Task } from '../../../lib/domain/objects.ts';
@@ -114,5 +115,6 @@ function servingNodes(view: StoreView, serviceId: string): readonly Node[] {
   return view
     .tasksOfService(serviceId)
     .filter((task) => isServing(task) && !(release?.share === 0 && isOfRelease(release, task)))
+    .filter((task) => !isCutOff(view.nodes, task))
     .flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? []);
 }

@@ -1,3 +1,4 @@
+import { cutOffReason, isCutOff, losesReach } from '../../../lib/cluster/cut-off.ts';
 import { hasDiskFault, isActive } from '../../../lib/cluster/nodes.ts';
 import { hasReached, isTerminal, type Service, type Task } from '../../../lib/domain/objects.ts';
 import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
@@ -7,7 +8,7 @@ import { waitsForPredecessor } from '../../../lib/services/sibling-tasks.ts';
 import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
 import type { StoreView } from '../../store/store.ts';
 import { holdBack, type Turns } from '../leaving.ts';
-import { type Pass, put, wakeAt } from '../pass.ts';
+import { type Pass, put, type ServicePass, wakeAt } from '../pass.ts';
 import { isRunning, type Slot, shutDown } from '../slots.ts';
 import { canStart, startsBeside } from './succession.ts';
 import type { SlotProgress } from './update-progress.ts';
@@ -98,6 +99,26 @@ function hasWrongOrder(
     !hasReached(successor.status.state, 'ASSIGNED') &&
     !startsBeside(view, service, others)
   );
+}
+
+/** Returns why the update fails, if it would move a running task out of reach, or has done so with the last one. */
+export function judgeReach(
+  { view, service }: ServicePass,
+  progress: readonly SlotProgress[],
+  isOutdated: OutdatedCheck,
+): string | undefined {
+  const { nodes } = view;
+  for (const { slot, isInUpdate } of progress) {
+    const successor = slot.wanted.findLast((task) => isCutOff(nodes, task) && !isOutdated(task));
+    if (successor === undefined || !isInUpdate) continue;
+    const old = slot.tasks.findLast((task) => isOutdated(task) && task.runningSinceMs !== undefined);
+    if (old === undefined || !losesReach(nodes, old, successor)) continue;
+    const isServed = view
+      .tasksOfService(service.id)
+      .some((task) => isRunning(task) && !isCutOff(nodes, task));
+    if (isRunning(old) || !isServed) return cutOffReason(nodes, successor);
+  }
+  return undefined;
 }
 
 /** Counts the slots outside the state `changing` whose old task has stopped while the new task is starting. */

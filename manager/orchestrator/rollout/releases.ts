@@ -1,3 +1,4 @@
+import { cutOffReason, losesReach } from '../../../lib/cluster/cut-off.ts';
 import { DEFAULT_UPDATE_DEADLINE_MS } from '../../../lib/defaults.ts';
 import {
   isTerminal,
@@ -201,9 +202,14 @@ function findFailure(scope: ReleasePass, tasks: readonly Task[]): Failure | unde
   if (first !== undefined && count / total > update.maxFailureRatio) {
     return { failure: { cause: 'task', taskId: first.id }, text: describeFailure(first) };
   }
+  const { nodes } = scope.view;
+  const old = tasks.filter((task) => isRunning(task) && !isOfRelease(release, task));
+  const wanted = newTasks.filter(isWanted);
+  const lost = wanted.filter((next) => old.length > 0 && old.every((task) => losesReach(nodes, task, next)));
+  if (lost[0] !== undefined && (release.state === 'starting' || lost.length === wanted.length))
+    return { failure: { cause: 'task', taskId: lost[0].id }, text: cutOffReason(nodes, lost[0]) };
   const late = newTasks.find((task) => isWanted(task) && !isServing(task));
-  if (release.state !== 'starting' || late === undefined || !isOverdue(scope, newTasks.filter(isWanted)))
-    return undefined;
+  if (release.state !== 'starting' || late === undefined || !isOverdue(scope, wanted)) return undefined;
   const text = `${taskPlace(late)} did not start in time: ${late.status.error ?? late.status.message}`;
   return { failure: { cause: 'task', taskId: late.id }, text };
 }

@@ -1,8 +1,10 @@
+import { DISK_FAULT_TEXTS, nodeName } from '../../../lib/cluster/nodes.ts';
 import { DEFAULT_UPDATE_DEADLINE_MS, MAX_LISTEN_WAIT_MS } from '../../../lib/defaults.ts';
 import {
   hasReached,
   isTerminal,
   isWanted,
+  type Node,
   type Service,
   type Task,
   type UpdatePolicy,
@@ -15,6 +17,7 @@ import {
   createdAtMsOf,
   endedWithin,
   groupSlots,
+  hasStopped,
   isRunning,
   mustListen,
   type Slot,
@@ -224,6 +227,7 @@ export function tasksNeededByUpdate(service: Service, slot: Slot): readonly (Tas
 export function blockingReason(
   progress: readonly SlotProgress[],
   isOutdated: OutdatedCheck,
+  nodes: ReadonlyMap<string, Node>,
 ): string | undefined {
   for (const { slot, state } of progress) {
     if (state !== 'changing' && state !== 'retrying') continue;
@@ -237,6 +241,17 @@ export function blockingReason(
       const failed = slot.tasks.findLast((task) => !isOutdated(task) && endedByItself(task));
       if (failed !== undefined) return `trying again after ${describeFailure(failed)}`;
     }
+  }
+  return diskReason(nodes, progress);
+}
+
+/** Names a broken disk on which a task of the update has to start or stop. */
+function diskReason(nodes: ReadonlyMap<string, Node>, progress: readonly SlotProgress[]): string | undefined {
+  for (const task of progress.flatMap(({ slot, state }) => (state === 'changing' ? slot.tasks : []))) {
+    const node = nodes.get(task.nodeId);
+    const fault = node?.description?.diskFault;
+    if (node !== undefined && fault !== undefined && !hasStopped(task) && !isRunning(task))
+      return `waiting for ${taskPlace(task)}: the disk of node ${nodeName(node)} ${DISK_FAULT_TEXTS[fault.kind]}`;
   }
   return undefined;
 }

@@ -1,3 +1,4 @@
+import { isCutOff } from '../../../lib/cluster/cut-off.ts';
 import {
   isTerminal,
   isWanted,
@@ -49,7 +50,7 @@ import {
   withListening,
 } from '../slots.ts';
 import { judgeRequests, needsMoreRequests } from './failing-requests.ts';
-import { countLateStarts, replaceOldTasks } from './handover.ts';
+import { countLateStarts, judgeReach, replaceOldTasks } from './handover.ts';
 import { beginRelease } from './releases.ts';
 import { startsBeside } from './succession.ts';
 import { groupObstacle, groupOf } from './update-groups.ts';
@@ -187,7 +188,7 @@ function advance(
   const progress = measureProgress(service, tasks, isOutdated, context.nowMs, shouldSkip);
   // An update from zero waits for `decideReplicated` to create its tasks.
   if (progress.length === 0 && wantsReplicas(service) && mustListen(service)) return;
-  const ofTasks = judgeTasks(service, progress);
+  const ofTasks = judgeTasks(service, progress) ?? judgeReach(scope, progress, isOutdated);
   const cause = ofTasks ?? judgeRequests(scope, isOutdated);
   if (cause !== undefined) {
     applyFailureAction(
@@ -238,9 +239,10 @@ function advance(
     const delayEndMs = (settledAtMs ?? 0) + delayMs;
     if (delayEndMs > context.nowMs) wakeAt(pass, delayEndMs);
   }
+  const blocker = () => blockingReason(progress, isOutdated, view.nodes) ?? dependencies.unmet(service);
   if (obstacle !== undefined) showProgress(pass, service, obstacle.reason);
   else if (outdated.length === 0 && changing.length === 0) finish(scope, progress, isOutdated);
-  else showProgress(pass, service, blockingReason(progress, isOutdated) ?? dependencies.unmet(service));
+  else showProgress(pass, service, blocker());
 }
 
 /** Returns the slots whose old task is moving to another node, which also count towards the parallelism. */
@@ -267,7 +269,7 @@ function sortForUpdate(
     );
   const rank = ({ slot: { wanted } }: SlotProgress): number => {
     if (wanted.some(isAway)) return service.updateStatus?.state === 'rollback_started' ? 3 : 1;
-    return wanted.some(isRunning) ? 2 : 0;
+    return wanted.some((task) => isRunning(task) && !isCutOff(view.nodes, task)) ? 2 : 0;
   };
   return [...outdated].sort((left, right) => rank(left) - rank(right) || compareKeys(left.slot, right.slot));
 }
@@ -340,7 +342,7 @@ function finish(scope: ServicePass, progress: readonly SlotProgress[], isOutdate
   const policy = activePolicy(service);
   const kind = service.updateStatus?.state === 'rollback_started' ? 'rollback' : 'update';
   if (progress.some((entry) => entry.state === 'retrying')) {
-    showProgress(pass, service, blockingReason(progress, isOutdated));
+    showProgress(pass, service, blockingReason(progress, isOutdated, scope.view.nodes));
     return;
   }
   const stuck = progress.find((entry) => entry.state === 'stuck');

@@ -1,3 +1,4 @@
+import { suspectedNodes } from '../../../lib/cluster/cut-off.ts';
 import type {
   Change,
   Service,
@@ -130,6 +131,8 @@ export function focusOn(
     for (const { serviceId } of view.tasksOfNode(nodeId)) services.add(serviceId);
   }
   if (changed.nodes.size > 0) {
+    for (const { id } of suspectedNodes(view.nodes))
+      for (const { serviceId } of view.tasksOfNode(id)) services.add(serviceId);
     for (const { id, spec } of view.services.values()) if (isPerNode(spec.mode)) services.add(id);
   }
   let nodes: ReadonlySet<string> | undefined;

@@ -1,6 +1,6 @@
 // Decides when a problem becomes an alert, when that ends, and what each channel still has to be told.
 
-import { isSilent } from '../../../../lib/cluster/nodes.ts';
+import { isSilent, nodeName } from '../../../../lib/cluster/nodes.ts';
 import type { Alert, AlertChannel, Change, Problem, Silence } from '../../../../lib/domain/objects.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
 import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
@@ -130,9 +130,11 @@ function withEffects(problem: Problem, effects: readonly Problem[] = []): Proble
 }
 
 /** Tells an end that is no recovery from one that is. */
-function closingOf(view: StoreView, { key, object, serviceId }: Problem): Pick<Alert, 'closedBy'> {
+function closingOf(view: StoreView, { key, kind, object, serviceId }: Problem): Pick<Alert, 'closedBy'> {
   const [type, name] = object.split('/');
-  const node = [...view.nodes.values()].find(({ id }) => key.endsWith(`/${id}`));
+  const node = [...view.nodes.values()].find((one) =>
+    kind === 'link-broken' ? nodeName(one) === name : key.endsWith(`/${one.id}`),
+  );
   const isGone =
     (serviceId !== undefined && !view.services.has(serviceId)) ||
     (type === 'node' && node === undefined) ||
@@ -142,6 +144,15 @@ function closingOf(view: StoreView, { key, object, serviceId }: Problem): Pick<A
   if (isGone) return { closedBy: 'removal' };
   const isDrained = type === 'node' && node?.spec.availability === 'drain' && isSilent(node);
   return isDrained ? { closedBy: 'drain' } : {};
+}
+
+/** Nodes report failed requests late, so those of an outage that has its message may only appear at its end. */
+function confirmationMs({ alerts }: StoreView, before: Sightings, { key, kind }: Problem): number {
+  const isOutage = ({ problem, endedAtMs }: Alert) =>
+    endedAtMs === undefined && (problem.kind === 'link-broken' || problem.kind === 'node-lost');
+  const mayBeOver =
+    before.explained.has(key) || (kind === 'requests-fail' && [...alerts.values()].some(isOutage));
+  return mayBeOver ? SETTLE_MS : CONFIRM_MS;
 }
 
 function removals(view: StoreView, nowMs: number): readonly Change[] {
@@ -194,8 +205,7 @@ export function decideAlerts(
     open.delete(key);
     if (problem.causedBy !== undefined) sightings.explained.add(key);
     if (problem.causedBy !== undefined || (alert !== undefined && !isNews(problem, alert.problem))) continue;
-    const confirmedAtMs =
-      before.confirmedAtMs.get(key) ?? nowMs + (before.explained.has(key) ? SETTLE_MS : CONFIRM_MS);
+    const confirmedAtMs = before.confirmedAtMs.get(key) ?? nowMs + confirmationMs(view, before, problem);
     sightings.confirmedAtMs.set(key, confirmedAtMs);
     if (!isDue(Math.max(confirmedAtMs, silencedUntilMs(silences, problem, nowMs) ?? 0))) continue;
     if (alert === undefined && problem.kind !== 'too-many-alerts' && room-- <= 0) continue;

@@ -1,10 +1,13 @@
 // The problems of nodes that do not reach each other, and of tasks that do not answer.
 
+import { cutOffNodeIds, misses, needsOverlay } from '../../../../lib/cluster/cut-off.ts';
 import { isSilent, nodeName } from '../../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../../lib/domain/abilities.ts';
 import type { Node } from '../../../../lib/domain/objects.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
+import { jobOf } from '../../../../lib/schedules/schedule.ts';
 import { MINUTE_MS } from '../../../../lib/text/units.ts';
+import { isServing } from '../../../dispatcher/core/traffic-shares.ts';
 import type { StoreView } from '../../../store/store.ts';
 import { aboutService, type Condition } from './service-problems.ts';
 
@@ -27,8 +30,7 @@ function overlayLinks({ nodes }: StoreView, node: Node): readonly BrokenLink[] {
   return reportsOf(node, 'nodes').flatMap(({ id, sinceMs }) => {
     const peer = nodes.get(id);
     if (peer === undefined || peer === node || isSilent(peer)) return [];
-    const isConfirmed = peer.description?.unreached?.nodes.some((one) => one.id === node.id) === true;
-    if (!isConfirmed && nodeHas(peer, 'brokenLinks')) return [];
+    if (!misses(peer, node) && nodeHas(peer, 'brokenLinks')) return [];
     return {
       ends: [node, peer] as const,
       sinceMs: Math.max(sinceMs, peer.reconnectedAtMs ?? 0),
@@ -120,6 +122,38 @@ function taskConditions(view: StoreView): readonly Condition[] {
   });
 }
 
+/** Returns a problem for each service that only serves on nodes that are cut off. */
+function cutOffServices(view: StoreView, { key, help, sinceMs }: Condition): readonly Condition[] {
+  const cutOff = cutOffNodeIds(view.nodes);
+  if (cutOff.size === 0) return [];
+  const nodes = [...view.nodes.values()];
+  const isDead = (node: Node) =>
+    isSilent(node) && nodes.every((peer) => isSilent(peer) || misses(peer, node));
+  const dead = new Set(nodes.filter(isDead).map(({ id }) => id));
+  return [...view.services.values()].flatMap((service) => {
+    const tasks = view.tasksOfService(service.id).filter((task) => isServing(task) && !dead.has(task.nodeId));
+    const isDown = tasks.length > 0 && tasks.every((task) => needsOverlay(task) && cutOff.has(task.nodeId));
+    if (!isDown || jobOf(service.spec) !== undefined) return [];
+    return {
+      ...aboutService(service, 'cut-off'),
+      kind: 'task-silent',
+      severity: 'critical',
+      summary: `most nodes reach no task of service ${service.spec.name}`,
+      cause: '',
+      causedBy: key,
+      help,
+      sinceMs,
+    };
+  });
+}
+
+/** A service that goes down after the first message causes another one. */
+function withOccurrence(link: Condition, down: readonly Condition[]): Condition {
+  return down.length === 0
+    ? link
+    : { ...link, occurrence: shortList(down.map(({ object }) => object).sort()) };
+}
+
 function isExplainedByLinks(
   view: StoreView,
   links: readonly BrokenLink[],
@@ -147,7 +181,8 @@ export function withReachConditions(view: StoreView, others: readonly Condition[
   const links = brokenLinks(view);
   const link = linkCondition(links);
   const tasks = taskConditions(view);
-  const explained = others.map((condition) => {
+  const down = link === undefined ? [] : cutOffServices(view, link);
+  const explained = [...others, ...down].map((condition) => {
     const { kind, serviceId, causedBy } = condition;
     if (causedBy !== undefined) return condition;
     const origin = isExplainedByLinks(view, links, condition)
@@ -155,7 +190,7 @@ export function withReachConditions(view: StoreView, others: readonly Condition[
       : tasks.find((task) => kind === 'requests-fail' && task.serviceId === serviceId);
     return origin === undefined ? condition : { ...condition, causedBy: origin.key };
   });
-  const own = [...(link === undefined ? [] : [link]), ...tasks].map(
+  const own = [...(link === undefined ? [] : [withOccurrence(link, down)]), ...tasks].map(
     (origin): Condition =>
       explained.some(({ causedBy, severity }) => causedBy === origin.key && severity === 'critical')
         ? { ...origin, severity: 'critical' }

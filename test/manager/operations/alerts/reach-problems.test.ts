@@ -75,4 +75,24 @@ describe('what does not answer', () => {
     await swarm.pass(90);
     assert.deepEqual(swarm.messages.map(brief), ['+service/web task-silent']);
   });
+
+  it('names a service that goes down later, and ends with one plain message', async () => {
+    const web = service('web', { mode: { kind: 'replicated', replicas: 1 } });
+    const swarm = await openWatchedSwarm(web);
+    await swarm.pass(5);
+    await swarm.put(...['a', 'b', 'd', 'e'].map((id) => host(id, ['c'])), host('c', ['a', 'b', 'd', 'e']));
+    await swarm.pass(90);
+    const [task = assert.fail()] = swarm.store.view().tasks.values();
+    const attachments = [{ networkId: 'net', address: '10.0.0.2', aliases: [] }];
+    await swarm.put({ ...task, nodeId: 'c', attachments });
+    await swarm.pass(20);
+    const named = JSON.stringify(swarm.messages).includes('it affects service web');
+    const items = [{ kind: 'requests', serviceId: web.id, container: '', sinceMs: NOW_MS, isSevere: true }];
+    await swarm.put(host('a', [], { symptoms: { items } }), host('b', []), host('c', []));
+    await swarm.pass(30);
+    await swarm.put(host('a', []));
+    await swarm.pass(90);
+    const wrong = new Set(JSON.stringify(swarm.messages).match(/remov|requests-fail/g));
+    assert.deepEqual({ named, wrong: [...wrong] }, { named: true, wrong: [] });
+  });
 });
