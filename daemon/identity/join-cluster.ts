@@ -115,7 +115,13 @@ async function fetchRoots(address: string, rootHash: string, settings: () => Cal
   const credentials = unverifiedCredentials();
   const answer = await withManager(certificateAuthorityMethods, address, credentials, (calls) =>
     calls.getRootCertificate({}, settings()),
-  );
+  ).catch((thrown: unknown) => {
+    const isUnexplained = thrown instanceof SkepError && thrown.code === 'UNAVAILABLE' && thrown.help === '';
+    if (!isUnexplained || splitHostPort(address, DEFAULT_API_PORT).port === DEFAULT_API_PORT) throw thrown;
+    throw new SkepError('UNAVAILABLE', `cannot reach ${address}: the port is open, but takes no joins now`, {
+      help: `the usual port is ${DEFAULT_API_PORT}; skep swarm join-token worker on a manager shows the address`,
+    });
+  });
   const { certificatePem, others = [], formerRoots = [] } = answer;
   if (rootCertificateHash(certificatePem) === rootHash) {
     const vouched = others.filter((other) => isVouchedFor(other, certificatePem));

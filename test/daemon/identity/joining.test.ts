@@ -5,7 +5,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { connect as tlsConnect } from 'node:tls';
+import { createServer as createTlsServer, connect as tlsConnect } from 'node:tls';
 import { channelCredentials, unverifiedCredentials } from '../../../daemon/identity/channel-credentials.ts';
 import { loadStoredIdentity, removeIdentity, saveIdentity } from '../../../daemon/identity/identity-file.ts';
 import { joinCluster, renewIdentity } from '../../../daemon/identity/join-cluster.ts';
@@ -62,6 +62,18 @@ describe('joining a cluster', () => {
     assert.equal(node.status.state, 'unknown');
     assert.equal(node.certificateExpiresAtMs, identity.expiresAtMs);
     assert.deepEqual(await probe(port, 'forNodes', identity), {});
+  });
+
+  it('at a port for members names the usual port', async (test) => {
+    const { keyPem: key, certificatePem: cert } = await joinCluster({
+      address: port.address,
+      token: port.tokens.worker,
+    });
+    const server = createTlsServer({ key, cert, requestCert: true, ALPNProtocols: ['h2'] });
+    test.after(() => server.close());
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+    await assert.rejects(joinCluster({ address, token: port.tokens.worker }), { help: /2377/ });
   });
 
   it('with a manager token adds a manager', async () => {

@@ -3,10 +3,11 @@ import { describe, it } from 'node:test';
 import type { Node, Service, Task } from '../../../lib/domain/objects.ts';
 import { createTrafficShares } from '../../../manager/dispatcher/core/traffic-shares.ts';
 import { decideStandIns } from '../../../manager/orchestrator/stand-ins.ts';
+import { replaceSpec } from '../../../manager/rules/versions/service-revisions.ts';
 import { decideScheduling } from '../../../manager/scheduler/scheduling.ts';
 import { UPGRADED_CLUSTER } from '../api/api-store.ts';
 import { type ModelStore, modelStore, setObject, settle, step, tasksOf, webOf } from './model-store.ts';
-import { changed, node, service, type TaskOptions, task } from './objects.ts';
+import { changed, node, service, serviceSpec, type TaskOptions, task } from './objects.ts';
 
 function missing(id: string, ...peers: readonly string[]): Node {
   const { description = assert.fail(), ...rest } = node(id);
@@ -91,6 +92,19 @@ describe('a node that most others cannot reach', () => {
       assert.equal(desiredOn(updated([missing('n1', 'n2'), missing('n2', 'n1')]), 'n2'), 'SHUTDOWN');
     });
   }
+
+  it('withdraws a release that starts there', () => {
+    const next = replaceSpec(
+      WEB,
+      serviceSpec({ image: 'web:2', release: { kind: 'blue-green', steps: [] } }),
+    );
+    const store = modelStore([...NODES, next, on('n2', WEB)]);
+    settle(store);
+    setObject(store, { ...(tasksOf(store).at(-1) ?? assert.fail()), nodeId: 'n1', attachments });
+    settle(store);
+    assert.equal(desiredOn(store, 'n2'), 'RUNNING');
+    assert.match(webOf(store).updateStatus?.message ?? '', /rolled back: web.1 is on node n1/);
+  });
 
   it('is left first by scaling down, and by an update', () => {
     const tasks = [on('n1', WEB), on('n2', WEB, { slot: 2 })];

@@ -155,6 +155,14 @@ function confirmationMs({ alerts }: StoreView, before: Sightings, { key, kind }:
   return mayBeOver ? SETTLE_MS : CONFIRM_MS;
 }
 
+/** Nobody knows whether the clock or disk of a silent node has recovered. A drain gives the node up. */
+function isUnobserved({ nodes }: StoreView, { kind, key }: Problem): boolean {
+  if (kind !== 'wrong-clock' && kind !== 'disk-failed' && kind !== 'disk-full') return false;
+  return [...nodes.values()].some(
+    (node) => key.endsWith(`/${node.id}`) && isSilent(node) && node.spec.availability !== 'drain',
+  );
+}
+
 function removals(view: StoreView, nowMs: number): readonly Change[] {
   const channels = channelsOf(view);
   const pending = new Set(
@@ -222,7 +230,7 @@ export function decideAlerts(
     changes.push({ kind: 'put', object });
   }
   for (const [key, alert] of open) {
-    if (begun.has(key)) continue;
+    if (begun.has(key) || isUnobserved(view, alert.problem)) continue;
     const endsAtMs = before.endsAtMs.get(key) ?? nowMs + SETTLE_MS;
     sightings.endsAtMs.set(key, endsAtMs);
     if (!isDue(endsAtMs)) continue;

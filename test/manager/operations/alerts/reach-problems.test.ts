@@ -76,6 +76,17 @@ describe('what does not answer', () => {
     assert.deepEqual(swarm.messages.map(brief), ['+service/web task-silent']);
   });
 
+  it('does not end the other alerts of its node', async () => {
+    const swarm = await openWatchedSwarm({
+      ...host('a', []),
+      clockOffset: { aheadMs: 600_000, sinceMs: NOW_MS },
+    });
+    await swarm.pass(90);
+    await swarm.setNode('a', 'down');
+    await swarm.pass(90);
+    assert.deepEqual(swarm.messages.map(brief), ['+node/a wrong-clock', '+node/a node-lost']);
+  });
+
   it('names a service that goes down later, and ends with one plain message', async () => {
     const web = service('web', { mode: { kind: 'replicated', replicas: 1 } });
     const swarm = await openWatchedSwarm(web);
