@@ -15,7 +15,7 @@ import {
 } from './connections/core/stale-connections.ts';
 import type { LocalPort } from './core/address.ts';
 import type { KernelLink, KernelState } from './core/kernel-state.ts';
-import { createNetworkStateNarrower, narrowToTasks } from './core/narrow-states.ts';
+import { createNetworkStateNarrower, narrowToPeers, narrowToTasks } from './core/narrow-states.ts';
 import { type NodeFacts, planNode, usesIpv6 } from './core/node-plan.ts';
 import { type Changes, reconcile, stateOfPlan } from './core/reconcile.ts';
 import { encryptionStage, linkWithAddress } from './core/underlay.ts';
@@ -325,12 +325,16 @@ async function applyDifference(options: PumpContext, known: Applied, inputs: Net
   const tasks = onlyStateChanged ? narrowToTasks(before, after) : { before, after };
   const heirs = heirsOfAddresses(tasks.before, tasks.after);
   if (heirs.length > 0) return applyInTwoSteps(options, known, inputs, new Set(heirs));
-  const planBefore = planNode(tasks.before, known.facts, mtu, ipv6, hasDataPathAddress);
-  const planAfter = planNode(tasks.after, inputs.facts, mtu, ipv6, hasDataPathAddress);
+  const withPeersOf = (pair: typeof tasks, backends: readonly BackendItem[]) =>
+    onlyStateChanged ? narrowToPeers(pair, known.facts.nodeId, backends) : pair;
+  const routed = withPeersOf(tasks, [...tasks.before.backends, ...tasks.after.backends]);
+  const balanced = withPeersOf({ before, after }, []);
+  const planBefore = planNode(routed.before, known.facts, mtu, ipv6, hasDataPathAddress);
+  const planAfter = planNode(routed.after, inputs.facts, mtu, ipv6, hasDataPathAddress);
   const changes = reconcile(planAfter, stateOfPlan(planBefore, known.links));
   const plans = {
-    before: planMesh(before, known.facts, known.localPorts),
-    after: planMesh(after, inputs.facts, inputs.localPorts),
+    before: planMesh(balanced.before, known.facts, known.localPorts),
+    after: planMesh(balanced.after, inputs.facts, inputs.localPorts),
   };
   const mesh = meshChange(plans.before, plans.after, await meshFamilies(options));
   await applyChangesInOrder(options, changes, mesh);

@@ -80,6 +80,19 @@ export function narrowToTasks(before: NetworkState, after: NetworkState): Networ
   };
 }
 
+/** Unless peers or networks differ, leaves out the peers other than this node and those of `tasks`. */
+export function narrowToPeers(
+  { before, after }: NetworkStatePair,
+  nodeId: string,
+  tasks: readonly BackendItem[],
+): NetworkStatePair {
+  if (!sameItems(before.peers, after.peers) || !sameItems(before.networks, after.networks))
+    return { before, after };
+  const ids = new Set([nodeId, ...tasks.map((task) => task.nodeId)]);
+  const peers = after.peers.filter(({ id }) => ids.has(id));
+  return { before: { ...before, peers }, after: { ...after, peers } };
+}
+
 function sameItems<T>(left: readonly T[], right: readonly T[]): boolean {
   return left.length === right.length && left.every((item, index) => item === right[index]);
 }

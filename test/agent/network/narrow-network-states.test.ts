@@ -2,7 +2,11 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { endedAddresses } from '../../../agent/network/connections/core/stale-connections.ts';
-import { createNetworkStateNarrower, narrowToTasks } from '../../../agent/network/core/narrow-states.ts';
+import {
+  createNetworkStateNarrower,
+  narrowToPeers,
+  narrowToTasks,
+} from '../../../agent/network/core/narrow-states.ts';
 import { planNode } from '../../../agent/network/core/node-plan.ts';
 import { reconcile, stateOfPlan } from '../../../agent/network/core/reconcile.ts';
 import { MESH_FAMILIES } from '../../../agent/network/mesh/core/mesh-family.ts';
@@ -90,6 +94,21 @@ describe('reducing two network states to their differences', () => {
     const other = { ...BACKEND, id: 'task3', attachments: [] };
     const before = { peers: [], networks: [], balancers: [], backends: [BACKEND, heir, other] };
     assert.deepEqual(narrowToTasks(before, { ...before, backends: [heir, other] }).after.backends, [heir]);
+  });
+
+  it('needs only the peers of those tasks, and none for the mesh', () => {
+    fc.assert(
+      fc.property(pairArbitrary, ({ before, after }) => {
+        const tasks = narrowToTasks(before, after);
+        const routed = narrowToPeers(tasks, FACTS.nodeId, [
+          ...tasks.before.backends,
+          ...tasks.after.backends,
+        ]);
+        assert.deepEqual(routeChanges(routed.before, routed.after), routeChanges(before, after));
+        const balanced = narrowToPeers({ before, after }, FACTS.nodeId, []);
+        assert.deepEqual(scriptLines(balanced.before, balanced.after), scriptLines(before, after));
+      }),
+    );
   });
 
   it('works for a sequence of pairs, also if some states between them are missing', () => {
