@@ -48,7 +48,7 @@ function localManagerOf(membership: Membership): (LocalManager & { readonly repl
   if (active === null || active.manager === null) return undefined;
   const { nodeId, advertiseAddress } = active.state;
   const { replica } = active.manager;
-  return { nodeId, advertiseAddress, store: replica.store, replica };
+  return { nodeId, advertiseAddress, store: replica.store, replica, diskFault: active.agent.diskFault };
 }
 
 /** Starts everything that uses the engine. Appends a cleanup function for each component to `cleanups`. */

@@ -105,6 +105,7 @@ async function startRole(settings: ManagerSettings): Promise<ManagerRole> {
     secrets,
     renew: async () => undefined,
     first: isFirst ? objects.map((object) => withManager(object, settings)) : null,
+    diskFault: () => undefined,
     onFailure: (error) => log('error', error.message),
     registry,
     send: async () => undefined,

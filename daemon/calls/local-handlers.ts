@@ -5,6 +5,7 @@ import { imageUsersOf } from '../../agent/image-use.ts';
 import type { LocalContainers } from '../../agent/standalone/local-containers.ts';
 import type { Dashboard } from '../../dashboard/server/dashboard.ts';
 import { DEFAULT_DASHBOARD_PORT } from '../../dashboard/server/tls-server.ts';
+import { DISK_FAULT_TEXTS } from '../../lib/cluster/nodes.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { VERSION } from '../../lib/version.ts';
 import { makeRoomIfFull } from '../../platform/disk-reserve.ts';
@@ -77,12 +78,14 @@ async function describeNode(dependencies: LocalDependencies): Promise<NodeInfo> 
   const active = membership.active();
   const quorum = await active?.manager?.quorumInfo().catch(() => undefined);
   const encryption = engine.network.encryption()?.status();
+  const disk = active?.agent.diskFault();
+  const diskError = disk === undefined ? '' : `the disk of this node ${DISK_FAULT_TEXTS[disk.kind]}`;
   return {
     nodeId: active?.state.nodeId ?? '',
     clusterId: active?.state.clusterId ?? '',
     swarmState: swarmStateOf(membership),
     role: active?.state.role ?? '',
-    error: membership.rejection() || (active?.managerFailure ?? ''),
+    error: membership.rejection() || active?.managerFailure || diskError,
     version: VERSION,
     hostname: options.hostname,
     advertiseAddress: active?.state.advertiseAddress ?? '',

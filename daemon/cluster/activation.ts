@@ -78,6 +78,7 @@ export function startManagerOf(
     },
     ...start,
     onFailure: (error: SkepError) => restartManager(context, error),
+    diskFault: () => context.active?.agent.diskFault(),
     registry: context.engine.registry,
     recorder: context.recorders.clusterPort,
     onOwnChanges: context.recorders.ownChanges,

@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { newUnlockKey } from '../../lib/cluster/unlock-key.ts';
 import { RAFT_PORT_OFFSET } from '../../lib/defaults.ts';
-import type { Node, StoreObject } from '../../lib/domain/objects.ts';
+import type { DiskFault, Node, StoreObject } from '../../lib/domain/objects.ts';
 import { assert, describeError, SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import type { HostPort } from '../../lib/network/host-port.ts';
@@ -87,6 +87,7 @@ export interface ManagerDependencies extends Seams {
   /** The first objects of a new cluster; null for an existing one. */
   readonly first: readonly StoreObject[] | null;
   readonly onFailure: (error: SkepError) => void;
+  readonly diskFault: () => DiskFault | undefined;
   /** Resolves image tags to digests. */
   readonly registry: RegistryClient;
   readonly askAuthority: AskAuthority;
@@ -268,7 +269,7 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
     volumes: volumeCalls(leader),
     certificates: certificateControl(leader),
     repositories: repositoryControl(leader),
-    alerts: alertControl({ ...leader, send: dependencies.send }),
+    alerts: alertControl({ ...leader, send: dependencies.send }, dependencies),
     store,
     logBroker: () => toLeader.requireLeading().logBroker,
     dispatcher: () => toLeader.requireLeading().dispatcher,

@@ -1,6 +1,6 @@
 import type { WebSocket } from 'ws';
 import { type Holder, rightsOf, seesEverything } from '../../lib/access/rights.ts';
-import type { Change } from '../../lib/domain/objects.ts';
+import type { Change, DiskFault } from '../../lib/domain/objects.ts';
 import { toSkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { VERSION } from '../../lib/version.ts';
@@ -54,6 +54,7 @@ export interface LocalManager {
   readonly nodeId: string;
   readonly advertiseAddress: string;
   readonly store: Store;
+  readonly diskFault?: () => DiskFault | undefined;
 }
 
 export type PageConnections = ReturnType<typeof createPageConnections>;
@@ -75,7 +76,9 @@ export function createPageConnections(options: {
   const feedOf = (store: Store, caller: Caller): ProblemFeed => {
     const isSame = (one: PageConnection) =>
       one.store === store && rightsText(one.caller) === rightsText(caller);
-    return [...pageConnections].find(isSame)?.feed ?? createProblemFeed(store, clock);
+    return (
+      [...pageConnections].find(isSame)?.feed ?? createProblemFeed(store, clock, currentManager()?.diskFault)
+    );
   };
   const check = ({ page, currentVisitor, store, caller }: PageConnection): void => {
     const visitor = currentVisitor();

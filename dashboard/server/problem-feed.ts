@@ -1,3 +1,4 @@
+import type { DiskFault } from '../../lib/domain/objects.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { activeSilences } from '../../manager/operations/alerts/core/channel-rules.ts';
@@ -25,14 +26,19 @@ export type ProblemFeed = ReturnType<typeof createProblemFeed>;
 
 /**
  * Sends the list of problems to pages with the same rights, whenever it changes. It only makes the list after a change
- * of the store, and when a problem or the end of a silence is due. Without pages it does nothing.
+ * of the store or of this node's disk, and when a problem or the end of a silence is due. Without pages it does nothing.
  */
-export function createProblemFeed(store: Pick<Store, 'view' | 'watch'>, clock: Clock) {
+export function createProblemFeed(
+  store: Pick<Store, 'view' | 'watch'>,
+  clock: Clock,
+  diskFault?: () => DiskFault | undefined,
+) {
   /** The last message of each page. */
   const readers = new Map<ProblemReader, string>();
   let unwatch: (() => void) | undefined;
   let timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
   let newest = 0;
+  let listedFault: DiskFault['kind'] | undefined;
 
   const refreshIn = (delayMs: number): void => {
     const atMs = clock.nowMs() + delayMs;
@@ -52,6 +58,7 @@ export function createProblemFeed(store: Pick<Store, 'view' | 'watch'>, clock: C
     const [first] = readers.keys();
     if (first === undefined) return;
     const own = ++newest;
+    listedFault = diskFault?.()?.kind;
     let message: ServerMessage = { kind: 'problems' };
     try {
       refreshIn(untilDueMs());
@@ -63,6 +70,7 @@ export function createProblemFeed(store: Pick<Store, 'view' | 'watch'>, clock: C
   };
 
   const confirm = async (): Promise<void> => {
+    if (diskFault?.()?.kind !== listedFault) refreshIn(0);
     const [first] = readers.keys();
     await first?.confirm().catch(() => {
       publish({ kind: 'problems' });

@@ -28,18 +28,23 @@ function looksCutOff(nodes: Nodes, node: Node): boolean {
   return missed.filter((peer) => misses(peer, node)).length > peers.length - missed.length;
 }
 
-function hasReachedNode(nodes: Nodes): boolean {
-  return [...nodes.values()].some((node) => !isSilent(node) && !looksCutOff(nodes, node));
-}
-
 /** Returns the nodes for which a change of any other node may decide whether they are cut off. */
 export function suspectedNodes(nodes: Nodes): readonly Node[] {
   return [...nodes.values()].filter((node) => missesMost(nodes, node));
 }
 
+/** Judging reads each pair of suspected nodes. A table changes in place, so a verdict keeps the nodes that it is about. */
+const verdicts = new WeakMap<Nodes, { readonly all: readonly Node[]; readonly ids: ReadonlySet<string> }>();
+
 export function cutOffNodeIds(nodes: Nodes): ReadonlySet<string> {
-  const ids = suspectedNodes(nodes).flatMap((node) => (looksCutOff(nodes, node) ? node.id : []));
-  return new Set(ids.length > 0 && hasReachedNode(nodes) ? ids : []);
+  const known = verdicts.get(nodes);
+  if (known?.all.length === nodes.size && known.all.every((node) => nodes.get(node.id) === node))
+    return known.ids;
+  const all = [...nodes.values()];
+  const ids = new Set(all.filter((node) => looksCutOff(nodes, node)).map(({ id }) => id));
+  if (all.every((node) => isSilent(node) || ids.has(node.id))) ids.clear();
+  verdicts.set(nodes, { all, ids });
+  return ids;
 }
 
 export function needsOverlay({ attachments }: Task): boolean {
@@ -48,7 +53,7 @@ export function needsOverlay({ attachments }: Task): boolean {
 
 export function isCutOff(nodes: Nodes, task: Task): boolean {
   const node = needsOverlay(task) ? nodes.get(task.nodeId) : undefined;
-  return node !== undefined && looksCutOff(nodes, node) && hasReachedNode(nodes);
+  return node !== undefined && missesMost(nodes, node) && cutOffNodeIds(nodes).has(node.id);
 }
 
 /** Reports whether clients that reach a task would not reach its successor. */

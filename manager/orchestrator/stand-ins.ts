@@ -2,9 +2,9 @@ import { isCutOff, losesReach } from '../../lib/cluster/cut-off.ts';
 import { isAbsent, isSilent, nodeName } from '../../lib/cluster/nodes.ts';
 import { hasReached, isTerminal, isWanted, type Node, type Task } from '../../lib/domain/objects.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
-import { hasWritableMount } from '../../lib/services/hidden-volumes.ts';
 import { mayRestart } from '../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
+import { mayRunTwice } from '../rules/placement/running-twice.ts';
 import { isLastOfEarlierRun } from '../rules/versions/earlier-run.ts';
 import { differsBeyondConstraints } from '../rules/versions/outdated.ts';
 import type { Decide } from '../store/store.ts';
@@ -118,7 +118,12 @@ function takesOver(scope: ServicePass, original: Task, standIn: Task): boolean {
   if (!isWanted(original)) return !isTerminal(state);
   const node = scope.view.nodes.get(original.nodeId);
   if (node === undefined) return true;
-  if (losesReach(scope.view.nodes, original, standIn) && mayRunTwice(scope, original, node)) return false;
+  if (
+    losesReach(scope.view.nodes, original, standIn) &&
+    isRunning(original) &&
+    mayRunTwice(scope.service, original, node)
+  )
+    return false;
   return (
     isGivenUp(scope, node, original) && (state === 'RUNNING' || !mayServeMeanwhile(scope, original, node))
   );
@@ -128,14 +133,7 @@ function takesOver(scope: ServicePass, original: Task, standIn: Task): boolean {
  * Reports whether the task keeps its clients until its stand-in is healthy, because only its daemon may be away.
  */
 function mayServeMeanwhile(scope: ServicePass, task: Task, node: Node): boolean {
-  return mayRunTwice(scope, task, node) && !hasConnectedTask(scope);
-}
-
-/** A task with writable mounts must not continue after another task has written there. */
-function mayRunTwice(scope: ServicePass, task: Task, node: Node): boolean {
-  const isServer =
-    isRunning(task) && jobOf(scope.service.spec) === undefined && task.spec.restart.condition === 'any';
-  return isServer && !hasWritableMount(node, task.spec);
+  return isRunning(task) && mayRunTwice(scope.service, task, node) && !hasConnectedTask(scope);
 }
 
 function needsStandIn(scope: ServicePass, task: Task, node: Node, hasStandIn: boolean): boolean {

@@ -243,6 +243,7 @@ const REMEDIES: Readonly<Record<FilterName, Remedy>> = {
   affinity: () => 'start the tasks that the affinity refers to, or free resources where they run',
   'anti-affinity': () => 'add a node that satisfies the anti-affinity',
   spread: () => 'free resources where the fewest tasks run, or raise max-skew',
+  reach: () => 'repair the links of the node; skep system check there tests them',
   files: () => 'upgrade Skep on the node',
   'security modules': () => 'upgrade Skep on the node',
   sidecars: () => 'upgrade Skep on the node',

@@ -249,6 +249,7 @@ export const FILTERS = {
   affinity: ruleFilter('affinity'),
   'anti-affinity': ruleFilter('anti-affinity'),
   spread: ruleFilter('spread'),
+  reach: ruleFilter('reach'),
 } as const satisfies Readonly<Record<string, Filter>>;
 
 export type FilterName = keyof typeof FILTERS;

@@ -12,6 +12,7 @@ import { type NodeProperty, nodeValue } from '../../lib/placement/node-value.ts'
 import { type Affinity, affinitiesOf, parseSpread, spreadOf } from '../../lib/placement/placement.ts';
 import { isFolder, mountsVolume, taskVolumes } from '../../lib/services/task-volumes.ts';
 import { namedMounts } from '../../lib/services/volume-mounts.ts';
+import { mayRunTwice } from '../rules/placement/running-twice.ts';
 import { nodeVolumeOf } from '../rules/volumes/node-volumes.ts';
 import {
   candidateNodes,
@@ -105,6 +106,13 @@ export function rulesFor(task: Task, context: RuleContext): readonly PlacementRu
   ];
 }
 
+/** Reports whether the task is a stand-in whose start stops a task that may still serve. */
+function endsOriginal({ tasks, nodes, services }: StoreView, task: Task): boolean {
+  const node = nodes.get(tasks.get(task.standsInFor ?? '')?.nodeId ?? '');
+  const service = services.get(task.serviceId);
+  return node !== undefined && service !== undefined && !mayRunTwice(service, task, node);
+}
+
 function reachRules(task: Task, { view }: RuleContext): readonly PlacementRule[] {
   if (task.slot === 0 || !needsOverlay(task)) return NO_RULES;
   const cutOff = cutOffNodeIds(view.nodes);
@@ -113,7 +121,8 @@ function reachRules(task: Task, { view }: RuleContext): readonly PlacementRule[]
     {
       filter: 'reach',
       text: 'the need to be reached by other nodes',
-      isHard: false,
+      isHard: endsOriginal(view, task),
+      refusal: () => '{count} that most others cannot reach',
       domainOf: ({ id }) => String(cutOff.has(id)),
       excessAt: ({ node }) => Number(cutOff.has(node.id)),
       note: () => undefined,

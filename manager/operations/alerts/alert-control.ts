@@ -21,6 +21,7 @@ import {
   removeChannel,
   removeSilence,
 } from './core/channel-rules.ts';
+import { type OwnDisk, withOwnDisk } from './core/disk-problems.ts';
 import { findProblems } from './core/problems.ts';
 
 export type AlertControl = ReturnType<typeof alertControl>;
@@ -107,12 +108,12 @@ function summaryOf(channel: AlertChannel): ChannelSummary {
 }
 
 /** Returns the handlers for problems, channels and silences. No response contains the address of a channel. */
-export function alertControl({ store, clock, random, log, send }: AlertDependencies) {
+export function alertControl({ store, clock, random, log, send }: AlertDependencies, ownDisk?: OwnDisk) {
   return {
     async listProblems(_, { caller }) {
       const [view, nowMs] = [store.view(), clock.nowMs()];
       const silences = activeSilences(view, nowMs);
-      const problems = findProblems(view, nowMs)
+      const problems = findProblems(withOwnDisk(view, ownDisk), nowMs)
         .problems.flatMap((problem) => visibleProblem(view, caller, problem))
         .map((problem) => {
           const untilMs = silencedUntilMs(silences, problem, nowMs);

@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { createProblemFeed } from '../../../dashboard/server/problem-feed.ts';
+import type { DiskFault } from '../../../lib/domain/objects.ts';
+import { alertControl } from '../../../manager/operations/alerts/alert-control.ts';
+import { systemRandom } from '../../../platform/system-clock.ts';
 import { openWatchedSwarm } from '../../manager/operations/alerts/watched-swarm.ts';
+import { ADMINISTRATOR, callBy } from '../../samples/call.ts';
 
 async function open() {
   const swarm = await openWatchedSwarm();
@@ -38,6 +42,32 @@ describe('the problems of open pages', () => {
     assert.equal(page.received.length, 1);
     await swarm.pass(120);
     assert.match(page.received[1] ?? '', /node-lost/);
+  });
+
+  it('include a hanging disk that the manager cannot store', async () => {
+    const { store, clock, pass, answer: send } = await openWatchedSwarm();
+    const [nodeId = ''] = store.view().nodes.keys();
+    let fault: DiskFault | undefined;
+    const diskFault = () => fault;
+    const control = alertControl(
+      { store, clock, send, random: systemRandom, log: () => undefined },
+      { nodeId, diskFault },
+    );
+    let received = '';
+    createProblemFeed(store, clock, diskFault).add({
+      list: async () => (await control.listProblems({}, callBy(ADMINISTRATOR))).problems,
+      confirm: async () => undefined,
+      send: (text) => {
+        received = text;
+      },
+    });
+    await pass(10);
+    fault = { kind: 'hanging', sinceMs: clock.nowMs() };
+    await pass(10);
+    assert.match(received, /disk-failed/);
+    fault = undefined;
+    await pass(10);
+    assert.doesNotMatch(received, /disk-failed/);
   });
 
   it('are unknown, and not empty, while the manager has no leader', async () => {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { isCutOff } from '../../../lib/cluster/cut-off.ts';
 import type { Node, Service, Task } from '../../../lib/domain/objects.ts';
 import { createTrafficShares } from '../../../manager/dispatcher/core/traffic-shares.ts';
 import { decideStandIns } from '../../../manager/orchestrator/stand-ins.ts';
@@ -72,6 +73,48 @@ describe('a node that most others cannot reach', () => {
     setObject(store, node('n1'));
     step(store, decideStandIns);
     assert.equal(desiredOn(store, 'n2'), 'SHUTDOWN');
+  });
+
+  it('gets no stand-in that would end the original, until it is reached', () => {
+    const { container } = WEB.spec.task;
+    const mounts = [{ kind: 'bind', source: '/srv', target: '/data', readOnly: false }] as const;
+    const spec = { ...WEB.spec.task, container: { ...container, mounts } };
+    const original = { ...on('n2', WEB), spec };
+    const standIn = { ...on('', WEB, { state: 'PENDING' }), spec, standsInFor: original.id };
+    const store = modelStore([...NODES, WEB, original, standIn]);
+    const third = missing('n3', 'n1');
+    setObject(store, { ...third, spec: { ...third.spec, availability: 'pause' } });
+    setObject(store, WITHOUT_DAEMON);
+    step(store, decideScheduling);
+    assert.match(
+      store.view.tasks.get(standIn.id)?.status.error ?? '',
+      /1 node that most others cannot reach/,
+    );
+    setObject(store, node('n1'));
+    step(store, decideScheduling);
+    assert.equal(store.view.tasks.get(standIn.id)?.nodeId, 'n1');
+  });
+
+  it('is found without reading all reports again for each task', () => {
+    const ids = Array.from({ length: 50 }, (_, index) => `n${index}`);
+    let reads = 0;
+    const counted = (id: string): Node => {
+      const { description = assert.fail(), ...rest } = missing(id, ...ids.filter((peer) => peer !== id));
+      return {
+        ...rest,
+        get description() {
+          reads++;
+          return description;
+        },
+      };
+    };
+    const nodes = new Map(ids.map((id) => [id, counted(id)]));
+    assert.equal(isCutOff(nodes, on('n1', WEB)), false);
+    reads = 0;
+    isCutOff(nodes, on('n2', WEB));
+    assert.ok(reads < ids.length, `${reads} reads`);
+    nodes.set('n0', node('n0'));
+    assert.equal(isCutOff(nodes, on('n1', WEB)), true);
   });
 
   for (const order of ['start-first', 'stop-first'] as const) {

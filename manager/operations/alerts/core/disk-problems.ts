@@ -5,8 +5,24 @@ import {
   isSilent,
   nodeName,
 } from '../../../../lib/cluster/nodes.ts';
-import type { Node, Problem } from '../../../../lib/domain/objects.ts';
+import type { DiskFault, Node, Problem } from '../../../../lib/domain/objects.ts';
 import { formatByteSize } from '../../../../lib/text/units.ts';
+import type { StoreView } from '../../../store/store.ts';
+
+/** What the daemon of a manager knows about its disk. */
+export interface OwnDisk {
+  readonly nodeId: string;
+  readonly diskFault: () => DiskFault | undefined;
+}
+
+/** Adds the fault of a manager's own disk, which the only manager cannot store. */
+export function withOwnDisk(view: StoreView, own: OwnDisk | undefined): StoreView {
+  const diskFault = own?.diskFault();
+  const node = own && view.nodes.get(own.nodeId);
+  if (diskFault === undefined || node?.description === undefined || hasDiskFault(node)) return view;
+  const description = { ...node.description, diskFault };
+  return { ...view, nodes: new Map(view.nodes).set(node.id, { ...node, description }) };
+}
 
 /** Returns the cause for a problem that a fault of this node's disk explains. */
 export function causedByDisk(node: Node | undefined): Pick<Problem, 'causedBy'> {
