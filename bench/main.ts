@@ -12,6 +12,7 @@ import { benchEncryption } from './encryption.ts';
 import { benchFailover } from './failover.ts';
 import { benchIngress } from './ingress.ts';
 import { benchMemory } from './memory.ts';
+import { fetchWebArchive } from './mesh/web-server.ts';
 import { benchMesh } from './mesh.ts';
 import { benchMetrics } from './metrics.ts';
 import { benchNodes } from './nodes.ts';
@@ -31,6 +32,8 @@ import { benchVolumeCopy } from './volume-copy.ts';
 interface Benchmark {
   run(): Promise<void>;
   readonly subject: Subject;
+  /** Downloads what it needs, because comparisons run without a network. */
+  readonly fetch?: () => Promise<unknown>;
 }
 
 const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
@@ -41,7 +44,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   failover: { run: benchFailover, subject: 'modules' },
   pull: { run: benchPull, subject: 'programs' },
   spread: { run: benchSpread, subject: 'modules' },
-  mesh: { run: benchMesh, subject: 'modules' },
+  mesh: { run: benchMesh, subject: 'programs', fetch: fetchWebArchive },
   ingress: { run: benchIngress, subject: 'modules' },
   upload: { run: benchUpload, subject: 'modules' },
   overlay: { run: benchOverlay, subject: 'modules' },
@@ -92,7 +95,8 @@ const { chosen, runs, other } = await readArguments().catch((thrown: unknown) =>
   process.exit(2);
 });
 findUnpackedDocker();
-for (const { name, run, subject } of chosen) {
+for (const { name, run, subject, fetch } of chosen) {
+  await fetch?.();
   if (other === undefined) await run();
   else compareBuilds(name, subject, other, runs);
 }

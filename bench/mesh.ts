@@ -30,7 +30,7 @@ listen web
 }
 
 async function startServices(folder: string): Promise<void> {
-  await makeWebImage(folder);
+  await makeWebImage();
   const onWorker = ['service', 'create', '-d', '--constraint', 'node.hostname==h2'];
   await skepIn('h1', [
     ...[...onWorker, '--name', 'mesh', '-p', `${MESH_PORT}:${MESH_PORT}`],

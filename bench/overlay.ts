@@ -54,7 +54,7 @@ export async function benchOverlay(): Promise<void> {
   if (!isInstalled('iperf3'))
     return console.log('iperf3 is not installed, so the throughput cannot be measured');
   await withBenchCluster(1, 1, async (folder) => {
-    await makeWebImage(folder);
+    await makeWebImage();
     await startTasks();
     const hasDocker = isInstalled('dockerd');
     if (!hasDocker)

@@ -1,5 +1,6 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { pathExists } from '../../platform/files.ts';
 import { projectRoot } from '../../platform/project.ts';
 import { requireCommand } from '../../playground/command.ts';
 import { skepIn } from '../playground-hosts.ts';
@@ -15,9 +16,10 @@ http { access_log off; keepalive_requests 1000000000;
 `;
 }
 
-/** Creates an image on the first host from Debian's packages. */
-export async function makeWebImage(folder: string): Promise<void> {
-  const archive = join(folder, 'web.tar');
+/** Returns an archive from Debian's packages, which is made once. */
+export async function fetchWebArchive(): Promise<string> {
+  const archive = join(projectRoot(), 'build', 'bench-web.tar');
+  if (await pathExists(archive)) return archive;
   const example = join(projectRoot(), 'cluster-examples');
   await requireCommand(
     [
@@ -26,7 +28,12 @@ export async function makeWebImage(folder: string): Promise<void> {
     ],
     { timeoutMs: 120_000 },
   );
-  await skepIn('h1', ['image', 'import', archive, WEB_IMAGE]);
+  return archive;
+}
+
+/** Creates the image on the first host. */
+export async function makeWebImage(): Promise<void> {
+  await skepIn('h1', ['image', 'import', await fetchWebArchive(), WEB_IMAGE]);
 }
 
 /** Returns flags for a service that listens on `port`, and writes its configuration to `folder`. */
