@@ -14,6 +14,8 @@ import { advertisedAddress, type Layout, needsEncryption } from './core/nat.ts';
 /** A daemon starts within a second or two; several on a small machine take longer. */
 const DAEMON_TIMEOUT_MS = 60_000;
 const READY_TIMEOUT_MS = 60_000;
+/** Each new node is work for all others, which share the processors. */
+const TIMEOUT_PER_HOST_MS = 3_000;
 /** The time to wait for a restarted daemon to rejoin its swarm, which usually takes a second or two. */
 const REJOIN_TIMEOUT_MS = 20_000;
 const POLL_MS = 100;
@@ -126,7 +128,7 @@ export async function awaitReady(name: string, viaHost: string, hosts: readonly 
   const control = connectControl(name, viaHost);
   await poll(
     'not all nodes became ready',
-    READY_TIMEOUT_MS,
+    Math.max(READY_TIMEOUT_MS, hosts.length * TIMEOUT_PER_HOST_MS),
     () => control.listNodes({}, { timeoutMs: 5_000 }),
     ({ nodes }) => {
       const ready = new Set(
