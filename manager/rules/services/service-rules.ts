@@ -255,7 +255,9 @@ function changeService(
   if (isSameData(spec, service.spec)) {
     const stated =
       answers.statedPlatforms === undefined ? service : withAnsweredPlatforms(view, service, answers);
-    const next = withClearedStatus(view, stated, writtenForm !== undefined);
+    const next = leavesFailureAlone(service, resolved.spec, request)
+      ? stated
+      : withClearedStatus(view, stated, writtenForm !== undefined);
     if (next === service && isSameForm) {
       const revision = revisionAfter(view, service, []);
       return checkedService(view, context, { changes: [], result: { service, revision, warnings } });
@@ -282,6 +284,16 @@ function dockerWaitWarnings({ name, release }: ServiceSpec): readonly string[] {
       ? `the update of service "${name}" will wait for skep service promote ${name}`
       : `docker may report success before the ${release.kind} update of service "${name}" has been judged; skep service ls shows its state`,
   ];
+}
+
+/** A request that is older than the failure, or that only scales beyond the limits, asks for no new attempt. */
+function leavesFailureAlone(
+  service: Service,
+  asked: ServiceSpec,
+  { version, writtenForm }: UpdateServiceRequest,
+): boolean {
+  if (service.updateStatus?.state !== 'paused' || version === 0 || writtenForm !== undefined) return false;
+  return version !== service.version || replicasOf(asked.mode) !== replicasOf(service.spec.mode);
 }
 
 /**
