@@ -20,7 +20,6 @@ const SETTLE_MS = 30_000;
 const PROGRAMS = {
   skepd: /skepd\/main\.cjs/,
   keeper: /skep-keeper\0--socket/,
-  echo: /^skep-echo\0/,
   dns: /^skep-dns\0/,
   haproxy: /^haproxy\0/,
 };

@@ -185,9 +185,10 @@ describe('the state of a node', () => {
     const { dispatcher, store, time } = await startDispatcher();
     await dispatcher.start();
     const { sessionId, caller, next } = await open(dispatcher);
+    let periodMs = PERIOD_MS;
     for (let beat = 0; beat < 20; beat++) {
-      await time.advance(PERIOD_MS);
-      await dispatcher.heartbeat({ sessionId }, caller);
+      await time.advance(periodMs);
+      ({ periodMs } = await dispatcher.heartbeat({ sessionId }, caller));
       assert.equal(stateOf(store), 'ready');
     }
     await time.advance(2.6 * PERIOD_MS);

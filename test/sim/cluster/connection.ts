@@ -1,3 +1,4 @@
+import { PATIENCE_MS } from '../../../agent/swarm/session/manager-links.ts';
 import type { openSession, SessionDependencies } from '../../../agent/swarm/session/session.ts';
 import { DEFAULT_CLUSTER_SPEC } from '../../../lib/defaults.ts';
 import { SkepError } from '../../../lib/errors.ts';
@@ -73,7 +74,8 @@ export function connectionTo(
     timeoutMs: settings?.timeoutMs,
     signal: AbortSignal.any([closing.signal, ...(settings?.signal ? [settings.signal] : [])]),
     onLost: () => {
-      hasLostData = true;
+      // Other calls end by their own timeout, and are repeated.
+      hasLostData ||= settings?.timeoutMs === PATIENCE_MS;
     },
   });
   let hasLostData = false;

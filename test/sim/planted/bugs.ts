@@ -22,7 +22,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'keeps a leader whose disk hangs',
-    firstSeed: 9,
+    firstSeed: 14,
     features: ['consensus'],
     rule: 'a leader whose disk hangs hands over',
     replacements: [
@@ -35,7 +35,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'counts votes of an earlier term',
-    firstSeed: 5,
+    firstSeed: 6,
     features: ['consensus'],
     replacements: [
       { module: RAFT, from: OLD_TERM, to: `${OLD_TERM} && !(isPlanted && message.type === 'MsgVoteResp')` },
@@ -45,7 +45,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'accepts entries from the leader of an earlier term',
-    firstSeed: 44,
+    firstSeed: 64,
     features: ['consensus'],
     replacements: [
       { module: RAFT, from: OLD_TERM, to: `${OLD_TERM} && !(isPlanted && message.type === 'MsgApp')` },
@@ -53,7 +53,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'applies entries before they are committed',
-    firstSeed: 7,
+    firstSeed: 8,
     features: ['consensus'],
     replacements: [
       {
@@ -76,7 +76,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets a learner vote',
-    firstSeed: 28,
+    firstSeed: 48,
     features: ['consensus'],
     replacements: [
       {
@@ -93,7 +93,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'reads without asking a majority of managers',
-    firstSeed: 33,
+    firstSeed: 65,
     features: ['consensus'],
     replacements: [
       {
@@ -117,7 +117,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops a task before its successor has its image',
-    firstSeed: 2,
+    firstSeed: 3,
     features: ['scheduling'],
     replacements: [
       {
@@ -141,7 +141,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops more tasks than a disruption budget allows',
-    firstSeed: 11,
+    firstSeed: 13,
     features: ['scheduling'],
     replacements: [
       {
@@ -165,7 +165,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops tasks that still get connections',
-    firstSeed: 9,
+    firstSeed: 10,
     features: ['scheduling'],
     replacements: [
       {

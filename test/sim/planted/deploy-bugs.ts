@@ -4,7 +4,7 @@ import type { PlantedBug } from './planted-bug.ts';
 export const DEPLOY_BUGS: readonly PlantedBug[] = [
   {
     name: 'prunes the network that a rollback needs',
-    firstSeed: 15,
+    firstSeed: 21,
     features: ['stacks'],
     rule: 'undo: ',
     replacements: [
@@ -40,7 +40,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'reports the promotion of a withdrawn version as a success',
-    firstSeed: 22,
+    firstSeed: 23,
     features: ['releases'],
     rule: 'success: ',
     replacements: [
@@ -67,7 +67,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'opens a protected path when its service is removed',
-    firstSeed: 14,
+    firstSeed: 15,
     features: ['protection'],
     rule: 'protection: ',
     replacements: [
@@ -80,7 +80,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'brings back an old password with a rollback',
-    firstSeed: 40,
+    firstSeed: 42,
     features: ['protection'],
     rule: 'protection: ',
     replacements: [
@@ -98,7 +98,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'calls a deploy a success while its migration still runs',
-    firstSeed: 10,
+    firstSeed: 12,
     features: ['migrations'],
     rule: 'success: ',
     replacements: [
@@ -111,7 +111,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'turns a failed deploy green when it is repeated',
-    firstSeed: 101,
+    firstSeed: 151,
     features: ['migrations'],
     rule: 'success: ',
     replacements: [
@@ -168,7 +168,7 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'rolls a service back to the version of a refused push',
-    firstSeed: 15,
+    firstSeed: 16,
     features: ['migrations'],
     rule: 'undo: ',
     replacements: [

@@ -4,7 +4,7 @@ import type { PlantedBug } from './planted-bug.ts';
 export const GAP_BUGS: readonly PlantedBug[] = [
   {
     name: 'replaces the tasks of a silent node at once',
-    firstSeed: 14,
+    firstSeed: 15,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -30,7 +30,7 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops a task that can only run on its node',
-    firstSeed: 24,
+    firstSeed: 28,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -43,7 +43,7 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'keeps a stand-in after the return of the node',
-    firstSeed: 74,
+    firstSeed: 75,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -69,7 +69,7 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'loses a node that reaches only followers',
-    firstSeed: 4,
+    firstSeed: 44,
     features: ['scheduling'],
     rule: 'gaps: node',
     replacements: [
@@ -82,7 +82,7 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'opens a new session for a late heartbeat',
-    firstSeed: 1,
+    firstSeed: 37,
     features: ['scheduling'],
     rule: 'overload: ',
     replacements: [

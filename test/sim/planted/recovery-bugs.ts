@@ -5,7 +5,7 @@ const RECOVERY = 'manager/operations/recovery';
 export const RECOVERY_BUGS: readonly PlantedBug[] = [
   {
     name: 'reports a backup of the swarm as good although a volume was not copied',
-    firstSeed: 35,
+    firstSeed: 37,
     features: ['recovery'],
     rule: 'rule 1: ',
     replacements: [

@@ -6,7 +6,7 @@ const SYNC_STEP = 'manager/operations/repositories/core/sync-step';
 export const RELEASE_BUGS: readonly PlantedBug[] = [
   {
     name: 'heals a stack with a commit that failed',
-    firstSeed: 3,
+    firstSeed: 4,
     features: ['releases'],
     rule: 'rule 1: ',
     replacements: [
@@ -37,7 +37,7 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'rolls back to a version that failed',
-    firstSeed: 4,
+    firstSeed: 7,
     features: ['releases'],
     rule: 'rule 1: ',
     replacements: [
@@ -50,7 +50,7 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'gives a service without tasks a new version without its canary',
-    firstSeed: 27,
+    firstSeed: 30,
     features: ['releases'],
     rule: 'rule 1: ',
     replacements: [

@@ -7,7 +7,7 @@ const NEW_NODE = 'const nodeId = newNodeOf(view, volume, tasksOf);';
 export const VOLUME_BUGS: readonly PlantedBug[] = [
   {
     name: 'starts a task on a volume that a stopping container still has',
-    firstSeed: 3,
+    firstSeed: 6,
     features: ['volumes'],
     rule: 'rule 1: ',
     replacements: [
@@ -85,7 +85,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'restores a backup below the mount of other storage',
-    firstSeed: 139,
+    firstSeed: 164,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
@@ -104,7 +104,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'prunes the volume of a service without tasks',
-    firstSeed: 7,
+    firstSeed: 9,
     features: ['volumes'],
     rule: 'rule 3: ',
     replacements: [
@@ -117,7 +117,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'removes the data of a volume instead of a leftover with its name',
-    firstSeed: 119,
+    firstSeed: 127,
     features: ['volumes'],
     rule: 'rule 3: ',
     replacements: [
