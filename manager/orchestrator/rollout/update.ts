@@ -233,8 +233,8 @@ function advance(
     mayStart: () => dependencies.areMet(service),
     mustStopFirst: () => hasPortDeadlock(view, service),
   });
-  for (const { settledAtMs, deadlineAtMs = 0 } of changing) {
-    if (deadlineAtMs > context.nowMs) wakeAt(pass, deadlineAtMs);
+  for (const { deadlineAtMs = 0 } of progress) if (deadlineAtMs > context.nowMs) wakeAt(pass, deadlineAtMs);
+  for (const { settledAtMs } of changing) {
     // Wake up when the update delay ends. If it has already ended, the slot waits for a task and needs no timer.
     const delayEndMs = (settledAtMs ?? 0) + delayMs;
     if (delayEndMs > context.nowMs) wakeAt(pass, delayEndMs);
