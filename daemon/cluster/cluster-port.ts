@@ -57,7 +57,15 @@ export function createClusterPort({
     recorded(dispatcherMethods, handlers.dispatcher, recorder),
     identify,
   );
-  serve(server, dispatcherMethods, dispatcher);
+  let isClosed = false;
+  serve(server, dispatcherMethods, {
+    ...dispatcher,
+    // gRPC leaves connections open, and nodes keep them. The error sends a node to the next manager at this port.
+    async leader(request, arrival) {
+      if (isClosed) throw new SkepError('UNAVAILABLE', 'this manager has stopped');
+      return dispatcher.leader(request, arrival);
+    },
+  });
   serve(server, heartbeatsMethods, {
     // Each one passes the gate, because a certificate may expire, or lose its root.
     async *exchange(requests, arrival) {
@@ -93,6 +101,9 @@ export function createClusterPort({
           );
         });
       }),
-    close: () => server.forceShutdown(),
+    close() {
+      isClosed = true;
+      server.forceShutdown();
+    },
   };
 }

@@ -26,6 +26,8 @@ const SHARED_PROCESS_SECONDS = 60;
 
 /** Tests that other processes would disturb. Each needs a reason. */
 const ALONE: ReadonlySet<string> = new Set([
+  // It would leave the others no processor time.
+  'cluster/many-nodes/thirty.test.js',
   // These count failed requests, and a host without processor time looks like a lost one.
   'cluster/upgrade/all-features.test.js',
   'trials/cases/canary.test.js',

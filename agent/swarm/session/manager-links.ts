@@ -65,7 +65,10 @@ function keep(connection: ManagerConnection, clock: Clock) {
     const { call } = take();
     const stopWatching = watch(MACHINE_TIMEOUT_MS);
     try {
-      return await call.leader({}, { timeoutMs: PATIENCE_MS });
+      const answer = await call.leader({}, { timeoutMs: PATIENCE_MS });
+      // A manager of 0.4.0 or earlier, which knows no relays, goes on answering here after it has been replaced.
+      if (!answer.isSelf && answer.canRelay === undefined && users === 1) close();
+      return answer;
     } catch (thrown) {
       close();
       throw thrown;

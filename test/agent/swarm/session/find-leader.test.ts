@@ -50,6 +50,13 @@ describe('the search for the leader', () => {
     assert.ok(search.asked.length < 150, `${search.asked.length} questions`);
   });
 
+  it('keeps no connection to a follower of an earlier release', async () => {
+    const { links, connected } = managersWith({ a: { isSelf: false, address: '' } });
+    await links.askForLeader('a');
+    await links.askForLeader('a');
+    assert.deepEqual(connected, ['a', 'a']);
+  });
+
   it('reports that the node was removed', () =>
     assert.rejects(find(managersWith({ a: 'silent', b: REMOVED })), REMOVED));
 });
