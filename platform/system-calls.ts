@@ -27,22 +27,29 @@ export function loadSystemCalls(): SystemCalls {
   return loaded;
 }
 
+/** Node.js has no public way to the descriptor, and caches the peer's address. */
+interface SocketHandle {
+  readonly fd: number;
+  getpeername(address: object): number;
+}
+
 /**
- * Lets the kernel end a connection once the other machine has acknowledged nothing for `timeoutMs`. A busy program does
- * not cause that. Returns a function that undoes this.
+ * Calls `onLost` once the other machine has acknowledged nothing for `timeoutMs`, or has ended the connection. A busy
+ * program does not cause that. Returns a function that stops watching.
  */
-export function watchConnection(socket: Socket, timeoutMs: number): () => void {
-  const setUserTimeout = (valueMs: number): boolean => {
-    // Node.js has no public way to the descriptor.
-    const descriptor = (socket as { readonly _handle?: { readonly fd?: number } })._handle?.fd ?? -1;
-    return tryOr(() => loadSystemCalls().setUserTimeout(descriptor, valueMs), false);
-  };
+export function watchConnection(socket: Socket, timeoutMs: number, onLost: () => void): () => void {
+  const handle = () => (socket as { readonly _handle?: SocketHandle })._handle;
+  const setUserTimeout = (valueMs: number): boolean =>
+    tryOr(() => loadSystemCalls().setUserTimeout(handle()?.fd ?? -1, valueMs), false);
   if (!setUserTimeout(timeoutMs)) {
-    const timer = setTimeout(() => socket.destroy(), timeoutMs);
+    const timer = setTimeout(onLost, timeoutMs);
     return () => clearTimeout(timer);
   }
   socket.setKeepAlive(true, KEEPALIVE_MS);
+  // The kernel's word counts, also if the layers above the socket have missed its end.
+  const timer = setInterval(() => handle()?.getpeername({}) === 0 || onLost(), KEEPALIVE_MS);
   return () => {
+    clearInterval(timer);
     socket.setKeepAlive(false);
     setUserTimeout(0);
   };

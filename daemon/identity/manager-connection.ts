@@ -68,7 +68,7 @@ export function connectToManager(address: string, identities: IdentityHolder): M
     watchedForMs = timeoutMs;
     if (timeoutMs === undefined || isClosed) return;
     if (socket !== undefined) {
-      stopWatching = watchConnection(socket, timeoutMs);
+      stopWatching = watchConnection(socket, timeoutMs, () => close('the connection is lost'));
       return;
     }
     const giveUp = (): void => {
