@@ -110,6 +110,8 @@ export function connectionTo(
     async leader(_request: unknown, settings?: CallSettings) {
       const options = { ...settingsOf(settings), isFirst };
       isFirst = false;
+      // Nobody waits for the heartbeats of an earlier session.
+      hasLostData = false;
       return inputs.rpc.unary(caller, manager, async () => leaderOf(manager), options);
     },
     heartbeat: unary((request: { sessionId: string }) => {
