@@ -89,7 +89,8 @@ export const PUSHES: Feature = {
       completed = undefined;
       counts[result.isSuccess ? 'accepted pushes' : 'refused pushes']++;
       const { state, number = 0, rollbackId = '' } = stored() ?? {};
-      if (number > lastNumber) starts.set(number, { before, startedAtMs });
+      // A deploy whose leader died before the answer may be stored in between.
+      if (number === lastNumber + 1) starts.set(number, { before, startedAtMs });
       // Earlier pushes that never had a result are taken back too. The changes of other users stay.
       const start = starts.get((world.view?.deploys.get(rollbackId)?.returnsTo ?? number - 1) + 1);
       if (state === 'failed' && start !== undefined && world.shell.isIdleSince(start.startedAtMs))
