@@ -21,8 +21,8 @@ import { DOCKER_PLAYGROUND } from './swarm/docker-peer.ts';
 
 const FEW_NODES = 10;
 /** Daemons collect the garbage of their start. */
-const SETTLE_MS = 75_000;
-const IDLE_MS = 60_000;
+const SETTLE_MS = 180_000;
+const IDLE_MS = 120_000;
 const READY_MS = 600_000;
 const STARVED_MS = 120_000;
 
@@ -50,22 +50,31 @@ async function printIdleCosts(
   );
 }
 
-function print(event: string, { seconds, sessions, states }: Outcome): void {
+function describe({ seconds, sessions, states }: Outcome): string {
   const others = Object.entries(states).map(([state, count]) => `, ${count} ${state} meanwhile`);
-  console.log(
-    `${event}: all ready after ${seconds.toFixed(0)} s, ${sessions} new sessions${others.join('')}`,
-  );
+  return `all ready after ${seconds.toFixed(0)} s, ${sessions} new sessions${others.join('')}`;
 }
 
+/** Goes on after a failure, because the swarm took minutes to form. */
 async function goThroughEvents(cluster: TestCluster): Promise<void> {
-  await stayIdle(cluster, READY_MS);
-  console.log(`all stay ready for ${READY_MS / 60_000} minutes`);
-  console.log(`three tasks for each node run after ${(await startTasks(cluster)).toFixed(0)} s`);
-  print('the leader loses power', await loseLeader(cluster));
-  print('all daemons restart', await restartDaemons(cluster));
-  print('the managers get a tenth of a core', await starveManagers(cluster, STARVED_MS));
-  const { seconds, answers } = await updateTasks(cluster);
-  console.log(`a rolling update takes ${seconds.toFixed(0)} s, and loses none of ${answers} requests`);
+  const events = {
+    'ten idle minutes': () => stayIdle(cluster, READY_MS).then(() => 'all stay ready'),
+    'three tasks for each node': async () => `run after ${(await startTasks(cluster)).toFixed(0)} s`,
+    'the leader loses power': () => loseLeader(cluster).then(describe),
+    'all daemons restart': () => restartDaemons(cluster).then(describe),
+    'the managers get a tenth of a core': () => starveManagers(cluster, STARVED_MS).then(describe),
+    'a rolling update': async () => {
+      const { seconds, answers } = await updateTasks(cluster);
+      return `takes ${seconds.toFixed(0)} s, and loses none of ${answers} requests`;
+    },
+  };
+  for (const [name, run] of Object.entries(events)) {
+    const result = await run().catch((thrown: unknown) => {
+      process.exitCode = 1;
+      return `failed: ${thrown}`;
+    });
+    console.log(`${name}: ${result}`);
+  }
 }
 
 export async function benchNodes(): Promise<void> {
@@ -74,8 +83,8 @@ export async function benchNodes(): Promise<void> {
   for (const size of new Set([FEW_NODES, besideDocker, most])) {
     const cluster = await bringUp('nodes', { managers: MANAGERS.length, workers: size - MANAGERS.length });
     try {
-      await printIdleCosts('skep', cluster, await leaderOf(cluster));
-      if (size === most) await goThroughEvents(cluster);
+      const measured = printIdleCosts('skep', cluster, await leaderOf(cluster));
+      await Promise.all([measured, size === most && goThroughEvents(cluster)]);
     } finally {
       await cluster.close();
     }

@@ -14,6 +14,10 @@ interface SystemCalls {
   readonly trimHeap: () => void;
   /** Sets TCP_USER_TIMEOUT of tcp(7), and reports whether that worked. */
   readonly setUserTimeout: (descriptor: number, timeoutMs: number) => boolean;
+  /** Returns the descriptor of a netlink(7) socket in these multicast groups, or a negative errno. */
+  readonly joinNetlink: (protocol: number, groupMask: number) => number;
+  /** Takes one datagram without waiting, and drops what does not fit. Returns the length, or a negative errno. */
+  readonly receive: (descriptor: number, into: Buffer) => number;
 }
 
 let loaded: SystemCalls | undefined;

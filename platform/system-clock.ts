@@ -3,6 +3,29 @@ import type { Clock, Random } from '../lib/seams.ts';
 
 const TICK_MS = 1_000;
 
+const ticks = new Map<number, { readonly calls: Set<() => void>; readonly timer: NodeJS.Timeout }>();
+
+function callAtTick(number: number, callback: () => void): () => void {
+  const tick = ticks.get(number) ?? {
+    calls: new Set<() => void>(),
+    timer: setTimeout(runTick, Math.ceil(number * TICK_MS - performance.now()), number),
+  };
+  const call = (): void => callback();
+  ticks.set(number, tick);
+  tick.calls.add(call);
+  return () => {
+    if (!tick.calls.delete(call) || tick.calls.size > 0) return;
+    clearTimeout(tick.timer);
+    ticks.delete(number);
+  };
+}
+
+function runTick(number: number): void {
+  const calls = ticks.get(number)?.calls ?? [];
+  ticks.delete(number);
+  for (const call of calls) call();
+}
+
 export const systemClock: Clock = {
   nowMs: () => Date.now(),
   schedule(delayMs, callback) {
@@ -11,8 +34,7 @@ export const systemClock: Clock = {
   },
   scheduleRoughly(delayMs, callback) {
     if (delayMs < TICK_MS) return this.schedule(delayMs, callback);
-    const nowMs = performance.now();
-    return this.schedule(Math.ceil(Math.round((nowMs + delayMs) / TICK_MS) * TICK_MS - nowMs), callback);
+    return callAtTick(Math.round((performance.now() + delayMs) / TICK_MS), callback);
   },
 };
 

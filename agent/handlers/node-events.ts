@@ -180,19 +180,24 @@ export function followNode(dependencies: NodeEventsDependencies) {
     engine.volumes.onChange((name, exists) => recordObject(volumeObject(name), exists)),
     networks.onChange((network, exists) => recordObject(networkObject(network), exists)),
   ];
-  const timer = setInterval(() => {
-    if (log.readers() > 0) check();
-  }, CHECK_PERIOD_MS);
-  timer.unref();
+  const timer = setTimeout(() => {
+    if (log.readers() === 0) return;
+    check();
+    timer.refresh();
+  }, CHECK_PERIOD_MS).unref();
   return {
     stream(request: EventsRequest, call: Call): AsyncIterable<EventsMessage> {
       check();
-      const localMessages = messagesOf(log.read, request, call.signal);
+      const read: typeof log.read = (...given) => {
+        timer.refresh();
+        return log.read(...given);
+      };
+      const localMessages = messagesOf(read, request, call.signal);
       const ofSwarm = swarmEvents(request, call);
       return ofSwarm === undefined ? localMessages : mergeStreams([localMessages, ofSwarm]);
     },
     close() {
-      clearInterval(timer);
+      clearTimeout(timer);
       for (const end of unwatch) end();
       containers.watchers.delete(recordContainer);
       containers.actionWatchers.delete(logAction);

@@ -22,6 +22,7 @@ import { encryptionStage, linkWithAddress } from './core/underlay.ts';
 import { usableNetworks } from './core/usable-networks.ts';
 import type { Firewall } from './firewall/firewall.ts';
 import { enableForwarding, type KernelSettings } from './host-settings.ts';
+import type { KernelChanges } from './kernel-changes.ts';
 import { contentOf, readKernelState, type SendNetlink, sendAll } from './kernel-port.ts';
 import { type MeshPlan, planMesh } from './mesh/core/mesh-plan.ts';
 import {
@@ -37,6 +38,8 @@ import type { RunNft } from './mesh/nft-command.ts';
 import { createDriftCheck, QUICK_CHECK_MS } from './quick-check.ts';
 
 const FULL_COMPARE_MS = 60_000;
+/** So many full comparisons in a row are left out while nothing changes. */
+const MAX_SKIPPED_COMPARISONS = 9;
 const RETRIES: RetryPauses = { firstMs: 100, longestMs: 15_000 };
 /** Stale connections are cleaned up when no update is pending, or at the latest after this number of updates. */
 const MAX_APPLIES_BEFORE_CLEANUP = 8;
@@ -56,6 +59,8 @@ export interface PumpOptions {
   readonly hasIpv6: () => Promise<boolean>;
   readonly firewall: Firewall;
   readonly guard: Guard;
+  /** The pump closes it. */
+  readonly changes: KernelChanges;
   readonly clock: Clock;
   readonly log: Log;
   /** Called with the kernel's state after each reading, and whether it has IPv6. */
@@ -116,7 +121,7 @@ export function createNetworkPump(pumpOptions: PumpOptions) {
     narrow: createNetworkStateNarrower(),
     compareTables: createTableComparison(pumpOptions),
   };
-  const { clock, log } = options;
+  const { log } = options;
   const state: PumpState = {
     latest: null,
     known: null,
@@ -140,16 +145,7 @@ export function createNetworkPump(pumpOptions: PumpOptions) {
     state.fullWanted = true;
     refresh();
   };
-  const stopComparing = runPeriodically(clock, FULL_COMPARE_MS, async () => compare());
-  const hasDrifted = createDriftCheck(options);
-  const stopChecking = runPeriodically(clock, QUICK_CHECK_MS, async () => {
-    const { known, running } = state;
-    if (known === null || running !== null) return;
-    await options.guard.check();
-    const drifted = await hasDrifted(known).catch(() => false);
-    // Ignore the result if an update was applied during the check, because the update may explain the difference.
-    if (drifted && state.known === known && !state.closed) compare();
-  });
+  const stopChecking = checkRegularly(options, state, compare);
   return {
     /** Only the latest state is applied. */
     apply: (networkState: NetworkState) => {
@@ -174,12 +170,45 @@ export function createNetworkPump(pumpOptions: PumpOptions) {
       state.closed = true;
       state.cancelRetry();
       state.cancelCleanup();
-      stopComparing();
       stopChecking();
       await state.running;
       state.done = state.generation;
       resolveWaiters(state);
     },
+  };
+}
+
+/** Looks for the changes of other programs, until the returned function is called. */
+function checkRegularly(options: PumpOptions, state: PumpState, compare: () => void): () => void {
+  const { clock, changes, firewall } = options;
+  const hasDrifted = createDriftCheck(options);
+  let checkedVersion: number | undefined;
+  let compared: { readonly version: number; readonly generation: number } | undefined;
+  let skipped = 0;
+  const stopComparing = runPeriodically(clock, FULL_COMPARE_MS, async () => {
+    const version = changes.version(state.known?.links ?? []);
+    const isSame = version === compared?.version && state.generation === compared.generation;
+    skipped =
+      isSame && !(await firewall.needsPolling()) && skipped < MAX_SKIPPED_COMPARISONS ? skipped + 1 : 0;
+    if (skipped > 0) return options.cleanup.warnWhenFull();
+    compare();
+    compared = { version, generation: state.generation };
+  });
+  const stopChecking = runPeriodically(clock, QUICK_CHECK_MS, async () => {
+    const { known, running } = state;
+    if (known === null || running !== null) return;
+    await options.guard.check();
+    const version = changes.version(known.links);
+    if (version === checkedVersion) return;
+    const drifted = await hasDrifted(known).catch(() => undefined);
+    if (drifted === false) checkedVersion = version;
+    // Ignore the result if an update was applied during the check, because the update may explain the difference.
+    if (drifted === true && state.known === known && !state.closed) compare();
+  });
+  return () => {
+    stopComparing();
+    stopChecking();
+    changes.close();
   };
 }
 

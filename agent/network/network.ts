@@ -18,6 +18,7 @@ import { removeEverything } from './core/reconcile.ts';
 import { type PathMtu, pathMtu } from './core/underlay.ts';
 import { createFirewall, type Iptables, iptablesPrograms } from './firewall/firewall.ts';
 import { type KernelSettings, kernelSettings } from './host-settings.ts';
+import { assumeChanges, type KernelChanges } from './kernel-changes.ts';
 import { kernelHasIpv6, readKernelState, type SendNetlink, sendAll } from './kernel-port.ts';
 import { afterReading, chooseLocalAddress, NO_LINKS, withoutLink } from './link/core/links-in-use.ts';
 import {
@@ -39,7 +40,7 @@ export interface Network {
   apply(networkState: NetworkState): void;
   /** Resolves when the kernel has the latest network state. */
   applied(): Promise<void>;
-  /** Compares everything with the kernel now, and repairs differences. This also happens every minute. */
+  /** Compares everything with the kernel now, and repairs differences. This also happens regularly. */
   compare(): Promise<void>;
   /**
    * Reserves a task's link, and returns the messages that create it. A task without a network gets an address that is
@@ -96,6 +97,8 @@ export interface NetworkOptions extends NodeFacts {
   readonly iptables?: Iptables;
   /** The settings of the network namespace; by default those in /proc/sys. */
   readonly settings?: KernelSettings;
+  /** Without it, each check reads the kernel. The network closes it. */
+  readonly changes?: KernelChanges;
   /** Called at each full comparison with the kernel. */
   readonly onComparison?: (mtus: PathMtu) => void;
 }
@@ -182,6 +185,7 @@ function startNetwork(options: NetworkOptions): RunningNetwork {
     hasIpv6: kernelHasIpv6,
     firewall,
     guard,
+    changes: options.changes ?? assumeChanges(),
     clock,
     log,
     onState: (state, ipv6) => {

@@ -13,6 +13,7 @@ import type { NodeFacts } from './core/node-plan.ts';
 import { chooseNameServerPort, createNodeDns, type NodeDns, removeNameServer } from './dns/node-dns.ts';
 import { hasEarlierNames } from './dns/table-file.ts';
 import { createEncryption, type Encryption } from './encryption/encryption.ts';
+import { followKernelChanges } from './kernel-changes.ts';
 import { type LocalPart, mergeNetworkState } from './local/core/merge-network-state.ts';
 import { movesQueries } from './mesh/mesh-table.ts';
 import { createNetwork, type Network } from './network.ts';
@@ -145,6 +146,7 @@ function open(state: NodeNetworkState): OpenNetwork {
     ...state.facts,
     nameServerPort: state.nameServerPort,
     send: executor.netlink,
+    changes: followKernelChanges(),
     clock,
     log,
     onComparison: ({ encrypted }) => state.encryption?.useMtu(encrypted),

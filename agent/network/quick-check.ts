@@ -6,8 +6,8 @@ import { encryptionStage } from './core/underlay.ts';
 import { DEVICE_IDS, encryptedLink } from './encryption/core/encryption-names.ts';
 import type { Firewall } from './firewall/firewall.ts';
 import type { KernelSettings } from './host-settings.ts';
-import { contentOf, type SendNetlink, sendAll } from './kernel-port.ts';
-import { hasMeshTable, READ_GENERATION } from './mesh/mesh-table.ts';
+import { type SendNetlink, sendAll } from './kernel-port.ts';
+import { hasMeshTable } from './mesh/mesh-table.ts';
 import { dumpMessage, findLink } from './netlink/core/netlink-codec.ts';
 import { parseLinks, parseRules } from './netlink/core/netlink-parser.ts';
 
@@ -40,21 +40,14 @@ export function createDriftCheck({
   settings,
   firewall,
 }: QuickCheckOptions): (applied: AppliedInputs) => Promise<boolean> {
-  const questions = [dumpMessage('rules'), READ_GENERATION];
-  let lastGood: { readonly applied: AppliedInputs; readonly bytes: Buffer } | undefined;
-  return async (applied) => {
-    const { networkState, facts, ipv6 } = applied;
+  return async ({ networkState, facts, ipv6 }) => {
     if ((await settings.read('net/ipv4/ip_forward')) !== FORWARDING_ON) return true;
     const filter = await settings.read(`net/ipv4/conf/${OVERLAY_LINK}/rp_filter`);
     if (filter !== null && filter !== RP_FILTER_LOOSE) return true;
     if (await lacksWireguard(send, networkState, facts)) return true;
-    const answers = await sendAll(send, questions);
-    const bytes = contentOf(answers);
-    if (lastGood?.applied === applied && lastGood.bytes.equals(bytes)) return false;
+    const answers = await sendAll(send, [dumpMessage('rules')]);
     if (lacksRules(planRules(networkState, facts, ipv6), parseRules(answers[0]?.messages ?? []))) return true;
-    if (!(await hasMeshTable(send)) || (await firewall.isChanged())) return true;
-    lastGood = { applied, bytes };
-    return false;
+    return !(await hasMeshTable(send)) || (await firewall.isChanged());
   };
 }
 

@@ -21,6 +21,9 @@ import { tunnelAgentMethods, tunnelMethods } from '../../proto/tunnel-services.t
 import type { IdentityHolder } from '../identity/node-identity.ts';
 import { serverCredentials } from '../identity/server-credentials.ts';
 
+/** The time for calls under way, such as the one that has demoted this manager. */
+const LAST_ANSWERS_MS = 2_000;
+
 export interface ClusterPortOptions {
   readonly handlers: GuardedCluster;
   readonly identify: Identify;
@@ -57,15 +60,7 @@ export function createClusterPort({
     recorded(dispatcherMethods, handlers.dispatcher, recorder),
     identify,
   );
-  let isClosed = false;
-  serve(server, dispatcherMethods, {
-    ...dispatcher,
-    // gRPC leaves connections open, and nodes keep them. The error sends a node to the next manager at this port.
-    async leader(request, arrival) {
-      if (isClosed) throw new SkepError('UNAVAILABLE', 'this manager has stopped');
-      return dispatcher.leader(request, arrival);
-    },
-  });
+  serve(server, dispatcherMethods, dispatcher);
   serve(server, heartbeatsMethods, {
     // Each one passes the gate, because a certificate may expire, or lose its root.
     async *exchange(requests, arrival) {
@@ -89,9 +84,11 @@ export function createClusterPort({
     },
   );
   serve(server, managersMethods, afterCatchUp);
+  const bound: string[] = [];
   return {
     listen: ({ host, port }) =>
       new Promise((resolve, reject) => {
+        bound.push(`${host}:${port}`);
         server.bindAsync(`${host}:${port}`, serverCredentials(identities), (error) => {
           if (error === null) return resolve();
           reject(
@@ -102,7 +99,8 @@ export function createClusterPort({
         });
       }),
     close() {
-      isClosed = true;
+      // Without channelz, `forceShutdown` leaves connections open, and nodes would keep them.
+      for (const address of bound) server.drain(address, LAST_ANSWERS_MS);
       server.forceShutdown();
     },
   };

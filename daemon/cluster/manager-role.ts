@@ -216,8 +216,8 @@ export async function untilLeading(replica: Replica, clock: Clock): Promise<void
 }
 
 async function isMachineAnswering(node: Node): Promise<boolean> {
-  const port = probedPortOf(node);
-  return port === undefined || (await findPortState(node.status.address, port)) !== 'silent';
+  const { host, port } = probedPortOf(node);
+  return (await findPortState(host, port)) !== 'silent';
 }
 
 /** Starts everything that a manager does in addition to a worker: store, control loops, and the cluster port. */

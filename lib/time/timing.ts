@@ -64,10 +64,14 @@ export function createDelayedRun(clock: Pick<Clock, 'schedule'>, run: () => unkn
   };
 }
 
+/** Returns the timers for regular checks, whose exact time does not matter. */
+export function roughly(clock: Clock): Pick<Clock, 'schedule'> {
+  return { schedule: (clock.scheduleRoughly ?? clock.schedule).bind(clock) };
+}
+
 /** Calls `run` repeatedly, about `periodMs` after each call has finished. Returns a function that stops this. */
 export function runPeriodically(clock: Clock, periodMs: number, run: () => Promise<void>): () => void {
-  const schedule = (clock.scheduleRoughly ?? clock.schedule).bind(clock);
-  const next = createDelayedRun({ schedule }, () => run().finally(() => next.in(periodMs)));
+  const next = createDelayedRun(roughly(clock), () => run().finally(() => next.in(periodMs)));
   next.in(periodMs);
   return next.close;
 }

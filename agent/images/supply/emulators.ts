@@ -2,6 +2,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isSameData } from '../../../lib/same-data.ts';
 import type { Clock } from '../../../lib/seams.ts';
+import { runPeriodically } from '../../../lib/time/timing.ts';
 import { platformOfHeader } from '../store/program-platform.ts';
 
 const CHECK_PERIOD_MS = 10_000;
@@ -28,17 +29,12 @@ export async function findEmulators(clock: Clock): Promise<Emulators> {
   let current = await emulatedPlatforms();
   return {
     current: () => current,
-    follow(onChange) {
-      const check = (): void => {
-        cancel = clock.schedule(CHECK_PERIOD_MS, check);
-        void emulatedPlatforms().then((found) => {
-          if (isSameData(found, current)) return;
-          current = found;
-          onChange();
-        });
-      };
-      let cancel = clock.schedule(CHECK_PERIOD_MS, check);
-      return () => cancel();
-    },
+    follow: (onChange) =>
+      runPeriodically(clock, CHECK_PERIOD_MS, async () => {
+        const found = await emulatedPlatforms();
+        if (isSameData(found, current)) return;
+        current = found;
+        onChange();
+      }),
   };
 }

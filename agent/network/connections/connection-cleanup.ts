@@ -63,6 +63,7 @@ export function createConnectionCleanup(options: CleanupOptions) {
       if (drained.size > 0) dueAtMs ??= clock.nowMs() + COLLECT_MS;
     },
     dueAtMs: () => dueAtMs,
+    warnWhenFull: () => warnWhenFull(options),
     /** Ends the connections to all removed tasks now, if the next state gives one of their addresses to a task. */
     prepareFor: async (next: NetworkState) => {
       const removed = { ...NO_STALE_TARGETS, gone: new Set([...drained, ...pending.gone]) };

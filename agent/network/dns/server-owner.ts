@@ -1,10 +1,10 @@
 import { describeError } from '../../../lib/errors.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
-import { createDelayedRun } from '../../../lib/time/timing.ts';
+import { createDelayedRun, roughly } from '../../../lib/time/timing.ts';
 import { GATEWAY_ADDRESS } from '../core/names.ts';
 import { killServers, probeServer, startServer } from './server-process.ts';
 
-const CHECK_MS = 3_000;
+const CHECK_MS = 5_000;
 const RETRY_MS = 1_000;
 const RESTART_MS = 50;
 
@@ -21,7 +21,7 @@ export function createServerOwner({ runRoot, prepare, clock, log }: ServerOwnerO
   let wantedPort: number | null = null;
   let servedPort: number | null = null;
   let checking = Promise.resolve();
-  const next = createDelayedRun(clock, check);
+  const next = createDelayedRun(roughly(clock), check);
   const onFailure = (reason: string) => log('warn', 'The name server has failed.', { reason });
 
   async function start(port: number): Promise<void> {

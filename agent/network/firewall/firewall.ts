@@ -29,6 +29,8 @@ export interface Firewall {
   follow(networkState: NetworkState, facts: NodeFacts): Promise<void>;
   /** Reports whether other programs have changed the firewall's chains since the last update. */
   isChanged(): Promise<boolean>;
+  /** Reports whether the last update failed, or there are legacy tables, whose changes the kernel does not announce. */
+  needsPolling(): Promise<boolean>;
   /** Removes Skep's chains. */
   remove(): Promise<void>;
 }
@@ -64,6 +66,7 @@ function allowedTraffic(networkState: NetworkState, facts: NodeFacts): AllowedTr
 export function createFirewall({ send, iptables, log }: FirewallOptions): Firewall {
   /** The chains as `isChanged` expects them. Empty after Skep changed them, so that they are checked once more. */
   let verifiedChains = '';
+  let hasFailed = false;
 
   async function change(
     family: MeshFamily,
@@ -87,7 +90,9 @@ export function createFirewall({ send, iptables, log }: FirewallOptions): Firewa
       for (const family of MESH_FAMILIES)
         if (await change(family, chains, (listing) => plan(family, listing))) isChanged = true;
       verifiedChains = isChanged ? '' : describeChains(chains);
+      hasFailed = false;
     } catch (thrown) {
+      hasFailed = true;
       log(
         'warn',
         'Cannot update the firewall rules, which may drop packets of tasks. For details, run skep system check.',
@@ -111,6 +116,8 @@ export function createFirewall({ send, iptables, log }: FirewallOptions): Firewa
       if (JSON.stringify(traffic) !== allowedJson) await open(traffic);
     },
     isChanged: async () => describeChains(await readChains(send)) !== verifiedChains,
+    needsPolling: async () =>
+      hasFailed || (await iptables.hasLegacyTable('ip')) || iptables.hasLegacyTable('ip6'),
     remove: () => changeAll(firewallRemoval),
   };
 }

@@ -1,7 +1,7 @@
 import { hasMissedHeartbeats, isAbsent, isSilent, replaceAfterMs } from '../../../lib/cluster/nodes.ts';
 import { DEFAULT_CLUSTER_SPEC, HEARTBEATS_BEFORE_SILENT } from '../../../lib/defaults.ts';
 import type { Change, Node, NodeState } from '../../../lib/domain/objects.ts';
-import { encryptionStageOf } from '../../../lib/network/node-encryption.ts';
+import { encryptionStageOf, innerAddress, sendsEncrypted } from '../../../lib/network/node-encryption.ts';
 import { DEFAULT_TRANSFER_PORT } from '../../../lib/network/ports.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -183,7 +183,6 @@ function checkNode(check: Check, node: Node): void {
   const isSpared =
     doubt !== undefined &&
     nowMs < lateSinceMs + MAX_SPARED_MS &&
-    probedPortOf(node) !== undefined &&
     (probe?.isAnswering ?? node.id !== term.formerLeaderId);
   if (isInTime) {
     checkAgainAt(check, missedAtMs);
@@ -243,10 +242,13 @@ function markSilent(node: Node, state: NodeState, nowMs: number): readonly Chang
   return [withState(node, state, message, status.downSinceMs ?? nowMs)];
 }
 
-/** Returns the port at which a running machine answers probes; undefined if it may drop them, as with `--encrypt`. */
-export function probedPortOf({ description }: Node): number | undefined {
-  if (encryptionStageOf(description?.encryption?.stage) !== 'off') return undefined;
-  return description?.transferPort ?? DEFAULT_TRANSFER_PORT;
+/** Returns where a running machine answers probes. With `--encrypt`, the port is only open inside WireGuard. */
+export function probedPortOf({ description, routerAddress, status }: Node) {
+  const isInside = sendsEncrypted(encryptionStageOf(description?.encryption?.stage)) && routerAddress !== '';
+  return {
+    host: isInside ? innerAddress(routerAddress) : status.address,
+    port: description?.transferPort ?? DEFAULT_TRANSFER_PORT,
+  };
 }
 
 function suspectAtMs({ seenAtMs, periodMs }: Heartbeat): number {

@@ -42,7 +42,8 @@ async function nodesOf(cluster: TestCluster, lost = ''): Promise<readonly Node[]
     await ask(
       cluster,
       (call) => call.listNodes({}),
-      MANAGERS.find((host) => host !== lost),
+      // The first one leads a new swarm, and its idle time is measured.
+      MANAGERS.findLast((host) => host !== lost),
     )
   ).nodes;
 }

@@ -156,4 +156,12 @@ describe('the cluster port', () => {
     }
     assert.equal(callers.length, 1);
   });
+
+  it('answers no call on an open connection once it is closed', async (t) => {
+    const { call, close } = connect(controlMethods, address, channelCredentials(swarm.identities));
+    t.after(close);
+    await assert.rejects(call.listNodes({}, forUser(ADMINISTRATOR)), { code: REACHED });
+    port.close();
+    await assert.rejects(call.listNodes({}, forUser(ADMINISTRATOR)), { code: 'UNAVAILABLE' });
+  });
 });

@@ -1,3 +1,4 @@
+import { roughly } from '../../../../lib/time/timing.ts';
 import { type Forwarder, type ForwarderDependencies, type LogSource, startForwarder } from './forwarder.ts';
 
 /** How often forwarders are started and stopped to match the list of logs. */
@@ -50,7 +51,7 @@ export function createLogForwarding(dependencies: ForwarderDependencies) {
 
   function reconcilePeriodically(): void {
     reconcile();
-    cancel = dependencies.clock.schedule(RECONCILE_PERIOD_MS, reconcilePeriodically);
+    cancel = roughly(dependencies.clock).schedule(RECONCILE_PERIOD_MS, reconcilePeriodically);
   }
 
   return {
