@@ -62,8 +62,13 @@ export const systemRandom: Random = {
   fraction: () => randomBytes(6).readUIntBE(0, 6) / FRACTION_RANGE,
 };
 
-/** Resolves after `delayMs` or when the signal aborts; check the signal to know which. */
-export function pause(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
+/** Resolves after `delayMs` or when the signal aborts; check the signal to know which. `wake` ends it too. */
+export function pause(
+  clock: Clock,
+  delayMs: number,
+  signal?: AbortSignal,
+  onStart?: (wake: () => void) => void,
+): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted === true) return resolve();
     const finish = (): void => {
@@ -73,6 +78,7 @@ export function pause(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
     };
     const cancel = clock.schedule(delayMs, finish);
     signal?.addEventListener('abort', finish);
+    onStart?.(finish);
   });
 }
 

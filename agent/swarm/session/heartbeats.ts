@@ -1,4 +1,5 @@
 import type { Clock } from '../../../lib/seams.ts';
+import { pause } from '../../../platform/system-clock.ts';
 import type { SeenState, SessionReference } from '../../../proto/messages.ts';
 import type { ConnectionRates } from './connection-rates.ts';
 import type { AwaitLeader } from './find-leader.ts';
@@ -40,17 +41,11 @@ export function createNeededServices(): NeededServices {
       return neededServices.length === 0 ? {} : { neededServices };
     },
     pause: (clock, delayMs, signal) =>
-      new Promise((resolve) => {
-        if (ids.size > 0 || signal.aborted) return resolve();
-        const finish = (): void => {
-          cancel();
-          signal.removeEventListener('abort', finish);
-          resolve();
-        };
-        const cancel = clock.schedule(delayMs, finish);
-        signal.addEventListener('abort', finish);
-        wake = finish;
-      }),
+      ids.size > 0
+        ? Promise.resolve()
+        : pause(clock, delayMs, signal, (finish) => {
+            wake = finish;
+          }),
   };
 }
 
