@@ -1,13 +1,13 @@
 // Fills the folder of a new volume with `o=bind`. That belongs to the host, so no file in it is replaced or removed.
 
-import { lstat, mkdir, readdir, realpath, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { lstat, mkdir, readdir, realpath, rmdir, writeFile } from 'node:fs/promises';
+import { join, relative } from 'node:path';
 import { isWithin } from '../../lib/backups/host-paths.ts';
 import { failedPrecondition } from '../../lib/errors.ts';
 import { isDiskType } from '../../lib/services/volume-mounts.ts';
 import { HOUR_MS } from '../../lib/text/units.ts';
 import { nullIfMissing } from '../../platform/files.ts';
-import { runProgram } from '../../platform/run-program.ts';
+import { runProgram, runUntilExit } from '../../platform/run-program.ts';
 import type { HostFolder } from '../../proto/backup-messages.ts';
 import { mountAbove } from './folder-sight.ts';
 import { stagingName } from './restore-in-place.ts';
@@ -20,6 +20,8 @@ const RESOLVE_TIMEOUT_MS = 10_000;
 export interface FolderToFill extends HostFolder {
   /** Folders of Skep that may lie in it. */
   readonly ownPaths?: readonly string[];
+  /** The folder of the backups. If it lies in this one, it may have other files, which stay. */
+  readonly storagePath?: string;
 }
 
 /** Returns the path without links. Throws unless it is on a mounted disk of the node. */
@@ -58,6 +60,18 @@ function discard(staged: string): Promise<string> {
   return runProgram('rm', ['-rf', '--one-file-system', '--', staged], LIMITS);
 }
 
+async function isSame(left: string, right: string): Promise<boolean> {
+  return (await runUntilExit('diff', ['--brief', '--no-dereference', '--', left, right], LIMITS)).code === 0;
+}
+
+/** The files of an older copy would bring back removed keys and snapshots. The configuration has a random ID. */
+async function isSameRepository(source: string, target: string): Promise<boolean> {
+  const names = await readdir(target);
+  const isRepository = ['config', 'data', 'index', 'keys', 'snapshots'].every((name) => names.includes(name));
+  if (!isRepository || !(await lstat(join(target, 'config'))).isFile()) return false;
+  return isSame(join(source, 'config'), join(target, 'config'));
+}
+
 /** Moves all entries into a folder that may have folders with their names, and then the owner, mode and attributes. */
 async function merge(from: string, to: string, spared: readonly string[]): Promise<void> {
   for (const entry of await readdir(to, { withFileTypes: true })) {
@@ -65,9 +79,10 @@ async function merge(from: string, to: string, spared: readonly string[]): Promi
     const staged = await nullIfMissing(lstat(source));
     if (staged === null) continue;
     if (!spared.includes(target)) {
-      if (!staged.isDirectory() || !entry.isDirectory())
+      if (staged.isDirectory() && entry.isDirectory()) {
+        if (!(await isSameRepository(source, target))) await merge(source, target, spared);
+      } else if (staged.isDirectory() || entry.isDirectory() || !(await isSame(source, target)))
         throw failedPrecondition(`${target} is in the way`, { help: 'move it elsewhere' });
-      await merge(source, target, spared);
     }
     await discard(source);
   }
@@ -90,11 +105,12 @@ export async function fillHostFolder(
   const filled = await realPaths(folder.filledPaths);
   if (filled.includes(path)) return;
   const spared = [...filled, ...(await realPaths(folder.ownPaths ?? []))].filter((one) => one !== path);
+  const [storage = path] = await realPaths([folder.storagePath ?? path]);
   const staging = join(path, stagingName(identity));
   const marker = join(staging, 'complete');
   if ((await nullIfMissing(lstat(marker))) === null) {
     await discard(staging);
-    const present = await firstFile(path, spared);
+    const present = await firstFile(path, storage === path ? spared : [...spared, storage]);
     if (present !== undefined) {
       throw failedPrecondition(`its folder already has files, such as ${present}`, {
         help: `move them away; to use them instead, run skep volume create ${name} with its options on that node, and add --keep-volumes`,
@@ -108,6 +124,9 @@ export async function fillHostFolder(
     await syncVolume(path);
     await writeFile(marker, '');
   }
+  // The storage may be a share that refuses a new owner, so it is left alone if the backup has nothing for it.
+  if (storage !== path && isWithin(storage, path))
+    await rmdir(join(staging, 'data', relative(path, storage))).catch(() => undefined);
   await merge(join(staging, 'data'), path, [...spared, staging]);
   await syncVolume(path);
 }

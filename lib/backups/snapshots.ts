@@ -41,6 +41,8 @@ export function keptRunIds(snapshots: readonly Snapshot[]): ReadonlySet<string> 
 /** No volume has a name that begins with `_`, so backups of single volumes can share the storage. */
 export const STATE_PATH = '_swarm/state';
 export const IMAGES_PATH = '_swarm/images';
+/** All that backups of the swarm write to a storage. */
+export const SWARM_PATHS = [STATE_PATH, IMAGES_PATH, '_swarm/volumes', '_swarm/nodes'];
 
 /** Returns the repository of a volume; with `nodeId`, of one that each node has for itself. */
 export function volumePath(name: string, nodeId?: string): string {

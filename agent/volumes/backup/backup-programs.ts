@@ -12,9 +12,11 @@ export interface BackupSize {
 export interface Saving {
   /** The `mountpoint` of a volume. */
   readonly folder: string;
+  /** A copy of `folder` that is read in its place. */
+  readonly copy?: string | undefined;
   /** The real path of a folder of the host that is mounted there, and the paths of the host to leave out. */
   readonly bound?: { readonly path: string; readonly excluded: readonly string[] };
-  /** More to leave out, relative to `folder`. */
+  /** The result of `placesIn`. The repositories in them are left out too. */
   readonly storageFolders?: readonly string[];
   readonly tags: readonly string[];
   /** True to read also the files that look unchanged. */
@@ -37,12 +39,25 @@ export interface FilePiece {
   readonly data: Uint8Array;
 }
 
+/** Whether a folder receives what is written to a storage: under restic's names, or in a form of the server's own. */
+export type StorageRole = 'none' | 'named' | 'opaque';
+
+export interface StorageProbe {
+  readonly folder: string;
+  readonly path: string;
+  /** The result of `placesIn`. */
+  readonly places: readonly string[];
+  readonly tags: readonly string[];
+}
+
 /** A repository in a storage. The signal of `withRepository` cancels all calls but `forget`. */
 export interface Repository {
   /** Reports whether the storage has a repository. Throws if it does not answer, or the key is wrong. */
   exists(): Promise<boolean>;
-  /** Returns the folders `_swarm` below a folder, relative to it, in which a server keeps this repository at `path`. */
+  /** Returns the folders below a folder, relative to it, that have this repository or a mirror of it at `path`. */
   placesIn(folder: string, path: string): Promise<readonly string[]>;
+  /** Saves a small snapshot, and looks whether it has arrived in a folder. */
+  probe(probe: StorageProbe): Promise<StorageRole>;
   create(): Promise<void>;
   /** Throws DATA_LOSS if a file of the repository is missing, or its lists are damaged. Only `readsData` finds other damage. */
   check(readsData?: boolean): Promise<void>;
@@ -86,6 +101,9 @@ export interface BackupPrograms {
   /** These two are described in platform/restic/key-files.ts. */
   readKeyFiles(storage: Storage, signal: AbortSignal): Promise<readonly RepositoryFile[]>;
   writeKeyFiles(storage: Storage, signal: AbortSignal): Promise<void>;
+  /** Follows links. */
+  contains(folder: string, path: string): Promise<boolean>;
+  hasRoomForCopy(folder: string, temporary: string, signal: AbortSignal): Promise<boolean>;
   syncVolume(folder: string): Promise<void>;
   /** Reports whether there is a regular file in the folder or below it. */
   hasFiles(folder: string, signal: AbortSignal): Promise<boolean>;

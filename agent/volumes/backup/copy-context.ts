@@ -1,4 +1,4 @@
-import { isWithin } from '../../../lib/backups/host-paths.ts';
+import { SWARM_PATHS } from '../../../lib/backups/snapshots.ts';
 import { splitVolume } from '../../../lib/backups/volume-reference.ts';
 import type { SkepError } from '../../../lib/errors.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
@@ -7,7 +7,7 @@ import type { CopyOrder, NodeProgress, Storage } from '../../../proto/backup-mes
 import type { Call } from '../../../proto/method.ts';
 import type { IdentifiedFolder, Reading } from '../volume-content.ts';
 import type { VolumeStore } from '../volume-store.ts';
-import type { BackupPrograms } from './backup-programs.ts';
+import type { BackupPrograms, StorageRole } from './backup-programs.ts';
 import { type CurrentVolume, currentVolumeOf } from './core/stored-backups.ts';
 import type { Moments } from './moments.ts';
 import type { PauseLimits } from './pause-limits.ts';
@@ -19,8 +19,8 @@ export interface CopyContext {
   readonly users: VolumeUsers;
   readonly moments: Moments;
   readonly pauseLimits: PauseLimits;
-  /** The volumes in which their last backup of the swarm found its own storage. */
-  readonly storageVolumes: Set<string>;
+  /** By volume, what the last backup of the swarm has found out. */
+  readonly storageRoles: Map<string, { readonly runId: string; readonly role: StorageRole }>;
   readonly programs: BackupPrograms;
   readonly nodeName: string;
   /** Absent = no volume can contain it. */
@@ -59,15 +59,11 @@ export async function whileReading<Result>(
 }
 
 /** Returns the folders of Skep that may lie in a folder of the host, and are no part of it in a backup of the swarm. */
-export function foldersOfSkep(
-  { dataRoot }: CopyContext,
-  storage: Storage | undefined,
-  device: string,
-): readonly string[] {
+export function foldersOfSkep({ dataRoot }: CopyContext, storage: Storage | undefined): readonly string[] {
   if (storage?.path === undefined) return [];
   const { to } = storage;
-  const stored = isWithin(device, to) ? `${to}/_swarm` : to;
-  return [...(dataRoot === undefined ? [] : [dataRoot]), ...(to.startsWith('/') ? [stored] : [])];
+  const stored = to.startsWith('/') ? SWARM_PATHS.map((path) => `${to}/${path}`) : [];
+  return [...(dataRoot === undefined ? [] : [dataRoot]), ...stored];
 }
 
 /** Returns what this node knows of the volume of a storage, which may be on another node. */

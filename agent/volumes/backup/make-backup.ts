@@ -9,7 +9,7 @@ import type {
   StoredBackupList,
 } from '../../../proto/backup-messages.ts';
 import { NO_NOTES } from '../core/backup-notes.ts';
-import type { Repository, Saved } from './backup-programs.ts';
+import type { Repository, Saved, StorageRole } from './backup-programs.ts';
 import {
   type CopyCall,
   type CopyContext,
@@ -38,9 +38,9 @@ import {
   vanishedStorageError,
 } from './core/stored-backups.ts';
 import { repeatWhileShrinking } from './moments.ts';
-import { silentStorageError } from './pause-limits.ts';
 
 const NOT_PAUSED = 'it was copied without a pause, because its containers provide the backup storage';
+const HOLDS_STORAGE = 'the backup storage keeps its data in it, and would be copied into itself';
 const MISSED_FILES =
   'some files changed or disappeared while they were copied; --pause or --stop prevents that';
 
@@ -60,7 +60,7 @@ interface OpenBackup extends CopyCall {
   readonly isStorageNew: boolean;
   readonly answerMs: number;
   readonly folder: string;
-  /** Where the server of the storage keeps the backups in `folder`. */
+  /** Where `folder` has the storage, or a mirror of it. */
   readonly storageFolders: readonly string[];
   readonly current: CurrentVolume;
   readonly lineage: string;
@@ -69,21 +69,45 @@ interface OpenBackup extends CopyCall {
   readonly stamping: Stamping;
 }
 
-/** Returns the order without its pause, if that would pause the storage. Throws if it does so for an unknown reason. */
-function withPossiblePause(
-  { volumes, storageVolumes, pauseLimits }: CopyContext,
-  order: CopyOrder,
-): CopyOrder {
-  const { volume, during, storage } = order;
-  if (during !== 'pause' || storage?.path === undefined) return order;
-  if (!storageVolumes.has(volume)) {
-    if (!pauseLimits.hasSilencedStorage(order)) return order;
-    const servers = volumes.list().flatMap(({ name, users }) => (storageVolumes.has(name) ? users : []));
-    if (!volumes.inspect(volume).users.every((user) => servers.includes(user)))
-      throw silentStorageError(volume);
-  }
+/** Probes once in a run. An ordinary volume is spared that until there is a sign of the storage. */
+async function storageRoleOf({
+  context,
+  order,
+  repository,
+  folder,
+  lineage,
+  storageFolders: places,
+}: OpenBackup): Promise<StorageRole> {
+  const { volumes, storageRoles, pauseLimits, nodeName } = context;
+  const { id: runId, volume, during, storage } = order;
+  if (during !== 'pause' || storage?.path === undefined || storage.to.startsWith('/')) return 'none';
+  const known = storageRoles.get(volume);
+  if (known?.runId === runId) return known.role;
+  const hasSign = places.length > 0 || pauseLimits.hasSilencedStorage(order);
+  if (!hasSign && volumes.inspect(volume).options === undefined) return 'none';
+  const tags = [
+    ...tagsOf({ runId, nodeName, lineage, isPartial: true, isEmpty: false }),
+    ...(order.tags ?? []),
+  ];
+  const role = await repository.probe({ folder, path: storage.path, places, tags });
+  storageRoles.set(volume, { runId, role });
+  return role;
+}
+
+/** The storage is neither paused nor copied into itself. */
+async function sparingStorage(
+  backup: OpenBackup,
+  work: (backup: OpenBackup) => Promise<CopyResult>,
+): Promise<CopyResult> {
+  const { context, order } = backup;
+  const role = await storageRoleOf(backup);
+  if (role === 'none') return work(backup);
   if (order.momentId !== undefined) throw failedPrecondition('its containers provide the backup storage');
-  return { ...order, during: 'run' };
+  if (role === 'named') return work({ ...backup, order: { ...order, during: 'run' } });
+  // Only what the backups of 0.4.0 lacked as well is left out unasked.
+  if (context.volumes.inspect(order.volume).options === undefined)
+    throw failedPrecondition(`${HOLDS_STORAGE}; use --exclude ${order.volume}`);
+  return { isLeftOut: true, warning: `it is left out, because ${HOLDS_STORAGE}` };
 }
 
 function withOpenBackup(
@@ -108,17 +132,14 @@ function withOpenBackup(
       const lineage = current.lineage ?? folder.identity;
       const notes = context.volumes.inspect(volume).backups ?? NO_NOTES;
       const facts = { storage, snapshots, current, identity: folder.identity, notes };
-      let storageFolders: readonly string[] = [];
-      if (storage.path !== undefined) {
-        if (!storage.to.startsWith('/'))
-          storageFolders = await repository.placesIn(folder.mountpoint, storage.path);
-        if (storageFolders.length > 0) context.storageVolumes.add(volume);
-        else context.storageVolumes.delete(volume);
-      }
-      return work({
+      const storageFolders =
+        storage.path === undefined || storage.to.startsWith('/')
+          ? []
+          : await repository.placesIn(folder.mountpoint, storage.path);
+      const backup: OpenBackup = {
         ...call,
         context,
-        order: withPossiblePause(context, order),
+        order,
         answerMs,
         storageFolders,
         repository,
@@ -130,7 +151,8 @@ function withOpenBackup(
         labels: folder.labels,
         identity: folder.identity,
         stamping: nextStamping(facts, context.clock.nowMs()),
-      });
+      };
+      return sparingStorage(backup, work);
     }),
   );
 }
@@ -163,17 +185,21 @@ function alwaysEmptyWarning({ context, order, snapshots, current }: OpenBackup):
 /** Saves the files of a volume. A partial copy may miss files that change meanwhile. */
 async function save(
   backup: OpenBackup,
-  { isPartial, readsAll }: { readonly isPartial: boolean; readonly readsAll: boolean },
+  {
+    isPartial,
+    readsAll,
+    copy,
+  }: { readonly isPartial: boolean; readonly readsAll: boolean; readonly copy?: string },
 ): Promise<Saved> {
   const { context, order, repository, folder, lineage, signal, reportProgress } = backup;
-  const isEmpty = !(await context.programs.hasFiles(folder, signal));
+  const isEmpty = !(await context.programs.hasFiles(copy ?? folder, signal));
   if (isEmpty) await requireMayBeEmpty(backup);
   const { options, seen } = context.volumes.inspect(order.volume);
   return repository.save({
     folder,
+    copy,
     storageFolders: backup.storageFolders,
-    ...(options &&
-      seen && { bound: { path: seen.path, excluded: foldersOfSkep(context, order.storage, seen.path) } }),
+    ...(options && seen && { bound: { path: seen.path, excluded: foldersOfSkep(context, order.storage) } }),
     tags: [
       ...tagsOf({ runId: order.id, nodeName: context.nodeName, lineage, isPartial, isEmpty }),
       ...backup.stamping.tags,
@@ -241,12 +267,50 @@ function saveWithinLimits(backup: OpenBackup): Promise<Saved> {
   );
 }
 
-/** Makes the backup, or finds the backup that an interrupted call has made. */
+function needsLocalCopy({ pauseLimits }: CopyContext, order: CopyOrder): boolean {
+  const isOwnPause = order.during === 'pause' && order.momentId === undefined;
+  return isOwnPause && order.storage?.path !== undefined && pauseLimits.hasSilencedStorage(order);
+}
+
+/** The pause needs no storage: the files are copied on the node, and saved after it. */
+async function saveLocalCopy(backup: OpenBackup): Promise<Saved | undefined> {
+  const { context, order, folder, signal } = backup;
+  const { volumes, users, programs, pauseLimits } = context;
+  let saved: Saved | undefined;
+  await volumes.withTemporary(async (temporary) => {
+    if (!(await programs.hasRoomForCopy(folder, temporary, signal))) {
+      throw failedPrecondition(
+        'the backup storage did not answer while its containers were paused, and the node has no room for a copy; free space, or use --live',
+      );
+    }
+    await users.whilePaused(order.volume, () =>
+      pauseLimits.watch(backup, (onAnswer) => {
+        onAnswer();
+        return programs.copyFolder(folder, temporary, signal);
+      }),
+    );
+    saved = await save(backup, { isPartial: false, readsAll: true, copy: `${temporary}/data` });
+  });
+  return saved;
+}
+
 export async function makeBackup(
   context: CopyContext,
   order: CopyOrder,
   call: CopyCall,
 ): Promise<CopyResult> {
+  const first = new AbortController();
+  const signal = AbortSignal.any([call.signal, first.signal]);
+  try {
+    return await tryBackup(context, order, { ...call, signal, cancel: (reason) => first.abort(reason) });
+  } catch (thrown) {
+    if (call.signal.aborted || !needsLocalCopy(context, order)) throw thrown;
+    return tryBackup(context, order, call);
+  }
+}
+
+/** Makes the backup, or finds the backup that an interrupted call has made. */
+function tryBackup(context: CopyContext, order: CopyOrder, call: CopyCall): Promise<CopyResult> {
   return withOpenBackup(context, order, call, async (backup) => {
     const { repository, snapshots, lineage, labels, identity, stamping } = backup;
     const isPrepared = order.before !== '' || order.during !== 'run';
@@ -265,6 +329,7 @@ export async function makeBackup(
     // until a backup names those to keep.
     if (!isBehind) await noteStamp();
     try {
+      if (needsLocalCopy(context, backup.order)) made ??= await saveLocalCopy(backup);
       made ??= await withUsers(context, backup.order, call, async () => {
         made = await saveWithinLimits(backup);
         return made;

@@ -20,7 +20,7 @@ interface PausedCopy {
   readonly cancel: (reason: SkepError) => void;
 }
 
-export function silentStorageError(volume: string): SkepError {
+function silentStorageError(volume: string): SkepError {
   return failedPrecondition(
     `the backup storage did not answer while the containers of volume ${volume} were paused; if it depends on them, use --live`,
   );

@@ -8,6 +8,7 @@ import {
   restoresHoles,
   unreadPathOf,
 } from '../../../lib/backups/restic-command.ts';
+import { SWARM_PATHS } from '../../../lib/backups/snapshots.ts';
 import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
@@ -22,10 +23,11 @@ import {
   runRestic,
   runResticUnchecked,
 } from '../../../platform/restic/run-restic.ts';
-import { runProgram, runUntilExit } from '../../../platform/run-program.ts';
+import { runProgram } from '../../../platform/run-program.ts';
 import { diskSpaceOf } from '../../images/store/upkeep.ts';
 import { realPaths } from '../host-folder.ts';
 import type { BackupSize, FilePiece, Repository, Saved, Saving } from './backup-programs.ts';
+import { placesIn, probeStorage } from './storage-traces.ts';
 
 const EXIT_SOME_FILES_UNREAD = 3;
 const FORGET_TIMEOUT_MS = 10 * 60_000;
@@ -69,34 +71,9 @@ async function excludeFlags({ bound, storageFolders = [] }: Saving, cwd: string)
   const inside = excluded.flatMap((path) =>
     bound && path !== bound.path && isWithin(path, bound.path) ? relative(bound.path, path) : [],
   );
-  return [...inside, ...storageFolders]
+  return [...inside, ...storageFolders.flatMap((place) => SWARM_PATHS.map((path) => join(place, path)))]
     .map((path) => join(realCwd, 'data', path))
     .flatMap((path) => ['--exclude', path.replace(/[\\*?[]/g, '\\$&')]);
-}
-
-/** The name of a key is unique. SFTP servers store it as a file, and MinIO as a folder. */
-async function placesIn(
-  access: ResticAccess,
-  { folder, path }: { readonly folder: string; readonly path: string },
-  signal: AbortSignal,
-): Promise<readonly string[]> {
-  const args = [folder, ...'-xdev -maxdepth 8 -name _swarm -type d -prune -printf %P\\0'.split(' ')];
-  // The exit code says nothing, because containers may remove folders meanwhile.
-  const candidates = (await runUntilExit('find', args, { signal })).stdout.split('\0').slice(0, -1);
-  if (candidates.length === 0) return [];
-  let listed = '';
-  const onBytes = (bytes: Uint8Array): void => {
-    listed += Buffer.from(bytes);
-  };
-  await runRestic(access, ['list', 'keys', '--no-lock'], { signal, onBytes, timeoutMs: OPEN_TIMEOUT_MS });
-  const [key] = /^[0-9a-f]{64}$/m.exec(listed) ?? [];
-  if (key === undefined) return [];
-  const places: string[] = [];
-  for (const candidate of candidates) {
-    const file = join(folder, dirname(candidate), path, 'keys', key);
-    if (await lstat(file).catch(() => undefined)) places.push(candidate);
-  }
-  return places;
 }
 
 interface RepositoryPlace {
@@ -111,7 +88,7 @@ async function save(
   saving: Saving,
   signal: AbortSignal,
 ): Promise<Saved> {
-  const { folder, tags, readsAll, mayMissFiles, onProgress } = saving;
+  const { copy: folder = saving.folder, tags, readsAll, mayMissFiles, onProgress } = saving;
   let saved: Omit<Saved, 'missesFiles' | 'skippedFolders'> | undefined;
   const onMessage = (message: Message): void => {
     const count = (name: string): number => Number(message[name] ?? 0);
@@ -132,7 +109,7 @@ async function save(
     const path = unreadPathOf(message);
     if (path !== undefined) unread.add(path);
   };
-  const skippedFolders = await otherFileSystemsIn(folder, signal);
+  const skippedFolders = await otherFileSystemsIn(saving.folder, signal);
   // Backups have their files in `data`, and restic neither follows a link nor renames a folder.
   const hasOtherName = basename(folder) !== 'data';
   const cwd = hasOtherName ? join(memory, 'linked') : dirname(folder);
@@ -272,9 +249,10 @@ export function resticRepository(
 ): Repository {
   const { memory } = place;
   const opening = { signal, timeoutMs: OPEN_TIMEOUT_MS };
-  return {
+  const repository: Repository = {
     exists: () => hasRepository(access, signal),
     placesIn: (folder, path) => placesIn(access, { folder, path }, signal),
+    probe: (probe) => probeStorage(access, repository, probe, signal),
     create: () => runRestic(access, ['init'], opening),
     // With a lock, that of a failed node would stop all backups for half an hour.
     check: (readsData) =>
@@ -303,4 +281,5 @@ export function resticRepository(
     forget: (ids) => forget(access, ids),
     prune: () => runRestic(access, ['prune'], { signal }),
   };
+  return repository;
 }

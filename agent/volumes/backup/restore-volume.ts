@@ -107,7 +107,8 @@ async function restoreWith(
   if (identity !== undefined) {
     const target = folder && {
       ...folder,
-      ownPaths: foldersOfSkep(context, storage, folder.options.device ?? ''),
+      ownPaths: foldersOfSkep(context, storage),
+      ...(storage?.to.startsWith('/') && { storagePath: storage.to }),
     };
     await volumes.createOnce({ name: volume, labels, identity }, make, target);
     return result;
@@ -118,6 +119,17 @@ async function restoreWith(
     return result;
   }
   requireReplaceable(context, volume);
+  if (
+    storage?.to.startsWith('/') &&
+    (await programs.contains(volumes.inspect(volume).mountpoint, storage.to))
+  ) {
+    throw failedPrecondition(
+      `cannot restore volume ${volume}: it contains the backup storage ${storage.to}`,
+      {
+        help: 'restore into a new volume with --to NAME, or move the storage out of the volume',
+      },
+    );
+  }
   const former = {
     name: `${volume}_former_${timeStamp(clock.nowMs())}`,
     labels: { [SNAPSHOT_LABEL]: volume },

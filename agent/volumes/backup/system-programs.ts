@@ -1,8 +1,11 @@
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { isWithin } from '../../../lib/backups/host-paths.ts';
 import { readKeyFiles, writeKeyFiles } from '../../../platform/restic/key-files.ts';
 import { type StorageFolders, volumesIn, withStorage } from '../../../platform/restic/open-storage.ts';
 import { runProgram, runUntilExit } from '../../../platform/run-program.ts';
+import { diskSpaceOf } from '../../images/store/upkeep.ts';
+import { realPaths } from '../host-folder.ts';
 import { syncVolume } from '../volume-copy.ts';
 import type { BackupPrograms } from './backup-programs.ts';
 import { killLeftoverCommands, watchCommand } from './command-processes.ts';
@@ -30,6 +33,20 @@ async function copyFolder(folder: string, temporary: string, signal: AbortSignal
   await runProgram('cp', args, { signal });
 }
 
+/** Half of the free space stays for the other volumes. */
+async function hasRoomForCopy(folder: string, temporary: string, signal: AbortSignal): Promise<boolean> {
+  const { stdout } = await runUntilExit('du', ['-sxB1', '--', folder], {
+    signal,
+    timeoutMs: FIND_TIMEOUT_MS,
+  });
+  return 2 * Number.parseInt(stdout, 10) < (await diskSpaceOf(temporary)).freeBytes;
+}
+
+async function contains(folder: string, path: string): Promise<boolean> {
+  const [outer = folder, inner = path] = await realPaths([folder, path]);
+  return isWithin(inner, outer);
+}
+
 async function countFiles(temporary: string, signal: AbortSignal): Promise<number> {
   const script = 'find "$1" ! -type d -printf "\\n" | wc -l';
   const output = await runProgram('sh', ['-c', script, 'sh', join(temporary, 'data')], { signal });
@@ -52,6 +69,8 @@ export async function openSystemPrograms(
     volumesIn: (storage, signal) => volumesIn(storage, folders, signal),
     readKeyFiles: (storage, signal) => readKeyFiles(storage, folders, signal),
     writeKeyFiles: (storage, signal) => writeKeyFiles(storage, folders, signal),
+    contains,
+    hasRoomForCopy,
     syncVolume,
     hasFiles,
     markChangedSince,

@@ -58,7 +58,7 @@ export async function createVolumeCopies(options: VolumeCopiesOptions): Promise<
     users,
     moments: createMoments(users, clock),
     pauseLimits: createPauseLimits(clock),
-    storageVolumes: new Set(),
+    storageRoles: new Map(),
     programs,
     nodeName,
     dataRoot: options.dataRoot,

@@ -234,6 +234,7 @@ export async function copyVolumes(
     const { backupId: snapshotId, labels = {}, totalBytes, lineage, stamp, warning, source, momentId } = copy;
     if (stamp !== undefined) attempt.stamps.push(stamp);
     if (warning !== undefined) attempt.warnings.push(`volume ${part.name}: ${warning}`);
+    if (copy.isLeftOut === true) return [];
     return {
       ...{ ...part, during: copy.during ?? part.during, snapshotId, labels, totalBytes },
       ...(lineage && { lineage }),

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { chmodSync, existsSync, readdirSync, readFileSync, statSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import { describeVolumes } from '../../../agent/volumes/volume-claims.ts';
@@ -53,6 +54,34 @@ describe('a volume in a folder of the host', { skip: reasonToSkip() }, () => {
     assert.deepEqual([read('rows'), read('deep/inner/rows')], ['saved', 'newer']);
   });
 
+  it('keeps what lies beside the backups, and fails rather than drop a file that differs', async (test) => {
+    const { place, path, restore, read } = await newHost(test);
+    const storage = { storagePath: join(path, 'deep') };
+    for (const name of ['deep/other', 'deep/inner/rows']) place.write(join(path, name), 'newer');
+    await assert.rejects(restore(storage), refusal('FAILED_PRECONDITION', /rows is in the way/));
+    place.write(join(path, 'deep/inner/rows'), 'saved');
+    await restore(storage);
+    assert.deepEqual([read('rows'), read('deep/other')], ['saved', 'newer']);
+  });
+
+  it('adds no old files to a repository in the storage', async (test) => {
+    const { place, path, restore } = await newHost(test);
+    for (const name of ['config', 'data/new', 'index/new', 'keys/new', 'snapshots/new'])
+      place.write(join(path, 'kept/db', name), 'id');
+    await restore({ storagePath: join(path, 'kept') }, async (temporary) => {
+      for (const name of ['config', 'keys/old']) place.write(join(temporary, 'data/kept/db', name), 'id');
+    });
+    assert.deepEqual(readdirSync(join(path, 'kept/db/keys')), ['new']);
+  });
+
+  it('is not replaced together with the backups in it', async (test) => {
+    const { place, storage, restore } = await openNode(test);
+    const to = join(place.folder, 'link');
+    place.write(place.data('data', 'kept/notes'), '');
+    symlinkSync(place.data('data', 'kept'), to);
+    await assert.rejects(restore({ storage: { ...storage, to } }), /contains the backup storage/);
+  });
+
   it('is completed after a crash between two files', async (test) => {
     const { place, path, restore } = await newHost(test);
     for (const name of ['first', '.skep-restore-new/complete', '.skep-restore-new/data/second'])
@@ -86,17 +115,23 @@ describe('a volume in a folder of the host', { skip: reasonToSkip() }, () => {
     assert.deepEqual(describeVolumes(volumes).volumeDetails?.onOwnDisk, ['/var/lib/db']);
   });
 
-  it('is backed up with the swarm without the storage and the data root in it', async (test) => {
+  it('is backed up with the swarm without only the repositories and the data root in it', async (test) => {
     const device = makeFolder();
     const dataRoot = join(device, 'skep');
-    const { place, store, storage, backUp } = await openNode(test, undefined, { dataRoot });
+    const { place, store, storage, backUp, env } = await openNode(test, undefined, { dataRoot });
     place.write(join(dataRoot, 'key'), 'secret');
     place.write(join(device, 'rows'), 'one');
     await store.create({ name: 'all', driver: 'local', labels: {}, options: bind(device) });
-    const inside = { ...storage, volume: 'all', to: join(device, 'kept[1]') };
-    mkdirSync(inside.to);
-    await backUp({ storage: inside });
-    const { fileCount, source } = await backUp({ volume: 'all', storage: { ...inside, path: 'all' } });
-    assert.deepEqual([fileCount, source?.device], [1, device]);
+    const to = join(place.folder, 'link');
+    const others = ['kept[1]/notes', 'kept[1]/_swarm/notes', 'kept1/_swarm/volumes/notes'];
+    for (const name of others) place.write(join(device, name), 'mine');
+    symlinkSync(join(device, 'kept[1]'), to);
+    const path = '_swarm/volumes/all';
+    execFileSync('restic', ['init', '--no-cache', '--repo', join(to, path)], { env });
+    const { fileCount, source } = await backUp({
+      volume: 'all',
+      storage: { ...storage, volume: 'all', to, path },
+    });
+    assert.deepEqual([fileCount, source?.device], [1 + others.length, device]);
   });
 });

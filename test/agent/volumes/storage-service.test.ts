@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import { createPauseLimits } from '../../../agent/volumes/backup/pause-limits.ts';
@@ -10,12 +11,12 @@ import { openNode } from './backup-node.ts';
 import { sshStorage } from './storages.ts';
 import { user, volumePlace, wanted } from './volume-place.ts';
 
-/** A container with the volumes `data` and `kept` is an SFTP server for `kept`. Time only passes while it is paused. */
+/** The container of all volumes is an SFTP server for `kept`. Time only passes while a pause stops the server. */
 async function openServer(test: TestContext) {
   const folder = makeFolder();
   const device = join(folder, 'kept');
   const { clock, advance } = steppedClock(Date.now());
-  const container = { id: 'server', state: 'running', pauseCount: 0 };
+  const container = { id: 'server', state: 'running', pauseCount: 0, isServer: true };
   let server: ChildProcess | undefined;
   const { to, environment, close } = await sshStorage(folder, {
     address: '127.0.0.1',
@@ -24,7 +25,7 @@ async function openServer(test: TestContext) {
       return server;
     },
   });
-  const timer = setInterval(() => container.state === 'paused' && advance(1_000), 20);
+  const timer = setInterval(() => container.isServer && container.state === 'paused' && advance(1_000), 20);
   test.after(() => {
     clearInterval(timer);
     return close();
@@ -32,7 +33,7 @@ async function openServer(test: TestContext) {
   const calls = {
     inspect: async () => container,
     async pause() {
-      server?.kill('SIGSTOP');
+      if (container.isServer) server?.kill('SIGSTOP');
       container.state = 'paused';
       container.pauseCount++;
     },
@@ -44,31 +45,54 @@ async function openServer(test: TestContext) {
   const node = await openNode(test, volumePlace(test), { clock, containers: () => calls as never });
   const { place, store, storage, env } = node;
   place.write(join(device, 'upload'), 'one');
-  await store.create({
-    name: 'kept',
-    driver: 'local',
-    labels: {},
-    options: { type: 'none', o: 'bind', device },
-  });
-  await store.hold(user('t1'), [wanted('data'), wanted('kept', { target: '/kept' })], []);
-  const path = '_swarm/volumes/both';
+  const path = '_swarm/volumes/all';
   execFileSync('restic', ['init', '--no-cache', '--repo', join(device, path)], { env });
-  const backUp = (volume: string, id: string) =>
-    node.backUp({ id, volume, during: 'pause', storage: { ...storage, volume, to, environment, path } });
+  const devices = { kept: device, mirror: join(folder, 'mirror'), blocks: join(device, path, 'data') };
+  cpSync(device, devices.mirror, { recursive: true });
+  for (const [name, source] of Object.entries(devices))
+    await store.create({
+      name,
+      driver: 'local',
+      labels: {},
+      options: { type: 'none', o: 'bind', device: source },
+    });
+  await store.hold(
+    user('t1'),
+    ['data', ...Object.keys(devices)].map((name) => wanted(name, { target: `/${name}` })),
+    [],
+  );
+  const backUp = (volume: string) =>
+    node.backUp({ volume, during: 'pause', storage: { ...storage, volume, to, environment, path } });
   return { container, backUp, release: () => store.releaseAndPrune('t1') };
 }
 
 describe('a service that provides the backup storage', { skip: reasonToSkip() }, () => {
-  it('resumes, is not paused again, and is copied without the backups', async (test) => {
+  it('is known by what arrives in its volumes', async (test) => {
     const { container, backUp, release } = await openServer(test);
     try {
-      for (let count = 0; count < 2; count++)
-        await assert.rejects(backUp('data', 'first'), /did not answer while/);
-      const { fileCount, warning = '' } = await backUp('kept', 'second');
-      assert.equal(fileCount, 1);
-      assert.match(warning, /without a pause/);
-      assert.match((await backUp('data', 'first')).warning ?? '', /without a pause/);
-      assert.deepEqual([container.state, container.pauseCount], ['running', 1]);
+      await test.test(
+        'the one with the repositories is copied without them, and without a pause',
+        async () => {
+          const { fileCount, warning = '' } = await backUp('kept');
+          assert.deepEqual([fileCount, container.pauseCount], [1, 0]);
+          assert.match(warning, /without a pause/);
+        },
+      );
+      await test.test('one with nameless blocks of them is left out', async () => {
+        assert.deepEqual([(await backUp('blocks')).isLeftOut, container.pauseCount], [true, 0]);
+      });
+      await test.test('a further one is uploaded after its pause', async () => {
+        const { fileCount, warning } = await backUp('data');
+        assert.deepEqual(
+          [fileCount, warning, container.state, container.pauseCount],
+          [1, undefined, 'running', 2],
+        );
+      });
+      await test.test('a mirror keeps its pause', async () => {
+        Object.assign(container, { isServer: false, pauseCount: 0 });
+        const { fileCount, warning } = await backUp('mirror');
+        assert.deepEqual([fileCount, warning, container.pauseCount], [1, undefined, 1]);
+      });
     } finally {
       await release();
     }

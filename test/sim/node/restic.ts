@@ -38,6 +38,7 @@ function openRepository(
   return {
     exists: () => work().then(() => repositories.has(name)),
     placesIn: async () => [],
+    probe: async () => 'none',
     create: async () => void repositories.set(name, snapshots()),
     addKey: () => work(),
     snapshots: () => work().then(() => [...snapshots()]),
@@ -105,6 +106,8 @@ export function backupPrograms(world: World, machine: NodeMachine): BackupProgra
     volumesIn: async () => [...world.repositories.keys()].filter((name) => TRACKED.includes(name)),
     readKeyFiles: async () => [],
     writeKeyFiles: nothing,
+    contains: async () => false,
+    hasRoomForCopy: async () => true,
     syncVolume: nothing,
     hasFiles: async (folder) => contentAt(volumes, folder).rows.size > 0,
     markChangedSince: nothing,
