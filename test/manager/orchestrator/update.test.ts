@@ -406,6 +406,22 @@ describe('an update, or a rollback that a user requests,', () => {
     assert.equal(status(withoutDeadline)[0], 'updating');
   });
 
+  it('wakes for the deadline of a slot whose successor was taken back, while another slot has its turn', () => {
+    const store = updated({ parallelism: 2 });
+    // Ten minutes, and the time that the old task may take to stop.
+    const deadlineAtMs = START + 612_000;
+    advance(store, 60_000);
+    replace(store, 1);
+    // Slot 3 has begun a minute later, and now takes the only turn.
+    const web = webOf(store);
+    setObject(store, { ...web, spec: { ...web.spec, update: { ...web.spec.update, parallelism: 1 } } });
+    setObject(store, { ...newest(store, 2), desiredState: 'SHUTDOWN' });
+    advance(store, 60_000);
+    assert.equal(store.wakeAtMs, deadlineAtMs);
+    advance(store, deadlineAtMs - store.nowMs);
+    assert.match(status(store).join(), /^paused,update paused: web\.2 did not start in time/);
+  });
+
   it('has the same deadline if the service is scaled meanwhile', () => {
     const store = updated({});
     const { updateStatus: _, ...rest } = webOf(store);
