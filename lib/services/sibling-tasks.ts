@@ -28,11 +28,19 @@ export function isBlockedByStartFirst(task: Task, sibling: Task): boolean {
   return runConcurrently && sibling.desiredState === 'RUNNING' && sibling.specVersion !== task.specVersion;
 }
 
-/** Returns the siblings that never run at the same time as the task, so that it can take over their resources. */
-export function nonOverlappingSiblings(task: Task, siblings: readonly Task[]): readonly Task[] {
-  return waitsForPredecessor(task)
-    ? siblings.filter((sibling) => !waitsForPredecessor(sibling))
-    : siblings.filter(waitsForPredecessor).slice(0, 1);
+/**
+ * Returns the siblings that never run at the same time as the task, so that it can take over their resources. A waiting
+ * successor lends nothing while it shares with a third task, which may still run when the borrower starts.
+ */
+export function nonOverlappingSiblings(
+  task: Task,
+  siblings: readonly Task[],
+  isSharing: (holder: Task, waiting: Task) => boolean,
+): readonly Task[] {
+  const holders = siblings.filter((sibling) => !waitsForPredecessor(sibling));
+  if (waitsForPredecessor(task)) return holders;
+  const waiting = siblings.find(waitsForPredecessor);
+  return waiting === undefined || holders.some((holder) => isSharing(holder, waiting)) ? [] : [waiting];
 }
 
 const NO_SIBLINGS: readonly Task[] = [];

@@ -258,7 +258,7 @@ function allocateTask(
   if (problem !== undefined) return { problem };
   const requests = attachmentRequests(pass, task, service);
   if ('problem' in requests) return requests;
-  const attachments = attach(pass, requests.value, nonOverlappingSiblings(task, siblings));
+  const attachments = attach(pass, requests.value, nonOverlappingSiblings(task, siblings, shareAddress));
   if ('problem' in attachments) {
     const isBlockedByUpdateOrder = siblings.some(
       (sibling) => isBlockedByStartFirst(task, sibling) && canInheritAll(requests.value, sibling),
@@ -354,6 +354,12 @@ function inheritedAddress(
     };
   }
   return undefined;
+}
+
+function shareAddress(one: Task, other: Task): boolean {
+  return one.attachments.some(({ networkId, address }) =>
+    other.attachments.some((held) => held.networkId === networkId && held.address === address),
+  );
 }
 
 function canInheritAll(requests: readonly AttachmentRequest[], sibling: Task): boolean {

@@ -1,9 +1,5 @@
 import { isWanted, type Node, type Task } from '../../lib/domain/objects.ts';
-import {
-  nonOverlappingSiblings,
-  type SiblingsOf,
-  waitsForPredecessor,
-} from '../../lib/services/sibling-tasks.ts';
+import { type SiblingsOf, waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { type Bookmark, bookmark, type Changed, changedSince, type Journal } from '../store/core/journal.ts';
 import { isNominated, usesResources } from '../store/core/node-use.ts';
 import type { StoreView } from '../store/store.ts';
@@ -11,9 +7,9 @@ import { emptyRow, type NodeRow, occupy, setUse } from './node-row.ts';
 import { type Levels, leaveLevel, updateLevel } from './ranking.ts';
 import {
   emptyPolicies,
-  isOn,
   occupyReplacing,
   type PlacementPolicies,
+  replacedOn,
   updatePolicies,
 } from './replacement-rows.ts';
 
@@ -173,7 +169,5 @@ export function isCounted(task: Task, serviceId: string): boolean {
 /** Reports whether the task replaces another one that is already counted on the node. */
 function isCountedBySibling(row: NodeRow, task: Task, siblingsOf: SiblingsOf): boolean {
   if (!waitsForPredecessor(task)) return false;
-  return nonOverlappingSiblings(task, siblingsOf(task)).some(
-    (sibling) => isOn(row, sibling) && isWanted(sibling),
-  );
+  return replacedOn(row, task, siblingsOf(task)).some(isWanted);
 }

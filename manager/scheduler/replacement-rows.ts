@@ -30,9 +30,14 @@ export function isOn(row: NodeRow, { nodeId, status }: Task): boolean {
   return nodeId === row.node.id && hasReached(status.state, 'ASSIGNED');
 }
 
+export function replacedOn(row: NodeRow, task: Task, siblings: readonly Task[]): readonly Task[] {
+  const isHere = (sibling: Task) => isOn(row, sibling);
+  return nonOverlappingSiblings(task, siblings, isHere).filter(isHere);
+}
+
 export function rowWithoutReplaced(row: NodeRow, task: Task, siblings: readonly Task[]): NodeRow {
   if (siblings.length === 0) return row;
-  const replaced = nonOverlappingSiblings(task, siblings).filter((sibling) => isOn(row, sibling));
+  const replaced = replacedOn(row, task, siblings);
   return replaced.length === 0 ? row : withoutTasks(row, replaced);
 }
 

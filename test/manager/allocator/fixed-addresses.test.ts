@@ -159,6 +159,21 @@ describe('a fixed address', () => {
     }
   });
 
+  it('is lent by a waiting successor to a restart only once the old task has ended', () => {
+    const spec = on('net', fixed);
+    const held = { spec, attachments: [{ networkId: 'net', ...fixed, aliases: [] }] };
+    const stateAfter = (state: 'RUNNING' | 'SHUTDOWN') =>
+      allocated([
+        CLUSTER_6,
+        NET,
+        service('db', { task: spec, endpoint: DNSRR }),
+        task('old', 'db', state, { ...held, desiredState: 'SHUTDOWN' }),
+        task('next', 'db', 'READY', { ...held, specVersion: 2, inPlace: true, desiredState: 'READY' }),
+        task('restart', 'db', 'NEW', { spec, desiredState: 'READY' }),
+      ]).tasks.get('restart')?.status.state;
+    assert.deepEqual([stateAfter('RUNNING'), stateAfter('SHUTDOWN')], ['NEW', 'PENDING']);
+  });
+
   it('for IPv6 only is refused if it is in use, and no IPv4 address is assigned either', () => {
     const only6 = { address6: fixed.address6 };
     const view = allocated([

@@ -66,6 +66,14 @@ describe('the replacement of a task in place', () => {
       }
     });
 
+    it(`lends ${what} to a restart of the old version only once the old task has ended`, () => {
+      const waiting = next({ ...held, ...WAITING, status: inPlace('READY'), nodeId: 'n1' });
+      const restart = task('restart', 'web', 'PENDING', { ...asked, desiredState: 'READY' });
+      const stopping = old({ ...held, desiredState: 'SHUTDOWN' });
+      assert.match(outcome('restart', n1, stopping, waiting, restart), problem);
+      assert.equal(outcome('restart', n1, waiting, restart), 'n1');
+    });
+
     it(`is suggested in the error if a start-first update waits for ${what}`, () => {
       const reason = outcome('next', n1, old(held), next(asked));
       assert.match(reason, problem);

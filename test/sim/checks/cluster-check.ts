@@ -269,14 +269,6 @@ function hasNotBegun({ inPlace, desiredState, status }: Task): boolean {
   return inPlace === true && desiredState !== 'RUNNING' && !hasReached(status.state, 'STARTING');
 }
 
-/** A slot keeps its ports, so its next task may wait on the node, as long as it is not told to run. */
-function waitsInSlot(view: StoreView, task: Task): boolean {
-  if (task.desiredState === 'RUNNING' || hasReached(task.status.state, 'STARTING')) return false;
-  const isPredecessor = ({ id, slot, nodeId, status }: Task) =>
-    id !== task.id && slot === task.slot && nodeId === task.nodeId && !isTerminal(status.state);
-  return view.tasksOfService(task.serviceId).some(isPredecessor);
-}
-
 function checkPorts(view: StoreView): void {
   const taken = new Map<string, string>();
   for (const service of view.services.values()) {
@@ -288,7 +280,7 @@ function checkPorts(view: StoreView): void {
   for (const task of view.tasks.values()) {
     if (isTerminal(task.status.state) || task.nodeId === '' || hasNotBegun(task)) continue;
     for (const { publishMode, protocol, publishedPort } of task.ports) {
-      if (publishMode !== 'host' || waitsInSlot(view, task)) continue;
+      if (publishMode !== 'host') continue;
       takeOnce(taken, `port ${publishedPort}/${protocol} of node ${task.nodeId}`, `task ${task.id}`);
     }
   }
