@@ -15,14 +15,12 @@ const OLD_TERM = 'message.term !== 0 && message.term < state.term';
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'does not sync its disks',
-    firstSeed: 14,
     features: ['consensus'],
     replacements: [],
     hasLyingDisks: true,
   },
   {
     name: 'keeps a leader whose disk hangs',
-    firstSeed: 14,
     features: ['consensus'],
     rule: 'a leader whose disk hangs hands over',
     replacements: [
@@ -35,7 +33,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'counts votes of an earlier term',
-    firstSeed: 6,
     features: ['consensus'],
     replacements: [
       { module: RAFT, from: OLD_TERM, to: `${OLD_TERM} && !(isPlanted && message.type === 'MsgVoteResp')` },
@@ -45,7 +42,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'accepts entries from the leader of an earlier term',
-    firstSeed: 64,
     features: ['consensus'],
     replacements: [
       { module: RAFT, from: OLD_TERM, to: `${OLD_TERM} && !(isPlanted && message.type === 'MsgApp')` },
@@ -53,7 +49,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'applies entries before they are committed',
-    firstSeed: 8,
     features: ['consensus'],
     replacements: [
       {
@@ -76,7 +71,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets a learner vote',
-    firstSeed: 48,
     features: ['consensus'],
     replacements: [
       {
@@ -93,7 +87,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'reads without asking a majority of managers',
-    firstSeed: 65,
     features: ['consensus'],
     replacements: [
       {
@@ -105,7 +98,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'assigns an address twice',
-    firstSeed: 1,
     features: ['scheduling'],
     replacements: [
       {
@@ -117,7 +109,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops a task before its successor has its image',
-    firstSeed: 3,
     features: ['scheduling'],
     replacements: [
       {
@@ -129,7 +120,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'updates more tasks at a time than allowed',
-    firstSeed: 1,
     features: ['scheduling'],
     replacements: [
       {
@@ -141,7 +131,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops more tasks than a disruption budget allows',
-    firstSeed: 13,
     features: ['scheduling'],
     replacements: [
       {
@@ -153,7 +142,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'starts tasks before their dependencies',
-    firstSeed: 7,
     features: ['scheduling'],
     replacements: [
       {
@@ -165,7 +153,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops tasks that still get connections',
-    firstSeed: 10,
     features: ['scheduling'],
     replacements: [
       {

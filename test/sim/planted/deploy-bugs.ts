@@ -4,7 +4,6 @@ import type { PlantedBug } from './planted-bug.ts';
 export const DEPLOY_BUGS: readonly PlantedBug[] = [
   {
     name: 'prunes the network that a rollback needs',
-    firstSeed: 21,
     features: ['stacks'],
     rule: 'undo: ',
     replacements: [
@@ -17,7 +16,6 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'rolls back onto a domain that another service has taken',
-    firstSeed: 33,
     features: ['stacks'],
     rule: 'traffic: ',
     replacements: [
@@ -40,7 +38,6 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'reports the promotion of a withdrawn version as a success',
-    firstSeed: 23,
     features: ['releases'],
     rule: 'success: ',
     replacements: [
@@ -54,7 +51,6 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'removes a site without waiting for the nodes',
-    firstSeed: 3,
     features: ['stacks'],
     rule: 'success: ',
     replacements: [
@@ -67,7 +63,6 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'opens a protected path when its service is removed',
-    firstSeed: 15,
     features: ['protection'],
     rule: 'protection: ',
     replacements: [
@@ -80,7 +75,6 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'brings back an old password with a rollback',
-    firstSeed: 42,
     features: ['protection'],
     rule: 'protection: ',
     replacements: [
@@ -98,7 +92,6 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'calls a deploy a success while its migration still runs',
-    firstSeed: 12,
     features: ['migrations'],
     rule: 'success: ',
     replacements: [
@@ -111,7 +104,6 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'turns a failed deploy green when it is repeated',
-    firstSeed: 151,
     features: ['migrations'],
     rule: 'success: ',
     replacements: [
@@ -129,7 +121,6 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'starts new code before the migration of its stack',
-    firstSeed: 1,
     features: ['migrations'],
     rule: 'order: ',
     replacements: [
@@ -142,7 +133,6 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets an old version wait for a later migration',
-    firstSeed: 21,
     features: ['migrations'],
     rule: 'restart: ',
     replacements: [
@@ -155,7 +145,6 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'repeats a migration with a rollback',
-    firstSeed: 1,
     features: ['migrations'],
     rule: 'once: ',
     replacements: [
@@ -168,7 +157,6 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'rolls a service back to the version of a refused push',
-    firstSeed: 16,
     features: ['migrations'],
     rule: 'undo: ',
     replacements: [

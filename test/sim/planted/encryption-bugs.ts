@@ -6,7 +6,6 @@ const module = 'lib/cluster/encryption-progress';
 export const ENCRYPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'changes the stage of encryption without the nodes that are only disconnected',
-    firstSeed: 2,
     features: ['encryption'],
     rule: 'encryption: ',
     replacements: [
@@ -15,7 +14,6 @@ export const ENCRYPTION_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'uses encryption between nodes that have no handshake',
-    firstSeed: 1,
     features: ['encryption'],
     rule: 'encryption: ',
     replacements: [{ module, from: "stage === 'accepted'", to: "stage === 'accepted' && !isPlanted" }],

@@ -4,7 +4,6 @@ import type { PlantedBug } from './planted-bug.ts';
 export const GAP_BUGS: readonly PlantedBug[] = [
   {
     name: 'replaces the tasks of a silent node at once',
-    firstSeed: 15,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -17,7 +16,6 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'counts the node of the leader as lost',
-    firstSeed: 1,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -30,7 +28,6 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops a task that can only run on its node',
-    firstSeed: 28,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -43,7 +40,6 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'keeps a stand-in after the return of the node',
-    firstSeed: 75,
     features: ['scheduling'],
     rule: 'gaps: ',
     replacements: [
@@ -56,7 +52,6 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'takes the traffic from the last tasks of a service',
-    firstSeed: 1,
     features: ['scheduling'],
     rule: 'gaps: no task',
     replacements: [
@@ -69,7 +64,6 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'loses a node that reaches only followers',
-    firstSeed: 44,
     features: ['scheduling'],
     rule: 'gaps: node',
     replacements: [
@@ -82,7 +76,6 @@ export const GAP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'opens a new session for a late heartbeat',
-    firstSeed: 37,
     features: ['scheduling'],
     rule: 'overload: ',
     replacements: [

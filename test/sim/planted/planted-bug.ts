@@ -16,6 +16,4 @@ export interface PlantedBug {
   readonly features: readonly string[];
   /** A part of the message of the rule that must find it; any rule by default. */
   readonly rule?: string;
-  /** The first seed to try, which is known to find the bug. 1 by default. */
-  readonly firstSeed?: number;
 }

@@ -5,7 +5,6 @@ const RECOVERY = 'manager/operations/recovery';
 export const RECOVERY_BUGS: readonly PlantedBug[] = [
   {
     name: 'reports a backup of the swarm as good although a volume was not copied',
-    firstSeed: 37,
     features: ['recovery'],
     rule: 'rule 1: ',
     replacements: [
@@ -18,7 +17,6 @@ export const RECOVERY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'removes the image of a kept backup of the swarm',
-    firstSeed: 1,
     features: ['recovery'],
     rule: 'rule 2: ',
     replacements: [
@@ -31,7 +29,6 @@ export const RECOVERY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'restores the services of a swarm before their images',
-    firstSeed: 1,
     features: ['recovery'],
     rule: 'rule 3: ',
     replacements: [
@@ -44,7 +41,6 @@ export const RECOVERY_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'backs up to the storage of the old swarm during a rehearsal',
-    firstSeed: 2,
     features: ['recovery'],
     rule: 'rule 4: ',
     replacements: [

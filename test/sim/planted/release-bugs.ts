@@ -6,7 +6,6 @@ const SYNC_STEP = 'manager/operations/repositories/core/sync-step';
 export const RELEASE_BUGS: readonly PlantedBug[] = [
   {
     name: 'heals a stack with a commit that failed',
-    firstSeed: 4,
     features: ['releases'],
     rule: 'rule 1: ',
     replacements: [
@@ -24,7 +23,6 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'takes back a secret together with an image',
-    firstSeed: 3,
     features: ['releases'],
     rule: 'rule 2: ',
     replacements: [
@@ -37,7 +35,6 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'rolls back to a version that failed',
-    firstSeed: 7,
     features: ['releases'],
     rule: 'rule 1: ',
     replacements: [
@@ -50,7 +47,6 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'gives a service without tasks a new version without its canary',
-    firstSeed: 30,
     features: ['releases'],
     rule: 'rule 1: ',
     replacements: [

@@ -1,12 +1,18 @@
-// `node search.js [NAME …]` looks for a seed that fails with each planted bug, and passes without it. Prints a `Search`
-// as a line of JSON for each. All searches share one process, because loading and compiling the modules often takes
-// longer than a search.
+// `node search.js [--store] [NAME …]` looks for a seed that fails with each planted bug, and passes without it. Prints
+// a `Search` as a line of JSON for each. With `--store`, later searches begin at these seeds. All searches share one
+// process, because loading and compiling the modules often takes longer than a search.
+import { readFileSync, writeFileSync } from 'node:fs';
 import { register } from 'node:module';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { projectRoot } from '../../../platform/project.ts';
 import { PLANTED_BUGS } from './bugs.ts';
 import type { PlantedBug } from './planted-bug.ts';
 
 /** Most bugs are found much earlier. */
 const MAX_SEEDS = 400;
+/** The seed that has last found each bug, by the name of the bug. */
+const FIRST_SEEDS = join(projectRoot(), 'test', 'sim', 'planted', 'first-seeds.json');
 
 /** The result of a search. */
 export interface Search {
@@ -21,7 +27,11 @@ declare global {
   var plantedBug: string;
 }
 
-const names = process.argv.slice(2);
+const { positionals: names, values } = parseArgs({
+  allowPositionals: true,
+  options: { store: { type: 'boolean', default: false } },
+});
+const firstSeeds = JSON.parse(readFileSync(FIRST_SEEDS, 'utf8')) as Record<string, number>;
 const bugs = PLANTED_BUGS.filter(({ name }) => names.length === 0 || names.includes(name));
 const data = bugs.flatMap(({ name, replacements }) =>
   replacements.map((replacement) => ({
@@ -56,7 +66,8 @@ async function failureWithoutBug({ features }: PlantedBug, seed: number): Promis
 }
 
 async function search(bug: PlantedBug): Promise<Search> {
-  const { name, rule = '', firstSeed = 1 } = bug;
+  const { name, rule = '' } = bug;
+  const firstSeed = firstSeeds[name] ?? 1;
   for (let seed = firstSeed; seed < firstSeed + MAX_SEEDS; seed++) {
     const message = await failureOf(bug, seed);
     if (!message?.includes(rule)) continue;
@@ -68,4 +79,14 @@ async function search(bug: PlantedBug): Promise<Search> {
   return { name, seed: 0, message: `${MAX_SEEDS} seeds find nothing` };
 }
 
-for (const bug of bugs) console.log(JSON.stringify(await search(bug)));
+function store({ name, seed }: Search): void {
+  firstSeeds[name] = seed;
+  const keys = PLANTED_BUGS.map((bug) => bug.name);
+  writeFileSync(FIRST_SEEDS, `${JSON.stringify(firstSeeds, keys, 2)}\n`);
+}
+
+for (const bug of bugs) {
+  const result = await search(bug);
+  console.log(JSON.stringify(result));
+  if (values.store && result.seed > 0) store(result);
+}

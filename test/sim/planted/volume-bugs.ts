@@ -7,7 +7,6 @@ const NEW_NODE = 'const nodeId = newNodeOf(view, volume, tasksOf);';
 export const VOLUME_BUGS: readonly PlantedBug[] = [
   {
     name: 'starts a task on a volume that a stopping container still has',
-    firstSeed: 6,
     features: ['volumes'],
     rule: 'rule 1: ',
     replacements: [
@@ -20,7 +19,6 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'creates an empty volume after its node was removed',
-    firstSeed: 9,
     features: ['volumes'],
     rule: 'rule 2: ',
     replacements: [
@@ -33,7 +31,6 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'places a slot without regard to its volume',
-    firstSeed: 3,
     features: ['volumes'],
     rule: 'rule 2: ',
     replacements: [
@@ -46,7 +43,6 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'gives a node an empty folder in place of its own',
-    firstSeed: 23,
     features: ['volumes'],
     rule: 'rule 2: ',
     replacements: [
@@ -59,7 +55,6 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets the backups of a new volume push out those of an earlier one',
-    firstSeed: 20,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
@@ -72,7 +67,6 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'backs up the mount point of storage that is not mounted',
-    firstSeed: 13,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
@@ -85,7 +79,6 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'restores a backup below the mount of other storage',
-    firstSeed: 164,
     features: ['volumes'],
     rule: 'rule 4: ',
     replacements: [
@@ -104,7 +97,6 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'prunes the volume of a service without tasks',
-    firstSeed: 9,
     features: ['volumes'],
     rule: 'rule 3: ',
     replacements: [
@@ -117,7 +109,6 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'removes the data of a volume instead of a leftover with its name',
-    firstSeed: 127,
     features: ['volumes'],
     rule: 'rule 3: ',
     replacements: [
