@@ -27,6 +27,7 @@ const FIXED_SEEDS = 1_000;
 const COMMITS_TOLD_APART = 1_000_000;
 /** Slower files are trials of clusters, third-party clients or upgrades. */
 const LONG_SECONDS = 20;
+const SLOWEST_SHOWN = 8;
 
 async function testFiles(): Promise<readonly string[]> {
   const entries = await readdir(import.meta.dirname, { recursive: true });
@@ -89,6 +90,8 @@ const { passed, failed, skipped, times: measured } = await writer.end();
 if (filters.length === 0) {
   const known = [...times].filter(([file]) => allFiles.includes(file));
   await writeTimes(MEASURED_TIMES, new Map([...known, ...measured]));
+  const slowest = [...measured].sort(([, one], [, other]) => other - one).slice(0, SLOWEST_SHOWN);
+  console.log(`slowest: ${slowest.map(([file, seconds]) => `${file} ${Math.round(seconds)} s`).join(', ')}`);
 }
 const left = await temporary.remove();
 if (left.length > 0) console.log(`temporary files that tests left behind: ${left.join(', ')}`);
