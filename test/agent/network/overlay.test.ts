@@ -271,6 +271,22 @@ describe('the overlay and mesh of three hosts', { skip: skipReason() }, () => {
     }
   });
 
+  it('chooses again at the empty buckets of a large table, instead of taking the first task', async (t) => {
+    t.after(() => applyEverywhere(fullState()));
+    const weighted = all.map((backend, place) => ({ ...backend, weight: place === 0 ? 1 : 16 }));
+    await applyEverywhere(networkStateOf(overlay, [WEB, IDLE], weighted));
+    const ways = [
+      () => who(caller.namespace, WEB_VIP),
+      () => who(overlay.client, overlay.hosts[0].address, 8080),
+    ];
+    for (const ask of ways) {
+      const answers: string[] = [];
+      while (answers.length < 50) answers.push(await ask());
+      // The first task has one of 33 shares, so this fails less than once in 100 million runs.
+      assert.ok(answers.filter((answer) => /^web[23] /.test(answer)).length > 36, answers.join());
+    }
+  });
+
   it('immediately refuses connections to a VIP and port without a ready task', async () => {
     assert.match(await who(caller.namespace, '10.77.1.101'), /refused/i);
     assert.match(await who(overlay.client, overlay.hosts[1].address, 8181), /refused/i);

@@ -22,7 +22,7 @@ import { type NodeFacts, peerMark, routerAddress } from '../../core/node-plan.ts
 import { acceptedSenders, encryptionStage } from '../../core/underlay.ts';
 import { subnetsOf, usableNetworks } from '../../core/usable-networks.ts';
 import { canonicalAddress, MESH_FAMILIES, type MeshFamily, routerIn } from './mesh-family.ts';
-import { hashedBuckets, type Share, weightedBuckets } from './mesh-shares.ts';
+import { hashedBuckets, type Share, tableSize, weightedBuckets } from './mesh-shares.ts';
 
 /** Protocol numbers, because nft lists names only if /etc/protocols exists. */
 const PROTOCOL_NUMBERS: Readonly<Record<PortProtocol, number>> = { tcp: 6, udp: 17, sctp: 132 };
@@ -247,7 +247,7 @@ function addVips(
       elements.idle_vips.set(vipAddress, '');
       continue;
     }
-    elements.vips.set(vipAddress, `goto vip_${buckets.length}`);
+    elements.vips.set(vipAddress, `goto vip_${tableSize(buckets.length)}`);
     elements.vip_counters.set(vipAddress, counter);
     for (const [index, address] of buckets.entries()) {
       elements.vip_backends.set(`${vipAddress} . ${index}`, address);
@@ -306,7 +306,7 @@ function addPort(
   }
   const hashed = port.policy === 'source-hash' && port.publishMode === 'ingress';
   const buckets = hashed ? hashedBuckets(shares) : weightedBuckets(shares);
-  elements.ports.set(published, `goto ${hashed ? 'port_hash' : 'port'}_${buckets.length}`);
+  elements.ports.set(published, `goto ${hashed ? 'port_hash' : 'port'}_${tableSize(buckets.length)}`);
   elements.port_counters.set(published, counter);
   const targets = new Map(shares.map((share) => [share.address, targetOf(port, share)]));
   for (const [index, address] of buckets.entries()) {

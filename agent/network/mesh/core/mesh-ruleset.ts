@@ -16,7 +16,7 @@ import {
   type FamilyPlan,
   type MeshElements,
 } from './mesh-plan.ts';
-import { HASH_SIZES, MAX_EXACT_SHARES, TABLE_SIZES } from './mesh-shares.ts';
+import { attemptsIn, HASH_SIZES, MAX_EXACT_SHARES, TABLE_SIZES } from './mesh-shares.ts';
 import {
   foreignLoopbackRules,
   otherAddressRule,
@@ -342,21 +342,22 @@ function balancingChains(family: MeshFamily): Chains {
   const countPort = 'counter name meta l4proto . th dport map @port_counters';
   const toVip = `dnat to ${family} daddr . ${BUCKET} map @vip_backends`;
   const toPort = `meta l4proto { tcp, udp, sctp } dnat ${family} to meta l4proto . th dport . ${BUCKET} map @port_backends`;
-  const portChain = (chooseBucket: string): Chain => ({
+  const portChain = (choices: readonly string[]): Chain => ({
     hook: '',
-    rules: [countPort, `${chooseBucket} ${toPort}`, 'goto port_first'],
+    rules: [countPort, ...choices.map((choice) => `${choice} ${toPort}`), 'goto port_first'],
   });
   const sizes = [...Array.from({ length: MAX_EXACT_SHARES }, (_, index) => index + 1), ...TABLE_SIZES];
   const spreading = sizes.flatMap((size): Chains => {
-    const chooseBucket = `${BUCKET} set numgen random mod ${size}`;
+    const choices = attemptsIn(size).map((buckets) => `${BUCKET} set numgen random mod ${buckets}`);
+    const toTask = choices.map((choice) => `${choice} ${toVip}`);
     return [
-      [`vip_${size}`, { hook: '', rules: [countVip, `${chooseBucket} ${toVip}`, 'goto vip_first'] }],
-      [`port_${size}`, portChain(chooseBucket)],
+      [`vip_${size}`, { hook: '', rules: [countVip, ...toTask, 'goto vip_first'] }],
+      [`port_${size}`, portChain(choices)],
     ];
   });
   const hashing = HASH_SIZES.map((size): Chains[number] => {
     const chooseBucket = `${BUCKET} set jhash ${family} saddr mod ${size} seed ${HASH_SEED}`;
-    return [`port_hash_${size}`, portChain(chooseBucket)];
+    return [`port_hash_${size}`, portChain([chooseBucket])];
   });
   return [
     ['vip_first', { hook: '', rules: [`${BUCKET} set 0 ${toVip}`] }],

@@ -4,10 +4,13 @@ import type { BackendItem } from '../../../../lib/domain/assignment.ts';
 
 /** Large enough to give two versions of a service very different shares of the traffic. */
 const LARGEST_WEIGHT = 400;
-/** Up to this many shares, a table has one bucket for each, so that connections are distributed exactly by weight. */
+/** Up to this many shares, a table has exactly their number of buckets. */
 export const MAX_EXACT_SHARES = 32;
-/** With more shares, the addresses repeat in the smallest of these tables that has `MIN_BUCKETS_PER_SHARE` each. */
-export const TABLE_SIZES = [512, 1_024, 2_048, 4_096, 8_192, 16_384] as const;
+const MAX_BUCKETS = 16_384;
+/** More shares fill over half of one of these tables. A connection that hits an empty bucket chooses again. */
+export const TABLE_SIZES = [64, 128, 256, 512, 1_024, 2_048, 4_096, 8_192, MAX_BUCKETS] as const;
+/** After so many attempts, it chooses in the first half, whose buckets so get up to 3 % more than the others. */
+const ATTEMPTS = 5;
 /** Table sizes for the policy `source-hash`. */
 export const HASH_SIZES = [512, 4_096, 16_384] as const;
 const MIN_BUCKETS_PER_SHARE = 8;
@@ -24,11 +27,12 @@ export interface Share {
 
 export function tableSize(shares: number): number {
   if (shares <= MAX_EXACT_SHARES) return shares;
-  return (
-    TABLE_SIZES.find((size) => size >= shares * MIN_BUCKETS_PER_SHARE) ??
-    TABLE_SIZES[TABLE_SIZES.length - 1] ??
-    shares
-  );
+  return TABLE_SIZES.find((size) => size >= shares) ?? MAX_BUCKETS;
+}
+
+/** Returns the number of buckets among which a connection chooses, for each of its attempts. */
+export function attemptsIn(size: number): readonly number[] {
+  return size <= MAX_EXACT_SHARES ? [size] : [...Array.from({ length: ATTEMPTS }, () => size), size / 2];
 }
 
 /**
@@ -39,7 +43,7 @@ export function weightedBuckets(shares: readonly Share[]): readonly string[] {
   const weights = shares.map(weightOf);
   const divisor = weights.reduce(greatestCommonDivisor, 0);
   const repeats = divisor === 0 ? [] : weights.map((weight) => weight / divisor);
-  // Interleave the tasks, so that the buckets left over at the end of the table go to different tasks.
+  // Interleave the tasks, so that each has buckets even if the largest table is too small.
   const sequence: string[] = [];
   const rounds = repeats.reduce((most, count) => Math.max(most, count), 0);
   for (let round = 0; round < rounds; round++) {
@@ -47,10 +51,7 @@ export function weightedBuckets(shares: readonly Share[]): readonly string[] {
       if ((repeats[index] ?? 0) > round) sequence.push(share.address);
     }
   }
-  return Array.from(
-    { length: tableSize(sequence.length) },
-    (_, index) => sequence[index % sequence.length] ?? '',
-  );
+  return sequence.slice(0, MAX_BUCKETS);
 }
 
 /**

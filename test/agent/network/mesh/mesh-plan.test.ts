@@ -18,7 +18,7 @@ import {
   renderDifference,
   renderTable,
 } from '../../../../agent/network/mesh/core/mesh-ruleset.ts';
-import { tableSize } from '../../../../agent/network/mesh/core/mesh-shares.ts';
+import { attemptsIn, tableSize } from '../../../../agent/network/mesh/core/mesh-shares.ts';
 import type { NetworkState } from '../../../../lib/domain/assignment.ts';
 import type { PortConfig } from '../../../../lib/domain/objects.ts';
 import { networkStateArbitrary } from '../network-state-arbitrary.ts';
@@ -148,13 +148,18 @@ describe('the mesh plan', () => {
     assert.equal(planMesh(networkState, { ...FACTS, nodeId: 'n3' }).ip.elements.idle_ports.size, 0);
   });
 
-  it('distributes connections evenly for up to 32 tasks, and within 1/8 for more', () => {
+  it('distributes connections evenly for up to 32 tasks, and within 1/30 for more', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 2_000 }), (tasks) => {
         const size = tableSize(tasks);
-        const most = Math.ceil(size / tasks);
-        const least = Math.floor(size / tasks);
-        assert.ok(least >= 1 && most <= least * (9 / 8), `${size} buckets for ${tasks} tasks`);
+        let [missed, first, last] = [1, 0, 0];
+        for (const buckets of attemptsIn(size)) {
+          first += missed / buckets;
+          if (buckets >= tasks) last += missed / buckets;
+          missed *= Math.max(0, 1 - tasks / buckets);
+        }
+        assert.equal(missed, 0);
+        assert.ok(first <= last * (tasks <= 32 ? 1 : 31 / 30), `${size} buckets for ${tasks} tasks`);
         assert.ok(
           meshChains({ family: 'ip', router: null, dataPathPort: 4789, elements: emptyElements() }).has(
             `vip_${size}`,

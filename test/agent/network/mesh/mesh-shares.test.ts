@@ -27,7 +27,7 @@ const counts = (buckets: readonly string[]): ReadonlyMap<string, number> => {
 };
 
 describe('the shares of tasks in new connections', () => {
-  it('are proportional to their weights: exactly for small services, and within 1/8 for others', () => {
+  it('are proportional to their weights', () => {
     fc.assert(
       fc.property(sharesArbitrary(120), (shares) => {
         const buckets = weightedBuckets(shares);
@@ -35,9 +35,7 @@ describe('the shares of tasks in new connections', () => {
         const whole = shares.reduce((sum, { weight }) => sum + weight, 0);
         for (const { address, weight } of shares) {
           const wanted = (buckets.length * weight) / whole;
-          const given = found.get(address) ?? 0;
-          const tolerance = buckets.length <= 32 ? 0 : 1 + wanted / 8;
-          assert.ok(Math.abs(given - wanted) <= tolerance + 1e-9, `${given} buckets of ${wanted}`);
+          assert.equal(found.get(address), wanted);
         }
       }),
     );
@@ -45,7 +43,7 @@ describe('the shares of tasks in new connections', () => {
 
   it('need one bucket for each task if all weights are equal', () => {
     fc.assert(
-      fc.property(fc.integer({ min: 1, max: 32 }), fc.integer({ min: 1, max: 4 }), (tasks, weight) => {
+      fc.property(fc.integer({ min: 1, max: 1_000 }), fc.integer({ min: 1, max: 4 }), (tasks, weight) => {
         const shares = Array.from({ length: tasks }, (_, id) => ({ id: `${id}`, address: `a${id}`, weight }));
         assert.deepEqual(
           weightedBuckets(shares),
