@@ -9,6 +9,7 @@ import { createExecutor } from '../agent/containers/executor/executor-factory.ts
 import { connect } from '../proto/rpc.ts';
 import { localMethods } from '../proto/services.ts';
 import { measuredProgram } from './measured-programs.ts';
+import { findProcesses } from './memory/processes.ts';
 import {
   dropRunFolder,
   endChild,
@@ -65,6 +66,7 @@ export async function startSkepDaemon(folder: string, isSeparate: boolean): Prom
       cgroupParent,
       log: () => undefined,
     });
+    for (const pid of await findProcesses(['skep-dns', runRoot])) process.kill(pid);
     await executor.shutdownKeeper();
     executor.close();
     const layout = readCgroupLayout(readFileSync('/proc/self/mountinfo', 'utf8'));
