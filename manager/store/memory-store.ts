@@ -273,6 +273,7 @@ export function createStore(options: StoreOptions): ReplicatedStore {
       new Promise((resolve, reject) => {
         if (isClosed) throw new SkepError('UNAVAILABLE', 'this manager is stopping');
         if (proposer?.isLeader() !== true) throw notLeading();
+        proposer.requireSettled?.();
         const pendingView = currentPendingState().view;
         const changes = decide(pendingView);
         checkChanges(changes, pendingView);

@@ -126,6 +126,8 @@ export interface Proposer {
    * UNAVAILABLE if the outcome is unknown, and with NOT_LEADER if the entry will never be committed.
    */
   propose(entry: Uint8Array): Promise<number>;
+  /** Throws while an entry that was rejected may still be applied. Needless if a rejection ends the leadership. */
+  requireSettled?(): void;
   /** Returns the index of the last applied entry. */
   version(): number;
   /** Reports whether this member may propose. */

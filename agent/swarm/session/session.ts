@@ -194,6 +194,8 @@ function stepAside({ worker, onRejected }: SessionDependencies, thrown: unknown)
   throw thrown;
 }
 
+const PASSING_FAILURES = ['DEADLINE_EXCEEDED', 'UNAVAILABLE', 'RESOURCE_EXHAUSTED', 'CONFLICT'] as const;
+
 function describeInSessions(dependencies: SessionDependencies, current: () => OpenSession | null): Describer {
   const { clock, log } = dependencies;
   const describer: Describer = createDescriber(clock, async () => {
@@ -203,8 +205,9 @@ function describeInSessions(dependencies: SessionDependencies, current: () => Op
     await client
       .describe({ sessionId, description: dependencies.describeNode() })
       .catch((thrown: unknown) => {
-        // The session outlasts a late answer, and the managers may be waiting for a volume or an image.
-        if (hasCode(thrown, 'DEADLINE_EXCEEDED')) return describer.describe();
+        // The session outlasts a failed write, and the managers may be waiting for a volume or an image.
+        if (current() === open && PASSING_FAILURES.some((code) => hasCode(thrown, code)))
+          return describer.describe();
         log('warn', 'Cannot send the new description of this node; the next session sends it.', {
           error: describeError(thrown),
         });

@@ -10,7 +10,7 @@ import type { Proposer } from '../../store/store.ts';
 import type { MemberId } from '../core/entry.ts';
 import type { MemberAddress } from '../snapshot-envelope.ts';
 import { createRequests, type Requests } from './member-requests.ts';
-import { createProposals, type Proposals } from './proposals.ts';
+import { createProposals, type Proposals, stillUnanswered } from './proposals.ts';
 import { createReads, type Reads } from './reads.ts';
 import { createStateExchange, type StateExchange } from './snapshots.ts';
 import {
@@ -214,6 +214,10 @@ function runningMember(state: MemberState, port: number): Member {
     leadership: () => state.leadership,
     isLeader: () => state.leadership.isLeader && state.failure === undefined && !state.isClosed,
     version: () => state.appliedIndex,
+    requireSettled() {
+      if (state.proposals.hasOverdue())
+        throw hangingDiskError(state, 'the change was not made') ?? stillUnanswered();
+    },
     propose: async (entry) => {
       refuseWhenStopped();
       if (state.leadership.isLeader) return state.proposals.propose(entry);
@@ -301,6 +305,7 @@ function receive(
       return;
     case 'leadership': {
       const { isLeader, leader, term } = message;
+      if (term !== state.leadership.term) state.proposals.forgetOverdue();
       state.leadership = { isLeader, leader, term };
       options.onLeadership?.(state.leadership);
       return;

@@ -22,6 +22,10 @@ export interface Proposals {
   resolve(proposal: number, index: number): void;
   reject(proposals: readonly number[], error: SkepError): void;
   rejectAll(error: SkepError): void;
+  /** Reports whether an entry may still be applied although its caller has got the timeout. */
+  hasOverdue(): boolean;
+  /** For a new term, in which a leader first applies all earlier entries. */
+  forgetOverdue(): void;
 }
 
 interface Waiter {
@@ -36,6 +40,7 @@ export function createProposals(
   explainTimeout?: () => SkepError | undefined,
 ): Proposals {
   const waiters = new Map<number, Waiter>();
+  const overdue = new Set<number>();
   let nextProposal = 1;
   let queued: Uint8Array[] = [];
   let checking: NodeJS.Timeout | undefined;
@@ -52,6 +57,7 @@ export function createProposals(
   const takeWaiter = (proposal: number): Waiter | undefined => {
     const waiter = waiters.get(proposal);
     waiters.delete(proposal);
+    overdue.delete(proposal);
     if (waiters.size === 0) {
       clearInterval(checking);
       checking = undefined;
@@ -59,23 +65,18 @@ export function createProposals(
     return waiter;
   };
   const rejectUnanswered = (): void => {
-    const nowMs = Date.now();
-    for (const [proposal, { untilMs }] of waiters) {
-      if (untilMs > nowMs) break;
+    const [oldest] = waiters.values();
+    if (oldest === undefined || oldest.untilMs > Date.now()) return;
+    for (const proposal of [...waiters.keys()]) {
       takeWaiter(proposal)?.reject(explainTimeout?.() ?? unanswered());
+      overdue.add(proposal);
     }
   };
 
   return {
     propose: (entry) =>
       new Promise((resolve, reject) => {
-        if (waiters.size >= MAX_WAITING) {
-          throw new SkepError(
-            'RESOURCE_EXHAUSTED',
-            `${waiters.size} changes are already waiting for the managers`,
-            { help: 'try again in a moment' },
-          );
-        }
+        if (waiters.size >= MAX_WAITING) throw tooMany();
         if (queued.length === 0) setImmediate(flush);
         queued.push(entry);
         waiters.set(nextProposal++, { resolve, reject, untilMs: Date.now() + TIMEOUT_MS });
@@ -87,6 +88,8 @@ export function createProposals(
     reject: (proposals, error) => {
       for (const proposal of proposals) takeWaiter(proposal)?.reject(error);
     },
+    hasOverdue: () => overdue.size > 0,
+    forgetOverdue: () => overdue.clear(),
     rejectAll: (error) => {
       for (const proposal of [...waiters.keys()]) takeWaiter(proposal)?.reject(error);
     },
@@ -115,5 +118,21 @@ function unanswered(): SkepError {
     'UNAVAILABLE',
     `no quorum of managers confirmed the change within ${TIMEOUT_MS / 1_000} s: it may or may not have been made`,
     { help: 'check that the managers are up and can reach one another, and whether the change was made' },
+  );
+}
+
+function tooMany(): SkepError {
+  return new SkepError('RESOURCE_EXHAUSTED', `${MAX_WAITING} changes are already waiting for the managers`, {
+    help: 'try again in a moment',
+  });
+}
+
+export function stillUnanswered(): SkepError {
+  return new SkepError(
+    'UNAVAILABLE',
+    'an earlier change still waits for the managers: this one was not made',
+    {
+      help: 'check that the managers are up and can reach one another, and try again',
+    },
   );
 }

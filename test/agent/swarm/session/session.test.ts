@@ -73,7 +73,7 @@ describe('the session with a manager', () => {
     });
   }
 
-  it('sends a description again whose call has timed out', async () => {
+  it('sends a description again that the leader could not store', async () => {
     const never = () => new Promise<never>(() => undefined);
     let calls = 0;
     const call = {
@@ -85,7 +85,7 @@ describe('the session with a manager', () => {
       assignments: () => ({ [Symbol.asyncIterator]: () => ({ next: never }) }),
       heartbeat: async () => ({ periodMs: 1_000 }),
       async describe() {
-        if (++calls === 1) throw new SkepError('DEADLINE_EXCEEDED', 'late');
+        if (++calls === 1) throw new SkepError('UNAVAILABLE', 'the disk hangs');
       },
     };
     let session: Session | undefined;
