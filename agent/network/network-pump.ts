@@ -15,7 +15,12 @@ import {
 } from './connections/core/stale-connections.ts';
 import type { LocalPort } from './core/address.ts';
 import type { KernelLink, KernelState } from './core/kernel-state.ts';
-import { createNetworkStateNarrower, narrowToPeers, narrowToTasks } from './core/narrow-states.ts';
+import {
+  createNetworkStateNarrower,
+  hasSameItems,
+  narrowToPeers,
+  narrowToTasks,
+} from './core/narrow-states.ts';
 import { type NodeFacts, planNode, usesIpv6 } from './core/node-plan.ts';
 import { type Changes, reconcile, stateOfPlan } from './core/reconcile.ts';
 import { encryptionStage, linkWithAddress } from './core/underlay.ts';
@@ -69,6 +74,7 @@ export interface PumpOptions {
 
 interface PumpContext extends PumpOptions {
   readonly narrow: ReturnType<typeof createNetworkStateNarrower>;
+  readonly planMesh: ReturnType<typeof createMeshPlanner>;
   readonly compareTables: ReturnType<typeof createTableComparison>;
 }
 
@@ -119,6 +125,7 @@ export function createNetworkPump(pumpOptions: PumpOptions) {
   const options: PumpContext = {
     ...pumpOptions,
     narrow: createNetworkStateNarrower(),
+    planMesh: createMeshPlanner(),
     compareTables: createTableComparison(pumpOptions),
   };
   const { log } = options;
@@ -305,6 +312,20 @@ function needsKernelFacts(before: NetworkInputs, after: NetworkInputs): boolean 
   );
 }
 
+/** Keeps the last plan, because each step of a rolling update begins with the result of the one before. */
+function createMeshPlanner(): (inputs: NetworkInputs) => MeshPlan {
+  let last: (NetworkInputs & { readonly plan: MeshPlan }) | undefined;
+  return ({ networkState, facts, localPorts }) => {
+    if (
+      last?.facts !== facts ||
+      last.localPorts !== localPorts ||
+      !hasSameItems(last.networkState, networkState)
+    )
+      last = { networkState, facts, localPorts, plan: planMesh(networkState, facts, localPorts) };
+    return last.plan;
+  };
+}
+
 /** Listing the tables takes processes, so it is left out if neither side has changed since they were equal. */
 function createTableComparison(options: PumpOptions) {
   let equal: { readonly inputs: NetworkInputs; readonly generation: Buffer } | undefined;
@@ -362,8 +383,8 @@ async function applyDifference(options: PumpContext, known: Applied, inputs: Net
   const planAfter = planNode(routed.after, inputs.facts, mtu, ipv6, hasDataPathAddress);
   const changes = reconcile(planAfter, stateOfPlan(planBefore, known.links));
   const plans = {
-    before: planMesh(balanced.before, known.facts, known.localPorts),
-    after: planMesh(balanced.after, inputs.facts, inputs.localPorts),
+    before: options.planMesh({ ...known, networkState: balanced.before }),
+    after: options.planMesh({ ...inputs, networkState: balanced.after }),
   };
   const mesh = meshChange(plans.before, plans.after, await meshFamilies(options));
   await applyChangesInOrder(options, changes, mesh);

@@ -14,8 +14,8 @@ export function parseAddress(text: string): number | undefined {
   const match = ADDRESS_PATTERN.exec(text);
   if (match === null) return undefined;
   let address = 0;
-  for (const part of match.slice(1)) {
-    const byte = Number(part);
+  for (let group = 1; group < match.length; group++) {
+    const byte = Number(match[group]);
     if (byte > 255) return undefined;
     address = address * 256 + byte;
   }

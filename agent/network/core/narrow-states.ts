@@ -93,6 +93,12 @@ export function narrowToPeers(
   return { before: { ...before, peers }, after: { ...after, peers } };
 }
 
+export function hasSameItems(one: NetworkState, other: NetworkState): boolean {
+  return (['peers', 'networks', 'balancers', 'backends'] as const).every((key) =>
+    sameItems<unknown>(one[key], other[key]),
+  );
+}
+
 function sameItems<T>(left: readonly T[], right: readonly T[]): boolean {
   return left.length === right.length && left.every((item, index) => item === right[index]);
 }

@@ -178,11 +178,11 @@ export function starveManagers(cluster: TestCluster, durationMs: number): Promis
   });
 }
 
-/** Replaces the tasks, a tenth at a time, and throws if a request fails. */
+/** Replaces the tasks, a quarter at a time, and throws if a request fails. */
 export async function updateTasks(cluster: TestCluster) {
   const load = await startLoad(cluster, 'any', { maxKept: 0, page: 'healthz' });
   try {
-    const parallelism = Math.ceil((TASKS_PER_NODE * cluster.hosts.length) / 10);
+    const parallelism = Math.ceil((TASKS_PER_NODE * cluster.hosts.length) / 4);
     const flags = ['--detach', `--env-add=AT=${Date.now()}`, `--update-parallelism=${parallelism}`];
     await requireSkep(cluster, 'h1', 'service', 'update', ...flags, 'web');
     const seconds = await secondsUntil(async () => {

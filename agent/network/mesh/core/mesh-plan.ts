@@ -221,14 +221,14 @@ function readyByService(networkState: NetworkState): ReadonlyMap<string, readonl
 }
 
 function sharesOn(family: MeshFamily, tasks: readonly BackendItem[], networkId: string): readonly Share[] {
-  return tasks.flatMap((task) =>
-    task.attachments.flatMap((attachment) => {
+  const shares: Share[] = [];
+  for (const { id, attachments, weight = DEFAULT_WEIGHT, ownPorts } of tasks) {
+    for (const attachment of attachments) {
       const address = attachment.networkId === networkId ? addressIn(family, attachment) : null;
-      return address === null
-        ? []
-        : [{ id: task.id, address, weight: task.weight ?? DEFAULT_WEIGHT, ownPorts: task.ownPorts }];
-    }),
-  );
+      if (address !== null) shares.push({ id, address, weight, ownPorts });
+    }
+  }
+  return shares;
 }
 
 function addVips(
