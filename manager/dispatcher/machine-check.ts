@@ -1,6 +1,7 @@
 import { isSilent } from '../../lib/cluster/nodes.ts';
 import type { Node } from '../../lib/domain/objects.ts';
 import { newId } from '../../lib/identifiers.ts';
+import { encryptionStageOf } from '../../lib/network/node-encryption.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import type { SeenState, SessionRequest } from '../../proto/messages.ts';
 import { managersHave } from '../store/core/manager-formats.ts';
@@ -73,13 +74,21 @@ function keyOf(nodeId: string, { address, runId }: Machine): string {
   return JSON.stringify([nodeId, address, runId]);
 }
 
+/** Silence inside WireGuard proves too little: a leader that has just booted has no peers there yet. */
+async function mayBeRunning({ isMachineAnswering }: Context, node: Node): Promise<boolean> {
+  return (
+    encryptionStageOf(node.description?.encryption?.stage) !== 'off' ||
+    (await isMachineAnswering?.(node)) === true
+  );
+}
+
 async function takePlace(context: Context, nodeId: string, caller: Machine): Promise<void> {
   const { store, sessions, clock } = context;
   const before = requireKnownNode(store.view(), nodeId);
   const machine = { ...caller, address: reachableAddress(before, caller.address) };
   const isOwnAgent = nodeId === context.nodeId && isLoopback(caller.address);
   const isNew = isStranger(before, machine);
-  const isAnswering = isNew && !isOwnAgent && (await context.isMachineAnswering?.(before)) === true;
+  const isAnswering = isNew && !isOwnAgent && (await mayBeRunning(context, before));
   // Nothing waits between the decision and the contact, so that two machines cannot both pass.
   const node = requireKnownNode(store.view(), nodeId);
   if (!isOwnAgent && isTaken(context, node, machine, isAnswering)) return refuse(context, node, machine);

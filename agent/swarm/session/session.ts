@@ -1,9 +1,9 @@
 import { setMaxListeners } from 'node:events';
 import type { IngressState, NetworkState } from '../../../lib/domain/assignment.ts';
 import type { Node, NodeDescription, Task } from '../../../lib/domain/objects.ts';
-import { describeError, hasCode, SkepError } from '../../../lib/errors.ts';
+import { describeError, SkepError } from '../../../lib/errors.ts';
 import type { Clock, Log, Random } from '../../../lib/seams.ts';
-import { nextPauseMs } from '../../../lib/time/timing.ts';
+import { createDelayedRun, nextPauseMs } from '../../../lib/time/timing.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type {
   IngressOutcome,
@@ -194,24 +194,26 @@ function stepAside({ worker, onRejected }: SessionDependencies, thrown: unknown)
   throw thrown;
 }
 
-const PASSING_FAILURES = ['DEADLINE_EXCEEDED', 'UNAVAILABLE', 'RESOURCE_EXHAUSTED', 'CONFLICT'] as const;
-
 function describeInSessions(dependencies: SessionDependencies, current: () => OpenSession | null): Describer {
-  const { clock, log } = dependencies;
+  const { clock, random, log } = dependencies;
+  const retry = createDelayedRun(clock, () => describer.describe());
+  let pauseMs = 0;
   const describer: Describer = createDescriber(clock, async () => {
     const open = current();
     if (open === null) return;
-    const { client, sessionId } = open;
-    await client
-      .describe({ sessionId, description: dependencies.describeNode() })
-      .catch((thrown: unknown) => {
-        // The session outlasts a failed write, and the managers may be waiting for a volume or an image.
-        if (current() === open && PASSING_FAILURES.some((code) => hasCode(thrown, code)))
-          return describer.describe();
-        log('warn', 'Cannot send the new description of this node; the next session sends it.', {
+    try {
+      await open.client.describe({ sessionId: open.sessionId, description: dependencies.describeNode() });
+      pauseMs = 0;
+    } catch (thrown) {
+      // The next session begins with a description.
+      if (current() !== open) return;
+      if (pauseMs === 0)
+        log('warn', 'Cannot send the new description of this node; retrying.', {
           error: describeError(thrown),
         });
-      });
+      pauseMs = nextPauseMs(PAUSES, pauseMs);
+      retry.in(jittered(random, pauseMs));
+    }
   });
   return describer;
 }

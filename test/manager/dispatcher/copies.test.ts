@@ -115,6 +115,13 @@ describe('a second machine with the identity of a node', () => {
     assert.equal(await swarm.open(ORIGINAL), 'open');
   });
 
+  it('does not win sooner because WireGuard carries no probe', async () => {
+    const swarm = await startSwarm(false);
+    await swarm.open({ ...ORIGINAL, encryption: { stage: 'required', keys: [] } } as Machine);
+    await swarm.advance(40_000);
+    assert.equal(await swarm.open(COPY), 'CONFLICT');
+  });
+
   it('stays refused while the node is away, until it is rebooted', async () => {
     const swarm = await startWithCopy();
     await swarm.changeLeader();

@@ -104,7 +104,8 @@ describe('the session with a manager', () => {
       } as unknown as SessionDependencies);
     });
     session?.describe();
-    await session?.described();
+    for (let polls = 0; calls < 2 && polls < 1_000; polls++)
+      await new Promise((resume) => setTimeout(resume, 10));
     await session?.close();
     assert.equal(calls, 2);
   });
