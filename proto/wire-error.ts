@@ -45,8 +45,8 @@ export class ConnectionError extends SkepError {
   /** False when the call certainly did not reach the other side; otherwise it may have been executed. */
   readonly wasSent: boolean;
 
-  constructor(message: string, wasSent: boolean, cause: unknown) {
-    super('UNAVAILABLE', message, { cause });
+  constructor(message: string, wasSent: boolean) {
+    super('UNAVAILABLE', message);
     this.wasSent = wasSent;
   }
 }
@@ -65,12 +65,12 @@ export function statusToError(thrown: unknown, address: string, wasSent = true):
     return new SkepError(
       'UNAUTHENTICATED',
       `cannot trust ${address}: ${UNKNOWN_ROOT}; the root of the swarm was replaced while this node was offline, or it is another swarm`,
-      { help: 'on this node: skep swarm leave --force, then skep swarm join', cause: thrown },
+      { help: 'on this node: skep swarm leave --force, then skep swarm join' },
     );
   }
   if (code === 'UNAVAILABLE') {
     const reason = received.details ?? 'connection failed';
-    return new ConnectionError(`cannot reach ${address}: ${reason}`, wasSent, thrown);
+    return new ConnectionError(`cannot reach ${address}: ${reason}`, wasSent);
   }
   if (code === 'DEADLINE_EXCEEDED') {
     return new SkepError(code, `no answer from ${address} in time`);

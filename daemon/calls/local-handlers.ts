@@ -125,7 +125,7 @@ export function localHandlers(dependencies: LocalDependencies): Handlers<typeof 
       return {};
     },
     swarmInit: (request) => membership.init(request),
-    swarmJoin: (request) => membership.join(request),
+    swarmJoin: (request, { signal }) => membership.join(request, signal),
     swarmLeave: async ({ force }) => {
       await membership.leave(force);
       return {};

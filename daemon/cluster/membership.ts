@@ -69,7 +69,8 @@ export interface Membership {
   /** Returns why the managers refuse this node; empty when they do not. */
   rejection(): string;
   init(request: SwarmInitRequest): Promise<SwarmInitResponse>;
-  join(request: SwarmJoinRequest): Promise<SwarmJoinResponse>;
+  /** The signal ends the wait for a manager. */
+  join(request: SwarmJoinRequest, signal?: AbortSignal): Promise<SwarmJoinResponse>;
   leave(force: boolean): Promise<void>;
   /** Reports whether this manager waits for the unlock key. */
   isLocked(): boolean;
@@ -140,7 +141,11 @@ async function init(context: MembershipContext, request: SwarmInitRequest): Prom
   return ranges.areFree ? response : { ...response, hasNoFreeRange: true };
 }
 
-async function join(context: MembershipContext, request: SwarmJoinRequest): Promise<SwarmJoinResponse> {
+async function join(
+  context: MembershipContext,
+  request: SwarmJoinRequest,
+  signal?: AbortSignal,
+): Promise<SwarmJoinResponse> {
   requireInactive(context);
   const { options } = context;
   const remote = splitHostPort(request.remoteAddress, DEFAULT_API_PORT);
@@ -149,6 +154,7 @@ async function join(context: MembershipContext, request: SwarmJoinRequest): Prom
   const identity = await joinCluster({
     address: remoteAddress,
     token: request.token,
+    signal,
     hasWireguard: await kernelHasWireGuard(context.engine.executor.netlink),
     availability: (request.availability || 'active') as NodeAvailability,
     check: (ask) => checkJoin({ ...addresses, remoteAddress, transferPort: options.transferPort }, ask),
@@ -363,7 +369,7 @@ export function createMembership(dependencies: MembershipDependencies): Membersh
     requireManager: () => requireManager(context),
     rejection: () => context.rejection,
     init: (request) => runSerially(() => init(context, request)),
-    join: (request) => runSerially(() => join(context, request)),
+    join: (request, signal) => runSerially(() => join(context, request, signal)),
     leave: (force) => runSerially(() => leave(context, force)),
     isLocked: () => context.isLocked,
     unlock: (unlockKey) => runSerially(() => unlock(context, unlockKey)),

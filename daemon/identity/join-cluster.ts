@@ -33,6 +33,8 @@ export interface JoinRequest {
   readonly availability?: NodeAvailability;
   /** A swarm that encrypts refuses a node without it. */
   readonly hasWireguard?: boolean;
+  /** Ends the attempt, unless the swarm may already store the node. */
+  readonly signal?: AbortSignal | undefined;
   /** Runs before the swarm stores the node, and throws to prevent that. */
   readonly check?: (ask: AskLeader) => Promise<void>;
 }
@@ -85,12 +87,14 @@ async function requestIdentity(
   rootHash: string,
   settings: () => CallSettings,
 ): Promise<JoinedNode> {
-  const { address, token } = request;
-  const rootCertificatePem = await fetchRoots(address, rootHash, settings);
+  const { address, token, signal } = request;
+  const cancelable = () => ({ ...settings(), ...(signal && { signal }) });
+  const rootCertificatePem = await fetchRoots(address, rootHash, cancelable);
   const { keyPem, signingRequestPem } = await createSigningRequest();
   const credentials = joiningCredentials(rootCertificatePem);
   return withManager(certificateAuthorityMethods, address, credentials, async (calls) => {
-    await request.check?.((callBacks) => calls.checkJoin({ token: token.trim(), callBacks }, settings()));
+    await request.check?.((callBacks) => calls.checkJoin({ token: token.trim(), callBacks }, cancelable()));
+    if (signal?.aborted) throw new SkepError('CANCELLED', 'the join was cancelled');
     const certificateRequest = {
       signingRequestPem,
       token: token.trim(),

@@ -190,8 +190,24 @@ async function update(context: Context, reference: string, flags: Flags): Promis
   if (flags.wait === true) await awaitEmptyNode(context, id);
 }
 
+/** A node that is demoted can no longer demote others. */
+async function withOwnNodeLast(context: Context, references: readonly string[]): Promise<readonly string[]> {
+  const { nodeId } = await context.local().info({});
+  const own: string[] = [];
+  for (const reference of references) {
+    const node = await context
+      .control()
+      .getNode({ reference })
+      .catch(() => undefined);
+    if (reference === 'self' || node?.id === nodeId) own.push(reference);
+  }
+  return [...references.filter((reference) => !own.includes(reference)), ...own];
+}
+
 async function setRole(context: Context, references: readonly string[], role: NodeRole): Promise<void> {
-  await forEachReference(context, references, async (reference) => {
+  const ordered =
+    role === 'worker' && references.length > 1 ? await withOwnNodeLast(context, references) : references;
+  await forEachReference(context, ordered, async (reference) => {
     const changed = await changeNode(context, reference, (spec) =>
       spec.role === role ? spec : { ...spec, role },
     );

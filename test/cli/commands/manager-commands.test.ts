@@ -259,6 +259,13 @@ describe('skep node promote and skep node demote', () => {
     });
   }
 
+  it('demote the own node last', async () => {
+    const local = { info: async () => sampleInfo({ nodeId: 'h1' }) };
+    await withDaemon({ ...nodesDouble(0), local }, async ({ run }) => {
+      assert.match((await run(['node', 'demote', 'h1', 'h2'])).stdout, /^Node h2 .*\nManager h1 /);
+    });
+  });
+
   it('retry after a conflicting change, but not endlessly', async () => {
     const threeConflicts = nodesDouble(3);
     await withDaemon(threeConflicts, async ({ run }) => {

@@ -135,6 +135,15 @@ describe('joining a cluster', () => {
     );
   });
 
+  it('adds no node after the user has given up', async () => {
+    const nodes = port.store.view().nodes.size;
+    const user = new AbortController();
+    const request = { address: port.address, token: port.tokens.worker, signal: user.signal };
+    await assert.rejects(joinCluster({ ...request, check: async () => user.abort() }), { code: 'CANCELLED' });
+    await assert.rejects(joinCluster(request), { code: 'CANCELLED' });
+    assert.equal(port.store.view().nodes.size, nodes);
+  });
+
   it('without a manager at the address fails with that address', async () => {
     await assert.rejects(
       joinCluster({ address: '127.0.0.1:1', token: port.tokens.worker }),

@@ -52,7 +52,7 @@ describe('the control interface of a manager', () => {
     const { store } = await openApi(...CLUSTER);
     async function* logs() {
       yield { lines: [], warning: '' };
-      throw new ConnectionError('cannot reach 10.0.0.1:2377: Connection dropped', true, undefined);
+      throw new ConnectionError('cannot reach 10.0.0.1:2377: Connection dropped', true);
     }
     const toLeader: Pick<ToLeader, 'answer'> = {
       answer: (_call, _local, remote) => remote({ logs } as never, {}),
