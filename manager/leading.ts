@@ -125,7 +125,7 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
     ...dependencies.controlLoop,
   });
   const quorumDependencies = { store, quorum: dependencies.quorum, nodeId, clock, log };
-  const quorumLoop = startQuorumLoop(quorumDependencies);
+  const quorumLoop = startQuorumLoop({ ...quorumDependencies, hearsOthers: dispatcher.hearsOthers });
   const stopTracking = startImageTracking({ store: ownStore, resolve, clock, log });
   const stopRotating = startRotationLoop({ store, newJoinToken, clock, log });
   const stopCertificates = startCertificateLoop({

@@ -28,7 +28,7 @@ import { type Bookmark, bookmark, changedSince } from '../store/core/journal.ts'
 import { commonFormat, managersHave } from '../store/core/manager-formats.ts';
 import type { AppliedStates, Store, StoreView } from '../store/store.ts';
 import { createStreamRounds, streamAssignments } from './assignment-stream.ts';
-import { heartbeatPeriodMs, jitteredPeriodMs, unknownNodes } from './core/liveness.ts';
+import { hearsOthers, heartbeatPeriodMs, jitteredPeriodMs, unknownNodes } from './core/liveness.ts';
 import { createLoadRecorder, LOAD_PERIOD_MS } from './core/load-recorder.ts';
 import { createNetworkStates, type NetworkStates } from './core/network-state.ts';
 import {
@@ -91,6 +91,7 @@ export interface Dispatcher {
   isAnswered(token: string): boolean;
   /** Waits a few seconds at most until all nodes have applied the current network state, and returns those that have not. */
   lateNodes(): Promise<readonly Node[]>;
+  hearsOthers(): boolean;
   /** Throws NOT_FOUND unless this is the node's current session. */
   requireSession(nodeId: string, sessionId: string): void;
 }
@@ -235,6 +236,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       await reports.add(request.updates.map((update) => ({ nodeId: caller.nodeId, ...update })));
       return {};
     },
+    hearsOthers: () => hearsOthers(sessions.table, options.nodeId, clock.nowMs()),
     isAnswered: drains.isAnswered,
     lateNodes: () => waitForNodes(options, applied),
     requireSession: (nodeId, sessionId) => void requireOpenSession(sessions, nodeId, sessionId),

@@ -12,6 +12,7 @@ import {
   type QuorumDecision,
   type RetryPlan,
 } from './core/members.ts';
+import { checkReach, type Patience } from './core/unreached-leader.ts';
 import type { QuorumControl } from './quorum-control.ts';
 
 /**
@@ -28,6 +29,8 @@ export interface QuorumLoopDependencies {
   readonly quorum: QuorumControl | null;
   /** This manager's node, which is the leader. */
   readonly nodeId: string;
+  /** Reports whether other nodes send heartbeats to this manager; absent = they do. */
+  readonly hearsOthers?: () => boolean;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -74,8 +77,9 @@ export function startQuorumLoop(dependencies: QuorumLoopDependencies): QuorumLoo
 }
 
 /** Returns a function that runs one check with at most one step, and never rejects. */
-function createCheck({ store, quorum, nodeId, clock, log }: QuorumLoopDependencies) {
+function createCheck({ store, quorum, nodeId, hearsOthers, clock, log }: QuorumLoopDependencies) {
   let lastContacts: LastContacts = new Map();
+  let patience: Patience | undefined;
   let loggedBlocks: readonly string[] = [];
   const retries = createRetryPlan();
 
@@ -92,7 +96,14 @@ function createCheck({ store, quorum, nodeId, clock, log }: QuorumLoopDependenci
       return decision.changes;
     });
     if (decision === undefined) throw new SkepError('INTERNAL', 'the store did not execute the decision');
-    return decision;
+    const reach = checkReach(patience, {
+      members: observed.members,
+      ownRaftId: quorum.raftId,
+      hearsOthers: hearsOthers?.() ?? true,
+      nowMs: clock.nowMs(),
+    });
+    patience = reach.patience;
+    return { ...decision, actions: [...decision.actions, ...reach.actions] };
   }
 
   return async (isClosed: () => boolean): Promise<'tried' | 'idle' | 'failed'> => {
@@ -128,7 +139,7 @@ const SUCCESS_MESSAGES: Readonly<Record<QuorumAction['kind'], string>> = {
   announce: 'Changed the address of a member.',
   promote: 'Promoted a member of the quorum to voter.',
   remove: 'Removed a member from the quorum.',
-  transfer: 'Transferred leadership, because this manager will leave the quorum.',
+  transfer: 'Transferred leadership.',
 };
 
 function keyOf(action: QuorumAction): string {

@@ -34,6 +34,8 @@ const MAX_AFTERMATH_MS = 60_000;
 const MAX_SPARED_MS = 180_000;
 const PERIODS_BETWEEN_PROBES_IN_DOUBT = 5;
 const DOWN_INTERVAL_MS = 2_000;
+/** The time for nodes to return to a leader that was cut off. */
+const RETURN_MS = 15_000;
 
 export function heartbeatPeriodMs(view: StoreView): number {
   return view.cluster?.spec.heartbeatPeriodMs ?? DEFAULT_CLUSTER_SPEC.heartbeatPeriodMs;
@@ -149,7 +151,12 @@ function slackOf(view: StoreView, table: SessionTable): number {
   return Math.min(MAX_SLACK_MS, SLACK_FACTOR * medianMs);
 }
 
-function nextDoubt(view: StoreView, table: SessionTable, { doubt }: Term, nowMs: number): Doubt | undefined {
+function nextDoubt(
+  view: StoreView,
+  table: SessionTable,
+  { doubt, leaderId }: Term,
+  nowMs: number,
+): Doubt | undefined {
   const lasting = doubt !== undefined && nowMs < doubt.untilMs ? doubt : undefined;
   const late = [...view.nodes.values()].filter(({ id, status }) => {
     const heartbeat = table.heartbeats.get(id);
@@ -159,7 +166,18 @@ function nextDoubt(view: StoreView, table: SessionTable, { doubt }: Term, nowMs:
   const { sinceMs = nowMs, nextDownAtMs = nowMs } = lasting ?? {};
   // The next check comes within a period.
   const untilMs = nowMs + 2 * heartbeatPeriodMs(view) + Math.min(MAX_AFTERMATH_MS, 2 * (nowMs - sinceMs));
-  return { sinceMs, untilMs, nextDownAtMs };
+  const mayBeCutOff =
+    nowMs < sinceMs + MAX_SPARED_MS - RETURN_MS &&
+    !hearsOthers(table, leaderId, nowMs) &&
+    late.every(({ id }) => id === leaderId || table.probes.get(id)?.isAnswering === false);
+  return { sinceMs, untilMs, nextDownAtMs: mayBeCutOff ? nowMs + RETURN_MS : nextDownAtMs };
+}
+
+/** Reports whether any node besides the leader's own sends heartbeats. */
+export function hearsOthers({ heartbeats }: SessionTable, leaderId: string, nowMs: number): boolean {
+  for (const [id, { seenAtMs, periodMs }] of heartbeats)
+    if (id !== leaderId && nowMs < seenAtMs + HEARTBEATS_BEFORE_SILENT * periodMs) return true;
+  return false;
 }
 
 function checkAgainAt(check: Check, atMs: number): void {

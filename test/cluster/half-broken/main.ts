@@ -73,6 +73,10 @@ const ROWS: Readonly<Record<string, Row>> = {
     cause: ({ name }) => cutHostPartly(name, 'h5', { peer: 'h1' }),
     message: /h1.*h5|h5.*h1/,
   },
+  'leader-port': {
+    kind: 'control',
+    cause: ({ name }) => cutHostPartly(name, 'h1', { direction: 'inbound', port: 2377 }),
+  },
   'leader-disk': { kind: 'control', cause: ({ name }) => freezeHost(name, 'h1'), message: /disk.*h1/ },
   'worker-disk': { kind: 'control', cause: ({ name }) => freezeHost(name, 'h4'), message: /disk.*h4/ },
   link: {

@@ -151,6 +151,12 @@ describe('a leader of twenty nodes', () => {
     assert.deepEqual(seconds, { disconnected: [3, 3, 3, 3, 3], down: [17, 19, 21, 23, 25] });
   });
 
+  it('waits longer if it reaches no machine at all, because it may be cut off itself', async () => {
+    const isDead = (index: number, second: number) => second < 35 + index / 2;
+    assert.equal((await follow({ beats: () => true, isDead })).seconds.down, undefined);
+    assert.equal((await follow({ beats: () => true, isDead: () => true })).seconds.down?.[0], 181);
+  });
+
   it('gives up none of them for one lost probe', async () => {
     const isDead = (index: number, second: number) => index === 0 && second >= 30 && second < 35;
     const { seconds } = await follow({ beats: (_, second) => second > 60, isDead });

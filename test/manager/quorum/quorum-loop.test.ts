@@ -10,7 +10,7 @@ const B = managerNode('b', 2);
 const C = managerNode('c', 3);
 
 /** Starts three voting managers, with the loop on the first one. */
-async function openLoop() {
+async function openLoop(hearsOthers = () => true) {
   const time = createManualClock();
   const record = createLogRecord();
   const store = createTestStore(time.clock.nowMs);
@@ -26,7 +26,14 @@ async function openLoop() {
       return quorum.control.members();
     },
   };
-  const loop = startQuorumLoop({ store, quorum: control, nodeId: 'a', log: record.log, ...time });
+  const loop = startQuorumLoop({
+    store,
+    quorum: control,
+    nodeId: 'a',
+    hearsOthers,
+    log: record.log,
+    ...time,
+  });
   return { time, store, quorum, loop, record, reads: () => reads };
 }
 
@@ -43,6 +50,23 @@ describe('the quorum loop', () => {
     assert.deepEqual(quorum.violations, []);
     loop.close();
   });
+
+  for (const [when, heardMs, patientMs] of [
+    ['any more', 3_000, 4_000],
+    ['in its term', 0, 40_000],
+  ] as const) {
+    it(`hands over if no node reaches the leader ${when}`, async (t) => {
+      let hears = heardMs > 0;
+      const { time, quorum, loop } = await openLoop(() => hears);
+      t.after(loop.close);
+      await time.advance(heardMs);
+      hears = false;
+      await time.advance(patientMs);
+      assert.deepEqual(quorum.steps, []);
+      await time.advance(7_000);
+      assert.equal(quorum.steps[0], 'transfer 2');
+    });
+  }
 
   it('rarely reads the members when other objects in the store change', async () => {
     const { time, store, quorum, loop, reads } = await openLoop();
