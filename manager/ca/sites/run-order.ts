@@ -9,6 +9,7 @@ import { describeError, hasCode, SkepError } from '../../../lib/errors.ts';
 import type { Seams } from '../../../lib/seams.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type { Store, StoreView } from '../../store/store.ts';
+import { storeResult } from '../../store/store-result.ts';
 import { type AcmeClient, type AskAuthority, AuthorityRefusal } from './acme-client.ts';
 import { forgetAccount, newKeyPem, openAccount } from './authority-account.ts';
 import { type Issued, withIssued } from './core/certificate-step.ts';
@@ -85,7 +86,7 @@ async function updateCertificate(
   run: OrderRun,
   next: (stored: StoredOrder) => SiteCertificate,
 ): Promise<void> {
-  await run.store.update((view) => [{ kind: 'put', object: next(requireOrder(view, run)) }]);
+  await storeResult(run, (view) => [{ kind: 'put', object: next(requireOrder(view, run)) }]);
 }
 
 const updateOrder = (run: OrderRun, changes: Partial<CertificateOrder>): Promise<void> =>

@@ -10,6 +10,7 @@ import type { Seams } from '../../../lib/seams.ts';
 import { HOUR_MS, MINUTE_MS } from '../../../lib/text/units.ts';
 import { createDelayedRun, pauseAfterMs, runPeriodically } from '../../../lib/time/timing.ts';
 import type { Store, StoreView } from '../../store/store.ts';
+import { storeResult } from '../../store/store-result.ts';
 import { type Job, startRunner } from '../runner.ts';
 import {
   activeChannels,
@@ -122,12 +123,15 @@ export function startAlertLoop(dependencies: AlertDependencies): () => void {
       pendingDeliveries(view, channel).some((other) =>
         other.receivers.some((one) => !receivers.includes(one)),
       );
-    await store.update((view) => [
+    const record = (view: StoreView) => [
       ...recordDelivery(view, channel, accepted),
       ...(refusal === undefined && othersWait(view)
         ? []
         : recordResult(view, channel.id, refusal?.problem, clock.nowMs())),
-    ]);
+    ];
+    // Heartbeats, and messages that nobody has got, must not wait for the store.
+    if (accepted.receivers.length === 0 || accepted.alerts.length === 0) await store.update(record);
+    else await storeResult({ ...dependencies, signal }, record);
   }
 
   function pending(view: StoreView, nowMs: number): readonly Job[] {

@@ -21,6 +21,7 @@ import { backupOf } from '../../backup/backup-decoder.ts';
 import { mayAdopt, recoveryOf, storageForNodes } from '../../rules/swarm/recovery.ts';
 import { storageCheck } from '../../rules/volumes/verification.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
+import { storeResult } from '../../store/store-result.ts';
 import { callNode, resultOf, streamToNode, withRetries } from '../call-node.ts';
 import { type Job, startRunner, whileWanted } from '../runner.ts';
 import { failedOutcome } from '../volumes/backups.ts';
@@ -345,7 +346,7 @@ async function runBackup(context: StorageContext & SwarmBackupOptions, backup: S
     return failedOutcome(thrown, '');
   });
   const result = { ...outcome, startedAtMs: run.startedAtMs, endedAtMs: clock.nowMs() };
-  await store.update((view) => endSwarmRun(view, run.id, result));
+  await storeResult(context, (view) => endSwarmRun(view, run.id, result));
   if (outcome.problem === undefined) log('info', 'The swarm was backed up.', { to });
   else log('warn', 'The swarm was not backed up.', { to, problem: outcome.problem });
 }

@@ -19,6 +19,7 @@ import {
 } from '../../rules/swarm/recovery.ts';
 import { identityOn } from '../../rules/volumes/volume-places.ts';
 import type { Store, StoreView } from '../../store/store.ts';
+import { storeResult } from '../../store/store-result.ts';
 import { callNode, type NodeCallOptions, resultOf, withRetries } from '../call-node.ts';
 import { startRunner, whileWanted } from '../runner.ts';
 import type { SavedImage, SavedVolume } from './core/contents.ts';
@@ -165,18 +166,25 @@ async function runSteps(context: RestoreContext, restore: SwarmRestore): Promise
   const missing = [...plan.images, ...plan.volumes].filter((placed) => !hasArrived(store.view(), placed));
   await forEachByNode(context, missing, (placed, inner) => bring(inner, storage, placed));
   report(step('restoring the services'));
-  await store.update((view) => {
-    changeRestore(view, id, {});
-    // The swarm may have changed during the copies.
-    plan = planFor(view);
-    return storeSettings(view, restore, plan);
-  });
-  await storeObjects(context, id, plan);
-  if (choices.takesOver) await takeOver(store, clock);
+  try {
+    await store.update((view) => {
+      changeRestore(view, id, {});
+      // The swarm may have changed during the copies.
+      plan = planFor(view);
+      return storeSettings(view, restore, plan);
+    });
+    await storeObjects(context, id, plan);
+    if (choices.takesOver) await takeOver(store, clock);
+  } catch (cause) {
+    if (!hasCode(cause, 'UNAVAILABLE')) throw cause;
+    // The runner continues with what was stored, once the store takes writes again.
+    await storeResult(context, () => []);
+    throw new SkepError('NOT_LEADER', 'this manager could not store changes for a while', { cause });
+  }
 }
 
 async function runRestore(context: RestoreContext, restore: SwarmRestore): Promise<void> {
-  const { store, clock, log, signal } = context;
+  const { clock, log, signal } = context;
   const problem = await runSteps(context, restore).then(
     () => undefined,
     (thrown: unknown) => {
@@ -185,7 +193,7 @@ async function runRestore(context: RestoreContext, restore: SwarmRestore): Promi
       return describeError(thrown);
     },
   );
-  await store.update((view) => endRestore(view, restore.id, clock.nowMs(), problem));
+  await storeResult(context, (view) => endRestore(view, restore.id, clock.nowMs(), problem));
   if (problem === undefined) log('info', 'A backup of a swarm was restored.', { from: restore.from });
   else log('warn', 'A backup of a swarm was not restored.', { from: restore.from, problem });
 }

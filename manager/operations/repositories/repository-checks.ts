@@ -1,9 +1,10 @@
-import type { Repository, RepositorySpec } from '../../../lib/domain/objects.ts';
+import type { Change, Repository, RepositorySpec } from '../../../lib/domain/objects.ts';
 import { describeError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { createSlots } from '../../../platform/slots.ts';
 import { findFile } from '../../rules/find.ts';
 import type { Store, StoreView } from '../../store/store.ts';
+import { storeResult } from '../../store/store-result.ts';
 import { type Job, type RunnerOptions, startRunner } from '../runner.ts';
 import { statusWithRollout } from './core/rollout.ts';
 import {
@@ -62,21 +63,25 @@ async function readRepository(
   }
 }
 
-/** Stores a new status, unless the repository was removed or has other settings now. */
-async function writeStatus(
-  store: Store,
+/** Sets a new status once, unless the repository was removed or has other settings now. */
+function statusUpdate(
   { id, spec }: Pick<Repository, 'id' | 'spec'>,
   change: (current: Repository, view: StoreView) => Repository['status'],
-): Promise<void> {
-  await store.update((view) => {
+): (view: StoreView) => readonly Change[] {
+  let status: Repository['status'] | undefined;
+  return (view) => {
     const current = view.repositories.get(id);
-    if (current === undefined) return [];
+    if (current === undefined || isSameData(status, current.status)) return [];
     // Ignore `suspended` in the comparison, so that a deploy that ends after a suspension is still recorded.
     const { suspended } = current.spec;
     if (!isSameData(current.spec, { ...spec, suspended })) return [];
-    const status = change(current, view);
+    status = change(current, view);
     return isSameData(status, current.status) ? [] : [{ kind: 'put', object: { ...current, status } }];
-  });
+  };
+}
+
+async function writeStatus(store: Store, ...update: Parameters<typeof statusUpdate>): Promise<void> {
+  await store.update(statusUpdate(...update));
 }
 
 export interface RepositoryLoop {
@@ -120,10 +125,11 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
       log('warn', 'A commit was not deployed.', { stack: spec.name, commit: comparison.commit, problem });
     }
     const result = { problem, syncAnswers: syncRequests, nowMs: clock.nowMs() };
-    await writeStatus(store, { id, spec }, (current, view) => {
+    const record = statusUpdate({ id, spec }, (current, view) => {
       const status = { ...afterDeploy(current, comparison, result), knownHosts };
       return statusWithRollout(view, { ...current, status }, result.nowMs);
     });
+    await storeResult({ ...options, signal }, record);
   };
 
   const checkRepository = async (repository: Repository, signal: AbortSignal): Promise<void> => {

@@ -9,6 +9,7 @@ import { volumeCopiesMethods } from '../../../proto/services.ts';
 import { endBackupRun } from '../../orchestrator/volume-backups.ts';
 import { type BackupPlan, planBackup } from '../../rules/volumes/backup-rules.ts';
 import { requireNodeOfVolume } from '../../rules/volumes/volume-holds.ts';
+import { storeResult } from '../../store/store-result.ts';
 import { callNode, type NodeCallOptions, resultOf, withRetries } from '../call-node.ts';
 import { type Job, startRunner, whileWanted } from '../runner.ts';
 import type { Holds } from './holds.ts';
@@ -224,7 +225,7 @@ async function untilNodeIsKnown({ store, clock, signal }: BackupContext, volume:
 }
 
 async function runBackup(context: BackupContext, backup: Backup, run: BackupRun): Promise<void> {
-  const { store, clock, log, signal } = context;
+  const { clock, log, signal } = context;
   const { startedAtMs } = run;
   await untilNodeIsKnown(context, backup.spec.volume);
   if (signal.aborted) return;
@@ -233,7 +234,7 @@ async function runBackup(context: BackupContext, backup: Backup, run: BackupRun)
     return failedOutcome(thrown, '');
   });
   const result = { ...outcome, startedAtMs, endedAtMs: clock.nowMs() };
-  await store.update((view) => endBackupRun(view, run.id, result));
+  await storeResult(context, (view) => endBackupRun(view, run.id, result));
   const { volume, to } = backup.spec;
   const { problem } = outcome;
   if (problem === undefined) log('info', 'A volume was backed up.', { volume, to });

@@ -4,9 +4,17 @@ import { pause } from '../../../platform/system-clock.ts';
 import type { OfferedVolume } from '../../../proto/messages.ts';
 import { volumeMovesMethods } from '../../../proto/services.ts';
 import { addressOf } from '../../images/locate-image.ts';
+import { storeResult } from '../../store/store-result.ts';
 import { askNode, callNode, type NodeCallOptions } from '../call-node.ts';
 import { type Job, startRunner } from '../runner.ts';
-import { beginSwitch, endMove, type MoveStep, nextMoveStep, volumesOfMove } from './core/move-step.ts';
+import {
+  beginSwitch,
+  endMove,
+  type MoveStep,
+  nextMoveStep,
+  nodeProblem,
+  volumesOfMove,
+} from './core/move-step.ts';
 
 /** A volume in use is copied repeatedly until a copy takes less than this. Then its tasks stop for the last copy. */
 const SHORT_COPY_MS = 1_000;
@@ -71,11 +79,15 @@ async function runMove(move: Move): Promise<void> {
       return { kind: 'fail', problem: toSkepError(thrown).message };
     });
     if (step.kind === 'wait') await nextChange(move, step.untilMs);
-    else if (step.kind === 'copy') await store.update((view) => beginSwitch(view, id, clock.nowMs()));
+    else if (step.kind === 'copy') await storeResult(move, (view) => beginSwitch(view, id, clock.nowMs()));
     else {
-      const problem = step.kind === 'fail' ? step.problem : undefined;
-      const outcome = problem === undefined ? { identities } : { problem };
-      await store.update((view) => endMove(view, id, clock.nowMs(), outcome));
+      let problem = step.kind === 'fail' ? step.problem : undefined;
+      await storeResult(move, (view) => {
+        // The new node may have failed while the write had to wait.
+        const toNodeId = volumesOfMove(view, id)[0]?.move?.toNodeId;
+        if (toNodeId !== undefined) problem ??= nodeProblem(view, toNodeId);
+        return endMove(view, id, clock.nowMs(), problem === undefined ? { identities } : { problem });
+      });
       log(problem === undefined ? 'info' : 'warn', 'The move of volumes has ended.', {
         volumes: names.join(', '),
         problem,

@@ -36,7 +36,7 @@ export function volumesOfMove({ volumes }: Pick<StoreView, 'volumes'>, moveId: s
 }
 
 /** Returns why a node cannot continue with a move; undefined when it can. */
-function nodeProblem({ nodes }: StoreView, nodeId: string): string | undefined {
+export function nodeProblem({ nodes }: StoreView, nodeId: string): string | undefined {
   const node = nodes.get(nodeId);
   if (node === undefined) return `node ${nodeId} left the cluster`;
   return node.status.state === 'down' ? `node ${nodeName(node)} is down` : undefined;

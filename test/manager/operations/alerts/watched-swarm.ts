@@ -59,6 +59,8 @@ export async function openWatchedSwarm(...objects: readonly StoreObject[]) {
     /** The status with which tasks end after they have run for this long; undefined = they keep running. */
     crash: undefined as { readonly afterMs: number; readonly status?: Partial<TaskStatus> } | undefined,
     views: 0,
+    /** What the store answers to the writes of the alerts. */
+    refusal: undefined as Error | undefined,
     addChannel: (name: string, kind: 'webhook' | 'heartbeat' = 'webhook') =>
       store.update((view) =>
         addChannel(
@@ -127,6 +129,7 @@ export async function openWatchedSwarm(...objects: readonly StoreObject[]) {
       watch: store.watch,
       update: async (decide) => {
         swarm.views++;
+        if (swarm.refusal !== undefined) throw swarm.refusal;
         return isAlive ? store.update(decide) : new Promise(() => undefined);
       },
     };

@@ -12,7 +12,7 @@ import type {
   SwarmBackupSpec,
   Volume,
 } from '../../../../lib/domain/objects.ts';
-import type { SavedVolume } from '../../../../manager/operations/recovery/core/contents.ts';
+import type { Contents, SavedVolume } from '../../../../manager/operations/recovery/core/contents.ts';
 import {
   imageParts,
   servicesOfUsers,
@@ -122,16 +122,41 @@ interface Case extends Partial<RestoreChoices> {
   readonly volumes?: SwarmBackupSpec['volumes'];
   /** The folders that could not be copied: `db on a`. */
   readonly failed?: readonly string[];
+  readonly contents?: Contents;
   readonly hasSettings?: boolean;
   /** What the copies have reported, by the name of the volume. */
   readonly copied?: Readonly<Record<string, Partial<SavedVolume>>>;
 }
 
+export function restoreWith(chosen: Partial<RestoreChoices> = {}, hasSettings = false) {
+  const choices = {
+    stack: '',
+    nodes: {},
+    emptyVolumes: [],
+    keepsVolumes: false,
+    allowsUnprotected: false,
+    takesOver: false,
+    allowsShares: false,
+    ...chosen,
+  };
+  return {
+    id: 'restore',
+    startedAtMs: NOW_MS,
+    from: '/backups',
+    backupId: 'b',
+    choices,
+    phase: 'data',
+    key: '',
+    environment: {},
+    hasSettings,
+  } as const;
+}
+
 /** Plans the restore of a backup of the objects `old` into a swarm with the objects `present`. */
 export function plan(old: readonly StoreObject[], present: readonly StoreObject[], given: Case = {}): Plan {
-  const { volumes = {}, failed = [], hasSettings = false, copied = {}, ...chosen } = given;
+  const { volumes = {}, failed = [], hasSettings = false, copied = {}, contents: stored, ...chosen } = given;
   const saved = viewOf(...old);
-  const contents = {
+  const contents = stored ?? {
     volumes: volumeParts(saved, { ...SPEC, volumes })
       .filter(({ name, nodeName }) => !failed.includes(`${name} on ${nodeName}`))
       .map((part) => ({
@@ -148,27 +173,7 @@ export function plan(old: readonly StoreObject[], present: readonly StoreObject[
       reason: 'its node is down',
     })),
   };
-  const choices = {
-    stack: '',
-    nodes: {},
-    emptyVolumes: [],
-    keepsVolumes: false,
-    allowsUnprotected: false,
-    takesOver: false,
-    allowsShares: false,
-    ...chosen,
-  };
-  const restore = {
-    id: 'restore',
-    startedAtMs: NOW_MS,
-    from: '/backups',
-    backupId: 'b',
-    choices,
-    phase: 'data',
-    key: '',
-    environment: {},
-    hasSettings,
-  } as const;
+  const restore = restoreWith(chosen, hasSettings);
   return planRestore(
     { view: viewOf(...present), saved, contents, restore },
     { nowMs: NOW_MS, newId: counter('new') },
