@@ -14,8 +14,8 @@ export interface Saving {
   readonly folder: string;
   /** A copy of `folder` that is read in its place. */
   readonly copy?: string | undefined;
-  /** The real path of a folder of the host that is mounted there, and the paths of the host to leave out. */
-  readonly bound?: { readonly path: string; readonly excluded: readonly string[] };
+  /** The paths to leave out, relative to `folder`. */
+  readonly excluded?: readonly string[];
   /** The result of `placesIn`. The repositories in them are left out too. */
   readonly storageFolders?: readonly string[];
   readonly tags: readonly string[];
@@ -42,9 +42,14 @@ export interface FilePiece {
 /** Whether a folder receives what is written to a storage: under restic's names, or in a form of the server's own. */
 export type StorageRole = 'none' | 'named' | 'opaque';
 
-export interface StorageProbe {
+export interface StorageSearch {
   readonly folder: string;
+  /** Relative to `folder`. */
+  readonly excluded: readonly string[];
   readonly path: string;
+}
+
+export interface StorageProbe extends StorageSearch {
   /** The result of `placesIn`. */
   readonly places: readonly string[];
   readonly tags: readonly string[];
@@ -55,7 +60,7 @@ export interface Repository {
   /** Reports whether the storage has a repository. Throws if it does not answer, or the key is wrong. */
   exists(): Promise<boolean>;
   /** Returns the folders below a folder, relative to it, that have this repository or a mirror of it at `path`. */
-  placesIn(folder: string, path: string): Promise<readonly string[]>;
+  placesIn(search: StorageSearch): Promise<readonly string[]>;
   /** Saves a small snapshot, and looks whether it has arrived in a folder. */
   probe(probe: StorageProbe): Promise<StorageRole>;
   create(): Promise<void>;
@@ -103,14 +108,26 @@ export interface BackupPrograms {
   writeKeyFiles(storage: Storage, signal: AbortSignal): Promise<void>;
   /** Follows links. */
   contains(folder: string, path: string): Promise<boolean>;
-  hasRoomForCopy(folder: string, temporary: string, signal: AbortSignal): Promise<boolean>;
+  /** Returns those of the paths that lead below a folder, relative to it. */
+  pathsBelow(realFolder: string, paths: readonly string[]): Promise<readonly string[]>;
+  hasRoomForCopy(
+    folder: string,
+    temporary: string,
+    signal: AbortSignal,
+    excluded: readonly string[],
+  ): Promise<boolean>;
   syncVolume(folder: string): Promise<void>;
   /** Reports whether there is a regular file in the folder or below it. */
   hasFiles(folder: string, signal: AbortSignal): Promise<boolean>;
   /** Makes the next `save` read the files that changed since `sinceMs`. */
   markChangedSince(folder: string, sinceMs: number): Promise<void>;
   /** Copies a folder with all attributes to `temporary`/data. */
-  copyFolder(folder: string, temporary: string, signal: AbortSignal): Promise<void>;
+  copyFolder(
+    folder: string,
+    temporary: string,
+    signal: AbortSignal,
+    excluded?: readonly string[],
+  ): Promise<void>;
   /** Counts everything but folders in `temporary`/data. */
   countFiles(temporary: string, signal: AbortSignal): Promise<number>;
   /** Records whether a copy has paused a container, so that it can be resumed after a crash of the daemon. */

@@ -60,6 +60,8 @@ interface OpenBackup extends CopyCall {
   readonly isStorageNew: boolean;
   readonly answerMs: number;
   readonly folder: string;
+  /** The folders of Skep in `folder`, relative to it. */
+  readonly excluded: readonly string[];
   /** Where `folder` has the storage, or a mirror of it. */
   readonly storageFolders: readonly string[];
   readonly current: CurrentVolume;
@@ -75,6 +77,7 @@ async function storageRoleOf({
   order,
   repository,
   folder,
+  excluded,
   lineage,
   storageFolders: places,
 }: OpenBackup): Promise<StorageRole> {
@@ -89,9 +92,14 @@ async function storageRoleOf({
     ...tagsOf({ runId, nodeName, lineage, isPartial: true, isEmpty: false }),
     ...(order.tags ?? []),
   ];
-  const role = await repository.probe({ folder, path: storage.path, places, tags });
+  const role = await repository.probe({ folder, excluded, path: storage.path, places, tags });
   storageRoles.set(volume, { runId, role });
   return role;
+}
+
+function sourceOf({ context, order }: OpenBackup): CopyResult {
+  const { options: { device } = {}, seen } = context.volumes.inspect(order.volume);
+  return device ? { source: { device, mountPoint: seen?.mountPoint ?? '' } } : {};
 }
 
 /** The storage is neither paused nor copied into itself. */
@@ -104,10 +112,10 @@ async function sparingStorage(
   if (role === 'none') return work(backup);
   if (order.momentId !== undefined) throw failedPrecondition('its containers provide the backup storage');
   if (role === 'named') return work({ ...backup, order: { ...order, during: 'run' } });
-  // Only what the backups of 0.4.0 lacked as well is left out unasked.
+  // The leader may do without what the backups of 0.4.0 lacked as well.
   if (context.volumes.inspect(order.volume).options === undefined)
     throw failedPrecondition(`${HOLDS_STORAGE}; use --exclude ${order.volume}`);
-  return { isLeftOut: true, warning: `it is left out, because ${HOLDS_STORAGE}` };
+  return { isLeftOut: true, ...sourceOf(backup) };
 }
 
 function withOpenBackup(
@@ -130,17 +138,20 @@ function withOpenBackup(
       if (storage.path === undefined) requireOwnRepository(snapshots, storage, order.tags);
       const current = currentVolumeOf(storage, folder);
       const lineage = current.lineage ?? folder.identity;
-      const notes = context.volumes.inspect(volume).backups ?? NO_NOTES;
+      const { backups: notes = NO_NOTES, options, seen } = context.volumes.inspect(volume);
+      const excluded =
+        options && seen ? await context.programs.pathsBelow(seen.path, foldersOfSkep(context, storage)) : [];
       const facts = { storage, snapshots, current, identity: folder.identity, notes };
       const storageFolders =
         storage.path === undefined || storage.to.startsWith('/')
           ? []
-          : await repository.placesIn(folder.mountpoint, storage.path);
+          : await repository.placesIn({ folder: folder.mountpoint, excluded, path: storage.path });
       const backup: OpenBackup = {
         ...call,
         context,
         order,
         answerMs,
+        excluded,
         storageFolders,
         repository,
         snapshots,
@@ -194,12 +205,11 @@ async function save(
   const { context, order, repository, folder, lineage, signal, reportProgress } = backup;
   const isEmpty = !(await context.programs.hasFiles(copy ?? folder, signal));
   if (isEmpty) await requireMayBeEmpty(backup);
-  const { options, seen } = context.volumes.inspect(order.volume);
   return repository.save({
     folder,
     copy,
     storageFolders: backup.storageFolders,
-    ...(options && seen && { bound: { path: seen.path, excluded: foldersOfSkep(context, order.storage) } }),
+    excluded: backup.excluded,
     tags: [
       ...tagsOf({ runId: order.id, nodeName: context.nodeName, lineage, isPartial, isEmpty }),
       ...backup.stamping.tags,
@@ -274,11 +284,11 @@ function needsLocalCopy({ pauseLimits }: CopyContext, order: CopyOrder): boolean
 
 /** The pause needs no storage: the files are copied on the node, and saved after it. */
 async function saveLocalCopy(backup: OpenBackup): Promise<Saved | undefined> {
-  const { context, order, folder, signal } = backup;
+  const { context, order, folder, excluded, signal } = backup;
   const { volumes, users, programs, pauseLimits } = context;
   let saved: Saved | undefined;
   await volumes.withTemporary(async (temporary) => {
-    if (!(await programs.hasRoomForCopy(folder, temporary, signal))) {
+    if (!(await programs.hasRoomForCopy(folder, temporary, signal, excluded))) {
       throw failedPrecondition(
         'the backup storage did not answer while its containers were paused, and the node has no room for a copy; free space, or use --live',
       );
@@ -286,7 +296,7 @@ async function saveLocalCopy(backup: OpenBackup): Promise<Saved | undefined> {
     await users.whilePaused(order.volume, () =>
       pauseLimits.watch(backup, (onAnswer) => {
         onAnswer();
-        return programs.copyFolder(folder, temporary, signal);
+        return programs.copyFolder(folder, temporary, signal, excluded);
       }),
     );
     saved = await save(backup, { isPartial: false, readsAll: true, copy: `${temporary}/data` });
@@ -357,9 +367,8 @@ function tryBackup(context: CopyContext, order: CopyOrder, call: CopyCall): Prom
     ]
       .filter((text) => text !== undefined)
       .join('; ');
-    const { options: { device } = {}, seen } = context.volumes.inspect(order.volume);
     return {
-      ...(device && { source: { device, mountPoint: seen?.mountPoint ?? '' } }),
+      ...sourceOf(backup),
       backupId,
       totalBytes,
       fileCount,

@@ -1,6 +1,6 @@
 import { appendFile, lstat, mkdir, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import { isWithin } from '../../../lib/backups/host-paths.ts';
+import { literalPattern } from '../../../lib/backups/host-paths.ts';
 import {
   hasRefusedRemoval,
   problemOf,
@@ -66,14 +66,14 @@ async function otherFileSystemsIn(folder: string, signal: AbortSignal): Promise<
 }
 
 /** Restic compares patterns with the absolute paths below its working folder. */
-async function excludeFlags({ bound, storageFolders = [] }: Saving, cwd: string): Promise<readonly string[]> {
-  const [realCwd = cwd, ...excluded] = await realPaths([cwd, ...(bound?.excluded ?? [])]);
-  const inside = excluded.flatMap((path) =>
-    bound && path !== bound.path && isWithin(path, bound.path) ? relative(bound.path, path) : [],
-  );
-  return [...inside, ...storageFolders.flatMap((place) => SWARM_PATHS.map((path) => join(place, path)))]
+async function excludeFlags(
+  { excluded = [], storageFolders = [] }: Saving,
+  cwd: string,
+): Promise<readonly string[]> {
+  const [realCwd = cwd] = await realPaths([cwd]);
+  return [...excluded, ...storageFolders.flatMap((place) => SWARM_PATHS.map((path) => join(place, path)))]
     .map((path) => join(realCwd, 'data', path))
-    .flatMap((path) => ['--exclude', path.replace(/[\\*?[]/g, '\\$&')]);
+    .flatMap((path) => ['--exclude', literalPattern(path)]);
 }
 
 interface RepositoryPlace {
@@ -251,7 +251,7 @@ export function resticRepository(
   const opening = { signal, timeoutMs: OPEN_TIMEOUT_MS };
   const repository: Repository = {
     exists: () => hasRepository(access, signal),
-    placesIn: (folder, path) => placesIn(access, { folder, path }, signal),
+    placesIn: (search) => placesIn(access, search, signal),
     probe: (probe) => probeStorage(access, repository, probe, signal),
     create: () => runRestic(access, ['init'], opening),
     // With a lock, that of a failed node would stop all backups for half an hour.

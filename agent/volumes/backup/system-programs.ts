@@ -1,6 +1,6 @@
 import { mkdir, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
-import { isWithin } from '../../../lib/backups/host-paths.ts';
+import { join, relative } from 'node:path';
+import { isWithin, literalPattern } from '../../../lib/backups/host-paths.ts';
 import { readKeyFiles, writeKeyFiles } from '../../../platform/restic/key-files.ts';
 import { type StorageFolders, volumesIn, withStorage } from '../../../platform/restic/open-storage.ts';
 import { runProgram, runUntilExit } from '../../../platform/run-program.ts';
@@ -27,15 +27,34 @@ async function hasFiles(folder: string, signal: AbortSignal): Promise<boolean> {
   return (await runUntilExit('find', args, { signal, timeoutMs: FIND_TIMEOUT_MS })).stdout !== '';
 }
 
-/** If the file system can, the copy shares the blocks of the original. */
-async function copyFolder(folder: string, temporary: string, signal: AbortSignal): Promise<void> {
-  const args = ['--archive', '--reflink=auto', '--one-file-system', '--', folder, join(temporary, 'data')];
-  await runProgram('cp', args, { signal });
+/** If the file system can, the copy of a whole folder shares the blocks of the original. */
+async function copyFolder(
+  folder: string,
+  temporary: string,
+  signal: AbortSignal,
+  excluded: readonly string[] = [],
+): Promise<void> {
+  const common = ['--archive', '--one-file-system'];
+  const copy = join(temporary, 'data');
+  if (excluded.length === 0) {
+    await runProgram('cp', [...common, '--reflink=auto', '--', folder, copy], { signal });
+    return;
+  }
+  // For rsync, a backslash only escapes in a pattern with a wildcard.
+  const filters = excluded.map((path) => `--exclude=/${/[*?[]/.test(path) ? literalPattern(path) : path}`);
+  const kept = ['--hard-links', '--acls', '--xattrs', '--sparse', '--numeric-ids'];
+  await runProgram('rsync', [...common, ...kept, ...filters, '--', `${folder}/`, copy], { signal });
 }
 
 /** Half of the free space stays for the other volumes. */
-async function hasRoomForCopy(folder: string, temporary: string, signal: AbortSignal): Promise<boolean> {
-  const { stdout } = await runUntilExit('du', ['-sxB1', '--', folder], {
+async function hasRoomForCopy(
+  folder: string,
+  temporary: string,
+  signal: AbortSignal,
+  excluded: readonly string[],
+): Promise<boolean> {
+  const filters = excluded.map((path) => `--exclude=${literalPattern(join(folder, path))}`);
+  const { stdout } = await runUntilExit('du', ['-sxB1', ...filters, '--', folder], {
     signal,
     timeoutMs: FIND_TIMEOUT_MS,
   });
@@ -45,6 +64,12 @@ async function hasRoomForCopy(folder: string, temporary: string, signal: AbortSi
 async function contains(folder: string, path: string): Promise<boolean> {
   const [outer = folder, inner = path] = await realPaths([folder, path]);
   return isWithin(inner, outer);
+}
+
+async function pathsBelow(realFolder: string, paths: readonly string[]): Promise<readonly string[]> {
+  return (await realPaths(paths))
+    .filter((path) => path !== realFolder && isWithin(path, realFolder))
+    .map((path) => relative(realFolder, path));
 }
 
 async function countFiles(temporary: string, signal: AbortSignal): Promise<number> {
@@ -70,6 +95,7 @@ export async function openSystemPrograms(
     readKeyFiles: (storage, signal) => readKeyFiles(storage, folders, signal),
     writeKeyFiles: (storage, signal) => writeKeyFiles(storage, folders, signal),
     contains,
+    pathsBelow,
     hasRoomForCopy,
     syncVolume,
     hasFiles,

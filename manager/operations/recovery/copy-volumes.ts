@@ -234,7 +234,10 @@ export async function copyVolumes(
     const { backupId: snapshotId, labels = {}, totalBytes, lineage, stamp, warning, source, momentId } = copy;
     if (stamp !== undefined) attempt.stamps.push(stamp);
     if (warning !== undefined) attempt.warnings.push(`volume ${part.name}: ${warning}`);
-    if (copy.isLeftOut === true) return [];
+    if (copy.isLeftOut === true) {
+      attempt.leftOut.push({ ...part, device: source?.device });
+      return [];
+    }
     return {
       ...{ ...part, during: copy.during ?? part.during, snapshotId, labels, totalBytes },
       ...(lineage && { lineage }),

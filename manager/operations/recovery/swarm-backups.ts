@@ -15,7 +15,7 @@ import {
 import type { BackupResult, BackupRun, SwarmBackup } from '../../../lib/domain/objects.ts';
 import { describeError, failedPrecondition, hasCode } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
-import type { Omission, RecoveryProgress, Storage } from '../../../proto/backup-messages.ts';
+import type { RecoveryProgress, Storage } from '../../../proto/backup-messages.ts';
 import { swarmCopiesMethods } from '../../../proto/services.ts';
 import { backupOf } from '../../backup/backup-decoder.ts';
 import { mayAdopt, recoveryOf, storageForNodes } from '../../rules/swarm/recovery.ts';
@@ -32,6 +32,8 @@ import {
   type Contents,
   encodeContents,
   expiredBackups,
+  type MissingPart,
+  makesIncomplete,
   type Removal,
   type SavedImage,
   STATE_FILE,
@@ -52,6 +54,7 @@ import {
   volumeParts,
 } from './core/coverage.ts';
 import { momentWarnings, planMoments, servicesOfSeveralMoments } from './core/moments.ts';
+import { haveSeveralServices, omissionOf, wasNeeded } from './core/storage-volumes.ts';
 import {
   endSwarmRun,
   managerFor,
@@ -207,6 +210,24 @@ async function openStorage(attempt: Attempt, backup: SwarmBackup): Promise<reado
   return stored ?? [];
 }
 
+/** Looks back to the last complete backup, so that a volume stays needed until the user excludes it. */
+async function storageOmissions(
+  attempt: Attempt,
+  stored: readonly SwarmSnapshot[],
+): Promise<readonly MissingPart[]> {
+  const { store, storage, leftOut } = attempt;
+  if (leftOut.length === 0) return [];
+  let needless = haveSeveralServices(store.view(), leftOut) ? [] : leftOut;
+  const ownIds = ownClusterIds(store.view());
+  for (const { id, clusterId, isComplete } of stored.filter((one) => ownIds.includes(one.clusterId))) {
+    if (needless.length === 0) break;
+    const earlier = await readContents(attempt, storage, id);
+    needless = needless.filter((part) => !wasNeeded(earlier, part, clusterId !== attempt.clusterId));
+    if (isComplete) break;
+  }
+  return leftOut.map((part) => omissionOf(part, !needless.includes(part)));
+}
+
 /** Adds the folders that have vanished since the last backup to the missing parts. Returns the parts of that backup. */
 async function compareWithLast(
   attempt: Attempt,
@@ -251,8 +272,12 @@ async function saveState(
   );
 }
 
-function incompleteProblem(missing: readonly Omission[]): string {
-  const shown = missing.slice(0, MAX_PROBLEMS_SHOWN).map(({ what, reason }) => `${what}: ${reason}`);
+/** Names all volumes of the storage, because no other output does. */
+function describeMissing(missing: readonly MissingPart[]): string {
+  const shown = [
+    ...missing.filter(({ storage }) => storage === undefined).slice(0, MAX_PROBLEMS_SHOWN),
+    ...missing.filter(({ storage }) => storage !== undefined),
+  ].map(({ what, reason }) => `${what}: ${reason}`);
   const more = missing.length - shown.length;
   return `it lacks ${[...shown, ...(more > 0 ? [`${more} more`] : [])].join('; it lacks ')}`;
 }
@@ -275,9 +300,11 @@ async function makeBackup(
   await orMissing(attempt, { what: 'the images' }, async () => {
     images = await copyImages(attempt, planned.images);
   });
+  missing.push(...(await storageOmissions(attempt, stored)));
   const contents = { volumes, images, missing };
   const last = await compareWithLast(attempt, stored, contents, createNeedCheck(view, backup.spec));
   missing.push(...unreportedVolumes(view));
+  const isComplete = !missing.some(makesIncomplete);
   const known = await findParts(attempt, contents);
   const totalBytes = [...volumes, ...images].reduce((sum, part) => sum + part.totalBytes, 0);
   const apart = servicesOfSeveralMoments(mountedVolumes(view, services), volumes);
@@ -291,7 +318,7 @@ async function makeBackup(
       volumeCount: volumes.length,
       totalBytes,
     },
-    ...{ imageKeys: images.map(({ id }) => imageKeyOf(id)), isComplete: missing.length === 0 },
+    ...{ imageKeys: images.map(({ id }) => imageKeyOf(id)), isComplete },
   });
   const { backupId } = await saveState(attempt, state, contents, tags);
   const outcome = {
@@ -302,7 +329,7 @@ async function makeBackup(
     keys: 'both' as const,
     stamps: attempt.stamps,
   };
-  if (missing.length > 0) return { ...outcome, problem: incompleteProblem(missing) };
+  if (!isComplete) return { ...outcome, problem: describeMissing(missing) };
   const vanished = last === undefined ? [] : vanishedPaths(last, known);
   if (vanished.length > 0)
     warnings.unshift(
@@ -312,10 +339,9 @@ async function makeBackup(
     if (attempt.signal.aborted) throw thrown;
     warnings.push(`old backups were not removed: ${describeError(thrown)}`);
   });
-  return {
-    ...outcome,
-    ...(warnings.length > 0 && { warning: warnings.slice(0, MAX_PROBLEMS_SHOWN).join('; ') }),
-  };
+  const shown = warnings.slice(0, MAX_PROBLEMS_SHOWN);
+  if (missing.length > 0) shown.unshift(describeMissing(missing));
+  return { ...outcome, ...(shown.length > 0 && { warning: shown.join('; ') }) };
 }
 
 async function runBackup(context: StorageContext & SwarmBackupOptions, backup: SwarmBackup, run: BackupRun) {
@@ -333,6 +359,7 @@ async function runBackup(context: StorageContext & SwarmBackupOptions, backup: S
         storage,
         clusterId,
         missing: [],
+        leftOut: [],
         warnings: [],
         stamps: [],
         watchedPaths: new Set(),

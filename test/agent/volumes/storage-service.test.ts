@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { cpSync } from 'node:fs';
-import { join } from 'node:path';
+import { cpSync, mkdirSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import { createPauseLimits } from '../../../agent/volumes/backup/pause-limits.ts';
 import { makeFolder } from '../../harness/folder.ts';
@@ -11,14 +11,18 @@ import { openNode } from './backup-node.ts';
 import { sshStorage } from './storages.ts';
 import { user, volumePlace, wanted } from './volume-place.ts';
 
-/** The container of all volumes is an SFTP server for `kept`. Time only passes while a pause stops the server. */
+/** The container of all volumes is an SFTP server for `kept`, in the data root. Time only passes while it is paused. */
 async function openServer(test: TestContext) {
   const folder = makeFolder();
-  const device = join(folder, 'kept');
+  const outer = makeFolder();
+  const place = volumePlace(test, join(outer, 'skep'));
+  const device = join(place.folder, 'served', 'kept');
+  place.write(join(outer, 'rows'), 'one');
+  mkdirSync(dirname(device), { recursive: true });
   const { clock, advance } = steppedClock(Date.now());
   const container = { id: 'server', state: 'running', pauseCount: 0, isServer: true };
   let server: ChildProcess | undefined;
-  const { to, environment, close } = await sshStorage(folder, {
+  const { to, environment, close } = await sshStorage(dirname(device), {
     address: '127.0.0.1',
     async spawn([program = '', ...args]) {
       server = spawn(program, args);
@@ -42,12 +46,16 @@ async function openServer(test: TestContext) {
       container.state = 'running';
     },
   };
-  const node = await openNode(test, volumePlace(test), { clock, containers: () => calls as never });
-  const { place, store, storage, env } = node;
+  const node = await openNode(test, place, {
+    clock,
+    dataRoot: place.folder,
+    containers: () => calls as never,
+  });
+  const { store, storage, env } = node;
   place.write(join(device, 'upload'), 'one');
   const path = '_swarm/volumes/all';
   execFileSync('restic', ['init', '--no-cache', '--repo', join(device, path)], { env });
-  const devices = { kept: device, mirror: join(folder, 'mirror'), blocks: join(device, path, 'data') };
+  const devices = { outer, kept: device, mirror: join(folder, 'mirror'), blocks: join(device, path, 'data') };
   cpSync(device, devices.mirror, { recursive: true });
   for (const [name, source] of Object.entries(devices))
     await store.create({
@@ -58,7 +66,7 @@ async function openServer(test: TestContext) {
     });
   await store.hold(
     user('t1'),
-    ['data', ...Object.keys(devices)].map((name) => wanted(name, { target: `/${name}` })),
+    Object.keys(devices).map((name) => wanted(name, { target: `/${name}` })),
     [],
   );
   const backUp = (volume: string) =>
@@ -81,8 +89,8 @@ describe('a service that provides the backup storage', { skip: reasonToSkip() },
       await test.test('one with nameless blocks of them is left out', async () => {
         assert.deepEqual([(await backUp('blocks')).isLeftOut, container.pauseCount], [true, 0]);
       });
-      await test.test('a further one is uploaded after its pause', async () => {
-        const { fileCount, warning } = await backUp('data');
+      await test.test('one around the data root is uploaded after its pause, without that', async () => {
+        const { fileCount, warning } = await backUp('outer');
         assert.deepEqual(
           [fileCount, warning, container.state, container.pauseCount],
           [1, undefined, 'running', 2],

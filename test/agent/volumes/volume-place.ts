@@ -26,8 +26,7 @@ export interface VolumePlace {
 }
 
 /** Creates an empty place. */
-export function volumePlace(_test: TestContext): VolumePlace {
-  const folder = makeFolder();
+export function volumePlace(_test: TestContext, folder = makeFolder()): VolumePlace {
   const volumes = join(folder, 'volumes');
   const drivers = join(folder, 'drivers');
   return {

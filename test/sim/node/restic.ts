@@ -107,6 +107,7 @@ export function backupPrograms(world: World, machine: NodeMachine): BackupProgra
     readKeyFiles: async () => [],
     writeKeyFiles: nothing,
     contains: async () => false,
+    pathsBelow: async () => [],
     hasRoomForCopy: async () => true,
     syncVolume: nothing,
     hasFiles: async (folder) => contentAt(volumes, folder).rows.size > 0,

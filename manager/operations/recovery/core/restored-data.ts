@@ -268,6 +268,19 @@ function requireOnAllNodes({ view, restore }: Restoring, volume: MountedVolume):
   );
 }
 
+/** The volume of a node has no record that would let its tasks wait. */
+function requireStorageFolders({ view, contents, restore }: Restoring, nodes: NodeMap, name: string): void {
+  if (restore.choices.emptyVolumes.includes(name)) return;
+  for (const { volume, storage, what } of contents.missing) {
+    if (volume !== name || storage === undefined || storage.isBound) continue;
+    const node = newNodeOf(nodes, storage.nodeId);
+    if (holdersOf(view, name).some(({ id }) => node === undefined || id === node.id)) continue;
+    throw failedPrecondition(`the backup lacks ${what}, which had its storage and would start empty`, {
+      help: `first run skep volume create ${name} with its options on ${node ? nodeName(node) : 'its new node'}, or accept an empty one with --empty ${name}`,
+    });
+  }
+}
+
 function planVolume(
   restoring: Restoring,
   nodes: NodeMap,
@@ -278,6 +291,7 @@ function planVolume(
   const { emptyVolumes, keepsVolumes } = restoring.restore.choices;
   const parts = byUse(restoring, nodes, volume, saved);
   const hasData = boundNodeOf(volume) === '' ? parts.length > 0 : parts.some(({ isBound }) => isBound);
+  requireStorageFolders(restoring, nodes, name);
   const places = existingPlaces(restoring, name);
   if (places.length > 0) {
     const place = shortList(places.map(nodeName).sort());
@@ -306,7 +320,10 @@ function planVolume(
     };
   }
   const failed =
-    boundNodeOf(volume) === '' && hasData && restoring.contents.missing.find((part) => part.volume === name);
+    hasData &&
+    restoring.contents.missing.find(
+      (part) => part.volume === name && (boundNodeOf(volume) === '' || part.storage !== undefined),
+    );
   if (failed && !emptyVolumes.includes(name)) {
     throw failedPrecondition(`the backup lacks ${failed.what}, whose tasks would start with an empty one`, {
       help: `use a complete backup, or accept that with --empty ${name}; the other nodes still get theirs`,

@@ -21,7 +21,7 @@ const DONE = { copiedBytes: 1, totalBytes: 1, done: true, backupId: 'b', fileCou
 const SEVERAL = /volumes of service db are of different moments/;
 
 /** Backs up a node that is too slow for a common pause. Returns what happened, and what a restore says. */
-async function backUp(volumes = {}, objects = OBJECTS, isLeftOut = false) {
+async function backUp(volumes = {}, objects = OBJECTS) {
   const manager = {
     ...NODE,
     spec: { ...NODE.spec, role: 'manager' },
@@ -40,12 +40,19 @@ async function backUp(volumes = {}, objects = OBJECTS, isLeftOut = false) {
       if (momentId !== undefined) throw new SkepError('FAILED_PRECONDITION', 'the pause is over');
       events.push(volume);
     }
-    yield* piecesOf(makeBackup.response.encode({ ...DONE, isLeftOut }));
+    yield* piecesOf(makeBackup.response.encode(DONE));
     yield END_FRAME;
   }
   const attempt: Attempt = {
     ...{ id: 'run', run: { id: 'run', startedAtMs: 0 }, clusterId: 'old', newId: counter('id') },
-    ...{ missing: [], warnings: [], stamps: [], verification: undefined, watchedPaths: new Set() },
+    ...{
+      missing: [],
+      leftOut: [],
+      warnings: [],
+      stamps: [],
+      verification: undefined,
+      watchedPaths: new Set(),
+    },
     ...{ clock: steppedClock().clock, signal: new AbortController().signal },
     ...{ log: () => undefined, report: () => undefined },
     storage: { volume: 'swarm', to: SPEC.to, key: 'key', environment: {} },
@@ -58,7 +65,7 @@ async function backUp(volumes = {}, objects = OBJECTS, isLeftOut = false) {
   };
   const parts = volumeParts(view, { ...SPEC, volumes });
   const saved = await copyVolumes(attempt, parts, planMoments(view, parts));
-  assert.deepEqual([saved.length, attempt.missing], [isLeftOut ? 0 : 2, []]);
+  assert.deepEqual([saved.length, attempt.missing], [2, []]);
   const copied = Object.fromEntries(saved.map((part) => [part.name, part]));
   return { events: events.join(' '), said: notes(plan(objects, ONE_NEW, { copied })) };
 }
@@ -66,10 +73,6 @@ async function backUp(volumes = {}, objects = OBJECTS, isLeftOut = false) {
 describe('volumes without a common pause', () => {
   it('are all in the backup, whose restore says that they differ', async () => {
     assert.match((await backUp()).said, SEVERAL);
-  });
-
-  it('are neither saved nor missing if they are the storage', async () => {
-    await backUp({}, OBJECTS, true);
   });
 
   it('are copied during one stop of their task', async () => {
