@@ -4,7 +4,7 @@ import type { Node, NodeDescription, Task } from '../../../lib/domain/objects.ts
 import { describeError, SkepError } from '../../../lib/errors.ts';
 import type { Clock, Log, Random } from '../../../lib/seams.ts';
 import { createDelayedRun, nextPauseMs } from '../../../lib/time/timing.ts';
-import { pause } from '../../../platform/system-clock.ts';
+import { inBursts, pause } from '../../../platform/system-clock.ts';
 import type {
   IngressOutcome,
   ManagerAddress,
@@ -142,10 +142,12 @@ async function followAssignments(
   let state: AssignmentState | null = null;
   let ingressState: IngressState | undefined;
   const confirmWhenApplied = startConfirming({ client, sessionId }, dependencies, signal);
-  for await (const message of client.assignments({ sessionId }, { signal })) {
-    state = applyAssignments(state, message);
+  // A node that is behind goes straight to the newest state, or it would never catch up.
+  for await (const messages of inBursts(client.assignments({ sessionId }, { signal }), dependencies.clock)) {
+    signal.throwIfAborted();
+    for (const message of messages) state = applyAssignments(state, message);
     if (state === null) throw new SkepError('DATA_LOSS', 'the assignments stream has a gap; reopening it');
-    if (ingressState === undefined || touchesNetwork(message)) {
+    if (ingressState === undefined || messages.some(touchesNetwork)) {
       network.apply(networkStateOf(state));
       ingressState = ingressStateOf(state);
       ingress.apply(ingressState);
@@ -153,7 +155,8 @@ async function followAssignments(
     const tasks = tasksOf(state);
     network.resolvers.setTasks(tasks.values());
     worker.assign({ tasks, withdrawn: withdrawnOf(state), webPorts: webPortsOf(state, ingressState) });
-    if (message.confirm === true) confirmWhenApplied(message.resultsIn);
+    const asking = messages.findLast(({ confirm }) => confirm === true);
+    if (asking !== undefined) confirmWhenApplied(asking.resultsIn);
   }
   throw new SkepError('UNAVAILABLE', 'the manager ended the assignments stream');
 }
