@@ -203,7 +203,6 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
         seen: machines.seen(),
         countedServices: connections.services(),
         measuredServices,
-        ...(drains.areManyBehind() && { areManyBehind: true }),
         ...(measuredServices.length === 0 ? {} : { loadPeriodMs: LOAD_PERIOD_MS }),
       };
     },

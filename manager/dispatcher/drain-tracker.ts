@@ -2,7 +2,6 @@ import { hasReached, type Task } from '../../lib/domain/objects.ts';
 import { type Bookmark, bookmark, changedSince } from '../store/core/journal.ts';
 import type { AppliedState, StoreView } from '../store/store.ts';
 import { activeNodes, appliedState, type Confirmation, type Confirmations } from './core/applied-state.ts';
-import { MANY_NODES } from './core/liveness.ts';
 import type { NetworkStates } from './core/network-state.ts';
 
 /**
@@ -18,8 +17,6 @@ export interface DrainTracker {
   isWithdrawn(taskId: string): boolean;
   /** Reports whether every active node has a network state with the answer to this challenge. */
   isAnswered(token: string): boolean;
-  /** Reports whether stopping tasks wait for many nodes. */
-  areManyBehind(): boolean;
   /** See `AppliedStates.at`. */
   appliedAt(view: StoreView, index: number): AppliedState;
   /** Returns the version of the network state that nodes should confirm; 0 for none. */
@@ -38,7 +35,6 @@ export function createDrainTracker(networkStates: NetworkStates, onChange: () =>
   let mark: Bookmark | undefined;
   let changeCount = 0;
   let requestedVersion = 0;
-  let behindCount: number | undefined;
 
   const isConfirmed = (version: number | undefined): boolean =>
     version !== undefined && version <= confirmedVersion;
@@ -48,7 +44,6 @@ export function createDrainTracker(networkStates: NetworkStates, onChange: () =>
     update(view) {
       if (view.index === lastIndex && view === lastView) return;
       networkStates.update(view);
-      behindCount = undefined;
       const changedObjects = changedSince(view.journal, mark);
       mark = bookmark(view.journal);
       const before = stoppingTasks;
@@ -67,11 +62,6 @@ export function createDrainTracker(networkStates: NetworkStates, onChange: () =>
     },
     isWithdrawn: (taskId) => isConfirmed(stoppingTasks.get(taskId)),
     isAnswered: (token) => isConfirmed(challenges.get(token)),
-    areManyBehind() {
-      if (lastView === undefined || stoppingTasks.size === 0) return false;
-      behindCount ??= countBehind(lastView, confirmed, versionAwaited(stoppingTasks, confirmedVersion));
-      return behindCount >= MANY_NODES;
-    },
     appliedAt(view, index) {
       const version = networkStates.versionAt(index);
       if (version > requestedVersion && Number.isFinite(version)) {
@@ -88,7 +78,6 @@ export function createDrainTracker(networkStates: NetworkStates, onChange: () =>
       ),
     confirm(nodeId, { version, ingress }) {
       confirmed.set(nodeId, { version: Math.max(version, confirmed.get(nodeId)?.version ?? 0), ingress });
-      behindCount = undefined;
       if (lastView === undefined || stoppingTasks.size + challenges.size === 0) return;
       const before = confirmedVersion;
       confirmedVersion = versionOfAllNodes(lastView, confirmed);
@@ -143,8 +132,4 @@ function versionAwaited(awaited: AwaitedVersions, confirmedVersion: number): num
   let newest = 0;
   for (const version of awaited.values()) if (version > confirmedVersion) newest = Math.max(newest, version);
   return newest;
-}
-
-function countBehind(view: StoreView, confirmed: Confirmations, version: number): number {
-  return activeNodes(view).filter(({ id }) => (confirmed.get(id)?.version ?? 0) < version).length;
 }

@@ -15,7 +15,6 @@ export interface HeartbeatOptions {
   readonly loads: LoadReports;
   readonly needed: NeededServices;
   readonly onSeen?: ((seen: SeenState) => void) | undefined;
-  readonly onManyBehind?: () => void;
   readonly clock: Clock;
 }
 
@@ -70,7 +69,6 @@ export async function heartbeats(options: HeartbeatOptions, signal: AbortSignal)
     );
     const result = await options.awaitLeader(answer, Math.max(MACHINE_TIMEOUT_MS, 2 * periodMs));
     if (result.seen !== undefined) options.onSeen?.(result.seen);
-    if (result.areManyBehind === true) options.onManyBehind?.();
     periodMs = result.periodMs;
     pauseMs = Math.min(periodMs, result.loadPeriodMs ?? periodMs);
     connections.ask(result.countedServices ?? []);

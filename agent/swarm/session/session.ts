@@ -67,10 +67,7 @@ export interface SessionDependencies {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  readonly worker: {
-    readonly assign: (assigned: AssignedTasks) => void;
-    readonly noteManyBehind?: () => void;
-  };
+  readonly worker: { readonly assign: (assigned: AssignedTasks) => void };
   readonly network: {
     readonly apply: (networkState: NetworkState) => void;
     /** Resolves when the last network state is in the kernel. */
@@ -177,10 +174,9 @@ interface OpenSession {
   readonly sessionId: string;
 }
 
-function heartbeatSources({ clock, network, readLoad, witness, worker }: SessionDependencies) {
+function heartbeatSources({ clock, network, readLoad, witness }: SessionDependencies) {
   return {
     onSeen: witness?.note,
-    onManyBehind: () => worker.noteManyBehind?.(),
     clock,
     connections: createConnectionRates((ids) => network.serviceConnections(ids), clock),
     loads: createLoadReports(readLoad, clock),

@@ -16,7 +16,7 @@ import { parseSignal } from '../../launch/supervisor/core/stop-step.ts';
 import { AbsentDataError } from '../../volumes/core/data-proof.ts';
 import { isBeingReceived } from '../../volumes/core/volume-record.ts';
 import { checkVolumes } from './check-volumes.ts';
-import { beginStop } from './core/drain-step.ts';
+import { beginStop, MAX_WITHDRAWAL_WAIT_MS } from './core/drain-step.ts';
 import {
   firstVolumeWait,
   imageOf,
@@ -230,7 +230,7 @@ function recordWithdrawal({ clock, log }: WorkerContext, record: TaskRecord, isC
   if (isConfirmed) return;
   log('warn', 'A task is stopped although other nodes may still send it new connections.', {
     taskId: record.task.id,
-    reason: 'the managers did not confirm in time that all nodes stopped sending',
+    reason: `the managers did not confirm within ${MAX_WITHDRAWAL_WAIT_MS} ms that all nodes stopped sending`,
   });
 }
 

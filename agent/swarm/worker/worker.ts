@@ -48,8 +48,6 @@ export interface TaskContainer {
 export interface Worker {
   /** Replaces the assigned tasks: starts new tasks, updates changed tasks, and stops missing tasks. */
   assign(assigned: AssignedTasks): void;
-  /** Lets the stopping tasks wait longer, because many nodes still send them connections. */
-  noteManyBehind(): void;
   statuses(): ReadonlyMap<string, TaskStatus>;
   tasks(): readonly Task[];
   /** Returns the sidecars of the running tasks, and how often each has crashed. */
@@ -135,11 +133,6 @@ function updateTask(context: WorkerContext, record: TaskRecord, task: Task): voi
   record.task = task;
   if (!isWanted(record)) record.cancelImage?.();
   drive(context, record);
-}
-
-function noteManyBehind({ records, clock }: WorkerContext): void {
-  for (const record of records.values())
-    if (record.stop?.withdrawnAtMs === null) record.stop = { ...record.stop, manyBehindAtMs: clock.nowMs() };
 }
 
 function assign(context: WorkerContext, { tasks, withdrawn, webPorts }: AssignedTasks): void {
@@ -282,7 +275,6 @@ export async function createWorker(dependencies: WorkerDependencies): Promise<Wo
   supervisor.begin();
   return {
     assign: (assigned) => assign(context, assigned),
-    noteManyBehind: () => noteManyBehind(context),
     statuses: () =>
       new Map(
         [...records].flatMap(([id, { status, sidecar }]) => (sidecar === undefined ? [[id, status]] : [])),

@@ -99,18 +99,6 @@ describe('a task that has to stop', () => {
     dispatcher.stop();
   });
 
-  it('hears from the leader while it waits for four nodes', async (t) => {
-    const { time, store, dispatcher, own } = await startThreeNodes();
-    t.after(dispatcher.stop);
-    await put(store, nodeObject('n4', { description: descriptionOf('n4'), status: UP }));
-    assert.equal((await own.heartbeat()).areManyBehind, undefined);
-    await stopTask(store);
-    await time.advance(50);
-    assert.equal((await own.heartbeat()).areManyBehind, true);
-    await own.confirm();
-    assert.equal((await own.heartbeat()).areManyBehind, undefined);
-  });
-
   it('does not wait for the confirmation of a node that is down', async () => {
     const { time, store, dispatcher, own, second } = await startThreeNodes();
     await stopTask(store);

@@ -5,8 +5,6 @@ import type { TaskSpec } from '../../../../lib/domain/objects.ts';
  * because a node that the managers consider alive may be hung.
  */
 export const MAX_WITHDRAWAL_WAIT_MS = 15_000;
-/** Many nodes rarely hang together. The wait grows by twice the time for which they were behind, up to this limit. */
-const MAX_SLOW_WAIT_MS = 180_000;
 /** Connections that were in transit when the last node stopped sending arrive within this time. */
 export const TRANSIT_MS = 200;
 /** A client that has just looked up the task's address may take this long to connect, so draining waits for it. */
@@ -17,8 +15,6 @@ export const MAX_ACCEPT_WAIT_MS = 5_000;
 
 export interface StopProgress {
   readonly begunAtMs: number;
-  /** When the leader last said that many nodes are behind; absent = it has not. */
-  readonly manyBehindAtMs?: number;
   /** The time since which no node sends the task new connections; null while unknown. */
   readonly withdrawnAtMs: number | null;
   /** The last check of the task's connections; null before the first. */
@@ -71,8 +67,7 @@ export function beginStop(isReachable: boolean, nowMs: number): StopProgress {
  */
 export function nextDrainStep({ spec, stop, withdrawn, nowMs }: DrainObservation): DrainStep {
   if (stop.withdrawnAtMs === null) {
-    const slowMs = Math.max(0, (stop.manyBehindAtMs ?? stop.begunAtMs) - stop.begunAtMs);
-    const giveUpAtMs = stop.begunAtMs + Math.min(MAX_SLOW_WAIT_MS, MAX_WITHDRAWAL_WAIT_MS + 2 * slowMs);
+    const giveUpAtMs = stop.begunAtMs + MAX_WITHDRAWAL_WAIT_MS;
     return withdrawn || nowMs >= giveUpAtMs
       ? { kind: 'recordWithdrawal', isConfirmed: withdrawn }
       : { kind: 'wait', untilMs: giveUpAtMs };

@@ -42,13 +42,6 @@ describe('the drain of a task', () => {
     assert.deepEqual(step({ withdrawn: true }), { kind: 'recordWithdrawal', isConfirmed: true });
   });
 
-  it('waits longer, but not forever, while many nodes are behind', () => {
-    const after = (slowMs: number) =>
-      step({ stop: { ...stopStarted, manyBehindAtMs: BEGUN_MS + slowMs }, nowMs: BEGUN_MS + slowMs });
-    assert.deepEqual(after(20_000), { kind: 'wait', untilMs: BEGUN_MS + 55_000 });
-    assert.deepEqual(after(180_000), { kind: 'recordWithdrawal', isConfirmed: false });
-  });
-
   it('waits a limited time for a node that does not respond', () => {
     const nowMs = BEGUN_MS + MAX_WITHDRAWAL_WAIT_MS;
     assert.deepEqual(step({ nowMs }), { kind: 'recordWithdrawal', isConfirmed: false });
