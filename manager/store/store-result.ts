@@ -1,10 +1,11 @@
-import { describeError, toCancellation } from '../../lib/errors.ts';
+import { describeError, hasCode, toCancellation } from '../../lib/errors.ts';
 import type { Seams } from '../../lib/seams.ts';
 import { pauseAfterMs } from '../../lib/time/timing.ts';
 import { pause } from '../../platform/system-clock.ts';
 import type { Store } from './store.ts';
 
 const RETRY_PAUSES = { firstMs: 500, longestMs: 10_000 };
+const PASSING_CODES = ['UNAVAILABLE', 'RESOURCE_EXHAUSTED', 'DEADLINE_EXCEEDED', 'NOT_LEADER'] as const;
 
 export interface ResultWriter extends Pick<Seams, 'clock' | 'log'> {
   readonly store: Store;
@@ -13,8 +14,8 @@ export interface ResultWriter extends Pick<Seams, 'clock' | 'log'> {
 }
 
 /**
- * Stores the result of work that must not be repeated, and tries until the signal aborts or `decide` throws. A write
- * that failed may have been applied, so `decide` may see its own changes, and must not add to them.
+ * Stores the result of work that must not be repeated, and tries until the signal aborts or the change is invalid. A
+ * write that failed may have been applied, so `decide` may see its own changes, and must not add to them.
  */
 export async function storeResult(
   { store, clock, log, signal }: ResultWriter,
@@ -31,7 +32,7 @@ export async function storeResult(
       });
       return;
     } catch (thrown) {
-      if (isDeciding || signal.aborted) throw thrown;
+      if (isDeciding || signal.aborted || !PASSING_CODES.some((code) => hasCode(thrown, code))) throw thrown;
       if (failures === 1) log('warn', 'Cannot store a result; retrying.', { error: describeError(thrown) });
     }
     await pause(clock, pauseAfterMs(RETRY_PAUSES, failures), signal);

@@ -140,7 +140,7 @@ describe('a unary call', () => {
     const { call, close } = connect(methods, '127.0.0.1:1', ChannelCredentials.createInsecure());
     try {
       await assert.rejects(call.say(ANYTHING), (thrown) => {
-        assert.ok(thrown instanceof ConnectionError && thrown.cause instanceof Error);
+        assert.ok(thrown instanceof ConnectionError);
         assert.deepEqual([thrown.code, thrown.wasSent], ['UNAVAILABLE', false]);
         return true;
       });

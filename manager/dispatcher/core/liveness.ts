@@ -101,6 +101,8 @@ interface Check {
   readonly slackMs: number;
   readonly hasMostHeartbeats: boolean;
   readonly hasMostSessions: boolean;
+  /** True while no node reaches this leader, and another manager can take over. */
+  readonly mayHandOver: boolean;
   readonly changes: Change[];
   readonly expired: string[];
   readonly suspects: string[];
@@ -129,6 +131,11 @@ export function checkNodes(
     slackMs: slackOf(view, table),
     hasMostHeartbeats: receivesMostHeartbeats(view, table, nowMs),
     hasMostSessions: isMajorityConnected(view, table),
+    mayHandOver:
+      !hearsOthers(table, term.leaderId, nowMs) &&
+      [...view.nodes.values()].some(
+        ({ id, manager }) => id !== term.leaderId && manager?.reachability === 'reachable',
+      ),
     changes: [],
     expired: [],
     suspects: [],
@@ -245,7 +252,8 @@ function loseNode(check: Check, node: Node, dueAtMs: number, isMachineGone: bool
   const downAtMs = Math.max(dueAtMs, doubt?.nextDownAtMs ?? dueAtMs);
   // The time of a spared node has passed already, so one lost probe would be its end.
   const awaitsProbe = doubt !== undefined && table.probes.get(node.id)?.isFirstFailure === true;
-  const isDown = nowMs >= downAtMs && !awaitsProbe;
+  const awaitsLeader = check.mayHandOver && nowMs < dueAtMs + MAX_SPARED_MS;
+  const isDown = nowMs >= downAtMs && !awaitsProbe && !awaitsLeader;
   if (table.sessions.has(node.id) && (isDown || isMachineGone)) check.expired.push(node.id);
   if (node.status.state === 'down') return;
   if (nowMs < downAtMs) checkAgainAt(check, downAtMs);

@@ -178,3 +178,16 @@ describe('a leader of twenty nodes', () => {
     );
   });
 });
+
+it('a leader that no node reaches leaves the verdict to a manager that answers', async () => {
+  const states: string[] = [];
+  for (const reachability of ['reachable', 'unreachable'] as const) {
+    const store = createTestStore(() => 0);
+    const manager = { raftId: 2, address: '', raftAddress: '', leader: false, reachability };
+    await put(store, nodeObject('m2', { manager }));
+    const term = { leaderId: 'm1', formerLeaderId: '', startedAtMs: 0 };
+    await store.update((view) => checkNodes(view, createSessionTable(), term, 60_000).changes);
+    states.push(store.view().nodes.get('m2')?.status.state ?? '');
+  }
+  assert.deepEqual(states, ['disconnected', 'down']);
+});
