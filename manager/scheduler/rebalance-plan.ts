@@ -35,7 +35,7 @@ export function planRebalance(
   recomputesRows: boolean,
 ): RebalancePlan {
   const movable = running.filter((task) => volumeHere(view, task) === undefined);
-  const [first] = movable;
+  const first = movable[0] && withCurrentPlacement(view, movable[0]);
   // With binpack, fewer tasks on a node are no improvement.
   if (first === undefined || first.spec.placement.strategy === 'binpack')
     return { tasks: [], waitsForResources: false };
@@ -71,6 +71,12 @@ export function planRebalance(
       ...nextFailureExpiry(view, context, first),
     };
   });
+}
+
+/** A task that meets a changed placement keeps its old one, but its successor gets the new one. */
+function withCurrentPlacement({ services }: StoreView, task: Task): Task {
+  const { placement } = services.get(task.serviceId)?.spec.task ?? task.spec;
+  return { ...task, spec: { ...task.spec, placement } };
 }
 
 /** Counts the task on the row. The next pass computes the row again, because the move is not in the store yet. */

@@ -74,6 +74,18 @@ describe('the rebalancing of a service', () => {
     assert.deepEqual([rebalancing?.state, rebalancing?.moved], ['completed', 2]);
   });
 
+  it('moves no task for a node that only the earlier constraints allowed', () => {
+    const plane = createPlane([cluster(), node('n1'), node('n2'), web(5)]);
+    plane.settle();
+    const placement = { constraints: ['node.id!=n3'], maxReplicasPerNode: 0 };
+    const { spec } = web(5, { task: { ...taskSpec(), placement } });
+    plane.put({ ...(plane.view.services.get('web') as Service), spec, specVersion: 2 });
+    plane.settle();
+    plane.put(node('n3'));
+    plane.settle();
+    assert.equal(plane.tasks().length, 5);
+  });
+
   it('follows the tasks of a service that it has an affinity for', () => {
     const placement = { constraints: [], maxReplicasPerNode: 0, affinity: { rules: ['service=cache'] } };
     const cache = (replicas: number) => service('cache', { mode: { kind: 'replicated', replicas } });
