@@ -40,7 +40,6 @@ import {
 import { repeatWhileShrinking } from './moments.ts';
 
 const NOT_PAUSED = 'it was copied without a pause, because its containers provide the backup storage';
-const HOLDS_STORAGE = 'the backup storage keeps its data in it, and would be copied into itself';
 const MISSED_FILES =
   'some files changed or disappeared while they were copied; --pause or --stop prevents that';
 
@@ -107,15 +106,12 @@ async function sparingStorage(
   backup: OpenBackup,
   work: (backup: OpenBackup) => Promise<CopyResult>,
 ): Promise<CopyResult> {
-  const { context, order } = backup;
+  const { order } = backup;
   const role = await storageRoleOf(backup);
   if (role === 'none') return work(backup);
   if (order.momentId !== undefined) throw failedPrecondition('its containers provide the backup storage');
   if (role === 'named') return work({ ...backup, order: { ...order, during: 'run' } });
-  // The leader may do without what the backups of 0.4.0 lacked as well.
-  if (context.volumes.inspect(order.volume).options === undefined)
-    throw failedPrecondition(`${HOLDS_STORAGE}; use --exclude ${order.volume}`);
-  return { isLeftOut: true, ...sourceOf(backup) };
+  return { isLeftOut: true };
 }
 
 function withOpenBackup(

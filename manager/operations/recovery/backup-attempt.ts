@@ -8,7 +8,6 @@ import { storageCheck } from '../../rules/volumes/verification.ts';
 import { callNode, type NodeCallOptions, resultOf } from '../call-node.ts';
 import type { Holds } from '../volumes/holds.ts';
 import type { MissingPart } from './core/contents.ts';
-import type { StorageVolume } from './core/storage-volumes.ts';
 import { onManager, type StorageContext } from './storage-calls.ts';
 
 export interface SwarmBackupOptions extends NodeCallOptions, Pick<Holds, 'stopServices'> {
@@ -22,7 +21,6 @@ export interface Attempt extends StorageContext, SwarmBackupOptions {
   readonly storage: Storage;
   readonly clusterId: string;
   readonly missing: MissingPart[];
-  readonly leftOut: StorageVolume[];
   readonly warnings: string[];
   readonly stamps: FolderStamp[];
   readonly verification: SwarmBackup['verification'];

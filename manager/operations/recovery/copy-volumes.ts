@@ -235,7 +235,9 @@ export async function copyVolumes(
     if (stamp !== undefined) attempt.stamps.push(stamp);
     if (warning !== undefined) attempt.warnings.push(`volume ${part.name}: ${warning}`);
     if (copy.isLeftOut === true) {
-      attempt.leftOut.push({ ...part, device: source?.device });
+      const { name, nodeId, isBound } = part;
+      const reason = `the backup storage keeps its data in it, and would be copied into itself; move other data out of it, and use --exclude ${name}`;
+      attempt.missing.push({ ...asMissing(part), reason, storage: { nodeId, isBound } });
       return [];
     }
     return {

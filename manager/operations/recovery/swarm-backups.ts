@@ -33,7 +33,6 @@ import {
   encodeContents,
   expiredBackups,
   type MissingPart,
-  makesIncomplete,
   type Removal,
   type SavedImage,
   STATE_FILE,
@@ -54,7 +53,6 @@ import {
   volumeParts,
 } from './core/coverage.ts';
 import { momentWarnings, planMoments, servicesOfSeveralMoments } from './core/moments.ts';
-import { haveSeveralServices, omissionOf, wasNeeded } from './core/storage-volumes.ts';
 import {
   endSwarmRun,
   managerFor,
@@ -210,23 +208,6 @@ async function openStorage(attempt: Attempt, backup: SwarmBackup): Promise<reado
   return stored ?? [];
 }
 
-/** Looks back to the last complete backup, so that a volume stays needed until the user excludes it. */
-async function storageOmissions(
-  attempt: Attempt,
-  stored: readonly SwarmSnapshot[],
-): Promise<readonly MissingPart[]> {
-  const { store, storage, leftOut } = attempt;
-  if (leftOut.length === 0) return [];
-  let needless = haveSeveralServices(store.view(), leftOut) ? [] : leftOut;
-  const ownIds = ownClusterIds(store.view());
-  for (const { id, clusterId, isComplete } of stored.filter((one) => ownIds.includes(one.clusterId))) {
-    if (needless.length === 0) break;
-    const earlier = await readContents(attempt, storage, id);
-    needless = needless.filter((part) => !wasNeeded(earlier, part, clusterId !== attempt.clusterId));
-    if (isComplete) break;
-  }
-  return leftOut.map((part) => omissionOf(part, !needless.includes(part)));
-}
 
 /** Adds the folders that have vanished since the last backup to the missing parts. Returns the parts of that backup. */
 async function compareWithLast(
@@ -300,11 +281,10 @@ async function makeBackup(
   await orMissing(attempt, { what: 'the images' }, async () => {
     images = await copyImages(attempt, planned.images);
   });
-  missing.push(...(await storageOmissions(attempt, stored)));
   const contents = { volumes, images, missing };
   const last = await compareWithLast(attempt, stored, contents, createNeedCheck(view, backup.spec));
   missing.push(...unreportedVolumes(view));
-  const isComplete = !missing.some(makesIncomplete);
+  const isComplete = missing.length === 0;
   const known = await findParts(attempt, contents);
   const totalBytes = [...volumes, ...images].reduce((sum, part) => sum + part.totalBytes, 0);
   const apart = servicesOfSeveralMoments(mountedVolumes(view, services), volumes);
@@ -340,7 +320,6 @@ async function makeBackup(
     warnings.push(`old backups were not removed: ${describeError(thrown)}`);
   });
   const shown = warnings.slice(0, MAX_PROBLEMS_SHOWN);
-  if (missing.length > 0) shown.unshift(describeMissing(missing));
   return { ...outcome, ...(shown.length > 0 && { warning: shown.join('; ') }) };
 }
 
@@ -359,7 +338,6 @@ async function runBackup(context: StorageContext & SwarmBackupOptions, backup: S
         storage,
         clusterId,
         missing: [],
-        leftOut: [],
         warnings: [],
         stamps: [],
         watchedPaths: new Set(),

@@ -38,12 +38,9 @@ export interface MissingPart extends Omission {
   /** The name, if it is a volume. */
   readonly volume?: string;
   /** Set if the storage keeps its data in this folder. */
-  readonly storage?: Pick<VolumePart, 'nodeId' | 'isBound'> & { readonly isNeeded: boolean };
+  readonly storage?: Pick<VolumePart, 'nodeId' | 'isBound'>;
 }
 
-export function makesIncomplete({ storage }: MissingPart): boolean {
-  return storage?.isNeeded ?? true;
-}
 
 export interface Contents {
   readonly volumes: readonly SavedVolume[];
@@ -107,7 +104,7 @@ export function vanishedVolumes(
       ({ name }) => name,
     );
   const present = withData(next.volumes);
-  const failed = new Set(next.missing.filter(makesIncomplete).map(({ volume }) => volume));
+  const failed = new Set(next.missing.map(({ volume }) => volume));
   return [...withData(last.volumes.filter(({ name, isBound }) => !isBound || isOfSlot(name)))].flatMap(
     ([volume, parts]) => {
       const copies = present.get(volume) ?? [];

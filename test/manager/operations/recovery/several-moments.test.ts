@@ -47,7 +47,6 @@ async function backUp(volumes = {}, objects = OBJECTS) {
     ...{ id: 'run', run: { id: 'run', startedAtMs: 0 }, clusterId: 'old', newId: counter('id') },
     ...{
       missing: [],
-      leftOut: [],
       warnings: [],
       stamps: [],
       verification: undefined,
