@@ -152,6 +152,8 @@ const ITEM_FIELDS: { readonly [Kind in AssignmentItemKind]: Readonly<Record<Sent
     kind: true,
     id: true,
     name: true,
+    stack: true,
+    names: true,
     mode: true,
     vips: true,
     ports: true,

@@ -50,6 +50,10 @@ export interface BalancerItem {
   /** Service ID. */
   readonly id: string;
   readonly name: string;
+  /** In lower case; absent = none, or the leader is of 0.4.0. */
+  readonly stack?: string;
+  /** The names that mean no others within its stack, in lower case. */
+  readonly names?: readonly string[];
   readonly mode: EndpointMode;
   readonly vips: readonly VirtualAddress[];
   /** The service's public ports, with their allocated published port numbers. */

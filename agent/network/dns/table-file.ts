@@ -1,3 +1,4 @@
+import { createHomeFinder } from './core/homes.ts';
 import {
   appendFileSync,
   chmodSync,
@@ -55,7 +56,8 @@ export async function removeTable(runRoot: string): Promise<void> {
 export function createTableFile(runRoot: string) {
   const folder = jailFolder(runRoot);
   const path = join(folder, 'table');
-  let plan = createTablePlanner();
+  const homesIn = createHomeFinder();
+  let plan = createTablePlanner(homesIn);
   let roomBytes = 0;
   let changes = 0;
 
@@ -87,7 +89,7 @@ export function createTableFile(runRoot: string) {
     *write(input: TableInput): Steps<number> {
       const number = String(++changes);
       if (roomBytes > 0 && append((yield* plan(input)).set('change', number))) return changes;
-      plan = createTablePlanner();
+      plan = createTablePlanner(homesIn);
       roomBytes = Math.max(
         MIN_GROWTH_BYTES,
         MAX_GROWTH * replace((yield* plan(input)).set('change', number)),

@@ -43,7 +43,7 @@ import { servedRoutesOf } from '../../rules/web/web-routes.ts';
 import type { Changed } from '../../store/core/journal.ts';
 import type { StoreView } from '../../store/store.ts';
 import { ownTargetsOf } from './own-targets.ts';
-import { namesOf } from './task-names.ts';
+import { namesOf, namesInStack } from './task-names.ts';
 import { createTrafficShares, splitOf, type TrafficShare } from './traffic-shares.ts';
 
 /** Assignment items by `itemKey`. */
@@ -246,6 +246,7 @@ function balancerItem(view: StoreView, service: Service, routes: RouteTable): Ba
     kind: 'balancer',
     id: service.id,
     name: service.spec.name,
+    ...namesInStack(view, service),
     mode,
     vips,
     ports: ports.filter(({ access }) => access === undefined),

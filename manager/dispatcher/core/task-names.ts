@@ -1,7 +1,8 @@
-// What the name servers of the nodes need to know about a task, besides whether it is ready.
+// What the name servers of the nodes need to know about a task and its service, besides addresses and readiness.
 
+import { stackOf } from '../../../lib/text/labels.ts';
 import { isSilent } from '../../../lib/cluster/nodes.ts';
-import type { BackendItem, Presence } from '../../../lib/domain/assignment.ts';
+import { type BackendItem, type Presence, type BalancerItem } from '../../../lib/domain/assignment.ts';
 import { hasReached, isWanted, type Node, type Service, type Task } from '../../../lib/domain/objects.ts';
 import { getsTraffic } from '../../../lib/services/release.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
@@ -51,4 +52,28 @@ function expandedHostname(task: Task, nodeHostname: string): string | undefined 
     // The node will report the invalid template in the task's status.
     return undefined;
   }
+}
+
+/** Later slots have their host names only while they have a task. */
+const MAX_NAMED_SLOTS = 100;
+
+function hostnamesOfSlots({ spec: { name, mode, task } }: Service): readonly string[] {
+  const { hostname = '' } = mainContainerOf(task);
+  const length = Math.min(Math.max('replicas' in mode ? mode.replicas : 1, 1), MAX_NAMED_SLOTS);
+  const template = hostname.replace(/\{\{\s*\.Service\.Name\s*\}\}/g, name);
+  return Array.from({ length }, (_, index) =>
+    template.replace(/\{\{\s*\.Task\.Slot\s*\}\}/g, String(index + 1)),
+  ).filter((one) => one !== '' && !one.includes('{{'));
+}
+
+/** Returns the names by the specification, because they must not pass to another stack while no task runs. */
+export function namesInStack(view: StoreView, service: Service): Pick<BalancerItem, 'stack' | 'names'> {
+  const stack = stackOf(view.services.get(service.deployment?.ownerId ?? '') ?? service);
+  if (stack === undefined) return {};
+  const everywhere = new Set([service.spec.name, ...hostnamesOfSlots(service)]);
+  const names = service.spec.task.networks.flatMap(({ target, aliases }) => {
+    const network = view.networks.get(target)?.spec.name ?? target;
+    return [...everywhere, ...aliases].flatMap((name) => [name, `${name}.${network}`]);
+  });
+  return { stack: stack.toLowerCase(), names: [...new Set(names.map((name) => name.toLowerCase()))] };
 }

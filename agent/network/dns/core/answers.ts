@@ -1,3 +1,4 @@
+import { type Home } from './homes.ts';
 import { type BackendItem, type BalancerItem, PRESENCES } from '../../../../lib/domain/assignment.ts';
 import { isCutOff } from '../../../../lib/ingress/cut-off.ts';
 import { formatAddress, formatAddress6, parseAddress } from '../../../../lib/network/ip-address.ts';
@@ -35,6 +36,9 @@ interface Scope {
   readonly networks: readonly IndexedNetwork[];
   /** The name as the client spelled it. */
   readonly asked: string;
+  readonly home: Home | undefined;
+  /** Reports whether a service and its tasks count in this search. */
+  readonly admits: (serviceId: string) => boolean;
 }
 
 interface NamedAddress {
@@ -59,15 +63,16 @@ export function recordsOfName(
   index: NetworkStateIndex,
   networks: readonly IndexedNetwork[],
   asked: string,
+  home?: Home,
 ): Answer | null {
-  const scope = { index, networks, asked };
+  const scope = { index, networks, asked, home, admits: () => true };
   const name = asked.toLowerCase();
   const address = addressOfReverseName(name);
   if (address !== null) {
     const data = nameOfAddress(scope, address);
     return data === null ? null : { records: [{ type: 'PTR', ttl: TASK_TTL_SECONDS, data }], rotates: false };
   }
-  const found = addressesOfName(scope, name) ?? scopedAddresses(scope, name);
+  const found = lookUp(scope, name);
   return found && { records: recordsOf(found), rotates: found.rotates ?? false };
 }
 
@@ -125,6 +130,17 @@ function recordsOf({ addresses, ttl }: NamedAddresses): readonly AnswerRecord[] 
   return records;
 }
 
+/** Searches the client's stack first, and the others only for a name that is not one of that stack. */
+function lookUp(scope: Scope, name: string): NamedAddresses | null {
+  const search = (part: Scope) => addressesOfName(part, name) ?? scopedAddresses(part, name);
+  const { home } = scope;
+  if (home === undefined) return search(scope);
+  const own = search({ ...scope, admits: (id) => home.serviceIds.has(id) });
+  const [label = ''] = name.split('.', 1);
+  const isOwn = home.names.has(name) || (TASK_LISTS.has(label) && home.names.has(name.slice(label.length + 1)));
+  return own ?? (isOwn ? null : search(scope));
+}
+
 /** Resolves `name.network` for each network of the client. Names of networks may contain dots. */
 function scopedAddresses(scope: Scope, name: string): NamedAddresses | null {
   for (const network of scope.networks) {
@@ -146,7 +162,7 @@ function addressesOfName(scope: Scope, name: string): NamedAddresses | null {
     if (tasks !== null) return tasks;
   }
   const backends = sameSpellingFirst(scope, scope.index.backends.get(name), ({ taskName }) => taskName);
-  for (const backend of backends) {
+  for (const backend of backends.filter(({ serviceId }) => scope.admits(serviceId))) {
     const addresses = inClientNetworks(scope, backend.attachments);
     if (addresses.length > 0) return { addresses, ttl: TASK_TTL_SECONDS };
   }
@@ -158,7 +174,7 @@ function tasksOfName(scope: Scope, name: string, isListed: TaskFilter): NamedAdd
   const service = serviceNamed(scope, name);
   if (service !== null) return listedTasks(scope, service.id, isListed);
   for (const network of scope.networks) {
-    const services = servicesWithAlias(network, scope.index, name);
+    const services = servicesWithAlias(scope, network, name);
     if (services.length === 0) continue;
     const networkScope = { ...scope, networks: [network] };
     return {
@@ -170,12 +186,8 @@ function tasksOfName(scope: Scope, name: string, isListed: TaskFilter): NamedAdd
   return null;
 }
 
-function servicesWithAlias(
-  network: IndexedNetwork,
-  index: NetworkStateIndex,
-  alias: string,
-): readonly string[] {
-  return [...(index.aliasServices.get(aliasKey(network.item.id, alias))?.keys() ?? [])];
+function servicesWithAlias({ index, admits }: Scope, network: IndexedNetwork, alias: string): readonly string[] {
+  return [...(index.aliasServices.get(aliasKey(network.item.id, alias))?.keys() ?? [])].filter(admits);
 }
 
 /** Puts names with the spelling of the question first. Names of containers may differ only in letter case. */
@@ -190,6 +202,7 @@ function sameSpellingFirst<Item>(
 
 function serviceNamed(scope: Scope, name: string): BalancerItem | null {
   for (const service of sameSpellingFirst(scope, scope.index.services.get(name), (item) => item.name)) {
+    if (!scope.admits(service.id)) continue;
     if (inClientNetworks(scope, service.vips).length > 0) return service;
     for (const task of scope.index.tasks.get(service.id)?.values() ?? []) {
       if (inClientNetworks(scope, task.attachments).length > 0) return service;
@@ -220,8 +233,9 @@ function taskAddresses(scope: Scope, backends: readonly BackendItem[]): NamedAdd
 function aliasAddresses(scope: Scope, name: string): NamedAddresses | null {
   for (const network of scope.networks) {
     const networkScope = { ...scope, networks: [network] };
-    const services = servicesWithAlias(network, scope.index, name);
-    const named = scope.index.singleContainers.get(aliasKey(network.item.id, name)) ?? [];
+    const services = servicesWithAlias(scope, network, name);
+    const all = scope.index.singleContainers.get(aliasKey(network.item.id, name)) ?? [];
+    const named = all.filter(({ serviceId }) => scope.admits(serviceId));
     // The alias of a service wins against the host name of a task.
     const containers = services.length === 0 ? named : named.filter(({ serviceId }) => serviceId === '');
     if (services.length === 0 && containers.length === 0) continue;
@@ -269,7 +283,7 @@ function nameOfAddress(scope: Scope, address: string): string | null {
 
 /** Programs that admit peers by their names look up the reverse name again. */
 function leadsOnlyTo(scope: Scope, name: string, address: string): boolean {
-  const [found, ...others] = (addressesOfName(scope, name) ?? scopedAddresses(scope, name))?.addresses ?? [];
+  const [found, ...others] = lookUp(scope, name)?.addresses ?? [];
   return others.length === 0 && [found?.address, found?.address6].includes(address);
 }
 

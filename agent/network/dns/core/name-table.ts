@@ -1,3 +1,4 @@
+import { createHomeFinder, type Home } from './homes.ts';
 import type { BackendItem, NetworkState } from '../../../../lib/domain/assignment.ts';
 import { listDifference } from '../../../../lib/lists.ts';
 import { formatBlock } from '../../../../lib/network/ip-address.ts';
@@ -28,10 +29,11 @@ export interface TableInput {
   readonly upstreams: Upstreams;
 }
 
-/** The names that all clients with the same networks share. */
+/** The names that all clients with the same networks and stack share. */
 interface Zone {
   readonly id: string;
   readonly networks: readonly IndexedNetwork[];
+  readonly home: Home | undefined;
 }
 
 /** A calculation that yields whenever it has done much work. It has to end before the next one begins. */
@@ -43,7 +45,7 @@ const REVERSE_ZONE = 'reverse';
 const NODE_ZONE = 'node';
 
 /** Returns a function that gives the whole table at its first call, and afterwards what has changed. */
-export function createTablePlanner(): (input: TableInput) => Steps<TableChange> {
+export function createTablePlanner(homesIn = createHomeFinder()): (input: TableInput) => Steps<TableChange> {
   const indexOf = createNetworkStateIndexer();
   let before: NetworkState = { peers: [], networks: [], balancers: [], backends: [] };
   let zonesBefore = new Map<string, Zone>();
@@ -53,9 +55,11 @@ export function createTablePlanner(): (input: TableInput) => Steps<TableChange> 
     const { balancers, backends } = input.networkState;
     const index = indexOf(input.networkState);
     const zones = new Map<string, Zone>();
-    const clients = clientEntries(index, input, (networks) => {
-      const key = JSON.stringify(networks.map(({ item }) => [item.id, item.name]));
-      const zone = zones.get(key) ?? zonesBefore.get(key) ?? { id: String(++zoneCount), networks };
+    const homeOf = homesIn(input.networkState);
+    const clients = clientEntries(index, input, (networks, client) => {
+      const home = client && homeOf(client);
+      const key = JSON.stringify([home?.id, networks.map(({ item }) => [item.id, item.name])]);
+      const zone = zones.get(key) ?? zonesBefore.get(key) ?? { id: String(++zoneCount), networks, home };
       zones.set(key, zone);
       return zone;
     });
@@ -98,7 +102,7 @@ function changedItems(
 function clientEntries(
   index: NetworkStateIndex,
   { networkState, nodeId, upstreams }: TableInput,
-  zoneOf: (networks: readonly IndexedNetwork[]) => Zone,
+  zoneOf: (networks: readonly IndexedNetwork[], client: BackendItem | undefined) => Zone,
 ): TableChange {
   const entries = nodeResolverEntries(upstreams);
   entries.set('client 0.0.0.0/0', `${REVERSE_ZONE} ${NODE_ZONE}`);
@@ -114,7 +118,7 @@ function clientEntries(
   );
   for (const client of new Set([...owners.keys(), ...upstreams.ofClients.keys()])) {
     const attached = networksOf(index, client);
-    const zone = zoneOf(attached.filter(({ item }) => !item.ingress));
+    const zone = zoneOf(attached.filter(({ item }) => !item.ingress), owners.get(client));
     for (const key of clusterOnlyKeys(zone)) entries.set(key, ABSENT);
     const zones = [zone.id, REVERSE_ZONE];
     const links = linkAnswers(index, owners.get(client));
@@ -157,7 +161,7 @@ function linkAnswers(index: NetworkStateIndex, owner: BackendItem | undefined): 
 
 /** A spelling with capitals only has an entry if it has an answer of its own. */
 function answerOf(index: NetworkStateIndex, zone: Zone, name: string): string | null {
-  const found = recordsOfName(index, zone.networks, name);
+  const found = recordsOfName(index, zone.networks, name, zone.home);
   if (found === null) return null;
   const answer = `${found.rotates ? 'rotating' : 'fixed'}${recordsText(found.records)}`;
   const lower = name.toLowerCase();

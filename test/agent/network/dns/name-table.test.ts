@@ -1,3 +1,4 @@
+import { createHomeFinder, type HomeOf } from '../../../../agent/network/dns/core/homes.ts';
 import assert from 'node:assert/strict';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -62,8 +63,9 @@ const backend = fc
       ready,
     }),
   );
-const balancer = fc.tuple(fc.constantFrom('a', 'b'), networkIds).map(
-  ([id, ids]): BalancerItem => ({
+const balancer = fc.tuple(fc.constantFrom('a', 'b'), networkIds, fc.constantFrom('s', 't', undefined), word).map(
+  ([id, ids, stack, own]): BalancerItem => ({
+    ...(stack && { stack, names: [own.toLowerCase()] }),
     kind: 'balancer',
     id,
     name: id,
@@ -73,15 +75,16 @@ const balancer = fc.tuple(fc.constantFrom('a', 'b'), networkIds).map(
   }),
 );
 
-function requireAnswersOf(state: NetworkState, text: string): void {
+function requireAnswersOf(state: NetworkState, text: string, homeOf: HomeOf): void {
   const table = parseTable(text);
   const index = createNetworkStateIndexer()(state);
   const clients = state.backends.flatMap(({ attachments }) => attachments.map(({ address }) => address));
   assert.equal([...table.keys()].filter((key) => key.endsWith('/32')).length, clients.length);
   for (const client of clients) {
     const [zone] = table.get(`client ${client}/32`)?.split(' ') ?? [];
+    const home = homeOf(index.owners.get(client)?.[0] as BackendItem);
     for (const name of NAMES) {
-      const expected = recordsOfName(index, networksOf(index, client), name)?.records.map(({ data }) => data);
+      const expected = recordsOfName(index, networksOf(index, client), name, home)?.records.map(({ data }) => data);
       const words = table.get(`name ${zone} ${name}`)?.split(' ').slice(1);
       assert.deepEqual(
         words?.filter((_, place) => place % 3 === 2).sort(),
@@ -101,6 +104,7 @@ describe('the table of the name server', () => {
     fc.assert(
       fc.property(steps, (changes) => {
         const plan = createPlanner();
+        const homesIn = createHomeFinder();
         let items: readonly (BackendItem | BalancerItem)[] = [];
         let text = '';
         for (const [item, luck] of changes) {
@@ -108,7 +112,7 @@ describe('the table of the name server', () => {
           const backends = items.filter((one) => one.kind === 'backend');
           const state = { ...STATE, backends, balancers: items.filter((one) => one.kind === 'balancer') };
           text += changeText(plan(inputOf(state)));
-          requireAnswersOf(state, text);
+          requireAnswersOf(state, text, homesIn(state));
         }
       }),
       { seed: 59, numRuns: 60 },
