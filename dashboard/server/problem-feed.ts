@@ -1,7 +1,7 @@
 import type { DiskFault } from '../../lib/domain/objects.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
-import { activeSilences } from '../../manager/operations/alerts/core/channel-rules.ts';
+import { activeSilences } from '../../manager/operations/alerts/core/silence-rules.ts';
 import { findProblems } from '../../manager/operations/alerts/core/problems.ts';
 import type { Store } from '../../manager/store/store.ts';
 import type { ProblemRow, ServerMessage } from '../protocol.ts';

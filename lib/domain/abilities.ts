@@ -57,6 +57,7 @@ export const ABILITIES = {
   ownProxies: 9,
   relayedSessions: 9,
   repositoryKeys: 9,
+  stackAlerts: 9,
   versionPorts: 9,
   volumesOfSlots: 9,
 } as const;

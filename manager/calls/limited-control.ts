@@ -196,10 +196,6 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
       return { ...cluster, labelOwner: seesEverything(caller) ? owner : { ...owner, name: '' } };
     },
     getRootRotation: (request, call) => checked().getRootRotation(request, call),
-    listShares: (request, call) => checked().listShares(request, call),
-    // A problem can depend on the objects of others. The handler leaves out what the caller may not see.
-    listProblems: (request, call) => checked().listProblems(request, call),
-    whoAmI: (request, call) => checked().whoAmI(request, call),
     listClusterVolumes: async (request, call) => {
       const { volumes } = await checked().listClusterVolumes(request, call);
       if (seesEverything(caller)) return { volumes };
@@ -237,6 +233,18 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
           .map((one) => ({ ...one, services: one.services.filter(isSeen) })),
       };
     },
+  } satisfies Partial<Control>;
+}
+
+/** These handlers need the whole state, and apply the rights of the caller themselves. */
+function selfLimited({ checked }: LimitedCall) {
+  return {
+    listShares: (request, call) => checked().listShares(request, call),
+    listProblems: (request, call) => checked().listProblems(request, call),
+    addSilence: (request, call) => checked().addSilence(request, call),
+    listSilences: (request, call) => checked().listSilences(request, call),
+    removeSilence: (request, call) => checked().removeSilence(request, call),
+    whoAmI: (request, call) => checked().whoAmI(request, call),
   } satisfies Partial<Control>;
 }
 
@@ -418,7 +426,8 @@ export function limitedControl(limited: LimitedCall): Partial<Control> {
   const find = createFinders(limited);
   return {
     ...limitedReads(limited, find),
-    ...limitedRevisions(limited, find),
+    ...selfLimited(limited),
+...limitedRevisions(limited, find),
     ...limitedStreams(limited, find),
     ...limitedServiceChanges(limited, find),
     ...limitedStackChanges(limited, find),

@@ -45,7 +45,7 @@ const FOR_VIEWERS = [
     `GetService ListRevisions GetRevision ExplainTask GetTask GetNode NetworkUse ListClusterVolumes
     ListStacks GetCertificate ListCertificates PlanRollBack ServiceConnections Events Logs
     ListServices ListTasks ListNodes ListNetworks GetNetwork ListFiles GetCluster Watch ListShares WhoAmI
-    GetRootRotation GetFile ListProblems GetDeploy ListDeploys`,
+    GetRootRotation GetFile ListProblems ListSilences GetDeploy ListDeploys`,
   ),
   ...named('Holdings', 'NodeContainers NodeVolumes NodeNetworks NodeDisk NodeLoad ServiceHistory'),
   ...named('Containers', 'Inspect Stats List Top Logs'),
@@ -58,7 +58,7 @@ const FOR_DEPLOYERS = [
   ...named(
     'Control',
     `PlanChange CreateService UpdateService RollBackService RebalanceService RunService SuspendService PromoteService
-    AbortService RemoveService CreateNetwork RemoveNetwork CreateFile UpdateFile RemoveFile
+    AddSilence RemoveSilence AbortService RemoveService CreateNetwork RemoveNetwork CreateFile UpdateFile RemoveFile
     DeployStack PlanStack RemoveStack ReleasePath RollBackStack PlanStackRollback
     FollowRepository ListRepositories RemoveRepository SuspendRepository SyncRepository`,
   ),
@@ -72,7 +72,7 @@ const FOR_OPERATORS = [
   ...WITH_TERMINAL,
   ...named(
     'Control',
-    'CreateClusterVolume RemoveClusterVolume MoveVolume UpdateNode RemoveNode AddSilence ListSilences RemoveSilence',
+    'CreateClusterVolume RemoveClusterVolume MoveVolume UpdateNode RemoveNode',
   ),
   ...named('Local', 'CreateVolume RemoveVolume PruneVolumes'),
   ...named('Holdings', 'CreateNodeVolume RemoveNodeVolume'),

@@ -1,4 +1,4 @@
-import type { Silence } from '../../../lib/domain/objects.ts';
+import { type Silence, type ChannelFilter } from '../../../lib/domain/objects.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { listOr } from '../../../lib/text/requirements.ts';
 import { formatAgo, parseLongDurationMs } from '../../../lib/text/units.ts';
@@ -78,19 +78,29 @@ async function listProblems(context: Context, options: ListOptions): Promise<voi
   if (!hasChannels) terminal.writeError('Nobody is told about problems; see skep alert channel add --help\n');
 }
 
+function filterOf(flags: Flags): ChannelFilter | undefined {
+  const stacks = listFlag(flags, 'stack');
+  const severity = textFlag(flags, 'severity')?.toLowerCase() ?? 'warning';
+  if (severity !== 'warning' && severity !== 'critical')
+    throw new UsageError(`invalid --severity "${severity}"`, 'use warning or critical');
+  return stacks.length === 0 && severity === 'warning' ? undefined : { stacks, severity };
+}
+
 async function addChannel(context: Context, name: string, flags: Flags): Promise<void> {
   const kinds = Object.keys(CHANNEL_KINDS) as readonly (keyof typeof CHANNEL_KINDS)[];
   const [kind, ...others] = kinds.filter((one) => textFlag(flags, one) !== undefined);
   if (kind === undefined || others.length > 0)
     throw new UsageError(`a channel needs exactly one of ${listOr(kinds.map((one) => `--${one}`))}`);
   const { terminal } = context;
+  const filter = filterOf(flags);
   const given = textFlag(flags, kind) ?? '';
   const read = () =>
     terminal.inputIsTerminal ? terminal.readSecret('Address: ') : readPasswordInput(terminal);
   const address = (given === '-' ? await read() : given).trim();
   const sender = textFlag(flags, 'from') ?? '';
-  const channel = { name, kind, address, recipients: listFlag(flags, 'to'), sender };
-  await context.control().addChannel({ ...channel, isPlainText: flags.plainText === true });
+  const channel = { name, kind, address, recipients: listFlag(flags, 'to'), sender, isPlainText: flags.plainText === true };
+  if (filter === undefined) await context.control().addChannel(channel);
+  else await context.control().addLimitedChannel({ ...channel, filter });
   terminal.writeOut(`${name}\n`);
   terminal.writeError(`Check it with skep alert channel test ${name}\n`);
 }
@@ -107,6 +117,8 @@ function channelColumns(nowMs: number): readonly Column<ChannelSummary>[] {
     { title: 'TO', field: 'To', cell: ({ recipients }) => shortList(recipients) },
     agoColumn('CREATED', 'CreatedAt', nowMs, ({ createdAtMs }) => createdAtMs),
     { title: 'ERROR', field: 'Error', cell: ({ failure }) => failure?.message ?? '' },
+    { title: 'STACKS', field: 'Stacks', cell: ({ filter }) => filter?.stacks.join(', ') ?? '' },
+    { title: 'SEVERITY', field: 'Severity', cell: ({ filter }) => filter?.severity ?? '' },
   ];
 }
 
@@ -121,6 +133,8 @@ function addChannels(alert: SkepCommand, context: Context): void {
   add.option('--from <address>', 'Sender of the mail');
   addListOption(add, '--to <recipient>', 'Recipient of the mail, or chat of Telegram');
   add.option('--plain-text', 'Send the mail without TLS, to a server that has none');
+  addListOption(add, '--stack <name>', 'Only the problems of this stack (default the whole swarm)');
+  add.option('--severity <severity>', 'Only problems from this severity on: warning (default) or critical');
   add.action((name: string, flags: Flags) => addChannel(context, name, flags));
   addListCommand(parent, 'List channels', async (options) => {
     const { channels } = await context.control().listChannels({});
@@ -174,6 +188,7 @@ function addSilences(alert: SkepCommand, context: Context): void {
         { title: 'OBJECT', field: 'Object', cell: ({ object }) => object },
         { title: 'ENDS', field: 'Ends', cell: ({ untilMs }) => describeExpiry(untilMs, terminal.nowMs()) },
         { title: 'COMMENT', field: 'Comment', cell: ({ comment }) => comment },
+        { title: 'SET BY', field: 'SetBy', cell: ({ stack }) => (stack === undefined ? 'operator' : `deployer of ${stack}`) },
       ];
       terminal.writeOut(formatList(columns, silences, options, ({ object }) => object));
     });

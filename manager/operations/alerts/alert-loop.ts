@@ -1,6 +1,8 @@
 // Sends the messages. The leader stores each alert before it sends it, so a new leader may repeat a message but loses
 // none. Each channel has its own job, and so have the recipients that a mail server refuses, so they delay nobody else.
 
+import { problemForChannel } from './core/visible-problems.ts';
+import { silencedUntilMs } from './core/silence-rules.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { AlertChannel, Problem } from '../../../lib/domain/objects.ts';
 import { describeError } from '../../../lib/errors.ts';
@@ -23,9 +25,8 @@ import {
   pendingDeliveries,
   receiversOf,
   recordDelivery,
-  silencedUntilMs,
 } from './core/alert-steps.ts';
-import { alertingOf, recordResult } from './core/channel-rules.ts';
+import { alertingOf, recordResult, passesFilter } from './core/channel-rules.ts';
 import type { Notice } from './core/messages.ts';
 import type { SendMessage } from './send-message.ts';
 
@@ -101,7 +102,8 @@ export function startAlertLoop(dependencies: AlertDependencies): () => void {
     const alerts = delivery.alerts
       .toSorted((one, other) => one.createdAtMs - other.createdAtMs)
       .slice(0, MAX_ALERTS_AT_ONCE);
-    const message = { swarm: swarmNameOf(store.view()), notices: alerts };
+    const notices = alerts.map((one) => ({ ...one, problem: problemForChannel(store.view(), channel, one.problem) }));
+    const message = { swarm: swarmNameOf(store.view()), notices };
     const refusal = await send(onlyFor(channel, receivers), message, signal);
     if (signal.aborted) return;
     const failures = refusal === undefined ? 0 : (turns.get(id)?.failures ?? 0) + 1;
@@ -233,7 +235,8 @@ export function reportMissingLeader(
     const isDue =
       nowMs >= problem.sinceMs + (manager.fault === undefined ? NO_LEADER_MS : OWN_FAULT_MS) &&
       silencedUntilMs(alertingOf(view).silences, problem, nowMs) === undefined;
-    const sendings = channelsOf(view).flatMap((channel) =>
+    const channels = channelsOf(view).filter((channel) => passesFilter(channel, problem));
+    const sendings = channels.flatMap((channel) =>
       [...groupBy(receiversOf(channel), (one) => told.get(`${channel.id}/${one}`))].flatMap(
         ([known, receivers]) => {
           if (known === undefined) return isDue ? tell(view, channel, receivers, { problem }) : [];

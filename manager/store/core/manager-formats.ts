@@ -131,6 +131,8 @@ const FIFTH_FIELDS: FieldPaths = {
     ['spec', 'ingress', 'traefikLabels'],
     ['ownProxies'],
     ['wentBackAtMs'],
+    ['alerting', 'channels', 'filter'],
+    ['alerting', 'silences', 'stack'],
     ['closedPaths'],
     ['recovery', 'backups', 'run', 'trustsStorage'],
     ['recovery', 'backups', 'last', 'keys'],
@@ -172,6 +174,7 @@ const FIFTH_FIELDS: FieldPaths = {
   volume: [['bindsSlots'], ['keptFor']],
   secret: [['restoredId']],
   config: [['restoredId']],
+  alert: [['cover']],
   backup: [
     ['template'],
     ['run', 'sharesKey'],

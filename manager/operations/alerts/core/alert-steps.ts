@@ -1,5 +1,8 @@
 // Decides when a problem becomes an alert, when that ends, and what each channel still has to be told.
 
+import { isSameData } from '../../../../lib/same-data.ts';
+import { passesFilter } from './channel-rules.ts';
+import { silencedUntilMs } from './silence-rules.ts';
 import { isSilent, nodeName } from '../../../../lib/cluster/nodes.ts';
 import type { Alert, AlertChannel, Change, Problem, Silence } from '../../../../lib/domain/objects.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
@@ -50,18 +53,6 @@ export function channelsOf(view: Pick<StoreView, 'cluster'>): readonly AlertChan
   return activeChannels(view).filter(({ kind }) => kind !== 'heartbeat');
 }
 
-/** Returns the end of the last silence that covers the problem; undefined if none does. */
-export function silencedUntilMs(
-  silences: readonly Silence[],
-  { object, stack }: Pick<Problem, 'object' | 'stack'>,
-  nowMs: number,
-): number | undefined {
-  const names = ['all', object.toLowerCase(), `stack/${stack.toLowerCase()}`];
-  const ends = silences.flatMap((one) =>
-    one.untilMs > nowMs && names.includes(one.object.toLowerCase()) ? one.untilMs : [],
-  );
-  return ends.length === 0 ? undefined : Math.max(...ends);
-}
 
 /** Returns the parts of a channel that accept a message or not: each recipient of a mail, otherwise one without a name. */
 export function receiversOf({ kind, recipients }: AlertChannel): readonly string[] {
@@ -78,13 +69,20 @@ export interface Delivery {
   readonly alerts: readonly Alert[];
 }
 
+/** Whoever has heard of an alert also hears how it goes on. */
+function concerns(channel: AlertChannel, { problem, delivered, cover }: Alert): boolean {
+  const { id } = channel;
+  if (id in delivered || receiversOf(channel).some((receiver) => `${id}/${receiver}` in delivered)) return true;
+  return passesFilter(channel, problem) && !cover?.channelIds.includes(id);
+}
+
 /** A channel that is younger than the end of an alert has no use for it. */
 export function pendingDeliveries(
   view: Pick<StoreView, 'alerts'>,
   channel: AlertChannel,
 ): readonly Delivery[] {
   const { id, createdAtMs } = channel;
-  const pending = [...view.alerts.values()].filter(
+  const pending = [...view.alerts.values()].filter((alert) => concerns(channel, alert)).filter(
     ({ delivered, edition, endedAtMs = Number.POSITIVE_INFINITY }) =>
       delivered[id] !== edition && endedAtMs >= createdAtMs,
   );
@@ -122,8 +120,35 @@ function isNews(problem: Problem, known: Problem): boolean {
   return isWorse || (problem.occurrence !== undefined && problem.occurrence !== known.occurrence);
 }
 
+/** The message about one stack does not speak of another. */
+function mayCover(cause: Problem, effect: Problem): boolean {
+  return cause.stack === '' || cause.stack === effect.stack;
+}
+
+/** Returns the problem whose message covers this one; itself if there is none. */
+function originOf(problem: Problem, byKey: ReadonlyMap<string, Problem>): Problem {
+  const chain = new Set([problem]);
+  let origin = problem;
+  for (origin of chain) {
+    const cause = byKey.get(origin.causedBy ?? '');
+    if (cause !== undefined && mayCover(cause, problem)) chain.add(cause);
+  }
+  return origin;
+}
+
+/** Returns which channels do without a message about the problem; undefined if none needs one. */
+function coverOf(channels: readonly AlertChannel[], problem: Problem, origin: Problem): Pick<Alert, 'cover'> | undefined {
+  if (origin === problem) return {};
+  if (!channels.some((one) => passesFilter(one, problem) && !passesFilter(one, origin))) return undefined;
+  return { cover: { channelIds: channels.filter((one) => passesFilter(one, origin)).map(({ id }) => id) } };
+}
+
+function newAlert(id: string, nowMs: number): Omit<Alert, 'problem'> {
+  return { kind: 'alert', id, version: 0, createdAtMs: nowMs, updatedAtMs: nowMs, edition: 0, delivered: {} };
+}
+
 function withEffects(problem: Problem, effects: readonly Problem[] = []): Problem {
-  const names = [...new Set(effects.map(({ object }) => object))].filter((name) => name !== problem.object);
+  const names = [...new Set(effects.filter((one) => mayCover(problem, one)).map(({ object }) => object))].filter((name) => name !== problem.object);
   if (names.length === 0) return problem;
   const affected = `it affects ${shortList(names.map((name) => name.replace('/', ' ')))}`;
   return { ...problem, cause: problem.cause === '' ? affected : `${problem.cause}; ${affected}` };
@@ -191,6 +216,7 @@ export function decideAlerts(
   const { problems, changesAtMs, begun } = findProblems(view, nowMs);
   const silences = view.cluster?.alerting?.silences ?? [];
   const effects = groupBy(problems, ({ causedBy }) => causedBy);
+  const byKey = new Map(problems.map((problem) => [problem.key, problem]));
   const open = new Map(
     [...view.alerts.values()].flatMap((alert) =>
       alert.endedAtMs === undefined ? [[alert.problem.key, alert]] : [],
@@ -211,23 +237,19 @@ export function decideAlerts(
     const { key } = problem;
     const alert = open.get(key);
     open.delete(key);
-    if (problem.causedBy !== undefined) sightings.explained.add(key);
-    if (problem.causedBy !== undefined || (alert !== undefined && !isNews(problem, alert.problem))) continue;
+    const origin = originOf(problem, byKey);
+    const covered = coverOf(channelsOf(view), problem, origin);
+    if (origin !== problem) sightings.explained.add(key);
+    const isNew = alert === undefined || isNews(problem, alert.problem);
+    if (covered === undefined || (!isNew && (alert.cover === undefined || isSameData(alert.cover, covered.cover)))) continue;
     const confirmedAtMs = before.confirmedAtMs.get(key) ?? nowMs + confirmationMs(view, before, problem);
     sightings.confirmedAtMs.set(key, confirmedAtMs);
-    if (!isDue(Math.max(confirmedAtMs, silencedUntilMs(silences, problem, nowMs) ?? 0))) continue;
+    const silenceEnds = [problem, origin].map((one) => silencedUntilMs(silences, one, nowMs) ?? 0);
+    if (!isDue(Math.max(confirmedAtMs, ...silenceEnds))) continue;
     if (alert === undefined && problem.kind !== 'too-many-alerts' && room-- <= 0) continue;
-    const known = alert ?? {
-      kind: 'alert',
-      id: newId(),
-      version: 0,
-      createdAtMs: nowMs,
-      updatedAtMs: nowMs,
-      edition: 0,
-      delivered: {},
-    };
-    const object = { ...known, problem: withEffects(problem, effects.get(key)), edition: known.edition + 1 };
-    changes.push({ kind: 'put', object });
+    const { cover: _, ...known } = alert ?? newAlert(newId(), nowMs);
+    const content = { problem: withEffects(problem, effects.get(key)), edition: known.edition + Number(isNew) };
+    changes.push({ kind: 'put', object: { ...known, ...covered, ...content } });
   }
   for (const [key, alert] of open) {
     if (begun.has(key) || isUnobserved(view, alert.problem)) continue;

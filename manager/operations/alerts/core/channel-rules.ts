@@ -1,13 +1,7 @@
-// The rules for channels and silences. No error repeats an address, because it is a secret.
+// The rules for channels. No error repeats an address, because it is a secret.
 
 import { nodeName } from '../../../../lib/cluster/nodes.ts';
-import type {
-  AlertChannel,
-  Alerting,
-  Change,
-  ChannelFailure,
-  Silence,
-} from '../../../../lib/domain/objects.ts';
+import { type AlertChannel, type Alerting, type Change, type ChannelFailure, type Silence, type Problem } from '../../../../lib/domain/objects.ts';
 import { notFound, SkepError, tryOr } from '../../../../lib/errors.ts';
 import { requireName } from '../../../../lib/text/names.ts';
 import { invalid, listOr, quote, requireOneOf } from '../../../../lib/text/requirements.ts';
@@ -19,25 +13,10 @@ import { requireAbility } from '../../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../../store/store.ts';
 
 const CHANNEL_KINDS = ['webhook', 'slack', 'discord', 'telegram', 'ntfy', 'mail', 'heartbeat'];
-const SILENCED_KINDS = [
-  'node',
-  'service',
-  'stack',
-  'volume',
-  'backup',
-  'repository',
-  'certificate',
-  'token',
-  'context',
-  'channel',
-];
 const MAX_CHANNELS = 20;
+const MAX_STACKS = 100;
 const MAX_RECIPIENTS = 50;
-const MAX_SILENCES = 200;
-const MAX_SILENCE_DAYS = 90;
 const MAX_ADDRESS_LENGTH = 2_048;
-const MAX_NAME_LENGTH = 300;
-const MAX_COMMENT_LENGTH = 500;
 const BOT_TOKEN = /^\d+:[\w-]+$/;
 const MAIL_ADDRESS = /^[^\s@<>(),;:"\\\p{Cc}]{1,64}@[^\s@<>(),;:"\\\p{Cc}]{1,255}$/u;
 
@@ -46,7 +25,7 @@ export function alertingOf({ cluster }: Pick<StoreView, 'cluster'>): Alerting {
 }
 
 /** Without channels and silences the field is absent, so that earlier releases can take over. */
-function changeAlerting(view: StoreView, changed: Partial<Alerting>): readonly Change[] {
+export function changeAlerting(view: StoreView, changed: Partial<Alerting>): readonly Change[] {
   const { alerting: before, ...cluster } = requireCluster(view);
   const alerting = { ...alertingOf(view), ...changed };
   const isEmpty = alerting.channels.length + alerting.silences.length === 0;
@@ -111,18 +90,34 @@ function requirePlainTextFits(subject: string, address: string): void {
     throw invalid(subject, 'a password is not sent in plain text', 'leave out --plain-text, or the login');
 }
 
+function requireFilterFits(view: StoreView, subject: string, { kind, filter }: AddChannelRequest): void {
+  if (filter === undefined) return;
+  if (kind === 'heartbeat') throw invalid(subject, 'a heartbeat has no --stack and no --severity');
+  requireOneOf(subject, 'severity', filter.severity, ['warning', 'critical']);
+  if (filter.stacks.length > MAX_STACKS) throw invalid(subject, `it has more than ${MAX_STACKS} stacks`);
+  for (const stack of filter.stacks) requireName('stack', stack);
+  requireAbility(view, 'stackAlerts', 'channels with --stack or --severity');
+}
+
+export function passesFilter({ filter }: AlertChannel, { stack, severity }: Problem): boolean {
+  if (filter === undefined) return true;
+  if (filter.severity === 'critical' && severity !== 'critical') return false;
+  return filter.stacks.length === 0 || filter.stacks.some((one) => isSameName(one, stack));
+}
+
 export function addChannel(
   view: StoreView,
   request: AddChannelRequest,
   id: string,
   nowMs: number,
 ): readonly Change[] {
-  const { name, kind, recipients, sender, isPlainText = false } = request;
+  const { name, kind, recipients, sender, filter, isPlainText = false } = request;
   requireName('channel', name);
   const subject = `channel "${name}"`;
   requireOneOf(subject, 'kind', kind, CHANNEL_KINDS);
   const address = addressOf(subject, request);
   requireRecipients(subject, request);
+  requireFilterFits(view, subject, request);
   if (isPlainText) requirePlainTextFits(subject, address);
   const { channels } = alertingOf(view);
   if (channels.some((other) => isSameName(other.name, name)))
@@ -130,7 +125,7 @@ export function addChannel(
       help: `remove it first with skep alert channel rm ${name}`,
     });
   if (channels.length >= MAX_CHANNELS) throw invalid(subject, `a swarm has at most ${MAX_CHANNELS} channels`);
-  const channel = { id, name, kind, address, recipients, sender, createdAtMs: nowMs };
+  const channel = { id, name, kind, address, recipients, sender, createdAtMs: nowMs, ...(filter && { filter }) };
   return changeAlerting(view, {
     channels: [...channels, isPlainText ? { ...channel, isPlainText } : channel],
   });
@@ -164,40 +159,3 @@ export function recordResult(
   return changeAlerting(view, { channels: channels.map((one) => (one === channel ? changed : one)) });
 }
 
-export function activeSilences(view: StoreView, nowMs: number): readonly Silence[] {
-  return alertingOf(view).silences.filter(({ untilMs }) => untilMs > nowMs);
-}
-
-/** Nodes and services must exist, so that a misspelled name does not look like a silence. */
-function silencedObject(view: StoreView, text: string): string {
-  if (text === 'all' || text === 'swarm') return text;
-  const [, kind = '', name = ''] = /^(\w+)\/([^\s\p{Cc}]+)$/u.exec(text) ?? [];
-  if (!SILENCED_KINDS.includes(kind) || name.length > MAX_NAME_LENGTH)
-    throw invalid(
-      'silence',
-      `cannot silence ${quote(text)}`,
-      'use all, or an object as in skep alert ls, such as node/h2, service/web or stack/shop',
-    );
-  if (kind === 'node') return `node/${nodeName(findNode(view, name))}`;
-  return kind === 'service' ? `service/${findService(view, name).spec.name}` : text;
-}
-
-export function addSilence(view: StoreView, { name, durationMs, comment }: AddSilenceRequest, nowMs: number) {
-  const object = silencedObject(view, name);
-  if (!(durationMs >= MS_PER_SECOND && durationMs <= MAX_SILENCE_DAYS * DAY_MS))
-    throw invalid('silence', `it must last from one second to ${MAX_SILENCE_DAYS} days`);
-  if (comment.length > MAX_COMMENT_LENGTH || /\p{Cc}/u.test(comment))
-    throw invalid('silence', `the comment must be one line of at most ${MAX_COMMENT_LENGTH} characters`);
-  const others = activeSilences(view, nowMs).filter((other) => !isSameName(other.object, object));
-  if (others.length >= MAX_SILENCES)
-    throw invalid('silence', `a swarm has at most ${MAX_SILENCES}`, 'silence a stack, or all');
-  const silence = { object, untilMs: nowMs + durationMs, comment };
-  return { changes: changeAlerting(view, { silences: [...others, silence] }), result: silence };
-}
-
-export function removeSilence(view: StoreView, object: string, nowMs: number): readonly Change[] {
-  const silences = activeSilences(view, nowMs);
-  const others = silences.filter((other) => !isSameName(other.object, object));
-  if (others.length < silences.length) return changeAlerting(view, { silences: others });
-  throw notFound(`no silence for ${object}`, { help: 'skep alert silences lists them' });
-}

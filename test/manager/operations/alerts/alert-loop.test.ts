@@ -1,10 +1,11 @@
+import { ADMINISTRATOR } from '../../../samples/call.ts';
+import { addSilence } from '../../../../manager/operations/alerts/core/silence-rules.ts';
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Volume } from '../../../../lib/domain/objects.ts';
 import { reportMissingLeader } from '../../../../manager/operations/alerts/alert-loop.ts';
 import {
   addChannel,
-  addSilence,
   removeChannel,
 } from '../../../../manager/operations/alerts/core/channel-rules.ts';
 import { partsOf, requestOf, textOf } from '../../../../manager/operations/alerts/core/messages.ts';
@@ -276,7 +277,7 @@ describe('the messages of a leader', () => {
   it('wait for the end of a silence', async () => {
     const swarm = await openWatchedSwarm(pinned('db'));
     const request = { name: 'node/w1', durationMs: 600_000, comment: '' };
-    await swarm.store.update((view) => addSilence(view, request, swarm.clock.nowMs()).changes);
+    await swarm.store.update((view) => addSilence(view, ADMINISTRATOR, request, swarm.clock.nowMs()).changes);
     await swarm.setNode('w1', 'down');
     await swarm.pass(595);
     assert.deepEqual(swarm.messages, []);
