@@ -1,3 +1,6 @@
+import { requireCurrentRights } from './core/callers.ts';
+import { hasPermission } from '../../proto/gate.ts';
+import { findChangeableUser, rotatedToken, withPassword } from './core/renewal-rules.ts';
 import {
   accessOf,
   grantsOf,
@@ -8,12 +11,12 @@ import {
 } from '../../lib/access/accounts.ts';
 import { may, rightsOf } from '../../lib/access/rights.ts';
 import type { Cluster, Token } from '../../lib/domain/objects.ts';
-import { invalidArgument } from '../../lib/errors.ts';
+import { invalidArgument, SkepError } from '../../lib/errors.ts';
 import { invalid, MAX_DURATION_MS } from '../../lib/text/requirements.ts';
 import type { TokenSummary } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/method.ts';
 import type { controlMethods } from '../../proto/services.ts';
-import { hashPassword, newDashboardAccess, requirePassword } from '../ca/dashboard-users.ts';
+import { hashPassword, newDashboardAccess, requirePassword, matchesPasswordHash } from '../ca/dashboard-users.ts';
 import { exportContext } from '../ca/docker-access.ts';
 import type { AuthorityDependencies } from '../ca/root-authority.ts';
 import { requireAbility } from '../store/core/manager-formats.ts';
@@ -31,12 +34,19 @@ import {
   withToken,
 } from './core/account-rules.ts';
 import { signOnCalls } from './sign-on-control.ts';
-import { newTokenSecret } from './tokens.ts';
+import { newTokenSecret, findToken } from './tokens.ts';
 
 type Calls = Partial<Handlers<typeof controlMethods>>;
 
 const MIN_TTL_MS = 1_000;
 const MAX_TTL_MS = 10 * MAX_DURATION_MS;
+/** Keeps a stolen login from guessing the password, and any from occupying the leader with hashes. */
+const PASSWORD_PAUSE_MS = 10_000;
+
+function requireTtl(ttlMs: number | undefined): void {
+      if (ttlMs !== undefined && !(ttlMs >= MIN_TTL_MS && ttlMs <= MAX_TTL_MS))
+        throw invalid('token', `it must be valid for one second to ten years, not ${ttlMs} ms`);
+}
 
 function byName(left: { readonly name: string }, right: { readonly name: string }): number {
   return left.name < right.name ? -1 : 1;
@@ -87,8 +97,7 @@ function tokenCalls(dependencies: AuthorityDependencies) {
   const { store, nowMs, random } = dependencies;
   return {
     createToken: async ({ name, rights, ttlMs }) => {
-      if (ttlMs !== undefined && !(ttlMs >= MIN_TTL_MS && ttlMs <= MAX_TTL_MS))
-        throw invalid('token', `it must be valid for one second to ten years, not ${ttlMs} ms`);
+      requireTtl(ttlMs);
       const { secret, hash } = newTokenSecret(random);
       const createdAtMs = nowMs();
       const token = {
@@ -124,6 +133,49 @@ function tokenCalls(dependencies: AuthorityDependencies) {
   } satisfies Calls;
 }
 
+function renewalCalls({ store, nowMs, random }: AuthorityDependencies) {
+  const triedAtMs = new Map<string, number>();
+  const requireTurn = (name: string): void => {
+    for (const [other, atMs] of triedAtMs) if (Math.abs(nowMs() - atMs) >= PASSWORD_PAUSE_MS) triedAtMs.delete(other);
+    if (triedAtMs.has(name))
+      throw new SkepError('RESOURCE_EXHAUSTED', `${name} has just tried to change the password`, {
+        help: `try again in ${PASSWORD_PAUSE_MS / 1_000} seconds`,
+      });
+    triedAtMs.set(name, nowMs());
+  };
+  return {
+    rotateToken: async (request, { caller }) => {
+      requireTtl(request.ttlMs);
+      const { secret, hash } = newTokenSecret(random);
+      await changeAccounts(store, (cluster, view) => {
+        requireCurrentRights(view, caller, nowMs());
+        const token = rotatedToken(cluster, caller, request, { hash, nowMs: nowMs() });
+        const tokens = accessOf(cluster).tokens.map((old) => (old.name === token.name ? token : old));
+        return withAccess(cluster, { tokens });
+      });
+      const cluster = requireCluster(store.view());
+      const authorityPem = cluster.dashboardAccess?.authority.certificatePem ?? '';
+      return { token: summaryOf(cluster, findToken({ cluster }, secret, nowMs())), secret, authorityPem };
+    },
+    updateUser: async ({ name, password, currentPassword = '' }, { caller }) => {
+      const user = findChangeableUser(requireCluster(store.view()), caller, name);
+      requirePassword(`user "${name}"`, password);
+      if (!hasPermission(caller, 'administer')) {
+        requireTurn(name);
+        if (!(await matchesPasswordHash(currentPassword, user.passwordHash)))
+          throw new SkepError('PERMISSION_DENIED', 'the current password is wrong', {
+            help: `an admin can set a new one with skep user password ${name}`,
+          });
+      }
+      const passwordHash = await hashPassword(password, random);
+      return changeAccounts(store, (cluster, view) => {
+        requireCurrentRights(view, caller, nowMs());
+        return withPassword(cluster, caller, user, passwordHash);
+      });
+    },
+  } satisfies Calls;
+}
+
 export type AccountControl = ReturnType<typeof accountControl>;
 
 /** Returns the handlers for users, tokens, grants and shares. */
@@ -132,6 +184,7 @@ export function accountControl(dependencies: AuthorityDependencies) {
   return {
     ...userCalls(dependencies),
     ...tokenCalls(dependencies),
+    ...renewalCalls(dependencies),
     ...signOnCalls(dependencies),
     exportLimitedContext: async ({ context, rights }) => {
       if (context === undefined || rights.length === 0)

@@ -244,6 +244,8 @@ function selfLimited({ checked }: LimitedCall) {
     addSilence: (request, call) => checked().addSilence(request, call),
     listSilences: (request, call) => checked().listSilences(request, call),
     removeSilence: (request, call) => checked().removeSilence(request, call),
+    rotateToken: (request, call) => checked().rotateToken(request, call),
+    updateUser: (request, call) => checked().updateUser(request, call),
     whoAmI: (request, call) => checked().whoAmI(request, call),
   } satisfies Partial<Control>;
 }

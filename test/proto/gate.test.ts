@@ -45,7 +45,7 @@ const FOR_VIEWERS = [
     `GetService ListRevisions GetRevision ExplainTask GetTask GetNode NetworkUse ListClusterVolumes
     ListStacks GetCertificate ListCertificates PlanRollBack ServiceConnections Events Logs
     ListServices ListTasks ListNodes ListNetworks GetNetwork ListFiles GetCluster Watch ListShares WhoAmI
-    GetRootRotation GetFile ListProblems ListSilences GetDeploy ListDeploys`,
+    GetRootRotation GetFile ListProblems ListSilences RotateToken UpdateUser GetDeploy ListDeploys`,
   ),
   ...named('Holdings', 'NodeContainers NodeVolumes NodeNetworks NodeDisk NodeLoad ServiceHistory'),
   ...named('Containers', 'Inspect Stats List Top Logs'),

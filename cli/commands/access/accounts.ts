@@ -1,5 +1,7 @@
+import { type Terminal } from '../../terminal.ts';
+import { swarmRoleOf } from '../../../lib/access/rights.ts';
 import { formatAgo, parseLongDurationMs } from '../../../lib/text/units.ts';
-import type { TokenSummary, UserSummary } from '../../../proto/messages.ts';
+import { type TokenSummary, type UserSummary, type CreatedToken } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
 import { agoColumn, type Column, type FilterTests, filterRows, formatList } from '../../format/list.ts';
@@ -28,6 +30,23 @@ export async function readNewPassword({ terminal }: Context): Promise<string> {
   return password;
 }
 
+async function readBothPasswords(context: Context) {
+  const { terminal } = context;
+  if (terminal.inputIsTerminal)
+    return { currentPassword: await terminal.readSecret('Current password: '), password: await readNewPassword(context) };
+  const [currentPassword = '', password, ...more] = (await readPasswordInput(terminal)).split(/\r?\n/);
+  if (password !== undefined && more.length === 0) return { currentPassword, password };
+  throw new UsageError('standard input needs two lines', 'give the current password, and then the new one');
+}
+
+async function changePassword(context: Context, name: string): Promise<void> {
+  const { rights } = await context.control().whoAmI({});
+  const passwords = swarmRoleOf(rights) === 'admin' ? { password: await readNewPassword(context) } : await readBothPasswords(context);
+  if (/[\r\n]/.test(passwords.password)) throw new UsageError('the password has several lines', 'an admin gives only the new one');
+  await context.control().updateUser({ name, ...passwords }, { timeoutMs: ADD_USER_TIMEOUT_MS });
+  context.terminal.writeOut(`${name}\n`);
+}
+
 function addUser(program: SkepCommand, context: Context): void {
   const { terminal } = context;
   const parent = program.command('user').description('Manage the people who sign in with a password');
@@ -43,6 +62,11 @@ function addUser(program: SkepCommand, context: Context): void {
     if (rights.length === 0)
       terminal.writeError(`${name} has no rights yet; for example: skep grant add ${name} viewer\n`);
   });
+  parent
+    .command('password')
+    .description('Change a password, and end the other logins of its user; all but admins give the current one first')
+    .argument('<name>')
+    .action((name: string) => changePassword(context, name));
   addListCommand(parent, 'List users', async (options) => {
     const { users } = await context.control().listUsers({});
     const columns: readonly Column<UserSummary>[] = [
@@ -85,6 +109,17 @@ function tokenColumns(nowMs: number): readonly Column<TokenSummary>[] {
   ];
 }
 
+function printToken({ terminal }: Context, { token, secret, authorityPem }: CreatedToken): void {
+      terminal.writeOut(`${secret}\n`);
+      const expiry = describeExpiry(token.expiresAtMs, token.createdAtMs);
+      terminal.writeError(
+        `Token ${token.name} is ${describeRights(token.rights)}, and expires ${expiry}. It is not shown again; clients read it from SKEP_TOKEN.\n`,
+      );
+      terminal.writeError(
+        `If the dashboard has the swarm's own certificate, clients over TLS also need SKEP_FINGERPRINT=${fingerprintOf(authorityPem)}\n`,
+      );
+}
+
 function addToken(program: SkepCommand, context: Context): void {
   const { terminal } = context;
   const parent = program.command('token').description('Manage the tokens with which machines sign in');
@@ -96,15 +131,17 @@ function addToken(program: SkepCommand, context: Context): void {
       if (rights.length === 0)
         throw new UsageError('a token needs --role', 'for example --role deployer --stack shop');
       const request = { name, rights, ...ttlOf(textFlag(flags, 'ttl') ?? DEFAULT_TTL) };
-      const { token, secret, authorityPem } = await context.control().createToken(request);
-      terminal.writeOut(`${secret}\n`);
-      const expiry = describeExpiry(token.expiresAtMs, token.createdAtMs);
-      terminal.writeError(
-        `Token ${name} is ${describeRights(token.rights)}, and expires ${expiry}. It is not shown again; clients read it from SKEP_TOKEN.\n`,
-      );
-      terminal.writeError(
-        `If the dashboard has the swarm's own certificate, clients over TLS also need SKEP_FINGERPRINT=${fingerprintOf(authorityPem)}\n`,
-      );
+      printToken(context, await context.control().createToken(request));
+    });
+  parent
+    .command('rotate')
+    .description('Replace a token by a new one with the same grants, and print it once')
+    .argument('<name>')
+    .option('--ttl <duration>', 'How long it is valid, or never (default as before); only admins can extend it')
+    .action(async (name: string, flags: Flags) => {
+      const ttl = textFlag(flags, 'ttl');
+      const request = { name, isEndless: ttl === 'never', ...(ttl !== undefined && ttlOf(ttl)) };
+      printToken(context, await context.control().rotateToken(request));
     });
   addListCommand(parent, 'List tokens', async (options) => {
     const { tokens } = await context.control().listTokens({});

@@ -2,7 +2,7 @@
 
 import { describeRight, ROLES } from '../../../lib/access/rights.ts';
 import type { Right } from '../../../lib/domain/objects.ts';
-import { formatAge, formatAgo } from '../../../lib/text/units.ts';
+import { formatAge, formatAgo, DAY_MS } from '../../../lib/text/units.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import type { Column } from '../../format/list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
@@ -55,7 +55,8 @@ export function rightsColumn<Row>(rightsOf: (row: Row) => readonly Right[]): Col
 
 export function describeExpiry(expiresAtMs: number | undefined, nowMs: number): string {
   if (expiresAtMs === undefined) return 'never';
-  return expiresAtMs > nowMs
-    ? `in ${formatAge(expiresAtMs - nowMs).toLowerCase()}`
-    : formatAgo(expiresAtMs, nowMs);
+  if (expiresAtMs <= nowMs) return formatAgo(expiresAtMs, nowMs);
+  // Ages are rounded down, which would turn three months into two within a second.
+  const days = Math.round((expiresAtMs - nowMs) / DAY_MS);
+  return `in ${formatAge(days > 2 ? days * DAY_MS : expiresAtMs - nowMs).toLowerCase()}`;
 }
