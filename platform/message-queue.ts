@@ -1,3 +1,6 @@
+import type { Clock } from '../lib/seams.ts';
+import { pause } from './system-clock.ts';
+
 const MAX_WAITING = 64;
 
 /** Creates a queue that makes writers wait while it is full. Once the reader has stopped, messages are dropped. */
@@ -43,3 +46,25 @@ export function createMessageQueue<Message>() {
     },
   };
 }
+
+/** Yields together what arrives within one turn of the event loop. The caller has to end the source. */
+export async function* inBursts<Item>(
+  source: AsyncIterable<Item>,
+  clock: Clock,
+): AsyncGenerator<readonly Item[]> {
+  const items = source[Symbol.asyncIterator]();
+  let next = items.next();
+  while ((await next).done !== true) {
+    const burst: Item[] = [];
+    const turn = pause(clock, 0).then(() => undefined);
+    for (;;) {
+      // The outer loop reports an error, after the items before it.
+      const result = await Promise.race([next.catch(() => undefined), turn]);
+      if (result === undefined || result.done === true) break;
+      burst.push(result.value);
+      next = items.next();
+    }
+    yield burst;
+  }
+}
+

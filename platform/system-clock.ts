@@ -82,27 +82,6 @@ export function pause(
   });
 }
 
-/** Yields together what arrives within one turn of the event loop. The caller has to end the source. */
-export async function* inBursts<Item>(
-  source: AsyncIterable<Item>,
-  clock: Clock,
-): AsyncGenerator<readonly Item[]> {
-  const items = source[Symbol.asyncIterator]();
-  let next = items.next();
-  while ((await next).done !== true) {
-    const burst: Item[] = [];
-    const turn = pause(clock, 0).then(() => undefined);
-    for (;;) {
-      // The outer loop reports an error, after the items before it.
-      const result = await Promise.race([next.catch(() => undefined), turn]);
-      if (result === undefined || result.done === true) break;
-      burst.push(result.value);
-      next = items.next();
-    }
-    yield burst;
-  }
-}
-
 export async function rejectWhenAborted(signal: AbortSignal): Promise<never> {
   await untilAborted(signal);
   throw signal.reason;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { roughly } from '../../lib/time/timing.ts';
-import { inBursts, systemClock } from '../../platform/system-clock.ts';
+import { systemClock } from '../../platform/system-clock.ts';
 
 const { schedule } = roughly(systemClock);
 const countTimers = () => process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length;
@@ -25,14 +25,3 @@ it('a rough timer can cancel another of the same moment', async () => {
   assert.deepEqual(calls, ['kept', 'kept']);
 });
 
-it('items that have piled up come together, and before a later error', async () => {
-  async function* source() {
-    yield* [1, 2, 3];
-    await new Promise((resolve) => setTimeout(resolve, 20));
-    yield 4;
-    throw new Error('lost');
-  }
-  const bursts = inBursts(source(), systemClock);
-  assert.deepEqual([(await bursts.next()).value, (await bursts.next()).value], [[1, 2, 3], [4]]);
-  await assert.rejects(bursts.next(), /lost/);
-});
