@@ -346,13 +346,14 @@ async function insideHost(name: string, host: string, argv: readonly string[]): 
   return inGroups(await readHierarchies(), hostPaths(name, host).cgroup, [...enter, ...argv]);
 }
 
-function environmentInside(): Readonly<Record<string, string | undefined>> {
-  const { DOCKER_CONTEXT: _, ...environment } = process.env;
+function environmentInside(name: string, host: string): Readonly<Record<string, string | undefined>> {
+  const { DOCKER_CONTEXT: _, SKEP_HOST: _outer, ...environment } = process.env;
   // Hosts share the home folder, so without SKEP_HOST their commands would go to the user's saved cluster.
+  // The client has no daemon, and saves its own logins.
   return {
     ...environment,
     PATH: hostPath(),
-    SKEP_HOST: 'unix:///run/skep/skep.sock',
+    ...(host === CLIENT_HOST ? { XDG_CONFIG_HOME: `${hostPaths(name, host).data}/config` } : { SKEP_HOST: 'unix:///run/skep/skep.sock' }),
     DOCKER_HOST: 'unix:///run/skep/docker.sock',
   };
 }
@@ -364,7 +365,7 @@ export async function execInHost(
   argv: readonly string[],
   options: CommandOptions = {},
 ): Promise<CommandResult> {
-  const environment = { ...environmentInside(), ...options.environment };
+  const environment = { ...environmentInside(name, host), ...options.environment };
   return runCommand(await insideHost(name, host, argv), { ...options, environment });
 }
 
@@ -375,7 +376,7 @@ export async function spawnInHost(
   argv: readonly string[],
 ): Promise<ChildProcess> {
   const [program = '', ...args] = await insideHost(name, host, argv);
-  return spawn(program, args, { stdio: ['pipe', 'pipe', 'pipe'], env: environmentInside() });
+  return spawn(program, args, { stdio: ['pipe', 'pipe', 'pipe'], env: environmentInside(name, host) });
 }
 
 /** Runs a command on a host with the streams of this process; returns its exit code. */
@@ -386,7 +387,7 @@ export async function attachToHost(name: string, host: string, argv: readonly st
   process.on('SIGINT', ignore);
   try {
     return await new Promise((resolve, reject) => {
-      const child = spawn(program, args, { stdio: 'inherit', env: environmentInside() });
+      const child = spawn(program, args, { stdio: 'inherit', env: environmentInside(name, host) });
       child.on('error', reject);
       child.on('close', (code, signal) => resolve(exitCodeOf(code, signal)));
     });

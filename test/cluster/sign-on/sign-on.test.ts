@@ -34,7 +34,7 @@ const run = (host: string, line: string) =>
     `H1=${addressOf('h1')} H2=${addressOf('h2')} ISSUER=https://${addressOf(CLIENT_HOST)}:9443; URL=https://$H2:8443
     export XDG_RUNTIME_DIR=$PWD
     by() { t=$1; shift; SKEP_HOST=$URL SKEP_FINGERPRINT=$(cat fingerprint) SKEP_TOKEN=$(cat $t) \${SKEP:-skep} "$@"; }
-    on() { p=$1; shift; env -u SKEP_HOST XDG_CONFIG_HOME=$PWD/$p skep "$@"; }
+    on() { p=$1; shift; XDG_CONFIG_HOME=$PWD/$p skep "$@"; }
     browse() { ${process.execPath} ${PROGRAMS}/browser-program.js "$@"; }
     status() { curl -s -m 20 -o /dev/null -w '%{http_code}' --cacert roots.pem "$@"; }
     ${line}`,
