@@ -67,4 +67,3 @@ export async function* inBursts<Item>(
     yield burst;
   }
 }
-

@@ -353,7 +353,9 @@ function environmentInside(name: string, host: string): Readonly<Record<string, 
   return {
     ...environment,
     PATH: hostPath(),
-    ...(host === CLIENT_HOST ? { XDG_CONFIG_HOME: `${hostPaths(name, host).data}/config` } : { SKEP_HOST: 'unix:///run/skep/skep.sock' }),
+    ...(host === CLIENT_HOST
+      ? { XDG_CONFIG_HOME: `${hostPaths(name, host).data}/config` }
+      : { SKEP_HOST: 'unix:///run/skep/skep.sock' }),
     DOCKER_HOST: 'unix:///run/skep/docker.sock',
   };
 }

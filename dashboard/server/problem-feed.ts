@@ -1,8 +1,8 @@
 import type { DiskFault } from '../../lib/domain/objects.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
-import { activeSilences } from '../../manager/operations/alerts/core/silence-rules.ts';
 import { findProblems } from '../../manager/operations/alerts/core/problems.ts';
+import { activeSilences } from '../../manager/operations/alerts/core/silence-rules.ts';
 import type { Store } from '../../manager/store/store.ts';
 import type { ProblemRow, ServerMessage } from '../protocol.ts';
 

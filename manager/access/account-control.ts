@@ -1,6 +1,3 @@
-import { requireCurrentRights } from './core/callers.ts';
-import { hasPermission } from '../../proto/gate.ts';
-import { findChangeableUser, rotatedToken, withPassword } from './core/renewal-rules.ts';
 import {
   accessOf,
   grantsOf,
@@ -13,10 +10,16 @@ import { may, rightsOf } from '../../lib/access/rights.ts';
 import type { Cluster, Token } from '../../lib/domain/objects.ts';
 import { invalidArgument, SkepError } from '../../lib/errors.ts';
 import { invalid, MAX_DURATION_MS } from '../../lib/text/requirements.ts';
+import { hasPermission } from '../../proto/gate.ts';
 import type { TokenSummary } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/method.ts';
 import type { controlMethods } from '../../proto/services.ts';
-import { hashPassword, newDashboardAccess, requirePassword, matchesPasswordHash } from '../ca/dashboard-users.ts';
+import {
+  hashPassword,
+  matchesPasswordHash,
+  newDashboardAccess,
+  requirePassword,
+} from '../ca/dashboard-users.ts';
 import { exportContext } from '../ca/docker-access.ts';
 import type { AuthorityDependencies } from '../ca/root-authority.ts';
 import { requireAbility } from '../store/core/manager-formats.ts';
@@ -33,8 +36,10 @@ import {
   withShare,
   withToken,
 } from './core/account-rules.ts';
+import { requireCurrentRights } from './core/callers.ts';
+import { findChangeableUser, rotatedToken, withPassword } from './core/renewal-rules.ts';
 import { signOnCalls } from './sign-on-control.ts';
-import { newTokenSecret, findToken } from './tokens.ts';
+import { findToken, newTokenSecret } from './tokens.ts';
 
 type Calls = Partial<Handlers<typeof controlMethods>>;
 
@@ -44,8 +49,8 @@ const MAX_TTL_MS = 10 * MAX_DURATION_MS;
 const PASSWORD_PAUSE_MS = 10_000;
 
 function requireTtl(ttlMs: number | undefined): void {
-      if (ttlMs !== undefined && !(ttlMs >= MIN_TTL_MS && ttlMs <= MAX_TTL_MS))
-        throw invalid('token', `it must be valid for one second to ten years, not ${ttlMs} ms`);
+  if (ttlMs !== undefined && !(ttlMs >= MIN_TTL_MS && ttlMs <= MAX_TTL_MS))
+    throw invalid('token', `it must be valid for one second to ten years, not ${ttlMs} ms`);
 }
 
 function byName(left: { readonly name: string }, right: { readonly name: string }): number {
@@ -136,7 +141,8 @@ function tokenCalls(dependencies: AuthorityDependencies) {
 function renewalCalls({ store, nowMs, random }: AuthorityDependencies) {
   const triedAtMs = new Map<string, number>();
   const requireTurn = (name: string): void => {
-    for (const [other, atMs] of triedAtMs) if (Math.abs(nowMs() - atMs) >= PASSWORD_PAUSE_MS) triedAtMs.delete(other);
+    for (const [other, atMs] of triedAtMs)
+      if (Math.abs(nowMs() - atMs) >= PASSWORD_PAUSE_MS) triedAtMs.delete(other);
     if (triedAtMs.has(name))
       throw new SkepError('RESOURCE_EXHAUSTED', `${name} has just tried to change the password`, {
         help: `try again in ${PASSWORD_PAUSE_MS / 1_000} seconds`,

@@ -429,7 +429,7 @@ export function limitedControl(limited: LimitedCall): Partial<Control> {
   return {
     ...limitedReads(limited, find),
     ...selfLimited(limited),
-...limitedRevisions(limited, find),
+    ...limitedRevisions(limited, find),
     ...limitedStreams(limited, find),
     ...limitedServiceChanges(limited, find),
     ...limitedStackChanges(limited, find),

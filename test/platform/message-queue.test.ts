@@ -1,7 +1,7 @@
-import { systemClock } from '../../platform/system-clock.ts';
-import { inBursts } from '../../platform/message-queue.ts';
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { inBursts } from '../../platform/message-queue.ts';
+import { systemClock } from '../../platform/system-clock.ts';
 
 it('items that have piled up come together, and before a later error', async () => {
   async function* source() {

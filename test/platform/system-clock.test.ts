@@ -24,4 +24,3 @@ it('a rough timer can cancel another of the same moment', async () => {
   await new Promise<void>((resolve) => schedule(1_000, resolve));
   assert.deepEqual(calls, ['kept', 'kept']);
 });
-

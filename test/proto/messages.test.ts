@@ -52,6 +52,8 @@ describe('messages and log entries', () => {
           kind: 'balancer',
           id: 's',
           name: 'web',
+          stack: 'shop',
+          names: ['web'],
           mode: 'vip',
           vips: [{ networkId: 'net', address: '10.1.0.2' }],
           ports: [{ protocol: 'tcp', targetPort: 80, publishedPort: 8080, publishMode: 'ingress' }],

@@ -1,4 +1,3 @@
-import { createHomeFinder } from './core/homes.ts';
 import {
   appendFileSync,
   chmodSync,
@@ -13,6 +12,7 @@ import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { NetworkState } from '../../../lib/domain/assignment.ts';
 import { tryOr } from '../../../lib/errors.ts';
+import { createHomeFinder } from './core/homes.ts';
 import {
   changeText,
   createTablePlanner,

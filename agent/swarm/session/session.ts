@@ -1,10 +1,10 @@
-import { inBursts } from '../../../platform/message-queue.ts';
 import { setMaxListeners } from 'node:events';
 import type { IngressState, NetworkState } from '../../../lib/domain/assignment.ts';
 import type { Node, NodeDescription, Task } from '../../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../../lib/errors.ts';
 import type { Clock, Log, Random } from '../../../lib/seams.ts';
 import { createDelayedRun, nextPauseMs } from '../../../lib/time/timing.ts';
+import { inBursts } from '../../../platform/message-queue.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type {
   IngressOutcome,

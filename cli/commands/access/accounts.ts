@@ -1,7 +1,6 @@
-import { type Terminal } from '../../terminal.ts';
 import { swarmRoleOf } from '../../../lib/access/rights.ts';
 import { formatAgo, parseLongDurationMs } from '../../../lib/text/units.ts';
-import { type TokenSummary, type UserSummary, type CreatedToken } from '../../../proto/messages.ts';
+import type { CreatedToken, TokenSummary, UserSummary } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
 import { agoColumn, type Column, type FilterTests, filterRows, formatList } from '../../format/list.ts';
@@ -33,7 +32,10 @@ export async function readNewPassword({ terminal }: Context): Promise<string> {
 async function readBothPasswords(context: Context) {
   const { terminal } = context;
   if (terminal.inputIsTerminal)
-    return { currentPassword: await terminal.readSecret('Current password: '), password: await readNewPassword(context) };
+    return {
+      currentPassword: await terminal.readSecret('Current password: '),
+      password: await readNewPassword(context),
+    };
   const [currentPassword = '', password, ...more] = (await readPasswordInput(terminal)).split(/\r?\n/);
   if (password !== undefined && more.length === 0) return { currentPassword, password };
   throw new UsageError('standard input needs two lines', 'give the current password, and then the new one');
@@ -41,8 +43,12 @@ async function readBothPasswords(context: Context) {
 
 async function changePassword(context: Context, name: string): Promise<void> {
   const { rights } = await context.control().whoAmI({});
-  const passwords = swarmRoleOf(rights) === 'admin' ? { password: await readNewPassword(context) } : await readBothPasswords(context);
-  if (/[\r\n]/.test(passwords.password)) throw new UsageError('the password has several lines', 'an admin gives only the new one');
+  const passwords =
+    swarmRoleOf(rights) === 'admin'
+      ? { password: await readNewPassword(context) }
+      : await readBothPasswords(context);
+  if (/[\r\n]/.test(passwords.password))
+    throw new UsageError('the password has several lines', 'an admin gives only the new one');
   await context.control().updateUser({ name, ...passwords }, { timeoutMs: ADD_USER_TIMEOUT_MS });
   context.terminal.writeOut(`${name}\n`);
 }
@@ -64,7 +70,9 @@ function addUser(program: SkepCommand, context: Context): void {
   });
   parent
     .command('password')
-    .description('Change a password, and end the other logins of its user; all but admins give the current one first')
+    .description(
+      'Change a password, and end the other logins of its user; all but admins give the current one first',
+    )
     .argument('<name>')
     .action((name: string) => changePassword(context, name));
   addListCommand(parent, 'List users', async (options) => {
@@ -110,14 +118,14 @@ function tokenColumns(nowMs: number): readonly Column<TokenSummary>[] {
 }
 
 function printToken({ terminal }: Context, { token, secret, authorityPem }: CreatedToken): void {
-      terminal.writeOut(`${secret}\n`);
-      const expiry = describeExpiry(token.expiresAtMs, token.createdAtMs);
-      terminal.writeError(
-        `Token ${token.name} is ${describeRights(token.rights)}, and expires ${expiry}. It is not shown again; clients read it from SKEP_TOKEN.\n`,
-      );
-      terminal.writeError(
-        `If the dashboard has the swarm's own certificate, clients over TLS also need SKEP_FINGERPRINT=${fingerprintOf(authorityPem)}\n`,
-      );
+  terminal.writeOut(`${secret}\n`);
+  const expiry = describeExpiry(token.expiresAtMs, token.createdAtMs);
+  terminal.writeError(
+    `Token ${token.name} is ${describeRights(token.rights)}, and expires ${expiry}. It is not shown again; clients read it from SKEP_TOKEN.\n`,
+  );
+  terminal.writeError(
+    `If the dashboard has the swarm's own certificate, clients over TLS also need SKEP_FINGERPRINT=${fingerprintOf(authorityPem)}\n`,
+  );
 }
 
 function addToken(program: SkepCommand, context: Context): void {
@@ -137,7 +145,10 @@ function addToken(program: SkepCommand, context: Context): void {
     .command('rotate')
     .description('Replace a token by a new one with the same grants, and print it once')
     .argument('<name>')
-    .option('--ttl <duration>', 'How long it is valid, or never (default as before); only admins can extend it')
+    .option(
+      '--ttl <duration>',
+      'How long it is valid, or never (default as before); only admins can extend it',
+    )
     .action(async (name: string, flags: Flags) => {
       const ttl = textFlag(flags, 'ttl');
       const request = { name, isEndless: ttl === 'never', ...(ttl !== undefined && ttlOf(ttl)) };

@@ -2,7 +2,7 @@
 
 import { describeRight, ROLES } from '../../../lib/access/rights.ts';
 import type { Right } from '../../../lib/domain/objects.ts';
-import { formatAge, formatAgo, DAY_MS } from '../../../lib/text/units.ts';
+import { DAY_MS, formatAge, formatAgo } from '../../../lib/text/units.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import type { Column } from '../../format/list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';

@@ -1,4 +1,4 @@
-import { type Silence, type ChannelFilter } from '../../../lib/domain/objects.ts';
+import type { ChannelFilter, Silence } from '../../../lib/domain/objects.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { listOr } from '../../../lib/text/requirements.ts';
 import { formatAgo, parseLongDurationMs } from '../../../lib/text/units.ts';
@@ -98,7 +98,14 @@ async function addChannel(context: Context, name: string, flags: Flags): Promise
     terminal.inputIsTerminal ? terminal.readSecret('Address: ') : readPasswordInput(terminal);
   const address = (given === '-' ? await read() : given).trim();
   const sender = textFlag(flags, 'from') ?? '';
-  const channel = { name, kind, address, recipients: listFlag(flags, 'to'), sender, isPlainText: flags.plainText === true };
+  const channel = {
+    name,
+    kind,
+    address,
+    recipients: listFlag(flags, 'to'),
+    sender,
+    isPlainText: flags.plainText === true,
+  };
   if (filter === undefined) await context.control().addChannel(channel);
   else await context.control().addLimitedChannel({ ...channel, filter });
   terminal.writeOut(`${name}\n`);
@@ -188,7 +195,11 @@ function addSilences(alert: SkepCommand, context: Context): void {
         { title: 'OBJECT', field: 'Object', cell: ({ object }) => object },
         { title: 'ENDS', field: 'Ends', cell: ({ untilMs }) => describeExpiry(untilMs, terminal.nowMs()) },
         { title: 'COMMENT', field: 'Comment', cell: ({ comment }) => comment },
-        { title: 'SET BY', field: 'SetBy', cell: ({ stack }) => (stack === undefined ? 'operator' : `deployer of ${stack}`) },
+        {
+          title: 'SET BY',
+          field: 'SetBy',
+          cell: ({ stack }) => (stack === undefined ? 'operator' : `deployer of ${stack}`),
+        },
       ];
       terminal.writeOut(formatList(columns, silences, options, ({ object }) => object));
     });

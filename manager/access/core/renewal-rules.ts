@@ -27,13 +27,16 @@ export function rotatedToken(
     throw denied(caller, `replace the token ${quote(name)}`, ADMIN, 'a token can only replace itself');
   if (old === undefined) throw notFound(`No such token: ${name}`, { help: 'skep token ls lists the tokens' });
   if (old.owner !== undefined)
-    throw invalidArgument(`the token "${name}" is a login of ${old.owner.name}`, { help: 'skep cluster login gives a new one' });
+    throw invalidArgument(`the token "${name}" is a login of ${old.owner.name}`, {
+      help: 'skep cluster login gives a new one',
+    });
   // Another time of creation ends the open calls of the old token.
   const token = { name, hash, createdAtMs: Math.max(nowMs, old.createdAtMs + 1) };
   const oldEndMs = old.expiresAtMs ?? Number.POSITIVE_INFINITY;
   const usualMs = isAdmin ? oldEndMs - old.createdAtMs : oldEndMs - nowMs;
   const expiresAtMs = isEndless === true ? Number.POSITIVE_INFINITY : nowMs + (ttlMs ?? usualMs);
-  if (!isAdmin && expiresAtMs > oldEndMs) throw denied(caller, 'make itself last longer', ADMIN, 'leave out --ttl');
+  if (!isAdmin && expiresAtMs > oldEndMs)
+    throw denied(caller, 'make itself last longer', ADMIN, 'leave out --ttl');
   return Number.isFinite(expiresAtMs) ? { ...token, expiresAtMs } : token;
 }
 
@@ -47,7 +50,12 @@ export function findChangeableUser(cluster: Cluster, caller: Caller, name: strin
     (caller.account?.kind === 'user' && caller.account.name === name) ||
     accessOf(cluster).tokens.some((token) => isUsedBy(caller, token) && isLoginOf(token, name));
   if (!isItself && !hasPermission(caller, 'administer'))
-    throw denied(caller, `change the password of ${quote(name)}`, ADMIN, 'a user can only change the own one');
+    throw denied(
+      caller,
+      `change the password of ${quote(name)}`,
+      ADMIN,
+      'a user can only change the own one',
+    );
   const user = usersOf(cluster).find((one) => one.name === name);
   if (user === undefined) throw notFound(`No such user: ${name}`, { help: 'skep user ls lists the users' });
   return user;
@@ -63,7 +71,15 @@ export function withPassword(cluster: Cluster, caller: Caller, checked: User, pa
   const { dashboardAccess } = cluster;
   const { users, tokens } = accessOf(cluster);
   return withAccess(
-    { ...cluster, ...(dashboardAccess && { dashboardAccess: { ...dashboardAccess, users: changed(dashboardAccess.users) } }) },
-    { users: changed(users), tokens: tokens.filter((token) => !isLoginOf(token, name) || isUsedBy(caller, token)) },
+    {
+      ...cluster,
+      ...(dashboardAccess && {
+        dashboardAccess: { ...dashboardAccess, users: changed(dashboardAccess.users) },
+      }),
+    },
+    {
+      users: changed(users),
+      tokens: tokens.filter((token) => !isLoginOf(token, name) || isUsedBy(caller, token)),
+    },
   );
 }

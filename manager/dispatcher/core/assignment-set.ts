@@ -43,7 +43,7 @@ import { servedRoutesOf } from '../../rules/web/web-routes.ts';
 import type { Changed } from '../../store/core/journal.ts';
 import type { StoreView } from '../../store/store.ts';
 import { ownTargetsOf } from './own-targets.ts';
-import { namesOf, namesInStack } from './task-names.ts';
+import { namesInStack, namesOf } from './task-names.ts';
 import { createTrafficShares, splitOf, type TrafficShare } from './traffic-shares.ts';
 
 /** Assignment items by `itemKey`. */

@@ -1,12 +1,12 @@
 // What the name servers of the nodes need to know about a task and its service, besides addresses and readiness.
 
-import { stackOf } from '../../../lib/text/labels.ts';
 import { isSilent } from '../../../lib/cluster/nodes.ts';
-import { type BackendItem, type Presence, type BalancerItem } from '../../../lib/domain/assignment.ts';
+import type { BackendItem, BalancerItem, Presence } from '../../../lib/domain/assignment.ts';
 import { hasReached, isWanted, type Node, type Service, type Task } from '../../../lib/domain/objects.ts';
 import { getsTraffic } from '../../../lib/services/release.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
 import type { StoreView } from '../../store/store.ts';
 
 type TaskNames = Pick<BackendItem, 'hostname' | 'hostnameSlot' | 'presence'>;

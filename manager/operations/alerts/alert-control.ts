@@ -1,27 +1,23 @@
-import { activeSilences, addSilence, removeSilence, silencedUntilMs, visibleSilences } from './core/silence-rules.ts';
-import { visibleProblem } from './core/visible-problems.ts';
-import { isLimited, may, seesEverything } from '../../../lib/access/rights.ts';
-import type { AlertChannel, Problem } from '../../../lib/domain/objects.ts';
+import type { AlertChannel } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
-import { hasPermission } from '../../../proto/gate.ts';
-import { type Caller, type ChannelSummary, type AddChannelRequest } from '../../../proto/messages.ts';
+import type { AddChannelRequest, ChannelSummary } from '../../../proto/messages.ts';
 import type { Handlers } from '../../../proto/method.ts';
 import type { controlMethods } from '../../../proto/services.ts';
-import { seesService } from '../../access/core/visible.ts';
 import { commit } from '../../api/control-api.ts';
-import type { StoreView } from '../../store/store.ts';
 import { type AlertDependencies, swarmNameOf } from './alert-loop.ts';
 import { channelsOf } from './core/alert-steps.ts';
-import {
-  addChannel,
-  alertingOf,
-  findChannel,
-  recordResult,
-  removeChannel,
-} from './core/channel-rules.ts';
+import { addChannel, alertingOf, findChannel, recordResult, removeChannel } from './core/channel-rules.ts';
 import { type OwnDisk, withOwnDisk } from './core/disk-problems.ts';
 import { findProblems } from './core/problems.ts';
+import {
+  activeSilences,
+  addSilence,
+  removeSilence,
+  silencedUntilMs,
+  visibleSilences,
+} from './core/silence-rules.ts';
+import { visibleProblem } from './core/visible-problems.ts';
 
 export type AlertControl = ReturnType<typeof alertControl>;
 
@@ -38,10 +34,10 @@ function summaryOf(channel: AlertChannel): ChannelSummary {
 /** Returns the handlers for problems, channels and silences. No response contains the address of a channel. */
 export function alertControl({ store, clock, random, log, send }: AlertDependencies, ownDisk?: OwnDisk) {
   const add = async (request: AddChannelRequest) => {
-      await store.update((view) => addChannel(view, request, newId(random), clock.nowMs()));
-      log('info', 'Added a channel for alerts.', { name: request.name, kind: request.kind });
-      return summaryOf(findChannel(store.view(), request.name));
-    };
+    await store.update((view) => addChannel(view, request, newId(random), clock.nowMs()));
+    log('info', 'Added a channel for alerts.', { name: request.name, kind: request.kind });
+    return summaryOf(findChannel(store.view(), request.name));
+  };
   return {
     async listProblems(_, { caller }) {
       const [view, nowMs] = [store.view(), clock.nowMs()];
@@ -77,8 +73,11 @@ export function alertControl({ store, clock, random, log, send }: AlertDependenc
         `channel "${channel.name}" did not accept the test: ${refusal.problem}`,
       );
     },
-    addSilence: (request, { caller }) => commit(store, (view) => addSilence(view, caller, request, clock.nowMs())),
-    listSilences: async (_, { caller }) => ({ silences: visibleSilences(store.view(), caller, clock.nowMs()) }),
+    addSilence: (request, { caller }) =>
+      commit(store, (view) => addSilence(view, caller, request, clock.nowMs())),
+    listSilences: async (_, { caller }) => ({
+      silences: visibleSilences(store.view(), caller, clock.nowMs()),
+    }),
     async removeSilence({ reference }, { caller }) {
       await store.update((view) => removeSilence(view, caller, reference, clock.nowMs()));
       return {};

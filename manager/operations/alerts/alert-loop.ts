@@ -1,8 +1,6 @@
 // Sends the messages. The leader stores each alert before it sends it, so a new leader may repeat a message but loses
 // none. Each channel has its own job, and so have the recipients that a mail server refuses, so they delay nobody else.
 
-import { problemForChannel } from './core/visible-problems.ts';
-import { silencedUntilMs } from './core/silence-rules.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { AlertChannel, Problem } from '../../../lib/domain/objects.ts';
 import { describeError } from '../../../lib/errors.ts';
@@ -26,8 +24,10 @@ import {
   receiversOf,
   recordDelivery,
 } from './core/alert-steps.ts';
-import { alertingOf, recordResult, passesFilter } from './core/channel-rules.ts';
+import { alertingOf, passesFilter, recordResult } from './core/channel-rules.ts';
 import type { Notice } from './core/messages.ts';
+import { silencedUntilMs } from './core/silence-rules.ts';
+import { problemForChannel } from './core/visible-problems.ts';
 import type { SendMessage } from './send-message.ts';
 
 /** After a change of the store, the list is made again in this time, however many changes follow. */
@@ -102,7 +102,10 @@ export function startAlertLoop(dependencies: AlertDependencies): () => void {
     const alerts = delivery.alerts
       .toSorted((one, other) => one.createdAtMs - other.createdAtMs)
       .slice(0, MAX_ALERTS_AT_ONCE);
-    const notices = alerts.map((one) => ({ ...one, problem: problemForChannel(store.view(), channel, one.problem) }));
+    const notices = alerts.map((one) => ({
+      ...one,
+      problem: problemForChannel(store.view(), channel, one.problem),
+    }));
     const message = { swarm: swarmNameOf(store.view()), notices };
     const refusal = await send(onlyFor(channel, receivers), message, signal);
     if (signal.aborted) return;

@@ -208,7 +208,6 @@ async function openStorage(attempt: Attempt, backup: SwarmBackup): Promise<reado
   return stored ?? [];
 }
 
-
 /** Adds the folders that have vanished since the last backup to the missing parts. Returns the parts of that backup. */
 async function compareWithLast(
   attempt: Attempt,

@@ -1,9 +1,9 @@
-import { DAY_MS } from '../../../lib/text/units.ts';
-import { describeExpiry } from '../../../cli/commands/access/rights.ts';
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { describeExpiry } from '../../../cli/commands/access/rights.ts';
 import { accessOf, usersOf, withAccess } from '../../../lib/access/accounts.ts';
 import type { Token } from '../../../lib/domain/objects.ts';
+import { DAY_MS } from '../../../lib/text/units.ts';
 import { changeAccounts } from '../../../manager/access/change-accounts.ts';
 import { callerOfAccount } from '../../../manager/access/core/callers.ts';
 import { findToken } from '../../../manager/access/tokens.ts';
@@ -11,7 +11,8 @@ import { matchesPasswordHash } from '../../../manager/ca/dashboard-users.ts';
 import type { Store } from '../../../manager/store/store.ts';
 import { openTwoStacks } from './two-stacks.ts';
 
-const tokenIn = (store: Store, output: string) => findToken(store.view(), output.split('\n')[0] ?? '', Date.now());
+const tokenIn = (store: Store, output: string) =>
+  findToken(store.view(), output.split('\n')[0] ?? '', Date.now());
 const callerOf = (store: Store, { name, createdAtMs }: Token) =>
   callerOfAccount(store.view(), { kind: 'token', name, createdAtMs, groups: [] }, 'm1', Date.now());
 
@@ -49,24 +50,29 @@ async function openWithUser() {
   await changeAccounts(store, (cluster) => withAccess(cluster, { tokens: logins }));
   return {
     ...swarm,
-    callers: logins.map((token) => callerOf(store, token)),
+    user: callerOf(store, logins[0] as Token),
+    namesake: callerOf(store, logins[2] as Token),
     logins: () => accessOf(store.view().cluster).tokens.map(({ name }) => name),
-    isPassword: (text: string) => matchesPasswordHash(text, usersOf(store.view().cluster)[0].passwordHash),
+    isPassword: (text: string) =>
+      matchesPasswordHash(text, usersOf(store.view().cluster)[0]?.passwordHash ?? ''),
   };
 }
 
 describe('a new password', () => {
   it('ends the other logins of its user', async () => {
-    const { must, callers, logins, isPassword } = await openWithUser();
-    await must(callers[0], 'user password dev', 'the first one\r\nthe second one\r\n');
+    const { must, user, logins, isPassword } = await openWithUser();
+    await must(user, 'user password dev', 'the first one\r\nthe second one\r\n');
     assert.deepEqual([logins(), await isPassword('the second one')], [['login-0', 'login-2'], true]);
-    assert.match(await must(callers[0], 'whoami'), /deployer of stack shop/);
+    assert.match(await must(user, 'whoami'), /deployer of stack shop/);
   });
 
   it('needs the user with the current one, or an admin', async () => {
-    const { skep, admin, callers, logins, isPassword } = await openWithUser();
-    assert.match((await skep(callers[2], 'user password dev', 'the first one\nthe second one')).output, /role admin/);
-    assert.match((await skep(callers[0], 'user password dev', 'a guess\nthe second one')).output, /is wrong/);
+    const { skep, admin, user, namesake, logins, isPassword } = await openWithUser();
+    assert.match(
+      (await skep(namesake, 'user password dev', 'the first one\nthe second one')).output,
+      /role admin/,
+    );
+    assert.match((await skep(user, 'user password dev', 'a guess\nthe second one')).output, /is wrong/);
     await admin('user password dev', 'the third one');
     assert.deepEqual([logins(), await isPassword('the third one')], [['login-2'], true]);
   });

@@ -45,12 +45,22 @@ function after(...states: readonly (readonly StoreObject[])[]) {
     const networkState = {
       peers: [],
       networks: Object.entries(PREFIXES).map(
-        ([id, prefix]) => ({ kind: 'network', id, name: id, subnet: `${prefix}.0/24`, internal: false, ingress: false }) as const,
+        ([id, prefix]) =>
+          ({
+            kind: 'network',
+            id,
+            name: id,
+            subnet: `${prefix}.0/24`,
+            internal: false,
+            ingress: false,
+          }) as const,
       ),
       balancers: items.filter((item) => item.kind === 'balancer'),
       backends: items.filter((item) => item.kind === 'backend'),
     };
-    return changeText(allSteps(plan({ networkState, nodeId: 'h1', upstreams: { ofNode: [], ofClients: new Map() } })));
+    return changeText(
+      allSteps(plan({ networkState, nodeId: 'h1', upstreams: { ofNode: [], ofClients: new Map() } })),
+    );
   });
   const table = parseTable(changes.join(''));
   const [zone] = table.get(`client 10.1.0.${APP}/32`)?.split(' ') ?? [];
@@ -67,8 +77,15 @@ describe('a short name on a shared network', () => {
     const names = ['db', 'tasks.db', 'all-tasks.db', 'db-1', `db.${network}`];
 
     it(`means the own service on ${network}, whatever else claims it`, () => {
-      for (const other of [blog, member('', 'db', OTHER, ['common']), member('blog', `db.${network}`, OTHER, ['common'])])
-        assert.deepEqual(names.map(after([...app, ...db], [...app, ...db, ...other])), names.map(() => [OWN]));
+      for (const other of [
+        blog,
+        member('', 'db', OTHER, ['common']),
+        member('blog', `db.${network}`, OTHER, ['common']),
+      ])
+        assert.deepEqual(
+          names.map(after([...app, ...db], [...app, ...db, ...other])),
+          names.map(() => [OWN]),
+        );
     });
 
     it(`means nobody while the own service on ${network} has no task, or the stack is being removed`, () => {
@@ -83,6 +100,9 @@ describe('a short name on a shared network', () => {
   });
 
   it('means the other service once the stack has none', () => {
-    assert.deepEqual(after([...app, ...blog, ...member('shop', 'db', OWN, ['own'])], [...app, ...blog])('db'), [OTHER]);
+    assert.deepEqual(
+      after([...app, ...blog, ...member('shop', 'db', OWN, ['own'])], [...app, ...blog])('db'),
+      [OTHER],
+    );
   });
 });

@@ -1,7 +1,7 @@
-import { type Home } from './homes.ts';
 import { type BackendItem, type BalancerItem, PRESENCES } from '../../../../lib/domain/assignment.ts';
 import { isCutOff } from '../../../../lib/ingress/cut-off.ts';
 import { formatAddress, formatAddress6, parseAddress } from '../../../../lib/network/ip-address.ts';
+import type { Home } from './homes.ts';
 import { aliasKey, type IndexedNetwork, type NetworkStateIndex, networkOfAddress } from './name-index.ts';
 
 /** A VIP outlives its tasks, but the address of a task may be gone a second later. */
@@ -137,7 +137,8 @@ function lookUp(scope: Scope, name: string): NamedAddresses | null {
   if (home === undefined) return search(scope);
   const own = search({ ...scope, admits: (id) => home.serviceIds.has(id) });
   const [label = ''] = name.split('.', 1);
-  const isOwn = home.names.has(name) || (TASK_LISTS.has(label) && home.names.has(name.slice(label.length + 1)));
+  const isOwn =
+    home.names.has(name) || (TASK_LISTS.has(label) && home.names.has(name.slice(label.length + 1)));
   return own ?? (isOwn ? null : search(scope));
 }
 
@@ -186,7 +187,11 @@ function tasksOfName(scope: Scope, name: string, isListed: TaskFilter): NamedAdd
   return null;
 }
 
-function servicesWithAlias({ index, admits }: Scope, network: IndexedNetwork, alias: string): readonly string[] {
+function servicesWithAlias(
+  { index, admits }: Scope,
+  network: IndexedNetwork,
+  alias: string,
+): readonly string[] {
   return [...(index.aliasServices.get(aliasKey(network.item.id, alias))?.keys() ?? [])].filter(admits);
 }
 

@@ -35,7 +35,8 @@ export function createHomeFinder(): (state: Pick<NetworkState, 'balancers'>) => 
   }
 
   return ({ balancers }) => {
-    if (balancers.length !== known.length || balancers.some((one, place) => one !== known[place])) index(balancers);
+    if (balancers.length !== known.length || balancers.some((one, place) => one !== known[place]))
+      index(balancers);
     const before = ofClients;
     ofClients = new Map();
     return ({ id, serviceId }) => {

@@ -1,4 +1,3 @@
-import { createHomeFinder, type Home } from './homes.ts';
 import type { BackendItem, NetworkState } from '../../../../lib/domain/assignment.ts';
 import { listDifference } from '../../../../lib/lists.ts';
 import { formatBlock } from '../../../../lib/network/ip-address.ts';
@@ -10,6 +9,7 @@ import {
   recordsOfName,
   TASK_LISTS,
 } from './answers.ts';
+import { createHomeFinder, type Home } from './homes.ts';
 import {
   type AddressOwner,
   createNetworkStateIndexer,
@@ -118,7 +118,10 @@ function clientEntries(
   );
   for (const client of new Set([...owners.keys(), ...upstreams.ofClients.keys()])) {
     const attached = networksOf(index, client);
-    const zone = zoneOf(attached.filter(({ item }) => !item.ingress), owners.get(client));
+    const zone = zoneOf(
+      attached.filter(({ item }) => !item.ingress),
+      owners.get(client),
+    );
     for (const key of clusterOnlyKeys(zone)) entries.set(key, ABSENT);
     const zones = [zone.id, REVERSE_ZONE];
     const links = linkAnswers(index, owners.get(client));

@@ -1,15 +1,15 @@
 // Decides when a problem becomes an alert, when that ends, and what each channel still has to be told.
 
-import { isSameData } from '../../../../lib/same-data.ts';
-import { passesFilter } from './channel-rules.ts';
-import { silencedUntilMs } from './silence-rules.ts';
 import { isSilent, nodeName } from '../../../../lib/cluster/nodes.ts';
-import type { Alert, AlertChannel, Change, Problem, Silence } from '../../../../lib/domain/objects.ts';
+import type { Alert, AlertChannel, Change, Problem } from '../../../../lib/domain/objects.ts';
 import { groupBy, shortList } from '../../../../lib/lists.ts';
+import { isSameData } from '../../../../lib/same-data.ts';
 import { DAY_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
 import { isSuspended } from '../../../rules/swarm/recovery.ts';
 import type { StoreView } from '../../../store/store.ts';
+import { passesFilter } from './channel-rules.ts';
 import { findProblems, MAX_ALERTS } from './problems.ts';
+import { silencedUntilMs } from './silence-rules.ts';
 
 /** A problem must be seen for this long, so that what belongs together is in one message. */
 const CONFIRM_MS = 5_000;
@@ -53,7 +53,6 @@ export function channelsOf(view: Pick<StoreView, 'cluster'>): readonly AlertChan
   return activeChannels(view).filter(({ kind }) => kind !== 'heartbeat');
 }
 
-
 /** Returns the parts of a channel that accept a message or not: each recipient of a mail, otherwise one without a name. */
 export function receiversOf({ kind, recipients }: AlertChannel): readonly string[] {
   return kind === 'mail' ? recipients : [''];
@@ -72,7 +71,8 @@ export interface Delivery {
 /** Whoever has heard of an alert also hears how it goes on. */
 function concerns(channel: AlertChannel, { problem, delivered, cover }: Alert): boolean {
   const { id } = channel;
-  if (id in delivered || receiversOf(channel).some((receiver) => `${id}/${receiver}` in delivered)) return true;
+  if (id in delivered || receiversOf(channel).some((receiver) => `${id}/${receiver}` in delivered))
+    return true;
   return passesFilter(channel, problem) && !cover?.channelIds.includes(id);
 }
 
@@ -82,10 +82,12 @@ export function pendingDeliveries(
   channel: AlertChannel,
 ): readonly Delivery[] {
   const { id, createdAtMs } = channel;
-  const pending = [...view.alerts.values()].filter((alert) => concerns(channel, alert)).filter(
-    ({ delivered, edition, endedAtMs = Number.POSITIVE_INFINITY }) =>
-      delivered[id] !== edition && endedAtMs >= createdAtMs,
-  );
+  const pending = [...view.alerts.values()]
+    .filter((alert) => concerns(channel, alert))
+    .filter(
+      ({ delivered, edition, endedAtMs = Number.POSITIVE_INFINITY }) =>
+        delivered[id] !== edition && endedAtMs >= createdAtMs,
+    );
   const lacking = (receiver: string) =>
     pending.filter(({ delivered, edition }) => delivered[`${id}/${receiver}`] !== edition);
   const groups = groupBy(receiversOf(channel), (receiver) =>
@@ -137,7 +139,11 @@ function originOf(problem: Problem, byKey: ReadonlyMap<string, Problem>): Proble
 }
 
 /** Returns which channels do without a message about the problem; undefined if none needs one. */
-function coverOf(channels: readonly AlertChannel[], problem: Problem, origin: Problem): Pick<Alert, 'cover'> | undefined {
+function coverOf(
+  channels: readonly AlertChannel[],
+  problem: Problem,
+  origin: Problem,
+): Pick<Alert, 'cover'> | undefined {
   if (origin === problem) return {};
   if (!channels.some((one) => passesFilter(one, problem) && !passesFilter(one, origin))) return undefined;
   return { cover: { channelIds: channels.filter((one) => passesFilter(one, origin)).map(({ id }) => id) } };
@@ -148,7 +154,9 @@ function newAlert(id: string, nowMs: number): Omit<Alert, 'problem'> {
 }
 
 function withEffects(problem: Problem, effects: readonly Problem[] = []): Problem {
-  const names = [...new Set(effects.filter((one) => mayCover(problem, one)).map(({ object }) => object))].filter((name) => name !== problem.object);
+  const names = [
+    ...new Set(effects.filter((one) => mayCover(problem, one)).map(({ object }) => object)),
+  ].filter((name) => name !== problem.object);
   if (names.length === 0) return problem;
   const affected = `it affects ${shortList(names.map((name) => name.replace('/', ' ')))}`;
   return { ...problem, cause: problem.cause === '' ? affected : `${problem.cause}; ${affected}` };
@@ -241,14 +249,21 @@ export function decideAlerts(
     const covered = coverOf(channelsOf(view), problem, origin);
     if (origin !== problem) sightings.explained.add(key);
     const isNew = alert === undefined || isNews(problem, alert.problem);
-    if (covered === undefined || (!isNew && (alert.cover === undefined || isSameData(alert.cover, covered.cover)))) continue;
+    if (
+      covered === undefined ||
+      (!isNew && (alert.cover === undefined || isSameData(alert.cover, covered.cover)))
+    )
+      continue;
     const confirmedAtMs = before.confirmedAtMs.get(key) ?? nowMs + confirmationMs(view, before, problem);
     sightings.confirmedAtMs.set(key, confirmedAtMs);
     const silenceEnds = [problem, origin].map((one) => silencedUntilMs(silences, one, nowMs) ?? 0);
     if (!isDue(Math.max(confirmedAtMs, ...silenceEnds))) continue;
     if (alert === undefined && problem.kind !== 'too-many-alerts' && room-- <= 0) continue;
     const { cover: _, ...known } = alert ?? newAlert(newId(), nowMs);
-    const content = { problem: withEffects(problem, effects.get(key)), edition: known.edition + Number(isNew) };
+    const content = {
+      problem: withEffects(problem, effects.get(key)),
+      edition: known.edition + Number(isNew),
+    };
     changes.push({ kind: 'put', object: { ...known, ...covered, ...content } });
   }
   for (const [key, alert] of open) {

@@ -1,14 +1,17 @@
 // The rules for channels. No error repeats an address, because it is a secret.
 
-import { nodeName } from '../../../../lib/cluster/nodes.ts';
-import { type AlertChannel, type Alerting, type Change, type ChannelFailure, type Silence, type Problem } from '../../../../lib/domain/objects.ts';
+import type {
+  AlertChannel,
+  Alerting,
+  Change,
+  ChannelFailure,
+  Problem,
+} from '../../../../lib/domain/objects.ts';
 import { notFound, SkepError, tryOr } from '../../../../lib/errors.ts';
 import { requireName } from '../../../../lib/text/names.ts';
 import { invalid, listOr, quote, requireOneOf } from '../../../../lib/text/requirements.ts';
 import { isSameName } from '../../../../lib/text/same-name.ts';
-import { DAY_MS, MS_PER_SECOND } from '../../../../lib/text/units.ts';
-import type { AddChannelRequest, AddSilenceRequest } from '../../../../proto/messages.ts';
-import { findNode, findService } from '../../../rules/find.ts';
+import type { AddChannelRequest } from '../../../../proto/messages.ts';
 import { requireAbility } from '../../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../../store/store.ts';
 
@@ -125,7 +128,16 @@ export function addChannel(
       help: `remove it first with skep alert channel rm ${name}`,
     });
   if (channels.length >= MAX_CHANNELS) throw invalid(subject, `a swarm has at most ${MAX_CHANNELS} channels`);
-  const channel = { id, name, kind, address, recipients, sender, createdAtMs: nowMs, ...(filter && { filter }) };
+  const channel = {
+    id,
+    name,
+    kind,
+    address,
+    recipients,
+    sender,
+    createdAtMs: nowMs,
+    ...(filter && { filter }),
+  };
   return changeAlerting(view, {
     channels: [...channels, isPlainText ? { ...channel, isPlainText } : channel],
   });
@@ -158,4 +170,3 @@ export function recordResult(
   const changed = failure === undefined ? others : { ...others, failure };
   return changeAlerting(view, { channels: channels.map((one) => (one === channel ? changed : one)) });
 }
-

@@ -54,7 +54,11 @@ function silencedObject(view: StoreView, text: string): string {
 }
 
 /** Returns the end of the last silence that covers the problem; undefined if none does. */
-export function silencedUntilMs(silences: readonly Silence[], problem: Problem, nowMs: number): number | undefined {
+export function silencedUntilMs(
+  silences: readonly Silence[],
+  problem: Problem,
+  nowMs: number,
+): number | undefined {
   const names = ['all', problem.object.toLowerCase(), `stack/${problem.stack.toLowerCase()}`];
   const ends = silences
     .filter(({ untilMs, object }) => untilMs > nowMs && names.includes(object.toLowerCase()))
@@ -86,7 +90,12 @@ function subjectOf(view: StoreView, caller: Holder, name: string): Pick<Silence,
   const object = silencedObject(visibleView(view, caller), name);
   const stack = stackOfObject(view, object)?.toLowerCase();
   if (stack === undefined || !may(caller, 'deploy', { stack }))
-    throw denied(caller, `silence ${object}`, SWARM_OPERATOR, 'a deployer can silence its stack, and the services and the repository of it');
+    throw denied(
+      caller,
+      `silence ${object}`,
+      SWARM_OPERATOR,
+      'a deployer can silence its stack, and the services and the repository of it',
+    );
   requireAbility(view, 'stackAlerts', 'silences of deployers');
   return { object, stack };
 }
@@ -96,10 +105,19 @@ function requireRoom(others: readonly Silence[], stack: string | undefined): voi
   if (rivals.length >= MAX_SILENCES)
     throw invalid('silence', `a swarm has at most ${MAX_SILENCES}`, 'silence a stack, or all');
   if (stack !== undefined && rivals.filter((other) => other.stack === stack).length >= MAX_SILENCES_OF_STACK)
-    throw invalid('silence', `a stack has at most ${MAX_SILENCES_OF_STACK}`, `end one, and silence stack/${stack}`);
+    throw invalid(
+      'silence',
+      `a stack has at most ${MAX_SILENCES_OF_STACK}`,
+      `end one, and silence stack/${stack}`,
+    );
 }
 
-export function addSilence(view: StoreView, caller: Holder, { name, durationMs, comment }: AddSilenceRequest, nowMs: number) {
+export function addSilence(
+  view: StoreView,
+  caller: Holder,
+  { name, durationMs, comment }: AddSilenceRequest,
+  nowMs: number,
+) {
   const silence = { ...subjectOf(view, caller, name), untilMs: nowMs + durationMs, comment };
   if (!(durationMs >= MS_PER_SECOND && durationMs <= MAX_SILENCE_DAYS * DAY_MS))
     throw invalid('silence', `it must last from one second to ${MAX_SILENCE_DAYS} days`);
@@ -112,9 +130,15 @@ export function addSilence(view: StoreView, caller: Holder, { name, durationMs, 
   return { changes: changeAlerting(view, { silences: [...others, silence] }), result: silence };
 }
 
-export function removeSilence(view: StoreView, caller: Holder, object: string, nowMs: number): readonly Change[] {
+export function removeSilence(
+  view: StoreView,
+  caller: Holder,
+  object: string,
+  nowMs: number,
+): readonly Change[] {
   const isNamed = (silence: Silence) => isSameName(silence.object, object);
-  const mayEnd = ({ stack }: Silence) => !isLimited(caller) || (stack !== undefined && may(caller, 'deploy', { stack }));
+  const mayEnd = ({ stack }: Silence) =>
+    !isLimited(caller) || (stack !== undefined && may(caller, 'deploy', { stack }));
   const silences = activeSilences(view, nowMs);
   const others = silences.filter((other) => !isNamed(other) || !mayEnd(other));
   if (others.length < silences.length) return changeAlerting(view, { silences: others });

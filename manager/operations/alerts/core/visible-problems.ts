@@ -84,7 +84,11 @@ export function needsAdmin({ kind }: Pick<Problem, 'kind'>): boolean {
 }
 
 /** The channel of some stacks learns no more than their deployer. */
-export function problemForChannel(view: StoreView, { name, filter }: AlertChannel, problem: Problem): Problem {
+export function problemForChannel(
+  view: StoreView,
+  { name, filter }: AlertChannel,
+  problem: Problem,
+): Problem {
   if (filter === undefined || filter.stacks.length === 0) return problem;
   const items = filter.stacks.map((stack) => ({ role: 'deployer', stack }) as const);
   const [shown] = visibleProblem(view, { kind: 'user', name, nodeId: '', rights: { items } }, problem);

@@ -41,7 +41,6 @@ export interface MissingPart extends Omission {
   readonly storage?: Pick<VolumePart, 'nodeId' | 'isBound'>;
 }
 
-
 export interface Contents {
   readonly volumes: readonly SavedVolume[];
   readonly images: readonly SavedImage[];

@@ -1,4 +1,3 @@
-import { createHomeFinder, type HomeOf } from '../../../../agent/network/dns/core/homes.ts';
 import assert from 'node:assert/strict';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -6,6 +5,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { networksOf, recordsOfName } from '../../../../agent/network/dns/core/answers.ts';
+import { createHomeFinder, type HomeOf } from '../../../../agent/network/dns/core/homes.ts';
 import { createNetworkStateIndexer } from '../../../../agent/network/dns/core/name-index.ts';
 import {
   changeText,
@@ -63,17 +63,19 @@ const backend = fc
       ready,
     }),
   );
-const balancer = fc.tuple(fc.constantFrom('a', 'b'), networkIds, fc.constantFrom('s', 't', undefined), word).map(
-  ([id, ids, stack, own]): BalancerItem => ({
-    ...(stack && { stack, names: [own.toLowerCase()] }),
-    kind: 'balancer',
-    id,
-    name: id,
-    mode: ids.length > 0 ? 'vip' : 'dnsrr',
-    vips: ids.map((networkId) => ({ networkId, address: `${PREFIXES[networkId]}.${id === 'a' ? 2 : 3}` })),
-    ports: [],
-  }),
-);
+const balancer = fc
+  .tuple(fc.constantFrom('a', 'b'), networkIds, fc.constantFrom('s', 't', undefined), word)
+  .map(
+    ([id, ids, stack, own]): BalancerItem => ({
+      ...(stack && { stack, names: [own.toLowerCase()] }),
+      kind: 'balancer',
+      id,
+      name: id,
+      mode: ids.length > 0 ? 'vip' : 'dnsrr',
+      vips: ids.map((networkId) => ({ networkId, address: `${PREFIXES[networkId]}.${id === 'a' ? 2 : 3}` })),
+      ports: [],
+    }),
+  );
 
 function requireAnswersOf(state: NetworkState, text: string, homeOf: HomeOf): void {
   const table = parseTable(text);
@@ -84,7 +86,9 @@ function requireAnswersOf(state: NetworkState, text: string, homeOf: HomeOf): vo
     const [zone] = table.get(`client ${client}/32`)?.split(' ') ?? [];
     const home = homeOf(index.owners.get(client)?.[0] as BackendItem);
     for (const name of NAMES) {
-      const expected = recordsOfName(index, networksOf(index, client), name, home)?.records.map(({ data }) => data);
+      const expected = recordsOfName(index, networksOf(index, client), name, home)?.records.map(
+        ({ data }) => data,
+      );
       const words = table.get(`name ${zone} ${name}`)?.split(' ').slice(1);
       assert.deepEqual(
         words?.filter((_, place) => place % 3 === 2).sort(),

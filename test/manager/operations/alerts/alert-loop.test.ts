@@ -1,15 +1,12 @@
-import { ADMINISTRATOR } from '../../../samples/call.ts';
-import { addSilence } from '../../../../manager/operations/alerts/core/silence-rules.ts';
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Volume } from '../../../../lib/domain/objects.ts';
 import { reportMissingLeader } from '../../../../manager/operations/alerts/alert-loop.ts';
-import {
-  addChannel,
-  removeChannel,
-} from '../../../../manager/operations/alerts/core/channel-rules.ts';
+import { addChannel, removeChannel } from '../../../../manager/operations/alerts/core/channel-rules.ts';
 import { partsOf, requestOf, textOf } from '../../../../manager/operations/alerts/core/messages.ts';
 import { MAX_ALERTS } from '../../../../manager/operations/alerts/core/problems.ts';
+import { addSilence } from '../../../../manager/operations/alerts/core/silence-rules.ts';
+import { ADMINISTRATOR } from '../../../samples/call.ts';
 import { node, service, taskSpec } from '../../api/cluster-samples.ts';
 import { sampleObject } from '../../store/store-samples.ts';
 import { brief, openWatchedSwarm } from './watched-swarm.ts';

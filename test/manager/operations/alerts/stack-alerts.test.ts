@@ -10,7 +10,12 @@ import { service, taskSpec } from '../../api/cluster-samples.ts';
 import { brief, openWatchedSwarm } from './watched-swarm.ts';
 
 const OF_SHOP: ChannelFilter = { stacks: ['Shop'], severity: 'warning' };
-const BACKUP = { kind: 'backup-failed', object: 'backup/shop_data', stack: 'shop', cause: 's3://a' } as Problem;
+const BACKUP = {
+  kind: 'backup-failed',
+  object: 'backup/shop_data',
+  stack: 'shop',
+  cause: 's3://a',
+} as Problem;
 
 const pinned = (stack: string, replicas = 1) =>
   service(`${stack}_db`, {
@@ -21,7 +26,14 @@ const pinned = (stack: string, replicas = 1) =>
 
 async function openWithChannel(filter: ChannelFilter, replicas = 1) {
   const swarm = await openWatchedSwarm(pinned('shop', replicas), pinned('blog'));
-  const request = { name: 'own', kind: 'webhook', address: 'http://a.test', recipients: [], sender: '', filter } as const;
+  const request = {
+    name: 'own',
+    kind: 'webhook',
+    address: 'http://a.test',
+    recipients: [],
+    sender: '',
+    filter,
+  } as const;
   await swarm.store.update((view) => addChannel(view, request, 'own', swarm.clock.nowMs()));
   const own: string[] = [];
   swarm.answer = async ({ name }, message) => void (name === 'own' && own.push(brief(message)));
@@ -75,7 +87,8 @@ describe('a deployer', () => {
     for (const object of ['all', 'node/w1', 'stack/blog', 'service/blog_web', 'backup/shop_data'])
       assert.equal((await skep(DEPLOYER, `alert silence ${object} --for 1h`)).code, 1, object);
     await must(DEPLOYER, 'alert silence stack/shop service/shop_web --for 1h');
-    const isSilenced = (problem: Problem) => silencedUntilMs(activeSilences(store.view(), 0), problem, 0) !== undefined;
+    const isSilenced = (problem: Problem) =>
+      silencedUntilMs(activeSilences(store.view(), 0), problem, 0) !== undefined;
     const down = { ...BACKUP, kind: 'no-tasks', object: 'service/shop_web' } as const;
     assert.deepEqual([down, { ...down, stack: 'blog' }, BACKUP].map(isSilenced), [true, false, false]);
   });

@@ -26,10 +26,7 @@ describe('a volume in which the storage keeps its data', () => {
     const { problem, contents } = await backUp();
     assert.match(problem, UNDECIDED);
     assert.deepEqual(completeIds(), []);
-    assert.match(
-      notes(plan([...OLD, ...ALONE], ONE_NEW, { contents })),
-      /not copied, so its services wait/,
-    );
+    assert.match(notes(plan([...OLD, ...ALONE], ONE_NEW, { contents })), /not copied, so its services wait/);
   });
 
   it('is not called gone on its node', async (test) => {
