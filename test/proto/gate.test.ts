@@ -129,11 +129,11 @@ describe('the gate', () => {
     });
   }
 
-  it('lets viewers change nothing', () => {
+  it('lets viewers change nothing but their own token or password', () => {
     const changing = TABLES.flatMap(Object.values).filter(
       ({ rule }) => rule.permission === 'view' && rule.changesState,
     );
-    assert.deepEqual(changing, []);
+    assert.deepEqual(changing, [generated.controlMethods.rotateToken, generated.controlMethods.updateUser]);
   });
 
   const table = { removeService: generated.controlMethods.removeService };

@@ -99,6 +99,7 @@ function testTokens(): void {
       ['by ci image import large large:1', /that needs the role admin/, 1],
       ['by admin audit --user ci', new RegExp(`${addressOf(CLIENT_HOST)} +cli \\(token\\) +deploy`)],
       ['SKEP_HOST=$URL SKEP_TOKEN=$(cat ci) NODE_EXTRA_CA_CERTS=roots.pem skep whoami', /^token ci/],
+      ['mv ci old; by old token rotate ci > ci && by ci whoami', /token ci: deployer of stack shop/],
     ]));
 
   it('carries streams in both directions, also for a client of another version', () =>
