@@ -43,8 +43,10 @@ import type { RunNft } from './mesh/nft-command.ts';
 import { createDriftCheck, QUICK_CHECK_MS } from './quick-check.ts';
 
 const FULL_COMPARE_MS = 60_000;
-/** So many full comparisons in a row are left out while nothing changes. */
+/** So many full comparisons in a row are left out while nothing changes, or the node is behind. */
 const MAX_SKIPPED_COMPARISONS = 9;
+/** If a change takes this long, a full comparison would hold up the next ones until their tasks have stopped. */
+const SLOW_CHANGE_MS = 1_000;
 const RETRIES: RetryPauses = { firstMs: 100, longestMs: 15_000 };
 /** Stale connections are cleaned up when no update is pending, or at the latest after this number of updates. */
 const MAX_APPLIES_BEFORE_CLEANUP = 8;
@@ -109,6 +111,8 @@ interface PumpState {
   done: number;
   fullWanted: boolean;
   firstCompare: boolean;
+  /** True if a change was slow since the last full comparison was due. */
+  isBehind: boolean;
   running: Promise<void> | null;
   retryMs: number;
   closed: boolean;
@@ -136,6 +140,7 @@ export function createNetworkPump(pumpOptions: PumpOptions) {
     done: 0,
     fullWanted: true,
     firstCompare: true,
+    isBehind: false,
     running: null,
     retryMs: 0,
     closed: false,
@@ -195,8 +200,10 @@ function checkRegularly(options: PumpOptions, state: PumpState, compare: () => v
   const stopComparing = runPeriodically(clock, FULL_COMPARE_MS, async () => {
     const version = changes.version(state.known?.links ?? []);
     const isSame = version === compared?.version && state.generation === compared.generation;
+    const canWait = isSame || state.isBehind;
+    state.isBehind = false;
     skipped =
-      isSame && !(await firewall.needsPolling()) && skipped < MAX_SKIPPED_COMPARISONS ? skipped + 1 : 0;
+      canWait && !(await firewall.needsPolling()) && skipped < MAX_SKIPPED_COMPARISONS ? skipped + 1 : 0;
     if (skipped > 0) return options.cleanup.warnWhenFull();
     compare();
     compared = { version, generation: state.generation };
@@ -240,9 +247,11 @@ async function applyPending(options: PumpContext, state: PumpState): Promise<voi
     state.fullWanted = false;
     state.known = null;
     try {
+      const startedAtMs = options.clock.nowMs();
       await options.cleanup.prepareFor(latest);
       // Applies new input first, so that the full comparison finds and logs only what the kernel lost.
       const applied = known === null ? null : await applyNetworkState(options, latest, known, 'running');
+      state.isBehind ||= options.clock.nowMs() - startedAtMs > SLOW_CHANGE_MS;
       const phase = state.firstCompare ? 'start' : 'running';
       state.known =
         fullWanted || applied === null ? await applyNetworkState(options, latest, null, phase) : applied;

@@ -176,7 +176,7 @@ export function backendOf(task: TestTask, serviceId: string, ready = true): Back
 }
 
 /** Creates the namespaces. `remove` deletes all of them. */
-export function createOverlay(): TestOverlay {
+export function createOverlay(clock = systemClock): TestOverlay {
   const prefix = `skn${process.pid}x${overlays++}`;
   const folder = mkdtempSync(join(tmpdir(), `${prefix}-`));
   const program = compileSender(folder);
@@ -220,7 +220,7 @@ export function createOverlay(): TestOverlay {
       dataPathPort: DATA_PATH_PORT,
       tcpPorts: [7946],
       send,
-      clock: systemClock,
+      clock,
       log: (level, message, fields) => logged.push(`${level} ${message} ${JSON.stringify(fields ?? {})}`),
       runNft: nftProgram(['nsenter', `--net=/run/netns/${namespace}`, 'nft']),
       iptables: iptablesPrograms(['nsenter', `--net=/run/netns/${namespace}`]),
