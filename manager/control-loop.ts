@@ -4,6 +4,7 @@ import type { LoadWindows } from '../lib/services/load-windows.ts';
 import { createDelayedRun } from '../lib/time/timing.ts';
 import { type Agenda, createAgenda } from './agenda.ts';
 import { decideAllocation } from './allocator/allocation.ts';
+import { decideAdmission } from './orchestrator/admission.ts';
 import { decideAutoscale } from './orchestrator/autoscale.ts';
 import { decideCertificates } from './orchestrator/certificates.ts';
 import { decideConstraints } from './orchestrator/constraint-enforcer.ts';
@@ -71,6 +72,7 @@ export const CONTROLLERS: readonly Controller[] = [
   { name: 'replicated', decide: decideReplicated },
   { name: 'global', decide: decideGlobal },
   { name: 'jobs', decide: decideJobs },
+  { name: 'admission', decide: decideAdmission },
   { name: 'reaper', decide: decideReaper },
   { name: 'revisions', decide: decideRevisions },
   { name: 'stacks', decide: decideStacks },

@@ -24,6 +24,7 @@ const FIELD_BITS: Readonly<Record<EditedField, number>> = {
   assignedGeneric: 1 << 14,
   inPlace: 1 << 15,
   serviceLabels: 1 << 16,
+  admission: 1 << 20,
   awaitsRoom: 1 << 25,
   madeRoomFor: 1 << 26,
   files: 1 << 27,

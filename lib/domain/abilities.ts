@@ -58,6 +58,7 @@ export const ABILITIES = {
   relayedSessions: 9,
   repositoryKeys: 9,
   stackAlerts: 9,
+  stackLimits: 9,
   versionPorts: 9,
   volumesOfSlots: 9,
 } as const;

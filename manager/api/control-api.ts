@@ -32,6 +32,7 @@ import {
   replacedLoginWarnings,
   withoutLogin,
 } from '../rules/images/registry-logins.ts';
+import { limitStackRule, listStackLimits } from '../rules/limits/limit-rules.ts';
 import { createNetworkRule, networkUse, removeNetworkRule } from '../rules/networks/network-rules.ts';
 import type { Outcome, Rule, RuleContext, SteppedOutcome, Steps } from '../rules/rule.ts';
 import { withWaitingReason } from '../rules/services/dependency-rules.ts';
@@ -368,6 +369,8 @@ function apiCalls(dependencies: ControlApiDependencies) {
       log('info', 'Removing a stack.', { name });
       return response;
     },
+    limitStack: (request) => commit(store, (view) => limitStackRule(view, request)),
+    listStackLimits: async ({ stack }) => ({ stacks: listStackLimits(store.view(), stack) }),
     releasePath: async ({ reference: address }) => {
       await commit(store, (view) => releasePathRule(view, address));
       log('info', 'Released a closed path.', { address });

@@ -186,6 +186,11 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
         ),
       };
     },
+    listStackLimits: async ({ stack }, call) => {
+      if (stack !== '') requireAbility(caller, 'view', { stack }, `see the limits of ${stack}`);
+      const { stacks } = await checked().listStackLimits({ stack }, call);
+      return { stacks: stacks.filter((one) => may(caller, 'view', { stack: one.stack })) };
+    },
     getCluster: async (request, call) => {
       const { labelOwner: _, ...own } = await visible().getCluster(request, call);
       // The proxy of another stack also decides about the caller's sites.

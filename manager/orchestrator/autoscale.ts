@@ -5,6 +5,7 @@ import type { LoadSample, LoadWindow } from '../../lib/services/load-windows.ts'
 import { replicasOf } from '../../lib/services/service-mode.ts';
 import { mainReservations } from '../../lib/services/sidecars.ts';
 import { NANO_PER_CPU } from '../../lib/text/units.ts';
+import { replicasWithinLimits } from '../rules/limits/needs.ts';
 import { phaseOf } from '../rules/versions/phase.ts';
 import type { Decide } from '../store/store.ts';
 import { createPass, existingServices, put, toDecision, wakeAt } from './pass.ts';
@@ -46,7 +47,12 @@ export const decideAutoscale: Decide = (view, context, focus) => {
       continue;
     }
     const window = context.loads?.get(service.id);
-    const next = scaled(withUnmeasured(service, window, nowMs), window && windowBefore(window, nowMs), nowMs);
+    const next = scaled(
+      withUnmeasured(service, window, nowMs),
+      window && windowBefore(window, nowMs),
+      nowMs,
+      () => replicasWithinLimits(view, service),
+    );
     if (next !== service) put(pass, next);
     if (context.loads !== undefined) wakeAt(pass, nowMs + CHECK_MS);
   }
@@ -68,7 +74,12 @@ function withUnmeasured(service: Service, window: LoadWindow | undefined, nowMs:
 }
 
 /** Returns the service with the number of replicas that it needs now; the same object if nothing changes. */
-export function scaled(service: Service, window: LoadWindow | undefined, nowMs: number): Service {
+export function scaled(
+  service: Service,
+  window: LoadWindow | undefined,
+  nowMs: number,
+  roomInStack = () => Infinity,
+): Service {
   const { mode, autoscale } = service.spec;
   if (mode.kind !== 'replicated' || autoscale === undefined) return service;
   const { replicas } = mode;
@@ -83,7 +94,7 @@ export function scaled(service: Service, window: LoadWindow | undefined, nowMs: 
   if (replicas > 0 && service.scaling?.cause === 'update' && phaseOf(service).kind === 'paused')
     return rescaled(service, 0, { cause: 'update', changedAtMs: nowMs });
   const samples = samplesBetween(window?.samples ?? [], nowMs - SCALE_DOWN_WINDOW_MS, nowMs);
-  return scaledUp(service, samples, nowMs) ?? scaledDown(service, samples, nowMs) ?? service;
+  return scaledUp(service, samples, nowMs, roomInStack) ?? scaledDown(service, samples, nowMs) ?? service;
 }
 
 /** Reports whether a new version is being tried, which takes tasks even if the service has no visitors. */
@@ -170,7 +181,12 @@ function reasonOf({ target, tasks }: Need, replicas: number): Pick<Scaling, 'cau
 }
 
 /** Adds replicas at once when a target is exceeded; undefined if there is no need. */
-function scaledUp(service: Service, samples: readonly LoadSample[], nowMs: number): Service | undefined {
+function scaledUp(
+  service: Service,
+  samples: readonly LoadSample[],
+  nowMs: number,
+  roomInStack: () => number,
+): Service | undefined {
   const replicas = replicasOf(service.spec.mode);
   const recent = samplesBetween(samples, nowMs - SCALE_UP_WINDOW_MS, nowMs).slice(-2);
   const needs = targets(service.spec).flatMap((target): readonly Need[] => {
@@ -192,7 +208,12 @@ function scaledUp(service: Service, samples: readonly LoadSample[], nowMs: numbe
       ? { periodAtMs, periodReplicas }
       : { periodAtMs: nowMs, periodReplicas: replicas };
   const maximum = Math.max(period.periodReplicas * 2, period.periodReplicas + PERIOD_GROWTH);
-  const wanted = Math.min(Math.ceil(need.tasks), maximum, service.spec.autoscale?.maxReplicas ?? 0);
+  const wanted = Math.min(
+    Math.ceil(need.tasks),
+    maximum,
+    service.spec.autoscale?.maxReplicas ?? 0,
+    roomInStack(),
+  );
   if (wanted <= replicas) return undefined;
   return rescaled(service, wanted, { ...reasonOf(need, replicas), ...period, changedAtMs: nowMs });
 }

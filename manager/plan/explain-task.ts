@@ -8,6 +8,7 @@ import type { TaskExplanation } from '../../proto/messages.ts';
 import { stoppingTasks } from '../orchestrator/promotion.ts';
 import { slotKeyOf } from '../orchestrator/slots.ts';
 import { findTask } from '../rules/find.ts';
+import { awaitsAdmission } from '../rules/limits/limited-stacks.ts';
 import { explainPlacement, type PlacementExplanation } from '../scheduler/explanation.ts';
 import type { StoreView } from '../store/store.ts';
 
@@ -83,6 +84,7 @@ function waitReasons(view: StoreView, task: Task, nowMs: number): readonly strin
 }
 
 function placementReason(view: StoreView, task: Task, { fitting, reason }: PlacementExplanation): string {
+  if (awaitsAdmission(view, task)) return `held back by the limits of its stack${statusText(task)}`;
   if (!hasReached(task.status.state, 'ASSIGNED')) {
     return fitting === 0 ? `waiting for a node: ${reason}` : `about to be placed on ${reason}`;
   }

@@ -3,6 +3,7 @@
 import { isTerminal, isWanted, type Task } from '../../lib/domain/objects.ts';
 import { mayRestart } from '../../lib/services/restart-rule.ts';
 import type { SiblingsOf } from '../../lib/services/sibling-tasks.ts';
+import { awaitsAdmission } from '../rules/limits/limited-stacks.ts';
 import { heldServices } from '../rules/volumes/volume-holds.ts';
 import { hostPortKeys, usesResources } from '../store/core/node-use.ts';
 import type { StoreView } from '../store/store.ts';
@@ -56,7 +57,8 @@ function needsRoom({ spec: { reservations }, ports }: Task): boolean {
 /** Returns the tasks that wait for a node, and for services that a hold has stopped, their last ones. */
 function* claimants({ view, lastPlaced }: RoomContext): Generator<Task, void> {
   for (const id of view.pendingTasks.services()) {
-    for (const task of view.pendingTasks.of(id)) if (needsRoom(task) && task.awaitsRoom !== true) yield task;
+    for (const task of view.pendingTasks.of(id))
+      if (needsRoom(task) && task.awaitsRoom !== true && !awaitsAdmission(view, task)) yield task;
   }
   if (![...view.volumes.values()].some(({ hold }) => hold !== undefined)) return;
   for (const { id } of [...view.services.values()].filter(heldServices(view))) {

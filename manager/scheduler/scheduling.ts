@@ -12,6 +12,7 @@ import {
 } from '../../lib/services/sibling-tasks.ts';
 import { taskVolumes } from '../../lib/services/task-volumes.ts';
 import { namedMounts } from '../../lib/services/volume-mounts.ts';
+import { awaitsAdmission } from '../rules/limits/limited-stacks.ts';
 import { volumeDelay } from '../rules/volumes/mount-rules.ts';
 import { createTaskLookup, type TaskLookup } from '../rules/volumes/volume-users.ts';
 import { hostPortKeys } from '../store/core/node-use.ts';
@@ -407,6 +408,7 @@ function scheduleService(pass: SchedulingPass, serviceId: string): void {
   const unplaced: Task[] = [];
   for (const task of pass.view.pendingTasks.of(serviceId)) {
     if (isBudgetSpent(pass.budget)) break;
+    if (awaitsAdmission(pass.view, task)) continue;
     const hasVolumes = namedMounts(task.spec).length > 0;
     const delay = hasVolumes
       ? volumeDelay(pass.view, task, task.nodeId || pass.lastPlaced(task)?.nodeId)

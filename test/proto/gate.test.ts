@@ -43,7 +43,7 @@ const FOR_VIEWERS = [
   ...named(
     'Control',
     `GetService ListRevisions GetRevision ExplainTask GetTask GetNode NetworkUse ListClusterVolumes
-    ListStacks GetCertificate ListCertificates PlanRollBack ServiceConnections Events Logs
+    ListStacks ListStackLimits GetCertificate ListCertificates PlanRollBack ServiceConnections Events Logs
     ListServices ListTasks ListNodes ListNetworks GetNetwork ListFiles GetCluster Watch ListShares WhoAmI
     GetRootRotation GetFile ListProblems ListSilences RotateToken UpdateUser GetDeploy ListDeploys`,
   ),
@@ -73,6 +73,7 @@ const FOR_OPERATORS = [
   ...named('Control', 'CreateClusterVolume RemoveClusterVolume MoveVolume UpdateNode RemoveNode'),
   ...named('Local', 'CreateVolume RemoveVolume PruneVolumes'),
   ...named('Holdings', 'CreateNodeVolume RemoveNodeVolume'),
+  ...named('Control', 'LimitStack'),
 ];
 const FOR_ADMINISTRATORS = ofServices(
   'Control',

@@ -10,6 +10,7 @@ const PARTS: readonly CommandPart[] = [
   { names: ['wait', 'logs'], load: async () => (await import('./wait.ts')).addFollowing },
   { names: ['history', 'rollback'], load: async () => (await import('./history.ts')).addHistory },
   { names: ['rm', 'remove', 'down'], load: async () => (await import('./remove.ts')).addRemove },
+  { names: ['limit'], load: async () => (await import('./limit.ts')).addLimit },
   { names: ['config'], load: async () => (await import('./deploy.ts')).addConfig },
 ];
 

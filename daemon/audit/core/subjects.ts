@@ -80,6 +80,7 @@ const NAMES = ['name', 'volume', 'network', 'target'];
 const DETAILS = `force signal suspended full number rollback prune commit role readOnly rotateWorkerToken
   rotateManagerToken rotateUnlockKey forceNewCluster node toNode fromNode into snapshot path container source all volumes
   privileged tty user branch`.split(/\s+/);
+const LIMITS = ['memoryBytes', 'nanoCpus', 'tasks', 'defaultMemoryBytes', 'defaultNanoCpus'];
 
 const fieldsOf = (value: unknown): JsonRecord => (isRecord(value) ? value : {});
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
@@ -109,6 +110,10 @@ function detailsOf(request: JsonRecord): Labels {
   for (const name of DETAILS) {
     const value = request[name];
     if (value && typeof value !== 'object') details[name] = String(value);
+  }
+  for (const name of LIMITS) {
+    const amount = fieldsOf(request.limits)[name];
+    if (typeof amount === 'number') details[name] = String(amount);
   }
   // Arguments may be passwords, and so may a first word such as `KEY=value`.
   const program = textOf(itemsOf(request.argv)[0]);

@@ -38,6 +38,7 @@ import {
   waitsForPredecessor,
 } from '../../../lib/services/sibling-tasks.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
+import { withDefaultLimits } from '../../../lib/services/stack-limits.ts';
 import { mayHandOverPorts, servedPortsOf } from '../../rules/versions/served-ports.ts';
 import { servedRoutesOf } from '../../rules/web/web-routes.ts';
 import type { Changed } from '../../store/core/journal.ts';
@@ -188,7 +189,7 @@ export function taskItems(tasks: readonly Task[], isWithdrawn: (taskId: string) 
   const items = new Map<string, AssignmentItem>();
   for (const task of tasks) {
     if (!hasReached(task.status.state, 'ASSIGNED')) continue;
-    const item: TaskItem = { kind: 'task', id: task.id, task };
+    const item: TaskItem = { kind: 'task', id: task.id, task: withDefaultLimits(task) };
     items.set(itemKey(item), isWithdrawn(task.id) ? { ...item, withdrawn: true } : item);
   }
   return items;

@@ -2,12 +2,15 @@
 
 import type { Change, Deploy, Service, StoreObject } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
+import { groupBy } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { findObject } from '../../store/core/indexes.ts';
 import type { Overlay } from '../../store/core/overlay.ts';
 import { createOverlay } from '../../store/core/overlay.ts';
 import type { StoreView, WriteGuard } from '../../store/store.ts';
+import { limitedStackOf } from '../limits/limited-stacks.ts';
+import { limitRefusal } from '../limits/needs.ts';
 import type { Steps } from '../rule.ts';
 import { withClosures } from '../web/closed-path-rules.ts';
 import { siteWarnings } from '../web/route-warnings.ts';
@@ -21,7 +24,7 @@ export type WriteFinding = {
 } & (
   | {
       readonly class: 'invalid';
-      readonly code: keyof typeof REQUIREMENTS | ObjectCode | 'in-use' | 'forgotten-proxy';
+      readonly code: keyof typeof REQUIREMENTS | ObjectCode | 'in-use' | 'forgotten-proxy' | 'stack-limit';
       /** The object whose change is refused. */
       readonly object: StoreObject;
       readonly error: SkepError;
@@ -108,6 +111,19 @@ function forgottenProxies(view: StoreView, changes: readonly Change[]): readonly
   });
 }
 
+function exceededLimits(
+  view: StoreView,
+  after: () => StoreView,
+  sent: readonly Service[],
+): readonly WriteFinding[] {
+  return [...groupBy(sent, (service) => limitedStackOf(view, service))].flatMap(([stack, [object]]) => {
+    const error = stack && limitRefusal(view, after(), stack);
+    return object && error
+      ? { class: 'invalid', code: 'stack-limit', message: error.message, object, error }
+      : [];
+  });
+}
+
 function refusedObjects(
   view: StoreView,
   changes: readonly Change[],
@@ -178,6 +194,7 @@ export function* checkInSteps(
       refusals.push({ class: 'invalid', code: 'in-use', message: error.message, object, error });
   }
   if (options.writer === 'user') refusals.push(...forgottenProxies(view, changes));
+  if (options.writer === 'user' && !isRollback) refusals.push(...exceededLimits(view, after, sent ?? []));
   if (refusals.length > 0) return refusals;
   passed.add(changes);
   const ofSites = sent === undefined ? [] : siteWarnings(view, changes, sent, about);

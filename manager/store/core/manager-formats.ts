@@ -130,6 +130,7 @@ const FIFTH_FIELDS: FieldPaths = {
   cluster: [
     ['spec', 'ingress', 'traefikLabels'],
     ['ownProxies'],
+    ['limitedStacks'],
     ['wentBackAtMs'],
     ['alerting', 'channels', 'filter'],
     ['alerting', 'silences', 'stack'],
@@ -171,6 +172,8 @@ const FIFTH_FIELDS: FieldPaths = {
     ['hasFailedRequests'],
     ['history'],
   ],
+  // Not `admission`, which only exists after `limitedStacks`. Without it, no task of those stacks would start.
+  task: [['status', 'container', 'wasNodeFull']],
   volume: [['bindsSlots'], ['keptFor']],
   secret: [['restoredId']],
   config: [['restoredId']],

@@ -129,6 +129,7 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
       removeFile: { kind: 'config', reference: 'site' },
       removeNode: { reference: own.id },
       listStacks: {},
+      listStackLimits: { stack: '' },
       serviceConnections: of('web'),
       events: { sinceMs: 1 },
       logs: { selector: { taskIds: [task.id] }, options: { tail: -1, follow: true } },

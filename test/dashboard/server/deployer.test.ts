@@ -86,6 +86,7 @@ describe('a deployer of one stack on the dashboard', { skip: skipReason }, () =>
       methods.split(' ').map((method) => ({ method, request }));
     const update = { reference: id, spec, noResolveImage };
     const filtered = [
+      ...each('listStackLimits', { stack: '' }),
       ...each('listStacks listClusterVolumes listCertificates', {}),
       ...each('getNode', of(nodeId)),
       ...each('serviceHistory', { reference: 'shop_web', spanMs: 3_600_000 }),

@@ -2,8 +2,9 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Autoscale, Service, TaskSpec } from '../../../lib/domain/objects.ts';
 import type { LoadSample } from '../../../lib/services/load-windows.ts';
+import { STACK_LABEL } from '../../../lib/text/labels.ts';
 import { decideAutoscale, SCALE_DOWN_WINDOW_MS, scaled } from '../../../manager/orchestrator/autoscale.ts';
-import { counter, viewOf } from '../api/cluster-samples.ts';
+import { cluster, counter, viewOf } from '../api/cluster-samples.ts';
 import { sampleService } from '../store/store-samples.ts';
 
 const SECOND_MS = 1_000;
@@ -75,6 +76,23 @@ describe('autoscaling', () => {
     const countChanges = (nowMs: number) =>
       decideAutoscale(view, { nowMs, newId: counter('new'), loads }).changes.length;
     assert.deepEqual([10_000, 10_499, 10_500].map(countChanges), [0, 0, 1]);
+  });
+
+  it('stays within the limits of the stack', () => {
+    const web = serviceWith(2, { requests: 50 });
+    const loads = new Map([['web', windowOf(constant({ requests: 900 }, 10))]]);
+    const modesWith = (tasks: number) => {
+      const items = [
+        { name: 'shop', limits: { tasks }, formerNeed: { memoryBytes: 0, nanoCpus: 0, tasks: 0 } },
+      ];
+      const spec = { ...web.spec, labels: { [STACK_LABEL]: 'shop' } };
+      const view = viewOf(cluster({ limitedStacks: { items } }), { ...web, spec });
+      return decideAutoscale(view, { nowMs: 10_000, newId: counter('new'), loads }).changes.flatMap(
+        (change) =>
+          change.kind === 'put' && change.object.kind === 'service' ? change.object.spec.mode : [],
+      );
+    };
+    assert.deepEqual([1, 4].map(modesWith), [[], [{ kind: 'replicated', replicas: 4 }]]);
   });
 
   it('does not count the reservations of sidecars', () => {

@@ -24,6 +24,7 @@ import { stackOf } from '../../../../lib/text/labels.ts';
 import type { Omission, RestorePlan } from '../../../../proto/backup-messages.ts';
 import { transactionCodec } from '../../../../proto/messages.ts';
 import { checkedChanges } from '../../../rules/check/check-write.ts';
+import { withSavedLimits } from '../../../rules/limits/limited-stacks.ts';
 import { constraintWarnings } from '../../../rules/services/service-checks.ts';
 import { isSuspended, recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
 import { setBackupKeyRule } from '../../../rules/volumes/backup-access.ts';
@@ -191,10 +192,11 @@ function placementWarnings(
   ];
 }
 
-/** Returns the cluster with the settings of the backup and the rehearsal. A single stack only brings the key and its proxies. */
+/** Returns the cluster with the settings of the backup and the rehearsal. A single stack only brings the key, its proxies and limits. */
 function planSettings({ view, saved, restore }: Restoring, added: Omit<Rehearsal, 'isWhole'>) {
   const old = requireCluster(saved);
-  const current = withOwnProxies(requireCluster(view), saved, restore.choices.stack);
+  const limited = withSavedLimits(requireCluster(view), saved, restore.choices.stack);
+  const current = withOwnProxies(limited, saved, restore.choices.stack);
   const isWhole = restore.choices.stack === '';
   if (!restore.choices.allowsUnprotected) requireProtection(current, old);
   if (isWhole && old.backupKey !== undefined) setBackupKeyRule(view, old.backupKey);

@@ -55,6 +55,16 @@ describe('the settings of a restore', () => {
     assert.deepEqual([next.id, next.joinTokens.worker, next.backupKey], ['new', 'new-worker', 'the-old-key']);
   });
 
+  it('include the limits of stacks, unless the new swarm has its own', () => {
+    const formerNeed = { memoryBytes: 0, nanoCpus: 0, tasks: 0 };
+    const limited = (name: string, tasks: number) => ({ name, limits: { tasks }, formerNeed });
+    const [next] = plan(oldWith({ limitedStacks: { items: [limited('shop', 1), limited('blog', 2)] } }), [
+      cluster({ id: 'new', limitedStacks: { items: [limited('blog', 3)] } }),
+      ...ONE_NEW.filter(({ kind }) => kind !== 'cluster'),
+    ]).settings;
+    assert.deepEqual(next.limitedStacks?.items, [limited('blog', 3), limited('shop', 1)]);
+  });
+
   it('give no user of the new swarm the rights of an old one with the same name', () => {
     const planned = plan(oldWith({ access: access('admin', 'ci') }), [
       cluster({ id: 'new', access: access('admin') }),

@@ -1,0 +1,80 @@
+// What the specifications of a stack ask for. It tells early what the ledger would keep waiting.
+
+import type {
+  DefaultLimits,
+  LimitedStack,
+  Service,
+  ServiceSpec,
+  StackAmount,
+} from '../../../lib/domain/objects.ts';
+import { failedPrecondition, type SkepError } from '../../../lib/errors.ts';
+import { shortList } from '../../../lib/lists.ts';
+import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
+import { jobOf } from '../../../lib/schedules/schedule.ts';
+import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
+import {
+  amountFrom,
+  amountText,
+  exceededMeasure,
+  MEASURES,
+  sizeOf,
+  sumOf,
+} from '../../../lib/services/stack-limits.ts';
+import type { StoreView } from '../../store/store.ts';
+import { limitedStackOf, membersOf } from './limited-stacks.ts';
+
+function tasksAtOnce({ nodes }: StoreView, spec: ServiceSpec): number {
+  const mode = jobOf(spec) ?? spec.mode;
+  if (mode.kind === 'replicated-job') return Math.min(mode.replicas, mode.maxConcurrent ?? Infinity);
+  // A service that sleeps has to be able to wake up.
+  if (mode.kind === 'replicated') return Math.max(mode.replicas, spec.autoscale?.minReplicas === 0 ? 1 : 0);
+  const violated = createPlacementCheck();
+  return [...nodes.values()].filter((node) => !violated(spec.task.placement.constraints, node)).length;
+}
+
+export function needOf(view: StoreView, spec: ServiceSpec, defaults: DefaultLimits): StackAmount {
+  const [size, count] = [sizeOf(spec.task, defaults), tasksAtOnce(view, spec)];
+  return amountFrom((measure) => size[measure] * count);
+}
+
+function needsOf(view: StoreView, { name, limits }: LimitedStack) {
+  return membersOf(view, name)
+    .filter((service) => !isCommandJob(service) && service.prunedUntilMs === undefined)
+    .map(({ spec }) => ({ name: spec.name, ...needOf(view, spec, limits) }));
+}
+
+/** Returns the refusal of a change with which the stack grows beyond a limit. */
+export function limitRefusal(
+  before: StoreView,
+  after: StoreView,
+  stack: LimitedStack,
+): SkepError | undefined {
+  const { name, limits } = stack;
+  const needs = needsOf(after, stack);
+  const total = sumOf(needs);
+  const measure = exceededMeasure(limits, sumOf(needsOf(before, stack)), total);
+  if (measure === undefined) return undefined;
+  const largest = needs
+    .filter(({ tasks }) => tasks > 0)
+    .sort((left, right) => right[measure] - left[measure])
+    .map((one) => {
+      const each = measure === 'tasks' ? '' : ` x ${amountText(measure, one[measure] / one.tasks)}`;
+      return `${one.name} has ${one.tasks}${each}`;
+    });
+  const less =
+    measure === 'tasks' ? 'run fewer tasks at once' : 'lower the replicas or the limits of services';
+  return failedPrecondition(
+    `stack ${name} would need ${amountText(measure, total[measure])}, but is limited to ${amountText(measure, limits[measure] ?? 0)}: ${shortList(largest)}`,
+    { help: `${less}, or ask an operator to raise it with skep stack limit ${name}` },
+  );
+}
+
+/** Returns how many replicas the service can have beside all else that its stack asks for, and at least those it has. */
+export function replicasWithinLimits(view: StoreView, service: Service): number {
+  const stack = limitedStackOf(view, service);
+  if (stack === undefined) return Infinity;
+  const { limits } = stack;
+  const [total, size] = [sumOf(needsOf(view, stack)), sizeOf(service.spec.task, limits)];
+  const further = MEASURES.map((measure) => ((limits[measure] ?? Infinity) - total[measure]) / size[measure]);
+  return tasksAtOnce(view, service.spec) + Math.max(0, Math.floor(Math.min(...further)));
+}
