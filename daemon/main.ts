@@ -6,6 +6,7 @@ import type { Log } from '../lib/seams.ts';
 import { waitForDistantHosts } from '../platform/distant-hosts.ts';
 import { textOrNull } from '../platform/host-facts/text-or-null.ts';
 import { releaseIdleMemory, releaseOldMemory } from '../platform/idle-memory.ts';
+import { lowerOwnKillScore } from '../platform/own-kill-score.ts';
 import { systemClock } from '../platform/system-clock.ts';
 import { createDaemonLog } from './engine/daemon-log.ts';
 import { type DaemonOptions, parseDaemonOptions } from './options/options.ts';
@@ -80,6 +81,7 @@ async function main(): Promise<void> {
     process.stderr.write('skepd: must be started as root to run containers and set up networks\n');
     process.exit(1);
   }
+  await lowerOwnKillScore();
   waitForDistantHosts();
   const environment = { ...process.env };
   // Programs such as HAProxy must not report their own state as that of the daemon.

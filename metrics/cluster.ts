@@ -114,7 +114,7 @@ const QUICK_FAILURES: FamilyDefinition = {
 const OUT_OF_MEMORY: FamilyDefinition = {
   ...OF_SERVICE,
   name: 'skep_service_tasks_out_of_memory',
-  help: 'Tasks that were killed at their memory limit, including ended tasks that the managers still store.',
+  help: 'Tasks that were killed for lack of memory, including ended tasks that the managers still store.',
 };
 const UPDATE: FamilyDefinition = {
   ...OF_SERVICE,

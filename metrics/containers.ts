@@ -41,7 +41,7 @@ const OOM_KILLS: FamilyDefinition = {
   ...OF_CONTAINER,
   name: 'skep_container_oom_kills',
   type: 'counter',
-  help: 'Processes that the kernel killed at the memory limit while the container continued to run.',
+  help: 'Processes that the kernel killed for lack of memory while the container continued to run.',
 };
 const PROCESSES: FamilyDefinition = {
   ...OF_CONTAINER,

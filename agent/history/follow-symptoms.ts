@@ -1,4 +1,3 @@
-import { join } from 'node:path';
 import type { Symptom } from '../../lib/domain/objects.ts';
 import { describeError } from '../../lib/errors.ts';
 import { createListeners } from '../../lib/listeners.ts';
@@ -15,7 +14,8 @@ import {
   type Watchlist,
   watchCounters,
 } from './core/symptoms.ts';
-import { readMemoryKills } from './read-tasks.ts';
+import { rankTasks } from './rank-tasks.ts';
+import { findMemoryGroups, readMemoryKills } from './read-tasks.ts';
 
 export interface SymptomSources {
   readonly worker: Pick<Worker, 'containers' | 'sidecarCrashes'>;
@@ -27,7 +27,7 @@ export interface SymptomSources {
 }
 
 async function readCounters(sources: SymptomSources): Promise<readonly FailureCounter[]> {
-  const { worker, localContainers, readRequests, cgroupParent } = sources;
+  const { worker, localContainers, readRequests } = sources;
   const local = localContainers()
     .filter(({ goal }) => goal === 'running')
     .map((stored) => ({
@@ -43,29 +43,38 @@ async function readCounters(sources: SymptomSources): Promise<readonly FailureCo
     container: task.sidecar,
     failures: crashes,
   }));
-  const tasks = worker
-    .containers()
-    .flatMap(({ task, container }) =>
-      container.exit === null
-        ? { id: task.id, serviceId: task.serviceId, container: isSidecar(task) ? task.sidecar : '' }
-        : [],
-    );
-  const running = [...tasks, ...local];
-  const kills = await readMemoryKills(running.map(({ id }) => join(cgroupParent, id)));
   return [
     ...(await readRequests()),
     ...[...sidecars, ...local].map((one): FailureCounter => ({ ...one, kind: 'restarts', successes: 0 })),
-    ...running.map(
-      ({ id, serviceId, container }, index): FailureCounter => ({
-        kind: 'memory-kills',
-        id,
-        serviceId,
-        container,
-        failures: kills[index] ?? 0,
-        successes: 0,
-      }),
-    ),
+    ...(await visitMemoryGroups(sources, local)),
   ];
+}
+
+/** Counts the kills, and uses the same round to keep their order right. */
+async function visitMemoryGroups(
+  { worker, cgroupParent }: SymptomSources,
+  local: readonly Pick<FailureCounter, 'id' | 'serviceId' | 'container'>[],
+): Promise<readonly FailureCounter[]> {
+  const running = worker.containers().filter(({ container }) => container.exit === null);
+  const groups = running.length + local.length === 0 ? undefined : await findMemoryGroups(cgroupParent);
+  if (groups === undefined) return [];
+  await rankTasks(groups, running);
+  const tasks = running.map(({ task }) => ({
+    id: task.id,
+    serviceId: task.serviceId,
+    container: isSidecar(task) ? task.sidecar : '',
+  }));
+  const counters: FailureCounter[] = [];
+  for (const { id, serviceId, container } of [...tasks, ...local])
+    counters.push({
+      kind: 'memory-kills',
+      id,
+      serviceId,
+      container,
+      successes: 0,
+      ...(await readMemoryKills(groups, id)),
+    });
+  return counters;
 }
 
 /** Watches what keeps failing on this node, for its description. */

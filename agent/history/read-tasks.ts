@@ -16,10 +16,11 @@ import type { TaskCounters } from './core/differences.ts';
 const MAX_READ_DIRECTLY = 100;
 /** More than the size of memory.stat. */
 const FILE_BYTES = 8 * 1024;
+const LIMIT_SLACK_BYTES = 256 * 1024;
 const UNREAD = { memoryLimit: '', pids: '', blocks: '', network: { receivedBytes: 0, sentBytes: 0 } };
 
 /** Returns the text of a small file; empty if it is gone, because its task has just ended. */
-async function textOf(path: string): Promise<string> {
+export async function textOf(path: string): Promise<string> {
   const handle = await open(path).catch(() => undefined);
   if (handle === undefined) return '';
   try {
@@ -72,13 +73,28 @@ export async function readTaskCounters(
   );
 }
 
-/** Returns for each control group how many of its processes the kernel has killed for lack of memory. */
-export async function readMemoryKills(cgroupPaths: readonly string[]): Promise<readonly number[]> {
-  if (cgroupPaths.length === 0) return [];
+export interface MemoryGroups {
+  readonly version: 1 | 2;
+  /** The folder with the group of each container. */
+  readonly parent: string;
+}
+
+export async function findMemoryGroups(cgroupParent: string): Promise<MemoryGroups | undefined> {
   const { version, memory } = usageFolders(await readFile('/proc/self/mountinfo', 'latin1'), '');
-  if (memory === undefined) return [];
-  const kills: number[] = [];
-  for (const path of cgroupPaths)
-    kills.push(parseOomKills(await textOf(join(memory, path, USAGE_FILES[version].oomKills))));
-  return kills;
+  return memory === undefined ? undefined : { version, parent: join(memory, cgroupParent) };
+}
+
+/** Does for a running container what `stayed_below_limit` of the keeper does at its end. */
+async function stayedBelowLimit(version: 1 | 2, folder: string): Promise<boolean> {
+  const read = (name: string) => textOf(join(folder, name));
+  if (version === 2) return /^oom 0$/m.test(await read('memory.events'));
+  const peakBytes = Number(await read('memory.max_usage_in_bytes'));
+  return peakBytes < Number(await read('memory.limit_in_bytes')) - LIMIT_SLACK_BYTES;
+}
+
+/** Returns how many processes of a container the kernel has killed for lack of memory. */
+export async function readMemoryKills({ version, parent }: MemoryGroups, id: string) {
+  const folder = join(parent, id);
+  const failures = parseOomKills(await textOf(join(folder, USAGE_FILES[version].oomKills)));
+  return { failures, wasNodeFull: failures > 0 && (await stayedBelowLimit(version, folder)) };
 }

@@ -1,4 +1,5 @@
 import { mkdir } from 'node:fs/promises';
+import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import { createExecutor } from '../../agent/containers/executor/executor-factory.ts';
 import { createLogForwarding } from '../../agent/containers/logs/forward/forwarding.ts';
@@ -92,6 +93,7 @@ export async function startEngine(options: DaemonOptions, log: Log): Promise<Sta
     hostname: options.hostname,
     resolverAddress: RESOLVER_ADDRESS,
     // A getter, so that each new container gets the current content.
+    memoryBytes: totalmem(),
     get hostResolvConf() {
       return network.resolvers.hostResolvConf();
     },

@@ -16,3 +16,7 @@ export function imageProgress({ status: { state, message } }: Task): string {
   // Until there is progress, the message repeats the state.
   return state === 'PREPARING' && message !== state.toLowerCase() ? message : '';
 }
+
+export function nodeMemoryError(node: string, exitCode = 0): string {
+  return `task: killed because ${node} ran out of memory (exit code ${exitCode})`;
+}

@@ -180,8 +180,10 @@ export interface ContainerExit {
   /** 128 + signal when a signal ended it. */
   readonly exitCode: number;
   readonly signal: number | null;
-  /** True when the memory limit ended a process of the container. */
+  /** True when the kernel killed a process of the container for lack of memory. */
   readonly oomKilled: boolean;
+  /** True when it was the node that lacked it, while the container was below its own limit. */
+  readonly wasNodeFull?: boolean;
   readonly finishedAtMs: number;
 }
 

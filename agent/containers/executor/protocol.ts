@@ -204,6 +204,7 @@ export const FIELDS = {
   exitCode: 52,
   exitSignal: 53,
   oomKilled: 54,
+  nodeFull: 69,
   finishedMs: 55,
   timedOut: 56,
   output: 57,
@@ -384,6 +385,7 @@ export function decodeContainer(bytes: Uint8Array): KeeperContainer {
             exitCode: fieldNumber(fields, FIELDS.exitCode),
             signal: signal === 0 ? null : signal,
             oomKilled: fieldNumber(fields, FIELDS.oomKilled) === 1,
+            ...(fieldNumber(fields, FIELDS.nodeFull) === 1 && { wasNodeFull: true }),
             finishedAtMs: fieldNumber(fields, FIELDS.finishedMs),
           }
         : null,

@@ -14,7 +14,7 @@ const LIMITS = {
   'memory-kills': { failures: 1, periods: 1, quietMs: 30 * MINUTE_MS },
 } as const satisfies Record<Symptom['kind'], unknown>;
 
-export interface FailureCounter extends Pick<Symptom, 'kind' | 'serviceId' | 'container'> {
+export interface FailureCounter extends Pick<Symptom, 'kind' | 'serviceId' | 'container' | 'wasNodeFull'> {
   /** Of the container, or for requests of the service. */
   readonly id: string;
   readonly failures: number;
@@ -79,7 +79,14 @@ export function watchCounters(
 export function symptomsOf(list: Watchlist): readonly Symptom[] {
   return [...list.values()].flatMap(({ counter, series }) => {
     if (series === undefined || !isDue(counter, series)) return [];
-    const { kind, serviceId, container } = counter;
-    return { kind, serviceId, container, sinceMs: series.sinceMs, isSevere: series.isSevere };
+    const { kind, serviceId, container, wasNodeFull } = counter;
+    return {
+      kind,
+      serviceId,
+      container,
+      sinceMs: series.sinceMs,
+      isSevere: series.isSevere,
+      ...(wasNodeFull && { wasNodeFull }),
+    };
   });
 }

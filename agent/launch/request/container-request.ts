@@ -19,6 +19,7 @@ import { logSettings } from '../../containers/logs/core/log-settings.ts';
 import { DEFAULT_PATH } from '../../images/store/image-config.ts';
 import type { ContainerImage } from '../../images/store/image-store.ts';
 import type { WantedVolume } from '../../volumes/core/wanted-volume.ts';
+import { killScore } from './kill-order.ts';
 import {
   type ContainerDefaults,
   confinementOf,
@@ -33,6 +34,8 @@ export interface NodeFacts {
   readonly resolverAddress: string;
   /** The node's resolv.conf, for tasks on the host's network. */
   readonly hostResolvConf: string;
+  /** Absent = unknown. */
+  readonly memoryBytes?: number;
   readonly logPath: string;
   /** The default log driver; absent = files of limited size. */
   readonly logDriver?: LogDriver;
@@ -172,15 +175,14 @@ function resolvConf(
   return resolvConfText(spec, facts.hostResolvConf);
 }
 
-type ProcessOptionName = 'groups' | 'ulimits' | 'sysctls' | 'oomScoreAdj' | 'shmSizeBytes';
+type ProcessOptionName = 'groups' | 'ulimits' | 'sysctls' | 'shmSizeBytes';
 
 function processOptions(spec: ContainerSpec): Pick<ContainerRequest, ProcessOptionName> {
-  const { groups, ulimits, sysctls, oomScoreAdj, shmSizeBytes } = spec;
+  const { groups, ulimits, sysctls, shmSizeBytes } = spec;
   return {
     groups,
     ulimits,
     sysctls,
-    ...(oomScoreAdj === undefined ? {} : { oomScoreAdj }),
     ...(shmSizeBytes === undefined ? {} : { shmSizeBytes }),
   };
 }
@@ -255,6 +257,8 @@ export function containerRequest(
     network,
     ...nodeOptions(task, facts.genericDevices),
     ...processOptions(spec),
+    // Only admins start containers without a service, so their setting is taken as it is.
+    oomScoreAdj: (task.kind === 'local' && spec.oomScoreAdj) || killScore(task.spec, facts.memoryBytes),
     logPath: facts.logPath,
     log: logSettings(spec.logDriver, facts.logDriver).log,
   };

@@ -1,3 +1,4 @@
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import {
   type Change,
   compareTaskStates,
@@ -7,6 +8,7 @@ import {
   type TaskStatus,
 } from '../../../lib/domain/objects.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { nodeMemoryError } from '../../../lib/services/task-reason.ts';
 import type { StoreView } from '../../store/store.ts';
 
 export interface ReportedStatus {
@@ -29,10 +31,18 @@ export function applyReports(
   for (const report of reports) {
     const task = changed.get(report.taskId) ?? view.tasks.get(report.taskId);
     if (task === undefined || task.nodeId !== report.nodeId || !mayAgentSet(report.status)) continue;
-    const next = applyReport(task, report.status, nowMs);
+    const next = applyReport(task, withNodeName(view, report), nowMs);
     if (next !== undefined) changed.set(task.id, next);
   }
   return [...changed.values()].map((object) => ({ kind: 'put', object }));
+}
+
+/** The reason is also shown where the node of the task is not. */
+function withNodeName({ nodes }: StoreView, { nodeId, status }: ReportedStatus): TaskStatus {
+  const node = nodes.get(nodeId);
+  if (status.state !== 'FAILED' || status.container?.wasNodeFull !== true || node === undefined)
+    return status;
+  return { ...status, error: nodeMemoryError(`node ${nodeName(node)}`, status.container.exitCode) };
 }
 
 /** Reports whether agents may set this state: from ASSIGNED up to REJECTED. */

@@ -269,6 +269,7 @@ export function describeFailure(task: Task): string {
   const { state, error, message, container, health } = task.status;
   const taskLabel = taskPlace(task);
   const { exitCode = 0, oomKilled = false } = container ?? {};
+  if (container?.wasNodeFull) return `${taskLabel} was killed because its node ran out of memory`;
   if (oomKilled) return `${taskLabel} was killed at its memory limit`;
   // An unhealthy container ends by its stop signal.
   if (state === 'FAILED' && exitCode > 0 && health !== 'unhealthy')

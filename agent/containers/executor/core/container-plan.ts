@@ -329,7 +329,8 @@ export function planContainer(
     ...mounts.fileSteps,
     ...cgroups.keeperSteps,
     ...(cgroups.cloneIntoCgroup === null ? planJoin(cgroups.joinPaths) : []),
-    planOomScore(options.oomScoreAdj),
+    // A node that is a container itself may not allow any score below its own.
+    planOomScore(options.oomScoreAdj, options.oomScoreAdj >= 0),
     ...planExecLabels(labels),
     ...planLabels(request, `${folder}/files`, labels),
   ];
@@ -395,7 +396,7 @@ export function planExec(
   const rights = options.privileged === true ? { capabilities: CAPABILITY_NAMES, filter: null } : { filter };
   const steps: Step[] = [
     ...planJoin(note.joinPaths),
-    planOomScore(note.oomScoreAdj),
+    planOomScore(note.oomScoreAdj, note.oomScoreAdj >= 0),
     ...planExecLabels(note),
     { kind: 'joinNamespaces', name: 'join the namespaces' },
     ...(options.tty === true ? [planTerminal(options.size, false)] : []),

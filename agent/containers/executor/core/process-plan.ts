@@ -44,13 +44,13 @@ export function planUlimits(ulimits: readonly Ulimit[]): Step[] {
  * Sets the OOM score. This step must run before the process enters the container, while /proc is still the node's. Even
  * the default of 0 is written, because the process inherits the keeper's score, which may be different.
  */
-export function planOomScore(oomScoreAdj: number): Step {
+export function planOomScore(oomScoreAdj: number, isOptional = oomScoreAdj === 0): Step {
   return {
     kind: 'write',
     name: `set oom_score_adj ${oomScoreAdj}`,
     path: '/proc/self/oom_score_adj',
     bytes: utf8(String(oomScoreAdj)),
-    ...(oomScoreAdj === 0 ? { flags: WRITE_OPTIONAL } : {}),
+    ...(isOptional ? { flags: WRITE_OPTIONAL } : {}),
   };
 }
 

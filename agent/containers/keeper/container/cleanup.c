@@ -118,17 +118,41 @@ bool try_quick_clean_up(const char *id, char *const *cgroups, int count) {
   return remove_tree(path) == 0;
 }
 
-long count_oom_kills(const char *path) {
+/* Returns the number after `key` at the start of a line; -1 if there is none. */
+static long read_figure(const char *path, const char *key) {
   char text[4096];
   SCOPED_FD file = open(path, O_RDONLY | O_CLOEXEC);
-  if (file < 0) return 0;
+  if (file < 0) return -1;
   ssize_t length = read(file, text, sizeof text - 1);
-  if (length <= 0) return 0;
+  if (length <= 0) return -1;
   text[length] = 0;
   for (char *line = text; line != NULL;) {
-    if (strncmp(line, "oom_kill ", 9) == 0) return strtol(line + 9, NULL, 10);
+    if (strncmp(line, key, strlen(key)) == 0) return strtol(line + strlen(key), NULL, 10);
     line = strchr(line, '\n');
     if (line != NULL) line++;
   }
-  return 0;
+  return -1;
+}
+
+static long read_figure_beside(const char *path, const char *name) {
+  const char *slash = strrchr(path, '/');
+  if (slash == NULL) return -1;
+  char other[PATH_MAX];
+  int length = snprintf(other, sizeof other, "%.*s/%s", (int)(slash - path), path, name);
+  return length >= (int)sizeof other ? -1 : read_figure(other, "");
+}
+
+long count_oom_kills(const char *path) {
+  return read_figure(path, "oom_kill ");
+}
+
+/* The request that fails at a limit can be for several pages. */
+#define LIMIT_SLACK_BYTES (256L * 1024)
+
+bool stayed_below_limit(const char *path) {
+  /* Version 2 counts this only in the group whose limit was hit, and above it. Version 1 only has the peak. */
+  long own_failures = read_figure(path, "oom ");
+  if (own_failures >= 0) return own_failures == 0;
+  long peak = read_figure_beside(path, "memory.max_usage_in_bytes");
+  return peak >= 0 && peak < read_figure_beside(path, "memory.limit_in_bytes") - LIMIT_SLACK_BYTES;
 }

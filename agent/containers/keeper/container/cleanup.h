@@ -20,7 +20,9 @@ bool try_quick_clean_up(const char *id, char *const *cgroups, int count);
 /* Kills all processes in the groups, and blocks until they are gone. Returns 0 or an errno. */
 int kill_all_processes(char *const *cgroups, int count);
 
-/* Returns the counter `oom_kill` in memory.oom_control or memory.events; 0 when it cannot be read. */
+/* Returns the counter `oom_kill` in memory.oom_control or memory.events; -1 when it cannot be read. */
 long count_oom_kills(const char *path);
+/* Reports whether the kills in that file cannot have come from the group's own limit; false if that is unknown. */
+bool stayed_below_limit(const char *path);
 
 #endif

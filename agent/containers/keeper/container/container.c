@@ -395,6 +395,7 @@ static void finish_container(struct container *container) {
   container->exit_signal = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
   container->exit_code = exit_code_of(status);
   container->oom_killed = container->oom_path != NULL && count_oom_kills(container->oom_path) > 0;
+  container->was_node_full = container->oom_killed && stayed_below_limit(container->oom_path);
   streams_end(&container->streams, container->exit_code);
   log_close(&container->log);
   close_descriptor(&container->pidfd);

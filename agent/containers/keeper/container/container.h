@@ -48,6 +48,7 @@ struct container {
   int exit_code;
   int exit_signal;
   bool oom_killed;
+  bool was_node_full;
   bool about_to_exec;
   /* True when the first process has ended, but the container counts as running while its output is held back. */
   bool exit_pending;

@@ -23,6 +23,7 @@ void container_describe(const struct container *container, struct writer *writer
     write_number(writer, FIELD_EXIT_CODE, (uint64_t)container->exit_code);
     write_number(writer, FIELD_EXIT_SIGNAL, (uint64_t)container->exit_signal);
     write_number(writer, FIELD_OOM_KILLED, container->oom_killed ? 1 : 0);
+    if (container->was_node_full) write_number(writer, FIELD_NODE_FULL, 1);
     write_number(writer, FIELD_FINISHED_MS, (uint64_t)container->finished_ms);
   }
   if (container->paused) write_number(writer, FIELD_PAUSED, 1);

@@ -47,6 +47,7 @@ enum state_tag {
   STATE_NOTE = 39,
   STATE_STREAMS = 40,
   STATE_LOG = 41,
+  STATE_NODE_FULL = 50,
 
   STATE_OUTPUT = 60,
   STATE_ERRORS = 61,

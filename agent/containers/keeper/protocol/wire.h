@@ -104,6 +104,7 @@ enum field_tag {
   FIELD_PAUSED = 60,
   /* A netlink request in which the keeper inserts a descriptor of the node's network. */
   FIELD_NETLINK_TO_NODE = 64,
+  FIELD_NODE_FULL = 69,
 };
 
 enum step_tag {

@@ -34,6 +34,7 @@ static const struct state_member members[] = {
   {STATE_EXIT_CODE, STATE_INT, AT(exit_code)},
   {STATE_EXIT_SIGNAL, STATE_INT, AT(exit_signal)},
   {STATE_OOM_KILLED, STATE_BOOL, AT(oom_killed)},
+  {STATE_NODE_FULL, STATE_BOOL, AT(was_node_full)},
   {STATE_ENDED_UNSEEN, STATE_BOOL, AT(exit_pending)},
   {STATE_END_STATUS, STATE_INT, AT(end_status)},
   {STATE_PAUSED, STATE_BOOL, AT(paused)},

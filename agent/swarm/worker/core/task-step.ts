@@ -8,6 +8,7 @@ import {
   type TaskStatus,
 } from '../../../../lib/domain/objects.ts';
 import { mainContainerOf } from '../../../../lib/services/sidecars.ts';
+import { nodeMemoryError } from '../../../../lib/services/task-reason.ts';
 import type { ContainerState } from '../../../containers/executor/executor.ts';
 import type { HealthStatus } from '../../../launch/supervisor/core/health.ts';
 import { nextStopStep, type StopStep } from '../../../launch/supervisor/core/stop-step.ts';
@@ -89,7 +90,7 @@ function containerStatus({ container, status }: TaskObservation): TaskStatus['co
   if (container === undefined) return status.container;
   const { id, pid, exit } = container;
   const ended = exit === null ? {} : { exitCode: exit.exitCode, oomKilled: exit.oomKilled };
-  return { containerId: id, pid, ...ended };
+  return { containerId: id, pid, ...ended, ...(exit?.wasNodeFull && { wasNodeFull: true }) };
 }
 
 function report(observation: TaskObservation, state: TaskState, message: string, error?: string): ReportStep {
@@ -116,6 +117,7 @@ function reportLoss(observation: TaskObservation, error: string): TaskStep {
 export function describeExit(container: ContainerState): string {
   const exit = container.exit;
   if (exit === null) return '';
+  if (exit.wasNodeFull) return nodeMemoryError('its node', exit.exitCode);
   if (exit.oomKilled) return `task: out of memory: killed at its memory limit (exit code ${exit.exitCode})`;
   return `task: non-zero exit (${exit.exitCode})`;
 }

@@ -1,3 +1,4 @@
+import { nodeName } from '../../../../lib/cluster/nodes.ts';
 import type { Service, Task } from '../../../../lib/domain/objects.ts';
 import { groupBy } from '../../../../lib/lists.ts';
 import { jobOf } from '../../../../lib/schedules/schedule.ts';
@@ -63,7 +64,22 @@ function slowLoopTimes(failures: readonly Task[]) {
   return { sinceMs: Math.min(...times), untilMs: Math.max(...times) + SLOW_QUIET_MS };
 }
 
-function findingOf({ spec: { name } }: Service, last: Task) {
+/** A higher limit would not help the victim. */
+export function nodeMemoryHelp(host: string, reserve: string): string {
+  return `find what takes the memory with skep stats on ${host}, and limit it; or ${reserve}`;
+}
+
+function findingOf({ nodes }: StoreView, { spec: { name } }: Service, last: Task) {
+  if (last.status.container?.wasNodeFull === true) {
+    const node = nodes.get(last.nodeId);
+    const host = node === undefined ? last.nodeId : nodeName(node);
+    return {
+      kind: 'out-of-memory',
+      summary: `the tasks of service ${name} are killed because node ${host} runs out of memory`,
+      cause: taskReason(last),
+      help: nodeMemoryHelp(host, `skep service update --reserve-memory SIZE ${name}`),
+    } as const;
+  }
   const isOutOfMemory = last.status.container?.oomKilled === true;
   return {
     kind: isOutOfMemory ? 'out-of-memory' : 'crash-loop',
@@ -102,7 +118,7 @@ export function crashLoop(view: StoreView, service: Service, nowMs: number) {
     const last = latest(failures);
     if (last === undefined) continue;
     const times = severity === 'critical' ? loopTimes(tasks, quick) : slowLoopTimes(slow);
-    if (nowMs < times.untilMs) return { ...findingOf(service, last), severity, ...times };
+    if (nowMs < times.untilMs) return { ...findingOf(view, service, last), severity, ...times };
   }
   return undefined;
 }

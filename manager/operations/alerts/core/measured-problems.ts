@@ -6,6 +6,7 @@ import { groupBy, shortList } from '../../../../lib/lists.ts';
 import { maxReplicasOf } from '../../../../lib/services/autoscale.ts';
 import { counted, MINUTE_MS } from '../../../../lib/text/units.ts';
 import type { StoreView } from '../../../store/store.ts';
+import { nodeMemoryHelp } from './crash-loops.ts';
 import { aboutService, type Condition } from './service-problems.ts';
 
 type Finding = Pick<Condition, 'kind' | 'summary' | 'help'>;
@@ -14,7 +15,8 @@ type Finding = Pick<Condition, 'kind' | 'summary' | 'help'>;
 const CAUSES: readonly Condition['kind'][] = ['no-tasks', 'crash-loop', 'out-of-memory'];
 
 function findingOf(
-  { kind }: Symptom,
+  { kind, wasNodeFull }: Symptom,
+  host: string,
   subject: string,
   help: { readonly logs: string; readonly memory: string },
 ): Finding {
@@ -24,15 +26,15 @@ function findingOf(
     case 'memory-kills':
       return {
         kind: 'out-of-memory',
-        summary: `a process of ${subject} was killed for lack of memory`,
-        help: help.memory,
+        summary: `a process of ${subject} was killed ${wasNodeFull ? `because node ${host} ran out` : 'for lack'} of memory`,
+        help: wasNodeFull ? nodeMemoryHelp(host, `reserve memory for ${subject}`) : help.memory,
       };
     default:
       return { kind: 'crash-loop', summary: `${subject} keeps failing`, help: help.logs };
   }
 }
 
-function ofService(symptom: Symptom, service: Service) {
+function ofService(symptom: Symptom, service: Service, node: Node) {
   const { kind, container } = symptom;
   const { name } = service.spec;
   const subject = `${container && `sidecar ${container} of `}service ${name}`;
@@ -42,7 +44,7 @@ function ofService(symptom: Symptom, service: Service) {
       : `skep service inspect --pretty ${name}`;
   return {
     ...aboutService(service, `${kind}/${container}`),
-    ...findingOf(symptom, subject, { logs: `skep service logs --tail 50 ${name}`, memory }),
+    ...findingOf(symptom, nodeName(node), subject, { logs: `skep service logs --tail 50 ${name}`, memory }),
   };
 }
 
@@ -57,7 +59,7 @@ function ofContainer(symptom: Symptom, node: Node) {
     key: `${kind}/${container}/${node.id}`,
     object: `container/${container}`,
     stack: '',
-    ...findingOf(symptom, `container ${container}`, help),
+    ...findingOf(symptom, host, `container ${container}`, help),
   };
 }
 
@@ -68,7 +70,9 @@ export function symptomConditions(view: StoreView, others: readonly Condition[])
       if (symptom.serviceId === '') return { node, symptom, about: ofContainer(symptom, node) };
       const service = view.services.get(symptom.serviceId);
       const isStopped = service?.spec.mode.kind === 'replicated' && maxReplicasOf(service.spec) === 0;
-      return service === undefined || isStopped ? [] : { node, symptom, about: ofService(symptom, service) };
+      return service === undefined || isStopped
+        ? []
+        : { node, symptom, about: ofService(symptom, service, node) };
     }),
   );
   const causes = new Map(
