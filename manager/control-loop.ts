@@ -15,6 +15,7 @@ import { decideFutureTimes } from './orchestrator/future-times.ts';
 import { decideGlobal } from './orchestrator/global.ts';
 import { decideJobResults } from './orchestrator/job-results.ts';
 import { decideJobs } from './orchestrator/jobs.ts';
+import { decideOwners } from './orchestrator/owners.ts';
 import { decideOrphans, decideReaper, decideRevisions } from './orchestrator/reaper.ts';
 import { rebalanceBy } from './orchestrator/rebalance.ts';
 import { decideReplicated } from './orchestrator/replicated.ts';
@@ -80,6 +81,7 @@ export const CONTROLLERS: readonly Controller[] = [
   { name: 'encryption', decide: decideEncryption },
   { name: 'own-proxies', decide: decideOwnProxies },
   { name: 'task-volumes', decide: decideTaskVolumes },
+  { name: 'owners', decide: decideOwners },
   { name: 'allocation', decide: decideAllocation },
   { name: 'scheduling', decide: decideScheduling },
   { name: 'deploys', decide: decideDeploys },

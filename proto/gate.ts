@@ -5,16 +5,9 @@ import { allows, denied, NEEDED_FOR, rightsOf, SWARM_OPERATOR, swarmRoleOf } fro
 import type { Right } from '../lib/domain/objects.ts';
 import type { SkepError } from '../lib/errors.ts';
 import type { Caller, MethodRule } from './messages.ts';
-import {
-  type Arrival,
-  type Call,
-  type Handlers,
-  type Method,
-  type MethodTable,
-  methodName,
-  type Trail,
-} from './method.ts';
+import type { Arrival, Call, Handlers, Method, MethodTable, Trail } from './method.ts';
 import type { Recorder } from './recorder.ts';
+import { describeRequest } from './request-words.ts';
 
 type Permission = MethodRule['permission'];
 
@@ -74,8 +67,8 @@ export function refusalOf(
   method: Method,
   needed = NEEDED[method.rule.permission],
 ): SkepError {
-  const { permission, target, changesState } = method.rule;
-  const asked = `call ${methodName(method)}, which ${changesState ? 'changes' : 'reads'} ${/^[ai]/.test(target) ? 'an' : 'a'} ${target === 'file' ? 'secret or config' : target}`;
+  const { permission } = method.rule;
+  const asked = describeRequest(method);
   if (needed !== undefined) return denied(caller, asked, needed);
   return denied(caller, asked, `the permission "${permission}"`, 'only Skep itself makes this call');
 }

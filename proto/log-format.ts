@@ -26,7 +26,7 @@ export const FOURTH_FORMAT = 8;
 export const FIFTH_FORMAT = 9;
 
 export function formatOfKind(kind: StoreObjectKind): number {
-  if (kind === 'deploy') return FIFTH_FORMAT;
+  if (kind === 'deploy' || kind === 'owner') return FIFTH_FORMAT;
   if (kind === 'alert') return FOURTH_FORMAT;
   if (THIRD_KINDS.includes(kind)) return THIRD_FORMAT;
   return SECOND_KINDS.includes(kind) ? SECOND_FORMAT : 0;

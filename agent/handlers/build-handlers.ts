@@ -136,7 +136,7 @@ export async function* build(
   builder: Builder,
   inputs: AsyncIterable<BuildInput>,
   signal: AbortSignal,
-  boundsOf?: (header: BuildHeader) => BuildBounds,
+  boundsOf?: (header: BuildHeader) => Promise<BuildBounds>,
 ): AsyncGenerator<BuildMessage> {
   const rest = inputs[Symbol.asyncIterator]();
   const first = await rest.next();
@@ -144,11 +144,12 @@ export async function* build(
     throw new SkepError('INVALID_ARGUMENT', 'a build must begin with its header');
   }
   const { header } = first.value;
+  const bounds = await boundsOf?.(header);
   const readerGone = new AbortController();
   const queue = createMessageQueue<BuildMessage>();
   const client = clientOf(first.value, rest, queue.push);
   const built = builder
-    .build(header, client, queue.push, AbortSignal.any([signal, readerGone.signal]), boundsOf?.(header))
+    .build(header, client, queue.push, AbortSignal.any([signal, readerGone.signal]), bounds)
     .finally(() => queue.end());
   built.catch(() => undefined);
   try {

@@ -1,6 +1,7 @@
 // Decides which calls get an entry. The node at which a call enters writes it. A leader that changes the store for
 // another manager writes the same entry again with the changes, and readers keep that one.
 
+import { expiredTokenOf } from '../../lib/access/rights.ts';
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import type { Labels } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
@@ -11,8 +12,7 @@ import { stackOf } from '../../lib/text/labels.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { isForwarded } from '../../manager/ca/authenticate.ts';
 import type { AuditEntry, Caller } from '../../proto/messages.ts';
-import type { ObjectChange } from '../../proto/method.ts';
-import { type Call, type Method, methodName } from '../../proto/method.ts';
+import { type Call, type Method, methodName, type ObjectChange } from '../../proto/method.ts';
 import { type Recorder, TRAIL_HEADER } from '../../proto/recorder.ts';
 import { describeChanges, ownActionOf } from './core/changes.ts';
 import { ALLOWED, type EntryFacts, entryOf, type Outcome, outcomeOf, seriesOf } from './core/entries.ts';
@@ -76,6 +76,12 @@ function describe({ options }: Journal, method: Method, message: unknown): Subje
   return resolveSubject(options.lookups(), subjectOf(method, message));
 }
 
+/** A new object has its stack only once it exists. */
+function stackAfterCall({ options }: Journal, subject: Subject, { outcome }: Outcome): string {
+  if (outcome === 'refused' || subject.name === '' || subject.kind === 'container') return '';
+  return resolveSubject(options.lookups(), { ...subject, isReference: true }).stack;
+}
+
 function hasRequestStream({ kind }: Method): boolean {
   return kind === 'clientStream' || kind === 'bidi';
 }
@@ -116,7 +122,8 @@ function observeChange(journal: Journal, entrance: Entrance, passage: Passage, i
       const described = describeChanges(changes);
       if (isRelayed && described.changes.length === 0) return undefined;
       const known = subject ?? subjectOf(method, undefined);
-      const whole = { ...known, details: { ...known.details, ...more } };
+      const stack = known.stack || stackAfterCall(journal, known, outcome);
+      const whole = { ...known, stack, details: { ...known.details, ...more } };
       return { ...at, ...outcome, ...described, verb, subject: whole, caller: callerOf(call, entrance) };
     });
   const terminal = { isOpen: false, details: {} };
@@ -176,7 +183,7 @@ function recorderOf(journal: Journal, entrance: Entrance): Recorder {
       if (outcome.outcome !== 'refused') return;
       const caller: Caller = {
         kind: 'stranger',
-        name: '',
+        name: expiredTokenOf(thrown),
         nodeId: '',
         way: entrance === 'users' ? 'cli' : 'node',
         address,

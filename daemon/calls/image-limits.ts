@@ -11,23 +11,35 @@ import {
 } from '../../manager/access/core/node-images.ts';
 import type { Limits } from '../../manager/calls/limit-callers.ts';
 import { LOCAL_LIMITS } from '../../manager/calls/node-limits.ts';
+import { managersHave } from '../../manager/store/core/manager-formats.ts';
+import type { StoreView } from '../../manager/store/store.ts';
 import type { BuildHeader } from '../../proto/messages.ts';
-import type { imageMethods, localMethods } from '../../proto/services.ts';
+import type { Call, Handlers } from '../../proto/method.ts';
+import type { controlMethods, imageMethods, localMethods } from '../../proto/services.ts';
 import { type ReportDependencies, untilReported } from './report-images.ts';
 
 export interface ImageLimitsOptions {
   readonly images: Pick<ImageStore, 'inspect' | 'list'>;
   readonly builder: Builder;
+  readonly control: Pick<Handlers<typeof controlMethods>, 'claimImage'>;
   readonly reporting: ReportDependencies;
 }
 
 /** Returns the limits of the two services that have methods for images. */
 export function createImageLimits(options: ImageLimitsOptions) {
   const reader = createImageReader();
+  const claim = async (view: StoreView, references: readonly string[], call: Call) => {
+    if (!managersHave(view, 'owners')) return;
+    for (const reference of references) await options.control.claimImage({ reference }, call);
+  };
   const images: Limits<typeof imageMethods> = (all, view) => ({
-    async *build(inputs, { caller, signal }) {
-      const bounds = (header: BuildHeader) =>
-        buildBoundsOf(options.images.list(), reader, view, caller, header);
+    async *build(inputs, call) {
+      const { caller, signal } = call;
+      const bounds = async (header: BuildHeader) => {
+        const allowed = buildBoundsOf(options.images.list(), reader, view, caller, header);
+        await claim(view(), header.references, call);
+        return allowed;
+      };
       for await (const { result, ...message } of build(options.builder, inputs, signal, bounds)) {
         if (result === undefined) {
           yield message;
@@ -50,6 +62,7 @@ export function createImageLimits(options: ImageLimitsOptions) {
     tag: async ({ source, target }, call) => {
       requireOwnImageName(view(), call.caller, target, options.images.list());
       const { id } = reader.require(view(), call.caller, source, options.images.inspect(source));
+      await claim(view(), [target], call);
       return all.tag({ source: id, target }, call);
     },
   });

@@ -127,7 +127,7 @@ export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
   const limiting = { replica: () => membership.active()?.manager?.replica, clock };
   const gate = <Table extends MethodTable>(table: Table, handlers: Handlers<Table>, limits?: Limits<Table>) =>
     recorded(table, guard(table, limitCallers(limiting, table, handlers, limits)), audit.recorders.users);
-  const imageLimits = createImageLimits({ images: engine.images, builder: parts.builder, reporting });
+  const imageLimits = createImageLimits({ ...parts, images: engine.images, control, reporting });
   const local = reportImagesAfter(
     reporting,
     localMethods,
@@ -153,7 +153,7 @@ export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
         HOLDINGS_LIMITS,
       ),
       details: gate(detailsMethods, details, DETAILS_LIMITS),
-      audit: gate(auditMethods, auditHandlers(readers), () => ({})),
+      audit: gate(auditMethods, auditHandlers(readers), (all) => all),
       recorder: audit.recorders.users,
     },
     called: {

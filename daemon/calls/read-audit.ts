@@ -1,10 +1,14 @@
+import { denied } from '../../lib/access/rights.ts';
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import type { Node } from '../../lib/domain/objects.ts';
 import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
+import { ALL_STACKS, deployedStacks } from '../../manager/access/core/built-images.ts';
+import { requireDeployer } from '../../manager/access/core/check-changes.ts';
 import { createSlots } from '../../platform/slots.ts';
 import { rejectWhenAborted } from '../../platform/system-clock.ts';
-import type { AuditGap, AuditPage, AuditQuery } from '../../proto/messages.ts';
+import { hasPermission } from '../../proto/gate.ts';
+import type { AuditGap, AuditPage, AuditQuery, Caller } from '../../proto/messages.ts';
 import type { Call, Handlers } from '../../proto/method.ts';
 import { type auditMethods, nodeAuditMethods } from '../../proto/services.ts';
 import { checkQuery, createPageBuilder } from '../audit/core/pages.ts';
@@ -49,8 +53,12 @@ async function askNode(
 ): Promise<AuditPage> {
   const { path, request, response } = nodeAuditMethods.readNodeAudit;
   if (node.status.state === 'down') throw new SkepError('UNAVAILABLE', 'it is down');
+  // Nodes cannot check grants. This manager filters their answers.
+  const reader: Caller = hasPermission(caller, 'administer')
+    ? caller
+    : { kind: 'system', name: 'audit', nodeId: caller.nodeId };
   const answers = callNode(
-    { nodeId: node.id, method: path, caller },
+    { nodeId: node.id, method: path, caller: reader },
     streamOf(request.encode(query)),
     signal,
   );
@@ -102,11 +110,24 @@ async function readSwarm(
   return { ...builder.page(), gaps: gaps.sort((left, right) => left.node.localeCompare(right.node)) };
 }
 
+/** Limits all but admins to the stacks that they deploy. */
+function withinRights(query: AuditQuery, caller: Caller): AuditQuery {
+  if (hasPermission(caller, 'administer')) return query;
+  const readableStacks = deployedStacks(caller);
+  const [first, ...others] = readableStacks;
+  const { stack } = query;
+  if (first === undefined) throw denied(caller, 'read the audit log', 'the role deployer for a stack');
+  if (stack) requireDeployer(caller, { stack }, `read the audit log of stack ${stack}`);
+  // Nodes of an earlier release only know the filter for one stack, and would fill their pages with the others.
+  return { ...query, readableStacks, ...(others.length === 0 && first !== ALL_STACKS && { stack: first }) };
+}
+
 /** Returns the handler that merges the logs of all nodes. It also answers without a leader, with what it can reach. */
 export function auditHandlers(options: ReadAuditOptions): Handlers<typeof auditMethods> {
   return {
-    async readAudit(query, call) {
-      checkQuery(query);
+    async readAudit(asked, call) {
+      checkQuery(asked);
+      const query = withinRights(asked, call.caller);
       const remote = options.remoteContainers();
       if (remote.kind === 'tasks') return readSwarm(options, remote, query, call);
       const page = await options.local(query, call.signal);

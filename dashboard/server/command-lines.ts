@@ -3,6 +3,7 @@
 import type { Duplex } from 'node:stream';
 import type { WebSocket } from 'ws';
 import { accessOf, usersOf } from '../../lib/access/accounts.ts';
+import { expiredTokenOf } from '../../lib/access/rights.ts';
 import type { Cluster } from '../../lib/domain/objects.ts';
 import { hasCode, invalidArgument, SkepError, tryOr } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
@@ -65,7 +66,7 @@ function createTokenCheck({ entrance, recorder, clock }: CommandLinesOptions) {
       recordFailure(failures, address, clock.nowMs());
       recorder.record({
         verb: 'connect',
-        caller: { ...arrival, kind: 'stranger', name: '', nodeId: '' },
+        caller: { ...arrival, kind: 'stranger', name: expiredTokenOf(error), nodeId: '' },
         error,
       });
       throw error;

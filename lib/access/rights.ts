@@ -130,3 +130,8 @@ export function denied(holder: Holder, asked: string, needed: string, help = hel
   const message = `${describeHolder(holder)} may not ${asked}: that needs ${needed}`;
   return new SkepError('PERMISSION_DENIED', message, { help });
 }
+
+/** Returns the name of the token or its person from the error of an entrance; empty for an unknown caller. */
+export function expiredTokenOf(thrown: unknown): string {
+  return thrown instanceof SkepError && thrown.code === 'UNAUTHENTICATED' ? (thrown.subject ?? '') : '';
+}

@@ -8,6 +8,9 @@ export const BACKUP_TAG = 'skep';
 /** The tag of the backups of volumes that a rehearsal has made. */
 export const REHEARSAL_TAG = 'rehearsal';
 
+/** The tag of the backups that somebody other than an admin has started. */
+export const EXTRA_TAG = 'extra';
+
 export interface Snapshot {
   readonly id: string;
   readonly createdAtMs: number;

@@ -1,6 +1,7 @@
 // `data` names a volume, and `data@NODE` the volume of one node.
 
 import { requireVolumeName } from '../text/names.ts';
+import { timeStamp } from '../time/stamp.ts';
 
 export interface VolumeReference {
   /** The name of the folder. */
@@ -21,4 +22,9 @@ export function splitVolume(reference: string): VolumeReference {
 export function requireVolumeReference(reference: string): void {
   const { name, node } = splitVolume(reference);
   requireVolumeName('volume', node === undefined || /^\w+$/.test(node) ? name : reference);
+}
+
+/** An empty `suffix` stands for the time. */
+export function snapshotName(reference: string, suffix: string, nowMs: number): string {
+  return `${splitVolume(reference).name}_${suffix || `snapshot_${timeStamp(nowMs)}`}`;
 }

@@ -54,6 +54,7 @@ export const ABILITIES = {
   imagePlatforms: 9,
   lateNodes: 9,
   nodeCopies: 9,
+  owners: 9,
   ownProxies: 9,
   relayedSessions: 9,
   repositoryKeys: 9,

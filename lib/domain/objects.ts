@@ -11,6 +11,7 @@ import type {
   Node,
   NodeSpec,
   NodeStatus,
+  Owner,
   PortConfig,
   Repository,
   Revision,
@@ -136,6 +137,7 @@ export type StoreObject =
   | Backup
   | SiteCertificate
   | Repository
+  | Owner
   | Alert
   | Deploy;
 export type StoreObjectKind = StoreObject['kind'];

@@ -34,6 +34,7 @@ export function findToken({ cluster }: Pick<StoreView, 'cluster'>, secret: strin
     'UNAUTHENTICATED',
     `the token "${name}" expired at ${new Date(expiresAtMs).toISOString()}`,
     {
+      subject: owner?.name ?? name,
       help: owner === undefined ? help : 'sign in again with skep cluster login',
     },
   );

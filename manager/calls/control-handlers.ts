@@ -2,6 +2,7 @@ import { isLimited } from '../../lib/access/rights.ts';
 import type { Change } from '../../lib/domain/objects.ts';
 import { SkepError, toCancellation } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
+import { formatReference, parseReference } from '../../lib/images/image-reference.ts';
 import { messagesOf } from '../../platform/event-log.ts';
 import { pause, systemClock, systemRandom } from '../../platform/system-clock.ts';
 import { handlersOf, hasPermission } from '../../proto/gate.ts';
@@ -9,6 +10,7 @@ import type { PlanRequest, PlanResponse, ServiceResponse, WatchMessage } from '.
 import type { Call, Handlers } from '../../proto/rpc.ts';
 import { controlMethods } from '../../proto/services.ts';
 import type { AccountControl } from '../access/account-control.ts';
+import { claimImageRule, refusalOfPulledName } from '../access/core/built-images.ts';
 import { requireCurrentRights } from '../access/core/callers.ts';
 import { requireAllowedChanges } from '../access/core/check-changes.ts';
 import { visibleView } from '../access/core/visible.ts';
@@ -32,6 +34,7 @@ import { forecastChange, taskMoves } from '../plan/forecast.ts';
 import { isSoonUnused } from '../rules/check/users.ts';
 import { findNetwork, findService } from '../rules/find.ts';
 import { withoutLogin } from '../rules/images/registry-logins.ts';
+import { ownerOfImage, repositoryOfImage } from '../rules/owners/image-owners.ts';
 import type { Outcome } from '../rules/rule.ts';
 import { createServiceRule, removeServiceRule, updateServiceRule } from '../rules/services/service-rules.ts';
 import { updateNodeRule } from '../rules/swarm/node-rules.ts';
@@ -41,6 +44,7 @@ import type { DecisionContext, Store, StoreView } from '../store/store.ts';
 import { storeOfCall } from './call-store.ts';
 import { checkPromotion } from './check-promotion.ts';
 import { answerLimited, askForProof, type LimitedCall } from './limited-control.ts';
+import { limitedVolumes } from './limited-volumes.ts';
 import { followObjects } from './object-events.ts';
 
 type Control = Handlers<typeof controlMethods>;
@@ -94,6 +98,10 @@ export function controlHandlers(options: ControlHandlersOptions): Control {
     if (caller.kind === 'webhook' && rule.permission === 'trigger')
       return (plain[name] as AnyHandler)(request, call);
     if (isLimited(caller)) return answerLimited(limitedCall(parts, call), name, request, call);
+    const bounded = hasPermission(caller, 'administer')
+      ? undefined
+      : limitedVolumes(limitedCall(parts, call))[name];
+    if (bounded !== undefined) return (bounded as AnyHandler)(request, call);
     if (!rule.changesState) return (plain[name] as AnyHandler)(request, call);
     const ofCall = storeOfCall(store, call, new Set());
     const handlers = handlersOver({ ...parts, store: ofCall, api: options.api.over({ store: ofCall }) });
@@ -119,11 +127,28 @@ function limitedCall(parts: HandlerParts & ControlHandlersOptions, call: Call): 
         update: async () => assertNoChange(),
       }),
     checked: () => over(storeOfCall(store, call, provenImages)),
+    claimImage: ({ reference }) => claimImage(parts, reference, call).then(() => ({})),
     proveImages: async (requests) => {
       for (const image of await askForProof(store.view(), caller, requests, parts.resolve, signal))
         provenImages.add(image);
     },
   };
+}
+
+/** Builds and single containers prefer the images of their node, so a new name must be none that they could pull. */
+async function claimImage(
+  { store, resolve }: HandlerParts,
+  reference: string,
+  { caller, signal }: Call,
+): Promise<void> {
+  const rule = (view: StoreView) => claimImageRule(view, caller, reference, Date.now());
+  const repository = repositoryOfImage(reference) ?? '';
+  if (rule(store.view()).length > 0 && ownerOfImage(store.view(), repository) === undefined) {
+    const names = new Set([reference, repository].map((name) => formatReference(parseReference(name))));
+    const answers = await Promise.all([...names].map((name) => resolve(name, null, signal)));
+    if (answers.some(({ kind }) => kind === 'digest')) throw refusalOfPulledName(caller, reference);
+  }
+  await store.update(rule);
 }
 
 function assertNoChange(): never {
@@ -143,6 +168,7 @@ function handlersOver(options: HandlerParts): Control {
         ? cluster
         : { ...cluster, joinTokens: { worker: '', manager: '' } };
     },
+    claimImage: async () => ({}),
     ...options.volumes,
     ...options.certificates,
     ...options.repositories.over(store),

@@ -16,7 +16,6 @@ import { fileIdOf } from '../../lib/services/file-versions.ts';
 import { hasHiddenPasswords } from '../../lib/services/hidden-passwords.ts';
 import { hasVolumeOptions, withoutPasswords, withPasswords } from '../../lib/services/masked-passwords.ts';
 import { containerNamed, containerNamesOf } from '../../lib/services/sidecars.ts';
-import { mayMount } from '../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../lib/text/labels.ts';
 import { isSameName } from '../../lib/text/same-name.ts';
 import { hasPermission, refusalOf } from '../../proto/gate.ts';
@@ -31,18 +30,20 @@ import type {
 import type { Call, Handlers } from '../../proto/method.ts';
 import { controlMethods } from '../../proto/services.ts';
 import { requireDeployer } from '../access/core/check-changes.ts';
+import { withDefaultStack } from '../access/core/default-stack.ts';
 import { needsProof } from '../access/core/images.ts';
-import { placeOfService } from '../access/core/owners.ts';
 import { requireLimitedRepository, shownRepository } from '../access/core/repositories.ts';
 import { visiblePaths } from '../access/core/routes.ts';
-import { ownsOrShares, visibleEvents, visibleView } from '../access/core/visible.ts';
+import { createVolumeFilter, ownsOrShares, visibleEvents, visibleView } from '../access/core/visible.ts';
 import type { ImageResolver } from '../operations/images/registry-answers.ts';
 import { findTaskOfSlot } from '../plan/explain-task.ts';
 import { filesOf } from '../rules/files/file-rules.ts';
 import { findCertificate, findFile, findNetwork, findService, findTask } from '../rules/find.ts';
+import { placeOfService } from '../rules/owners/places.ts';
 import { findClosedPaths } from '../rules/web/closed-path-rules.ts';
 import { closedPathsOf } from '../rules/web/web-routes.ts';
 import type { StoreView } from '../store/store.ts';
+import { limitedVolumes } from './limited-volumes.ts';
 
 type Control = Handlers<typeof controlMethods>;
 
@@ -55,6 +56,7 @@ export interface LimitedCall {
   readonly checked: () => Control;
   /** Lets the checks of this call accept the images that their registry shows to the caller. */
   readonly proveImages: (requests: readonly WithImages[]) => Promise<void>;
+  readonly claimImage: Control['claimImage'];
 }
 
 type WithImages = Pick<UpdateServiceRequest, 'spec' | 'registryLogin'>;
@@ -204,13 +206,12 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
     listClusterVolumes: async (request, call) => {
       const { volumes } = await checked().listClusterVolumes(request, call);
       if (seesEverything(caller)) return { volumes };
-      const { services, volumes: records } = seen();
+      const { services } = seen();
       const specs = [...services.values()].map(({ spec }) => spec);
       const isSeen = (name: string) =>
         specs.some((spec) => name === spec.name || name.startsWith(`${spec.name}.`));
-      const own = volumes.filter(
-        ({ name }) => records.has(name) || specs.some((spec) => mayMount(spec, name)),
-      );
+      const seesVolume = createVolumeFilter(view(), caller);
+      const own = volumes.filter(({ name }) => seesVolume(name));
       return {
         volumes: own.map((one) => ({
           ...one,
@@ -313,7 +314,7 @@ function limitedServiceChanges({ caller, view, checked, proveImages }: LimitedCa
   return {
     createService: async (request, call) => {
       await proveImages([request]);
-      return checked().createService(request, call);
+      return checked().createService(withDefaultStack(view(), caller, request), call);
     },
     updateService: async (request, call) => {
       const own = find.ownService(request);
@@ -336,7 +337,7 @@ function limitedServiceChanges({ caller, view, checked, proveImages }: LimitedCa
     planChange: async ({ createService, updateService, updateNode, removeService }, call) => {
       if (updateNode !== undefined) throw denied(caller, 'plan a change of a node', SWARM_OPERATOR);
       const request = {
-        ...(createService && { createService }),
+        ...(createService && { createService: withDefaultStack(view(), caller, createService) }),
         ...(updateService && { updateService: unmasked(find.ownService(updateService)) }),
         ...(removeService && { removeService: find.ownService(removeService) }),
       };
@@ -346,7 +347,7 @@ function limitedServiceChanges({ caller, view, checked, proveImages }: LimitedCa
   } satisfies Partial<Control>;
 }
 
-function limitedStackChanges({ caller, checked, proveImages }: LimitedCall, find: Finders) {
+function limitedStackChanges({ caller, view, checked, proveImages }: LimitedCall, find: Finders) {
   const ownStack = (name: string) => requireDeployer(caller, { stack: name }, `change the stack ${name}`);
   const ownFile = <Request extends FileRequest>(request: Request): Request => {
     const file = find.file(request);
@@ -354,7 +355,8 @@ function limitedStackChanges({ caller, checked, proveImages }: LimitedCall, find
     return { ...request, reference: fileIdOf(file.id) };
   };
   return {
-    createNetwork: (request, call) => checked().createNetwork(request, call),
+    createNetwork: (request, call) =>
+      checked().createNetwork(withDefaultStack(view(), caller, request), call),
     removeNetwork: (request, call) => {
       const network = find.network(request);
       requireAbility(
@@ -365,7 +367,7 @@ function limitedStackChanges({ caller, checked, proveImages }: LimitedCall, find
       );
       return checked().removeNetwork({ reference: network.id }, call);
     },
-    createFile: (request, call) => checked().createFile(request, call),
+    createFile: (request, call) => checked().createFile(withDefaultStack(view(), caller, request), call),
     updateFile: (request, call) => checked().updateFile(ownFile(request), call),
     removeFile: (request, call) => checked().removeFile(ownFile(request), call),
     deployStack: async (request, call) => {
@@ -439,6 +441,8 @@ export function limitedControl(limited: LimitedCall): Partial<Control> {
     ...limitedServiceChanges(limited, find),
     ...limitedStackChanges(limited, find),
     ...limitedRepositories(limited),
+    ...limitedVolumes(limited),
+    claimImage: limited.claimImage,
   };
 }
 

@@ -2,7 +2,6 @@
 
 import { denied, SWARM_OPERATOR, seesEverything } from '../../lib/access/rights.ts';
 import { invalidArgument, notFound } from '../../lib/errors.ts';
-import { mayMount } from '../../lib/services/volume-mounts.ts';
 import { findNetwork } from '../../lib/text/same-name.ts';
 import type { Caller, NodeNetworkMessage, ObjectRequest, VolumeMessage } from '../../proto/messages.ts';
 import type { Call } from '../../proto/method.ts';
@@ -15,9 +14,9 @@ import type {
 } from '../../proto/services.ts';
 import { OCI_CONFIG } from '../../registry/core/manifest.ts';
 import { requireUsableImage } from '../access/core/images.ts';
-import { placeOfService } from '../access/core/owners.ts';
-import { seesTask, visibleEvents, visibleView } from '../access/core/visible.ts';
+import { createVolumeFilter, seesTask, visibleEvents, visibleView } from '../access/core/visible.ts';
 import { findService } from '../rules/find.ts';
+import { placeOfService } from '../rules/owners/places.ts';
 import { wayToHost } from '../rules/services/ordinary-fields.ts';
 import type { StoreView } from '../store/store.ts';
 import { allSidecars, findTaskOfContainer } from '../tunnel/core/find-task.ts';
@@ -132,14 +131,21 @@ function visibleVolumes(
   caller: Caller,
   all: readonly VolumeMessage[],
 ): readonly VolumeMessage[] {
-  const { volumes, services } = visibleView(view, caller);
-  const specs = [...services.values()].map(({ spec }) => spec);
-  const isSeen = ({ name }: VolumeMessage) => volumes.has(name) || specs.some((spec) => mayMount(spec, name));
-  const isSeenUser = (user: string) => specs.some(({ name }) => user.startsWith(`${name}.`));
-  if (seesEverything(caller)) return all.map((volume) => ({ ...volume, options: {} }));
+  return seenVolumes(view, caller, all).map((volume) => ({ ...volume, options: {} }));
+}
+
+function seenVolumes<Item extends Pick<VolumeMessage, 'name' | 'users'>>(
+  view: StoreView,
+  caller: Caller,
+  all: readonly Item[],
+): readonly Item[] {
+  if (seesEverything(caller)) return all;
+  const services = [...visibleView(view, caller).services.values()];
+  const isSeen = createVolumeFilter(view, caller);
+  const isSeenUser = (user: string) => services.some(({ spec }) => user.startsWith(`${spec.name}.`));
   return all
-    .filter(isSeen)
-    .map((volume) => ({ ...volume, options: {}, users: volume.users.filter(isSeenUser) }));
+    .filter(({ name }) => isSeen(name))
+    .map((volume) => ({ ...volume, users: volume.users.filter(isSeenUser) }));
 }
 
 /** image-limits.ts adds the methods for images. */
@@ -207,7 +213,7 @@ export const DETAILS_LIMITS: Limits<typeof detailsMethods> = (all, view) => ({
   },
 });
 
-/** What a node holds belongs to all stacks, so it is only for viewers of the whole swarm. */
+/** What a node holds belongs to all stacks, so most of it is only for viewers of the whole swarm. */
 export const HOLDINGS_LIMITS: Limits<typeof holdingsMethods> = (all, view) => {
   const ofSwarm =
     <Response>(handler: (request: ObjectRequest, call: Call) => Promise<Response>) =>
@@ -218,7 +224,11 @@ export const HOLDINGS_LIMITS: Limits<typeof holdingsMethods> = (all, view) => {
     };
   return {
     nodeContainers: ofSwarm(all.nodeContainers),
-    nodeVolumes: ofSwarm(all.nodeVolumes),
+    nodeVolumes: async (request, call) => {
+      const held = await all.nodeVolumes(request, call);
+      const volumes = seenVolumes(view(), call.caller, held.volumes);
+      return seesEverything(call.caller) ? held : { volumes, total: volumes.length };
+    },
     nodeNetworks: ofSwarm(all.nodeNetworks),
     nodeDisk: ofSwarm(all.nodeDisk),
     nodeLoad: ofSwarm(all.nodeLoad),

@@ -11,10 +11,10 @@ import {
   lastGoodOf,
   recoveryOf,
 } from '../rules/swarm/recovery.ts';
-import { namesOfTemplate } from '../rules/volumes/backup-rules.ts';
 import { coveredNodeVolumes } from '../rules/volumes/node-backups.ts';
 import { backupFor } from '../rules/volumes/node-volumes.ts';
 import { isAwaited, MAX_RESTART_MS, otherSlotsOf } from '../rules/volumes/other-slots.ts';
+import { namesOfTemplate } from '../rules/volumes/stack-backups.ts';
 import { absenceOn, holdersOf, whyLost } from '../rules/volumes/volume-places.ts';
 import type { Decide, DecisionContext, StoreView } from '../store/store.ts';
 import {

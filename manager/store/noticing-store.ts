@@ -9,7 +9,7 @@ function withEarlierObjects(view: StoreView, changes: readonly Change[]): readon
   for (const change of changes) {
     const after = change.kind === 'put' ? change.object : undefined;
     const kind = change.kind === 'put' ? change.object.kind : change.objectKind;
-    if (kind === 'task' || kind === 'revision' || kind === 'deploy' || kind === 'attachment') continue;
+    if (['task', 'revision', 'deploy', 'attachment', 'owner'].includes(kind)) continue;
     found.push({
       before: findObject(view, kind, change.kind === 'put' ? change.object.id : change.id),
       after,

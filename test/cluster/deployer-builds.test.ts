@@ -181,6 +181,39 @@ describe('the builds and commits of a deployer', { skip: whyNoDocker() }, () => 
     assert.ok(await pathExists(path));
   });
 
+  it('saves and restores its own volume, and reads its own audit entries', () =>
+    expect('h2', [
+      [
+        'ci service create -q --name shop_db --stop-grace-period 0s --update-monitor 100ms --mount src=shop_data,dst=/d hello-web:1',
+        /./,
+      ],
+      [
+        "skep exec -u 0 shop_db sh -c 'echo one > /d/f' && ci volume snapshot shop_data --name x",
+        /shop_data_x/,
+      ],
+      [
+        'mkdir storage; skep volume backup shop_data --to $PWD/storage --keep 1 && ci volume backup shop_data',
+        /1 files/,
+      ],
+      ['ci volume backup ls -q shop_data | wc -l', /^2$/],
+      ['ci volume backup verify shop_data --to shop_copy', /1 files restored and compared/],
+      [
+        'ci volume restore shop_data shop_data_x --stop && ci volume snapshots -q shop_data',
+        /former_\S+\nshop_data_x$/,
+      ],
+      ['ci volume df', /shop_copy +shop +h\d /],
+      ['other volume df -q; other volume backup ls -q', /^$/],
+      ['ci volume rm shop_data_x shop_copy && ci service rm shop_db', /shop_db/],
+      ['ci audit', /create +service\/shop_db.*snapshot +volume\/shop_data .*remove +volume\/shop_data_x/s],
+      [
+        't=$(skep token create brief --role viewer --ttl 1s); sleep 1.1; SKEP_TOKEN=$t skep node ls',
+        /expired/,
+        1,
+      ],
+      ['skep audit --refused --user brief', /brief/],
+      ['other audit | grep -c shop_d', /^0$/, 1],
+    ]));
+
   it('makes its stack follow git, with its own rights and keys', async () => {
     const add = `ci gitops add ${url} --prune`;
     await write('shop/more/page', 'from-git');

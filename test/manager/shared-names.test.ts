@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ServiceSpec } from '../../lib/domain/objects.ts';
 import { createServiceRule } from '../../manager/rules/services/service-rules.ts';
-import { namesOfTemplate } from '../../manager/rules/volumes/backup-rules.ts';
+import { namesOfTemplate } from '../../manager/rules/volumes/stack-backups.ts';
 import { claimVolumesRule, volumeToReplace } from '../../manager/rules/volumes/volume-data-rules.ts';
 import { newVolume } from '../../manager/rules/volumes/volume-places.ts';
 import { requireOwnSlotVolumes } from '../../manager/rules/volumes/volume-tracking.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { admit, guard, handlersOf } from '../../proto/gate.ts';
+import { admit, guard, handlersOf, refusalOf } from '../../proto/gate.ts';
 import * as generated from '../../proto/generated/services.ts';
 import type { Caller } from '../../proto/messages.ts';
 import type { Call, MethodTable } from '../../proto/method.ts';
@@ -65,12 +65,15 @@ const FOR_DEPLOYERS = [
   ...named('Details', 'InspectDistribution FindLocalImage'),
   ...named('Local', 'ListImages InspectImage RemoveImage'),
   ...named('Images', 'Build Tag'),
+  ...named('Control', 'ClaimImage SnapshotVolume ListSnapshots RestoreSnapshot RemoveClusterVolume'),
+  ...named('Control', 'BackUpVolume ListBackups ListStoredBackups RestoreBackup'),
+  ...named('Audit', 'ReadAudit'),
 ];
 const WITH_TERMINAL = named('Containers', 'Exec Diff StatPath CopyFrom CopyTo');
 const FOR_OPERATORS = [
   ...FOR_DEPLOYERS,
   ...WITH_TERMINAL,
-  ...named('Control', 'CreateClusterVolume RemoveClusterVolume MoveVolume UpdateNode RemoveNode'),
+  ...named('Control', 'CreateClusterVolume MoveVolume UpdateNode RemoveNode'),
   ...named('Local', 'CreateVolume RemoveVolume PruneVolumes'),
   ...named('Holdings', 'CreateNodeVolume RemoveNodeVolume'),
   ...named('Control', 'LimitStack'),
@@ -142,9 +145,14 @@ describe('the gate', () => {
 
   it('says who was refused, and what is missing', async () => {
     await assert.rejects(guarded.removeService({ reference: 'web' }, callBy(user('viewer'))), {
-      message: 'user ada may not call RemoveService, which changes a service: that needs the role deployer',
+      message: 'user ada may not remove services: that needs the role deployer',
       help: 'skep whoami shows your rights; an admin adds one with skep grant add',
     });
+  });
+
+  it('names no method in a refusal', () => {
+    for (const method of TABLES.flatMap(Object.values))
+      assert.doesNotMatch(refusalOf(user('viewer'), method).message, /[A-Z]|may not call/);
   });
 
   it('runs no handler for a caller that its entrance cannot identify', async () => {

@@ -73,7 +73,7 @@ async function show(context: Context, flags: AuditFlags): Promise<void> {
     });
     entries.push(...page.entries);
     for (const gap of page.gaps) gaps.set(gap.message, gap);
-    before = page.entries.length === 0 ? undefined : page.next;
+    before = page.next === before ? undefined : page.next;
   } while (before !== undefined && entries.length < limit);
   terminal.writeOut(formatAudit(entries.reverse(), flags));
   if (before !== undefined)

@@ -173,6 +173,7 @@ export async function deployStack(
     parts,
     warnings,
     changedBackups = [],
+    endedBackups = [],
     deployId,
   } = await sendStack(context, options, stack, (request) =>
     context.control().deployStack({ ...withBuilds(request, builds), ...rollback }, SERVICE_CALL),
@@ -183,7 +184,10 @@ export async function deployStack(
     context.onWarning?.(warning);
   }
   printParts(context, parts);
-  for (const volume of changedBackups) terminal.writeOut(`Updating the backups of volume ${volume}\n`);
+  for (const volume of changedBackups)
+    terminal.writeOut(
+      `${endedBackups.includes(volume) ? 'Ending' : 'Updating'} the backups of volume ${volume}\n`,
+    );
   if (changedBackups.length === 0 && parts.every(({ outcome }) => VERBS[outcome] === undefined))
     terminal.writeOut(`No changes in ${name}\n`);
   if (options.isDetached === true) return;
@@ -349,17 +353,24 @@ export async function compareStack(
     warnings,
     services: planned,
     changedBackups = [],
+    endedBackups = [],
   } = await sendStack(context, options, stack, (request) =>
     context.control().planStack(request, SERVICE_CALL),
   );
   const backups = changedBackups.map(
-    (name): StackChange => ({ kind: 'backup', name, outcome: 'updated', differences: [] }),
+    (name): StackChange => ({
+      kind: 'backup',
+      name,
+      outcome: endedBackups.includes(name) ? 'removed' : 'updated',
+      differences: [],
+    }),
   );
   return { changes: [...changesOfParts(parts, services, planned), ...backups], warnings };
 }
 
 export function changesText(changes: readonly StackChange[]): string {
   const texts = changes.map(({ kind, name, outcome, differences }) => {
+    if (kind === 'backup' && outcome === 'removed') return `backup ${name}: ending\n`;
     const fields = differences.length === 0 ? '' : formatDifferences(differences);
     return `${kind} ${name}: ${outcome === 'left' ? 'orphaned, use --prune to remove it' : outcome}\n${fields}`;
   });

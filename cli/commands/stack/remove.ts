@@ -11,8 +11,9 @@ import { addWaitOptions, deadlineOf, waitTimeoutMsOf } from './wait.ts';
 /** Starts the removal of a stack. A missing stack only causes a warning, so that scripts can repeat the command. */
 async function startRemoval(context: Context, name: string): Promise<string | undefined> {
   try {
-    const { parts, warnings } = await context.control().removeStack({ reference: name });
+    const { parts, warnings, endedBackups = [] } = await context.control().removeStack({ reference: name });
     printParts(context, parts);
+    for (const volume of endedBackups) context.terminal.writeOut(`Ending the backups of volume ${volume}\n`);
     for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
     return name;
   } catch (thrown) {

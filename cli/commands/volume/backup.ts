@@ -53,7 +53,7 @@ function backupSpecOf(volume: string, flags: Flags, known: readonly BackupState[
         : `volume ${volume} is backed up to several destinations: ${places}`;
     throw new UsageError(
       reason,
-      'specify the storage with --to /folder, sftp:user@host:/folder or s3:https://host/bucket',
+      'specify the storage with --to /folder, sftp:user@host:/folder or s3:https://host/bucket; only an admin can add one',
     );
   }
   const previous = existing.find(({ spec }) => address === undefined || spec.to === address)?.spec;
@@ -118,12 +118,12 @@ async function backUp(context: Context, volume: string, flags: Flags): Promise<v
   if (state === undefined || last === undefined) return;
   if (last.problem !== undefined) {
     // When the first backup fails, the settings are probably wrong, so they are not kept.
-    if (started.last === undefined)
-      await context.control().removeBackup({ volume: spec.volume, to: spec.to });
+    const isNew = backups.every(({ id }) => id !== started.id);
+    if (isNew) await context.control().removeBackup({ volume: spec.volume, to: spec.to });
     throw new SkepError(
       'FAILED_PRECONDITION',
       `volume ${volume} was not backed up: ${last.problem}`,
-      started.last === undefined ? { help: NOT_SAVED } : {},
+      isNew ? { help: NOT_SAVED } : {},
     );
   }
   if (last.warning !== undefined) terminal.writeError(`Warning: ${last.warning}\n`);

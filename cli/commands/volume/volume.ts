@@ -38,6 +38,7 @@ import { type Pruned, printPruned } from '../pruned.ts';
 import { addBackup } from './backup.ts';
 import { addMoveVolume } from './move.ts';
 import { volumeIdOf, volumesOfCluster } from './node-volumes.ts';
+import { addSizes } from './sizes.ts';
 import { addDuringOptions, duringFlag, printRestored, untilDone } from './volume-progress.ts';
 
 /** The timeout is long, because the daemon measures and removes all data before it answers. */
@@ -148,6 +149,9 @@ async function removeVolume(context: Context, typed: string, flags: Flags): Prom
   const isTrackedHere = others.length === 0 && rows.some(({ volume }) => volume?.nodeId === cluster?.nodeId);
   if (isLocal ? isTrackedHere : rows.length > 0)
     await context.control().removeClusterVolume(request, settings);
+  // Only the leader lets a deployer remove its snapshots.
+  else if (rows.some(({ nodeId, isCopy }) => isCopy === true && nodeId === cluster?.nodeId))
+    await context.control().removeClusterVolume({ ...request, node: cluster?.nodeId ?? '' }, settings);
   else await context.local().removeVolume(request, settings);
   const names = others.map(({ nodeName }) => nodeName).join(', ');
   if (isLocal && others.length > 0) {
@@ -250,6 +254,7 @@ export function addVolume(program: SkepCommand, context: Context): void {
     .option('-f, --force', 'Ignore volumes that do not exist')
     .option('--node <node>', 'Remove the volume of this node, if several have one with the name');
   actOnEach(removeCommand, context, (reference, flags) => removeVolume(context, reference, flags));
+  addSizes(volume, context);
   addMoveVolume(volume, context);
   addReplace(volume, context);
   addSnapshots(volume, context);

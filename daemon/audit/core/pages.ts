@@ -1,6 +1,7 @@
 // Selects the newest entries that match a query, on one node and across nodes.
 
 import { invalidArgument } from '../../../lib/errors.ts';
+import { ALL_STACKS } from '../../../manager/access/core/built-images.ts';
 import type { AuditEntry, AuditPage, AuditQuery } from '../../../proto/messages.ts';
 
 const DEFAULT_LIMIT = 100;
@@ -63,6 +64,14 @@ function createFilter(query: AuditQuery): (entry: AuditEntry) => boolean {
       (entry.service !== '' && isObject(`service/${entry.service}`)));
 }
 
+/** Returns what the readers of some stacks may see of an entry; undefined if nothing. */
+function readablePart(entry: AuditEntry, { readableStacks = [] }: AuditQuery): AuditEntry | undefined {
+  if (readableStacks.length === 0) return entry;
+  const isReadable = ({ stack }: Pick<AuditEntry, 'stack'>) =>
+    stack !== '' && [ALL_STACKS, stack.toLowerCase()].some((one) => readableStacks.includes(one));
+  return isReadable(entry) ? { ...entry, address: '', changes: entry.changes.filter(isReadable) } : undefined;
+}
+
 /** The leader's entry of a forwarded call has the changes, and knows the outcome even if its answer was lost. */
 function isFuller(entry: AuditEntry, other: AuditEntry): boolean {
   return entry.changes.length > other.changes.length;
@@ -102,8 +111,10 @@ export function createPageBuilder(query: AuditQuery) {
     timeMs >= Math.max(sinceMs, floor?.timeMs ?? 0) && timeMs <= Math.min(untilMs, before?.timeMs ?? untilMs);
   return {
     wants,
-    add(entry: AuditEntry): void {
+    add(whole: AuditEntry): void {
+      const entry = readablePart(whole, query);
       if (
+        entry === undefined ||
         !wants(entry.timeMs) ||
         (before !== undefined && newestFirst(entry, before) <= 0) ||
         !matches(entry)

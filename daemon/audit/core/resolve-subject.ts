@@ -4,8 +4,9 @@ import { tryOr } from '../../../lib/errors.ts';
 import { taskName } from '../../../lib/identifiers.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
-import { knownStacks, stackOfName } from '../../../manager/access/core/owners.ts';
 import { findFile, findNetwork, findNode, findRepository, findService } from '../../../manager/rules/find.ts';
+import { ownerOfImage, repositoryOfImage } from '../../../manager/rules/owners/image-owners.ts';
+import { stackOfVolume } from '../../../manager/rules/owners/volume-owners.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { findTaskOfContainer } from '../../../manager/tunnel/core/find-task.ts';
 import type { Subject } from './subjects.ts';
@@ -60,10 +61,16 @@ function find(lookups: Lookups, { kind, name }: Subject): Found {
   }
 }
 
+function owningStack(view: StoreView, { kind, name }: Subject): string | undefined {
+  if (kind === 'image') return ownerOfImage(view, repositoryOfImage(name) ?? '')?.stack;
+  const record = view.volumes.get(name);
+  return stackOfVolume(view, name) ?? (record && stackOf(record));
+}
+
 /** Replaces an ID by the name of its object, and adds the stack. An unknown reference stays as it was typed. */
 export function resolveSubject(lookups: Lookups, subject: Subject): Subject {
-  if (subject.kind === 'image' && lookups.view !== undefined)
-    return { ...subject, stack: stackOfName(knownStacks(lookups.view), subject.name, '_-') ?? '' };
+  if (['image', 'volume', 'backup'].includes(subject.kind) && lookups.view !== undefined)
+    return { ...subject, stack: owningStack(lookups.view, subject) ?? subject.stack };
   if (!subject.isReference)
     return subject.kind === 'repository' ? { ...subject, stack: subject.name } : subject;
   // The ID of a repository is the secret of its webhook.

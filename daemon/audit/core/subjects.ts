@@ -76,7 +76,7 @@ export function isTerminalMethod(method: Method): boolean {
 
 /** The fields in which some requests wrap their content. */
 const WRAPPERS = ['exec', 'attach', 'header', 'backup', 'context'];
-const NAMES = ['name', 'volume', 'network', 'target'];
+const NAMES = ['volume', 'name', 'network', 'target'];
 const DETAILS = `force signal suspended full number rollback prune commit role readOnly rotateWorkerToken
   rotateManagerToken rotateUnlockKey forceNewCluster node toNode fromNode into snapshot path container source all volumes
   privileged tty user branch`.split(/\s+/);
@@ -155,9 +155,12 @@ export function subjectOf(method: Method, message: unknown): Subject {
     method: methodName(method),
     ...detailsOf(request),
     ...(isAtNode ? { node: textOf(request.reference) } : {}),
-    ...(reference !== '' && textOf(request.name) !== '' ? { name: textOf(request.name) } : {}),
+    ...((reference || textOf(request.volume)) && textOf(request.name) !== ''
+      ? { name: textOf(request.name) }
+      : {}),
   };
   const isResumed = request.suspended === false && verbOf(method) === 'suspend';
+  const isVerified = request.verify === true && verbOf(method) === 'restore';
   return {
     kind,
     name,
@@ -165,6 +168,7 @@ export function subjectOf(method: Method, message: unknown): Subject {
     stack,
     service: '',
     details,
+    ...(isVerified ? { verb: 'verify' } : {}),
     ...(isResumed ? { verb: 'resume' } : {}),
   };
 }

@@ -1,17 +1,30 @@
 // Which names a limited caller may give to images, and which images of a node it may read.
 
 import { allows, denied, type Holder, may, rightsOf, SWARM_OPERATOR } from '../../../lib/access/rights.ts';
-import type { NodeImage } from '../../../lib/domain/objects.ts';
-import { imagesOf } from '../../../lib/services/sidecars.ts';
+import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
+import type { Change, NodeImage } from '../../../lib/domain/objects.ts';
+import type { SkepError } from '../../../lib/errors.ts';
+import { containersOf } from '../../../lib/services/sidecars.ts';
+import { ownerOfImage, repositoryOfImage } from '../../rules/owners/image-owners.ts';
+import {
+  IMAGE_SEPARATORS,
+  isNamedAfter,
+  isSameStack,
+  isShared,
+  knownStacks,
+  placeOfService,
+  stackOfName,
+} from '../../rules/owners/places.ts';
+import { expectedOwner, newOwner, recordedOwner } from '../../rules/owners/records.ts';
 import { serviceWayToHost, versionsInPlay } from '../../rules/services/ordinary-fields.ts';
+import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
-import { createImageRule, repositoryOfImage } from './images.ts';
-import { isSameStack, isShared, knownStacks, placeOfService, stackOfName } from './owners.ts';
+import { createImageRule, isPinnedToRegistry, isPulled, isPulledOnAnyNode } from './images.ts';
 
 type Names = Pick<NodeImage, 'references' | 'digests' | 'localReferences'>;
 
 /** Stands for all stacks; no stack can have this name. */
-const ALL_STACKS = '*';
+export const ALL_STACKS = '*';
 
 /** Returns the sorted lowercase names of the stacks that the caller deploys. */
 export function deployedStacks(caller: Holder): readonly string[] {
@@ -19,22 +32,39 @@ export function deployedStacks(caller: Holder): readonly string[] {
   return [...new Set(rights.map(({ stack = ALL_STACKS }) => stack.toLowerCase()))].sort();
 }
 
-/** Returns the stack of the caller for which the name is reserved; undefined if there is none. */
-export function ownStackOfImage(
-  stacks: ReadonlySet<string>,
-  caller: Holder,
-  image: string,
-): string | undefined {
-  const repository = repositoryOfImage(image);
+/** Returns the stack of the caller that has the name, or may take it; undefined if there is none. */
+function ownStackOfImage(view: StoreView, caller: Holder, repository: string): string | undefined {
   // A name with a slash belongs to a registry, or to one of its users.
-  if (repository === undefined || repository.includes('/')) return undefined;
+  if (repository.includes('/')) return undefined;
+  const owner = ownerOfImage(view, repository);
   // The images of a new stack are built before it exists.
-  const stack = stackOfName(stacks, repository, '_-') ?? /^([^_-]+)[_-]/.exec(repository)?.[1];
-  return stack !== undefined && may(caller, 'deploy', { stack }) ? stack : undefined;
+  const stack =
+    owner?.stack ??
+    stackOfName(knownStacks(view), repository, IMAGE_SEPARATORS) ??
+    /^([^_-]+)[_-]/.exec(repository)?.[1];
+  if (stack === undefined || !isNamedAfter(stack, repository, IMAGE_SEPARATORS)) return undefined;
+  return may(caller, 'deploy', { stack }) ? stack.toLowerCase() : undefined;
 }
 
-function isPulled({ references, localReferences }: Names, repository: string): boolean {
-  return references.some((name) => repositoryOfImage(name) === repository && !localReferences.includes(name));
+function refusalOfName(view: StoreView, caller: Holder, name: string): SkepError {
+  const asked = `change the image ${name}, which is not one of its stacks`;
+  const repository = repositoryOfImage(name) ?? '';
+  const stack =
+    ownerOfImage(view, repository)?.stack ?? stackOfName(knownStacks(view), repository, IMAGE_SEPARATORS);
+  if (stack !== undefined && !may(caller, 'deploy', { stack }))
+    return denied(caller, asked, `stack ${stack}, for which the name is reserved`, 'choose another name');
+  const [own = 'STACK'] = deployedStacks(caller).filter((one) => one !== ALL_STACKS);
+  const help = `begin its name with ${own}-, without a registry; in the file of stack ${own}, omit "image"`;
+  return denied(caller, asked, SWARM_OPERATOR, help);
+}
+
+export function refusalOfPulledName(caller: Holder, name: string): SkepError {
+  return denied(
+    caller,
+    `change the image ${name}, which comes from a registry`,
+    SWARM_OPERATOR,
+    'choose another name',
+  );
 }
 
 /**
@@ -48,31 +78,26 @@ export function requireOwnImageName(
   stored: readonly Names[],
 ): string {
   const asked = `change the image ${name}`;
-  const stack = ownStackOfImage(knownStacks(view), caller, name);
   const repository = repositoryOfImage(name) ?? '';
-  if (stack === undefined) {
-    const owner = stackOfName(knownStacks(view), repository, '_-');
-    if (owner !== undefined)
-      throw denied(
-        caller,
-        `${asked}, which is not one of its stacks`,
-        `stack ${owner}, for which the name is reserved`,
-        'choose another name',
-      );
-    const [own = 'STACK'] = deployedStacks(caller).filter((one) => one !== ALL_STACKS);
-    const help = `begin its name with ${own}-, without a registry; in the file of stack ${own}, omit "image"`;
-    throw denied(caller, `${asked}, which is not one of its stacks`, SWARM_OPERATOR, help);
+  const stack = ownStackOfImage(view, caller, repository);
+  if (stack === undefined) throw refusalOfName(view, caller, name);
+  const owner = recordedOwner(view, 'image', repository);
+  if (owner !== undefined && owner.stack === undefined && !isShared(view, stack, 'image', repository)) {
+    const help = `choose another name, or an admin can run: skep share add image ${repository} --stack ${stack}`;
+    throw denied(caller, `${asked}, which an operator has made`, 'a share', help);
   }
-  const all = [
-    ...stored,
-    ...[...view.nodes.values()].flatMap(({ description }) => description?.images ?? []),
-  ];
-  if (all.some((image) => isPulled(image, repository)))
-    throw denied(caller, `${asked}, which comes from a registry`, SWARM_OPERATOR, 'choose another name');
+  // Those who pull the name later do not take it from the stack.
+  const isOwned = owner?.maker === 'deployer';
+  if (
+    !isOwned &&
+    (isPulledOnAnyNode(view, repository) || stored.some((image) => isPulled(image, repository)))
+  )
+    throw refusalOfPulledName(caller, name);
+  const isAffected = (container: ContainerSpec) =>
+    repositoryOfImage(container.image) === repository &&
+    !(managersHave(view, 'owners') && isPinnedToRegistry(view, container));
   for (const service of view.services.values()) {
-    const versions = versionsInPlay(view, service);
-    if (!versions.flatMap((task) => imagesOf(task)).some((image) => repositoryOfImage(image) === repository))
-      continue;
+    if (!versionsInPlay(view, service).some((task) => containersOf(task).some(isAffected))) continue;
     const special = serviceWayToHost(view, service);
     if (special !== undefined)
       throw denied(caller, `${asked}, which a service with ${special} uses`, SWARM_OPERATOR);
@@ -81,6 +106,21 @@ export function requireOwnImageName(
       throw denied(caller, `${asked}, which others use`, SWARM_OPERATOR, 'choose another name');
   }
   return stack;
+}
+
+/** Records that a limited caller gives the name to an image. Throws like {@link requireOwnImageName}. */
+export function claimImageRule(
+  view: StoreView,
+  caller: Holder,
+  name: string,
+  nowMs: number,
+): readonly Change[] {
+  const stack = requireOwnImageName(view, caller, name, []);
+  const repository = repositoryOfImage(name) ?? '';
+  const before = recordedOwner(view, 'image', repository);
+  const isStored = before?.maker === 'deployer' && before.expectedUntilMs === undefined;
+  if (isStored || !managersHave(view, 'owners')) return [];
+  return [expectedOwner(view, newOwner('image', repository, { stack, maker: 'deployer' }, nowMs))];
 }
 
 /** Returns a function that leaves an image the names under which the caller could run it. */

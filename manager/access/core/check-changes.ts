@@ -31,6 +31,7 @@ import { isSameName } from '../../../lib/text/same-name.ts';
 import { hasLastChanges, plannedRemovals } from '../../rules/deploys/last-removals.ts';
 import { asAsked } from '../../rules/deploys/shared-guards.ts';
 import { mayNeedFile, newestNamed } from '../../rules/files/file-users.ts';
+import { isSameStack, knownStacks, placeOfService, stackOfName } from '../../rules/owners/places.ts';
 import {
   serviceWayToHost,
   specialSettingOf,
@@ -40,7 +41,6 @@ import {
 import { findObject } from '../../store/core/indexes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { requireOwnImages } from './images.ts';
-import { isSameStack, knownStacks, placeOfService, stackOfName } from './owners.ts';
 import { type Candidate, requireOwnReferences } from './references.ts';
 import { requireLimitedRepository, requireOwnRepository } from './repositories.ts';
 import { changesOnlyPaths, requireOwnReleases, requireOwnRoutes, requireSameLabelUse } from './routes.ts';
@@ -230,6 +230,7 @@ function checkStored(check: Check, object: StoreObject): void {
         caller,
         `set up a backup of ${object.spec.volume}, which nodes write as root`,
         SWARM_OPERATOR,
+        'leave x-backup out; the backups that an admin has set up go on',
       );
     default:
   }
@@ -254,9 +255,6 @@ function checkRemoved(check: Check, object: StoreObject): void {
       return;
     case 'revision':
       if (mayDeployService(check, object.serviceId)) return;
-      break;
-    case 'backup':
-      if (object.stack !== undefined && may(caller, 'deploy', { stack: object.stack })) return;
       break;
     default:
   }

@@ -4,48 +4,103 @@ import { denied, type Holder, may, SWARM_OPERATOR } from '../../../lib/access/ri
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type { NodeImage, Service } from '../../../lib/domain/objects.ts';
 import type { SkepError } from '../../../lib/errors.ts';
-import { isDigest, parseReferenceOrNull, repositoryOf } from '../../../lib/images/image-reference.ts';
+import { parseReferenceOrNull } from '../../../lib/images/image-reference.ts';
 import { containersOf, imagesOf } from '../../../lib/services/sidecars.ts';
+import {
+  localRepositories,
+  ownerOfImage,
+  repositoryOfImage,
+  runsLocalImage,
+} from '../../rules/owners/image-owners.ts';
+import {
+  IMAGE_SEPARATORS,
+  isSameStack,
+  isShared,
+  knownStacks,
+  placeOfService,
+  stackOfName,
+} from '../../rules/owners/places.ts';
 import { triedSpecs } from '../../rules/versions/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
-import { isSameStack, isShared, knownStacks, placeOfService, stackOfName } from './owners.ts';
 import { type Candidate, isOwn, needsShare } from './references.ts';
 
-export function repositoryOfImage(image: string): string | undefined {
-  const reference = isDigest(image) ? null : parseReferenceOrNull(image);
-  return reference === null ? undefined : repositoryOf(reference);
+type ImageUser = Pick<Candidate, 'stack' | 'stacks'> & {
+  readonly isOwnService: (service: Service) => boolean;
+};
+
+function servicesNaming({ services }: StoreView, repository: string): readonly Service[] {
+  return [...services.values()].filter(({ spec }) =>
+    imagesOf(spec.task).some(
+      (image) => image.includes(repository) && repositoryOfImage(image) === repository,
+    ),
+  );
 }
 
-/**
- * Reports whether the image is somebody else's: its name is reserved for another stack, as for those that a deploy
- * builds, or only other services use it, with a login or without a registry.
- */
-export function isImageOfOthers(
+/** A pulled image has no owner, but nodes must not hand it to those who lack its login. */
+function needsLoginOfOthers(
   view: StoreView,
-  {
-    stack,
-    stacks,
-    isOwnService,
-  }: Pick<Candidate, 'stack' | 'stacks'> & { readonly isOwnService: (service: Service) => boolean },
+  { stack, isOwnService }: ImageUser,
   repository: string,
 ): boolean {
+  const users = servicesNaming(view, repository);
+  if (isShared(view, stack, 'image', repository) || users.some(isOwnService)) return false;
+  return users.some((service) => service.registryLogin !== undefined && !runsLocalImage(service, repository));
+}
+
+/** A stack keeps the images of others that an operator has given to its services. */
+function isImageOfOthers(view: StoreView, user: ImageUser, repository: string): boolean {
+  const { stack, stacks, isOwnService } = user;
   if (isShared(view, stack, 'image', repository)) return false;
-  let isPrivate = false;
-  for (const service of view.services.values()) {
-    for (const { image, imageId } of containersOf(service.spec.task)) {
-      if (!image.includes(repository) || repositoryOfImage(image) !== repository) continue;
-      if (isOwnService(service)) return false;
-      isPrivate ||= imageId !== undefined || service.registryLogin !== undefined;
-    }
-  }
-  const owner = stackOfName(stacks, repository, '_-');
-  return owner === undefined ? isPrivate : !isSameStack(owner, stack);
+  const own = servicesNaming(view, repository).filter(isOwnService);
+  const owner = ownerOfImage(view, repository);
+  if (owner !== undefined && owner.isCommon !== true)
+    return !isSameStack(owner.stack, stack) && !own.some((service) => runsLocalImage(service, repository));
+  // A service that waits for the name would get the image that the other stack builds later.
+  const isKept = own
+    .flatMap(({ spec }) => imagesOf(spec.task))
+    .some((image) => !image.includes('@') && repositoryOfImage(image) === repository);
+  const isNew = owner === undefined && !isKept && !isPulledOnAnyNode(view, repository);
+  const reserved = isNew ? stackOfName(stacks, repository, IMAGE_SEPARATORS) : undefined;
+  return (
+    (reserved !== undefined && !isSameStack(reserved, stack)) || needsLoginOfOthers(view, user, repository)
+  );
+}
+
+function imagesOfNodes({ nodes }: StoreView): readonly NodeImage[] {
+  return [...nodes.values()].flatMap(({ description }) => description?.images ?? []);
+}
+
+export function isPulled(
+  { references, localReferences }: Pick<NodeImage, 'references' | 'localReferences'>,
+  repository: string,
+): boolean {
+  return references.some(
+    (name) =>
+      name.startsWith(repository) &&
+      repositoryOfImage(name) === repository &&
+      !localReferences.includes(name),
+  );
+}
+
+export function isPulledOnAnyNode(view: StoreView, repository: string): boolean {
+  return imagesOfNodes(view).some((image) => isPulled(image, repository));
+}
+
+/** Reports whether the container has a digest that leads to no image that a user has made. */
+export function isPinnedToRegistry(view: StoreView, { image, imageId }: ContainerSpec): boolean {
+  const digest = parseReferenceOrNull(image)?.digest ?? undefined;
+  if (digest === undefined || imageId !== undefined) return false;
+  return !imagesOfNodes(view).some(
+    (one) =>
+      one.imageId === digest ||
+      (one.localReferences.length > 0 && one.digests.some((name) => name.endsWith(`@${digest}`))),
+  );
 }
 
 /** Reports whether an ID or digest, which decides what runs, is that of an image with only other names. */
-function isDisguised({ nodes }: StoreView, { image, imageId }: ContainerSpec, repository: string): boolean {
+function isDisguised(view: StoreView, { image, imageId }: ContainerSpec, repository: string): boolean {
   const digest = parseReferenceOrNull(image)?.digest ?? undefined;
-  const all = [...nodes.values()].flatMap(({ description }) => description?.images ?? []);
+  const all = imagesOfNodes(view);
   const isNamed = ({ references, digests }: NodeImage) =>
     [...references, ...digests].some((name) => repositoryOfImage(name) === repository);
   if (imageId !== undefined && !all.some((one) => one.imageId === imageId && isNamed(one))) return true;
@@ -76,7 +131,8 @@ export function requireOwnImages(candidate: Candidate): void {
         'use the name of the image',
       );
     if (isProven) continue;
-    if (isImageOfOthers(view, { ...candidate, isOwnService: (other) => isOwn(candidate, other) }, repository))
+    const isRefused = isPinnedToRegistry(view, container) ? needsLoginOfOthers : isImageOfOthers;
+    if (isRefused(view, { ...candidate, isOwnService: (other) => isOwn(candidate, other) }, repository))
       throw needsShare(candidate, 'image', repository, 'which is that of another stack');
   }
 }
@@ -85,7 +141,11 @@ export function requireOwnImages(candidate: Candidate): void {
 export function createImageRule(view: StoreView, caller: Holder): (image: string) => boolean {
   const stacks = knownStacks(view);
   const isOwnService = (service: Service) => may(caller, 'deploy', placeOfService(view, service));
-  const own = [undefined, ...[...stacks].filter((stack) => may(caller, 'deploy', { stack }))];
+  const owning = [...view.owners.values()].flatMap(({ stack }) => stack ?? []);
+  const own = [
+    undefined,
+    ...[...new Set([...stacks, ...owning])].filter((stack) => may(caller, 'deploy', { stack })),
+  ];
   return (image) => {
     const repository = repositoryOfImage(image);
     return (
@@ -111,12 +171,7 @@ export function requireUsableImage(view: StoreView, caller: Holder, image: strin
 export function needsProof(view: StoreView, caller: Holder, container: ContainerSpec): boolean {
   const repository = repositoryOfImage(container.image);
   if (repository === undefined || container.imageId !== undefined) return false;
-  const isLocal = [...view.nodes.values()].some(({ description }) =>
-    description?.images.some(({ localReferences }) =>
-      localReferences.some((name) => repositoryOfImage(name) === repository),
-    ),
-  );
-  if (isLocal) return false;
+  if (localRepositories(view).has(repository)) return false;
   const hasLogin = (service: Service) =>
     service.registryLogin !== undefined &&
     !may(caller, 'deploy', placeOfService(view, service)) &&

@@ -15,12 +15,15 @@ import { affinitiesOf, nodeMatches, parseConstraints } from '../../../lib/placem
 import { isSameData } from '../../../lib/same-data.ts';
 import { fileIdOf, filesOfSpec } from '../../../lib/services/file-versions.ts';
 import { containersOf, mountsOf } from '../../../lib/services/sidecars.ts';
-import { mayMount } from '../../../lib/services/volume-mounts.ts';
+import { slotsMounting, slotsOf, taskVolumesAt } from '../../../lib/services/task-volumes.ts';
+import { mayMount, mayName, namedMounts, type VolumeMount } from '../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { swarmPortLookup } from '../../rules/networks/swarm-ports.ts';
+import { isSameStack, isShared, placeOfService, stackOfName } from '../../rules/owners/places.ts';
+import { recordedOwner } from '../../rules/owners/records.ts';
+import { ownerOfVolume, volumeExists } from '../../rules/owners/volume-owners.ts';
 import { holdersOf, isOnStorage } from '../../rules/volumes/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
-import { isSameStack, isShared, placeOfService, stackOfName } from './owners.ts';
 
 /** A service that a limited caller wants to store. */
 export interface Candidate {
@@ -74,41 +77,78 @@ function isKept({ stack, before }: Candidate, has: (task: TaskSpec) => boolean):
 
 const OF_OTHERS = 'which does not belong to its stack';
 
-function whyNotOwnVolume(candidate: Candidate, name: string): string | undefined {
-  const { view, stack, stacks } = candidate;
-  const [literal = ''] = name
-    .replace(/\{\{\s*\.Service\.Name\s*\}\}/g, candidate.service.spec.name)
+function whyNotOwnName({ stack, stacks }: Candidate, name: string): string | undefined {
+  if (isSameStack(stack, stackOfName(stacks, name)) && name.startsWith(`${stack}_`)) return undefined;
+  return stack === undefined ? OF_OTHERS : `whose name is not one of its stack, such as ${stack}_data`;
+}
+
+/**
+ * Returns the names of a template from which the stack already has volumes, and which a later stack with a longer name
+ * must not stop. Undefined for other templates, and for those whose names cannot be foreseen.
+ */
+function namesOfOwnTemplate(
+  { view, stack, service, before }: Candidate,
+  { source }: VolumeMount,
+): ReadonlySet<string> | undefined {
+  if (/\{\{(?!\s*\.(Service\.Name|Task\.Slot|Node\.(ID|Hostname))\s*\}\})/.test(source)) return undefined;
+  const places = [...view.nodes.values()].map(({ id, description }) => ({
+    nodeId: id,
+    hostname: description?.hostname ?? '',
+  }));
+  const names = slotsOf(service)
+    .flatMap((slot) => places.flatMap((place) => taskVolumesAt(slot, place)))
+    .flatMap(({ name, mount }) => (mount.source === source ? name : []));
+  const isUnchanged =
+    before !== undefined && namedMounts(before.spec.task).some((had) => had.source === source);
+  const isOwned =
+    (isUnchanged && source.startsWith(`${stack}_`)) ||
+    names.some((name) => isSameStack(stack, recordedOwner(view, 'volume', name)?.stack));
+  return isOwned ? new Set(names) : undefined;
+}
+
+function whyNotOwnTemplate(candidate: Candidate, mount: VolumeMount): string | undefined {
+  const { view, stack, stacks, service } = candidate;
+  const [literal = ''] = mount.source
+    .replace(/\{\{\s*\.Service\.Name\s*\}\}/g, service.spec.name)
     .split('{{');
-  if (!isSameStack(stack, stackOfName(stacks, literal)) || !literal.startsWith(`${stack}_`))
-    return stack === undefined ? OF_OTHERS : `whose name is not one of its stack, such as ${stack}_data`;
-  if (!name.includes('{{')) return whyNotOwnFolder(candidate, name);
+  const names = namesOfOwnTemplate(candidate, mount);
+  const isOwned = names !== undefined;
+  const why = isOwned ? undefined : whyNotOwnName(candidate, literal);
+  if (why !== undefined) return why;
   if (
+    !isOwned &&
     [...stacks].some((other) => `${other}_`.startsWith(literal.toLowerCase()) && !isSameStack(other, stack))
   )
     return 'whose template can name a volume of another stack';
-  const existing = [...view.nodes.values()].flatMap(({ description }) => description?.volumes ?? []);
-  const other = existing.find(
-    (one) =>
-      one.startsWith(literal) &&
-      mayMount(candidate.service.spec, one) &&
-      whyNotOwnFolder(candidate, one) !== undefined,
-  );
+  const existing = new Set([...view.nodes.values()].flatMap(({ description }) => description?.volumes ?? []));
+  const isNamed = (name: string) =>
+    mayName(service.spec, mount, name) &&
+    (!isOwned || names.has(name) || slotsMounting(service, name).length > 0);
+  const other = [...existing].find((one) => isNamed(one) && whyNotOwnFolder(candidate, one) !== undefined);
   return other === undefined ? undefined : `whose template can name the volume ${other}`;
 }
 
 function whyNotOwnFolder(candidate: Candidate, name: string): string | undefined {
-  const { view, stack = '' } = candidate;
-  const holders = holdersOf(view, name);
-  if (holders.some((node) => isOnStorage(node, name))) return 'which has options of a driver';
+  const { view, stack } = candidate;
+  const owner = ownerOfVolume(view, name);
+  if (owner === undefined || !isSameStack(owner.stack, stack)) {
+    const why =
+      whyNotOwnName(candidate, name) ?? (owner === undefined ? whyNotFree(candidate, name) : OF_OTHERS);
+    if (why !== undefined) return why;
+  }
+  return holdersOf(view, name).some((node) => isOnStorage(node, name))
+    ? 'which has options of a driver'
+    : undefined;
+}
+
+/** A volume without an owner is new, was made by hand, or was left under an earlier release. */
+function whyNotFree(candidate: Candidate, name: string): string | undefined {
+  const { view } = candidate;
   const users = [...view.services.values()].filter(({ spec }) => mayMount(spec, name));
-  if (users.some((user) => isOwn(candidate, user))) return undefined;
-  const record = view.volumes.get(name);
-  const owner = record && stackOf(record);
-  if (users.length > 0 || (owner !== undefined && !isSameStack(owner, stack))) return OF_OTHERS;
+  if (users.length > 0) return users.some((user) => isOwn(candidate, user)) ? undefined : OF_OTHERS;
   // shop_eu_data may have been left by the stack shop or by the stack shop_eu.
   const isAmbiguous = name.indexOf('_') !== name.lastIndexOf('_');
-  const exists = record !== undefined || holders.length > 0;
-  return exists && owner === undefined && isAmbiguous
+  return isAmbiguous && volumeExists(view, name)
     ? 'which exists and may be that of an earlier stack'
     : undefined;
 }
@@ -117,11 +157,12 @@ function requireOwnVolumes(candidate: Candidate): void {
   const { view, service, stack } = candidate;
   const namesOf = (task: TaskSpec) =>
     mountsOf(task).flatMap((mount) => (mount.kind === 'volume' ? mount.source : []));
-  for (const name of namesOf(service.spec.task)) {
-    if (name === '' || isShared(view, stack, 'volume', name)) continue;
+  for (const mount of namedMounts(service.spec.task)) {
+    const name = mount.source;
+    if (isShared(view, stack, 'volume', name)) continue;
     // A template can get another value from the labels.
     if (!/\{\{[^}]*Labels/.test(name) && isKept(candidate, (task) => namesOf(task).includes(name))) continue;
-    const why = whyNotOwnVolume(candidate, name);
+    const why = name.includes('{{') ? whyNotOwnTemplate(candidate, mount) : whyNotOwnFolder(candidate, name);
     if (why !== undefined) throw needsShare(candidate, 'volume', name, why);
   }
 }
@@ -153,10 +194,11 @@ function requireOwnAliases(candidate: Candidate): void {
   for (const { target, aliases } of service.spec.task.networks) {
     const network = find(target);
     if (network !== undefined && isSameStack(stack, stackOf(network))) continue;
+    const had = candidate.before?.spec.task.networks.find((one) => one.target === target)?.aliases ?? [];
     const alias = aliases.find((name) => {
       const plain = name.replace(/^tasks\./i, '');
       const owner = stackOfName(stacks, plain);
-      const isReserved = owner !== undefined && !isSameStack(owner, stackOf(service));
+      const isReserved = owner !== undefined && !had.includes(name) && !isSameStack(owner, stackOf(service));
       return isReserved || view.servicesBy.named(plain).some((other) => !isOwn(candidate, other));
     });
     if (alias === undefined) continue;

@@ -6,8 +6,8 @@ import type { Repository, RepositorySpec } from '../../../lib/domain/objects.ts'
 import { isSameData } from '../../../lib/same-data.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { newestNamed } from '../../rules/files/file-users.ts';
+import { isSameStack } from '../../rules/owners/places.ts';
 import type { StoreView } from '../../store/store.ts';
-import { isSameStack } from './owners.ts';
 
 /** Throws PERMISSION_DENIED for a repository whose commits have more rights than a deployer. */
 export function requireLimitedRepository(caller: Holder, spec: RepositorySpec, verb: string): void {

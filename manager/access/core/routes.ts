@@ -17,11 +17,11 @@ import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { listOf, middlewaresOf, referenceOf, traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { ownProxies } from '../../../lib/services/own-proxies.ts';
+import { isShared, placeOfService } from '../../rules/owners/places.ts';
 import { heirServices } from '../../rules/web/closed-path-rules.ts';
 import { closedPathsOf, proxyFactsOf, routesOf } from '../../rules/web/web-routes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { requireCluster } from '../../store/store.ts';
-import { isShared, placeOfService } from './owners.ts';
 import { type Candidate, isOwn, needsShare } from './references.ts';
 
 interface RouteCheck {

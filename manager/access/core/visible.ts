@@ -16,16 +16,17 @@ import type {
 import { imageWithoutDigest } from '../../../lib/images/image-reference.ts';
 import { claimedAddresses } from '../../../lib/ingress/ingress.ts';
 import { containersOf } from '../../../lib/services/sidecars.ts';
-import { mayMount } from '../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
 import { mayNeedFile } from '../../rules/files/file-users.ts';
-import type { Tables } from '../../store/core/indexes.ts';
-import { createServiceIndex } from '../../store/core/indexes.ts';
+import { ownerOfImage, repositoryOfImage } from '../../rules/owners/image-owners.ts';
+import { placeOfService } from '../../rules/owners/places.ts';
+import { recordedOwner } from '../../rules/owners/records.ts';
+import { firstOwnerOfVolume, hasVolume } from '../../rules/owners/volume-owners.ts';
+import { createMountLookup } from '../../rules/volumes/volume-users.ts';
+import { createServiceIndex, type Tables } from '../../store/core/indexes.ts';
 import { createJournal } from '../../store/core/journal.ts';
 import type { StoreView, WaitingTasks } from '../../store/store.ts';
-import { ownStackOfImage } from './built-images.ts';
-import { knownStacks, placeOfService, stackOfName } from './owners.ts';
 
 function once<Value>(compute: () => Value): () => Value {
   let known: { readonly value: Value } | undefined;
@@ -65,6 +66,19 @@ export function ownsOrShares(view: StoreView, caller: Holder, object: Network | 
   );
 }
 
+/** Returns a test for the volumes of the caller's stacks, and those that its services mount. */
+export function createVolumeFilter(view: StoreView, caller: Holder): (name: string) => boolean {
+  const servicesOf = createMountLookup(view);
+  return (name) => {
+    const owner = recordedOwner(view, 'volume', name) ?? firstOwnerOfVolume(view, name, servicesOf);
+    if (may(caller, 'view', { stack: owner?.stack })) return true;
+    return servicesOf(name).some(
+      (service) =>
+        seesService(view, caller, service) && (owner === undefined || hasVolume(view, service, name)),
+    );
+  };
+}
+
 /** The middlewares of the swarm contain hashes of passwords, and the values of headers. */
 function withoutSecrets(cluster: Cluster): Cluster {
   const { id, version, createdAtMs, updatedAtMs, routerSubnet, lastRaftId, encryptionStage } = cluster;
@@ -81,7 +95,12 @@ function withoutSecrets(cluster: Cluster): Cluster {
 }
 
 /** Leaves the images and volumes of these services, and the images that the caller has built for the next ones. */
-function nodeFor(node: Node, services: readonly Service[], isOwnImage: (name: string) => boolean): Node {
+function nodeFor(
+  node: Node,
+  services: readonly Service[],
+  isOwnImage: (name: string) => boolean,
+  seesVolume: (name: string) => boolean,
+): Node {
   if (node.description === undefined) return node;
   const {
     volumeDetails: _,
@@ -103,9 +122,7 @@ function nodeFor(node: Node, services: readonly Service[], isOwnImage: (name: st
         (used) => used.imageId === imageId || references.includes(imageWithoutDigest(used.image)),
       ),
   );
-  const volumes = (description.volumes ?? []).filter((name) =>
-    services.some(({ spec }) => mayMount(spec, name)),
-  );
+  const volumes = (description.volumes ?? []).filter(seesVolume);
   const items = webProblems?.items.filter(({ serviceId }) => services.some(({ id }) => id === serviceId));
   return {
     ...node,
@@ -123,8 +140,9 @@ function seesDeploy(view: StoreView, caller: Holder, { stack, scope, parts }: De
 function visibleTables(view: StoreView, caller: Holder) {
   const services = filtered(view.services, (service) => seesService(view, caller, service));
   const list = once(() => [...services().values()]);
-  const stacks = once(() => knownStacks(view));
-  const isOwnImage = (name: string) => ownStackOfImage(stacks(), caller, name) !== undefined;
+  const isOwnImage = (name: string) =>
+    may(caller, 'deploy', { stack: ownerOfImage(view, repositoryOfImage(name) ?? '')?.stack });
+  const seesVolume = createVolumeFilter(view, caller);
   const seesFile = (file: Secret | Config) =>
     ownsOrShares(view, caller, file) || list().some((one) => mayNeedFile(one, file));
   const hosts = once(
@@ -143,7 +161,9 @@ function visibleTables(view: StoreView, caller: Holder) {
           serviceIds().flatMap((id) => view.tasksOfService(id).map((task) => [task.id, task] as const)),
         ),
     ),
-    nodes: once(() => new Map([...view.nodes].map(([id, node]) => [id, nodeFor(node, list(), isOwnImage)]))),
+    nodes: once(
+      () => new Map([...view.nodes].map(([id, node]) => [id, nodeFor(node, list(), isOwnImage, seesVolume)])),
+    ),
     networks: filtered(
       view.networks,
       (network) =>
@@ -155,16 +175,12 @@ function visibleTables(view: StoreView, caller: Holder) {
     configs: filtered(view.configs, seesFile),
     revisions: filtered(view.revisions, ({ serviceId }) => services().has(serviceId)),
     stacks: filtered(view.stacks, ({ name }) => may(caller, 'view', { stack: name })),
-    volumes: filtered(
-      view.volumes,
-      (volume) =>
-        may(caller, 'view', { stack: stackOf(volume) }) ||
-        list().some(({ spec }) => mayMount(spec, volume.spec.name)),
-    ),
+    volumes: filtered(view.volumes, ({ spec }) => seesVolume(spec.name)),
     certificates: filtered(view.certificates, ({ names }) => names.every((name) => hosts().has(name))),
     repositories: filtered(view.repositories, ({ spec }) => may(caller, 'view', { stack: spec.name })),
     deploys: filtered(view.deploys, (deploy) => seesDeploy(view, caller, deploy)),
     backups: filtered(view.backups, () => false),
+    owners: filtered(view.owners, ({ stack }) => may(caller, 'view', { stack })),
     attachments: filtered(view.attachments, () => false),
     alerts: filtered(view.alerts, () => false),
   } satisfies Record<keyof Tables | 'servicesBy', unknown>;
@@ -212,24 +228,24 @@ function withoutWebhook(event: Event): Event {
   return event.type === 'repository' ? { ...event, id: event.attributes.name ?? '' } : event;
 }
 
-/** Returns the events that the caller may see. Those of a removed object count for the stack in its name. */
+/** Returns the events that the caller may see. Those of a removed object count for the stack that it had. */
 export function visibleEvents(view: StoreView, caller: Holder, all: readonly Event[]): readonly Event[] {
   const events = all.map(withoutWebhook).map((event) => withoutOutput(caller, event));
   if (seesEverything(caller)) return events;
   const visible = visibleView(view, caller);
-  const stacks = once(() => knownStacks(view));
-  const seesRemoved = (name = '') =>
-    may(caller, 'view', { stack: stackOfName(stacks(), name), service: name });
-  const seesIn = (table: 'services' | 'networks' | 'secrets' | 'configs', id = '', name?: string) =>
-    view[table].has(id) ? visible[table].has(id) : seesRemoved(name);
-  return events.filter(({ type, id, attributes, scope }) => {
+  return events.filter(({ type, id, attributes, scope, stack }) => {
+    const seesIn = (
+      table: 'services' | 'networks' | 'secrets' | 'configs',
+      objectId = '',
+      service?: string,
+    ) => (view[table].has(objectId) ? visible[table].has(objectId) : may(caller, 'view', { stack, service }));
     if (type === 'node') return true;
     if (type === 'repository') return may(caller, 'view', { stack: id });
     if (type === 'task') return seesIn('services', attributes['service.id'], attributes['service.name']);
     // The labels of a container can claim any service, so only the store counts.
     if (type === 'container') return visible.tasks.has(id);
     if (scope !== 'swarm' || type === 'image' || type === 'volume') return false;
-    return seesIn(`${type}s`, id, attributes.name);
+    return seesIn(`${type}s`, id, type === 'service' ? attributes.name : undefined);
   });
 }
 

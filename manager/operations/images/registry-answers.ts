@@ -125,13 +125,16 @@ export function createImageResolver(
       const digest = await Promise.race([resolving, rejectWhenAborted(abort.signal)]);
       return { kind: 'digest', reference, digest };
     } catch (thrown) {
-      const isLoginRefused =
-        hasLogin && (hasCode(thrown, 'UNAUTHENTICATED') || hasCode(thrown, 'PERMISSION_DENIED'));
+      const isRefused = hasCode(thrown, 'UNAUTHENTICATED') || hasCode(thrown, 'PERMISSION_DENIED');
+      const isLoginRefused = hasLogin && isRefused;
+      // Docker Hub answers an unknown name like a private one.
+      const isAbsent = hasCode(thrown, 'NOT_FOUND') || (isRefused && !hasLogin);
       return {
         kind: 'failed',
         reference,
         reason: describeError(thrown),
         ...(isLoginRefused && { isLoginRefused }),
+        ...(isAbsent && { isAbsent }),
       };
     } finally {
       cancel();

@@ -1,21 +1,22 @@
-import { nodeVolumeId, splitVolume } from '../../../lib/backups/volume-reference.ts';
+import { isLimited } from '../../../lib/access/rights.ts';
+import { nodeVolumeId, snapshotName, splitVolume } from '../../../lib/backups/volume-reference.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Node, Volume } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { requireVolumeName } from '../../../lib/text/names.ts';
-import { timeStamp } from '../../../lib/time/stamp.ts';
 import type {
   NodeProgress,
   RestoreBackupRequest,
   RestoreOrder,
   VolumeProgress,
 } from '../../../proto/backup-messages.ts';
-import type { ReplaceVolumeRequest } from '../../../proto/messages.ts';
+import type { Caller, ReplaceVolumeRequest } from '../../../proto/messages.ts';
 import type { Handlers, ServerStreamMethod } from '../../../proto/method.ts';
 import { type controlMethods, volumeCopiesMethods } from '../../../proto/services.ts';
 import { findNode } from '../../rules/find.ts';
+import { copyOwnerRule } from '../../rules/owners/volume-owners.ts';
 import { readerOf, storageOf } from '../../rules/volumes/backup-access.ts';
 import { volumeOn } from '../../rules/volumes/node-volumes.ts';
 import { outdatedFolders } from '../../rules/volumes/outdated-folders.ts';
@@ -284,7 +285,6 @@ async function* restoreBackup(
 ): AsyncGenerator<VolumeProgress> {
   const { store, leading, clock } = options;
   const { volume } = place;
-  if (into !== '') requireVolumeName('volume', into);
   const view = store.view();
   const storage = storageOf(view, place, { secret, environment });
   const node = readerOf(view, volume, storage.to, requestedNode, into !== '' || !verify);
@@ -306,22 +306,41 @@ async function* restoreBackup(
   }
 }
 
+/** Records whose the new volume `into` is, if there is one, and the former content that a restore keeps. */
+async function* withOwnedCopies(
+  { store, clock }: VolumeControlOptions,
+  { volume, into, caller }: { readonly volume: string; readonly into: string; readonly caller: Caller },
+  steps: AsyncIterable<VolumeProgress>,
+): AsyncGenerator<VolumeProgress> {
+  const copy = { copyOf: splitVolume(volume).name, isOfDeployer: isLimited(caller) };
+  const record = (name: string, isMade: boolean) =>
+    store.update((view) => copyOwnerRule(view, clock.nowMs(), { ...copy, name, isMade }));
+  if (into !== '') {
+    requireVolumeName('volume', into);
+    await record(into, false);
+  }
+  for await (const step of steps) {
+    if (step.doing === 'done' && step.former !== '') await record(step.former, true);
+    yield step;
+  }
+}
+
 /** Returns the calls that make snapshots and replace the content of volumes, which run on the leader. */
 export function restoreControl(options: VolumeControlOptions) {
   const { store, leading, clock } = options;
   return {
-    restoreBackup(request, { signal }) {
+    restoreBackup(request, { signal, caller }) {
       const place = { volume: request.backup?.volume ?? '', to: request.backup?.to ?? '' };
-      return fromOwnOrSwarm(store.view(), place, (to) =>
+      const steps = fromOwnOrSwarm(store.view(), place, (to) =>
         restoreBackup(options, request, { ...place, to }, signal),
       );
+      return withOwnedCopies(options, { ...place, into: request.into, caller }, steps);
     },
     replaceVolume: (request, { signal }) => replaceVolume(options, request, signal),
-    async *snapshotVolume({ volume, name, during }, { signal }) {
+    async *snapshotVolume({ volume, name, during }, { signal, caller }) {
       const node = requireNodeOfVolume(store.view(), volume);
       const folder = splitVolume(volume).name;
-      const into = `${folder}_${name === '' ? `snapshot_${timeStamp(clock.nowMs())}` : name}`;
-      requireVolumeName('volume', into);
+      const into = snapshotName(volume, name, clock.nowMs());
       requireNewName(store.view(), into);
       const identity = store.view().volumes.get(volume)?.identity;
       const order = {
@@ -339,12 +358,9 @@ export function restoreControl(options: VolumeControlOptions) {
           order,
           into,
         );
-      if (during !== 'stop') return yield* steps();
-      yield* whileStopped(
-        options,
-        { volume, reason: `a snapshot of volume ${volume} is being made`, signal },
-        steps,
-      );
+      const stopping = { volume, reason: `a snapshot of volume ${volume} is being made`, signal };
+      const all = during === 'stop' ? whileStopped(options, stopping, steps) : steps();
+      yield* withOwnedCopies(options, { volume, into, caller }, all);
     },
     async listSnapshots({ reference }, { signal }) {
       // Ask every node that may have snapshots, because the volume may have moved since they were made.
@@ -359,10 +375,10 @@ export function restoreControl(options: VolumeControlOptions) {
       const snapshots = answers.flatMap((answer) => answer.snapshots);
       return { snapshots: snapshots.sort((left, right) => right.createdAtMs - left.createdAtMs) };
     },
-    async *restoreSnapshot({ volume, snapshot, into, stop }, { signal }) {
-      if (into !== '') requireVolumeName('volume', into);
+    async *restoreSnapshot({ volume, snapshot, into, stop }, { signal, caller }) {
       const node = requireNodeOfVolume(store.view(), snapshot);
-      yield* restore(options, node, { volume, into, verify: false, backupId: '', snapshot }, stop, signal);
+      const order = { volume, into, verify: false, backupId: '', snapshot };
+      yield* withOwnedCopies(options, { volume, into, caller }, restore(options, node, order, stop, signal));
     },
   } satisfies Partial<Handlers<typeof controlMethods>>;
 }

@@ -18,6 +18,8 @@ import { containerNamed, mapContainers } from '../../../lib/services/sidecars.ts
 import { withHistory } from '../../../lib/services/version-history.ts';
 import { counted } from '../../../lib/text/units.ts';
 import type { StoreView } from '../../store/store.ts';
+import { foreignOwnerOf, repositoryOfImage } from '../owners/image-owners.ts';
+import type { Ownership } from '../owners/records.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { replaceSpec, revisionChanges, triedSpecs } from '../versions/service-revisions.ts';
 import { type FoundPlatforms, withPlatforms } from './platform-rules.ts';
@@ -39,6 +41,8 @@ export type RegistryAnswer =
       readonly reason: string;
       /** True if a login was sent, and the registry did not accept it. */
       readonly isLoginRefused?: boolean;
+      /** True if the registry has answered that it has no such image for this caller. */
+      readonly isAbsent?: boolean;
     };
 
 /** Returns the platforms in the answers, by the references before and after pinning. */
@@ -54,6 +58,8 @@ export function platformsIn(answers: readonly (RegistryAnswer | undefined)[]): F
 
 /** The information for pinning an image when a service is created or updated. */
 export interface PinningFacts {
+  /** The stack of the service. */
+  readonly stack?: string | undefined;
   /** The service's previous container; absent for a new service. */
   readonly before?: ContainerSpec;
   /** True when the user requests the replacement of every task. */
@@ -151,7 +157,41 @@ function canKeepPin(view: StoreView, container: ContainerSpec, { before, isForce
   return imageId !== undefined && localNames(view, image).length === 0;
 }
 
-function lookupOf(view: StoreView, container: ContainerSpec, before?: ContainerSpec): ImageLookup {
+/** Returns the owner of an image on the nodes that has the container's name, but must not be taken for it. */
+function standInOwner(
+  view: StoreView,
+  { image }: ContainerSpec,
+  { stack, before }: PinningFacts,
+): Ownership | undefined {
+  const hasIt = before?.imageId !== undefined && repositoryOfImage(before.image) === repositoryOfImage(image);
+  return hasIt || localNames(view, image).length === 0 ? undefined : foreignOwnerOf(view, stack, image);
+}
+
+/** Without a digest, nodes would run the image of the deployer. That is only right if nobody can pull the name. */
+function pinStandIn(
+  view: StoreView,
+  container: ContainerSpec,
+  owner: Ownership,
+  { stack, answer }: PinningFacts,
+): PinnedContainer {
+  const { image } = container;
+  const isAbsent = answer?.kind === 'failed' && answer.isAbsent === true;
+  if (owner.maker === 'deployer' && !isAbsent) {
+    const share =
+      stack === undefined ? '' : `skep share add image ${repositoryOfImage(image)} --stack ${stack}, or `;
+    throw failedPrecondition(
+      `no registry has confirmed the image ${image}, and the one on the nodes is that of another stack`,
+      {
+        help: `try again with the registry; to use that image, an admin can run ${share}skep tag ${image} NEW-NAME`,
+      },
+    );
+  }
+  const pinned = pinLatestTagged(container, localNames(view, image));
+  return { ...pinned, warnings: [`${image} is the image of stack ${owner.stack}`, ...pinned.warnings] };
+}
+
+function lookupOf(view: StoreView, container: ContainerSpec, facts: PinningFacts): ImageLookup {
+  const { before } = facts;
   const { image, imagePolicy = 'pinned' } = container;
   if (isDigest(image)) return { kind: 'id', imageId: image };
   const parsed = parseReference(image);
@@ -163,6 +203,7 @@ function lookupOf(view: StoreView, container: ContainerSpec, before?: ContainerS
   if (imagePolicy === 'always')
     return { kind: 'unchanged', image: formatReference({ ...parsed, digest: null }) };
   if (parsed.digest !== null) return { kind: 'unchanged', image };
+  if (standInOwner(view, container, facts) !== undefined) return { kind: 'registry', reference: image };
   const requestedId = imagePolicy === 'pinned' ? requestedImageId(view, container, before) : undefined;
   if (requestedId !== undefined) return { kind: 'id', imageId: requestedId };
   // A tracked image must come from a registry, even if nodes have a local image with the same name.
@@ -181,7 +222,7 @@ export function referenceToResolve(
   facts: Omit<PinningFacts, 'answer'>,
 ): string | null {
   if (canKeepPin(view, container, facts)) return null;
-  const lookup = lookupOf(view, container, facts.before);
+  const lookup = lookupOf(view, container, facts);
   return lookup.kind === 'registry' ? lookup.reference : null;
 }
 
@@ -279,7 +320,7 @@ export function pinContainer(
 ): PinnedContainer {
   if (canKeepPin(view, container, facts)) return { container, warnings: [] };
   const { imageId: _pinnedBefore, ...unpinned } = container;
-  const lookup = lookupOf(view, container, facts.before);
+  const lookup = lookupOf(view, container, facts);
   switch (lookup.kind) {
     case 'unchanged':
       return { container: { ...unpinned, image: lookup.image }, warnings: [] };
@@ -290,6 +331,9 @@ export function pinContainer(
       return pinLatestTagged(unpinned, lookup.named);
     case 'registry': {
       const { answer } = facts;
+      const isResolved = answer?.kind === 'digest' && answer.reference === lookup.reference;
+      const owner = isResolved ? undefined : standInOwner(view, container, facts);
+      if (owner !== undefined) return pinStandIn(view, unpinned, owner, facts);
       if (answer === undefined || answer.reference !== lookup.reference)
         return { container: unpinned, warnings: [] };
       if (answer.kind === 'failed' && answer.isLoginRefused === true) {

@@ -1,8 +1,8 @@
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type { RegistryLogin } from '../../../lib/domain/image.ts';
 import { newObject } from '../../../lib/domain/new-object.ts';
-import type { Change } from '../../../lib/domain/objects.ts';
 import {
+  type Change,
   isWanted,
   type Scaling,
   type Service,
@@ -113,8 +113,9 @@ function withAnsweredPlatforms(view: StoreView, service: Service, answers: Image
 
 function pinningFacts(requested: ServiceSpec, before: Service | undefined, sidecar: string | undefined) {
   const container = containerNamed(before?.spec.task, sidecar);
-  if (container === undefined) return {};
-  return { before: container, isForced: before?.spec.task.forceUpdate !== requested.task.forceUpdate };
+  const stack = stackOf({ spec: requested });
+  if (container === undefined) return { stack };
+  return { stack, before: container, isForced: before?.spec.task.forceUpdate !== requested.task.forceUpdate };
 }
 
 /** Reports whether `--force` alone has led to an earlier image of the service, such as a build that failed. */

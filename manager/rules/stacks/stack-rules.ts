@@ -27,7 +27,7 @@ import { withRepeatedRenames } from '../deploys/successors.ts';
 import { createNetworkRule } from '../networks/network-rules.ts';
 import { decideAbout, type Outcome, type RuleContext, type SteppedOutcome, type Steps } from '../rule.ts';
 import { serviceRemoval } from '../services/service-rules.ts';
-import { stackBackupsRule } from '../volumes/backup-rules.ts';
+import { type StackBackups, stackBackupsRule } from '../volumes/stack-backups.ts';
 import { outlastingPrune, requireFreeAfterPrune, stackMoveWarnings } from './stack-domains.ts';
 import {
   deployFiles,
@@ -239,6 +239,13 @@ function backupParts({ backups }: StoreView, changes: readonly Change[]): Deploy
   });
 }
 
+function backupFields({ changedVolumes, endedVolumes }: StackBackups) {
+  return {
+    ...(changedVolumes.length > 0 && { changedBackups: changedVolumes }),
+    ...(endedVolumes.length > 0 && { endedBackups: endedVolumes }),
+  };
+}
+
 const NEW_KEY_WARNING =
   'backups are encrypted with a key of the cluster: keep a copy of it elsewhere (skep volume backup key)';
 
@@ -274,7 +281,6 @@ export function* deployStackSteps(
   const remainingFiles = leftoverFiles(view, draft, request);
   const backups = stackBackupsRule(draft.view, context, name, request.backups?.items ?? []);
   draft.add(backups.changes);
-  const changedBackups = backups.result.changedVolumes;
   const keyWarnings = backups.result.isKeyNew ? [NEW_KEY_WARNING] : [];
   draft.add(stackChanges(before, context, deployedState(name, before, [...networks, ...remaining])));
   const deployed = parts.flatMap(({ id }) => draft.view.services.get(id) ?? []);
@@ -315,7 +321,7 @@ export function* deployStackSteps(
         ...backups.result.warnings,
         ...keyWarnings,
       ],
-      ...(changedBackups.length === 0 ? {} : { changedBackups }),
+      ...backupFields(backups.result),
     },
     isCurrent: (current) => draft.isCurrent(current),
   };
@@ -361,7 +367,7 @@ export function removeStackRule(view: StoreView, context: RuleContext, name: str
     ),
     ...repositoryWarnings(view, stackName),
   ];
-  return { changes, result: { parts, warnings } };
+  return { changes, result: { parts, warnings, ...backupFields(backups.result) } };
 }
 
 function repositoryWarnings({ repositories }: StoreView, stackName: string): readonly string[] {

@@ -1,32 +1,24 @@
 import { requireBeforeTimeout } from '../../../lib/backups/before-command.ts';
 import { formatDestination, parseDestination } from '../../../lib/backups/destination.ts';
-import { REHEARSAL_TAG, requireOutsideSwarmBackups } from '../../../lib/backups/snapshots.ts';
+import { EXTRA_TAG, REHEARSAL_TAG, requireOutsideSwarmBackups } from '../../../lib/backups/snapshots.ts';
 import { requireVolumeReference, splitVolume } from '../../../lib/backups/volume-reference.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
 import { newObject } from '../../../lib/domain/new-object.ts';
 import type { Backup, BackupRun, BackupSpec, Change, Node } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
-import { shortList } from '../../../lib/lists.ts';
-import { isSameData } from '../../../lib/same-data.ts';
-import { nextTimeMs, requireSchedule, scheduleOfBackup, stepWarnings } from '../../../lib/schedules/cron.ts';
-import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
+import { nextTimeMs, requireSchedule, scheduleOfBackup } from '../../../lib/schedules/cron.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
-import { isPerNode } from '../../../lib/services/service-mode.ts';
-import { slotsOf, taskVolumes } from '../../../lib/services/task-volumes.ts';
-import { folderVolumeNames, volumeMounts } from '../../../lib/services/volume-mounts.ts';
-import { stackOf } from '../../../lib/text/labels.ts';
+import { taskVolumes } from '../../../lib/services/task-volumes.ts';
 import type { BackUpVolumeRequest, CopyOrder, Storage } from '../../../proto/backup-messages.ts';
-import { managersHave, requireAbility } from '../../store/core/manager-formats.ts';
+import { requireAbility } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { isRehearsed, lastGoodOf, requireOwnStorage } from '../swarm/recovery.ts';
 import { backupsOf, credentialsIn, findBackup, isFolder, storageOf } from './backup-access.ts';
-import { coveredNodeVolumes, possibleNodeVolumes } from './node-backups.ts';
 import { absentSlots, pausedInstead } from './other-slots.ts';
 import { storageCheck } from './verification.ts';
 import { requireNodeOfVolume } from './volume-holds.ts';
-import { holdersOf } from './volume-places.ts';
 import { servicesMounting, slotsWithVolumes } from './volume-users.ts';
 
 const MAX_COMMAND_LENGTH = 4_096;
@@ -82,7 +74,7 @@ function requireCommandService(view: StoreView, spec: BackupSpec): void {
 }
 
 /** Returns the feature of a backup that needs the fourth format; undefined if it has none. */
-function laterFeatureOf(
+export function laterFeatureOf(
   spec: BackupSpec | undefined,
   run: Pick<BackupRun, 'allowsEmpty' | 'allowsNewStorage'> = {},
 ): string | undefined {
@@ -147,6 +139,31 @@ function checkedSpec(view: StoreView, requested: BackupSpec, nowMs: number): Bac
   return spec;
 }
 
+/** Starts a backup with the stored settings. */
+function extraBackupRule(
+  view: StoreView,
+  { nowMs, newId }: RuleContext,
+  { volume, to }: BackupSpec,
+): Outcome<{ readonly backup: Backup }> {
+  const before = findBackup(view, volume, to);
+  requireAbility(view, 'owners', 'backups that deployers start');
+  requireMayBegin(view, before.spec, before);
+  // The volume could move to that node, whose clean-up counts all backups together.
+  const earlier = [...view.nodes.values()].find(
+    (node) => node.status.state !== 'down' && !nodeHas(node, 'owners'),
+  );
+  if (earlier !== undefined) {
+    throw failedPrecondition(
+      `only an admin can back up volume ${volume} while node ${nodeName(earlier)} runs an earlier version of Skep`,
+      {
+        help: `take a snapshot instead: skep volume snapshot ${volume}`,
+      },
+    );
+  }
+  const backup = { ...before, run: { id: newId(), startedAtMs: nowMs, isExtra: true } };
+  return { changes: [{ kind: 'put', object: backup }], result: { backup } };
+}
+
 /** Stores a volume's backup settings, and starts a backup if requested. Creates the backup key on first use. */
 export function backUpVolumeRule(
   view: StoreView,
@@ -159,6 +176,7 @@ export function backUpVolumeRule(
   if (request.trustsStorage === true) requireAbility(view, 'repositoryKeys', '--trust-storage');
   const { environment, now } = request;
   if (request.spec === undefined) throw invalidArgument('the request does not say which volume to back up');
+  if (request.isExtra === true) return extraBackupRule(view, { nowMs, newId }, request.spec);
   const spec = checkedSpec(view, request.spec, nowMs);
   const [before] = backupsOf(view, spec.volume, spec.to);
   if (now) requireMayBegin(view, spec, before);
@@ -190,140 +208,6 @@ export function backUpVolumeRule(
   const newKey = newId();
   changes.push({ kind: 'put', object: { ...cluster, backupKey: newKey } });
   return { changes, result: { backup, newKey } };
-}
-
-/** Returns why the backups with these settings will fail; undefined if nothing is known against them. */
-function whyFailing(view: StoreView, spec: BackupSpec): string | undefined {
-  const { volume: name, during, before } = spec;
-  const volume = view.volumes.get(name);
-  const services = servicesMounting(view, name);
-  const holders = holdersOf(view, name);
-  const bind = `bind it to one node: skep volume create ${name} --node NODE`;
-  if (volume?.spec.scope === 'each-node') return 'each node has its own volume with this name';
-  const isOfNodes =
-    managersHave(view, 'volumesOfSlots') &&
-    services.some(
-      (service) => isPerNode(service.spec.mode) && folderVolumeNames(service.spec.task).includes(name),
-    );
-  if (volume === undefined && !isOfNodes) {
-    if (holders.length > 1 && services.some((service) => isPerNode(service.spec.mode)))
-      return `each node has its own; use skep swarm backup, or skep volume backup ${name}@NODE`;
-    const spread = services.find(
-      (service) => service.hasSeparateVolumes === true || maxReplicasOf(service.spec) > 1,
-    );
-    if (holders.length > 1) return `several nodes have a volume with this name; ${bind}`;
-    if (services.length + holders.length === 0) return 'no service mounts it, and no node has it';
-    if (during === 'stop') return `stop needs a volume whose node the managers know; use pause, or ${bind}`;
-    if (spread !== undefined) {
-      return `each node that runs a task of service ${spread.spec.name} gets its own volume with this name; ${bind}`;
-    }
-    const hasOptions = services
-      .flatMap((service) => volumeMounts(service.spec.task))
-      .some(({ source, driver }) => source === name && driver !== undefined);
-    if (hasOptions)
-      return `it has a driver or options, so each node that runs its task gets a volume with this name; ${bind}`;
-  }
-  if (before !== '' && services.length === 0)
-    return 'no service mounts it, in which the pre-backup command could run';
-  const node = view.nodes.get(volume?.nodeId ?? '');
-  const feature = laterFeatureOf(spec);
-  if (node === undefined || feature === undefined || nodeHas(node, 'backupOptions')) return undefined;
-  return `its node ${nodeName(node)} runs an earlier version of Skep without support for ${feature}; upgrade it`;
-}
-
-/** Returns the names that a template has in the slots of a stack's services. */
-export function namesOfTemplate(
-  view: StoreView,
-  stack: string | undefined,
-  template: string,
-): readonly string[] {
-  const volumes = [...view.services.values()]
-    .filter((service) => stackOf(service) === stack && !isCommandJob(service))
-    .flatMap((service) => [...slotsWithVolumes(view, service), ...slotsOf(service)].flatMap(taskVolumes));
-  return [...new Set(volumes.flatMap(({ name, mount }) => (mount.source === template ? name : [])))];
-}
-
-/** Returns the backups that `x-backup` stands for. With a template, `decideBackups` adds those of later slots and nodes. */
-function expandedSpecs(
-  view: StoreView,
-  stack: string,
-  spec: BackupSpec,
-): readonly { readonly spec: BackupSpec; readonly template?: string }[] {
-  const template = spec.volume;
-  const ofNodes = coveredNodeVolumes(view, stack, spec);
-  if (ofNodes.length > 0) return ofNodes.map((volume) => ({ spec: { ...spec, volume }, template }));
-  if (!template.includes('{{')) return [{ spec }];
-  requireAbility(view, 'volumesOfSlots', 'x-backup for a name with a template');
-  const names = namesOfTemplate(view, stack, template).filter(
-    (name, index) => index === 0 || view.volumes.has(name),
-  );
-  // The settings need a volume until the first task has one.
-  if (names.length === 0) names.push(...possibleNodeVolumes(view, stack, template).slice(0, 1));
-  if (names.length === 0) {
-    throw invalidArgument(
-      `x-backup cannot cover volume ${template}: no replica has it on whichever node it runs`,
-      {
-        help: 'skep swarm backup covers the volumes of all nodes',
-      },
-    );
-  }
-  return names.map((volume) => ({ spec: { ...spec, volume }, template }));
-}
-
-/**
- * Replaces the backup schedules of a stack with those in its file. Returns the changes, and whether they create the
- * cluster's backup key. Existing data in the storage is not deleted.
- */
-export function stackBackupsRule(
-  view: StoreView,
-  context: RuleContext,
-  stack: string,
-  specs: readonly BackupSpec[],
-): Outcome<{
-  readonly isKeyNew: boolean;
-  readonly warnings: readonly string[];
-  readonly changedVolumes: readonly string[];
-}> {
-  const changes: Change[] = [];
-  const warnings: string[] = [];
-  const changedVolumes = new Set<string>();
-  let isKeyNew = false;
-  const keptIds = new Set<string>();
-  for (const { spec, template } of specs.flatMap((written) => expandedSpecs(view, stack, written))) {
-    // The file has all settings, so those that it omits are removed.
-    const request = { spec: { beforeService: '', beforeTimeoutMs: 0, ...spec }, environment: {}, now: false };
-    const { backup, newKey } = backUpVolumeRule(view, context, request).result;
-    keptIds.add(backup.id);
-    warnings.push(...stepWarnings(spec.schedule));
-    const problem = template === undefined ? whyFailing(view, backup.spec) : undefined;
-    if (problem !== undefined) warnings.push(`the backups of volume ${spec.volume} can fail: ${problem}`);
-    const { template: _, ...settings } = backup;
-    const object = { ...settings, stack, ...(template && { template }) };
-    const before = view.backups.get(backup.id);
-    if (!isSameData(before, object)) changes.push({ kind: 'put', object });
-    if (!isSameData(before?.spec, backup.spec)) changedVolumes.add(spec.volume);
-    if (before !== undefined && before.stack !== stack) {
-      const origin = before.stack === undefined ? 'were set up by hand' : `are also in stack ${before.stack}`;
-      warnings.push(
-        `the backups of volume ${spec.volume} to ${spec.to} ${origin}; they now follow stack ${stack}, and end with it`,
-      );
-    }
-    const { cluster } = view;
-    if (newKey === undefined || isKeyNew || cluster === undefined) continue;
-    isKeyNew = true;
-    changes.push({ kind: 'put', object: { ...cluster, backupKey: newKey } });
-  }
-  for (const { id, spec, stack: owner } of view.backups.values()) {
-    if (owner !== stack || keptIds.has(id)) continue;
-    changes.push({ kind: 'remove', objectKind: 'backup', id });
-    changedVolumes.add(spec.volume);
-    const others = servicesMounting(view, spec.volume).filter((service) => stackOf(service) !== stack);
-    if (others.length === 0) continue;
-    warnings.push(
-      `the backups of volume ${spec.volume} to ${spec.to} end, although ${shortList(others.map((service) => service.spec.name))} still mounts it`,
-    );
-  }
-  return { changes, result: { isKeyNew, warnings, changedVolumes: [...changedVolumes] } };
 }
 
 /** Removes the backup schedule of a volume. Existing data in the storage is not deleted. */
@@ -377,6 +261,10 @@ export function planBackup(view: StoreView, backup: Backup, run: BackupRun): Bac
   const good = run.allowsNewStorage === true ? undefined : lastGoodOf(backup);
   const maker = view.nodes.get(good?.nodeId ?? '');
   const otherNode = maker === undefined ? 'a node that was removed' : nodeName(maker);
+  const tags = [
+    ...(isRehearsed(view, volume) ? [REHEARSAL_TAG] : []),
+    ...(run.isExtra === true ? [EXTRA_TAG] : []),
+  ];
   const order = {
     id: run.id,
     volume: splitVolume(volume).name,
@@ -392,7 +280,7 @@ export function planBackup(view: StoreView, backup: Backup, run: BackupRun): Bac
       : { expected: { id: good.backupId, ...([node.id, ''].includes(good.nodeId) ? {} : { otherNode }) } }),
     ...(run.allowsEmpty === true ? { allowsEmpty: true } : {}),
     ...storageCheck(backup.verification, { isWatched: maker !== undefined, node }),
-    ...(isRehearsed(view, volume) ? { tags: [REHEARSAL_TAG] } : {}),
+    ...(tags.length > 0 && { tags }),
   };
   const isCapable = nodeHas(node, 'volumeIdentities') || (storage.lineage ?? good?.lineage) === undefined;
   // Another address may lead to a storage of the old swarm too.

@@ -23,6 +23,7 @@ import type {
 import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { findNode } from '../find.ts';
+import { recordedOwner } from '../owners/records.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { findNodeVolume, nodeVolumeOf, volumeOn } from './node-volumes.ts';
 import { requireNotLost, runOfBackup } from './volume-holds.ts';
@@ -316,8 +317,11 @@ export function listClusterVolumes(view: StoreView): readonly ClusterVolume[] {
     const nodeVolume = node && nodeVolumeOf(view, name, node.id);
     const record = isOfRecord ? volume : nodeVolume;
     const lostBecause = record && whyLost(view, record);
+    const { stack, copyOf } = recordedOwner(view, 'volume', name) ?? {};
     rows.push({
       name,
+      ...(stack !== undefined && { stack }),
+      ...(copyOf !== undefined && { isCopy: true }),
       nodeId: node?.id ?? '',
       nodeName: node === undefined ? '' : nodeName(node),
       ...(node === undefined ? {} : { nodeState: node.status.state }),

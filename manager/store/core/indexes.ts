@@ -33,6 +33,7 @@ const TABLE_OF = {
   repository: 'repositories',
   alert: 'alerts',
   deploy: 'deploys',
+  owner: 'owners',
 } as const satisfies Record<Exclude<StoreObjectKind, 'cluster'>, string>;
 
 type Kind = keyof typeof TABLE_OF;

@@ -180,6 +180,8 @@ const FIFTH_FIELDS: FieldPaths = {
   alert: [['cover']],
   backup: [
     ['template'],
+    ['otherStacks'],
+    ['run', 'isExtra'],
     ['run', 'sharesKey'],
     ['run', 'trustsStorage'],
     ['last', 'keys'],

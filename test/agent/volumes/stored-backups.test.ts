@@ -31,6 +31,14 @@ const ELSEWHERE = currentVolumeOf({ identity: 'new', lineage: 'new' }, { identit
 const UNKNOWN = currentVolumeOf({}, undefined);
 
 describe('the backups in a storage', () => {
+  it('are not pushed out by those of a deployer', () => {
+    const extra = [30, 40]
+      .map((atMs) => backup(atMs, 'new'))
+      .map((one) => ({ ...one, tags: [...one.tags, 'extra'] }));
+    const removal = { ids: [], keep: { ...KEEP_ALL, last: 1 }, timeZone: 'UTC' };
+    assert.deepEqual(snapshotsToRemove([backup(20, 'new'), ...extra], removal, HERE), ['b30']);
+  });
+
   it('belong to a volume by their lineage, and without one by their time', () => {
     const backups = [backup(1, 'new'), backup(20, 'old'), backup(5), backup(15)];
     const origins = [HERE, MOVED, ELSEWHERE, UNKNOWN].map((current) =>

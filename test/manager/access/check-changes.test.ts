@@ -129,10 +129,7 @@ describe('a deployer of one stack', () => {
     const { image } = swarm;
     await swarm.admin('grant add group:eu deployer --stack shop_eu');
     for (const [line, reason] of [
-      [
-        `service create -d --name shop_x ${image}`,
-        /outside of a stack.*--label com.docker.stack.namespace=STACK/,
-      ],
+      [`service create -d --name blog_x ${image}`, /stack blog, for which the name is reserved/],
       [
         `service create -d --label com.docker.stack.namespace=blog --name blog_x ${image}`,
         /deployer for stack blog/,
@@ -150,7 +147,7 @@ describe('a deployer of one stack', () => {
       ],
       ['stack rm --detach blog', /deployer for stack blog/],
       ['service update -d --image web:2 shop_web', /the image web, which is that of another stack/],
-      ['service update -d --image blog-api:1 shop_web', /the image blog-api/],
+      ['service update -d --no-resolve-image --image blog-api:1 shop_web', /the image blog-api/],
       [`service update -d --image ${WEB_2} shop_web`, /by its ID/],
       [`service update -d --image private@${WEB_2} shop_web`, /by its ID/],
     ] as const)

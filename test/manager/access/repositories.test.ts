@@ -144,7 +144,7 @@ describe('the programs of a stack besides its services', () => {
       await must(DEPLOYER, deploy, job(''));
     }
     await refuses(DEPLOYER, deploy, /privileged/, file('', sidecar(`image: "${image}", privileged: true`)));
-    await refuses(DEPLOYER, deploy, /image blog-web/, file('', sidecar('image: blog-web')));
+    await refuses(DEPLOYER, deploy, /image blog-private/, file('', sidecar('image: blog-private')));
     await refuses(DEPLOYER, 'service runs blog_web', /may not see/);
   });
 });

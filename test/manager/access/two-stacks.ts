@@ -55,7 +55,7 @@ const NODES = UPGRADED_CLUSTER.map((object) =>
 /** Returns a manager with the stacks blog and shop, and `skep`, which runs a command line as a caller. */
 export async function openTwoStacks() {
   const { api, store } = await openApi(...NODES);
-  const leading = () => ({ volumes: {} }) as never;
+  const leading = () => ({ volumes: { backups: { progressOf: () => undefined } } }) as never;
   const control = guard(
     controlMethods,
     controlHandlers({

@@ -73,6 +73,7 @@ describe('the image resolver', () => {
       kind: 'failed',
       reference: 'web:1',
       reason: 'access denied',
+      isAbsent: true,
     });
   });
 

@@ -5,7 +5,8 @@ import type { Backup, BackupResult, BackupSpec, Task, Volume } from '../../../li
 import { decideBackups, endBackupRun } from '../../../manager/orchestrator/volume-backups.ts';
 import { decideHolds } from '../../../manager/orchestrator/volumes.ts';
 import { findBackup, setBackupKeyRule } from '../../../manager/rules/volumes/backup-access.ts';
-import { backUpVolumeRule, stackBackupsRule } from '../../../manager/rules/volumes/backup-rules.ts';
+import { backUpVolumeRule } from '../../../manager/rules/volumes/backup-rules.ts';
+import { stackBackupsRule } from '../../../manager/rules/volumes/stack-backups.ts';
 import { beginHold, endHolds, serviceUsingVolume } from '../../../manager/rules/volumes/volume-holds.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { apply, CONTROLLERS, type ModelStore, modelStore, newId, step, tasksOf } from './model-store.ts';

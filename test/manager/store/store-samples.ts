@@ -140,6 +140,8 @@ export function sampleObject(kind: StoreObject['kind'], id: string, note: string
         packedRecord: '',
         heldFileIds: [],
       };
+    case 'owner':
+      return { ...META, kind, id, of: 'volume', name: note, stack: 'shop' };
     case 'alert': {
       const about = {
         key: id,

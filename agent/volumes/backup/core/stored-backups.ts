@@ -1,6 +1,7 @@
 import { backupsToRemove, beganIn } from '../../../../lib/backups/retention.ts';
 import {
   BACKUP_TAG,
+  EXTRA_TAG,
   keptRunIds,
   REHEARSAL_TAG,
   type Snapshot,
@@ -270,7 +271,11 @@ export function snapshotsToRemove(
   const others = ownBackups(snapshots, current).filter(
     (backup) => !named.includes(backup) && !isKept(backup),
   );
-  const outdated = keep === undefined ? [] : backupsToRemove(others, keep, timeZone);
+  // Each kind is counted by itself, so that a deployer cannot push out the backups of the schedule.
+  const kinds = [false, true].map((isExtra) =>
+    others.filter(({ tags }) => tags.includes(EXTRA_TAG) === isExtra),
+  );
+  const outdated = keep === undefined ? [] : kinds.flatMap((kind) => backupsToRemove(kind, keep, timeZone));
   const partial = snapshots.filter(({ tags }) => tags.includes(PARTIAL_TAG));
   return [...new Set([...[...named, ...partial].map(({ id }) => id), ...outdated])];
 }

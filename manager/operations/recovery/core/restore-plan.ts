@@ -7,6 +7,7 @@ import type {
   Change,
   Cluster,
   Node,
+  Owner,
   Rehearsal,
   Repository,
   Service,
@@ -25,6 +26,8 @@ import type { Omission, RestorePlan } from '../../../../proto/backup-messages.ts
 import { transactionCodec } from '../../../../proto/messages.ts';
 import { checkedChanges } from '../../../rules/check/check-write.ts';
 import { withSavedLimits } from '../../../rules/limits/limited-stacks.ts';
+import { isSameStack } from '../../../rules/owners/places.ts';
+import { EXPECTED_FOR_MS } from '../../../rules/owners/records.ts';
 import { constraintWarnings } from '../../../rules/services/service-checks.ts';
 import { isSuspended, recoveryOf, withRecovery } from '../../../rules/swarm/recovery.ts';
 import { setBackupKeyRule } from '../../../rules/volumes/backup-access.ts';
@@ -34,6 +37,7 @@ import { withSavedPaths } from '../../../rules/web/closed-path-rules.ts';
 import { labelWarnings } from '../../../rules/web/route-warnings.ts';
 import { proxyFactsOf, routesOf } from '../../../rules/web/web-routes.ts';
 import { findObject } from '../../../store/core/indexes.ts';
+import { managersHave } from '../../../store/core/manager-formats.ts';
 import { MAX_CHANGES_PER_ENTRY, MAX_ENTRY_BYTES } from '../../../store/core/pending-entry.ts';
 import { type DecisionContext, requireCluster, type StoreView } from '../../../store/store.ts';
 import { nameOfImage, serviceOmissions, servicesOfUsers, unusedVolumes } from './coverage.ts';
@@ -131,6 +135,14 @@ function backupsToRestore({ view, saved, restore }: Restoring, { mounted, volume
       ({ spec }): Omission => ({ what: `the backups of volume ${spec.volume} to ${spec.to}`, reason }),
     ),
   };
+}
+
+/** The owners of what is not restored end by themselves. */
+function ownersToRestore({ view, saved, restore }: Restoring, nowMs: number): readonly Owner[] {
+  const { stack } = restore.choices;
+  return (managersHave(view, 'owners') ? [...saved.owners.values()] : [])
+    .filter((owner) => owner.copyOf === undefined && (stack === '' || isSameStack(owner.stack, stack)))
+    .map((owner) => ({ ...owner, expectedUntilMs: nowMs + EXPECTED_FOR_MS }));
 }
 
 function certificatesToRestore(
@@ -304,6 +316,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
     ...data.records,
     ...unmounted,
     ...stacks,
+    ...ownersToRestore(restoring, context.nowMs),
     ...certificates,
     ...backups,
     ...repositories.map(suspended),

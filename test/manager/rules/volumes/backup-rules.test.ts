@@ -16,8 +16,8 @@ import {
   backUpVolumeRule,
   moveWarnings,
   planBackup,
-  stackBackupsRule,
 } from '../../../../manager/rules/volumes/backup-rules.ts';
+import { stackBackupsRule } from '../../../../manager/rules/volumes/stack-backups.ts';
 import { withoutLaterFields } from '../../../../manager/store/core/manager-formats.ts';
 import type { BackUpVolumeRequest } from '../../../../proto/backup-messages.ts';
 import { refusal } from '../../../harness/refusal.ts';

@@ -2,11 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
 import { endBackupRun } from '../../../../manager/orchestrator/volume-backups.ts';
-import {
-  backUpVolumeRule,
-  planBackup,
-  stackBackupsRule,
-} from '../../../../manager/rules/volumes/backup-rules.ts';
+import { backUpVolumeRule, planBackup } from '../../../../manager/rules/volumes/backup-rules.ts';
+import { stackBackupsRule } from '../../../../manager/rules/volumes/stack-backups.ts';
 import { ownBackup } from '../../operations/recovery/old-swarm.ts';
 import { members, slotSwarm } from '../../slot-swarm.ts';
 

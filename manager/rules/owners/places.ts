@@ -29,7 +29,7 @@ export function knownStacks({ cluster, stacks, services }: StoreView): ReadonlyS
 }
 
 /**
- * Returns the stack for which a name is reserved: the longest one with which it begins, so `shop_eu_db` is reserved for
+ * Returns the stack for which a new name is reserved: the longest one with which it begins, so `shop_eu_db` is reserved for
  * `shop_eu` and not for `shop`. `separators` are the characters that may follow the name of the stack.
  */
 export function stackOfName(stacks: ReadonlySet<string>, name: string, separators = '_'): string | undefined {
@@ -38,6 +38,12 @@ export function stackOfName(stacks: ReadonlySet<string>, name: string, separator
     if (separators.includes(lower.charAt(end)) && stacks.has(lower.slice(0, end))) return lower.slice(0, end);
   }
   return undefined;
+}
+
+export const IMAGE_SEPARATORS = '_-';
+
+export function isNamedAfter(stack: string, name: string, separators = '_'): boolean {
+  return stackOfName(new Set([stack.toLowerCase()]), name, separators) !== undefined;
 }
 
 export function isShared(

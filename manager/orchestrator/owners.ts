@@ -1,0 +1,81 @@
+import { splitVolume } from '../../lib/backups/volume-reference.ts';
+import type { Owner, Service } from '../../lib/domain/objects.ts';
+import { specsInUse } from '../../lib/services/references.ts';
+import { namedMounts } from '../../lib/services/volume-mounts.ts';
+import { stackOf } from '../../lib/text/labels.ts';
+import { deployedImages, firstOwnerOfImage, localRepositories } from '../rules/owners/image-owners.ts';
+import { newOwner, recordedOwner } from '../rules/owners/records.ts';
+import { firstOwnerOfVolume } from '../rules/owners/volume-owners.ts';
+import { isRestoring } from '../rules/swarm/recovery.ts';
+import { createMountLookup } from '../rules/volumes/volume-users.ts';
+import { managersHave } from '../store/core/manager-formats.ts';
+import type { Decide, StoreView } from '../store/store.ts';
+import { createPass, isFull, type Pass, put, remove, toDecision, wakeAt } from './pass.ts';
+
+type Names = Readonly<Record<Owner['of'], ReadonlySet<string>>>;
+
+/** The name of a volume also stays taken while it has backups. */
+function volumeNames({ nodes, volumes, backups }: StoreView): ReadonlySet<string> {
+  const names = new Set<string>();
+  for (const { description } of nodes.values())
+    for (const name of description?.volumes ?? []) names.add(name);
+  for (const { spec } of volumes.values()) names.add(spec.name);
+  for (const { spec } of backups.values()) names.add(splitVolume(spec.volume).name);
+  return names;
+}
+
+function followExistence(pass: Pass, view: StoreView, names: Names, nowMs: number): void {
+  for (const { expectedUntilMs, ...owner } of view.owners.values()) {
+    if (isFull(pass)) return;
+    if (names[owner.of].has(owner.name)) {
+      if (expectedUntilMs !== undefined) put(pass, owner);
+    } else if (expectedUntilMs !== undefined && nowMs < expectedUntilMs) wakeAt(pass, expectedUntilMs);
+    else remove(pass, owner);
+  }
+}
+
+function recordNew(pass: Pass, view: StoreView, names: Names, nowMs: number): void {
+  const servicesOf = createMountLookup(view);
+  for (const of of ['volume', 'image'] as const) {
+    for (const name of names[of]) {
+      if (isFull(pass) || recordedOwner(view, of, name) !== undefined) continue;
+      const first =
+        of === 'volume' ? firstOwnerOfVolume(view, name, servicesOf) : firstOwnerOfImage(view, name);
+      if (first !== undefined) put(pass, newOwner(of, name, first, nowMs));
+    }
+  }
+}
+
+function claimedImages(view: StoreView, services: readonly Service[]): Iterable<Owner> {
+  const claimed = new Map<string, Owner>();
+  for (const service of services) {
+    for (const name of deployedImages(view, service)) {
+      const owner = recordedOwner(view, 'image', name);
+      if (owner?.isUnclaimed !== true) continue;
+      const { isUnclaimed: _unclaimed, isCommon: _common, ...kept } = owner;
+      const stack = stackOf(service);
+      claimed.set(name, { ...kept, ...(stack !== undefined && { stack }) });
+    }
+  }
+  return claimed.values();
+}
+
+/** Stores the owners of new volumes and images, and of those of earlier releases. Removes them with their objects. */
+export const decideOwners: Decide = (view, { nowMs }, focus) => {
+  const pass = createPass();
+  // A restore brings its own records, after the data.
+  if (!managersHave(view, 'owners') || isRestoring(view)) return toDecision(pass);
+  const isWide = focus === undefined || focus.isWide;
+  const services = [...(isWide ? view.services.keys() : focus.services)].flatMap(
+    (id) => view.services.get(id) ?? [],
+  );
+  if (isWide || services.flatMap(specsInUse).some(({ task }) => namedMounts(task).length > 0)) {
+    const names = { volume: volumeNames(view), image: localRepositories(view) };
+    followExistence(pass, view, names, nowMs);
+    recordNew(pass, view, names, nowMs);
+  }
+  // Each change of an owner leads to another pass over all services.
+  if (pass.budget.changes.length > 0) return toDecision(pass);
+  for (const owner of claimedImages(view, services)) if (!isFull(pass)) put(pass, owner);
+  return toDecision(pass);
+};

@@ -1,0 +1,121 @@
+import { accessOf } from '../../../lib/access/accounts.ts';
+import { isLimitedRepository } from '../../../lib/access/repositories.ts';
+import { isLimited, may } from '../../../lib/access/rights.ts';
+import type { NodeDescription, Service } from '../../../lib/domain/objects.ts';
+import { isDigest, parseReferenceOrNull, repositoryOf } from '../../../lib/images/image-reference.ts';
+import { containersOf } from '../../../lib/services/sidecars.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
+import type { StoreView } from '../../store/store.ts';
+import {
+  IMAGE_SEPARATORS,
+  isNamedAfter,
+  isSameStack,
+  isShared,
+  knownStacks,
+  placeOfService,
+  stackOfName,
+} from './places.ts';
+import { type Ownership, recordedOwner } from './records.ts';
+
+export function repositoryOfImage(image: string): string | undefined {
+  const reference = isDigest(image) ? null : parseReferenceOrNull(image);
+  return reference === null ? undefined : repositoryOf(reference);
+}
+
+const repositoriesOfNodes = new WeakMap<NodeDescription, readonly string[]>();
+
+/** Returns the names, without tags, that users have given to the images of the nodes. */
+export function localRepositories({ nodes }: StoreView): ReadonlySet<string> {
+  const all = new Set<string>();
+  for (const { description } of nodes.values()) {
+    if (description === undefined) continue;
+    const names =
+      repositoriesOfNodes.get(description) ??
+      description.images.flatMap(({ localReferences }) =>
+        localReferences.flatMap((name) => repositoryOfImage(name) ?? []),
+      );
+    repositoriesOfNodes.set(description, names);
+    for (const name of names) all.add(name);
+  }
+  return all;
+}
+
+export function runsLocalImage({ spec }: Service, repository: string): boolean {
+  return containersOf(spec.task).some(
+    ({ image, imageId }) =>
+      imageId !== undefined && image.includes(repository) && repositoryOfImage(image) === repository,
+  );
+}
+
+function hasDeployer({ cluster, repositories }: StoreView, stack: string): boolean {
+  const holders = accessOf(cluster).grants.map(({ right }) => ({
+    kind: 'user',
+    name: '',
+    rights: { items: [right] },
+  }));
+  return (
+    holders.some((holder) => isLimited(holder) && may(holder, 'deploy', { stack })) ||
+    [...repositories.values()].some(({ spec }) => isLimitedRepository(spec) && isSameStack(spec.name, stack))
+  );
+}
+
+/**
+ * Returns the owner of an image that no deployer has announced. An operator chooses it by the name. An image that
+ * services already run is one of an earlier release, which kept it from all others.
+ */
+export function firstOwnerOfImage(view: StoreView, repository: string): Ownership {
+  const users = [...view.services.values()]
+    .filter((service) => runsLocalImage(service, repository))
+    .map((service) => placeOfService(view, service).stack);
+  const unshared = users.filter((stack) => !isShared(view, stack, 'image', repository));
+  const among = (stacks: ReadonlySet<string>) => stackOfName(stacks, repository, IMAGE_SEPARATORS);
+  const builder = among(new Set(unshared.flatMap((stack) => stack?.toLowerCase() ?? [])));
+  const stack = builder ?? among(knownStacks(view));
+  if (stack !== undefined)
+    return {
+      stack,
+      ...(builder === undefined && { isUnclaimed: true }),
+      ...(hasDeployer(view, stack) && { maker: 'unknown' }),
+    };
+  if (users.length === 0) return { isCommon: true, isUnclaimed: true };
+  const [only, ...others] = new Set(unshared);
+  return only === undefined || others.length > 0 ? {} : { stack: only };
+}
+
+/** Returns undefined if no user has given an image this name. Also answers before the leader has stored the owner. */
+export function ownerOfImage(view: StoreView, repository: string): Ownership | undefined {
+  const recorded = recordedOwner(view, 'image', repository);
+  return (
+    recorded ?? (localRepositories(view).has(repository) ? firstOwnerOfImage(view, repository) : undefined)
+  );
+}
+
+/** Returns the images that an operator has built or named for a service. They come before it, and before its stack. */
+export function deployedImages(view: StoreView, service: Service): readonly string[] {
+  const stack = stackOf(service);
+  const deploy = view.deploysBy.ofService(service.id).at(-1);
+  const part = deploy?.parts.find(({ id }) => id === service.id);
+  if (part?.image === undefined || deploy?.action !== 'deploy' || deploy.isLimited === true) return [];
+  return containersOf(service.spec.task).flatMap(({ image, imageId }) => {
+    const name = imageId === undefined ? undefined : repositoryOfImage(image);
+    if (name === undefined) return [];
+    const isBuilt = part.isBuilt === true && part.image === image;
+    return isBuilt || (stack !== undefined && isNamedAfter(stack, name, IMAGE_SEPARATORS)) ? name : [];
+  });
+}
+
+/** Returns the owner of an image that the deployer of another stack may have made, unless it is shared with `stack`. */
+export function foreignOwnerOf(
+  view: StoreView,
+  stack: string | undefined,
+  image: string,
+): Ownership | undefined {
+  const repository = repositoryOfImage(image);
+  if (repository === undefined || repository.includes('/') || isShared(view, stack, 'image', repository))
+    return undefined;
+  const owner = ownerOfImage(view, repository);
+  if (owner?.maker === undefined || isSameStack(owner.stack, stack)) return undefined;
+  const mayBeOwn =
+    owner.isUnclaimed === true && stack !== undefined && isNamedAfter(stack, repository, IMAGE_SEPARATORS);
+  return mayBeOwn ? undefined : owner;
+}

@@ -1,0 +1,93 @@
+import { splitVolume } from '../../../lib/backups/volume-reference.ts';
+import type { Change, Service, Volume } from '../../../lib/domain/objects.ts';
+import { slotsMounting } from '../../../lib/services/task-volumes.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
+import { managersHave } from '../../store/core/manager-formats.ts';
+import type { StoreView } from '../../store/store.ts';
+import { nodeVolumesNamed } from '../volumes/node-volumes.ts';
+import { holdersOf } from '../volumes/volume-places.ts';
+import { createMountLookup, volumesOfTask } from '../volumes/volume-users.ts';
+import { isSameStack, isShared, knownStacks, placeOfService, stackOfName } from './places.ts';
+import { expectedOwner, newOwner, type Ownership, recordedOwner } from './records.ts';
+
+function recordsNamed(view: StoreView, name: string): readonly Volume[] {
+  return [view.volumes.get(name) ?? [], nodeVolumesNamed(view, name)].flat();
+}
+
+export function volumeExists(view: StoreView, name: string): boolean {
+  return recordsNamed(view, name).length + holdersOf(view, name).length > 0;
+}
+
+/** It is not enough that the name fits a template of the service. */
+export function hasVolume(view: StoreView, service: Service, name: string): boolean {
+  return (
+    slotsMounting(service, name).length > 0 ||
+    view.tasksOfService(service.id).some((task) => volumesOfTask(view, task).some((one) => one.name === name))
+  );
+}
+
+/**
+ * Returns the owner that a volume gets when it is new, or from an earlier release: the stack whose service has created
+ * it under a name of its own, or else the operators. Undefined while no service has had it.
+ */
+export function firstOwnerOfVolume(
+  view: StoreView,
+  name: string,
+  servicesOf = createMountLookup(view),
+): Ownership | undefined {
+  const labelled = recordsNamed(view, name).flatMap((record) => stackOf(record) ?? []);
+  const users = servicesOf(name)
+    .filter((service) => hasVolume(view, service, name))
+    .map((service) => placeOfService(view, service).stack);
+  if (labelled.length + users.length === 0) return undefined;
+  const [stack] = [...labelled, ...users]
+    .flatMap((one) => (one !== undefined && name.startsWith(`${one}_`) ? one : []))
+    .filter((one) => labelled.includes(one) || !isShared(view, one, 'volume', name))
+    .sort((left, right) => right.length - left.length);
+  return stack === undefined ? {} : { stack };
+}
+
+/** Also answers before the leader has stored the owner, as while a manager has an earlier release. */
+export function ownerOfVolume(view: StoreView, reference: string): Ownership | undefined {
+  const { name } = splitVolume(reference);
+  return recordedOwner(view, 'volume', name) ?? firstOwnerOfVolume(view, name);
+}
+
+export function stackOfVolume(view: StoreView, reference: string): string | undefined {
+  return ownerOfVolume(view, reference)?.stack;
+}
+
+/** Reports whether the owner of the volume `copyOf` may take the name for a copy. */
+export function isFreeVolumeName(view: StoreView, copyOf: string, name: string): boolean {
+  const stack = stackOfVolume(view, copyOf);
+  if (stack === undefined || volumeExists(view, name)) return false;
+  const owner = ownerOfVolume(view, name);
+  if (owner !== undefined) return isSameStack(owner.stack, stack);
+  const stacks = new Set([...knownStacks(view), stack.toLowerCase()]);
+  const reserved = stackOfName(stacks, name);
+  // A later stack may have reserved the name of the volume itself.
+  return (
+    isSameStack(reserved, stack) ||
+    (name.startsWith(`${copyOf}_`) && reserved === stackOfName(stacks, copyOf))
+  );
+}
+
+export interface VolumeCopy {
+  readonly copyOf: string;
+  readonly name: string;
+  readonly isOfDeployer: boolean;
+  /** True if a node has chosen the name, and made the copy. */
+  readonly isMade?: boolean;
+}
+
+/** Gives a copy the owner of its volume. One that an admin names for another stack gets its owner with its service. */
+export function copyOwnerRule(view: StoreView, nowMs: number, copy: VolumeCopy): readonly Change[] {
+  const { copyOf, name, isOfDeployer, isMade = false } = copy;
+  const stack = stackOfVolume(view, copyOf);
+  const isFree = isMade
+    ? recordedOwner(view, 'volume', name) === undefined
+    : isFreeVolumeName(view, copyOf, name);
+  if (stack === undefined || !isFree || !managersHave(view, 'owners')) return [];
+  const ownership: Ownership = { stack, copyOf, ...(isOfDeployer && { maker: 'deployer' }) };
+  return [expectedOwner(view, newOwner('volume', name, ownership, nowMs))];
+}

@@ -1,0 +1,133 @@
+import assert from 'node:assert/strict';
+
+import { describe, it } from 'node:test';
+import { resolveSubject } from '../../../daemon/audit/core/resolve-subject.ts';
+import { subjectOf } from '../../../daemon/audit/core/subjects.ts';
+import { controlMethods } from '../../../proto/services.ts';
+import { ADMINISTRATOR, callBy, tokenCaller } from '../../samples/call.ts';
+import { BLOG_DEPLOYER, openOwnedSwarm } from './owned-swarm.ts';
+import { DEPLOYER } from './two-stacks.ts';
+
+const backupAt = (hour: number) => `x-backup: {to: /backups, schedule: "0 ${hour} * * *"}`;
+
+async function openWithBackup() {
+  const swarm = await openOwnedSwarm();
+  await swarm.deploy(ADMINISTRATOR, 'shop', swarm.fileWith('data', backupAt(3)));
+  await swarm.report({ volumes: ['shop_data', 'blog_data', 'shop_eu_left'] });
+  return { ...swarm, backups: () => [...swarm.store.view().backups.values()] };
+}
+
+describe('the schedule in a stack file', () => {
+  it('outlasts whatever a deployer does, and ends with a word for an admin', async () => {
+    const { deploy, fileWith, must, skep, admin, backups, store } = await openWithBackup();
+    const before = backups();
+    const file = fileWith('data', '', 'environment: [A=b]');
+    await deploy(DEPLOYER, 'shop', fileWith('data', backupAt(3)));
+    await store.update(({ deploys }) =>
+      [...deploys.values()].map((one) => ({ kind: 'put', object: { ...one, state: 'succeeded' } })),
+    );
+    const output = await deploy(DEPLOYER, 'shop', file);
+    assert.match(output, /shop_data to \/backups go on/);
+    assert.doesNotMatch(output, /ing the backups/);
+    await must(DEPLOYER, 'stack rollback --detach shop');
+    await must({ ...DEPLOYER, kind: 'repository' }, 'stack deploy --detach --prune -c - shop', file);
+    assert.match(await must(DEPLOYER, 'stack rm --detach shop'), /go on/);
+    assert.deepEqual(backups(), before);
+    assert.match(
+      (await skep(ADMINISTRATOR, 'stack diff -c - shop', file)).output,
+      /backup shop_data: ending/,
+    );
+    assert.match(await deploy(ADMINISTRATOR, 'shop', file), /Ending the backups of volume shop_data/);
+    assert.match(await admin('stack rm --detach shop'), /Ending the backups of volume shop_data/);
+    assert.deepEqual(backups(), []);
+  });
+
+  for (const [first, second, hour] of [
+    ['wiki', 'shop', 3],
+    ['shop', 'wiki', 4],
+  ] as const) {
+    it(`lasts while one of two stacks has it: ${second}`, async () => {
+      const { deploy, fileWith, admin, backups } = await openWithBackup();
+      await deploy(ADMINISTRATOR, 'wiki', fileWith('data', `name: shop_data, ${backupAt(4)}`));
+      assert.match(await admin(`stack rm --detach ${first}`), new RegExp(`stack ${second} has them too`));
+      assert.deepEqual(
+        backups().map(({ spec }) => spec.schedule),
+        [`0 ${hour} * * *`],
+      );
+      await admin(`stack rm --detach ${second}`);
+      assert.deepEqual(backups(), []);
+    });
+  }
+});
+
+describe('the data of a deployer', () => {
+  it('is backed up with the settings of the admin, which stay hidden and unchanged', async () => {
+    const { control, must, backups } = await openWithBackup();
+    const spec = { ...(backups()[0] ?? assert.fail()).spec, before: 'dump -p hunter2' };
+    await control.backUpVolume(
+      { spec, environment: { AWS_SECRET_ACCESS_KEY: 'hunter2' }, now: false },
+      callBy(ADMINISTRATOR),
+    );
+    assert.doesNotMatch(JSON.stringify(await control.listBackups({}, callBy(DEPLOYER))), /hunter2/);
+    assert.equal(await must(BLOG_DEPLOYER, 'volume backup ls -q'), '');
+    await must(DEPLOYER, 'volume backup -d shop_data');
+    assert.deepEqual(
+      backups().map((one) => [one.spec, one.run?.isExtra]),
+      [[spec, true]],
+    );
+  });
+
+  it('goes nowhere else, and comes from nobody else', async () => {
+    const { refuses, admin, control } = await openWithBackup();
+    for (const [line, reason] of [
+      ['backup shop_data --to /other', /choose the storage/],
+      ['backup shop_data --keep 1', /choose the storage/],
+      ['backup shop_data --allow-empty', /choose the storage/],
+      ['backup ls shop_data --from /other', /choose the storage/],
+      ['backup ls --from /backups', /all volumes/],
+      ['backup verify shop_data --secret blog_key', /credentials/],
+      ['backup verify shop_data --share-key', /credentials/],
+      ['backup restore shop_data --node w1', /or node/],
+      ['backup rm shop_data', /end the schedule/],
+      ['backup rm shop_data abcd', /remove backups/],
+    ] as const)
+      for (const caller of [DEPLOYER, tokenCaller({ role: 'operator' })])
+        await refuses(caller, `volume ${line}`, reason);
+    for (const line of [
+      'snapshot blog_data',
+      'snapshots blog_data',
+      'restore shop_data blog_data',
+      'restore blog_data shop_data',
+      'restore shop_data shop_eu_left',
+      'backup restore blog_data --to shop_x',
+    ])
+      await refuses(DEPLOYER, `volume ${line}`, /the stack that owns it/);
+    for (const name of ['blog_new', 'shop_eu_left'])
+      await refuses(DEPLOYER, `volume backup verify shop_data --to ${name}`, /may not create the volume/);
+    await assert.rejects(
+      async () => control.removeClusterVolume({ reference: 'shop_data', force: true }, callBy(DEPLOYER)),
+      /may not remove/,
+    );
+    await admin('service update -d --mount-add src=shop_data,dst=/x blog_web');
+    for (const line of ['snapshot --stop shop_data', 'backup restore --stop shop_data'])
+      await refuses(DEPLOYER, `volume ${line}`, /a service of others/);
+  });
+});
+
+describe('the audit log', () => {
+  it('files calls about volumes under their volume and its stack', async () => {
+    const { store } = await openWithBackup();
+    for (const [method, request] of [
+      [controlMethods.snapshotVolume, { volume: 'blog_data', name: 'x' }],
+      [controlMethods.restoreSnapshot, { volume: 'blog_data', snapshot: 'blog_data_x' }],
+      [controlMethods.removeClusterVolume, { reference: 'blog_data' }],
+      [controlMethods.restoreBackup, { backup: { volume: 'blog_data' } }],
+    ] as const) {
+      const { name, stack } = resolveSubject(
+        { view: store.view(), localContainer: String },
+        subjectOf(method, request),
+      );
+      assert.deepEqual([name, stack], ['blog_data', 'blog']);
+    }
+  });
+});
