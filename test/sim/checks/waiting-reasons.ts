@@ -14,12 +14,14 @@ import {
 import type { StoreView } from '../../../manager/store/store.ts';
 import { fits } from '../../manager/scheduler/reference-scheduler.ts';
 import { lacksItsRun, mayStart } from './dependencies.ts';
+import { awaitsAdmission } from '../../../manager/rules/limits/limited-stacks.ts';
 
 /** Returns whether a task may wait forever: it must show a reason, and no node could run it. */
 export function hasValidReason(view: StoreView, service: Service, task: Task): boolean {
   if (task.status.state === 'READY')
     return task.desiredState === 'READY' && (!mayStart(view, service) || lacksItsRun(view, service, task));
   if (task.status.state !== 'PENDING' || task.status.error === undefined) return false;
+  if (awaitsAdmission(view, task)) return true;
   const nodes = [...view.nodes.values()].filter(({ id }) => task.nodeId === '' || task.nodeId === id);
   return !nodes.some((node) => hasRoom(view, service, task, node) && keepsRules(view, service, task, node));
 }

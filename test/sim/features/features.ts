@@ -17,6 +17,7 @@ import { SCHEDULES } from './schedules.ts';
 import { SCHEDULING } from './scheduling/scheduling.ts';
 import { STACKS } from './stacks/stacks.ts';
 import { VOLUMES } from './volumes/volumes.ts';
+import { STACK_LIMITS } from './limits/limits.ts';
 
 /** They shape applications and set them up in this order. Each name is also a flag of `npm run sim`. */
 export const FEATURES: readonly Feature[] = [
@@ -33,6 +34,7 @@ export const FEATURES: readonly Feature[] = [
   DEPLOYERS,
   MIGRATIONS,
   EDITS,
+  STACK_LIMITS,
   RECOVERY,
 ];
 

@@ -5,6 +5,7 @@ import type { PlantedBug } from './planted-bug.ts';
 import { RECOVERY_BUGS } from './recovery-bugs.ts';
 import { RELEASE_BUGS } from './release-bugs.ts';
 import { VOLUME_BUGS } from './volume-bugs.ts';
+import { LIMIT_BUGS } from './limit-bugs.ts';
 
 const RAFT = 'manager/raft/core/raft';
 const RAFT_LOG = 'manager/raft/core/log/raft-log';
@@ -168,4 +169,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...RECOVERY_BUGS,
   ...ENCRYPTION_BUGS,
   ...DEPLOY_BUGS,
+  ...LIMIT_BUGS,
 ];
