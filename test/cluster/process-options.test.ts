@@ -41,6 +41,29 @@ describe('kernel settings of a service', { skip }, () => {
     await manage('service', 'rm', 'limited');
   });
 
+  it('include the default limits of its stack', async () => {
+    await manage('stack', 'limit', 'shop', '--memory', '64m', '--tasks', '2');
+    const create = [
+      'service',
+      'create',
+      '--quiet',
+      '--detach',
+      '--stop-grace-period',
+      '0s',
+      '--name',
+      'shop_web',
+    ];
+    const show =
+      'cd /sys/fs/cgroup; cat memory.max memory/memory.limit_in_bytes 2>/dev/null; exec sleep 100000';
+    await manage(...create, '--label', 'com.docker.stack.namespace=shop', IMAGE, 'sh', '-c', show);
+    await eventually('the task prints its limit', async () => {
+      const text = await manage('service', 'logs', '--raw', 'shop_web');
+      return text === `${32 * 2 ** 20}\n` ? '' : `it printed "${text}"`;
+    });
+    assert.match(await manage('stack', 'limit', 'shop'), /32MiB \/ 64MiB/);
+    await manage('service', 'rm', 'shop_web');
+  });
+
   it('can share namespaces with the node', async () => {
     const create = ['service', 'create', '--quiet', '--detach', '--stop-grace-period', '0s'];
     const each = 'for n in pid uts; do readlink /proc/self/ns/$n; done; hostname; ls /dev | grep -c shm; ';

@@ -11,10 +11,10 @@ import {
   nodeMatches,
   parseConstraints,
 } from '../../../lib/placement/placement.ts';
+import { awaitsAdmission } from '../../../manager/rules/limits/limited-stacks.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { fits } from '../../manager/scheduler/reference-scheduler.ts';
 import { lacksItsRun, mayStart } from './dependencies.ts';
-import { awaitsAdmission } from '../../../manager/rules/limits/limited-stacks.ts';
 
 /** Returns whether a task may wait forever: it must show a reason, and no node could run it. */
 export function hasValidReason(view: StoreView, service: Service, task: Task): boolean {

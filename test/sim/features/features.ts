@@ -8,6 +8,7 @@ import { CONSENSUS } from './consensus/consensus.ts';
 import { DEPLOYERS } from './deployers.ts';
 import { EDITS } from './edits/edits.ts';
 import { ENCRYPTION } from './encryption.ts';
+import { STACK_LIMITS } from './limits/limits.ts';
 import { MIGRATIONS } from './migrations/migrations.ts';
 import { PROTECTION } from './protection.ts';
 import { PUSHES } from './pushes.ts';
@@ -17,7 +18,6 @@ import { SCHEDULES } from './schedules.ts';
 import { SCHEDULING } from './scheduling/scheduling.ts';
 import { STACKS } from './stacks/stacks.ts';
 import { VOLUMES } from './volumes/volumes.ts';
-import { STACK_LIMITS } from './limits/limits.ts';
 
 /** They shape applications and set them up in this order. Each name is also a flag of `npm run sim`. */
 export const FEATURES: readonly Feature[] = [

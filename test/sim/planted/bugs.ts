@@ -1,11 +1,11 @@
 import { DEPLOY_BUGS } from './deploy-bugs.ts';
 import { ENCRYPTION_BUGS } from './encryption-bugs.ts';
 import { GAP_BUGS } from './gap-bugs.ts';
+import { LIMIT_BUGS } from './limit-bugs.ts';
 import type { PlantedBug } from './planted-bug.ts';
 import { RECOVERY_BUGS } from './recovery-bugs.ts';
 import { RELEASE_BUGS } from './release-bugs.ts';
 import { VOLUME_BUGS } from './volume-bugs.ts';
-import { LIMIT_BUGS } from './limit-bugs.ts';
 
 const RAFT = 'manager/raft/core/raft';
 const RAFT_LOG = 'manager/raft/core/log/raft-log';

@@ -40,7 +40,12 @@ export function firstDatabase(stack: string): ServiceSpec {
 }
 
 export function drawDatabase(stack: string, chance: Chance): ServiceSpec {
-  const spec = memberSpec(stack, 'sql', { kind: 'replicated', replicas: chance.below(4) }, chance.happens(0.6));
+  const spec = memberSpec(
+    stack,
+    'sql',
+    { kind: 'replicated', replicas: chance.below(4) },
+    chance.happens(0.6),
+  );
   return {
     ...spec,
     task: { ...spec.task, limits: chance.pick([{}, { memoryBytes: 16 * MIB }, { memoryBytes: 96 * MIB }]) },
@@ -53,7 +58,9 @@ export function deploy(control: ControlClient, stack: string, database: ServiceS
   const app = memberSpec(stack, 'client', { kind: 'replicated', replicas: 1 }, true);
   return control.deployStack({
     name: stack,
-    services: [app, database, memberSpec(stack, 'agent', { kind: 'global' }, false)].map((spec) => ({ spec })),
+    services: [app, database, memberSpec(stack, 'agent', { kind: 'global' }, false)].map((spec) => ({
+      spec,
+    })),
     networks: [networkSpec(`${stack}_default`, { [STACK_LABEL]: stack })],
     externalNetworks: [SHARED_NETWORK],
     files: [],

@@ -7,8 +7,26 @@ import { runClient } from '../../cluster/command-line.ts';
 import { checkRule } from '../../cluster/inputs.ts';
 import { changeNode } from '../../cluster/users.ts';
 import type { Command, Feature, Part, World } from '../../cluster/world.ts';
-import { AGENT_LABEL, CUSTOMERS, callerOf, deploy, drawDatabase, firstDatabase, LIMITS, networkSpec, otherThan, SHARED_NETWORK } from './customers.ts';
-import { checkHidden, checkLimits, checkUntouched, createNameCheck, customerOf, waitsForRoom } from './rules.ts';
+import {
+  AGENT_LABEL,
+  CUSTOMERS,
+  callerOf,
+  deploy,
+  drawDatabase,
+  firstDatabase,
+  LIMITS,
+  networkSpec,
+  otherThan,
+  SHARED_NETWORK,
+} from './customers.ts';
+import {
+  checkHidden,
+  checkLimits,
+  checkUntouched,
+  createNameCheck,
+  customerOf,
+  waitsForRoom,
+} from './rules.ts';
 
 type Counts = Record<'deploys within limits' | 'deploys beyond limits' | 'tasks without room', number>;
 type Act = (control: ControlClient, stack: string) => Promise<unknown>;
@@ -16,7 +34,8 @@ type Act = (control: ControlClient, stack: string) => Promise<unknown>;
 const MISTAKES: Readonly<Record<string, Act>> = {
   'lifts its limits': (control, name) => control.limitStack({ name, limits: { tasks: 0 } }),
   'reads the limits of the other': (control, stack) => control.listStackLimits({ stack: otherThan(stack) }),
-  'removes the client of the other': (control, stack) => control.removeService({ reference: `${otherThan(stack)}_client` }),
+  'removes the client of the other': (control, stack) =>
+    control.removeService({ reference: `${otherThan(stack)}_client` }),
   'takes a priority': (control, stack) => deploy(control, stack, { ...firstDatabase(stack), priority: 9 }),
 };
 
@@ -39,7 +58,9 @@ function commandsOf(world: World, counts: Counts): readonly Command[] {
     return runClient(world, `${stack} ${text}`, ({ control }) => act(control(), stack), callerOf(stack));
   };
   const work = async () => {
-    const { error } = await asCustomer('deploys', (control, stack) => deploy(control, stack, drawDatabase(stack, chance)));
+    const { error } = await asCustomer('deploys', (control, stack) =>
+      deploy(control, stack, drawDatabase(stack, chance)),
+    );
     assert.ok(error?.code !== 'PERMISSION_DENIED', `roles: ${error?.message}`);
     if (error === undefined) counts['deploys within limits']++;
     else if (error.message.includes('is limited to')) counts['deploys beyond limits']++;
@@ -63,7 +84,13 @@ function commandsOf(world: World, counts: Counts): readonly Command[] {
     runClient(world, 'stack limit', ({ control }) =>
       control().limitStack({ name: CUSTOMERS[0], limits: { tasks: 1 + chance.below(LIMITS.tasks) } }),
     );
-  return [[5, work], [1, rollBack], [2, makeMistake], [3, switchNode], [1, changeLimit]];
+  return [
+    [5, work],
+    [1, rollBack],
+    [2, makeMistake],
+    [3, switchNode],
+    [1, changeLimit],
+  ];
 }
 
 function rulesOf(world: World, counts: Counts): Part {
@@ -75,7 +102,9 @@ function rulesOf(world: World, counts: Counts): Part {
   return {
     onEntry(view, changes) {
       if (isOver) return;
-      const tasks = changes.flatMap((one) => (one.kind === 'put' && one.object.kind === 'task' ? one.object : []));
+      const tasks = changes.flatMap((one) =>
+        one.kind === 'put' && one.object.kind === 'task' ? one.object : [],
+      );
       for (const [stack, most] of granted) {
         const { formerNeed = most } = findLimitedStack(view, stack) ?? {};
         most.tasks = Math.max(most.tasks, formerNeed.tasks);
@@ -95,7 +124,10 @@ function rulesOf(world: World, counts: Counts): Part {
       if (!isOver) checkRule(world.inputs, () => check(state));
     },
     onStart(_machine, { task: { serviceName, spec } }) {
-      assert.ok(!customerOf(serviceName) || spec.limits.memoryBytes, `limits: ${serviceName} starts without one`);
+      assert.ok(
+        !customerOf(serviceName) || spec.limits.memoryBytes,
+        `limits: ${serviceName} starts without one`,
+      );
     },
     async finish() {
       isOver = true;

@@ -23,10 +23,14 @@ export function checkLimits(view: StoreView, stack: string, maxTasks: number, ma
   for (const { id, spec } of [...view.services.values()].filter((one) => stackOf(one) === stack)) {
     const placed = view
       .tasksOfService(id)
-      .filter((task) => isWanted(task) && hasReached(task.status.state, 'ASSIGNED') && !isTerminal(task.status.state));
+      .filter(
+        (task) =>
+          isWanted(task) && hasReached(task.status.state, 'ASSIGNED') && !isTerminal(task.status.state),
+      );
     const slots = new Map(placed.map((task) => [task.slot || task.nodeId, task]));
     tasks += Math.min(slots.size, spec.mode.kind === 'replicated' ? spec.mode.replicas : Infinity);
-    for (const task of slots.values()) memoryBytes += task.spec.limits.memoryBytes ?? LIMITS.defaultMemoryBytes;
+    for (const task of slots.values())
+      memoryBytes += task.spec.limits.memoryBytes ?? LIMITS.defaultMemoryBytes;
   }
   assert.ok(tasks <= maxTasks, `limits: ${stack} has ${tasks} tasks`);
   assert.ok(memoryBytes <= 2 * maxMemoryBytes, `limits: ${stack} has ${memoryBytes} bytes`);
@@ -35,12 +39,20 @@ export function checkLimits(view: StoreView, stack: string, maxTasks: number, ma
 /** `wasWanted` tells the state of the task before this entry. */
 export function checkUntouched(view: StoreView, stack: string, task: Task, wasWanted: boolean): void {
   const { serviceName, serviceId, madeRoomFor, nodeId, status } = task;
-  assert.ok(customerOf(madeRoomFor ?? '') !== otherThan(stack), `neighbours: ${madeRoomFor} has displaced ${serviceName}`);
+  assert.ok(
+    customerOf(madeRoomFor ?? '') !== otherThan(stack),
+    `neighbours: ${madeRoomFor} has displaced ${serviceName}`,
+  );
   if (serviceName !== `${stack}_client`) return;
   assert.ok(!waitsForRoom(task), `limits: the replacement of ${serviceName} waits`);
   if (!wasWanted || isWanted(task) || status.state !== 'RUNNING' || madeRoomFor !== undefined) return;
-  const isMoved = view.tasksOfService(serviceId).some(isWanted) && view.services.get(serviceId)?.specVersion === task.specVersion;
-  assert.ok(isMoved || view.nodes.get(nodeId)?.status.state !== 'ready', `neighbours: ${serviceName} is stopped`);
+  const isMoved =
+    view.tasksOfService(serviceId).some(isWanted) &&
+    view.services.get(serviceId)?.specVersion === task.specVersion;
+  assert.ok(
+    isMoved || view.nodes.get(nodeId)?.status.state !== 'ready',
+    `neighbours: ${serviceName} is stopped`,
+  );
 }
 
 export function checkHidden(view: StoreView, stack: string): void {
@@ -66,7 +78,9 @@ export function createNameCheck(nodeId: string): (state: NetworkState) => void {
       const networks = networksOf(index, client.attachments[0]?.address ?? '');
       for (const name of ['sql', 'tasks.sql', 'client']) {
         for (const { data } of recordsOfName(index, networks, name, homeOf(client))?.records ?? []) {
-          const owners = (index.owners.get(data) ?? []).map((one) => (one.kind === 'backend' ? one.taskName : one.name));
+          const owners = (index.owners.get(data) ?? []).map((one) =>
+            one.kind === 'backend' ? one.taskName : one.name,
+          );
           const isOwn = owners.some((owner) => customerOf(owner) === customerOf(client.taskName));
           assert.ok(isOwn, `neighbours: ${name} leads ${client.taskName} to ${owners.join()}`);
         }
