@@ -212,7 +212,17 @@ export function requestRoom(ledger: Ledger, account: Account, task: Task): Verdi
   const slot = slots.get(slotKey(service, task)) ?? [];
   const holders = holdersOf(view, service, slot);
   const isReturn = account.isRollingBack || (account.isPaused && task.specVersion !== service.specVersion);
-  const admitted = { ...task, admission: admissionOf(stack.name, account, task, isReturn) };
+  const restored = stack.restored?.find(
+    ({ serviceId, specVersion, count }) =>
+      serviceId === service.id &&
+      task.specVersion <= specVersion &&
+      holders.length === 0 &&
+      account.sum.tasks < count,
+  );
+  const admission = restored
+    ? { stack: stack.name, defaults: restored.defaults }
+    : admissionOf(stack.name, account, task, isReturn);
+  const admitted = { ...task, admission };
   const size = sizeOfTask(limits, admitted);
 
   const filled = slot.map((one) => (one.id === task.id ? admitted : one));
@@ -224,7 +234,7 @@ export function requestRoom(ledger: Ledger, account: Account, task: Task): Verdi
   const live = sumOf([ledger.live, size]);
 
   const limitsOfReturn = holders.length > 0 ? {} : formerLimits(stack);
-  const exceeded = exceededMeasure(isReturn ? limitsOfReturn : limits, ledger.used, used);
+  const exceeded = exceededMeasure(isReturn || restored ? limitsOfReturn : limits, ledger.used, used);
   if (exceeded !== undefined) return { reason: waitingReason(stack, exceeded) };
   const held = largestOf(holders.map((holder) => sizeOfTask(limits, holder)));
   const isReplacement =

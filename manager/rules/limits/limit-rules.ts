@@ -109,7 +109,7 @@ export function limitStackRule(view: StoreView, request: LimitStackRequest): Out
           help: 'try again in a moment',
         },
       );
-    items.push({ name, limits, formerNeed: formerNeedOf(view, name, limits) });
+    items.push({ ...stored, name, limits, formerNeed: formerNeedOf(view, name, limits) });
   }
   const cluster = withLimitedStacks(requireCluster(view), items);
   return { changes: [{ kind: 'put', object: cluster }], result: stackUsage({ ...view, cluster }, name) };

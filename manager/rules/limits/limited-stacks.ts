@@ -49,13 +49,3 @@ export function awaitsAdmission(view: StoreView, task: Task): boolean {
 export function unadmittedTasks({ pendingTasks, newTasks }: StoreView, serviceId: string): readonly Task[] {
   return [...pendingTasks.of(serviceId), ...newTasks.of(serviceId)].filter((task) => !isAdmitted(task));
 }
-
-/** Adds the limits of one stack of a backup, or with an empty name of all. Those that the swarm has stay. */
-export function withSavedLimits(cluster: Cluster, saved: Pick<StoreView, 'cluster'>, stack: string): Cluster {
-  const added = limitedStacksOf(saved).filter(
-    ({ name }) => (stack === '' || isSameName(name, stack)) && !findLimitedStack({ cluster }, name),
-  );
-  return added.length === 0
-    ? cluster
-    : withLimitedStacks(cluster, [...limitedStacksOf({ cluster }), ...added]);
-}

@@ -25,7 +25,6 @@ import { stackOf } from '../../../../lib/text/labels.ts';
 import type { Omission, RestorePlan } from '../../../../proto/backup-messages.ts';
 import { transactionCodec } from '../../../../proto/messages.ts';
 import { checkedChanges } from '../../../rules/check/check-write.ts';
-import { withSavedLimits } from '../../../rules/limits/limited-stacks.ts';
 import { isSameStack } from '../../../rules/owners/places.ts';
 import { EXPECTED_FOR_MS } from '../../../rules/owners/records.ts';
 import { constraintWarnings } from '../../../rules/services/service-checks.ts';
@@ -44,6 +43,7 @@ import { nameOfImage, serviceOmissions, servicesOfUsers, unusedVolumes } from '.
 import { oldNodesOf, withLabelsOf } from './node-map.ts';
 import { describeSuspended, requireNoOtherRehearsal, withRehearsal } from './rehearsal.ts';
 import { lostRecord, newNodeOf, planData, type RestoredData, type Restoring } from './restored-data.ts';
+import { withSavedLimits } from './restored-limits.ts';
 import { planServices } from './restored-services.ts';
 import {
   requireProtection,
@@ -205,9 +205,13 @@ function placementWarnings(
 }
 
 /** Returns the cluster with the settings of the backup and the rehearsal. A single stack only brings the key, its proxies and limits. */
-function planSettings({ view, saved, restore }: Restoring, added: Omit<Rehearsal, 'isWhole'>) {
+function planSettings(
+  { view, saved, restore }: Restoring,
+  services: readonly Service[],
+  added: Omit<Rehearsal, 'isWhole'>,
+) {
   const old = requireCluster(saved);
-  const limited = withSavedLimits(requireCluster(view), saved, restore.choices.stack);
+  const limited = withSavedLimits(requireCluster(view), saved, restore.choices.stack, services);
   const current = withOwnProxies(limited, saved, restore.choices.stack);
   const isWhole = restore.choices.stack === '';
   if (!restore.choices.allowsUnprotected) requireProtection(current, old);
@@ -289,7 +293,7 @@ export function planRestore(restoring: Restoring, context: DecisionContext): Pla
   const puts = services.map((object) => ({ kind: 'put', object }) as const);
   if (!isWhole && !restore.choices.allowsUnprotected) requireUnservedLabels(view, saved, puts);
   const storages = [...backups, ...(isWhole ? recoveryOf(saved).backups : [])].map(({ spec }) => spec.to);
-  const settings = planSettings(restoring, {
+  const settings = planSettings(restoring, services, {
     sinceMs: context.nowMs,
     storages: [...new Set(isWhole ? [restore.from, ...storages] : storages)],
     volumes: backups.map(({ spec }) => spec.volume),
