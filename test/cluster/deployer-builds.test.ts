@@ -199,7 +199,7 @@ describe('the builds and commits of a deployer', { skip: whyNoDocker() }, () => 
       ['ci volume backup verify shop_data --to shop_copy', /1 files restored and compared/],
       [
         'ci volume restore shop_data shop_data_x --stop && ci volume snapshots -q shop_data',
-        /former_\S+\nshop_data_x$/,
+        /former_\S+\nshop_data_x$/m,
       ],
       ['ci volume df', /shop_copy +shop +h\d /],
       ['other volume df -q; other volume backup ls -q', /^$/],

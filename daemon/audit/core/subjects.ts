@@ -23,6 +23,7 @@ export interface Subject {
 
 const VERBS: Readonly<Record<string, string>> = {
   RollBackService: 'rollback',
+  RollBackStack: 'rollback',
   BackUpVolume: 'backup',
   BackUpSwarm: 'backup',
   CancelSwarmBackup: 'cancel-backup',

@@ -196,9 +196,11 @@ function requireOwnAliases(candidate: Candidate): void {
     if (network !== undefined && isSameStack(stack, stackOf(network))) continue;
     const had = candidate.before?.spec.task.networks.find((one) => one.target === target)?.aliases ?? [];
     const alias = aliases.find((name) => {
+      // A later stack or service with this name does not block updates.
+      if (had.includes(name)) return false;
       const plain = name.replace(/^tasks\./i, '');
       const owner = stackOfName(stacks, plain);
-      const isReserved = owner !== undefined && !had.includes(name) && !isSameStack(owner, stackOf(service));
+      const isReserved = owner !== undefined && !isSameStack(owner, stackOf(service));
       return isReserved || view.servicesBy.named(plain).some((other) => !isOwn(candidate, other));
     });
     if (alias === undefined) continue;

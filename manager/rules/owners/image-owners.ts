@@ -113,7 +113,8 @@ export function foreignOwnerOf(
   const repository = repositoryOfImage(image);
   if (repository === undefined || repository.includes('/') || isShared(view, stack, 'image', repository))
     return undefined;
-  const owner = ownerOfImage(view, repository);
+  const hasDeployers = accessOf(view.cluster).grants.length + view.repositories.size > 0;
+  const owner = hasDeployers ? ownerOfImage(view, repository) : recordedOwner(view, 'image', repository);
   if (owner?.maker === undefined || isSameStack(owner.stack, stack)) return undefined;
   const mayBeOwn =
     owner.isUnclaimed === true && stack !== undefined && isNamedAfter(stack, repository, IMAGE_SEPARATORS);

@@ -13,7 +13,7 @@ const WRITER = ['--no-healthcheck', '--init', '--env', 'NODE={{.Node.Hostname}}'
 const COMMAND = ['sh', '-c', 'echo $NODE >>/data/log; exec sleep 9999'];
 
 describe('slots of 0.4.0 with live and abandoned folders', { skip: skip || noHistory }, () => {
-  it('keep their tasks, are bound to the folders in use, and lose no folder', async () => {
+  it('keep their tasks, are bound to the folders in use, lose no folder, and get owners', async () => {
     const cluster = await bringUpRelease(
       'slots',
       { managers: 1, workers: 1 },
@@ -45,6 +45,15 @@ describe('slots of 0.4.0 with live and abandoned folders', { skip: skip || noHis
         return nodes === 'h2\nh2\n' ? '' : `tasks run on ${nodes}`;
       });
       await run('node update --availability active h1');
+      await run('tag hello-web:1 shop-web');
+      await run(
+        'service create --detach --name shop_web --label com.docker.stack.namespace=shop --mode global --mount source=shop_file_cache,target=/data shop-web',
+      );
+      await eventually('both nodes have the cache', async () => {
+        const list = await run('volume ls');
+        return list.match(/shop_file_cache/g)?.length === 2 ? '' : list;
+      });
+      await run('grant add group:x deployer --stack shop_file');
       const before = await running();
 
       for (const host of ['h1', 'h2']) await cluster.install(host, PRESENT);
@@ -56,6 +65,7 @@ describe('slots of 0.4.0 with live and abandoned folders', { skip: skip || noHis
         return bound.map(({ nodeName }) => nodeName).join() === 'h2,h2' ? '' : JSON.stringify(volumes);
       });
       assert.equal(await running(), before);
+      assert.match(await run('volume df --format {{.Name}}={{.Stack}}'), /^data-1=$.*^shop_file_cache=shop$/ms);
 
       await run('service update --detach --update-parallelism 0 --env-add A=b db');
       await untilLogs('h2', 'h2 h2 h2 h2');

@@ -151,6 +151,17 @@ describe('the owner of an image', () => {
   });
 });
 
+describe('an alias in a shared network', () => {
+  it('stays when others take its name later', async () => {
+    const { must, admin, image } = await openOwnedSwarm();
+    await admin('share add network net --stack shop');
+    await must(DEPLOYER, 'service update -d --network-add name=net,alias=db,alias=wiki_db shop_web');
+    await admin(`service create -d --name db ${image}`);
+    await admin('grant add group:x deployer --stack wiki');
+    await must(DEPLOYER, 'service update -d --env-add A=b shop_web');
+  });
+});
+
 describe('the owner of an event', () => {
   it('stays when its stack is gone', async () => {
     const { control, admin, store, image } = await openOwnedSwarm();

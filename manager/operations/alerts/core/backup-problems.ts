@@ -11,6 +11,7 @@ import { whyLost } from '../../../rules/volumes/volume-places.ts';
 import { createMountLookup, servicesMounting } from '../../../rules/volumes/volume-users.ts';
 import type { StoreView } from '../../../store/store.ts';
 import type { Condition } from './service-problems.ts';
+import { stackOfVolume } from '../../../rules/owners/volume-owners.ts';
 
 const OVERDUE_BACKUP_MS = HOUR_MS;
 /** The next attempt after a failure may be about to succeed. */
@@ -26,7 +27,7 @@ function backupCondition(
   const common = {
     key: `backup/${spec.volume}`,
     object: `backup/${spec.volume}`,
-    stack: stack ?? (volume && stackOf(volume)) ?? '',
+    stack: stackOfVolume(view, spec.volume) ?? stack ?? (volume && stackOf(volume)) ?? '',
     severity: 'warning',
     help: `skep volume backup ls ${spec.volume}`,
     ...(node !== undefined && isSilent(node) ? { causedBy: `node/${node.id}` } : {}),
@@ -103,7 +104,7 @@ function failedVerification(
 
 function contentConditions(view: StoreView, backup: Backup): readonly (Condition | undefined)[] {
   const { volume, to } = backup.spec;
-  const common = { object: `backup/${volume}`, stack: backup.stack ?? '' };
+  const common = { object: `backup/${volume}`, stack: stackOfVolume(view, volume) ?? backup.stack ?? '' };
   const failed = failedVerification(backup, {
     ...common,
     key: `verify/${backup.id}`,

@@ -8,6 +8,7 @@ import { waysOut, whyLost } from '../../../rules/volumes/volume-places.ts';
 import { createMountLookup } from '../../../rules/volumes/volume-users.ts';
 import type { StoreView } from '../../../store/store.ts';
 import type { Condition } from './service-problems.ts';
+import { stackOfVolume } from '../../../rules/owners/volume-owners.ts';
 
 type ServicesOf = ReturnType<typeof createMountLookup>;
 
@@ -19,7 +20,7 @@ function lostVolume(view: StoreView, volume: Volume, servicesOf: ServicesOf): Co
   return {
     key: `volume/${id}`,
     object: `volume/${id}`,
-    stack: stackOf(volume) ?? '',
+    stack: stackOfVolume(view, id) ?? stackOf(volume) ?? '',
     kind: 'volume-lost',
     severity: isMounted ? 'critical' : 'warning',
     summary: `the data of volume ${volumeLabel(view, volume)} is lost`,
