@@ -158,6 +158,8 @@ export type ServerMessage =
       /** The page uses them to choose its buttons. When they change, the manager closes the connection. */
       readonly rights: readonly Right[];
       readonly user: string;
+      /** Absent after a link or a sign-on. */
+      readonly hasPassword?: true;
       readonly cluster: string;
       /** The ID of the manager that answers. */
       readonly nodeId: string;
@@ -185,6 +187,8 @@ export type ServerMessage =
       readonly code: string;
       readonly message: string;
       readonly help: string;
+      /** The name of the object of a stack that was refused. */
+      readonly subject?: string;
     };
 
 /**

@@ -5,9 +5,9 @@ set -eu
 cd "$(dirname "$0")/.."
 mkdir -p dist/dashboard
 # Remove the files of earlier builds, whose names contain a hash of their content.
-rm -f dist/dashboard/chunk-*.js dist/dashboard/terminal-*.js dist/dashboard/all-views-*.js
+rm -f dist/dashboard/chunk-*.js dist/dashboard/terminal-*.js dist/dashboard/all-views-*.js dist/dashboard/pasted-stack-*.js
 node_modules/.bin/esbuild page=dashboard/page/app.tsx page=dashboard/page/style/page.css --bundle --splitting --minify \
   --legal-comments=none --format=esm --target=es2022 --jsx=automatic --jsx-import-source=preact \
   --chunk-names='[name]-[hash]' --outdir=dist/dashboard --log-level=warning
 cp dashboard/page/index.html dashboard/page/icon.svg dist/dashboard/
-cat node_modules/preact/LICENSE node_modules/@xterm/xterm/LICENSE >dist/dashboard/licenses.txt
+cat node_modules/preact/LICENSE node_modules/@xterm/xterm/LICENSE node_modules/yaml/LICENSE >dist/dashboard/licenses.txt

@@ -1,4 +1,4 @@
-import { loadavg } from 'node:os';
+import { freemem, loadavg, totalmem } from 'node:os';
 import { dirname } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
 import { portsOfBothFamilies } from '../../lib/network/ports.ts';
@@ -183,7 +183,14 @@ export function holdingsHandlers(sources: HoldingsSources): Handlers<typeof hold
     },
     nodeLog: async (request) => sources.readLog(request),
     nodePaths: singleFlight(sources.checkPaths),
-    nodeLoad: async () => ({ loadAverage: loadavg()[0] ?? 0 }),
+    nodeLoad: singleFlight(async () => {
+      const disk = await diskSpaceOf(sources.dataRoot).catch(() => undefined);
+      return {
+        loadAverage: loadavg()[0] ?? 0,
+        usedMemoryBytes: totalmem() - freemem(),
+        ...(disk && { diskBytes: disk.totalBytes, usedDiskBytes: disk.totalBytes - disk.freeBytes }),
+      };
+    }),
     createNodeVolume: async ({ name, labels = {} }, call) => {
       // An unnamed volume would be removed with its container.
       if (name === '') throw new SkepError('INVALID_ARGUMENT', 'the name of the volume is missing');

@@ -3,29 +3,10 @@ import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { LOGOUT_PATH } from '../protocol.ts';
 import { type Live, LiveProvider, useConnectedLive } from './live/live.ts';
 import { Command } from './parts/notices.tsx';
-import { isAdmin, limitWord, rightsText } from './state/abilities.ts';
+import { limitWord, rightsText } from './state/abilities.ts';
+import { menuFor, menuItemOf } from './state/menu.ts';
 import { hrefOf, parseRoute, type Route } from './state/route.ts';
 import { MapView } from './views/map.tsx';
-
-const MENU = [
-  ['', 'Map'],
-  ['services', 'Services'],
-  ['nodes', 'Nodes'],
-  ['stacks', 'Stacks'],
-  ['files', 'Secrets'],
-  ['volumes', 'Volumes'],
-  ['certificates', 'Certificates'],
-  ['networks', 'Networks'],
-  ['events', 'Events'],
-] as const;
-
-const ADMIN_MENU = [
-  ...MENU,
-  ['backups', 'Backups'],
-  ['users', 'Users'],
-  ['tokens', 'Tokens'],
-  ['audit', 'Audit log'],
-] as const;
 
 /** Loads all views except the map, after the map is visible. */
 const fetchViews = () => import('./views/all-views.tsx');
@@ -33,7 +14,7 @@ const fetchViews = () => import('./views/all-views.tsx');
 function View({ route }: { readonly route: Route }) {
   const [views, setViews] = useState<Awaited<ReturnType<typeof fetchViews>>>();
   const [isOutdated, setOutdated] = useState(false);
-  const isMap = !ADMIN_MENU.some(([view]) => view !== '' && view === route.view) && route.view !== 'tasks';
+  const isMap = menuItemOf(route.view)[0] === '';
   useEffect(() => {
     fetchViews().then(setViews, () => setOutdated(true));
   }, []);
@@ -92,15 +73,22 @@ function useRoute(): Route {
 function Header({ live, current }: { readonly live: Live; readonly current: string }) {
   const { hello, visitor } = live;
   const limit = limitWord(visitor);
+  const menu = menuFor(visitor);
+  const open = menu.find(({ items }) => items.some(([view]) => view === current));
   return (
     <header class="top">
       <a class="brand" href="#/" title="Map">
         Skep
       </a>
       <nav aria-label="Views">
-        {(isAdmin(visitor) ? ADMIN_MENU : MENU).map(([view, title]) => (
-          <a key={view} href={hrefOf(view)} aria-current={view === current ? 'page' : undefined}>
-            {title}
+        {menu.map((group) => (
+          <a
+            key={group.title}
+            href={hrefOf(group.items[0]?.[0] ?? '')}
+            title={group.items.map(([, title]) => title).join(', ')}
+            aria-current={group === open ? 'true' : undefined}
+          >
+            {group.title}
           </a>
         ))}
       </nav>
@@ -119,6 +107,15 @@ function Header({ live, current }: { readonly live: Live; readonly current: stri
           </button>
         </form>
       )}
+      {open !== undefined && open.items.length > 1 && (
+        <nav class="group" aria-label={open.title}>
+          {open.items.map(([view, title]) => (
+            <a key={view} href={hrefOf(view)} aria-current={view === current ? 'page' : undefined}>
+              {title}
+            </a>
+          ))}
+        </nav>
+      )}
     </header>
   );
 }
@@ -126,20 +123,17 @@ function Header({ live, current }: { readonly live: Live; readonly current: stri
 function Page() {
   const live = useConnectedLive();
   const route = useRoute();
+  const [current, name] = menuItemOf(route.view);
   const main = useRef<HTMLElement>(null);
   const isFirst = useRef(true);
   useLayoutEffect(() => {
-    const name = ADMIN_MENU.find(([view]) => view === route.view)?.[1] ?? '';
     document.title = [route.subject || name, 'Skep'].filter(Boolean).join(' – ');
     // Moves the focus of keyboards and screen readers to the new view.
     if (!isFirst.current) main.current?.focus({ preventScroll: true });
     isFirst.current = false;
-    // On small screens, the current item of the menu may be out of sight.
-    document.querySelector('.top [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'nearest' });
     scrollTo(0, 0);
   }, [route.view, route.subject]);
   if (live === undefined) return null;
-  const current = route.view === 'tasks' ? 'services' : route.view;
   return (
     <LiveProvider value={live}>
       <button type="button" class="skip" onClick={() => main.current?.focus()}>

@@ -7,7 +7,7 @@ import { withoutPasswords, withPasswords } from '../../lib/services/masked-passw
 import { createWakeup } from '../../lib/time/timing.ts';
 import { rejectWhenAborted } from '../../platform/system-clock.ts';
 import { createCall, hasPermission } from '../../proto/gate.ts';
-import type { Caller } from '../../proto/messages.ts';
+import type { Caller, DeployStackRequest } from '../../proto/messages.ts';
 import type { Call, Handlers, Method } from '../../proto/method.ts';
 import type { GuardedNode } from '../../proto/node-services.ts';
 import { endSource } from '../../proto/send-requests.ts';
@@ -140,8 +140,8 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
   const running = new Map<number, RunningCall>();
 
   const sendError = (call: number, thrown: unknown): void => {
-    const { code, message, help } = toSkepError(thrown);
-    void send(messageText({ kind: 'refused', call, code, message, help }));
+    const { code, message, help, subject } = toSkepError(thrown);
+    void send(messageText({ kind: 'refused', call, code, message, help, subject }));
   };
 
   const run = async (
@@ -181,12 +181,14 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
     const found = findCall(services, name);
     const [method] = found;
     const request = readMessage(method.request, payload);
+    if (name === 'deployStack' && (request as DeployStackRequest).pastedFile === undefined)
+      throw invalidArgument('a deploy from the dashboard needs its stack file');
     const abort = new AbortController();
     const input = createInput(request, abort.signal);
     const end = (reason = new SkepError('CANCELLED', 'the page ended the call')) => abort.abort(reason);
     const cancelTimeout =
       method.kind === 'unary'
-        ? clock.schedule(ANSWER_TIMEOUT_MS, () =>
+        ? clock.schedule(ANSWER_TIMEOUT_MS + (method.rule.waitMs ?? 0), () =>
             end(new SkepError('DEADLINE_EXCEEDED', `"${name}" was not answered in time`)),
           )
         : () => undefined;

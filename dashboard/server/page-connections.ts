@@ -111,6 +111,7 @@ export function createPageConnections(options: {
           kind: 'hello',
           rights: rightsOf(caller),
           user: visitor.user,
+          ...(caller.proof === 'password' && { hasPassword: true }),
           cluster: store.view().cluster?.spec.name ?? '',
           nodeId,
           version: VERSION,

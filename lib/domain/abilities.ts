@@ -56,6 +56,7 @@ export const ABILITIES = {
   nodeCopies: 9,
   owners: 9,
   ownProxies: 9,
+  pastedFiles: 9,
   relayedSessions: 9,
   repositoryKeys: 9,
   stackAlerts: 9,

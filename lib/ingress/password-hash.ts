@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { sha256 } from './sha256.ts';
 
 /** The default number of rounds in crypt(5). Requests stay fast, because HAProxy caches correct passwords. */
 const ROUNDS = 5_000;
@@ -9,14 +9,10 @@ const ORDER = [
   ...[15, 25, 5, 6, 16, 26, 27, 7, 17, 18, 28, 8, 9, 19, 29],
 ];
 
-function sha256(...parts: readonly Uint8Array[]): Buffer {
-  const hash = createHash('sha256');
-  for (const part of parts) hash.update(part);
-  return hash.digest();
-}
+const encoder = new TextEncoder();
 
-function repeated(bytes: Buffer, length: number): Buffer {
-  return Buffer.alloc(length, bytes);
+function repeated(bytes: Uint8Array, length: number): Uint8Array {
+  return new Uint8Array(length).map((_, at) => bytes[at % bytes.length] ?? 0);
 }
 
 /** Encodes the lowest `count` groups of six bits. */
@@ -26,18 +22,18 @@ function digits(value: number, count: number): string {
 
 /** The method `$5$` of crypt(5), specified in https://www.akkadia.org/drepper/SHA-crypt.txt. */
 function sha256Crypt(password: string, salt: string, rounds: number): string {
-  const [passwordBytes, saltBytes] = [Buffer.from(password), Buffer.from(salt)];
+  const [passwordBytes, saltBytes] = [encoder.encode(password), encoder.encode(salt)];
   const inner = sha256(passwordBytes, saltBytes, passwordBytes);
   const parts: Uint8Array[] = [passwordBytes, saltBytes, repeated(inner, passwordBytes.length)];
   for (let bits = passwordBytes.length; bits > 0; bits >>>= 1)
     parts.push((bits & 1) === 1 ? inner : passwordBytes);
   let digest = sha256(...parts);
   const passwordSequence = repeated(
-    sha256(...Array<Buffer>(passwordBytes.length).fill(passwordBytes)),
+    sha256(...Array<Uint8Array>(passwordBytes.length).fill(passwordBytes)),
     passwordBytes.length,
   );
   const saltSequence = repeated(
-    sha256(...Array<Buffer>(16 + (digest[0] ?? 0)).fill(saltBytes)),
+    sha256(...Array<Uint8Array>(16 + (digest[0] ?? 0)).fill(saltBytes)),
     saltBytes.length,
   );
   for (let round = 0; round < rounds; round++) {
@@ -63,7 +59,7 @@ function sha256Crypt(password: string, salt: string, rounds: number): string {
  * deployment changes nothing; `owner` names the service and the user.
  */
 export function hashPassword(owner: string, password: string): string {
-  const seed = sha256(Buffer.from(owner));
+  const seed = sha256(encoder.encode(owner));
   const salt = Array.from(seed.subarray(0, 16), (byte) => ALPHABET[byte & 63]).join('');
   return sha256Crypt(password, salt, ROUNDS);
 }

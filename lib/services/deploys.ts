@@ -1,4 +1,13 @@
-import type { Deploy, DeployPart } from '../domain/objects.ts';
+import type { Deploy, DeployPart, PastedFile } from '../domain/objects.ts';
+import { MINUTE_MS } from '../text/units.ts';
+
+export const DEPLOY_TIMEOUT_MS = 10 * MINUTE_MS;
+/** A deploy stores its file on top of the limit of a log entry. */
+export const MAX_PASTED_BYTES = 64 * 1_024;
+
+export function pastedBytes({ text, variableNames }: PastedFile): number {
+  return new TextEncoder().encode([text, ...variableNames].join('\n')).length;
+}
 
 export function hasEnded({ state }: Pick<Deploy, 'state'>): boolean {
   return state !== 'running' && state !== 'awaiting-promotion';

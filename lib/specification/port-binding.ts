@@ -1,6 +1,6 @@
-import { isIP } from 'node:net';
 import type { PortBinding } from '../domain/local-container.ts';
 import { UsageError } from '../errors.ts';
+import { parseAddress, parseAddress6 } from '../network/ip-address.ts';
 import { countPorts, parsePortRange, splitProtocol } from './service-port.ts';
 
 function refuseBinding(text: string, why: string): UsageError {
@@ -28,7 +28,9 @@ function splitParts(text: string, ports: string): PortParts {
     if (bracketed !== null) throw refuseBinding(text, 'the container port is missing');
     return { address: '', host: first, container: second };
   }
-  if (isIP(first) === 0) throw refuseBinding(text, `"${first}" is not an IP address`);
+  const withoutZone = first.replace(/%[\da-z.:-]+$/i, '');
+  if ((parseAddress(first) ?? parseAddress6(withoutZone)) === undefined)
+    throw refuseBinding(text, `"${first}" is not an IP address`);
   return { address: first, host: second, container: third };
 }
 

@@ -15,6 +15,7 @@ import type { Handlers } from '../../proto/method.ts';
 import type { controlMethods } from '../../proto/services.ts';
 import { listDeploys, reportDeploy, rollBackStackRule } from '../rules/deploys/history.ts';
 import { withDeploy, withRemoval } from '../rules/deploys/new-deploy.ts';
+import { findStackFile } from '../rules/deploys/pasted-files.ts';
 import { asAsked } from '../rules/deploys/shared-guards.ts';
 import {
   createFileRule,
@@ -355,6 +356,7 @@ function apiCalls(dependencies: ControlApiDependencies) {
     },
     listStacks: async ({ withEmpty = false } = {}) => ({ stacks: listStacks(store.view(), withEmpty) }),
     listDeploys: async (request) => ({ deploys: listDeploys(store.view(), request) }),
+    getStackFile: async (request) => findStackFile(store.view(), request),
     getDeploy: async ({ reference }) => reportDeploy(store.view(), reference),
     planStackRollback: async (request) => {
       const { changes, result } = rollBackStackRule(store.view(), context(), request);

@@ -246,6 +246,7 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
 function selfLimited({ checked }: LimitedCall) {
   return {
     listShares: (request, call) => checked().listShares(request, call),
+    listPastAlerts: (request, call) => checked().listPastAlerts(request, call),
     listProblems: (request, call) => checked().listProblems(request, call),
     addSilence: (request, call) => checked().addSilence(request, call),
     listSilences: (request, call) => checked().listSilences(request, call),
@@ -379,6 +380,10 @@ function limitedStackChanges({ caller, view, checked, proveImages }: LimitedCall
       ownStack(request.name);
       await proveImages(request.services);
       return checked().planStack(request, call);
+    },
+    getStackFile: (request, call) => {
+      requireDeployer(caller, { stack: request.name }, `read the file of the stack ${request.name}`);
+      return checked().getStackFile(request, call);
     },
     rollBackStack: (request, call) => {
       ownStack(request.name);

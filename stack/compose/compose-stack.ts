@@ -33,6 +33,8 @@ export interface ComposeRequest {
   readonly home?: string;
   /** True when the files describe containers of one node. */
   readonly isOneNode?: boolean;
+  /** True for a file without a folder or an environment around it. What would depend on those is an error. */
+  readonly isPasted?: boolean;
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Files of variables; absent = `.env` next to the first file, if it exists. */
   readonly environmentFiles?: readonly string[];
@@ -127,6 +129,7 @@ export function composeStack(
     folder,
     root: start,
     isOneNode: request.isOneNode,
+    isPasted: request.isPasted,
     home,
     lookUp: (name: string) => ownEntry(environment, name),
   };

@@ -72,16 +72,23 @@ function withoutUnknownOptions(written: string, place: Position, path: string, c
   return [source, target, ...(known.length === 0 ? [] : [known.join(',')])].join(':');
 }
 
+function hostPath(source: string, place: Position, { isPasted, findings, resolvePath }: ReadContext): string {
+  if (isPasted && !source.startsWith('/'))
+    findings.error(
+      place,
+      `${quote(source)} is relative, but a pasted file has no folder`,
+      'use a volume, a config with content, or an absolute path on the nodes',
+    );
+  return resolvePath(source);
+}
+
 function readShort(written: string, place: Position, path: string, context: ReadContext): Value | undefined {
+  const resolve = (source: string) => hostPath(source, place, context);
   try {
     const isHome = written === '~' || written.startsWith('~/');
     const colon = written.indexOf(':');
-    const plain =
-      isHome && colon > 0 ? context.resolvePath(written.slice(0, colon)) + written.slice(colon) : written;
-    return longForm(
-      parseVolume(withoutUnknownOptions(plain, place, path, context), context.resolvePath),
-      place,
-    );
+    const plain = isHome && colon > 0 ? resolve(written.slice(0, colon)) + written.slice(colon) : written;
+    return longForm(parseVolume(withoutUnknownOptions(plain, place, path, context), resolve), place);
   } catch (thrown) {
     if (!(thrown instanceof SkepError)) throw thrown;
     context.findings.error(place, `${path}: ${thrown.message}`, thrown.help);
@@ -98,7 +105,7 @@ function withAbsoluteSource(mount: Mapping, context: ReadContext): Mapping {
   const entries = new Map(mount.entries);
   entries.set('source', {
     keyPlace: source.place,
-    value: scalar(context.resolvePath(written), source.place),
+    value: scalar(hostPath(written, source.place, context), source.place),
   });
   return { ...mount, entries };
 }

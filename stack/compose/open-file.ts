@@ -19,6 +19,7 @@ export interface Project {
   readonly root: string;
   readonly home: string | undefined;
   readonly isOneNode?: boolean | undefined;
+  readonly isPasted?: boolean | undefined;
 }
 
 /** A file with its variables replaced, whose services are read on demand. */
@@ -28,8 +29,8 @@ export interface OpenFile {
   readonly project: Project;
 }
 
-export function readContextOf({ findings, folder, home, isOneNode }: Project): ReadContext {
-  return { findings, isOneNode, resolvePath: (path) => resolveFrom(folder, home, path) };
+export function readContextOf({ findings, folder, home, isOneNode, isPasted }: Project): ReadContext {
+  return { findings, isOneNode, isPasted, resolvePath: (path) => resolveFrom(folder, home, path) };
 }
 
 /** Returns the documents of a file with variables replaced; none after an error. */
@@ -39,11 +40,11 @@ export function openFile(
   place: Position,
   project: Project,
 ): readonly OpenFile[] {
-  const { sources, findings, lookUp } = project;
+  const { sources, findings } = project;
   const content = sources.text(path, place, { allowsBadBytes: true });
   const documents = content === undefined ? undefined : readYaml(shown, content, findings);
   if (documents === undefined) return [];
-  const interpolator = new Interpolator(lookUp, findings);
+  const interpolator = new Interpolator(project);
   const opened = documents.flatMap((document): readonly OpenFile[] => {
     const content = document.kind === 'mapping' ? interpolator.fill(document) : document;
     if (content.kind === 'mapping') return [{ path, content, project }];
@@ -66,17 +67,25 @@ export function openFile(
 class Interpolator {
   readonly #lookUp: LookUp;
   readonly #findings: Findings;
+  readonly #isPasted: boolean;
   readonly #done = new Map<Value, Value>();
   #length = 0;
 
-  constructor(lookUp: LookUp, findings: Findings) {
+  constructor({ lookUp, findings, isPasted = false }: Project) {
+    this.#isPasted = isPasted;
     this.#lookUp = lookUp;
     this.#findings = findings;
   }
 
   #text(value: Value, text: string): Value {
     const unset = (name: string): void =>
-      this.#findings.warn(value.place, `the variable ${name} is not set: using an empty string`);
+      this.#isPasted
+        ? this.#findings.error(
+            value.place,
+            `the variable ${name} is not set`,
+            `add ${name}=VALUE to the variables, or write $$ for a dollar sign`,
+          )
+        : this.#findings.warn(value.place, `the variable ${name} is not set: using an empty string`);
     try {
       const filled = substitute(text, this.#lookUp, unset);
       this.#length += filled.length;

@@ -10,6 +10,7 @@ export interface ReadContext {
   readonly findings: Findings;
   /** Resolves a path that starts with `.` or `~` to an absolute path. */
   readonly resolvePath: (path: string) => string;
+  readonly isPasted?: boolean | undefined;
   /** True for containers of one node, whose ports differ from those of services. */
   readonly isOneNode?: boolean | undefined;
 }

@@ -12,3 +12,7 @@ export interface Position {
 export function formatPosition({ file, line, column }: Position): string {
   return `${file}:${line}:${column}`;
 }
+
+/** The names of the two texts of a pasted stack. */
+export const PASTED_FILE = 'compose.yaml';
+export const PASTED_VARIABLES = '.env';

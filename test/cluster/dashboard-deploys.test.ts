@@ -9,7 +9,7 @@ import { readHierarchies } from '../../playground/cgroup.ts';
 import { requireCommand } from '../../playground/command.ts';
 import { CLIENT_HOST, hostPaths } from '../../playground/core/names.ts';
 import { execInHost, killHost, startHost } from '../../playground/playground.ts';
-import { type Browser, openBrowser } from '../dashboard/browser.ts';
+import { type Browser, openBrowser, requireFit } from '../dashboard/browser.ts';
 import { serveSsh } from './ssh-host.ts';
 import {
   bringUp,
@@ -22,7 +22,6 @@ import {
 } from './test-cluster.ts';
 
 const PATIENCE_MS = 120_000;
-const SIZES = { phone: { width: 390, height: 844 }, desktop: { width: 1280, height: 800 } };
 
 const stackFile = (version: number) => `services:
   web:
@@ -70,21 +69,7 @@ describe('deploys in the dashboard', { skip }, () => {
     await browser.page.getByRole('dialog').waitFor({ state: 'detached' });
   }
 
-  /** Checks that nothing scrolls sideways at either width. */
-  async function fits(name: string): Promise<void> {
-    const { page } = browser;
-    for (const [device, size] of Object.entries(SIZES)) {
-      await page.setViewportSize(size);
-      const folder = process.env.SKEP_TEST_PICTURES;
-      if (folder !== undefined)
-        await page.screenshot({ path: join(folder, `${name}-${device}.png`), fullPage: true });
-      const hidden = await page.evaluate<number>(
-        `Math.max(...[document.documentElement, ...document.querySelectorAll('.scrolls, dialog')]
-          .map(({ scrollWidth, clientWidth }) => scrollWidth - clientWidth))`,
-      );
-      assert.equal(hidden, 0, `${name} on a ${device}`);
-    }
-  }
+  const fits = (name: string) => requireFit(browser.page, name);
 
   it('shows a commit with its build and the output of its failed migration, and suspends the stack', async () => {
     const { page } = browser;
@@ -129,6 +114,7 @@ describe('deploys in the dashboard', { skip }, () => {
     await open('stacks/shop');
     await button('Resume shop').waitFor();
     await page.locator('.count.troubled').waitFor();
+    await open('stacks/shop/deploys');
     await page
       .getByRole('row', {
         name: new RegExp(`failed.*old version: shop_web.*built from ${second.slice(0, 7)}`),
@@ -241,7 +227,7 @@ describe('deploys in the dashboard', { skip }, () => {
     await page.getByRole('row', { name: /data succeeded.*1 file/ }).waitFor();
     await page.getByRole('row', { name: /the whole swarm succeeded/ }).waitFor();
     await fits('backups');
-    await page.getByRole('link', { name: 'data' }).click();
+    await page.getByRole('link', { name: 'data', exact: true }).click();
     await page.getByRole('button', { name: /^Restore / }).click();
     await page.getByLabel('In place of the files of data').check();
     await page.getByRole('dialog').getByRole('link', { name: 'db' }).waitFor();
@@ -266,6 +252,8 @@ describe('deploys in the dashboard', { skip }, () => {
     await open('services/shop_web/deploys');
     await region('Build').getByText('built in').waitFor();
     assert.equal(await region('Build').getByRole('button').count(), 0);
+    await open('volumes');
+    await page.getByRole('heading', { name: 'Volumes' }).waitFor();
     assert.equal(await page.getByRole('link', { name: 'Backups' }).count(), 0);
     assert.deepEqual(browser.complaints, []);
   });

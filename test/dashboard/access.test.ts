@@ -63,8 +63,8 @@ describe('roles in a browser', { skip: skipReason }, () => {
       ['nodes/node', 'Platform'],
     ] as const) {
       await show(view, wanted);
-      assert.doesNotMatch(String(await page.locator('#page').textContent()), /blog|may not|Audit log/, view);
-      assert.deepEqual(await actions(), [], view);
+      assert.doesNotMatch(String(await page.locator('#page').textContent()), /blog|may not|Tokens/, view);
+      assert.deepEqual(await actions(), view === 'stacks' ? ['Connect a repository …'] : [], view);
     }
     await requireFit('node');
     await show('audit', /user linus may not .* needs the role admin/);
@@ -104,7 +104,7 @@ describe('roles in a browser', { skip: skipReason }, () => {
 
   it('let an admin manage users and their grants', async () => {
     await browser.page.goto(await asRoot(node, 'dashboard'));
-    await browser.page.getByRole('link', { name: 'Users' }).click();
+    await browser.page.getByRole('link', { name: 'Access' }).click();
     await button('Add a user').click();
     await field('Name').fill('<b>ada</b>');
     for (const name of ['Password', 'Password again']) await field(name).fill(PASSWORD);

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { chmod, chown, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -59,5 +60,22 @@ export async function openBrowser(enter: readonly string[] = []): Promise<Browse
   } catch (thrown) {
     await close();
     throw thrown;
+  }
+}
+
+const SIZES = { phone: { width: 390, height: 844 }, desktop: { width: 1280, height: 800 } };
+
+/** Checks that nothing scrolls sideways at either width. */
+export async function requireFit(page: Page, name: string): Promise<void> {
+  for (const [device, size] of Object.entries(SIZES)) {
+    await page.setViewportSize(size);
+    const folder = process.env.SKEP_TEST_PICTURES;
+    if (folder !== undefined)
+      await page.screenshot({ path: join(folder, `${name}-${device}.png`), fullPage: true });
+    const hidden = await page.evaluate<number>(
+      `Math.max(...[document.documentElement, ...document.querySelectorAll('.scrolls, dialog, .top nav')]
+          .map(({ scrollWidth, clientWidth }) => scrollWidth - clientWidth))`,
+    );
+    assert.equal(hidden, 0, `${name} on a ${device}`);
   }
 }

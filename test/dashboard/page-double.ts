@@ -40,7 +40,7 @@ export interface PageDouble {
 export async function servePage(
   tables: Tables,
   answer: (call: Call) => Reply | undefined = () => undefined,
-  role: Role = 'operator',
+  role: Role | 'admin' = 'operator',
 ): Promise<PageDouble> {
   const calls: Call[] = [];
   const server = createServer((request, response) => {

@@ -45,7 +45,7 @@ const FOR_VIEWERS = [
     `GetService ListRevisions GetRevision ExplainTask GetTask GetNode NetworkUse ListClusterVolumes
     ListStacks ListStackLimits GetCertificate ListCertificates PlanRollBack ServiceConnections Events Logs
     ListServices ListTasks ListNodes ListNetworks GetNetwork ListFiles GetCluster Watch ListShares WhoAmI
-    GetRootRotation GetFile ListProblems ListSilences RotateToken UpdateUser GetDeploy ListDeploys`,
+    GetRootRotation GetFile ListProblems ListSilences RotateToken UpdateUser ListPastAlerts GetDeploy ListDeploys`,
   ),
   ...named('Holdings', 'NodeContainers NodeVolumes NodeNetworks NodeDisk NodeLoad ServiceHistory'),
   ...named('Containers', 'Inspect Stats List Top Logs'),
@@ -59,7 +59,7 @@ const FOR_DEPLOYERS = [
     'Control',
     `PlanChange CreateService UpdateService RollBackService RebalanceService RunService SuspendService PromoteService
     AddSilence RemoveSilence AbortService RemoveService CreateNetwork RemoveNetwork CreateFile UpdateFile RemoveFile
-    DeployStack PlanStack RemoveStack ReleasePath RollBackStack PlanStackRollback
+    DeployStack PlanStack RemoveStack ReleasePath RollBackStack PlanStackRollback GetStackFile
     FollowRepository ListRepositories RemoveRepository SuspendRepository SyncRepository`,
   ),
   ...named('Details', 'InspectDistribution FindLocalImage'),

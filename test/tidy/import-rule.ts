@@ -66,7 +66,7 @@ function allowedImports(filePath: string): readonly string[] | undefined {
           'dashboard/protocol.ts',
           'dashboard/server/',
         ];
-      return ['lib/', 'proto/', 'dashboard/protocol.ts', 'dashboard/page/'];
+      return ['lib/', 'proto/', 'stack/', 'dashboard/protocol.ts', 'dashboard/page/'];
     case 'docker-api':
       return [...SHARED, 'docker-api/'];
     case 'agent':

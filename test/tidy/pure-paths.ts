@@ -38,8 +38,6 @@ export const PURE_NODE_IMPORTS: readonly string[] = [
   'agent/builder/core/file-name.ts node:buffer',
   'agent/images/dockerfile/cache-key.ts node:crypto',
   'lib/images/digest.ts node:crypto',
-  'lib/ingress/password-hash.ts node:crypto',
-  'lib/specification/port-binding.ts node:net',
   'manager/backup/core/backup-format.ts node:crypto',
   'manager/backup/core/backup-format.ts node:zlib',
   'manager/etcd/core/records.ts node:zlib',

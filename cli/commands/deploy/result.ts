@@ -10,8 +10,6 @@ import { stackLine, waitingServices } from '../../format/progress.ts';
 import { awaitDone, type OperationState } from '../await-done.ts';
 import { reportCommandsOfRevision, reportFailedCommands } from '../service/deploy-output.ts';
 
-/** How long a deploy may take, unless its user says otherwise. */
-export const DEPLOY_TIMEOUT_MS = 10 * MINUTE_MS;
 /** An automatic rollback that takes longer continues after the command has ended. */
 export const MAX_ROLLBACK_MS = 2 * MINUTE_MS;
 

@@ -1,9 +1,10 @@
 import type { Service } from '../../../lib/domain/objects.ts';
 import { describeError } from '../../../lib/errors.ts';
 import { isSameButForReplicas } from '../../../lib/services/autoscale.ts';
+import { DEPLOY_TIMEOUT_MS } from '../../../lib/services/deploys.ts';
 import type { StackPart } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
-import { DEPLOY_TIMEOUT_MS, isAccepted } from '../deploy/result.ts';
+import { isAccepted } from '../deploy/result.ts';
 import { managerWithout } from '../earlier-releases/managers.ts';
 import { prepareUndo, type Undo } from '../earlier-releases/undo-push.ts';
 import { withCommit } from './with-commit.ts';

@@ -1,16 +1,14 @@
 import { relative } from 'node:path';
-import type { BuildRecord, FileReferences, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import type { BuildRecord, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import type { DataDifference } from '../../../lib/same-data.ts';
+import { DEPLOY_TIMEOUT_MS } from '../../../lib/services/deploys.ts';
 import { shownDifferences } from '../../../lib/services/shown-differences.ts';
 import { imagesOf, mainContainerOf, mountsOf } from '../../../lib/services/sidecars.ts';
-import type { CreateFileRequest, DeployStackRequest, StackPart } from '../../../proto/messages.ts';
+import type { DeployStackRequest, StackPart } from '../../../proto/messages.ts';
 import { formatStack } from '../../../stack/compose/compose-stack.ts';
-import type {
-  DesiredService,
-  DesiredStack,
-  FileReference as StackFileReference,
-} from '../../../stack/desired/objects.ts';
+import { placeOfObject, requestedObjects } from '../../../stack/deploy-request.ts';
+import type { DesiredStack } from '../../../stack/desired/objects.ts';
 import { readChecked, readStack } from '../../../stack/read-stack.ts';
 import { formatPosition } from '../../../stack/text/position.ts';
 import type { Context } from '../../context.ts';
@@ -18,7 +16,6 @@ import { booleanFlag, type Flags, textFlag, wordFlag } from '../../flag-values.t
 import { formatInspection } from '../../format/list.ts';
 import { formatDifferences } from '../../format/plan.ts';
 import type { SkepCommand } from '../../usage.ts';
-import { DEPLOY_TIMEOUT_MS } from '../deploy/result.ts';
 import { requireOfManagers } from '../earlier-releases/managers.ts';
 import { warnAboutHiddenVolumesOf } from '../hidden-volumes.ts';
 import { CHANGES_EXIT_CODE, planWith } from '../print-plan.ts';
@@ -225,33 +222,6 @@ export function addDeploy(parent: SkepCommand, context: Context): void {
   );
 }
 
-function references(files: readonly StackFileReference[]): FileReferences {
-  return { items: files.map(({ place: _, ...reference }) => reference) };
-}
-
-function withFiles({ spec, secrets, configs }: DesiredService): ServiceSpec {
-  if (secrets.length + configs.length === 0) return spec;
-  const container = {
-    ...mainContainerOf(spec.task),
-    ...(secrets.length === 0 ? {} : { secrets: references(secrets) }),
-    ...(configs.length === 0 ? {} : { configs: references(configs) }),
-  };
-  return { ...spec, task: { ...spec.task, container } };
-}
-
-/** Returns the secrets and configs to create. External secrets and configs have no content and are skipped. */
-function filesToCreate({ secrets, configs }: DesiredStack): readonly CreateFileRequest[] {
-  const all = [
-    ...secrets.map((file) => ({ kind: 'secret', file }) as const),
-    ...configs.map((file) => ({ kind: 'config', file }) as const),
-  ];
-  return all.flatMap(({ kind, file: { name, labels, content: data, templateDriver } }) =>
-    data === undefined
-      ? []
-      : { kind, spec: { name, labels, ...(templateDriver === undefined ? {} : { templateDriver }) }, data },
-  );
-}
-
 export async function stackRequest(
   context: LoginContext,
   { prune = false, resolveImage = 'always', withRegistryAuth = false }: RequestOptions,
@@ -259,25 +229,7 @@ export async function stackRequest(
 ): Promise<DeployStackRequest> {
   const images = stack.services.flatMap(({ spec }) => imagesOf(spec.task));
   const logins = withRegistryAuth ? await loginsFor(context, images) : new Map<string, never>();
-  return {
-    name: stack.name,
-    services: stack.services.map((service) => {
-      const spec = withFiles(service);
-      const registryLogin = loginOfService(context, spec, logins);
-      const { volumeLabels } = service;
-      return {
-        spec,
-        ...(registryLogin === undefined ? {} : { registryLogin }),
-        ...(volumeLabels === undefined ? {} : { volumeLabels }),
-      };
-    }),
-    networks: stack.networks.map(({ spec }) => spec),
-    externalNetworks: stack.externalNetworks.map(({ name }) => name),
-    files: filesToCreate(stack),
-    backups: { items: stack.backups },
-    prune,
-    resolveImage,
-  };
+  return { ...requestedObjects(stack, (spec) => loginOfService(context, spec, logins)), prune, resolveImage };
 }
 
 /**
@@ -286,12 +238,7 @@ export async function stackRequest(
  */
 function withPlace(thrown: unknown, stack: DesiredStack): unknown {
   if (!(thrown instanceof SkepError)) return thrown;
-  const { services, networks, externalNetworks, secrets, configs } = stack;
-  const parts = [...services, ...networks].map(({ spec, place }) => ({ name: spec.name, place }));
-  const places = new Map(
-    [...parts, ...externalNetworks, ...secrets, ...configs].map(({ name, place }) => [name, place]),
-  );
-  const place = places.get(thrown.subject ?? '');
+  const place = placeOfObject(stack, thrown.subject);
   if (place === undefined) return thrown;
   return new SkepError(thrown.code, `${formatPosition(place)}: ${thrown.message}`, { help: thrown.help });
 }

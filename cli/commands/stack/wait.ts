@@ -6,6 +6,7 @@ import {
   reasonText,
   standingFailure,
 } from '../../../lib/services/deploy-results.ts';
+import { DEPLOY_TIMEOUT_MS } from '../../../lib/services/deploys.ts';
 import type { DeployReport, ProgressQuestion, ServiceProgress, StackPart } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, durationFlag, type Flags } from '../../flag-values.ts';
@@ -18,14 +19,7 @@ import {
 } from '../../format/progress.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { awaitDone, type OperationState } from '../await-done.ts';
-import {
-  awaitDeploy,
-  DEPLOY_TIMEOUT_MS,
-  isAccepted,
-  listDeploys,
-  readDeploy,
-  reportResult,
-} from '../deploy/result.ts';
+import { awaitDeploy, isAccepted, listDeploys, readDeploy, reportResult } from '../deploy/result.ts';
 import { queryProgress } from '../service/convergence.ts';
 import { reportFailedCommands } from '../service/deploy-output.ts';
 import { addTaskLogOptions, printTaskLogs, type ServiceLogFlags } from '../service/logs.ts';

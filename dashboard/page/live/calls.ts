@@ -1,9 +1,27 @@
-import type { Network, Node, Repository, Service, Task, Volume } from '../../../lib/domain/objects.ts';
 import type {
+  Network,
+  Node,
+  Repository,
+  RepositorySpec,
+  Service,
+  Silence,
+  Task,
+  Volume,
+} from '../../../lib/domain/objects.ts';
+import type {
+  AddCertificateRequest,
+  AddCertificateResponse,
+  AddChannelRequest,
+  AddSilenceRequest,
   AddUserRequest,
   AuditPage,
   AuditQuery,
+  BackUpSwarmRequest,
+  BackUpSwarmResponse,
+  BackUpVolumeRequest,
   BackupReference,
+  BackupState,
+  ChannelSummary,
   ContainerStatsMessage,
   ContainerStatsRequest,
   CreateClusterVolumeRequest,
@@ -12,6 +30,8 @@ import type {
   CreateNetworkRequest,
   CreateServiceRequest,
   CreateTokenRequest,
+  DeployReport,
+  DeployStackRequest,
   EventsMessage,
   EventsRequest,
   FileRequest,
@@ -23,11 +43,17 @@ import type {
   InspectContainerRequest,
   ListBackupsResponse,
   ListCertificatesResponse,
+  ListChannelsResponse,
   ListClusterVolumesResponse,
   ListDeploysRequest,
   ListDeploysResponse,
   ListGrantsResponse,
   ListRevisionsResponse,
+  ListSharesResponse,
+  ListSilencesResponse,
+  ListSnapshotsResponse,
+  ListStackLimitsRequest,
+  ListStackLimitsResponse,
   ListStacksRequest,
   ListStacksResponse,
   ListTokensResponse,
@@ -40,30 +66,43 @@ import type {
   NetworkUse,
   NodeVolumeRequest,
   ObjectRequest,
+  PastAlerts,
   PlanRequest,
   PlanResponse,
   PromoteServiceRequest,
+  RecoveryProgress,
   RecoveryState,
   RemoveRequest,
   RestoreBackupRequest,
   RevisionRequest,
   RollBackServiceRequest,
+  RollBackStackRequest,
+  RotateTokenRequest,
   ServiceConnectionsMessage,
   ServiceHistoryRequest,
   ServiceHistoryResponse,
   ServiceResponse,
   ServiceRevision,
+  ShareRequest,
+  SnapshotVolumeRequest,
+  StackFileRequest,
+  StackFileResponse,
+  StackPlan,
+  StackResponse,
+  StackRollback,
   StoredBackupList,
   StoredFile,
   StreamInput,
   StreamOutput,
   SuspendRepositoryRequest,
   SuspendServiceRequest,
+  SwarmBackupsRequest,
   TaskExplanation,
   UpdateFileRequest,
   UpdateFileResponse,
   UpdateNodeRequest,
   UpdateServiceRequest,
+  UpdateUserRequest,
   UserSummary,
   VolumeProgress,
 } from '../../../proto/generated/skep.js';
@@ -135,6 +174,35 @@ export interface Calls {
   listGrants: [Nothing, ListGrantsResponse];
   addGrant: [GrantRequest, Nothing];
   removeGrant: [GrantRequest, Nothing];
+  getStackFile: [StackFileRequest, StackFileResponse];
+  planStack: [DeployStackRequest, StackPlan];
+  deployStack: [DeployStackRequest, StackResponse];
+  getDeploy: [ObjectRequest, DeployReport];
+  planStackRollback: [RollBackStackRequest, StackRollback];
+  rollBackStack: [RollBackStackRequest, StackRollback];
+  removeStack: [ObjectRequest, StackResponse];
+  followRepository: [RepositorySpec, Repository];
+  removeRepository: [ObjectRequest, Repository];
+  listStackLimits: [ListStackLimitsRequest, ListStackLimitsResponse];
+  backUpVolume: [BackUpVolumeRequest, BackupState];
+  removeBackup: [BackupReference, BackupState];
+  backUpSwarm: [BackUpSwarmRequest, BackUpSwarmResponse];
+  addCertificate: [AddCertificateRequest, AddCertificateResponse];
+  listShares: [Nothing, ListSharesResponse];
+  addShare: [ShareRequest, Nothing];
+  removeShare: [ShareRequest, Nothing];
+  listChannels: [Nothing, ListChannelsResponse];
+  addChannel: [AddChannelRequest, ChannelSummary];
+  addLimitedChannel: [AddChannelRequest, ChannelSummary];
+  testChannel: [ObjectRequest, Nothing];
+  removeChannel: [ObjectRequest, Nothing];
+  listSilences: [Nothing, ListSilencesResponse];
+  addSilence: [AddSilenceRequest, Silence];
+  removeSilence: [ObjectRequest, Nothing];
+  listPastAlerts: [Nothing, PastAlerts];
+  listSnapshots: [ObjectRequest, ListSnapshotsResponse];
+  rotateToken: [RotateTokenRequest, CreatedToken];
+  updateUser: [UpdateUserRequest, Nothing];
   readAudit: [AuditQuery, AuditPage];
 }
 
@@ -143,6 +211,8 @@ export interface Streams {
   serviceConnections: [ObjectRequest, ServiceConnectionsMessage];
   listStoredBackups: [BackupReference, StoredBackupList];
   restoreBackup: [Partial<RestoreBackupRequest>, VolumeProgress];
+  verifySwarmBackup: [SwarmBackupsRequest, RecoveryProgress];
+  snapshotVolume: [SnapshotVolumeRequest, VolumeProgress];
   events: [EventsRequest, EventsMessage];
   logs: [LogsRequest, LogsMessage];
   stats: [ContainerStatsRequest, ContainerStatsMessage];

@@ -8,11 +8,13 @@ const RECONNECT_BACKOFF: RetryPauses = { firstMs: 500, longestMs: 15_000 };
 export class Refusal extends Error {
   readonly code: string;
   readonly help: string;
+  readonly subject: string | undefined;
 
-  constructor(code: string, message: string, help = '') {
+  constructor(code: string, message: string, help = '', subject?: string) {
     super(message);
     this.code = code;
     this.help = help;
+    this.subject = subject;
   }
 }
 
@@ -95,7 +97,9 @@ export function openConnection(listeners: Listeners): Connection {
       pending.delete(message.call);
       if (message.kind === 'answer') handlers?.item(message.value);
       handlers?.end(
-        message.kind === 'refused' ? new Refusal(message.code, message.message, message.help) : undefined,
+        message.kind === 'refused'
+          ? new Refusal(message.code, message.message, message.help, message.subject)
+          : undefined,
       );
     }
   };
@@ -161,4 +165,30 @@ export function openConnection(listeners: Listeners): Connection {
       if (socket === undefined) connect();
     },
   };
+}
+
+/** Resolves with all messages of a stream at its end. */
+export function readAll<Method extends keyof Streams>(
+  connection: Connection,
+  method: Method,
+  request: InJson<Streams[Method][0]>,
+  onItem?: (item: InJson<Streams[Method][1]>) => void,
+): Promise<readonly InJson<Streams[Method][1]>[]> {
+  const items: InJson<Streams[Method][1]>[] = [];
+  return new Promise((resolve, reject) => {
+    connection.stream(method, request, {
+      item: (item) => {
+        items.push(item);
+        onItem?.(item);
+      },
+      end: (refusal) => (refusal === undefined ? resolve(items) : reject(refusal)),
+    });
+  });
+}
+
+/** Returns the last step of a stream. Throws unless that reports the success. */
+export function lastStep<Step extends { readonly doing: string }>(steps: readonly Step[]): Step {
+  const last = steps.at(-1);
+  if (last?.doing !== 'done') throw new Refusal('INTERNAL', 'the work ended without a result');
+  return last;
 }

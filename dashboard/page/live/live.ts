@@ -1,6 +1,7 @@
 import { createContext } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
 import { type Holder, isLimited } from '../../../lib/access/rights.ts';
+import { SkepError } from '../../../lib/errors.ts';
 import type { ProblemRow, ServerMessage } from '../../protocol.ts';
 import { applyMessage, type Cluster, EMPTY_CLUSTER } from '../state/cluster.ts';
 import { groupTasks, NO_GROUPS, type TaskGroups } from '../state/task-groups.ts';
@@ -125,26 +126,37 @@ export function useAnswer<Answer>(
 }
 
 const REFRESH_MS = 5_000;
+const QUICK_REFRESH_MS = 1_000;
 
-/** Like {@link useAnswer}, but repeats the call while the page is visible. */
+/** Like {@link useAnswer}, but repeats the call while the page is visible, and sooner while `isChanging`. */
 export function useFreshAnswer<Answer>(
   request: (connection: Connection) => Promise<Answer>,
   subject: string,
   dependencies: readonly unknown[] = [],
+  isChanging?: (answer: Answer) => boolean,
 ): CallResult<Answer> {
   const [refreshes, setRefreshes] = useState(0);
   const result = useAnswer(request, subject, [...dependencies, refreshes]);
   const isAnswered = result.answer !== undefined || result.refusal !== undefined;
   useEffect(() => {
     if (!isAnswered) return;
-    const timer = setInterval(() => {
-      if (document.visibilityState !== 'visible') return;
-      clearInterval(timer);
-      setRefreshes((count) => count + 1);
-    }, REFRESH_MS);
+    const timer = setInterval(
+      () => {
+        if (document.visibilityState !== 'visible') return;
+        clearInterval(timer);
+        setRefreshes((count) => count + 1);
+      },
+      result.answer !== undefined && isChanging?.(result.answer) ? QUICK_REFRESH_MS : REFRESH_MS,
+    );
     return () => clearInterval(timer);
   }, [isAnswered && result]);
   return result;
+}
+
+/** Returns a number for the dependencies of a call, and a function that changes it. */
+export function useRefresh(): readonly [number, () => void] {
+  const [count, setCount] = useState(0);
+  return [count, () => setCount((before) => before + 1)];
 }
 
 /** The batch size of `askEach`. It is below the manager's limit on concurrent calls per page. */
@@ -163,5 +175,6 @@ export async function askEach<Subject, Answer>(
 }
 
 export function refusalOf(thrown: unknown): Refusal {
+  if (thrown instanceof SkepError) return new Refusal(thrown.code, thrown.message, thrown.help);
   return thrown instanceof Refusal ? thrown : new Refusal('INTERNAL', String(thrown));
 }

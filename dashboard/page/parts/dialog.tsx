@@ -110,12 +110,15 @@ export function TextField({
   value,
   onText,
   isRequired = false,
+  hasSpaces = false,
   placeholder,
 }: {
   readonly label: string;
   readonly value: string;
   readonly onText: (text: string) => void;
   readonly isRequired?: boolean;
+  /** True for several words, which could not be typed if each input were trimmed. */
+  readonly hasSpaces?: boolean;
   readonly placeholder?: string;
 }) {
   return (
@@ -126,7 +129,7 @@ export function TextField({
         autocomplete="off"
         placeholder={placeholder}
         value={value}
-        onInput={(event) => onText(event.currentTarget.value.trim())}
+        onInput={({ currentTarget: { value: text } }) => onText(hasSpaces ? text : text.trim())}
       />
     </label>
   );
@@ -155,6 +158,142 @@ export function SelectField<Option extends string>({
           <option key={option}>{option}</option>
         ))}
       </select>
+    </label>
+  );
+}
+
+export function CheckField({
+  label,
+  value,
+  onChoice,
+}: {
+  readonly label: string;
+  readonly value: boolean;
+  readonly onChoice: (value: boolean) => void;
+}) {
+  return (
+    <label>
+      <input type="checkbox" checked={value} onChange={() => onChoice(!value)} /> {label}
+    </label>
+  );
+}
+
+export function PasswordField({
+  label,
+  value,
+  onText,
+}: {
+  readonly label: string;
+  readonly value: string;
+  readonly onText: (text: string) => void;
+}) {
+  return (
+    <label>
+      {label}
+      <input
+        type="password"
+        autocomplete="new-password"
+        value={value}
+        onInput={(event) => onText(event.currentTarget.value)}
+      />
+    </label>
+  );
+}
+
+/** A button with its dialog. With `of`, it belongs to one row of a list. */
+export function Opener({
+  verb,
+  of,
+  children: dialog,
+}: {
+  readonly verb: string;
+  readonly of?: string;
+  readonly children: (close: () => void) => ComponentChildren;
+}) {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <>
+      <button
+        type="button"
+        class={of && 'quiet'}
+        aria-label={of && `${verb} ${of}`}
+        onClick={() => setOpen(true)}
+      >
+        {verb} …
+      </button>
+      {isOpen && dialog(() => setOpen(false))}
+    </>
+  );
+}
+
+/** Like {@link CallDialog}, but then shows what `act` has returned, unless that is undefined. */
+export function ReportingDialog({
+  act,
+  ...props
+}: Omit<Parameters<typeof CallDialog>[0], 'act'> & {
+  readonly act: (connection: Connection) => Promise<ComponentChildren>;
+}) {
+  const result = useRef<ComponentChildren>(undefined);
+  const [isDone, setDone] = useState(false);
+  const { title, onClose } = props;
+  if (!isDone)
+    return (
+      <CallDialog
+        {...props}
+        act={async (connection) => {
+          result.current = await act(connection);
+        }}
+        onClose={() => (result.current === undefined ? onClose() : setDone(true))}
+      />
+    );
+  return (
+    <Dialog title={title} onClose={onClose}>
+      <div class="part" role="status">
+        {result.current}
+      </div>
+      <footer>
+        <button type="button" class="main" onClick={onClose}>
+          Done
+        </button>
+      </footer>
+    </Dialog>
+  );
+}
+
+export interface ChangeProps {
+  readonly onDone: () => void;
+  readonly onClose: () => void;
+}
+
+/** Keeps the texts of a form. The second result returns the properties of one field. */
+export function useTexts<Name extends string>(initial: Readonly<Record<Name, string>>) {
+  const [texts, setTexts] = useState(initial);
+  const field = (name: Name) => ({
+    value: texts[name],
+    onText: (text: string) => setTexts((before) => ({ ...before, [name]: text })),
+  });
+  return [texts, field] as const;
+}
+
+export function LinesField({
+  label,
+  value,
+  onText,
+}: {
+  readonly label: string;
+  readonly value: string;
+  readonly onText: (text: string) => void;
+}) {
+  return (
+    <label class="whole">
+      {label}
+      <textarea
+        aria-label={label}
+        spellcheck={false}
+        autocomplete="off"
+        value={value}
+        onInput={(event) => onText(event.currentTarget.value)}
+      />
     </label>
   );
 }

@@ -42,8 +42,8 @@ function linesOf({ lines, warning }: InJson<LogsMessage>): readonly Line[] {
   return [...rows, { key: ++lastKey, taskId: '', atMs: 0, isError: true, text: warning }];
 }
 
-/** Streams the log lines of a service or task while the component is mounted. With both, the task may be forgotten. */
-function useLines(serviceId: string, taskId: string, sinceMs: number | undefined) {
+/** Streams the log lines of services or a task while the component is mounted. With both, the task may be forgotten. */
+function useLines(serviceIds: readonly string[], taskId: string, sinceMs: number | undefined) {
   const { connection, status } = useLive();
   const [lines, setLines] = useState<readonly Line[]>([]);
   const [refusal, setRefusal] = useState<Refusal>();
@@ -65,8 +65,8 @@ function useLines(serviceId: string, taskId: string, sinceMs: number | undefined
     };
     const timer = setInterval(show, RENDER_MS);
     const selector = {
-      serviceIds: serviceId === '' ? [] : [serviceId],
-      taskIds: serviceId === '' && taskId !== '' ? [taskId] : [],
+      serviceIds,
+      taskIds: serviceIds.length === 0 && taskId !== '' ? [taskId] : [],
     };
     const options =
       sinceMs === undefined ? { follow: true, tail: FIRST_LINES } : { follow: false, tail: -1, sinceMs };
@@ -88,7 +88,7 @@ function useLines(serviceId: string, taskId: string, sinceMs: number | undefined
       clearInterval(timer);
       stream.cancel();
     };
-  }, [serviceId, taskId, sinceMs, isLive]);
+  }, [serviceIds.join(), taskId, sinceMs, isLive]);
   return { lines, refusal };
 }
 
@@ -106,18 +106,18 @@ function Since({ onChange }: { readonly onChange: (sinceMs: number | undefined) 
 }
 
 export function Logs({
-  serviceId = '',
+  serviceIds = [],
   taskId = '',
   firstSinceMs,
 }: {
-  readonly serviceId?: string;
+  readonly serviceIds?: readonly string[];
   readonly taskId?: string;
   /** Absent = the newest lines are shown at first. */
   readonly firstSinceMs?: number;
 }) {
   const { cluster } = useLive();
   const [sinceMs, setSinceMs] = useState(firstSinceMs);
-  const { lines, refusal } = useLines(serviceId, taskId, sinceMs);
+  const { lines, refusal } = useLines(serviceIds, taskId, sinceMs);
   const [searched, setSearched] = useState('');
   const [isFollowing, setFollowing] = useState(true);
   const box = useRef<HTMLDivElement>(null);
@@ -164,7 +164,7 @@ export function Logs({
         <p class="faint">These are the first {MAX_LINES} lines. Choose a later time for more.</p>
       )}
       {refusal !== undefined && <Refused refusal={refusal} />}
-      {lines.length === 0 && refusal === undefined && <Empty>The log is empty.</Empty>}
+      {lines.length === 0 && refusal === undefined && <Empty>No line has arrived yet.</Empty>}
       {lines.length > 0 && shown.length === 0 && (
         <Empty>
           No line contains that, among the {counted(lines.length, 'line')} that this page has read.

@@ -52,7 +52,25 @@ export function Refused({ refusal }: { readonly refusal: Refusal }) {
 }
 
 /** Shows the error of a call, or that it is still in progress. */
-export function Waiting({ result: { answer, refusal } }: { readonly result: CallResult<unknown> }) {
+export function Waiting({
+  result: { answer, refusal },
+  whom = 'node',
+}: {
+  readonly result: CallResult<unknown>;
+  readonly whom?: 'node' | 'managers';
+}) {
   if (refusal !== undefined) return <Refused refusal={refusal} />;
-  return answer === undefined ? <p class="faint">Asking the node …</p> : null;
+  return answer === undefined ? <p class="faint">Asking the {whom} …</p> : null;
+}
+
+export function Warnings({ of: warnings }: { readonly of: readonly string[] }) {
+  return (
+    <>
+      {warnings.map((warning) => (
+        <p key={warning} class="warning">
+          {warning}
+        </p>
+      ))}
+    </>
+  );
 }

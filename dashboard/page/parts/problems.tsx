@@ -1,9 +1,10 @@
 import { useEffect, useState } from 'preact/hooks';
 import type { ProblemRow } from '../../protocol.ts';
 import { useLive } from '../live/live.ts';
-import { isAdmin } from '../state/abilities.ts';
+import { isAdmin, mayChange } from '../state/abilities.ts';
 import { bytesOf, plainLine } from '../state/log-text.ts';
 import { hrefOfProblem } from '../state/problem-view.ts';
+import { hrefOf } from '../state/route.ts';
 import { newestFirst } from '../state/task-view.ts';
 import { Ago } from './ago.tsx';
 import { Sign } from './task-signs.tsx';
@@ -49,7 +50,8 @@ function LastLine({ serviceId }: { readonly serviceId: string }) {
 function Item({ row }: { readonly row: ProblemRow }) {
   const { problem, silencedUntilMs } = row;
   const { summary, cause, help, sinceMs, severity, kind, serviceId } = problem;
-  const href = hrefOfProblem(problem, isAdmin(useLive().visitor));
+  const { visitor } = useLive();
+  const href = hrefOfProblem(problem, isAdmin(visitor));
   return (
     <li>
       <ProblemSign of={row} label={severity} />
@@ -63,6 +65,11 @@ function Item({ row }: { readonly row: ProblemRow }) {
             silenced until{' '}
             {new Date(silencedUntilMs).toLocaleString(undefined, { dateStyle: 'short', timeStyle: 'short' })}
           </span>
+        )}
+        {silencedUntilMs === undefined && severity !== 'hint' && mayChange(visitor, problem) && (
+          <a class="faint" href={hrefOf('alerts', problem.object)}>
+            Silence …
+          </a>
         )}
         {cause !== '' && <p>{cause}</p>}
         {(kind === 'crash-loop' || kind === 'run-failed') && serviceId !== undefined && (

@@ -1,11 +1,12 @@
 import { useState } from 'preact/hooks';
+import { MINUTE_MS } from '../../../lib/text/units.ts';
 import type { StackRepository } from '../../../proto/generated/skep.js';
 import { useFreshAnswer, useLive } from '../live/live.ts';
-import { mayChange } from '../state/abilities.ts';
+import { deployedStacks, mayChange } from '../state/abilities.ts';
 import { hrefOf } from '../state/route.ts';
 import { shortCommit } from '../state/service-state.ts';
-import { commandLine } from '../state/wanted.ts';
-import { CallDialog } from './dialog.tsx';
+import { commandLine, givenFlags } from '../state/wanted.ts';
+import { CallDialog, CheckField, TextField, useTexts } from './dialog.tsx';
 
 /** Lists the stacks with their repositories. `refresh` asks again at once. */
 export function useStacks() {
@@ -15,6 +16,7 @@ export function useStacks() {
     (connection) => connection.call('listStacks', { withEmpty: true }),
     'stacks',
     [services.size, networks.size, changes],
+    ({ stacks }) => stacks.some(({ removing }) => removing),
   );
   return { ...result, refresh: () => setChanges((count) => count + 1) };
 }
@@ -97,5 +99,93 @@ export function RepositoryActions({
         </CallDialog>
       )}
     </div>
+  );
+}
+
+interface DialogProps {
+  readonly onChanged: () => void;
+  readonly onClose: () => void;
+}
+
+export function ConnectRepository({ onChanged, onClose }: DialogProps) {
+  const { visitor, mayOperate } = useLive();
+  const [texts, field] = useTexts({
+    name: deployedStacks(visitor)[0] ?? '',
+    url: '',
+    branch: '',
+    path: '',
+    secret: '',
+  });
+  const [prune, setPrune] = useState(false);
+  const [isTrusted, setTrusted] = useState(false);
+  const role = isTrusted ? 'admin' : 'deployer';
+  const { url, ...named } = texts;
+  const flags = givenFlags({ ...named, role });
+  const exists = useStacks().answer?.stacks.some(({ name }) => name === texts.name);
+  return (
+    <CallDialog
+      title="Connect a repository"
+      verb="Connect"
+      isReady={texts.name !== '' && url !== ''}
+      command={commandLine('skep', 'gitops', 'add', ...flags, ...(prune ? ['--prune'] : []), url)}
+      act={async (connection) => {
+        await connection.call('followRepository', {
+          ...texts,
+          path: texts.path.replace(/^(?:\.\/)+|\/+$/g, ''),
+          role,
+          prune,
+          intervalMs: MINUTE_MS,
+          selfHeal: false,
+          suspended: false,
+        });
+        onChanged();
+        location.hash = hrefOf('stacks', texts.name);
+      }}
+      onClose={onClose}
+    >
+      <div class="fields">
+        <TextField label="Stack" isRequired {...field('name')} />
+        <TextField
+          label="Address"
+          isRequired
+          placeholder="https://git.example.com/shop.git"
+          {...field('url')}
+        />
+        <TextField label="Branch" placeholder="the default branch" {...field('branch')} />
+        <TextField label="Stack file or its folder" placeholder="the top folder" {...field('path')} />
+        <TextField label="Secret with an SSH key or a token" {...field('secret')} />
+      </div>
+      <div class="choices">
+        <CheckField label="Remove what is no longer in the files" value={prune} onChoice={setPrune} />
+        {mayOperate && (
+          <CheckField
+            label="Deploy commits as an admin, and not as a deployer"
+            value={isTrusted}
+            onChoice={setTrusted}
+          />
+        )}
+      </div>
+      {exists && (
+        <p class="warning">The stack {texts.name} exists already, and gets the newest commit at once.</p>
+      )}
+    </CallDialog>
+  );
+}
+
+export function DisconnectRepository({
+  stack,
+  onChanged,
+  onClose,
+}: DialogProps & { readonly stack: string }) {
+  return (
+    <CallDialog
+      title={`Disconnect ${stack} from its repository`}
+      verb="Disconnect"
+      command={commandLine('skep', 'gitops', 'rm', stack)}
+      act={(connection) => connection.call('removeRepository', { reference: stack }).then(onChanged)}
+      onClose={onClose}
+    >
+      <p>The services keep running, and get no more commits. The stack can then be edited or removed here.</p>
+    </CallDialog>
   );
 }

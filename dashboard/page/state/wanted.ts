@@ -154,3 +154,8 @@ export function serviceDifferences(
   );
   return [...fieldDifferences, ...furtherDifferences(before, after)];
 }
+
+/** Returns a flag for each value that is not empty. */
+export function givenFlags(values: Readonly<Record<string, string>>): readonly string[] {
+  return Object.entries(values).flatMap(([flag, value]) => (value === '' ? [] : [`--${flag}`, value]));
+}

@@ -3,32 +3,21 @@ import { describeRight } from '../../../lib/access/rights.ts';
 import type { Grant } from '../../../lib/domain/objects.ts';
 import { formatAge } from '../../../lib/text/units.ts';
 import type { CreatedToken, TokenSummary, UserSummary } from '../../../proto/generated/skep.js';
-import { managerNowMs, useFreshAnswer, useLive } from '../live/live.ts';
+import { managerNowMs, useFreshAnswer, useLive, useRefresh } from '../live/live.ts';
 import { Ago } from '../parts/ago.tsx';
-import { CallDialog, Dialog, SelectField, TextField } from '../parts/dialog.tsx';
+import { CallDialog, Dialog, Opener, PasswordField, SelectField, TextField } from '../parts/dialog.tsx';
 import { Grants, placeFlags, useRightFields } from '../parts/grants.tsx';
-import { Command, Empty, Refused } from '../parts/notices.tsx';
+import { Command, Empty, Waiting } from '../parts/notices.tsx';
 import { type Column, Lines, RowAction, Table } from '../parts/tables.tsx';
 import { isAdmin } from '../state/abilities.ts';
 import { commandLine } from '../state/wanted.ts';
+import { ChangePassword } from './passwords.tsx';
 
 function AddUser({ onDone, onClose }: { readonly onDone: () => void; readonly onClose: () => void }) {
   const [name, setName] = useState('');
   const [password, setPassword] = useState('');
   const [repeated, setRepeated] = useState('');
   const { right, fields, isComplete } = useRightFields();
-  const passwordField = (label: string, value: string, onText: (text: string) => void) => (
-    <label>
-      {label}
-      <input
-        type="password"
-        required
-        autocomplete="new-password"
-        value={value}
-        onInput={(event) => onText(event.currentTarget.value)}
-      />
-    </label>
-  );
   return (
     <CallDialog
       title="Add a user"
@@ -42,8 +31,8 @@ function AddUser({ onDone, onClose }: { readonly onDone: () => void; readonly on
         <TextField label="Name" isRequired value={name} onText={setName} />
       </div>
       <div class="fields">
-        {passwordField('Password', password, setPassword)}
-        {passwordField('Password again', repeated, setRepeated)}
+        <PasswordField label="Password" value={password} onText={setPassword} />
+        <PasswordField label="Password again" value={repeated} onText={setRepeated} />
       </div>
       {repeated !== '' && repeated !== password && <p class="faint">The passwords differ.</p>}
       {fields}
@@ -114,12 +103,6 @@ function OtherGrantees({
   );
 }
 
-/** Returns a number for the dependencies of a call, and a function that changes it. */
-function useRefresh(): readonly [number, () => void] {
-  const [count, setCount] = useState(0);
-  return [count, () => setCount((before) => before + 1)];
-}
-
 const USER_COLUMNS: readonly Column<UserSummary>[] = [
   ['Name', ({ name }) => name],
   ['Grants'],
@@ -150,7 +133,7 @@ export function UsersView() {
         )}
       </header>
       {isAdding && <AddUser onDone={refresh} onClose={() => setAdding(false)} />}
-      {refusal !== undefined && <Refused refusal={refusal} />}
+      <Waiting result={{ answer, refusal }} whom="managers" />
       {answer?.users.length === 0 && (
         <Empty command="skep user add ada --role admin">There are no users yet.</Empty>
       )}
@@ -166,6 +149,9 @@ export function UsersView() {
                 <Ago ms={createdAtMs} />
               </td>
               <td>
+                <Opener verb="New password" of={`for ${name}`}>
+                  {(close) => <ChangePassword name={name} onClose={close} />}
+                </Opener>
                 <RemoveAccount kind="user" name={name} onDone={refresh} />
               </td>
             </tr>
@@ -212,6 +198,28 @@ function CreateToken({ onDone, onClose }: { onDone: (created: CreatedToken) => v
         />
       </div>
       {fields}
+    </CallDialog>
+  );
+}
+
+function RotateToken({
+  name,
+  onDone,
+  onClose,
+}: {
+  name: string;
+  onDone: (created: CreatedToken) => void;
+  onClose: () => void;
+}) {
+  return (
+    <CallDialog
+      title={`Rotate ${name}`}
+      verb="Rotate"
+      command={commandLine('skep', 'token', 'rotate', name)}
+      act={(connection) => connection.call('rotateToken', { name }).then(onDone)}
+      onClose={onClose}
+    >
+      <p>The token gets a new secret and keeps its grants. The old secret stops working at once.</p>
     </CallDialog>
   );
 }
@@ -282,7 +290,7 @@ export function TokensView() {
       {created !== undefined && !isCreating && (
         <NewToken of={created} onClose={() => setCreated(undefined)} />
       )}
-      {refusal !== undefined && <Refused refusal={refusal} />}
+      <Waiting result={{ answer, refusal }} whom="managers" />
       {answer?.tokens.length === 0 && (
         <Empty command="skep token create ci --role deployer --stack shop">There are no tokens yet.</Empty>
       )}
@@ -309,6 +317,11 @@ export function TokensView() {
               </td>
               <td>{lastUsedAtMs === undefined ? 'never' : <Ago ms={lastUsedAtMs} />}</td>
               <td>
+                {owner === undefined && (
+                  <Opener verb="Rotate" of={name}>
+                    {(close) => <RotateToken name={name} onDone={setCreated} onClose={close} />}
+                  </Opener>
+                )}
                 <RemoveAccount kind="token" name={name} onDone={refresh} />
               </td>
             </tr>

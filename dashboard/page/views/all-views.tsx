@@ -19,15 +19,20 @@ import { withLines } from '../state/log-text.ts';
 import { hrefOf, type Route } from '../state/route.ts';
 import { hasContainer, hasEnded, taskLabel } from '../state/task-view.ts';
 import { TokensView, UsersView } from './accounts.tsx';
+import { AlertsView } from './alerts.tsx';
 import { AuditView } from './audit.tsx';
 import { BackupsView } from './backups.tsx';
 import { CertificatesView } from './certificates.tsx';
 import { FilesView } from './files.tsx';
 import { NetworksView } from './networks.tsx';
 import { NodesView, NodeView } from './nodes.tsx';
+import { AccountView } from './passwords.tsx';
 import { ServiceView } from './service.tsx';
 import { ServicesView } from './services.tsx';
-import { StacksView, StackView } from './stacks.tsx';
+import { SharesView } from './shares.tsx';
+import { StackView } from './stack.tsx';
+import { NewStackView } from './stack-editor.tsx';
+import { StacksView } from './stacks.tsx';
 import { VolumesView } from './volumes.tsx';
 
 /** Returns the view for a route. The map is not included, because it is loaded first, from a separate file. */
@@ -41,7 +46,9 @@ export function viewOf({ view, subject, part }: Route): ComponentChildren {
     case 'tasks':
       return <TaskView key={subject} reference={subject} />;
     case 'stacks':
-      return subject === '' ? <StacksView /> : <StackView key={subject} name={subject} />;
+      return subject === '' ? <StacksView /> : <StackView key={subject} name={subject} part={part} />;
+    case 'new-stack':
+      return <NewStackView />;
     case 'backups':
       return <BackupsView key={subject} volume={subject} />;
     case 'files':
@@ -56,6 +63,12 @@ export function viewOf({ view, subject, part }: Route): ComponentChildren {
       return <UsersView />;
     case 'tokens':
       return <TokensView />;
+    case 'alerts':
+      return <AlertsView object={subject} />;
+    case 'shares':
+      return <SharesView />;
+    case 'account':
+      return <AccountView />;
     case 'audit':
       return <AuditView />;
     default:
@@ -75,10 +88,25 @@ function useEvents() {
   const { connection, status } = useLive();
   const [events, setEvents] = useState<readonly ListedEvent[]>([]);
   const [refusal, setRefusal] = useState<Refusal>();
+  const [isQuiet, setQuiet] = useState(false);
   const isLive = status.kind === 'live';
   useEffect(() => {
     if (!isLive) return;
     setEvents([]);
+    setQuiet(false);
+    const untilMs = managerNowMs();
+    let hasPast = false;
+    // Only a stream with an end can tell that there is nothing.
+    const past = connection.stream(
+      'events',
+      { sinceMs: untilMs - HISTORY_MS, untilMs },
+      {
+        item: (message) => {
+          hasPast ||= message.events.length > 0;
+        },
+        end: (failure) => setQuiet(failure === undefined && !hasPast),
+      },
+    );
     const stream = connection.stream(
       'events',
       { sinceMs: managerNowMs() - HISTORY_MS },
@@ -90,9 +118,12 @@ function useEvents() {
         end: setRefusal,
       },
     );
-    return () => stream.cancel();
+    return () => {
+      past.cancel();
+      stream.cancel();
+    };
   }, [isLive]);
-  return { events, refusal };
+  return { events, refusal, isQuiet };
 }
 
 const VIEW_OF_TYPE: Readonly<Record<string, string>> = { service: 'services', node: 'nodes', task: 'tasks' };
@@ -106,7 +137,7 @@ function Subject({ event }: { readonly event: Event }) {
 /** Shows the events of the last hour and new ones, newest first. */
 function EventsView() {
   const { cluster } = useLive();
-  const { events, refusal } = useEvents();
+  const { events, refusal, isQuiet } = useEvents();
   const [type, setType] = useState('');
   const [words, setWords] = useState('');
   const [withSteps, setSteps] = useState(false);
@@ -142,7 +173,14 @@ function EventsView() {
         </label>
       </header>
       {refusal !== undefined && <Refused refusal={refusal} />}
-      {shown.length === 0 && <Empty command="skep system events">Nothing happened in the last hour.</Empty>}
+      {events.length === 0 &&
+        refusal === undefined &&
+        (isQuiet ? (
+          <Empty command="skep system events">This manager has seen nothing happen in the last hour.</Empty>
+        ) : (
+          <p class="faint">Asking the managers …</p>
+        ))}
+      {events.length > 0 && shown.length === 0 && <Empty>No event matches.</Empty>}
       <ol class="events">
         {shown.slice(0, MAX_SHOWN).map((event) => (
           <li key={event.key}>

@@ -57,22 +57,27 @@ function Filters({ onSearch }: { readonly onSearch: (query: AuditQuery) => void 
 
 /** Texts are escaped once more, because they come from other nodes. */
 function EntryLine({ entry }: { readonly entry: AuditEntry }) {
+  const time = new Date(entry.timeMs);
   return (
     <tr class="entry">
-      <th scope="row">{new Date(entry.timeMs).toLocaleString()}</th>
+      <th scope="row">
+        {time.toLocaleTimeString()} <small>{time.toLocaleDateString()}</small>
+      </th>
       <td class="long">{printable(whoText(entry))}</td>
-      <td>
-        {printable(entry.address || entry.node)} <span class="faint">{printable(wayText(entry))}</span>
+      <td class="long">
+        {printable(entry.address || entry.node)} <small class="reason">{printable(wayText(entry))}</small>
       </td>
-      <td class="long action">{printable(`${entry.verb} ${entry.object}`)}</td>
-      <td>{printable(entry.stack)}</td>
-      <td class={entry.outcome === 'allowed' ? '' : 'loss'}>{printable(outcomeText(entry))}</td>
-      <td class="long">{printable(summaryOf(entry))}</td>
+      <td class="long action">
+        {printable(`${entry.verb} ${entry.object}`)}
+        {entry.stack !== '' && <small class="reason">stack {printable(entry.stack)}</small>}
+      </td>
+      <td class={entry.outcome === 'allowed' ? 'long' : 'long loss'}>{printable(outcomeText(entry))}</td>
+      <td class="long details">{printable(summaryOf(entry))}</td>
     </tr>
   );
 }
 
-const COLUMNS = [['Time'], ['User'], ['From'], ['Action'], ['Stack'], ['Outcome'], ['Details']] as const;
+const COLUMNS = [['Time'], ['User'], ['From'], ['Action'], ['Outcome'], ['Details']] as const;
 
 /** Shows the log of all nodes, newest first, one page at a time. */
 export function AuditView() {

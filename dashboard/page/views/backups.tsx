@@ -3,39 +3,21 @@ import { formatRetention } from '../../../lib/backups/retention.ts';
 import type { BackupSpec, Verification } from '../../../lib/domain/objects.ts';
 import { counted, formatByteSize } from '../../../lib/text/units.ts';
 import type { BackupState, StoredBackup, VolumeProgress } from '../../../proto/generated/skep.js';
-import type { InJson, Streams } from '../live/calls.ts';
-import { type Connection, Refusal } from '../live/connection.ts';
-import { refusalOf, useAnswer, useFreshAnswer, useLive } from '../live/live.ts';
+import { type Connection, lastStep, Refusal, readAll } from '../live/connection.ts';
+import { refusalOf, useAnswer, useFreshAnswer, useLive, useRefresh } from '../live/live.ts';
 import { Ago } from '../parts/ago.tsx';
-import { CallDialog, TextField } from '../parts/dialog.tsx';
+import { CallDialog, Opener, TextField } from '../parts/dialog.tsx';
 import { Empty, Refused, Waiting } from '../parts/notices.tsx';
 import { timeText } from '../parts/schedule.tsx';
 import { Facts, RowAction, ServiceLinks, Table } from '../parts/tables.tsx';
 import { State } from '../parts/task-signs.tsx';
+import { isAdmin } from '../state/abilities.ts';
 import { byName } from '../state/cluster.ts';
 import { hrefOf } from '../state/route.ts';
 import { commandLine } from '../state/wanted.ts';
+import { BackupActions, ScheduleBackup } from './backup-actions.tsx';
 
 const shortId = (id: string): string => id.slice(0, 8);
-
-/** Resolves with all messages of a stream at its end. */
-function readAll<Method extends 'listStoredBackups' | 'restoreBackup'>(
-  connection: Connection,
-  method: Method,
-  request: InJson<Streams[Method][0]>,
-  onItem?: (item: InJson<Streams[Method][1]>) => void,
-): Promise<readonly InJson<Streams[Method][1]>[]> {
-  const items: InJson<Streams[Method][1]>[] = [];
-  return new Promise((resolve, reject) => {
-    connection.stream(method, request, {
-      item: (item) => {
-        items.push(item);
-        onItem?.(item);
-      },
-      end: (refusal) => (refusal === undefined ? resolve(items) : reject(refusal)),
-    });
-  });
-}
 
 /** What the backups of a volume and of the swarm have in common. */
 type AnyBackup = Pick<BackupState, 'run' | 'doing' | 'last' | 'lastGood' | 'nextAtMs' | 'verification'> & {
@@ -152,7 +134,7 @@ function Restore({ spec, backup, onCourse, onClose }: RestoreProps) {
         setProgress(step);
         onCourse(step);
       });
-      if (steps.at(-1)?.doing !== 'done') throw new Refusal('INTERNAL', 'the restore ended without a result');
+      lastStep(steps);
     } catch (thrown) {
       setProgress(undefined);
       onCourse(refusalOf(thrown));
@@ -213,7 +195,7 @@ function RestoreCourse({ of: course }: { readonly of: VolumeProgress | Refusal }
 }
 
 /** Shows the backups of a volume at one destination. */
-function Destination({ of: state }: { readonly of: BackupState }) {
+function Destination({ of: state, onDone }: { readonly of: BackupState; readonly onDone: () => void }) {
   const { spec } = state;
   const [chosen, choose] = useState<StoredBackup>();
   const [course, setCourse] = useState<VolumeProgress | Refusal>();
@@ -238,6 +220,7 @@ function Destination({ of: state }: { readonly of: BackupState }) {
           ['Keeps', formatRetention(spec.keep)],
         ]}
       />
+      <BackupActions spec={spec} onDone={onDone} />
       {course !== undefined && <RestoreCourse of={course} />}
       <Waiting result={stored} />
       {stored.answer?.length === 0 && <Empty>The storage has no backup of this volume.</Empty>}
@@ -279,14 +262,22 @@ function Destination({ of: state }: { readonly of: BackupState }) {
 
 /** Lists the volumes that are backed up, or with `volume` the backups of one. */
 export function BackupsView({ volume }: { readonly volume: string }) {
-  const { answer, refusal } = useFreshAnswer(async (connection) => {
-    const { backups } = await connection.call('listBackups', {});
-    // A leader of an earlier release has no backups of the swarm.
-    const recovery = await connection.call('getRecovery', {}).catch((thrown: unknown) => {
-      if (refusalOf(thrown).code !== 'UNIMPLEMENTED') throw thrown;
-    });
-    return { backups, ofSwarm: recovery?.backups ?? [] };
-  }, 'backups');
+  const maySetUp = isAdmin(useLive().visitor);
+  const [refreshes, refresh] = useRefresh();
+  const { answer, refusal } = useFreshAnswer(
+    async (connection) => {
+      const { backups } = await connection.call('listBackups', {});
+      if (!maySetUp) return { backups, ofSwarm: [] };
+      // A leader of an earlier release has no backups of the swarm.
+      const recovery = await connection.call('getRecovery', {}).catch((thrown: unknown) => {
+        if (refusalOf(thrown).code !== 'UNIMPLEMENTED') throw thrown;
+      });
+      return { backups, ofSwarm: recovery?.backups ?? [] };
+    },
+    'backups',
+    [refreshes],
+    (listed) => [...listed.backups, ...listed.ofSwarm].some(({ run }) => run !== undefined),
+  );
   const backups = answer?.backups.filter(({ spec }) => volume === '' || spec.volume === volume) ?? [];
   const ofSwarm = answer?.ofSwarm.filter(({ spec }) => spec.volumes[volume] !== 'exclude') ?? [];
   const rows = [
@@ -303,14 +294,27 @@ export function BackupsView({ volume }: { readonly volume: string }) {
     <>
       <header class="head">
         <h1>{volume === '' ? 'Backups' : `Backups of ${volume}`}</h1>
+        {maySetUp && (
+          <div class="actions">
+            <Opener verb="Schedule a backup">
+              {(close) => <ScheduleBackup volume={volume} onDone={refresh} onClose={close} />}
+            </Opener>
+          </div>
+        )}
       </header>
-      {refusal !== undefined && <Refused refusal={refusal} />}
-      {answer !== undefined && backups.length + ofSwarm.length === 0 && (
+      <Waiting result={{ answer, refusal }} whom="managers" />
+      {answer !== undefined && !maySetUp && backups.length === 0 && (
+        <Empty>
+          No backup of {volume || 'your volumes'} is set up, apart from any of the whole swarm. An admin can
+          add one.
+        </Empty>
+      )}
+      {answer !== undefined && maySetUp && backups.length + ofSwarm.length === 0 && (
         <Empty command={commandLine('skep', ...subject, '--to', '/mnt/backups', '--schedule', '@daily')}>
           {volume === '' ? 'Nothing is backed up.' : 'This volume is not backed up.'}
         </Empty>
       )}
-      {volume !== '' && backups.map((state) => <Destination key={state.id} of={state} />)}
+      {volume !== '' && backups.map((state) => <Destination key={state.id} of={state} onDone={refresh} />)}
       {rows.length > 0 && (
         <Table
           label="Backups"
@@ -320,6 +324,7 @@ export function BackupsView({ volume }: { readonly volume: string }) {
             ['Last good backup', (state) => lastGoodOf(state)?.endedAtMs],
             ['Schedule', ({ nextAtMs }) => nextAtMs],
             ['Storage', ({ spec }) => spec.to],
+            ['Actions'],
           ]}
           rows={rows}
         >
@@ -340,6 +345,9 @@ export function BackupsView({ volume }: { readonly volume: string }) {
               </td>
               <td>{state.isSuspended ? 'suspended in a rehearsal' : <Schedule of={state} />}</td>
               <td class="long">{state.spec.to}</td>
+              <td class="buttons">
+                <BackupActions spec={state.spec} onDone={refresh} />
+              </td>
             </tr>
           )}
         </Table>

@@ -2,6 +2,7 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import type { BuildRecord, DeployResult, Service } from '../../../lib/domain/objects.ts';
 import { imageWithoutDigest } from '../../../lib/images/image-reference.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { formatCommand } from '../../../lib/text/shell-script.ts';
 import { formatDuration } from '../../../lib/text/units.ts';
 import type { ServiceRevision } from '../../../proto/generated/skep.js';
@@ -9,7 +10,7 @@ import type { ServiceRow } from '../../protocol.ts';
 import { useAnswer, useFreshAnswer, useLive } from '../live/live.ts';
 import { Ago } from '../parts/ago.tsx';
 import { Logs } from '../parts/logs.tsx';
-import { Refused } from '../parts/notices.tsx';
+import { Refused, Waiting } from '../parts/notices.tsx';
 import { Differences, PlannedChange } from '../parts/plan.tsx';
 import { Steps } from '../parts/release.tsx';
 import { useStacks } from '../parts/repository.tsx';
@@ -85,7 +86,7 @@ function CommandLog({
   if (answer === undefined && refusal === undefined) return null;
   if (refusal?.code !== 'NOT_FOUND') return <Logs taskId={taskId} />;
   if (jobId === undefined) return <p class="faint">The log is no longer kept.</p>;
-  return <Logs serviceId={jobId} taskId={taskId} firstSinceMs={sinceMs - CLOCK_MARGIN_MS} />;
+  return <Logs serviceIds={[jobId]} taskId={taskId} firstSinceMs={sinceMs - CLOCK_MARGIN_MS} />;
 }
 
 function DeployCommand({
@@ -122,10 +123,9 @@ interface DeployProps {
   readonly jobId: string | undefined;
 }
 
-function Stages({ row, revision, former, jobId }: DeployProps) {
+function useChanges({ row, revision: { number }, former }: Omit<DeployProps, 'jobId'>) {
   const { networks } = useLive().cluster;
-  const { number, commit, build, course, current, outcome } = revision;
-  const { answer, refusal } = useAnswer(async (connection) => {
+  return useAnswer(async (connection) => {
     const read = async (wanted: number) =>
       (await connection.call('getRevision', { reference: row.id, number: wanted })).spec;
     const [before, spec] = await Promise.all([former === undefined ? undefined : read(former), read(number)]);
@@ -134,6 +134,24 @@ function Stages({ row, revision, former, jobId }: DeployProps) {
       changes: before && spec && serviceDifferences(before, spec, networks),
     };
   }, `${row.id} ${former} ${number}`);
+}
+
+/** Tells a revision from its neighbours, which often have the same image name. */
+function Headline(props: Omit<DeployProps, 'jobId'>) {
+  const { image, commit, build } = props.revision;
+  const titles = useChanges(props).answer?.changes?.map(({ title }) => title.toLowerCase()) ?? [];
+  const facts = [
+    imageWithoutDigest(image),
+    commit && `commit ${shortCommit(commit)}`,
+    build && 'new build',
+    titles.length > 0 && `changed: ${shortList(titles)}`,
+  ];
+  return <span>{facts.filter(Boolean).join(' · ')}</span>;
+}
+
+function Stages({ row, revision, former, jobId }: DeployProps) {
+  const { number, commit, build, course, current, outcome } = revision;
+  const { answer, refusal } = useChanges({ row, revision, former });
   const commands = (when: DeployResult['command']) =>
     course?.commands
       .filter(({ command }) => command === when)
@@ -229,12 +247,12 @@ export function Deploys({
     row.id,
     [row.version],
   );
-  if (refusal !== undefined) return <Refused refusal={refusal} />;
-  const revisions = answer?.revisions ?? [];
+  if (answer === undefined) return <Waiting result={{ answer, refusal }} whom="managers" />;
+  const { revisions } = answer;
   const withdrawn = revisions.at(-2)?.course?.withdrawnBecause === undefined ? undefined : revisions.at(-2);
   const mayRollBack = mayWithService(visitor, 'deploy', row) && service !== undefined;
   const items = revisions.map((revision, index) => {
-    const { number, current, askedAtMs, author, image } = revision;
+    const { number, current, askedAtMs, author } = revision;
     const isOpen = chosen[number] ?? revision === (withdrawn ?? revisions.at(-1));
     return (
       <li key={number} class={current ? 'current' : ''} aria-label={`Revision ${number}`}>
@@ -242,7 +260,7 @@ export function Deploys({
           <b>Revision {number}</b>
           {current && <span class="badge">current</span>}
           <State of={resultOf(revision)} />
-          <span>{imageWithoutDigest(image)}</span>
+          <Headline row={row} revision={revision} former={revisions[index - 1]?.number} />
           <span class="faint">
             <Ago ms={askedAtMs} /> {author !== '' && `by ${author}`}
           </span>
@@ -275,7 +293,7 @@ export function Deploys({
   return (
     <>
       <ol class="revisions" reversed>
-        {row.stack !== '' && answer !== undefined && <FailedCommit stack={row.stack} revisions={revisions} />}
+        {row.stack !== '' && <FailedCommit stack={row.stack} revisions={revisions} />}
         {items.reverse()}
       </ol>
       {target > 0 && service !== undefined && (

@@ -5,7 +5,7 @@ import type { Node } from '../../../lib/domain/objects.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { formatByteSize, formatMemory, NANO_PER_CPU } from '../../../lib/text/units.ts';
 import type { NodeRow } from '../../protocol.ts';
-import { useAnswer, useFreshAnswer, useLive } from '../live/live.ts';
+import { askEach, useAnswer, useFreshAnswer, useLive } from '../live/live.ts';
 import { Ago } from '../parts/ago.tsx';
 import { CallDialog } from '../parts/dialog.tsx';
 import { Empty, Refused, Waiting } from '../parts/notices.tsx';
@@ -40,9 +40,36 @@ function roleOf({ isLeader, role }: NodeRow): string {
   return isLeader ? 'manager (leader)' : role;
 }
 
+/** Asks the nodes that are ready. One that does not answer has no numbers. */
+function useLoads(nodes: readonly NodeRow[]) {
+  const ids = seesEverything(useLive().visitor)
+    ? nodes.flatMap(({ id, state }) => (state === 'ready' ? id : []))
+    : [];
+  return useFreshAnswer(
+    async (connection) => {
+      const ask = (reference: string) => connection.call('nodeLoad', { reference }).catch(() => undefined);
+      return new Map(await askEach(ids, async (id) => [id, await ask(id)] as const));
+    },
+    'loads',
+    [ids.join()],
+  ).answer;
+}
+
+function usedText(
+  usedBytes: number | undefined,
+  allBytes: number | undefined,
+  format: (bytes: number) => string,
+): string {
+  if (!allBytes) return '';
+  return usedBytes === undefined
+    ? format(allBytes)
+    : `${Math.round((usedBytes / allBytes) * 100)} % of ${format(allBytes)}`;
+}
+
 export function NodesView() {
   const { cluster, groups } = useLive();
   const nodes = useMemo(() => byName(cluster.nodes), [cluster.nodes]);
+  const loads = useLoads(nodes);
   const tasksOf = ({ id }: NodeRow) =>
     (groups.byNode.get(id) ?? []).filter((task) => !hasEnded(task) && isDesired(task)).length;
   const columns: readonly Column<NodeRow>[] = [
@@ -51,7 +78,8 @@ export function NodesView() {
     ['Role', roleOf],
     ['Tasks', tasksOf],
     ['CPU', ({ nanoCpus }) => nanoCpus],
-    ['Memory', ({ memoryBytes }) => memoryBytes],
+    ['Memory', ({ id, memoryBytes }) => loads?.get(id)?.usedMemoryBytes ?? memoryBytes],
+    ['Disk', ({ id }) => loads?.get(id)?.usedDiskBytes],
     ['Address', ({ address }) => address],
     ['Version', ({ version }) => version],
   ];
@@ -72,7 +100,10 @@ export function NodesView() {
             <td>{roleOf(node)}</td>
             <td>{tasksOf(node)}</td>
             <td>{node.nanoCpus / NANO_PER_CPU}</td>
-            <td>{formatMemory(node.memoryBytes)}</td>
+            <td>{usedText(loads?.get(node.id)?.usedMemoryBytes, node.memoryBytes, formatMemory)}</td>
+            <td>
+              {usedText(loads?.get(node.id)?.usedDiskBytes, loads?.get(node.id)?.diskBytes, formatByteSize)}
+            </td>
             <td>{node.address}</td>
             <td>{node.version}</td>
           </tr>

@@ -192,7 +192,7 @@ export function ServiceView({ reference, part }: { readonly reference: string; r
       {tab === '' && service !== undefined && <Runs service={service} />}
       {tab === '' && <Tasks service={row} endpoint={service?.endpoint} />}
       {tab === 'configuration' && service !== undefined && <Configuration service={service} />}
-      {tab === 'logs' && <Logs serviceId={row.id} />}
+      {tab === 'logs' && <Logs serviceIds={[row.id]} />}
       {tab === 'deploys' && <Deploys row={row} service={service} />}
     </>
   );

@@ -6,16 +6,17 @@ import { formatByteSize } from '../../../lib/text/units.ts';
 import type { HeldVolume } from '../../../proto/generated/skep.js';
 import type { NodeRow } from '../../protocol.ts';
 import type { Connection } from '../live/connection.ts';
-import { askEach, refusalOf, useAnswer, useFreshAnswer, useLive } from '../live/live.ts';
+import { askEach, refusalOf, useAnswer, useLive } from '../live/live.ts';
 import { Ago } from '../parts/ago.tsx';
 import { CallDialog, TextField } from '../parts/dialog.tsx';
-import { Empty, Refused } from '../parts/notices.tsx';
+import { Empty } from '../parts/notices.tsx';
 import { type Column, RowAction, ServiceLinks, Table } from '../parts/tables.tsx';
 import { byName } from '../state/cluster.ts';
 import { hrefOf } from '../state/route.ts';
 import { knownVolumes } from '../state/task-groups.ts';
 import { userLabel } from '../state/task-view.ts';
 import { commandLine } from '../state/wanted.ts';
+import { LostVolume, StackVolumes } from './stack-volumes.tsx';
 
 /** A volume on one node. Its size and users are unknown when the node does not answer. */
 interface VolumeOnNode {
@@ -148,16 +149,6 @@ function RemoveVolume({ volume: { name, node }, onClose, onDone }: VolumeDialog)
   );
 }
 
-function LostVolume({ name, reason }: { readonly name: string; readonly reason: string }) {
-  return (
-    <p class="warning">
-      Volume {name} is lost, because {reason}. Restore it with{' '}
-      <code>skep volume backup restore {name} --node NODE</code>, or accept an empty one with{' '}
-      <code>skep volume reset {name} --node NODE</code>.
-    </p>
-  );
-}
-
 /** Returns the state of a move, or why the last one failed. */
 function moveText(volume: Volume | undefined, nodeNameOf: (id: string) => string): string {
   if (volume?.move !== undefined) return `Moving to ${nodeNameOf(volume.move.toNodeId)}`;
@@ -165,51 +156,16 @@ function moveText(volume: Volume | undefined, nodeNameOf: (id: string) => string
   return problem === undefined ? '' : `Not moved to ${nodeNameOf(toNodeId)}: ${problem}`;
 }
 
-/** Shows the volumes of the visitor's stacks, as far as the managers know them. */
-function OwnVolumes() {
-  const { cluster } = useLive();
-  const { answer, refusal } = useFreshAnswer(
-    (connection) => connection.call('listClusterVolumes', {}),
-    'own',
-  );
-  const volumes = (answer?.volumes ?? []).map(({ name, nodeId }) => ({
-    name,
-    node: cluster.nodes.get(nodeId)?.name ?? nodeId,
-    users: byName(cluster.services).filter((service) => service.volumes.includes(name)),
-  }));
+export function VolumesView() {
+  if (seesEverything(useLive().visitor)) return <AllVolumes />;
   return (
     <>
       <header class="head">
         <h1>Volumes</h1>
       </header>
-      {refusal !== undefined && <Refused refusal={refusal} />}
-      {answer?.volumes.map(({ name, lostBecause }) =>
-        lostBecause === undefined ? null : <LostVolume key={name} name={name} reason={lostBecause} />,
-      )}
-      {answer?.volumes.length === 0 && <Empty>Your services have no named volumes yet.</Empty>}
-      {volumes.length > 0 && (
-        <Table
-          label="Volumes"
-          columns={[['Volume', ({ name }) => name], ['Node', ({ node }) => node], ['Services']]}
-          rows={volumes}
-        >
-          {({ name, node, users }) => (
-            <tr key={`${node} ${name}`}>
-              <th scope="row">{name}</th>
-              <td>{node}</td>
-              <td class="long">
-                <ServiceLinks of={users} />
-              </td>
-            </tr>
-          )}
-        </Table>
-      )}
+      <StackVolumes />
     </>
   );
-}
-
-export function VolumesView() {
-  return seesEverything(useLive().visitor) ? <AllVolumes /> : <OwnVolumes />;
 }
 
 /** Shows the volumes of all nodes that answer. */

@@ -32,6 +32,7 @@ import { hasLastChanges, plannedRemovals } from '../../rules/deploys/last-remova
 import { asAsked } from '../../rules/deploys/shared-guards.ts';
 import { mayNeedFile, newestNamed } from '../../rules/files/file-users.ts';
 import { isSameStack, knownStacks, placeOfService, stackOfName } from '../../rules/owners/places.ts';
+import { decideAbout } from '../../rules/rule.ts';
 import {
   serviceWayToHost,
   specialSettingOf,
@@ -294,7 +295,9 @@ export function requireAllowedChanges(
       : undefined;
   };
   const check: Check = { view, caller, stacks, find, provenImages, services };
-  const candidates = [...services.values()].flatMap((service) => checkService(check, service) ?? []);
+  const candidates = [...services.values()].flatMap(
+    (service) => decideAbout(service.spec.name, () => checkService(check, service)) ?? [],
+  );
   for (const change of changes) {
     if (change.kind === 'remove') {
       const object = findObject(view, change.objectKind, change.id);

@@ -18,6 +18,7 @@ import {
   visibleSilences,
 } from './core/silence-rules.ts';
 import { visibleProblem } from './core/visible-problems.ts';
+import { followPastAlerts } from './past-alerts.ts';
 
 export type AlertControl = ReturnType<typeof alertControl>;
 
@@ -38,7 +39,15 @@ export function alertControl({ store, clock, random, log, send }: AlertDependenc
     log('info', 'Added a channel for alerts.', { name: request.name, kind: request.kind });
     return summaryOf(findChannel(store.view(), request.name));
   };
+  const readPast = followPastAlerts(store, clock.nowMs());
   return {
+    async listPastAlerts(_, { caller }) {
+      const { alerts, sinceMs } = readPast();
+      const visible = alerts.flatMap((alert) =>
+        visibleProblem(store.view(), caller, alert.problem).map((problem) => ({ ...alert, problem })),
+      );
+      return { alerts: visible, sinceMs };
+    },
     async listProblems(_, { caller }) {
       const [view, nowMs] = [store.view(), clock.nowMs()];
       const silences = activeSilences(view, nowMs);

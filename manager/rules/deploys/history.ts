@@ -36,14 +36,15 @@ const MAX_REFUSED_SERVICES = 20;
 export function surplusOf(history: readonly Deploy[]): readonly Deploy[] {
   let bytes = 0;
   return history.toReversed().filter((deploy, age) => {
-    bytes += deploy.packedRecord.length + deploy.parts.length * PART_BYTES;
+    bytes +=
+      deploy.packedRecord.length + (deploy.pastedFile?.text.length ?? 0) + deploy.parts.length * PART_BYTES;
     const limit = deploy.stack === '' ? MAX_DEPLOYS_OF_SERVICE : MAX_DEPLOYS_OF_STACK;
     return hasEnded(deploy) && (age >= limit || bytes > MAX_HISTORY_BYTES);
   });
 }
 
 /** The record has logins and the contents of configs. */
-function shown(deploy: Deploy): Deploy {
+function shown({ pastedFile: _onlyForDeployers, ...deploy }: Deploy): Deploy {
   const parts = deploy.parts.map(({ lastLabels: _passwords, ...part }) => part);
   return { ...deploy, parts, packedRecord: '', heldFileIds: [] };
 }

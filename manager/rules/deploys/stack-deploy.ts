@@ -98,6 +98,7 @@ function isRepeated(last: Deploy, deploy: Deploy, isRunning: () => boolean): boo
   if (last.scope !== 'stack' || deploy.action === 'rollback' || !isSameData(wishesOf(last), wishesOf(deploy)))
     return false;
   if (last.parts.some(({ lastLabels }) => lastLabels !== undefined)) return false;
+  if (deploy.pastedFile !== undefined && !isSameData(last.pastedFile, deploy.pastedFile)) return false;
   if (hasEnded(last)) return last.state === 'succeeded' && last.warnings.length === 0 && isRunning();
   return (
     (last.rollbackOnFailure || !deploy.rollbackOnFailure) && isSameData(prunedIds(last), prunedIds(deploy))

@@ -22,6 +22,7 @@ import { createOverlay } from '../../store/core/overlay.ts';
 import type { StoreView } from '../../store/store.ts';
 import { checkInSteps, checkWrite, warningsOf } from '../check/check-write.ts';
 import { describeUsers, usersOfObject } from '../check/users.ts';
+import { requireEditable } from '../deploys/pasted-files.ts';
 import { asDeploy } from '../deploys/stack-deploy.ts';
 import { withRepeatedRenames } from '../deploys/successors.ts';
 import { createNetworkRule } from '../networks/network-rules.ts';
@@ -258,6 +259,7 @@ export function* deployStackSteps(
 ): Steps<SteppedOutcome<StackResponse>> {
   requireAbility(view, 'stacks', 'stacks');
   requireUniqueNames(request);
+  requireEditable(view, request);
   requireExternalNetworks(view, request);
   const before = findStack(view, request.name);
   const name = before?.name ?? request.name;
@@ -306,6 +308,7 @@ export function* deployStackSteps(
           ...backupParts(view, backups.changes),
         ],
         rollbackOnFailure: request.rollbackOnFailure,
+        ...(request.pastedFile && { pastedFile: request.pastedFile }),
         draft,
         changes,
       })

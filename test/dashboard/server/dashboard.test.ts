@@ -40,6 +40,46 @@ const NIGHTLY = { mode: { kind: 'replicated-job', replicas: 1 }, schedule: { cro
 /** The node has the image, so a request to a registry is not needed. */
 const noResolveImage = true;
 
+const STACK = { name: 'wiki', resolveImage: 'never', pastedFile: { text: 'services: {}' } };
+const CHANNEL = { name: 'team', kind: 'webhook', address: `http://127.0.0.1:9/${SECRETS[1]}` };
+const SHARED_PORT = { kind: 'port', name: '8080', stack: 'wiki' };
+const FURTHER_REQUESTS = {
+  planStack: STACK,
+  deployStack: STACK,
+  getStackFile: { name: 'wiki' },
+  planStackRollback: { name: 'absent' },
+  rollBackStack: { name: 'absent' },
+  removeStack: { reference: 'absent' },
+  followRepository: {
+    name: 'docs',
+    url: 'https://127.0.0.1:9/docs.git',
+    intervalMs: 60_000,
+    suspended: true,
+  },
+  removeRepository: { reference: 'docs' },
+  addShare: SHARED_PORT,
+  listShares: {},
+  removeShare: SHARED_PORT,
+  addChannel: CHANNEL,
+  addLimitedChannel: { ...CHANNEL, name: 'wiki', filter: { stacks: ['wiki'], severity: 'critical' } },
+  listChannels: {},
+  testChannel: { reference: 'absent' },
+  removeChannel: { reference: 'team' },
+  addSilence: { name: 'all', durationMs: 3_600_000 },
+  listSilences: {},
+  removeSilence: { reference: 'all' },
+  listPastAlerts: {},
+  snapshotVolume: { volume: 'absent', during: 'run' },
+  listSnapshots: { reference: 'files' },
+  removeBackup: { volume: 'files' },
+  verifySwarmBackup: { source: {} },
+  backUpVolume: { spec: { volume: 'files', to: 'invalid', keep: {} } },
+  backUpSwarm: { spec: { to: 'invalid', keep: {} } },
+  addCertificate: { name: 'site', certificates: 'invalid' },
+};
+/** Besides admins, only the account itself may call them. */
+const OF_ONE_ACCOUNT = ['updateUser', 'rotateToken'];
+
 async function prepare(node: LocalNode): Promise<void> {
   const addresses = {
     advertiseAddress: NODE_ADDRESS,
@@ -152,11 +192,17 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
       addGrant: grant,
       listGrants: {},
       removeGrant: grant,
+      updateUser: { name: 'linus', password: `${PASSWORD} 2` },
       listUsers: {},
       removeUser: of('linus'),
       createToken: { name: 'ci', rights: [grant.right] },
+      rotateToken: { name: 'ci' },
       listTokens: {},
       removeToken: of('ci'),
+      ...FURTHER_REQUESTS,
+      getDeploy: of(
+        (await node.control().listDeploys({ of: 'service', reference: 'web' })).deploys.at(-1)?.id ?? '',
+      ),
       readAudit: {},
       getRecovery: {},
       listBackups: {},
@@ -215,7 +261,9 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
     });
     const expected = calls.map(({ method }) => [
       method,
-      PAGE_METHODS.get(method)?.method.rule.permission === 'view' ? 'answered' : 'PERMISSION_DENIED',
+      PAGE_METHODS.get(method)?.method.rule.permission === 'view' && !OF_ONE_ACCOUNT.includes(method)
+        ? 'answered'
+        : 'PERMISSION_DENIED',
     ]);
     assert.deepEqual(outcomes, expected);
     assert.deepEqual(await state(), before);
@@ -240,10 +288,13 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
         'abortService',
         'listStoredBackups',
         'restoreBackup',
+        'removeBackup',
+        'verifySwarmBackup',
       ].includes(method ?? '');
       const isAbsent = JSON.stringify(calls[place]?.request).includes('"absent"');
       const expected = isRefused ? 'FAILED_PRECONDITION' : isAbsent ? 'NOT_FOUND' : undefined;
-      assert.equal(code, expected, `${method}: ${JSON.stringify(refused)}`);
+      const isInvalid = JSON.stringify(calls[place]?.request).includes('"invalid"');
+      assert.equal(code, isInvalid ? 'INVALID_ARGUMENT' : expected, `${method}: ${JSON.stringify(refused)}`);
     }
     const changed = await node.control().getRevision({ reference: 'web', number: 2 });
     assert.match(changed.author, /^dashboard on \S+$/);

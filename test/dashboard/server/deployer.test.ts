@@ -89,7 +89,7 @@ describe('a deployer of one stack on the dashboard', { skip: skipReason }, () =>
       ...each('listStackLimits', { stack: '' }),
       ...each('listStacks listClusterVolumes listCertificates', {}),
       ...each('getNode nodeVolumes', of(nodeId)),
-      ...each('listBackups readAudit', {}),
+      ...each('listBackups readAudit listShares listSilences listPastAlerts', {}),
       ...each('serviceHistory', { reference: 'shop_web', spanMs: 3_600_000 }),
       ...each('networkUse', of('ingress')),
       ...each('events', { sinceMs: 1 }),
@@ -124,13 +124,30 @@ describe('a deployer of one stack on the dashboard', { skip: skipReason }, () =>
       ...each('getRecovery listStoredBackups', {}),
       ...each('restoreBackup', { backup: { volume: 'blog_data' } }),
       ...each('syncRepository suspendRepository', of('blog')),
+      ...each('deployStack planStack', { name: 'blog', pastedFile: { text: '' } }),
+      ...each('getStackFile planStackRollback rollBackStack followRepository', { name: 'blog' }),
+      ...each('removeStack removeRepository', of('blog')),
+      ...each('backUpVolume', { spec: { volume: 'blog_data', keep: {} } }),
+      ...each('removeBackup snapshotVolume', { volume: 'blog_data' }),
+      ...each('listSnapshots', of('blog_data')),
+      ...each('backUpSwarm', { spec: { keep: {} } }),
+      ...each('verifySwarmBackup', { source: {} }),
+      ...each('addCertificate addShare removeShare listChannels', {}),
+      ...each('addChannel addLimitedChannel testChannel removeChannel', {}),
+      ...each('addSilence', { name: 'stack/blog', durationMs: 60_000 }),
+      ...each('rotateToken updateUser', { name: 'eve' }),
       ...each('addGrant removeGrant', grant),
       ...each('addUser', { name: 'eve', password: PASSWORD, rights: [grant.right] }),
       ...each('createToken', { name: 'eve', rights: [grant.right] }),
       ...each('removeUser removeToken', of('linus')),
     ];
+    const [deploy] = (await node.control().listDeploys({ of: 'stack', reference: 'blog' })).deploys;
+    await asRoot(node, 'alert silence stack/blog --for 1h');
+    const hidden = [...each('getDeploy', of(deploy?.id ?? '')), ...each('removeSilence', of('stack/blog'))];
+    for (const outcome of await outcomesOf(...hidden))
+      assert.match(outcome, /^(NOT_FOUND|PERMISSION_DENIED)/);
     assert.deepEqual(
-      new Set([...filtered, ...refused].map(({ method }) => method)),
+      new Set([...filtered, ...refused, ...hidden].map(({ method }) => method)),
       new Set(PAGE_METHODS.keys()),
     );
     const before = await state();
@@ -171,11 +188,15 @@ describe('a deployer of one stack on the dashboard', { skip: skipReason }, () =>
     assert.deepEqual(await state(), before);
   });
 
-  it('has no other way in: no stack file, no odd path', async () => {
+  it('has no other way in: no other method, no odd path', async () => {
     const outcomes = await outcomesOf(
-      ...['deployStack', 'planStack', 'getCluster', 'constructor'].map((method) => ({ method, request: {} })),
+      ...['getCluster', 'constructor'].map((method) => ({ method, request: {} })),
     );
     for (const outcome of outcomes) assert.match(outcome, /^UNIMPLEMENTED/);
+    assert.match(
+      (await outcomesOf({ method: 'deployStack', request: { name: 'shop' } })).join(),
+      /needs its stack file/,
+    );
     for (const path of [
       '//services/blog_web',
       '/x/../services/blog_web',
