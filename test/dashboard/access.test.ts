@@ -67,7 +67,7 @@ describe('roles in a browser', { skip: skipReason }, () => {
       assert.deepEqual(await actions(), view === 'stacks' ? ['Connect a repository …'] : [], view);
     }
     await requireFit('node');
-    await show('audit', /user linus may not .* needs the role admin/);
+    await show('users', /user linus may not .* needs the role admin/);
     await show('services', 'Create a service');
     await button('Create a service').click();
     await field('Name').fill('db');

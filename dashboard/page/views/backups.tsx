@@ -260,14 +260,12 @@ function Destination({ of: state, onDone }: { readonly of: BackupState; readonly
   );
 }
 
-/** Lists the volumes that are backed up, or with `volume` the backups of one. */
-export function BackupsView({ volume }: { readonly volume: string }) {
-  const maySetUp = isAdmin(useLive().visitor);
+function useBackups(withSwarm: boolean) {
   const [refreshes, refresh] = useRefresh();
-  const { answer, refusal } = useFreshAnswer(
+  const result = useFreshAnswer(
     async (connection) => {
       const { backups } = await connection.call('listBackups', {});
-      if (!maySetUp) return { backups, ofSwarm: [] };
+      if (!withSwarm) return { backups, ofSwarm: [] };
       // A leader of an earlier release has no backups of the swarm.
       const recovery = await connection.call('getRecovery', {}).catch((thrown: unknown) => {
         if (refusalOf(thrown).code !== 'UNIMPLEMENTED') throw thrown;
@@ -278,6 +276,13 @@ export function BackupsView({ volume }: { readonly volume: string }) {
     [refreshes],
     (listed) => [...listed.backups, ...listed.ofSwarm].some(({ run }) => run !== undefined),
   );
+  return { ...result, refresh };
+}
+
+/** Lists the volumes that are backed up, or with `volume` the backups of one. */
+export function BackupsView({ volume }: { readonly volume: string }) {
+  const maySetUp = isAdmin(useLive().visitor);
+  const { answer, refusal, refresh } = useBackups(maySetUp);
   const backups = answer?.backups.filter(({ spec }) => volume === '' || spec.volume === volume) ?? [];
   const ofSwarm = answer?.ofSwarm.filter(({ spec }) => spec.volumes[volume] !== 'exclude') ?? [];
   const rows = [

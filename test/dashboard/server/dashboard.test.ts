@@ -71,7 +71,7 @@ const FURTHER_REQUESTS = {
   listPastAlerts: {},
   snapshotVolume: { volume: 'absent', during: 'run' },
   listSnapshots: { reference: 'files' },
-  removeBackup: { volume: 'files' },
+  removeBackup: { volume: 'absent' },
   verifySwarmBackup: { source: {} },
   backUpVolume: { spec: { volume: 'files', to: 'invalid', keep: {} } },
   backUpSwarm: { spec: { to: 'invalid', keep: {} } },
@@ -288,7 +288,6 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
         'abortService',
         'listStoredBackups',
         'restoreBackup',
-        'removeBackup',
         'verifySwarmBackup',
       ].includes(method ?? '');
       const isAbsent = JSON.stringify(calls[place]?.request).includes('"absent"');
