@@ -65,7 +65,10 @@ describe('slots of 0.4.0 with live and abandoned folders', { skip: skip || noHis
         return bound.map(({ nodeName }) => nodeName).join() === 'h2,h2' ? '' : JSON.stringify(volumes);
       });
       assert.equal(await running(), before);
-      assert.match(await run('volume df --format {{.Name}}={{.Stack}}'), /^data-1=$.*^shop_file_cache=shop$/ms);
+      assert.match(
+        await run('volume df --format {{.Name}}={{.Stack}}'),
+        /^data-1=$.*^shop_file_cache=shop$/ms,
+      );
 
       await run('service update --detach --update-parallelism 0 --env-add A=b db');
       await untilLogs('h2', 'h2 h2 h2 h2');

@@ -6,12 +6,12 @@ import type { Backup, SwarmBackup } from '../../../../lib/domain/objects.ts';
 import { shortList } from '../../../../lib/lists.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { HOUR_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
+import { stackOfVolume } from '../../../rules/owners/volume-owners.ts';
 import { isRestoring, isStorageSuspended, lastGoodOf, recoveryOf } from '../../../rules/swarm/recovery.ts';
 import { whyLost } from '../../../rules/volumes/volume-places.ts';
 import { createMountLookup, servicesMounting } from '../../../rules/volumes/volume-users.ts';
 import type { StoreView } from '../../../store/store.ts';
 import type { Condition } from './service-problems.ts';
-import { stackOfVolume } from '../../../rules/owners/volume-owners.ts';
 
 const OVERDUE_BACKUP_MS = HOUR_MS;
 /** The next attempt after a failure may be about to succeed. */

@@ -2,13 +2,13 @@ import { nodeName } from '../../../../lib/cluster/nodes.ts';
 import type { Node, Volume } from '../../../../lib/domain/objects.ts';
 import { stackOf } from '../../../../lib/text/labels.ts';
 import { MINUTE_MS } from '../../../../lib/text/units.ts';
+import { stackOfVolume } from '../../../rules/owners/volume-owners.ts';
 import { volumeLabel, volumeOn } from '../../../rules/volumes/node-volumes.ts';
 import { type OutdatedFolder, outdatedFolders } from '../../../rules/volumes/outdated-folders.ts';
 import { waysOut, whyLost } from '../../../rules/volumes/volume-places.ts';
 import { createMountLookup } from '../../../rules/volumes/volume-users.ts';
 import type { StoreView } from '../../../store/store.ts';
 import type { Condition } from './service-problems.ts';
-import { stackOfVolume } from '../../../rules/owners/volume-owners.ts';
 
 type ServicesOf = ReturnType<typeof createMountLookup>;
 
