@@ -52,13 +52,14 @@ async function readCounters(sources: SymptomSources): Promise<readonly FailureCo
 
 /** Counts the kills, and uses the same round to keep their order right. */
 async function visitMemoryGroups(
-  { worker, cgroupParent }: SymptomSources,
+  { worker, cgroupParent, localContainers }: SymptomSources,
   local: readonly Pick<FailureCounter, 'id' | 'serviceId' | 'container'>[],
 ): Promise<readonly FailureCounter[]> {
   const running = worker.containers().filter(({ container }) => container.exit === null);
   const groups = running.length + local.length === 0 ? undefined : await findMemoryGroups(cgroupParent);
   if (groups === undefined) return [];
-  await rankTasks(groups, running);
+  const single = localContainers().filter(({ goal }) => goal === 'running');
+  await rankTasks(groups, [...running.map(({ task }) => task), ...single]);
   const tasks = running.map(({ task }) => ({
     id: task.id,
     serviceId: task.serviceId,

@@ -258,7 +258,7 @@ export function containerRequest(
     ...nodeOptions(task, facts.genericDevices),
     ...processOptions(spec),
     // Only admins start containers without a service, so their setting is taken as it is.
-    oomScoreAdj: (task.kind === 'local' && spec.oomScoreAdj) || killScore(task.spec, facts.memoryBytes),
+    oomScoreAdj: killScore(task.spec, facts.memoryBytes),
     logPath: facts.logPath,
     log: logSettings(spec.logDriver, facts.logDriver).log,
   };

@@ -5,9 +5,11 @@ import { mainContainerOf, mainReservations } from '../../../lib/services/sidecar
 
 /** A score counts like so many thousandths of the node's memory (proc_pid_oom_score_adj(5)). */
 const HIGHEST_SCORE = 1_000;
+/** Leaves room above it for the containers that users want to go first. */
+const UNRESERVED_SCORE = 700;
 const RESERVED_SCORE = 500;
 
-/** Returns `oom_score_adj`. A positive setting only adds to it, because deployers may choose that. */
+/** Returns `oom_score_adj`. A positive setting is the part of the way to the highest score, so it never protects. */
 export function killScore(
   spec: Pick<TaskSpec, 'container' | 'reservations' | 'sidecars'>,
   nodeMemoryBytes = Infinity,
@@ -16,8 +18,9 @@ export function killScore(
   const { oomScoreAdj = 0 } = mainContainerOf(spec);
   if (oomScoreAdj < 0) return oomScoreAdj;
   const { memoryBytes: reservedBytes = 0 } = mainReservations(spec);
-  if (reservedBytes === 0 || usedBytes > reservedBytes) return HIGHEST_SCORE;
+  const isWithin = reservedBytes > 0 && usedBytes <= reservedBytes;
   // With this discount, the kernel compares by how much processes exceed their reservations.
   const discount = Math.ceil((HIGHEST_SCORE * reservedBytes) / nodeMemoryBytes);
-  return Math.min(HIGHEST_SCORE, Math.max(1, RESERVED_SCORE - discount) + oomScoreAdj);
+  const base = isWithin ? Math.max(1, RESERVED_SCORE - discount) : UNRESERVED_SCORE;
+  return base + Math.ceil(((HIGHEST_SCORE - base) * oomScoreAdj) / HIGHEST_SCORE);
 }

@@ -4,12 +4,16 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
+import { followSymptoms } from '../../../../agent/history/follow-symptoms.ts';
 import { rankTasks } from '../../../../agent/history/rank-tasks.ts';
 import { findMemoryGroups, readMemoryKills } from '../../../../agent/history/read-tasks.ts';
 import { EMPTY_IMAGE_CONFIG } from '../../../../agent/images/store/image-config.ts';
 import { containerRequest } from '../../../../agent/launch/request/container-request.ts';
+import type { StoredContainer } from '../../../../agent/standalone/core/container-record.ts';
 import type { TaskSpec } from '../../../../lib/domain/objects.ts';
+import { blankLocalContainer } from '../../../../lib/services/blank-service.ts';
 import { lowerOwnKillScore } from '../../../../platform/own-kill-score.ts';
+import { systemClock } from '../../../../platform/system-clock.ts';
 import { eventually } from '../../../harness/eventually.ts';
 import { task as sampleTask, taskSpec } from '../../../manager/api/cluster-samples.ts';
 import { sh, skipReason, startTestNode } from './test-node.ts';
@@ -77,10 +81,36 @@ describe('a node that runs out of memory', { skip }, () => {
     const { groups, start, exitOf } = await startSmallNode(t);
     const cache = await start('cache', hold(44), reserved(48));
     const workers = ['a', 'b', 'c'].map((name) => `(${hold(20, name)}) &`).join(' ');
-    await rankTasks(groups, [cache, await start('many', `${workers} sleep 9999`, reserved(48))]);
+    const many = await start('many', `${workers} sleep 9999`, reserved(48));
+    await rankTasks(groups, [cache.task, many.task]);
     await start('last', hold(28), reserved(48));
     assert.deepEqual([await exitOf('cache'), await exitOf('last')], [null, null]);
     assert.equal((await readMemoryKills(groups, 'many')).wasNodeFull, true);
+  });
+
+  it('kills a small task with a positive setting before a large one without', async (t) => {
+    const { start, exitOf } = await startSmallNode(t);
+    await start('db', hold(54));
+    await start('batch', hold(40), {}, 1_000);
+    await start('last', hold(40));
+    assert.equal(await exitOf('db'), null);
+  });
+
+  it('ranks the single containers that an earlier release has started', async (t) => {
+    const { node } = await startSmallNode(t);
+    const { pid } = await node.executor.start(node.request('old', ['sleep', '9999']));
+    const blank = blankLocalContainer('old', 'image');
+    const spec = { ...blank, container: { ...blank.container, oomScoreAdj: 500 } };
+    const { close } = followSymptoms({
+      worker: { containers: () => [], sidecarCrashes: () => [] },
+      localContainers: () => [{ id: 'old', spec, goal: 'running', restartCount: 0 } as StoredContainer],
+      readRequests: async () => [],
+      cgroupParent: node.cgroupParent,
+      clock: systemClock,
+      log: () => undefined,
+    });
+    t.after(close);
+    await eventually('its score', async () => scoreOf(pid) === 850);
   });
 
   it('is not blamed for a task at its own limit', async (t) => {
@@ -98,6 +128,6 @@ describe('a node that runs out of memory', { skip }, () => {
     t.after(() => writeFileSync('/proc/self/oom_score_adj', '0'));
     const { start } = await startSmallNode(t);
     const { pid } = (await start('modest', `echo 0 >/proc/self/oom_score_adj; ${hold(1)}`)).container;
-    assert.deepEqual([scoreOf(statusOf(pid, 'PPid')), scoreOf(pid)], [-500, 1_000]);
+    assert.deepEqual([scoreOf(statusOf(pid, 'PPid')), scoreOf(pid)], [-500, 700]);
   });
 });
