@@ -18,6 +18,7 @@ import { isSameData } from '../../../lib/same-data.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { hasEnded } from '../../../lib/services/deploys.ts';
+import { previousOutcomeOf } from '../../../lib/services/previous-version.ts';
 import {
   amountFrom,
   amountText,
@@ -46,6 +47,8 @@ interface Account {
   readonly maxSlots: number;
   readonly isPaused: boolean;
   readonly isRollingBack: boolean;
+  /** What it holds without a task, so that it can wake up. */
+  readonly asleep: StackAmount;
   /** The sum of the rooms of its slots, and the largest one. */
   readonly sum: StackAmount;
   readonly largest: StackAmount;
@@ -110,7 +113,19 @@ function roomOf(
   );
 }
 
-function usedBy({ sum, largest, maxSlots }: Account): StackAmount {
+/** Returns the sizes of the replicas that already have the version of their service, and so keep their defaults. */
+export function settledSizes(view: StoreView, limits: StackLimits, service: Service): readonly StackAmount[] {
+  if (jobOf(service.spec) !== undefined) return [];
+  return [...groupBy(view.tasksOfService(service.id), (task) => slotKey(service, task)).values()]
+    .flatMap((slot) => holdersOf(view, service, slot).at(-1) ?? [])
+    .filter(
+      ({ spec, specVersion }) => specVersion === service.specVersion || isSameData(spec, service.spec.task),
+    )
+    .map((task) => sizeOfTask(limits, task));
+}
+
+function usedBy({ sum, largest, maxSlots, asleep }: Account): StackAmount {
+  if (sum.tasks === 0 || maxSlots === 0) return asleep;
   return amountFrom((measure) => Math.min(sum[measure], largest[measure] * Math.min(maxSlots, sum.tasks)));
 }
 
@@ -128,11 +143,13 @@ function openAccount(view: StoreView, limits: StackLimits, service: Service): Ac
   const rooms = [...slots.values()].map((slot) =>
     roomOf({ service, limits, isPaused }, holdersOf(view, service, slot)),
   );
+  const isLeaving = isCommandJob(service) || isPruned || prunedUntilMs !== undefined;
   return {
     service,
     limits,
     slots,
-    maxSlots: isCommandJob(service) || isPruned || prunedUntilMs !== undefined ? 0 : replicas,
+    maxSlots: isLeaving ? 0 : replicas,
+    asleep: spec.autoscale?.minReplicas === 0 && !isLeaving ? sizeOf(spec.task, limits) : NO_AMOUNT,
     isPaused,
     isRollingBack:
       kind === 'rolling-back' ||
@@ -203,6 +220,11 @@ function waitingReason({ name, limits }: LimitedStack, measure: Measure): string
   return `no room in stack ${name}, which is limited to ${amountText(measure, limits[measure] ?? 0)}`;
 }
 
+/** Reports whether a service that returns leaves a version that has failed, or whose update had not ended. */
+function leavesFailure({ service, isPaused }: Account): boolean {
+  return isPaused || service.previousSpec === undefined || previousOutcomeOf(service) !== 'ran';
+}
+
 export type Verdict = { readonly admitted: Task } | { readonly reason: string };
 
 /** Enters a task of the account into the ledger, if there is room for it. */
@@ -233,8 +255,12 @@ export function requestRoom(ledger: Ledger, account: Account, task: Task): Verdi
   const used = amountFrom((measure) => ledger.used[measure] - before[measure] + after[measure]);
   const live = sumOf([ledger.live, size]);
 
-  const limitsOfReturn = holders.length > 0 ? {} : formerLimits(stack);
-  const exceeded = exceededMeasure(isReturn || restored ? limitsOfReturn : limits, ledger.used, used);
+  const limitsOfReturn = holders.length > 0 && leavesFailure(account) ? {} : formerLimits(stack);
+  // A rollback can enlarge a service in its sleep, so the room that it holds is examined when it wakes.
+  const exceeded =
+    account.asleep.tasks > 0 && account.sum.tasks === 0
+      ? exceededMeasure(formerLimits(stack), NO_AMOUNT, used)
+      : exceededMeasure(isReturn || restored ? limitsOfReturn : limits, ledger.used, used);
   if (exceeded !== undefined) return { reason: waitingReason(stack, exceeded) };
   const held = largestOf(holders.map((holder) => sizeOfTask(limits, holder)));
   const isReplacement =

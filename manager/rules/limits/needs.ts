@@ -10,17 +10,19 @@ import type {
 import { failedPrecondition, type SkepError } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
+import { isSameData } from '../../../lib/same-data.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import {
   amountFrom,
   amountText,
-  exceededMeasure,
   MEASURES,
+  type Measure,
   sizeOf,
   sumOf,
 } from '../../../lib/services/stack-limits.ts';
 import type { StoreView } from '../../store/store.ts';
+import { settledSizes } from './ledger.ts';
 import { limitedStackOf, membersOf } from './limited-stacks.ts';
 
 function tasksAtOnce({ nodes }: StoreView, spec: ServiceSpec): number {
@@ -37,13 +39,31 @@ export function needOf(view: StoreView, spec: ServiceSpec, defaults: DefaultLimi
   return amountFrom((measure) => size[measure] * count);
 }
 
-function needsOf(view: StoreView, { name, limits }: LimitedStack) {
+type Need = StackAmount & Pick<ServiceSpec, 'name' | 'task'>;
+
+function needsOf(view: StoreView, { name, limits }: LimitedStack): readonly Need[] {
   return membersOf(view, name)
     .filter((service) => !isCommandJob(service) && service.prunedUntilMs === undefined)
-    .map(({ spec }) => ({ name: spec.name, ...needOf(view, spec, limits) }));
+    .map((service) => {
+      const { name, task } = service.spec;
+      const [size, count] = [sizeOf(task, limits), tasksAtOnce(view, service.spec)];
+      const settled = sumOf(settledSizes(view, limits, service).slice(0, count));
+      return {
+        name,
+        task,
+        ...amountFrom((measure) => settled[measure] + size[measure] * (count - settled.tasks)),
+      };
+    });
 }
 
-/** Returns the refusal of a change with which the stack grows beyond a limit. */
+/** The ledger admits task by task, so more replicas or larger ones are growth even if the sum falls. */
+function grows(before: Need | undefined, after: Need, measure: Measure): boolean {
+  if (after.tasks > (before?.tasks ?? 0)) return true;
+  if (before === undefined || after.tasks === 0 || isSameData(before.task, after.task)) return false;
+  return after[measure] / after.tasks > before[measure] / before.tasks;
+}
+
+/** Returns the refusal of a change with which a service grows, and the stack ends beyond a limit. */
 export function limitRefusal(
   before: StoreView,
   after: StoreView,
@@ -52,7 +72,12 @@ export function limitRefusal(
   const { name, limits } = stack;
   const needs = needsOf(after, stack);
   const total = sumOf(needs);
-  const measure = exceededMeasure(limits, sumOf(needsOf(before, stack)), total);
+  const earlier = new Map(needsOf(before, stack).map((need) => [need.name, need]));
+  const measure = MEASURES.find(
+    (one) =>
+      total[one] > (limits[one] ?? Infinity) &&
+      needs.some((need) => grows(earlier.get(need.name), need, one)),
+  );
   if (measure === undefined) return undefined;
   const largest = needs
     .filter(({ tasks }) => tasks > 0)

@@ -3,6 +3,7 @@ import { describe, it } from 'node:test';
 import type { ServiceSpec, StackLimits, Task } from '../../../lib/domain/objects.ts';
 import { taskReason } from '../../../lib/services/task-reason.ts';
 import { STACK_LABEL } from '../../../lib/text/labels.ts';
+import { initialNetworks } from '../../../manager/allocator/initial-networks.ts';
 import { taskItems } from '../../../manager/dispatcher/core/assignment-set.ts';
 import { isRunning } from '../../../manager/orchestrator/slots.ts';
 import { explainTask } from '../../../manager/plan/explain-task.ts';
@@ -144,6 +145,64 @@ describe('the limits of a stack', () => {
     shop.deploy(member('web'), member('db', replicas(2)));
     shop.rollBack();
     assert.deepEqual([shop.names().length, shop.usage().waitingTasks], [3, 2]);
+  });
+
+  it('cannot be passed by a rollback to a larger version', () => {
+    const shop = startShop(sized(300), { memoryBytes: 400 * MIB });
+    shop.deploy(member('web', sized(50)), member('db', sized(300)));
+    shop.rollBack();
+    shop.run(SETTLE_MS);
+    assert.deepEqual([shop.memory(), shop.usage().waitingTasks], [[50], 1]);
+  });
+
+  for (const failureAction of ['rollback', 'pause'] as const) {
+    it(`let a failed update return to its larger version: ${failureAction}`, () => {
+      const shop = startShop(sized(300), { memoryBytes: 400 * MIB });
+      const update = policy({ failureAction });
+      shop.deploy(member('web', { ...sized(50, 'crash:1'), update }), member('db', sized(300)));
+      if (failureAction === 'pause') shop.rollBack();
+      shop.run(SETTLE_MS);
+      assert.deepEqual(shop.memory(), [300]);
+    });
+  }
+
+  for (const tasks of [2, 4]) {
+    it(`keep the room of a service that sleeps, with ${tasks} tasks for 4`, () => {
+      const web = member('web', {
+        autoscale: { minReplicas: 0, maxReplicas: 1 },
+        ingress: {
+          routes: [{ host: 'shop.test', path: '', port: 80 }],
+          ...{ redirects: [], users: [], allowed: [], headers: [], plainHttp: true },
+        },
+      });
+      const shop = startShop(web, {});
+      const networks = initialNetworks({ nowMs: 0, newId: counter('network') }, undefined, undefined);
+      shop.plane.apply(networks.map((object) => ({ kind: 'put', object })));
+      shop.deploy(web, member('agent', { mode: { kind: 'global' } }));
+      shop.limit({ tasks });
+      shop.change(replicas(0));
+      assert.equal(shop.running().length, 0);
+      shop.plane.apply([{ kind: 'put', object: host('n4') }]);
+      shop.run(SETTLE_MS);
+      shop.change(replicas(1));
+      assert.deepEqual([shop.running().length, shop.names().length], [1, 4]);
+    });
+  }
+
+  it('refuse a version for which a raised default leaves no room', () => {
+    const shop = startShop(replicas(0), { memoryBytes: 400 * MIB });
+    shop.change(replicas(6));
+    shop.limit({ defaultMemoryBytes: 100 * MIB });
+    assert.throws(() => shop.change({ task: runs('web:2') }), /would need 600MiB/);
+    shop.change(replicas(7));
+    assert.equal(shop.running().length, 7);
+  });
+
+  it('refuse to move memory between services while the stack is beyond them', () => {
+    const shop = startShop(sized(300), {});
+    shop.deploy(member('web', sized(300)), member('db', sized(100)));
+    shop.limit({ memoryBytes: 300 * MIB });
+    assert.throws(() => shop.deploy(member('web', sized(200)), member('db', sized(200))), /would need 400/);
   });
 
   it('need managers that all know them', () => {
