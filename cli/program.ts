@@ -172,7 +172,10 @@ export const COMMAND_GROUPS: readonly CommandPart[] = [
     names: ['user', 'token', 'whoami'],
     load: async () => (await import('./commands/access/accounts.ts')).addAccounts,
   },
-  { names: ['grant', 'share'], load: async () => (await import('./commands/access/grants.ts')).addGrants },
+  {
+    names: ['grant', 'share', 'owner'],
+    load: async () => (await import('./commands/access/grants.ts')).addGrants,
+  },
   { names: ['sso'], load: async () => (await import('./commands/access/sign-on.ts')).addSignOn },
   { names: ['network'], load: async () => addNetwork },
   ...IMAGE_PARTS,
@@ -225,7 +228,7 @@ const HELP_SECTIONS: readonly (readonly [title: string, names: readonly string[]
       'context',
     ],
   ],
-  ['Access Commands:', ['user', 'token', 'grant', 'share', 'sso', 'whoami', 'audit']],
+  ['Access Commands:', ['user', 'token', 'grant', 'share', 'owner', 'sso', 'whoami', 'audit']],
   [
     'Management Commands:',
     ['container', 'image', 'network', 'volume', 'compose', 'builder', 'system', 'playground'],

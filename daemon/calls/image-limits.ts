@@ -28,16 +28,17 @@ export interface ImageLimitsOptions {
 /** Returns the limits of the two services that have methods for images. */
 export function createImageLimits(options: ImageLimitsOptions) {
   const reader = createImageReader();
-  const claim = async (view: StoreView, references: readonly string[], call: Call) => {
+  const claim = async (view: StoreView, references: readonly string[], call: Call, stack?: string) => {
     if (!managersHave(view, 'owners')) return;
-    for (const reference of references) await options.control.claimImage({ reference }, call);
+    for (const reference of references)
+      await options.control.claimImage({ reference, ...(stack && { stack }) }, call);
   };
   const images: Limits<typeof imageMethods> = (all, view) => ({
     async *build(inputs, call) {
       const { caller, signal } = call;
       const bounds = async (header: BuildHeader) => {
         const allowed = buildBoundsOf(options.images.list(), reader, view, caller, header);
-        await claim(view(), header.references, call);
+        await claim(view(), header.references, call, header.stack);
         return allowed;
       };
       for await (const { result, ...message } of build(options.builder, inputs, signal, bounds)) {

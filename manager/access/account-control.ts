@@ -22,6 +22,7 @@ import {
 } from '../ca/dashboard-users.ts';
 import { exportContext } from '../ca/docker-access.ts';
 import type { AuthorityDependencies } from '../ca/root-authority.ts';
+import { setOwnerRule } from '../rules/owners/set-owner.ts';
 import { requireAbility } from '../store/core/manager-formats.ts';
 import { requireCluster } from '../store/store.ts';
 import { changeAccounts } from './change-accounts.ts';
@@ -209,6 +210,7 @@ export function accountControl(dependencies: AuthorityDependencies) {
     addGrant: (request) => changeAccounts(store, (cluster) => withGrant(cluster, request, nowMs())),
     listGrants: async () => ({ grants: grantsOf(requireCluster(store.view())) }),
     removeGrant: (request) => changeAccounts(store, (cluster) => withoutGrant(cluster, request)),
+    setOwner: (request) => store.update((view) => setOwnerRule(view, request, nowMs())).then(() => ({})),
     addShare: (request) => changeAccounts(store, (cluster) => withShare(cluster, request, nowMs())),
     listShares: async (_, { caller }) => ({
       shares: accessOf(store.view().cluster).shares.filter(({ stack }) => may(caller, 'view', { stack })),

@@ -6,7 +6,13 @@ import { formatReference, parseReference } from '../../lib/images/image-referenc
 import { messagesOf } from '../../platform/event-log.ts';
 import { pause, systemClock, systemRandom } from '../../platform/system-clock.ts';
 import { handlersOf, hasPermission } from '../../proto/gate.ts';
-import type { PlanRequest, PlanResponse, ServiceResponse, WatchMessage } from '../../proto/messages.ts';
+import type {
+  ClaimImageRequest,
+  PlanRequest,
+  PlanResponse,
+  ServiceResponse,
+  WatchMessage,
+} from '../../proto/messages.ts';
 import type { Call, Handlers } from '../../proto/rpc.ts';
 import { controlMethods } from '../../proto/services.ts';
 import type { AccountControl } from '../access/account-control.ts';
@@ -127,7 +133,7 @@ function limitedCall(parts: HandlerParts & ControlHandlersOptions, call: Call): 
         update: async () => assertNoChange(),
       }),
     checked: () => over(storeOfCall(store, call, provenImages)),
-    claimImage: ({ reference }) => claimImage(parts, reference, call).then(() => ({})),
+    claimImage: (request) => claimImage(parts, request, call).then(() => ({})),
     proveImages: async (requests) => {
       for (const image of await askForProof(store.view(), caller, requests, parts.resolve, signal))
         provenImages.add(image);
@@ -138,10 +144,11 @@ function limitedCall(parts: HandlerParts & ControlHandlersOptions, call: Call): 
 /** Builds and single containers prefer the images of their node, so a new name must be none that they could pull. */
 async function claimImage(
   { store, resolve }: HandlerParts,
-  reference: string,
+  request: ClaimImageRequest,
   { caller, signal }: Call,
 ): Promise<void> {
-  const rule = (view: StoreView) => claimImageRule(view, caller, reference, Date.now());
+  const { reference } = request;
+  const rule = (view: StoreView) => claimImageRule(view, caller, request, Date.now());
   const repository = repositoryOfImage(reference) ?? '';
   if (rule(store.view()).length > 0 && ownerOfImage(store.view(), repository) === undefined) {
     const names = new Set([reference, repository].map((name) => formatReference(parseReference(name))));

@@ -49,12 +49,10 @@ function recordNew(pass: Pass, view: StoreView, names: Names, nowMs: number): vo
 function claimedImages(view: StoreView, services: readonly Service[]): Iterable<Owner> {
   const claimed = new Map<string, Owner>();
   for (const service of services) {
-    for (const name of deployedImages(view, service)) {
-      const owner = recordedOwner(view, 'image', name);
-      if (owner?.isUnclaimed !== true) continue;
+    for (const owner of deployedImages(view, service)) {
       const { isUnclaimed: _unclaimed, isCommon: _common, ...kept } = owner;
       const stack = stackOf(service);
-      claimed.set(name, { ...kept, ...(stack !== undefined && { stack }) });
+      claimed.set(owner.name, { ...kept, ...(stack !== undefined && { stack }) });
     }
   }
   return claimed.values();

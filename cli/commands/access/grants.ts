@@ -2,7 +2,7 @@ import { allows, describePlace, describeRight, ROLES } from '../../../lib/access
 import type { Grant, Grantee, Share } from '../../../lib/domain/objects.ts';
 import type { GrantRequest, ShareRequest } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
-import { type Flags, listFlag } from '../../flag-values.ts';
+import { type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { agoColumn, type Column, type FilterTests, filterRows, formatList } from '../../format/list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { addListCommand, addListOption } from '../options.ts';
@@ -129,7 +129,30 @@ function addShare(program: SkepCommand, context: Context): void {
     .option('-f, --force', 'End it although services of the stack use it, which keep it');
 }
 
+function addOwner(program: SkepCommand, context: Context): void {
+  program
+    .command('owner')
+    .description('Manage to which stack volumes and images belong')
+    .command('set')
+    .description('Hand over an image, or a volume with its snapshots and backups')
+    .argument('<kind>', 'volume, image')
+    .argument('<name>')
+    .option('--stack <name>', 'Give it to this stack')
+    .option('--operators', 'Keep it from all deployers that have no share')
+    .option('--everyone', 'Let every deployer use the image')
+    .action(async (of: string, name: string, flags: Flags) => {
+      if (of !== 'volume' && of !== 'image')
+        throw new UsageError(`unknown kind "${of}"`, 'use volume or image');
+      const [stack, isCommon] = [textFlag(flags, 'stack'), flags.everyone === true];
+      if ([stack, flags.operators, isCommon].filter(Boolean).length !== 1)
+        throw new UsageError('an owner needs one of --stack, --operators and --everyone');
+      await context.control().setOwner({ of, name, isCommon, ...(stack && { stack }) });
+      context.terminal.writeOut(`${name}\n`);
+    });
+}
+
 export function addGrants(program: SkepCommand, context: Context): void {
   addGrant(program, context);
   addShare(program, context);
+  addOwner(program, context);
 }

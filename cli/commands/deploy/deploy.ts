@@ -130,7 +130,7 @@ export async function initFolder(
 async function buildFolder(
   context: Context,
   folder: string,
-  name: string,
+  { name, stack }: ServicePlace,
   { environmentFiles = [], isQuiet = false }: DeployFolderOptions,
 ): Promise<void> {
   const { terminal } = context;
@@ -149,7 +149,7 @@ async function buildFolder(
       );
     }
     await keepLeftOut(context, folder, source, environmentFiles);
-    await runBuild(context, choices, source, []);
+    await runBuild(context, { ...choices, ...(stack && { stack }) }, source, []);
   } finally {
     await source.discard();
   }
@@ -303,9 +303,10 @@ function warnOfEarlierForm({ terminal }: Context, kind: 'service' | 'stack', nam
 async function deployDockerfile(
   context: Context,
   folder: string,
-  { name, stack }: ServicePlace,
+  place: ServicePlace,
   options: DeployFolderOptions,
 ): Promise<void> {
+  const { name, stack } = place;
   const { environmentFiles = [] } = options;
   const before = await findService(context, name);
   const image = before && mainContainerOf(before.spec.task).image;
@@ -326,7 +327,7 @@ async function deployDockerfile(
   };
   const rollback = await rollbackFields(context, options.rollsBackOnFailure === true);
   const builds: BuildRecord[] = [];
-  await buildFolder({ ...context, onBuilt: (_, build) => builds.push(build) }, folder, name, options);
+  await buildFolder({ ...context, onBuilt: (_, build) => builds.push(build) }, folder, place, options);
   await withOutputOfFailure(context, before, (check) =>
     rollOut(
       withDeployFields(context, builds[0], rollback),

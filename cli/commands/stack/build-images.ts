@@ -17,6 +17,7 @@ import { keepLeftOut } from '../builder/static-site.ts';
 const FOLDER_AS_IMAGE = 'FROM scratch\nCOPY . /\n';
 
 export interface BuildOptions {
+  readonly stack?: string;
   readonly isQuiet?: boolean;
   readonly isUncached?: boolean;
   readonly pulls?: boolean;
@@ -94,7 +95,8 @@ async function buildOne(
   built: ReadonlyMap<string, string>,
   options: BuildOptions,
 ): Promise<string> {
-  const choices = buildSettingsOf(context, flagsOf(build, options));
+  const { stack } = options;
+  const choices = { ...buildSettingsOf(context, flagsOf(build, options)), ...(stack && { stack }) };
   const { images, temporary } = await contextImages(context, build.contexts, built, options);
   const source = await sourceOf(context, build);
   try {
@@ -242,6 +244,7 @@ export async function withBuiltImages(
     });
   } else {
     const built = await buildImages(context, stack.builds, {
+      stack: stack.name,
       isQuiet,
       usesExisting: isBuildRequested !== true,
     });

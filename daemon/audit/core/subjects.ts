@@ -80,7 +80,7 @@ const WRAPPERS = ['exec', 'attach', 'header', 'backup', 'context'];
 const NAMES = ['volume', 'name', 'network', 'target'];
 const DETAILS = `force signal suspended full number rollback prune commit role readOnly rotateWorkerToken
   rotateManagerToken rotateUnlockKey forceNewCluster node toNode fromNode into snapshot path container source all volumes
-  privileged tty user branch`.split(/\s+/);
+  privileged tty user branch of isCommon`.split(/\s+/);
 const LIMITS = ['memoryBytes', 'nanoCpus', 'tasks', 'defaultMemoryBytes', 'defaultNanoCpus'];
 
 const fieldsOf = (value: unknown): JsonRecord => (isRecord(value) ? value : {});
@@ -95,8 +95,9 @@ function kindOf(method: Method, request: JsonRecord): string {
   if (target === 'alert') return methodName(method).includes('Silence') ? 'silence' : 'channel';
   if (target !== 'account') return target;
   return (
-    /(User|Token|Grant|Share|Context|Dashboard|SignOn)s?$/.exec(methodName(method))?.[1]?.toLowerCase() ??
-    target
+    /(User|Token|Grant|Share|Owner|Context|Dashboard|SignOn)s?$/
+      .exec(methodName(method))?.[1]
+      ?.toLowerCase() ?? target
   );
 }
 

@@ -5,6 +5,7 @@ import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type { Change, NodeImage } from '../../../lib/domain/objects.ts';
 import type { SkepError } from '../../../lib/errors.ts';
 import { containersOf } from '../../../lib/services/sidecars.ts';
+import type { ClaimImageRequest } from '../../../proto/messages.ts';
 import { ownerOfImage, repositoryOfImage } from '../../rules/owners/image-owners.ts';
 import {
   IMAGE_SEPARATORS,
@@ -15,7 +16,7 @@ import {
   placeOfService,
   stackOfName,
 } from '../../rules/owners/places.ts';
-import { expectedOwner, newOwner, recordedOwner } from '../../rules/owners/records.ts';
+import { expectedOwner, newOwner, type Ownership, recordedOwner } from '../../rules/owners/records.ts';
 import { serviceWayToHost, versionsInPlay } from '../../rules/services/ordinary-fields.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -32,6 +33,13 @@ export function deployedStacks(caller: Holder): readonly string[] {
   return [...new Set(rights.map(({ stack = ALL_STACKS }) => stack.toLowerCase()))].sort();
 }
 
+/** Returns the names of all stacks that could have an image with this name, shortest first. */
+function possibleStacks(repository: string): readonly string[] {
+  return [...repository].flatMap((character, at) =>
+    IMAGE_SEPARATORS.includes(character) ? repository.slice(0, at) : [],
+  );
+}
+
 /** Returns the stack of the caller that has the name, or may take it; undefined if there is none. */
 function ownStackOfImage(view: StoreView, caller: Holder, repository: string): string | undefined {
   // A name with a slash belongs to a registry, or to one of its users.
@@ -41,7 +49,7 @@ function ownStackOfImage(view: StoreView, caller: Holder, repository: string): s
   const stack =
     owner?.stack ??
     stackOfName(knownStacks(view), repository, IMAGE_SEPARATORS) ??
-    /^([^_-]+)[_-]/.exec(repository)?.[1];
+    possibleStacks(repository)[0];
   if (stack === undefined || !isNamedAfter(stack, repository, IMAGE_SEPARATORS)) return undefined;
   return may(caller, 'deploy', { stack }) ? stack.toLowerCase() : undefined;
 }
@@ -112,15 +120,26 @@ export function requireOwnImageName(
 export function claimImageRule(
   view: StoreView,
   caller: Holder,
-  name: string,
+  { reference, stack: asked }: ClaimImageRequest,
   nowMs: number,
 ): readonly Change[] {
-  const stack = requireOwnImageName(view, caller, name, []);
-  const repository = repositoryOfImage(name) ?? '';
+  const stack = requireOwnImageName(view, caller, reference, []);
+  const repository = repositoryOfImage(reference) ?? '';
   const before = recordedOwner(view, 'image', repository);
-  const isStored = before?.maker === 'deployer' && before.expectedUntilMs === undefined;
+  const isOpen = before === undefined || before.isUnclaimed === true;
+  const isStored = !isOpen && before.maker === 'deployer' && before.expectedUntilMs === undefined;
   if (isStored || !managersHave(view, 'owners')) return [];
-  return [expectedOwner(view, newOwner('image', repository, { stack, maker: 'deployer' }, nowMs))];
+  const possible = isOpen ? possibleStacks(repository) : [];
+  const allowed = possible.filter((one) => may(caller, 'deploy', { stack: one }));
+  const named = allowed.find((one) => isSameStack(one, asked));
+  // Each possible stack takes an unclaimed image for its own, so the caller has to be a deployer of all.
+  const isGuess = named === undefined && possible.length > 1 && allowed.length === possible.length;
+  const ownership: Ownership = {
+    stack: named ?? stack,
+    maker: 'deployer',
+    ...(isGuess && { isUnclaimed: true }),
+  };
+  return [expectedOwner(view, newOwner('image', repository, ownership, nowMs))];
 }
 
 /** Returns a function that leaves an image the names under which the caller could run it. */

@@ -42,7 +42,7 @@ import {
 import { findObject } from '../../store/core/indexes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { requireOwnImages } from './images.ts';
-import { type Candidate, requireOwnReferences } from './references.ts';
+import { type Candidate, requireOwnReferences, requireOwnVolumesOfReplicas } from './references.ts';
 import { requireLimitedRepository, requireOwnRepository } from './repositories.ts';
 import { changesOnlyPaths, requireOwnReleases, requireOwnRoutes, requireSameLabelUse } from './routes.ts';
 
@@ -116,6 +116,8 @@ function checkService(check: Check, service: Service): Candidate | undefined {
   const { spec } = service;
   const before = view.services.get(service.id);
   const label = stackOf(service);
+  const stack = label !== undefined && may(caller, 'deploy', { stack: label }) ? label : undefined;
+  const candidate = { ...check, service, before, stack };
   if (before === undefined) {
     const isGranted =
       label === undefined &&
@@ -124,6 +126,7 @@ function checkService(check: Check, service: Service): Candidate | undefined {
   } else {
     requireDeployer(caller, placeOfService(view, before), `change the service "${spec.name}"`);
     requireSameLabel(check, before, service);
+    requireOwnVolumesOfReplicas(candidate, before);
     if (isSameProgram(before.spec, spec)) return undefined;
   }
   // Part of a change, such as the content of a secret, stays when an earlier version returns.
@@ -135,8 +138,6 @@ function checkService(check: Check, service: Service): Candidate | undefined {
       `${before === undefined ? 'create' : 'change'} the service "${spec.name}" with ${special}`,
       SWARM_OPERATOR,
     );
-  const stack = label !== undefined && may(caller, 'deploy', { stack: label }) ? label : undefined;
-  const candidate = { ...check, service, before, stack };
   requireOwnReferences(candidate);
   requireOwnImages(candidate);
   return candidate;

@@ -14,6 +14,7 @@ import {
 } from '../../rules/owners/image-owners.ts';
 import {
   IMAGE_SEPARATORS,
+  isNamedAfter,
   isSameStack,
   isShared,
   knownStacks,
@@ -112,6 +113,15 @@ function isDisguised(view: StoreView, { image, imageId }: ContainerSpec, reposit
   return same.length > 0 && !same.some(isNamed);
 }
 
+/** A deployer of both stacks corrects an owner that was taken from the name. */
+function mayClaim({ view, caller, stack }: Candidate, repository: string): boolean {
+  if (stack === undefined || !isNamedAfter(stack, repository, IMAGE_SEPARATORS)) return false;
+  const owner = ownerOfImage(view, repository);
+  return (
+    owner?.isUnclaimed === true && owner.stack !== undefined && may(caller, 'deploy', { stack: owner.stack })
+  );
+}
+
 /** Throws PERMISSION_DENIED. */
 export function requireOwnImages(candidate: Candidate): void {
   const { view, caller, service, before, provenImages } = candidate;
@@ -130,7 +140,7 @@ export function requireOwnImages(candidate: Candidate): void {
         SWARM_OPERATOR,
         'use the name of the image',
       );
-    if (isProven) continue;
+    if (isProven || mayClaim(candidate, repository)) continue;
     const isRefused = isPinnedToRegistry(view, container) ? needsLoginOfOthers : isImageOfOthers;
     if (isRefused(view, { ...candidate, isOwnService: (other) => isOwn(candidate, other) }, repository))
       throw needsShare(candidate, 'image', repository, 'which is that of another stack');

@@ -82,6 +82,14 @@ function whyNotOwnName({ stack, stacks }: Candidate, name: string): string | und
   return stack === undefined ? OF_OTHERS : `whose name is not one of its stack, such as ${stack}_data`;
 }
 
+function volumesOfSlots({ nodes }: StoreView, service: Service) {
+  const places = [...nodes.values()].map(({ id, description }) => ({
+    nodeId: id,
+    hostname: description?.hostname ?? '',
+  }));
+  return slotsOf(service).flatMap((slot) => places.flatMap((place) => taskVolumesAt(slot, place)));
+}
+
 /**
  * Returns the names of a template from which the stack already has volumes, and which a later stack with a longer name
  * must not stop. Undefined for other templates, and for those whose names cannot be foreseen.
@@ -91,13 +99,9 @@ function namesOfOwnTemplate(
   { source }: VolumeMount,
 ): ReadonlySet<string> | undefined {
   if (/\{\{(?!\s*\.(Service\.Name|Task\.Slot|Node\.(ID|Hostname))\s*\}\})/.test(source)) return undefined;
-  const places = [...view.nodes.values()].map(({ id, description }) => ({
-    nodeId: id,
-    hostname: description?.hostname ?? '',
-  }));
-  const names = slotsOf(service)
-    .flatMap((slot) => places.flatMap((place) => taskVolumesAt(slot, place)))
-    .flatMap(({ name, mount }) => (mount.source === source ? name : []));
+  const names = volumesOfSlots(view, service).flatMap(({ name, mount }) =>
+    mount.source === source ? name : [],
+  );
   const isUnchanged =
     before !== undefined && namedMounts(before.spec.task).some((had) => had.source === source);
   const isOwned =
@@ -112,7 +116,7 @@ function whyNotOwnTemplate(candidate: Candidate, mount: VolumeMount): string | u
     .replace(/\{\{\s*\.Service\.Name\s*\}\}/g, service.spec.name)
     .split('{{');
   const names = namesOfOwnTemplate(candidate, mount);
-  const isOwned = names !== undefined;
+  const isOwned = names !== undefined && literal.startsWith(`${stack}_`);
   const why = isOwned ? undefined : whyNotOwnName(candidate, literal);
   if (why !== undefined) return why;
   if (
@@ -167,6 +171,21 @@ function requireOwnVolumes(candidate: Candidate): void {
   }
 }
 
+/** Further replicas give a template further names, which may have become those of another stack. */
+export function requireOwnVolumesOfReplicas(candidate: Candidate, before: Service): void {
+  const { view, service } = candidate;
+  if (!namedMounts(service.spec.task).some(({ source }) => source.includes('{{'))) return;
+  const stack = stackOf(service);
+  const namesOf = (one: Service) => new Set(volumesOfSlots(view, one).map(({ name }) => name));
+  const had = namesOf(before);
+  for (const name of namesOf(service)) {
+    if (had.has(name) || !volumeExists(view, name)) continue;
+    const owner = ownerOfVolume(view, name)?.stack;
+    if (owner !== undefined && !isSameStack(owner, stack) && !isShared(view, stack, 'volume', name))
+      throw needsShare(candidate, 'volume', name, OF_OTHERS);
+  }
+}
+
 function requireOwnObjects(candidate: Candidate): void {
   const { view, service, stack, find } = candidate;
   const objectsOf = (task: TaskSpec) => [
@@ -188,6 +207,11 @@ function requireOwnObjects(candidate: Candidate): void {
   }
 }
 
+/** The name of a service wins over an alias while it has an address, and a VIP is always there. */
+function keepsName(service: Service): boolean {
+  return stackOf(service) === undefined && service.spec.endpoint.mode === 'vip';
+}
+
 /** In a shared network, an alias could draw the requests for the full name of another stack's service. */
 function requireOwnAliases(candidate: Candidate): void {
   const { view, caller, service, stack, stacks, find } = candidate;
@@ -201,11 +225,19 @@ function requireOwnAliases(candidate: Candidate): void {
       const plain = name.replace(/^tasks\./i, '');
       const owner = stackOfName(stacks, plain);
       const isReserved = owner !== undefined && !isSameStack(owner, stackOf(service));
-      return isReserved || view.servicesBy.named(plain).some((other) => !isOwn(candidate, other));
+      return (
+        isReserved ||
+        view.servicesBy.named(plain).some((other) => !isOwn(candidate, other) && !keepsName(other))
+      );
     });
     if (alias === undefined) continue;
     const asked = `give service "${service.spec.name}" the alias ${alias}, which is a name of another service`;
-    throw denied(caller, asked, SWARM_OPERATOR, 'choose another alias');
+    throw denied(
+      caller,
+      asked,
+      SWARM_OPERATOR,
+      'choose another alias; in a stack file, the key of a service is one too',
+    );
   }
 }
 

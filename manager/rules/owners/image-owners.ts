@@ -1,9 +1,9 @@
 import { accessOf } from '../../../lib/access/accounts.ts';
 import { isLimitedRepository } from '../../../lib/access/repositories.ts';
 import { isLimited, may } from '../../../lib/access/rights.ts';
-import type { NodeDescription, Service } from '../../../lib/domain/objects.ts';
+import type { NodeDescription, Owner, Service } from '../../../lib/domain/objects.ts';
 import { isDigest, parseReferenceOrNull, repositoryOf } from '../../../lib/images/image-reference.ts';
-import { containersOf } from '../../../lib/services/sidecars.ts';
+import { containersOf, imagesOf } from '../../../lib/services/sidecars.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import type { StoreView } from '../../store/store.ts';
 import {
@@ -90,17 +90,31 @@ export function ownerOfImage(view: StoreView, repository: string): Ownership | u
   );
 }
 
-/** Returns the images that an operator has built or named for a service. They come before it, and before its stack. */
-export function deployedImages(view: StoreView, service: Service): readonly string[] {
+/** A deployer takes no image from others who run it. The check of its deploy has asked for the right to the owner. */
+function goesToDeployer(view: StoreView, stack: string | undefined, owner: Owner): boolean {
+  const { name, isCommon } = owner;
+  if (isSameStack(owner.stack, stack) || isShared(view, stack, 'image', name)) return false;
+  if (isCommon && !isSameStack(stack, stackOfName(knownStacks(view), name, IMAGE_SEPARATORS))) return false;
+  return [...view.services.values()].every(
+    (one) => !runsLocalImage(one, name) || isSameStack(stack, placeOfService(view, one).stack),
+  );
+}
+
+/** Returns the unclaimed images that the last deploy of a service makes those of its stack. */
+export function deployedImages(view: StoreView, service: Service): readonly Owner[] {
+  const { spec, previousSpec = spec } = service;
   const stack = stackOf(service);
   const deploy = view.deploysBy.ofService(service.id).at(-1);
   const part = deploy?.parts.find(({ id }) => id === service.id);
-  if (part?.image === undefined || deploy?.action !== 'deploy' || deploy.isLimited === true) return [];
-  return containersOf(service.spec.task).flatMap(({ image, imageId }) => {
+  if (part === undefined || deploy?.action !== 'deploy' || part.change === 'unchanged') return [];
+  return containersOf(spec.task).flatMap(({ image, imageId }) => {
     const name = imageId === undefined ? undefined : repositoryOfImage(image);
-    if (name === undefined) return [];
-    const isBuilt = part.isBuilt === true && part.image === image;
-    return isBuilt || (stack !== undefined && isNamedAfter(stack, name, IMAGE_SEPARATORS)) ? name : [];
+    const owner = name === undefined ? undefined : recordedOwner(view, 'image', name);
+    if (owner?.isUnclaimed !== true) return [];
+    if (part.image === undefined && imagesOf(previousSpec.task).includes(image)) return [];
+    const isNamed = stack !== undefined && isNamedAfter(stack, owner.name, IMAGE_SEPARATORS);
+    if (deploy.isLimited === true) return isNamed && goesToDeployer(view, stack, owner) ? owner : [];
+    return isNamed || owner.isCommon || (part.isBuilt && part.image === image) ? owner : [];
   });
 }
 

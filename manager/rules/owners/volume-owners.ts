@@ -28,7 +28,8 @@ export function hasVolume(view: StoreView, service: Service, name: string): bool
 
 /**
  * Returns the owner that a volume gets when it is new, or from an earlier release: the stack whose service has created
- * it under a name of its own, or else the operators. Undefined while no service has had it.
+ * it under a name of its own, or else the operators. Undefined while no service has had it, and while only
+ * services outside of stacks fill one that is named for a stack.
  */
 export function firstOwnerOfVolume(
   view: StoreView,
@@ -40,9 +41,12 @@ export function firstOwnerOfVolume(
     .filter((service) => hasVolume(view, service, name))
     .map((service) => placeOfService(view, service).stack);
   if (labelled.length + users.length === 0) return undefined;
+  const reserved = stackOfName(knownStacks(view), name);
+  if (reserved !== undefined && [...labelled, ...users].every((one) => one === undefined)) return undefined;
+  const isOnlyUser = users.every((one) => isSameStack(one, reserved));
   const [stack] = [...labelled, ...users]
     .flatMap((one) => (one !== undefined && name.startsWith(`${one}_`) ? one : []))
-    .filter((one) => labelled.includes(one) || !isShared(view, one, 'volume', name))
+    .filter((one) => labelled.includes(one) || isOnlyUser || !isShared(view, one, 'volume', name))
     .sort((left, right) => right.length - left.length);
   return stack === undefined ? {} : { stack };
 }

@@ -5,6 +5,7 @@ import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { DAY_MS } from '../../../lib/text/units.ts';
 import { requireOwnImageName } from '../../../manager/access/core/built-images.ts';
 import { requireUsableImage } from '../../../manager/access/core/images.ts';
+import { stackOfVolume } from '../../../manager/rules/owners/volume-owners.ts';
 import { ADMINISTRATOR, callBy, tokenCaller } from '../../samples/call.ts';
 import { NOW_MS, nodeImage, task } from '../api/cluster-samples.ts';
 import { BLOG_DEPLOYER, openOwnedSwarm } from './owned-swarm.ts';
@@ -44,15 +45,57 @@ describe('the owner of a volume', () => {
     });
   }
 
-  it('is no stack for a service outside of stacks, until the volume is gone', async () => {
+  it('is its stack after a service outside of stacks has filled it', async () => {
     const { report, admin, refuses, must, image } = await openOwnedSwarm();
     await admin(`service create -d --name db --mode global --mount src=shop_data,dst=/d ${image}`);
     await report({ volumes: ['shop_data'] });
-    await admin('service rm db');
     const line = 'service update -d --mount-add src=shop_data,dst=/d shop_web';
     await refuses(DEPLOYER, line, /does not belong/);
-    await report({ volumes: [] });
+    await admin('service rm db');
     await must(DEPLOYER, line);
+  });
+
+  it('is its stack although it was shared with that', async () => {
+    const { report, admin, must, store, image } = await openOwnedSwarm();
+    await admin('share add volume shop_a_b --stack shop');
+    await must(
+      DEPLOYER,
+      `service create -d --name shop_a --mode global --mount src=shop_a_b,dst=/d ${image}`,
+    );
+    await report({ volumes: ['shop_a_b'] });
+    assert.equal(stackOfVolume(store.view(), 'shop_a_b'), 'shop');
+  });
+
+  it('is changed by an admin', async () => {
+    const { report, admin, refuses, must } = await openOwnedSwarm();
+    const line = 'owner set volume certs --stack shop';
+    await refuses(ADMINISTRATOR, line, /no node has/);
+    await report({ volumes: ['certs'] });
+    await refuses(DEPLOYER, line, /admin/);
+    await refuses(ADMINISTRATOR, 'owner set volume certs --everyone', /only an image/);
+    await refuses(ADMINISTRATOR, 'owner set volume certs', /one of --stack/);
+    await admin(line);
+    await must(DEPLOYER, 'service update -d --mount-add src=certs,dst=/d shop_web');
+    await admin('owner set volume certs --operators');
+    await refuses(DEPLOYER, 'service update -d --env-add A=b shop_web', /a share/);
+  });
+
+  it('opens no template that leaves the names of its stack', async () => {
+    const { deploy, fileWith, report, refuses, image } = await openOwnedSwarm();
+    await deploy(deployerOf('site1'), 'site1', fileWith('data'));
+    await report({ volumes: ['site1_data'] });
+    const line = `service create -d --name site1_x --mount src=site{{.Task.Slot}}_data,dst=/d ${image}`;
+    await refuses(deployerOf('site1'), line, /not one of its stack/);
+  });
+
+  it('keeps out the further replicas of another stack', async () => {
+    const { deploy, fileWith, report, refuses, must, admin } = await openOwnedSwarm();
+    await deploy(DEPLOYER, 'shop', fileWith('data', 'name: "shop_{{.Task.Slot}}_data"'));
+    await deploy(ADMINISTRATOR, 'shop_3', fileWith('data'));
+    await report({ volumes: ['shop_1_data', 'shop_3_data'] });
+    await admin('service rm shop_3_db');
+    await must(DEPLOYER, 'service scale -d shop_db=2');
+    await refuses(DEPLOYER, 'service scale -d shop_db=3', /shop_3_data, which does not belong/);
   });
 });
 
@@ -117,6 +160,53 @@ describe('the owner of an image', () => {
     assert.throws(() => requireUsableImage(store.view(), deployerOf('wiki-api'), name), /another stack/);
   });
 
+  for (const isNamed of [true, false]) {
+    it(`is a new stack with a dash, ${isNamed ? 'which its build names' : 'once that deploys it'}`, async () => {
+      const { control, report, deploy, refuses, store } = await openOwnedSwarm();
+      const [ci, stack, reference] = [
+        tokenCaller({ role: 'deployer' }),
+        'shop-private',
+        'shop-private-web:1',
+      ];
+      const isClosed = () =>
+        assert.throws(() => requireUsableImage(store.view(), DEPLOYER, reference), /another stack/);
+      await control.claimImage({ reference, ...(isNamed && { stack }) }, callBy(ci));
+      await report({ images: [nodeImage(ID, reference)] });
+      if (isNamed) isClosed();
+      else
+        await refuses(deployerOf(stack), `service create -d --name ${stack}_a ${reference}`, /another stack/);
+      await deploy(ci, stack, `services: {web: {image: "${reference}"}}`);
+      isClosed();
+    });
+  }
+
+  it('is the stack in which an admin runs it, until an admin opens it', async () => {
+    const { report, deploy, admin, settle, store } = await openOwnedSwarm();
+    const [main, sidecar] = ['registry.example.com/shop/api:1', 'billing:1'];
+    await report({ images: [nodeImage(ID, main, sidecar)] });
+    const api = `api: {image: "${main}"}`;
+    await deploy(ADMINISTRATOR, 'shop', `services: {${api}}`);
+    await deploy(
+      ADMINISTRATOR,
+      'shop',
+      `services: {${api}, b: {image: "${sidecar}", network_mode: "service:api"}}`,
+    );
+    for (const name of [main, sidecar]) {
+      assert.throws(() => requireUsableImage(store.view(), BLOG_DEPLOYER, name), /another stack/);
+      await admin(`owner set image ${name} --everyone`);
+      await settle();
+      requireUsableImage(store.view(), BLOG_DEPLOYER, name);
+    }
+  });
+
+  it('is the later stack for which an admin has named it', async () => {
+    const { report, deploy, store } = await openOwnedSwarm();
+    await report({ images: [nodeImage(ID, 'wiki-web:1')] });
+    await deploy(deployerOf('wiki'), 'wiki', 'services: {web: {image: "wiki-web:1"}}');
+    assert.equal(requireOwnImageName(store.view(), deployerOf('wiki'), 'wiki-web:1', []), 'wiki');
+    assert.throws(() => requireUsableImage(store.view(), DEPLOYER, 'wiki-web:1'), /another stack/);
+  });
+
   it('does not give others its image for a name that they pull', async () => {
     const { report, must, admin, store } = await openOwnedSwarm();
     await admin('grant add group:x deployer --stack mongo');
@@ -152,6 +242,15 @@ describe('the owner of an image', () => {
 });
 
 describe('an alias in a shared network', () => {
+  it('may be the name of a service outside of stacks that always answers to it', async () => {
+    const { must, admin, refuses, image } = await openOwnedSwarm();
+    await admin('share add network net --stack shop');
+    await admin(`service create -d --name db ${image}`);
+    await admin(`service create -d --name queue --endpoint-mode dnsrr ${image}`);
+    await refuses(DEPLOYER, 'service update -d --network-add name=net,alias=queue shop_web', /alias queue/);
+    await must(DEPLOYER, 'service update -d --network-add name=net,alias=db shop_web');
+  });
+
   it('stays when others take its name later', async () => {
     const { must, admin, image } = await openOwnedSwarm();
     await admin('share add network net --stack shop');

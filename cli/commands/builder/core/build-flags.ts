@@ -18,6 +18,8 @@ export type BuildProgress = 'auto' | 'plain' | 'tty' | 'quiet';
 
 /** The parsed flags of a build. The files that they name have not been read yet. */
 export interface BuildSettings {
+  /** The stack whose deploy builds the image. */
+  readonly stack?: string;
   readonly references: readonly string[];
   readonly buildArgs: Readonly<Record<string, string>>;
   readonly target: string;
