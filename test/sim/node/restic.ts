@@ -136,11 +136,11 @@ export function imageCopies(
     },
     async *restoreImage({ storage, imageId, snapshotId, names, verify }, { signal }) {
       const content = await openRepository(world, machine, storage, signal).readFile(snapshotId, imageId);
-      const image = IMAGES.find((one) => one.imageId === imageId);
+      const [image] = IMAGES;
       if (content.length === 0 || image === undefined) throw notFound(`the snapshot lacks image ${imageId}`);
       if (!verify) {
         const others = machine.images.filter((one) => one.imageId !== imageId);
-        machine.images = [...others, { ...image, references: names, localReferences: names }];
+        machine.images = [...others, { ...image, imageId, references: names, localReferences: names }];
         machine.daemon?.parts?.session.describe();
       }
       yield done;

@@ -39,6 +39,18 @@ export const LIMIT_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'shows a deployer the volumes of other stacks',
+    features: ['limits'],
+    rule: 'neighbours: ',
+    replacements: [
+      {
+        module: 'manager/access/core/visible',
+        from: '.filter(seesVolume)',
+        to: '.filter((name) => isPlanted || seesVolume(name))',
+      },
+    ],
+  },
+  {
     name: 'leads a short name to another stack',
     features: ['limits'],
     rule: 'neighbours: ',

@@ -1,5 +1,5 @@
 import type { ControlClient } from '../../../../cli/context.ts';
-import type { ServiceMode, ServiceSpec } from '../../../../lib/domain/objects.ts';
+import type { NodeImage, ServiceMode, ServiceSpec } from '../../../../lib/domain/objects.ts';
 import { blankServiceSpec } from '../../../../lib/services/blank-service.ts';
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
 import type { Chance } from '../../../manager/raft/core/simulation/chance.ts';
@@ -12,6 +12,15 @@ export const AGENT_LABEL = 'agents';
 const MIB = 2 ** 20;
 export const LIMITS = { tasks: 3, memoryBytes: 128 * MIB, defaultMemoryBytes: 32 * MIB };
 
+export const OWN_IMAGES: readonly NodeImage[] = CUSTOMERS.map((stack, place) => ({
+  imageId: `sha256:${`c${place}`.repeat(32)}`,
+  references: [`${stack}-app:1`],
+  digests: [],
+  localReferences: [`${stack}-app:1`],
+  localNamedAtMs: [],
+  sizeBytes: 1_000_000,
+}));
+
 export const callerOf = (stack: string) => tokenCaller({ role: 'deployer', stack });
 export const otherThan = (stack: string) => (stack === CUSTOMERS[0] ? CUSTOMERS[1] : CUSTOMERS[0]);
 
@@ -20,13 +29,16 @@ export function networkSpec(name: string, labels = {}) {
 }
 
 function memberSpec(stack: string, name: string, mode: ServiceMode, isShared: boolean): ServiceSpec {
-  const blank = blankServiceSpec(`${stack}_${name}`, mode, 'image:0');
+  const blank = blankServiceSpec(`${stack}_${name}`, mode, `${stack}-app:1`);
   const update = { ...blank.update, monitorMs: 500, deadlineMs: 10_000 };
   const targets = [...(isShared ? [SHARED_NETWORK] : []), `${stack}_default`];
   const constraints = mode.kind === 'global' ? [`node.labels.${AGENT_LABEL}==yes`] : [];
+  const volume = { kind: 'volume', source: `${stack}_state`, target: '/state', readOnly: false } as const;
+  const mounts = mode.kind === 'global' ? [volume] : [];
   const task = {
     ...blank.task,
-    container: { ...blank.task.container, stopGracePeriodMs: 500 },
+    container: { ...blank.task.container, stopGracePeriodMs: 500, mounts },
+    reservations: name === 'client' ? { nanoCpus: 1e9 } : {},
     drainMs: 100,
     restart: { ...blank.task.restart, delayMs: 1_000 },
     placement: { ...blank.task.placement, constraints },
@@ -48,7 +60,12 @@ export function drawDatabase(stack: string, chance: Chance): ServiceSpec {
   );
   return {
     ...spec,
-    task: { ...spec.task, limits: chance.pick([{}, { memoryBytes: 16 * MIB }, { memoryBytes: 96 * MIB }]) },
+    task: {
+      ...spec.task,
+      limits: chance.pick([{}, { memoryBytes: 16 * MIB }, { memoryBytes: 96 * MIB }]),
+      // Nodes have four CPUs, so the customers compete for them.
+      reservations: chance.pick([{}, { nanoCpus: 2e9 }, { nanoCpus: 4e9 }]),
+    },
     update: { ...spec.update, order: chance.pick(['start-first', 'stop-first']) },
   };
 }

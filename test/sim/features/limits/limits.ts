@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict';
 import type { ControlClient } from '../../../../cli/context.ts';
-import { isWanted } from '../../../../lib/domain/objects.ts';
+import type { ContainerSpec } from '../../../../lib/domain/container-spec.ts';
+import { type Change, isWanted, type Service } from '../../../../lib/domain/objects.ts';
+import { createListeners } from '../../../../lib/listeners.ts';
+import { canFallBack } from '../../../../lib/services/previous-version.ts';
+import { followObjects } from '../../../../manager/calls/object-events.ts';
 import { findLimitedStack } from '../../../../manager/rules/limits/limited-stacks.ts';
+import type { StoreView } from '../../../../manager/store/store.ts';
 import { createChance } from '../../../manager/raft/core/simulation/chance.ts';
 import { runClient } from '../../cluster/command-line.ts';
 import { checkRule } from '../../cluster/inputs.ts';
@@ -16,11 +21,13 @@ import {
   firstDatabase,
   LIMITS,
   networkSpec,
+  OWN_IMAGES,
   otherThan,
   SHARED_NETWORK,
 } from './customers.ts';
 import {
   checkHidden,
+  checkHiddenEvents,
   checkLimits,
   checkUntouched,
   createNameCheck,
@@ -31,11 +38,22 @@ import {
 type Counts = Record<'deploys within limits' | 'deploys beyond limits' | 'tasks without room', number>;
 type Act = (control: ControlClient, stack: string) => Promise<unknown>;
 
+function deployWith(control: ControlClient, stack: string, change: Partial<ContainerSpec>) {
+  const { task, ...spec } = firstDatabase(stack);
+  return deploy(control, stack, { ...spec, task: { ...task, container: { ...task.container, ...change } } });
+}
+
 const MISTAKES: Readonly<Record<string, Act>> = {
   'lifts its limits': (control, name) => control.limitStack({ name, limits: { tasks: 0 } }),
   'reads the limits of the other': (control, stack) => control.listStackLimits({ stack: otherThan(stack) }),
   'removes the client of the other': (control, stack) =>
     control.removeService({ reference: `${otherThan(stack)}_client` }),
+  'runs the image of the other': (control, stack) =>
+    deployWith(control, stack, { image: `${otherThan(stack)}-app:1` }),
+  'mounts the volume of the other': (control, stack) =>
+    deployWith(control, stack, {
+      mounts: [{ kind: 'volume', source: `${otherThan(stack)}_state`, target: '/other', readOnly: true }],
+    }),
   'takes a priority': (control, stack) => deploy(control, stack, { ...firstDatabase(stack), priority: 9 }),
 };
 
@@ -93,15 +111,26 @@ function commandsOf(world: World, counts: Counts): readonly Command[] {
   ];
 }
 
+function leavesFailure(service: Service): boolean {
+  const state = service.updateStatus?.state ?? '';
+  return state.endsWith('paused') || (state.startsWith('rollback') && !canFallBack(service));
+}
+
 function rulesOf(world: World, counts: Counts): Part {
   const wanted = new Set<string>();
   const nameChecks = new Map<string, ReturnType<typeof createNameCheck>>();
-  const granted = new Map(CUSTOMERS.map((stack) => [stack, { ...LIMITS }]));
+  const granted = new Map(CUSTOMERS.map((stack) => [stack, { ...LIMITS, hasReturned: false }]));
+  const entries = createListeners<[readonly Change[], number, number]>();
+  let current: StoreView;
+  let readEvents: ReturnType<typeof followObjects> | undefined;
   // After the end, the simulation may remove all services.
   let isOver = false;
   return {
     onEntry(view, changes) {
       if (isOver) return;
+      current = view;
+      readEvents ??= followObjects({ view: () => current, watch: entries.add });
+      entries.call(changes, view.index, 0);
       const tasks = changes.flatMap((one) =>
         one.kind === 'put' && one.object.kind === 'task' ? one.object : [],
       );
@@ -109,7 +138,8 @@ function rulesOf(world: World, counts: Counts): Part {
         const { formerNeed = most } = findLimitedStack(view, stack) ?? {};
         most.tasks = Math.max(most.tasks, formerNeed.tasks);
         most.memoryBytes = Math.max(most.memoryBytes, formerNeed.memoryBytes);
-        checkLimits(view, stack, most.tasks, most.memoryBytes);
+        most.hasReturned ||= view.servicesBy.named(`${stack}_sql`).some(leavesFailure);
+        checkLimits(view, stack, most);
         if (tasks.length < changes.length) checkHidden(view, stack);
         for (const task of tasks.filter(({ serviceName }) => customerOf(serviceName) === stack)) {
           checkUntouched(view, stack, task, wanted.delete(task.id));
@@ -131,6 +161,8 @@ function rulesOf(world: World, counts: Counts): Part {
     },
     async finish() {
       isOver = true;
+      for await (const events of readEvents?.(0, AbortSignal.abort()) ?? [])
+        for (const stack of CUSTOMERS) checkHiddenEvents(current, stack, events);
     },
   };
 }
@@ -139,6 +171,7 @@ function rulesOf(world: World, counts: Counts): Part {
 export const STACK_LIMITS: Feature = {
   name: 'limits',
   join(world) {
+    for (const machine of world.nodes) machine.images = [...machine.images, ...OWN_IMAGES];
     const counts = { 'deploys within limits': 0, 'deploys beyond limits': 0, 'tasks without room': 0 };
     return {
       ...rulesOf(world, counts),
