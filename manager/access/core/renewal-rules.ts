@@ -9,6 +9,7 @@ import { hasPermission } from '../../../proto/gate.ts';
 import type { Caller, RotateTokenRequest } from '../../../proto/messages.ts';
 
 const ADMIN = 'the role admin';
+const ENDLESS = 0;
 
 function isUsedBy({ account }: Caller, { name, createdAtMs }: Token): boolean {
   return account?.kind === 'token' && account.name === name && account.createdAtMs === createdAtMs;
@@ -30,10 +31,19 @@ export function rotatedToken(
     throw invalidArgument(`the token "${name}" is a login of ${old.owner.name}`, {
       help: 'skep cluster login gives a new one',
     });
+  const grantedMs =
+    old.grantedMs ??
+    (old.expiresAtMs === undefined ? ENDLESS : Math.max(old.expiresAtMs - old.createdAtMs, 1));
   // Another time of creation ends the open calls of the old token.
-  const token = { name, hash, createdAtMs: Math.max(nowMs, old.createdAtMs + 1) };
+  const token = {
+    name,
+    hash,
+    createdAtMs: Math.max(nowMs, old.createdAtMs + 1),
+    ...(!isAdmin && { grantedMs }),
+  };
   const oldEndMs = old.expiresAtMs ?? Number.POSITIVE_INFINITY;
-  const usualMs = isAdmin ? oldEndMs - old.createdAtMs : oldEndMs - nowMs;
+  const lifetimeMs = grantedMs === ENDLESS ? Number.POSITIVE_INFINITY : grantedMs;
+  const usualMs = isAdmin ? lifetimeMs : oldEndMs - nowMs;
   const expiresAtMs = isEndless === true ? Number.POSITIVE_INFINITY : nowMs + (ttlMs ?? usualMs);
   if (!isAdmin && expiresAtMs > oldEndMs)
     throw denied(caller, 'make itself last longer', ADMIN, 'leave out --ttl');

@@ -135,6 +135,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['alerting', 'channels', 'filter'],
     ['alerting', 'silences', 'stack'],
     ['closedPaths'],
+    ['access', 'tokens', 'grantedMs'],
     ['recovery', 'backups', 'run', 'trustsStorage'],
     ['recovery', 'backups', 'last', 'keys'],
     ['recovery', 'backups', 'lastGood', 'keys'],

@@ -33,6 +33,19 @@ describe('a new token', () => {
     assert.equal(tokenIn(store, await admin('token rotate ci --ttl never')).expiresAtMs, undefined);
   });
 
+  for (const [ttl, days] of [
+    ['90d', 90],
+    ['never', undefined],
+  ] as const)
+    it(`gets the lifetime ${ttl} again from an admin, after it has replaced itself`, async () => {
+      const { admin, must, store } = await openTwoStacks();
+      let token = tokenIn(store, await admin(`token create ci --role deployer --stack shop --ttl ${ttl}`));
+      for (const line of ['token rotate ci --ttl 2d', 'token rotate ci'])
+        token = tokenIn(store, await must(callerOf(store, token), line));
+      const { createdAtMs, expiresAtMs } = tokenIn(store, await admin('token rotate ci'));
+      assert.equal(expiresAtMs && Math.round((expiresAtMs - createdAtMs) / DAY_MS), days);
+    });
+
   it('has the same time left a moment later', () => {
     assert.equal(describeExpiry(90 * DAY_MS, 60_000), describeExpiry(90 * DAY_MS, 0));
   });
