@@ -256,8 +256,7 @@ export function decideAlerts(
       continue;
     const confirmedAtMs = before.confirmedAtMs.get(key) ?? nowMs + confirmationMs(view, before, problem);
     sightings.confirmedAtMs.set(key, confirmedAtMs);
-    const silenceEnds = [problem, origin].map((one) => silencedUntilMs(silences, one, nowMs) ?? 0);
-    if (!isDue(Math.max(confirmedAtMs, ...silenceEnds))) continue;
+    if (!isDue(Math.max(confirmedAtMs, silencedUntilMs(silences, problem, nowMs) ?? 0))) continue;
     if (alert === undefined && problem.kind !== 'too-many-alerts' && room-- <= 0) continue;
     const { cover: _, ...known } = alert ?? newAlert(newId(), nowMs);
     const content = {

@@ -3,8 +3,13 @@ import { describe, it } from 'node:test';
 import type { AlertChannel, ChannelFilter, Problem } from '../../../../lib/domain/objects.ts';
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
 import { addChannel } from '../../../../manager/operations/alerts/core/channel-rules.ts';
-import { activeSilences, silencedUntilMs } from '../../../../manager/operations/alerts/core/silence-rules.ts';
+import {
+  activeSilences,
+  addSilence,
+  silencedUntilMs,
+} from '../../../../manager/operations/alerts/core/silence-rules.ts';
 import { problemForChannel } from '../../../../manager/operations/alerts/core/visible-problems.ts';
+import { ADMINISTRATOR } from '../../../samples/call.ts';
 import { DEPLOYER, openTwoStacks } from '../../access/two-stacks.ts';
 import { service, taskSpec } from '../../api/cluster-samples.ts';
 import { brief, openWatchedSwarm } from './watched-swarm.ts';
@@ -50,6 +55,15 @@ describe('a channel with a filter', () => {
     assert.deepEqual(own, ['+service/shop_db no-tasks', '-service/shop_db no-tasks']);
     assert.deepEqual(swarm.messages.map(brief), ['+node/w1 node-lost', '-node/w1 node-lost']);
     assert.equal(swarm.store.view().alerts.size, 0);
+  });
+
+  it('hears of its stack although the node is silenced', async () => {
+    const { swarm, own } = await openWithChannel(OF_SHOP);
+    const silence = { name: 'node/w1', durationMs: 3_600_000, comment: '' };
+    await swarm.store.update((view) => addSilence(view, ADMINISTRATOR, silence, swarm.clock.nowMs()).changes);
+    await swarm.setNode('w1', 'down');
+    await swarm.pass(200);
+    assert.deepEqual([swarm.messages, own], [[], ['+service/shop_db no-tasks']]);
   });
 
   it('keeps no problem from the others that outlasts its cause', async () => {
