@@ -16,6 +16,7 @@ import { accessWarnings, narrowsPorts } from '../../../lib/services/port-restric
 import { portReference, REFERENCES } from '../../../lib/services/references.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { formatPublish } from '../../../lib/specification/service-port.ts';
+import { STACK_LABEL } from '../../../lib/text/labels.ts';
 import { isSameName, spellingHint } from '../../../lib/text/same-name.ts';
 import { NANO_PER_CPU } from '../../../lib/text/units.ts';
 import { isNetworkSysctl } from '../../../lib/validation/process-options.ts';
@@ -278,7 +279,7 @@ export function aliasWarnings({ servicesBy }: StoreView, spec: ServiceSpec): rea
     )
     .map(
       ({ holder, named }) =>
-        `the alias "${named.name}" of service "${holder.name}" resolves to the service "${named.name}", which is in the same network`,
+        `the alias "${named.name}" of service "${holder.name}" resolves to the service "${named.name}", which is in the same network${STACK_LABEL in holder.labels ? ', for clients outside of its stack' : ''}`,
     );
 }
 

@@ -4,13 +4,14 @@ import { changeText, createTablePlanner, parseTable } from '../../../agent/netwo
 import type { StoreObject } from '../../../lib/domain/objects.ts';
 import { STACK_LABEL } from '../../../lib/text/labels.ts';
 import { networkItems } from '../../../manager/dispatcher/core/assignment-set.ts';
+import { findProblems } from '../../../manager/operations/alerts/core/problems.ts';
 import { stateFromObjects, viewOfState } from '../../../manager/store/core/memory-state.ts';
 import { allSteps } from '../../agent/network/dns/all-steps.ts';
 import { sampleService, sampleTask } from '../store/store-samples.ts';
 import { host } from '../volume-swarm.ts';
 
 const PREFIXES = { common: '10.1.0', own: '10.2.0', back: '10.3.0' } as const;
-const [APP, OWN, OTHER] = [1, 2, 3];
+const [APP, OWN, OTHER, ADMINS] = [1, 2, 3, 4];
 
 /** Returns a service and its task, whose addresses end with `last`. */
 function member(stack: string, alias: string, last: number, ids: readonly (keyof typeof PREFIXES)[]) {
@@ -97,6 +98,33 @@ describe('a short name on a shared network', () => {
   it('leaves the other service its full name and its network', () => {
     const ask = after([...app, ...blog, ...member('shop', 'db', OWN, ['back'])]);
     assert.deepEqual(['db', 'blog_db', 'db.common'].map(ask), [[], [OTHER], [OTHER]]);
+  });
+
+  it('means a service without a stack if the own one is on no network of the client', () => {
+    const stackless = member('', 'db', ADMINS, ['common']);
+    const rest = [...app, ...blog, ...member('shop', 'db', OWN, ['back'])];
+    const all = [...rest, ...stackless];
+    const names = ['db', 'tasks.db', 'db-1'];
+    assert.deepEqual(names.map(after(rest, all)), [[ADMINS], [ADMINS], [ADMINS]]);
+    assert.deepEqual(names.flatMap(after(all, [...rest, stackless[1]])), []);
+    const [idle] = member('shop', 'db', OWN, ['common']);
+    assert.deepEqual([...names, 'db.common'].flatMap(after([...app, idle, ...stackless])), []);
+  });
+
+  it('gives a hint if a stack hides a service without a stack', () => {
+    const hints = (network: 'own' | 'back') => {
+      const objects = [
+        ...app,
+        ...member('shop', 'db', OWN, [network]),
+        ...member('', 'db', ADMINS, ['common']),
+      ];
+      const { problems } = findProblems(
+        viewOfState(stateFromObjects([host('h1'), ...objects], 1)),
+        Date.now(),
+      );
+      return problems.filter(({ kind }) => kind === 'name-hidden').map(({ summary }) => summary);
+    };
+    assert.deepEqual([hints('own'), hints('back')], [['service db is not what db means in shop_app'], []]);
   });
 
   it('means the other service once the stack has none', () => {

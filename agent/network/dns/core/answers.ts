@@ -130,16 +130,30 @@ function recordsOf({ addresses, ttl }: NamedAddresses): readonly AnswerRecord[] 
   return records;
 }
 
-/** Searches the client's stack first, and the others only for a name that is not one of that stack. */
+/**
+ * Searches the client's stack first. A name of that stack never leads to another stack, and to what has no stack only if
+ * the stack has it on no network of the client.
+ */
 function lookUp(scope: Scope, name: string): NamedAddresses | null {
   const search = (part: Scope) => addressesOfName(part, name) ?? scopedAddresses(part, name);
   const { home } = scope;
   if (home === undefined) return search(scope);
   const own = search({ ...scope, admits: (id) => home.serviceIds.has(id) });
+  if (own !== null) return own;
   const [label = ''] = name.split('.', 1);
-  const isOwn =
-    home.names.has(name) || (TASK_LISTS.has(label) && home.names.has(name.slice(label.length + 1)));
-  return own ?? (isOwn ? null : search(scope));
+  const meanings = TASK_LISTS.has(label) ? [name, name.slice(label.length + 1)] : [name];
+  const claimed = meanings.filter((one) => home.names.has(one));
+  if (claimed.length === 0) return search(scope);
+  const isInReach = scope.networks.some(({ name: network }) =>
+    claimed.some((one) => one.endsWith(`.${network}`) || home.names.has(`${one}.${network}`)),
+  );
+  return isInReach ? null : search({ ...scope, admits: (id) => hasNoStack(scope.index, id) });
+}
+
+/** A single container has no service. A task that outlives its service may be of any stack. */
+function hasNoStack({ servicesById }: NetworkStateIndex, serviceId: string): boolean {
+  const service = servicesById.get(serviceId);
+  return service === undefined ? serviceId === '' : service.stack === undefined;
 }
 
 /** Resolves `name.network` for each network of the client. Names of networks may contain dots. */

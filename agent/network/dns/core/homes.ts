@@ -7,7 +7,7 @@ export interface Home {
   /** Changes with the other fields. */
   readonly id: number;
   readonly serviceIds: ReadonlySet<string>;
-  /** These never lead to others, even while the stack has no task for them. */
+  /** These never lead to other stacks, even while the stack has no task for them. */
   readonly names: ReadonlySet<string>;
 }
 

@@ -65,8 +65,12 @@ export function createTablePlanner(homesIn = createHomeFinder()): (input: TableI
     });
     const change = new Map([...clients].filter(([key, value]) => clientsBefore.get(key) !== value));
     for (const key of clientsBefore.keys()) if (!clients.has(key)) change.set(key, null);
+    const services = changedItems(before.balancers, balancers);
+    // Whether a task may have a name that a stack has too depends on its service.
+    const stackless = services.filter((one) => one.kind === 'balancer' && one.stack === undefined);
     const changed = [
-      ...changedItems(before.balancers, balancers),
+      ...services,
+      ...stackless.flatMap(({ id }) => [...(index.tasks.get(id)?.values() ?? [])]),
       ...changedItems(before.backends, backends),
     ];
     let nameCount = 0;

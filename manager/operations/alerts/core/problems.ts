@@ -28,6 +28,7 @@ import { backupConditions } from './backup-problems.ts';
 import { diskImageConditions } from './disk-image-problems.ts';
 import { causedByDisk, diskProblem } from './disk-problems.ts';
 import { clockConditions, symptomConditions } from './measured-problems.ts';
+import { hiddenNameCondition } from './name-problems.ts';
 import { withReachConditions } from './reach-problems.ts';
 import { aboutService, type Condition, REPOSITORY_MS, serviceConditions } from './service-problems.ts';
 import { volumeConditions } from './volume-problems.ts';
@@ -339,6 +340,7 @@ function conditionsOf(view: StoreView, nowMs: number): readonly Condition[] {
     ...backupConditions(view),
     ...routeConditions(view),
     ...closedPathConditions(view),
+    ...services.map((service) => hiddenNameCondition(view, service)),
     ...[...view.certificates.values()].flatMap(certificateConditions),
     ...accessConditions(view),
     ...channelConditions(view),
