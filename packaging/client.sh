@@ -21,7 +21,7 @@ cp dist/cli/program/*.cjs "$work/dist/cli/program/"
 cp LICENSE "$work/"
 # The bundles load these two, and contain the others.
 cp -R node_modules/re2js node_modules/smol-toml "$work/node_modules/"
-for module in @grpc/grpc-js @js-sdsl/ordered-map commander lodash.camelcase long protobufjs ws yaml @grpc/proto-loader; do
+for module in @grpc/grpc-js @js-sdsl/ordered-map @noble/hashes commander lodash.camelcase long protobufjs ws yaml @grpc/proto-loader; do
   cp node_modules/$module/LICENSE* "$work/licenses/${module##*/}"
 done
 node -e '

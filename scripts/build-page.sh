@@ -10,4 +10,6 @@ node_modules/.bin/esbuild page=dashboard/page/app.tsx page=dashboard/page/style/
   --legal-comments=none --format=esm --target=es2022 --jsx=automatic --jsx-import-source=preact \
   --chunk-names='[name]-[hash]' --outdir=dist/dashboard --log-level=warning
 cp dashboard/page/index.html dashboard/page/icon.svg dist/dashboard/
-cat node_modules/preact/LICENSE node_modules/@xterm/xterm/LICENSE node_modules/yaml/LICENSE >dist/dashboard/licenses.txt
+for module in preact @xterm/xterm yaml re2js @noble/hashes; do
+  cat node_modules/$module/LICENSE
+done >dist/dashboard/licenses.txt

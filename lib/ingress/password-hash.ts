@@ -1,4 +1,4 @@
-import { sha256 } from './sha256.ts';
+import { sha256 as algorithm } from '@noble/hashes/sha2.js';
 
 /** The default number of rounds in crypt(5). Requests stay fast, because HAProxy caches correct passwords. */
 const ROUNDS = 5_000;
@@ -10,6 +10,10 @@ const ORDER = [
 ];
 
 const encoder = new TextEncoder();
+
+function sha256(...parts: readonly Uint8Array[]): Uint8Array {
+  return parts.reduce((hash, part) => hash.update(part), algorithm.create()).digest();
+}
 
 function repeated(bytes: Uint8Array, length: number): Uint8Array {
   return new Uint8Array(length).map((_, at) => bytes[at % bytes.length] ?? 0);
