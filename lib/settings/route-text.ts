@@ -121,6 +121,13 @@ function splitField(part: string): readonly [key: string, value: string | undefi
   return [key, equals < 0 ? undefined : part.slice(equals + 1)];
 }
 
+/** Returns each `NAME:PASSWORD` in the text of a domain, which may be invalid. */
+export function usersInRoute(text: string): readonly string[] {
+  return splitParts(text)
+    .map(splitField)
+    .flatMap(([key, value = '']) => (key === 'auth' ? value : []));
+}
+
 /** Returns the parts that make the address, and the values of the other fields. */
 function sortParts(text: string) {
   const [first = '', ...others] = splitParts(text);

@@ -246,6 +246,17 @@ function withVariables(
   return { ...emptyMapping(inline ?? scalar(null, place)), entries };
 }
 
+function requireValues(environment: Mapping, findings: Findings): void {
+  for (const [name, value] of entriesOf(environment)) {
+    if (textOf(value) === undefined)
+      findings.error(
+        value.place,
+        `the variable ${name} is not set`,
+        `add ${name}=VALUE to the variables, or remove it here`,
+      );
+  }
+}
+
 /** Moves the content of variable and label files to `environment` and `labels`, also for sidecars. */
 function withNamedFiles(service: Mapping, project: Project): Mapping {
   const entries = new Map(service.entries);
@@ -262,6 +273,7 @@ function withNamedFiles(service: Mapping, project: Project): Mapping {
   if (environment !== undefined || environmentFiles.length > 0) {
     const found = variablesOf(environmentFiles, project);
     const value = withVariables(environment, found, project.lookUp, service.place);
+    if (project.isPasted) requireValues(value, project.findings);
     entries.set('environment', { keyPlace: value.place, value });
   }
   if (labelFiles.length > 0) {

@@ -173,20 +173,6 @@ export function imageOf(scope: Scope, name: string, { value: service, keyPlace }
 /** Stands in for a profile that could not be read, so that this is its only error. It allows nothing. */
 const UNREAD_PROFILE = '{"defaultAction":"SCMP_ACT_ERRNO"}';
 
-/** Only the hash of a site's password may be stored, so a pasted file must not have it, even as a default. */
-function refuseWritten(value: Value | undefined, user: string, password: string, scope: Scope): void {
-  for (const inner of [...itemsOf(value), ...entriesOf(value).map(([, one]) => one)])
-    refuseWritten(inner, user, password, scope);
-  if (value?.kind !== 'scalar' || !textOf(value)?.includes(`${user}:${password}`)) return;
-  const written = value.template?.replaceAll('$$', '$') ?? `:${password}`;
-  if (written.includes(`:${password}`) || written.includes(`-${password}}`))
-    scope.findings.error(
-      value.place,
-      `this file is stored, so it must not have the password of ${quote(user)}`,
-      'use a variable, or a hash of htpasswd -nB',
-    );
-}
-
 /** Returns the inputs for the field parsers, including the seccomp profiles that the service refers to. */
 export function inputsOf(service: Value, scope: Scope): Inputs {
   const { sources, folder, home } = scope.project;
@@ -198,11 +184,7 @@ export function inputsOf(service: Value, scope: Scope): Inputs {
     if (name !== undefined)
       files[name] = sources.text(resolveFrom(folder, home, name), option.place) ?? UNREAD_PROFILE;
   }
-  const hashUnwritten = (owner: string, password: string) => {
-    refuseWritten(valueAt(service, 'x-ingress'), owner.slice(owner.lastIndexOf('/') + 1), password, scope);
-    return hashPassword(owner, password);
-  };
-  return { environment: {}, files, hashPassword: scope.project.isPasted ? hashUnwritten : hashPassword };
+  return { environment: {}, files, hashPassword };
 }
 
 /** Returns a service of a stack with its sidecars; undefined after an error, or for a service that is a sidecar. */

@@ -103,24 +103,26 @@ export function readEnvironmentText(
   text: string,
   lookUp: LookUp,
   findings: Findings,
+  onUnset: 'warn' | 'error' = 'warn',
 ): readonly Variable[] {
+  const outcome = onUnset === 'warn' ? ': using an empty string for that part' : '';
   const fileVariables = new Map<string, string>();
   const find: LookUp = (name) => lookUp(name) ?? fileVariables.get(name);
   return readStatements(file, text, findings).map(({ line, name, source, quote }) => {
     const place = { file, line, column: 1 };
     if (source === undefined) return { name, value: undefined, place };
     // The name of the missing variable is left out, because it is often the rest of a password.
-    const warn = () =>
-      findings.warn(
+    const report = () =>
+      findings[onUnset](
         place,
-        `${name}: the value contains a variable that is not set: using an empty string for that part`,
+        `${name}: the value contains a variable that is not set${outcome}`,
         `use single quotes to keep a dollar sign: ${name}='...'`,
       );
     try {
       const value =
         quote === "'"
           ? withoutQuoteEscapes(source)
-          : substitute(quote === '"' ? withoutEscapes(source) : source, find, warn);
+          : substitute(quote === '"' ? withoutEscapes(source) : source, find, report);
       fileVariables.set(name, value);
       return { name, value, place };
     } catch (thrown) {

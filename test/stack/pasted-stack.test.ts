@@ -40,6 +40,16 @@ describe('a pasted stack file', () => {
     ['volumes: {data: {driver_opts: {o: "user=a,password=honey"}}}', /:4:.* value of password/],
     ['    x-ingress: {domains: [a.test], auth: ["ann:honey"]}', /:4:.* password of "ann"/],
     ['    x-ingress: a.test,auth=ann:honey', /:4:.* password of "ann"/],
+    [`    x-ingress: {auth: ["ann:\${PW:-honey}"], domains: a.test}`, /:4:.* password of "ann"/, 'PW=other'],
+    [`    x-ingress: a.test,auth=\${WHO-ann:honey}`, /:4:.* password of "ann"/, 'WHO=bob:other'],
+    ['  idle: {profiles: [a], x-ingress: {auth: {ann: honey}}}', /:4:.* password of "ann"/],
+    ['x-unused: &unused {auth: ["ann:honey"]}', /:4:.* password of "ann"/],
+    ['    env_file: .env\nsecrets: {key: {environment: PW}}', /:4:.* reveal .* line 5/, 'PW=honey'],
+    ['    label_file: .env\nsecrets: {key: {content: $PW}}', /:4:.* reveal/, 'PW=honey'],
+    ['    env_file: ./.env\n    x-ingress: $SITE', /:4:.* reveal/, 'SITE=a.test,auth=ann:honey'],
+    ['configs: {a: {file: .env}}\nvolumes: {b: {driver_opts: {o: $O}}}', /:4:.* reveal/, 'O=password=honey'],
+    ['    environment: [PW]', /:4:.* PW is not set/],
+    ['    command: $PW', /^\.env:1:.* not set/, 'PW=pa$word'],
     ['\tcommand: x', /:4:.* starts with a tab/],
     [`    command: \${MODE:-test}`, /^\.env:1:.* MODE has no value/, 'MODE'],
     [`#${'ä'.repeat(33_000)}`, /larger than 64 KiB/],
@@ -50,6 +60,16 @@ describe('a pasted stack file', () => {
       assert.match(findings.map(formatFinding).join('\n'), expected);
     });
   }
+
+  it('gives variables without secrets to env_file', () => {
+    assert.match(JSON.stringify(accepted(`${WEB}    env_file: .env\n`, 'A=1\nB=$A').stack), /"A=1","B=1"/);
+  });
+
+  it('may have hashes, variables as passwords, and other keys named auth', () => {
+    const hash = `$$2y$$05$$${'a'.repeat(53)}`;
+    const site = `{domains: a.test, headers: {auth: "a:b"}, auth: {ann: "${hash}", bob: "\${PW:?needed}"}}`;
+    accepted(`x-a: &a {auth: "a:80"}\n${WEB}    environment: {<<: *a}\n    x-ingress: ${site}\n`, 'PW=honey');
+  });
 
   it('may come from Windows', () => {
     assert.deepEqual(
