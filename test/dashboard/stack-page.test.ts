@@ -1,7 +1,7 @@
 // With SKEP_TEST_PICTURES=FOLDER, each page is also saved as a picture, at both widths.
 
 import assert from 'node:assert/strict';
-import { mkdir } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { skipReason } from '../agent/containers/executor/test-node.ts';
@@ -110,6 +110,7 @@ describe('a stack in a browser', { skip: skipReason }, () => {
     await follow('File');
     await shows('The file of deploy 1 may not describe the stack');
     assert.equal(await field('Stack file').inputValue(), '');
+    assert.equal(await field('Variables').inputValue(), 'WORD');
     await fits(`${stack}-outdated`);
     await click('Start from that file');
     assert.equal(await field('Stack file').inputValue(), file);
@@ -186,6 +187,29 @@ describe('a stack in a browser', { skip: skipReason }, () => {
     await shows('stack "wiki" follows a repository');
   });
 
+  it('keeps the name of a new stack with its draft', async () => {
+    await follow('Apps');
+    await follow('Deploy a stack');
+    assert.equal(await field('Name of the stack').inputValue(), 'wiki');
+  });
+
+  it('says what a prune keeps, and after the deploy which data does not last', async () => {
+    const folder = join(node.folder, 'store');
+    await mkdir(folder);
+    await writeFile(join(folder, 'Dockerfile'), 'FROM box\nVOLUME /rows\n');
+    await asRoot(node, `build -t store ${folder}`);
+    await open('stacks/blog/file');
+    await shows('The file of deploy 1');
+    await field('Remove what is no longer in the file').check();
+    await plan('services: {db: {image: store, command: sleep 999, stop_grace_period: 0s}}');
+    await shows('is kept for a rollback');
+    await fits('prune');
+    await click('Deploy');
+    await reports(/succeeded.*blog_db: the image has VOLUME \/rows/);
+    await field('Snapshot blog_data').waitFor();
+    await fits('pruned');
+  });
+
   it('lets a deployer do the same with its own rights, and under its name', async () => {
     await asRoot(node, 'stack limit shop --tasks 5');
     await until('a certificate', () =>
@@ -207,6 +231,8 @@ describe('a stack in a browser', { skip: skipReason }, () => {
     await submit('Snapshot shop_data', {}, 'Copy now');
     await shows('The snapshot is');
     await click('Done');
+    await browser.page.getByRole('rowheader', { name: /^shop_data./ }).waitFor();
+    await fits('snapshot');
     await asRoot(node, 'service scale -d shop_web=0');
     await follow('File');
     await shows('the service shop_web has changed since');

@@ -48,7 +48,9 @@ export function StackChanges({ of: plan }: { readonly of: ComparedPlan }) {
   return (
     <section class="plan outcome stack-plan" aria-label="Plan">
       <Warnings of={warnings} />
-      {changed.length + changedBackups.length === 0 && <p>Nothing changes.</p>}
+      {changed.every((part) => part.isKeptForRollback) && changedBackups.length === 0 && (
+        <p>Nothing changes.</p>
+      )}
       {changedBackups.map((volume) => (
         <p key={volume} class={endedBackups.includes(volume) ? 'loss' : ''}>
           The backups of <b>{volume}</b> {endedBackups.includes(volume) ? 'end' : 'are changed'}.
@@ -57,7 +59,8 @@ export function StackChanges({ of: plan }: { readonly of: ComparedPlan }) {
       {changed.map((part) => (
         <div key={`${part.kind} ${part.name}`}>
           <p class={part.outcome === 'removed' ? 'loss' : ''}>
-            The {part.kind} <b>{part.name}</b> {OUTCOMES[part.outcome]}.
+            The {part.kind} <b>{part.name}</b>{' '}
+            {part.isKeptForRollback ? 'is kept for a rollback' : OUTCOMES[part.outcome]}.
           </p>
           <Differences differences={differencesOf(part)} />
         </div>

@@ -58,12 +58,17 @@ export function RollBackStack({ stack: { name, repository }, to, onDone, onClose
   );
 }
 
-function Progress({ of: { id } }: { readonly of: Deploy }) {
+function Report({ of: deploy }: { readonly of: Deploy }) {
+  const { id, state, warnings } = deploy;
   const { services } = useLive().cluster;
-  const { answer } = useFreshAnswer((connection) => connection.call('getDeploy', { reference: id }), id);
+  const { answer } = useFreshAnswer((connection) => connection.call('getDeploy', { reference: id }), id, [
+    state,
+  ]);
+  const progress = hasEnded(deploy) ? [] : answer?.progress;
   return (
     <>
-      {answer?.progress.map(({ serviceId, running, desired, note, message }) => (
+      <Warnings of={answer?.imageWarnings?.filter((one) => !warnings.includes(one)) ?? []} />
+      {progress?.map(({ serviceId, running, desired, note, message }) => (
         <p key={serviceId} class="faint">
           {services.get(serviceId)?.name}: {message || note || `${running} of ${desired} tasks run`}
         </p>
@@ -93,7 +98,7 @@ export function LastDeploy({ of: deploys }: { readonly of: readonly Deploy[] }) 
             </div>
             {deploy.message !== '' && <p class="refused">{failureText(deploy)}</p>}
             <Warnings of={deploy.warnings} />
-            {!hasEnded(deploy) && <Progress of={deploy} />}
+            {deploy === last && <Report of={deploy} />}
           </div>
         ))}
     </section>

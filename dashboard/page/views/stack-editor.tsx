@@ -18,6 +18,8 @@ import { type DeployChoices, pastedRequest, USUAL_CHOICES } from '../state/stack
 import { commandLine } from '../state/wanted.ts';
 
 interface Draft extends DeployChoices {
+  /** Of a new stack. */
+  readonly name?: string;
   readonly text: string;
   readonly variables: string;
   /** The newest deploy when the editing began. Absent = the stack is meant to be new. */
@@ -91,7 +93,10 @@ async function check(connection: Connection, name: string, draft: Draft): Promis
     const plan = await compared(connection, await connection.call('planStack', request));
     const warnings = [
       ...overwriteWarnings(name, draft, newest, plan),
-      ...findings.map(({ place, message }) => `line ${place.line}: ${message}`),
+      ...findings.map(
+        ({ place, message }) =>
+          `line ${place.line}${place.file === PASTED_VARIABLES ? ' of the variables' : ''}: ${message}`,
+      ),
       ...plan.warnings,
     ];
     return { findings, planned: { request, plan: { ...plan, warnings } } };
@@ -248,15 +253,21 @@ function Editor({
 export function NewStackView() {
   const { visitor, cluster } = useLive();
   const isUnused = (stack: string) => [...cluster.services.values()].every((one) => one.stack !== stack);
-  const [name, setName] = useState(deployedStacks(visitor).find(isUnused) ?? '');
-  const [draft = BLANK, setDraft] = useDraft('');
+  const [kept = BLANK, setDraft] = useDraft('');
+  const { name = deployedStacks(visitor).find(isUnused) ?? '' } = kept;
+  const draft = { ...kept, name };
   return (
     <>
       <header class="head">
         <h1>Deploy a stack</h1>
       </header>
       <div class="fields narrow">
-        <TextField label="Name of the stack" isRequired value={name} onText={setName} />
+        <TextField
+          label="Name of the stack"
+          isRequired
+          value={name}
+          onText={(text) => setDraft({ ...draft, name: text })}
+        />
       </div>
       <Editor name={name} draft={draft} onDraft={setDraft} />
     </>
@@ -297,7 +308,8 @@ export function StackFile({ name }: { readonly name: string }) {
   const { answer } = result;
   const { found, newest = 0, deploys = [] } = answer ?? {};
   const isCurrent = found !== undefined && found.outdatedBecause === undefined;
-  const shown = draft ?? (isCurrent ? draftOf(found, newest) : { ...BLANK, newest });
+  const stored = found === undefined ? { ...BLANK, newest } : draftOf(found, newest);
+  const shown = draft ?? (isCurrent ? stored : { ...stored, text: '' });
   return (
     <>
       <Waiting result={result} whom="managers" />
@@ -317,7 +329,7 @@ export function StackFile({ name }: { readonly name: string }) {
           </select>
         )}
         {found && shown.text !== found.file.text && (
-          <button type="button" onClick={() => setDraft(draftOf(found, newest))}>
+          <button type="button" onClick={() => setDraft(stored)}>
             {shown.text === '' ? 'Start from that file' : 'Replace my draft by that file'}
           </button>
         )}

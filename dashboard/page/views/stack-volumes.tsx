@@ -1,8 +1,9 @@
 import { useState } from 'preact/hooks';
+import { isSameName } from '../../../lib/text/same-name.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
 import type { ClusterVolume } from '../../../proto/generated/skep.js';
 import { type Connection, lastStep, readAll } from '../live/connection.ts';
-import { askEach, useAnswer, useFreshAnswer, useLive } from '../live/live.ts';
+import { askEach, useAnswer, useFreshAnswer, useLive, useRefresh } from '../live/live.ts';
 import { Ago } from '../parts/ago.tsx';
 import { Opener, ReportingDialog, SelectField } from '../parts/dialog.tsx';
 import { Command, Empty, Waiting } from '../parts/notices.tsx';
@@ -22,11 +23,20 @@ export function LostVolume({ name, reason }: { readonly name: string; readonly r
   );
 }
 
-function TakeSnapshot({ volume, onClose }: { readonly volume: string; readonly onClose: () => void }) {
+function TakeSnapshot({
+  volume,
+  onDone,
+  onClose,
+}: {
+  readonly volume: string;
+  readonly onDone: () => void;
+  readonly onClose: () => void;
+}) {
   const [during, setDuring] = useState<'run' | 'pause' | 'stop'>('run');
   const earlier = useAnswer((connection) => connection.call('listSnapshots', { reference: volume }), volume);
   const act = async (connection: Connection) => {
     const made = lastStep(await readAll(connection, 'snapshotVolume', { volume, name: '', during })).volume;
+    onDone();
     return (
       <>
         <p>The snapshot is {made}. This command returns to it:</p>
@@ -83,17 +93,22 @@ function useSizes(volumes: readonly ClusterVolume[]) {
   }, volumes.map((one) => `${keyOf(one)} ${one.users.length > 0}`).join()).answer;
 }
 
-/** Lists the volumes that the services of a stack mount; without `stack`, all that the visitor sees. */
+/** Lists the volumes that a stack owns or mounts; without `stack`, all that the visitor sees. */
 export function StackVolumes({ stack }: { readonly stack?: string }) {
   const { cluster, visitor } = useLive();
   const services = byName(cluster.services);
+  const [changes, refresh] = useRefresh();
   const result = useFreshAnswer((connection) => connection.call('listClusterVolumes', {}), 'volumes', [
+    changes,
     services.filter(({ running }) => running > 0).length,
   ]);
   const usersOf = (volume: ClusterVolume) =>
     services.filter(({ name, volumes }) => volume.services?.includes(name) || volumes.includes(volume.name));
   const volumes = (result.answer?.volumes ?? []).filter(
-    (one) => stack === undefined || usersOf(one).some((user) => user.stack === stack),
+    (one) =>
+      stack === undefined ||
+      isSameName(one.stack ?? '', stack) ||
+      usersOf(one).some((user) => user.stack === stack),
   );
   const sizes = useSizes(volumes);
   if (result.answer === undefined) return <Waiting result={result} whom="managers" />;
@@ -133,10 +148,10 @@ export function StackVolumes({ stack }: { readonly stack?: string }) {
                 <ServiceLinks of={usersOf(volume)} />
               </td>
               <td class="buttons">
-                {usersOf(volume).some((user) => mayChange(visitor, user)) && (
+                {mayChange(visitor, { stack: volume.stack ?? '' }) && (
                   <div class="row-actions">
                     <Opener verb="Snapshot" of={volume.name}>
-                      {(close) => <TakeSnapshot volume={id} onClose={close} />}
+                      {(close) => <TakeSnapshot volume={id} onDone={refresh} onClose={close} />}
                     </Opener>
                     <a href={hrefOf('backups', id)}>Backups</a>
                   </div>

@@ -2,8 +2,12 @@
 
 import type { Change, Deploy } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound, SkepError } from '../../../lib/errors.ts';
+import { chosenPortText, unexposedPortWarnings } from '../../../lib/ingress/default-port.ts';
+import { DEFAULT_PORT } from '../../../lib/ingress/domain.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { awaitedParts, hasChanges, hasEnded, isRemoval, isSameRun } from '../../../lib/services/deploys.ts';
+import { exposedPortsOf } from '../../../lib/services/exposed-ports.ts';
+import { imageVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
 import type {
   DeployReport,
   ListDeploysRequest,
@@ -56,6 +60,27 @@ export function listDeploys(view: StoreView, { of, reference }: ListDeploysReque
   ).map(shown);
 }
 
+function imageWarningsOf(view: StoreView, deploy: Deploy): readonly string[] {
+  const nodes = [...view.nodes.values()];
+  const services =
+    deploy.stack === ''
+      ? awaitedParts(deploy).flatMap(({ id }) => view.services.get(id) ?? [])
+      : [...servicesOfStack(view, deploy.stack).values()];
+  return services.flatMap(({ spec }) => {
+    const ofPorts = (spec.ingress?.routes ?? []).flatMap((route) => {
+      if (route.portSource === 'image')
+        return deploy.parts.some(({ name, change }) => name === spec.name && change === 'created')
+          ? chosenPortText(route)
+          : [];
+      // A route does not remember that it got this port by default.
+      return route.port === DEFAULT_PORT
+        ? unexposedPortWarnings(route, exposedPortsOf(nodes, spec.task))
+        : [];
+    });
+    return [...imageVolumeWarnings(nodes, spec), ...ofPorts].map((warning) => `${spec.name}: ${warning}`);
+  });
+}
+
 export function reportDeploy(view: StoreView, id: string): DeployReport {
   const deploy = view.deploys.get(id);
   if (deploy === undefined)
@@ -67,7 +92,14 @@ export function reportDeploy(view: StoreView, id: string): DeployReport {
   const waiting = deploy.state === 'succeeded' ? [] : parts.filter((part) => !isUp(standingOf(part)));
   const listed = deploy.scope === 'service' ? parts : waiting.slice(0, MAX_SHOWN_SERVICES);
   const progress = listed.flatMap((part) => progressOfPart(view, deploy, part) ?? []);
-  return { deploy: shown(deploy), progress, running: parts.length - waiting.length, total: parts.length };
+  const imageWarnings = deploy.state === 'running' ? [] : imageWarningsOf(view, deploy);
+  return {
+    deploy: shown(deploy),
+    progress,
+    running: parts.length - waiting.length,
+    total: parts.length,
+    ...(imageWarnings.length > 0 && { imageWarnings }),
+  };
 }
 
 /** Returns the number of the last success before the current version. After a user's rollback, it goes further back. */
