@@ -288,9 +288,9 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
         'abortService',
         'listStoredBackups',
         'restoreBackup',
-        'verifySwarmBackup',
       ].includes(method ?? '');
-      const isAbsent = JSON.stringify(calls[place]?.request).includes('"absent"');
+      const isAbsent =
+        method === 'verifySwarmBackup' || JSON.stringify(calls[place]?.request).includes('"absent"');
       const expected = isRefused ? 'FAILED_PRECONDITION' : isAbsent ? 'NOT_FOUND' : undefined;
       const isInvalid = JSON.stringify(calls[place]?.request).includes('"invalid"');
       assert.equal(code, isInvalid ? 'INVALID_ARGUMENT' : expected, `${method}: ${JSON.stringify(refused)}`);
