@@ -93,6 +93,7 @@ describe('a stack in a browser', { skip: skipReason }, () => {
     await serves(stack);
     await browser.page.getByRole('row', { name: /_data [\d.]+ ?k?B/ }).waitFor();
     await shows(/^Memory \d/);
+    assert.doesNotMatch((await field('Last deploy').textContent()) ?? '', /name the port/);
     await fits(`${stack}-overview`);
     assert.equal(await asRoot(node, `stack diff -c - ${stack}`, file, { WORD: 'honey' }), 'No changes.');
     assert.doesNotMatch(JSON.stringify(await node.control().getStackFile({ name: stack })), /honey/);
@@ -169,6 +170,24 @@ describe('a stack in a browser', { skip: skipReason }, () => {
     await fits('backups');
     await submit('Back up blog_data', {}, 'Start');
     await browser.page.getByRole('dialog').waitFor({ state: 'detached' });
+  });
+
+  it('fits the other views on both screens', async () => {
+    for (const [view, text] of Object.entries({
+      'nodes/node': 'blog_web',
+      'services/blog_web/configuration': 'httpd',
+      files: 'blog_word',
+      volumes: 'blog_data',
+      networks: 'blog_default',
+      certificates: 'certificate',
+      events: 'blog_web',
+      users: 'linus',
+      tokens: 'token',
+    })) {
+      await open(view);
+      await shows(text);
+      await fits(`view-${view.replaceAll('/', '-')}`);
+    }
   });
 
   it('does not edit a stack that follows a repository', async () => {

@@ -150,6 +150,16 @@ export async function rollbackFields(
   return { rollbackOnFailure: { timeoutMs } };
 }
 
+/** The command must not fail for the sake of a warning. */
+async function imageWarningsOf(context: Context, reference: string | undefined): Promise<readonly string[]> {
+  if (reference === undefined) return [];
+  const report = await context
+    .control()
+    .getDeploy({ reference })
+    .catch(() => undefined);
+  return report?.imageWarnings ?? [];
+}
+
 /** Deploys a stack, and waits until it runs. */
 export async function deployStack(
   context: Context,
@@ -189,12 +199,16 @@ export async function deployStack(
     terminal.writeOut(`No changes in ${name}\n`);
   if (options.isDetached === true) return;
   await awaitStack(context, name, parts, { checkTime, deployId, isQuiet: options.isQuiet === true });
-  await warnAboutHiddenVolumesOf(context, ({ id }) => parts.some((part) => part.id === id), warnings);
+  const late = (await imageWarningsOf(context, deployId)).filter((one) => !warnings.includes(one));
+  for (const warning of late) terminal.writeError(`Warning: ${warning}\n`);
+  const shown = [...warnings, ...late];
+  // Managers of earlier releases report none.
+  await warnAboutHiddenVolumesOf(context, ({ id }) => parts.some((part) => part.id === id), shown);
   const created = new Set(parts.flatMap((part) => (part.outcome === 'created' ? part.name : [])));
   await reportDefaultPorts(
     context,
     stack.services.flatMap(({ spec }) => (created.has(spec.name) ? spec : [])),
-    warnings,
+    shown,
   );
 }
 

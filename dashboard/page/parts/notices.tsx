@@ -63,11 +63,12 @@ export function Waiting({
   return answer === undefined ? <p class="faint">Asking the {whom} …</p> : null;
 }
 
+/** A warning that begins with a name gets no capital letter. */
 export function Warnings({ of: warnings }: { readonly of: readonly string[] }) {
   return (
     <>
       {warnings.map((warning) => (
-        <p key={warning} class="warning">
+        <p key={warning} class={/^[\w-]+[_.:]/.test(warning) ? 'warning named' : 'warning'}>
           {warning}
         </p>
       ))}

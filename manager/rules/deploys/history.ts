@@ -1,6 +1,6 @@
 // What users ask about deploys, and the choice of those that a rollback takes back.
 
-import type { Change, Deploy } from '../../../lib/domain/objects.ts';
+import type { Change, Deploy, Node, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound, SkepError } from '../../../lib/errors.ts';
 import { chosenPortText, unexposedPortWarnings } from '../../../lib/ingress/default-port.ts';
 import { DEFAULT_PORT } from '../../../lib/ingress/domain.ts';
@@ -60,28 +60,29 @@ export function listDeploys(view: StoreView, { of, reference }: ListDeploysReque
   ).map(shown);
 }
 
-function imageWarningsOf(view: StoreView, deploy: Deploy): readonly string[] {
-  const nodes = [...view.nodes.values()];
+function portWarnings(nodes: readonly Node[], { ingress, task }: ServiceSpec): readonly string[] {
+  return (ingress?.routes ?? []).flatMap((route) => {
+    if (route.portSource === 'image') return chosenPortText(route);
+    const exposed = exposedPortsOf(nodes, task) ?? [];
+    // The only port of an image would have replaced the default, so the user has named this one.
+    return route.port === DEFAULT_PORT && exposed.length > 1 ? unexposedPortWarnings(route, exposed) : [];
+  });
+}
+
+function imageWarningsOf(view: StoreView, deploy: Deploy, nodes: readonly Node[]): readonly string[] {
   const services =
     deploy.stack === ''
       ? awaitedParts(deploy).flatMap(({ id }) => view.services.get(id) ?? [])
       : [...servicesOfStack(view, deploy.stack).values()];
-  return services.flatMap(({ spec }) => {
-    const ofPorts = (spec.ingress?.routes ?? []).flatMap((route) => {
-      if (route.portSource === 'image')
-        return deploy.parts.some(({ name, change }) => name === spec.name && change === 'created')
-          ? chosenPortText(route)
-          : [];
-      // A route does not remember that it got this port by default.
-      return route.port === DEFAULT_PORT
-        ? unexposedPortWarnings(route, exposedPortsOf(nodes, spec.task))
-        : [];
-    });
+  const created = new Set(deploy.parts.flatMap(({ id, change }) => (change === 'created' ? id : [])));
+  return services.flatMap(({ id, spec }) => {
+    const ofPorts = created.has(id) ? portWarnings(nodes, spec) : [];
     return [...imageVolumeWarnings(nodes, spec), ...ofPorts].map((warning) => `${spec.name}: ${warning}`);
   });
 }
 
-export function reportDeploy(view: StoreView, id: string): DeployReport {
+/** `nodes` has all images, which the view of a limited caller does not. */
+export function reportDeploy(view: StoreView, id: string, nodes = view.nodes): DeployReport {
   const deploy = view.deploys.get(id);
   if (deploy === undefined)
     throw notFound(`No such deploy: ${id}`, { help: 'a deploy is removed with its stack or service' });
@@ -92,7 +93,7 @@ export function reportDeploy(view: StoreView, id: string): DeployReport {
   const waiting = deploy.state === 'succeeded' ? [] : parts.filter((part) => !isUp(standingOf(part)));
   const listed = deploy.scope === 'service' ? parts : waiting.slice(0, MAX_SHOWN_SERVICES);
   const progress = listed.flatMap((part) => progressOfPart(view, deploy, part) ?? []);
-  const imageWarnings = deploy.state === 'running' ? [] : imageWarningsOf(view, deploy);
+  const imageWarnings = deploy.state === 'running' ? [] : imageWarningsOf(view, deploy, [...nodes.values()]);
   return {
     deploy: shown(deploy),
     progress,
