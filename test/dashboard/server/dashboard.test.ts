@@ -301,7 +301,8 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
     const typed = responses.answers[calls.findIndex(({ method }) => method === 'exec')] ?? [];
     assert.match(JSON.stringify(typed), new RegExp(Buffer.from('typed').toString('base64')));
     const { joinTokens } = await node.control().getCluster({});
-    const text = JSON.stringify(responses);
+    // This is the help of the refused certificate.
+    const text = JSON.stringify(responses).replace('"it begins with -----BEGIN PRIVATE KEY-----"', '');
     for (const secret of [...SECRETS, joinTokens.worker, joinTokens.manager, 'PRIVATE KEY', 'scrypt$']) {
       assert.ok(!text.includes(secret), secret);
       assert.ok(!text.includes(Buffer.from(secret).toString('base64').replace(/=+$/, '')), secret);
