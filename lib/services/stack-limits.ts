@@ -73,6 +73,19 @@ function limitsWith(
   };
 }
 
+/** Reports whether one of the containers names no such limit. */
+export function takesDefault(spec: TaskSpec, field: keyof DefaultLimits): boolean {
+  const { memoryBytes, nanoCpus } = sizeOf(spec, { [field]: Infinity });
+  return memoryBytes + nanoCpus === Infinity;
+}
+
+/** Continues the message about a task that was killed at a memory limit which its service does not name. */
+export function killingDefaultText({ admission, spec, status: { container } }: Task): string {
+  if (!admission || !container?.oomKilled || container.wasNodeFull || spec.limits.memoryBytes) return '';
+  const { memoryBytes } = limitsWith(admission.defaults, mainOf(spec));
+  return memoryBytes ? `; it names none, so its stack gave it ${formatMemory(memoryBytes)}` : '';
+}
+
 /** Returns the amount of one task with its sidecars. */
 export function sizeOf(spec: TaskSpec, defaults: DefaultLimits): StackAmount {
   const sizes = [mainOf(spec), ...sidecarsOf({ spec })].map((one) => {

@@ -1,9 +1,10 @@
 import type { Task } from '../domain/objects.ts';
+import { killingDefaultText } from './stack-limits.ts';
 
 /** Returns the reason why a task is not running or makes no progress; empty if there is no reason. */
 export function taskReason(task: Task): string {
   const { error, message, state, waitsFor, hasClosedPorts } = task.status;
-  if (error !== undefined && error !== '') return error;
+  if (error !== undefined && error !== '') return error + killingDefaultText(task);
   if (task.madeRoomFor !== undefined) return `preempted by ${task.madeRoomFor}, which has a higher priority`;
   if (task.withdrawnBecause !== undefined) return task.withdrawnBecause;
   return state === 'NEW' || state === 'PENDING' || waitsFor !== undefined || hasClosedPorts === true

@@ -37,7 +37,6 @@ import { visiblePaths } from '../access/core/routes.ts';
 import { createVolumeFilter, ownsOrShares, visibleEvents, visibleView } from '../access/core/visible.ts';
 import type { ImageResolver } from '../operations/images/registry-answers.ts';
 import { findTaskOfSlot } from '../plan/explain-task.ts';
-import { reportDeploy } from '../rules/deploys/history.ts';
 import { filesOf } from '../rules/files/file-rules.ts';
 import { findCertificate, findFile, findNetwork, findService, findTask } from '../rules/find.ts';
 import { placeOfService } from '../rules/owners/places.ts';
@@ -272,7 +271,7 @@ function limitedRevisions({ caller, view, visible }: LimitedCall, find: Finders)
         requireAbility(caller, 'view', { stack: reference }, `see the deploys of ${reference}`);
       return visible().listDeploys(of === 'stack' ? request : find.seenService(request), call);
     },
-    getDeploy: async ({ reference }) => reportDeploy(visibleView(view(), caller), reference, view().nodes),
+    getDeploy: (request, call) => visible().getDeploy(request, call),
     listRevisions: async (request, call) => {
       const seen = find.seenService(request);
       const { revisions } = await visible().listRevisions(seen, call);

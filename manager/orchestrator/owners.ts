@@ -46,6 +46,16 @@ function recordNew(pass: Pass, view: StoreView, names: Names, nowMs: number): vo
   }
 }
 
+/** An admin's copy goes to the stack that mounts it under a name of its own, which no deployer can bring about. */
+function claimCopies(pass: Pass, view: StoreView): void {
+  const servicesOf = createMountLookup(view);
+  for (const { isUnclaimed, ...owner } of view.owners.values()) {
+    if (owner.of !== 'volume' || isUnclaimed !== true || isFull(pass)) continue;
+    const stack = firstOwnerOfVolume(view, owner.name, servicesOf)?.stack;
+    if (stack !== undefined) put(pass, { ...owner, stack });
+  }
+}
+
 function claimedImages(view: StoreView, services: readonly Service[]): Iterable<Owner> {
   const claimed = new Map<string, Owner>();
   for (const service of services) {
@@ -71,6 +81,7 @@ export const decideOwners: Decide = (view, { nowMs }, focus) => {
     const names = { volume: volumeNames(view), image: localRepositories(view) };
     followExistence(pass, view, names, nowMs);
     recordNew(pass, view, names, nowMs);
+    if (pass.budget.changes.length === 0) claimCopies(pass, view);
   }
   // Each change of an owner leads to another pass over all services.
   if (pass.budget.changes.length > 0) return toDecision(pass);

@@ -13,6 +13,7 @@ import {
 import { taskVolumes } from '../../lib/services/task-volumes.ts';
 import { namedMounts } from '../../lib/services/volume-mounts.ts';
 import { awaitsAdmission } from '../rules/limits/limited-stacks.ts';
+import { foreignVolumeDelay } from '../rules/owners/foreign-volumes.ts';
 import { volumeDelay } from '../rules/volumes/mount-rules.ts';
 import { createTaskLookup, type TaskLookup } from '../rules/volumes/volume-users.ts';
 import { hostPortKeys } from '../store/core/node-use.ts';
@@ -411,7 +412,8 @@ function scheduleService(pass: SchedulingPass, serviceId: string): void {
     if (awaitsAdmission(pass.view, task)) continue;
     const hasVolumes = namedMounts(task.spec).length > 0;
     const delay = hasVolumes
-      ? volumeDelay(pass.view, task, task.nodeId || pass.lastPlaced(task)?.nodeId)
+      ? (foreignVolumeDelay(pass.view, task) ??
+        volumeDelay(pass.view, task, task.nodeId || pass.lastPlaced(task)?.nodeId))
       : undefined;
     if (delay !== undefined) keepWaiting(pass, task, delay);
     else if (task.awaitsRoom === true) scheduleNominated(pass, task);

@@ -69,11 +69,16 @@ function askedLimits(flags: Flags): StackLimits {
   return Object.fromEntries(FLAGS.map(([, field]) => [field, 0]));
 }
 
-function* warningsOf({ stack, limits, used, unlimitedServices }: StackUsage): Generator<string> {
+function* warningsOf(usage: StackUsage, asked: StackLimits): Generator<string> {
+  const { stack, limits, used, unlimitedServices, isMemoryDerived } = usage;
+  if (isMemoryDerived && asked.memoryBytes)
+    yield `new services that name no memory limit get ${figure('memoryBytes', limits.defaultMemoryBytes)}, also if you raise --memory: choose a size with --default-memory`;
   if (exceededMeasure(limits, NO_AMOUNT, used) !== undefined)
     yield `stack ${stack} is beyond its limits: its replicas go on, but it cannot grow`;
   for (const name of unlimitedServices)
-    yield `${name} runs without the default limits until its next update: skep service update --force ${name}`;
+    yield isMemoryDerived
+      ? `${name} runs without the default limits; its next image needs a memory limit of its own, or --default-memory`
+      : `${name} runs without the default limits until its next update: skep service update --force ${name}`;
 }
 
 async function limit(context: Context, name: string | undefined, flags: Flags): Promise<void> {
@@ -87,7 +92,7 @@ async function limit(context: Context, name: string | undefined, flags: Flags): 
   const format = textFlag(flags, 'format') ?? 'table';
   context.terminal.writeOut(formatList(COLUMNS, stacks, { format }, ({ stack }) => stack));
   for (const usage of stacks)
-    for (const warning of warningsOf(usage)) context.terminal.writeError(`Warning: ${warning}\n`);
+    for (const warning of warningsOf(usage, limits)) context.terminal.writeError(`Warning: ${warning}\n`);
 }
 
 export function addLimit(parent: SkepCommand, context: Context): void {

@@ -15,6 +15,7 @@ import type {
 } from '../../../lib/domain/objects.ts';
 import { imageWithoutDigest } from '../../../lib/images/image-reference.ts';
 import { claimedAddresses } from '../../../lib/ingress/ingress.ts';
+import { imageTest } from '../../../lib/services/hidden-volumes.ts';
 import { containersOf } from '../../../lib/services/sidecars.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
@@ -115,12 +116,12 @@ function nodeFor(
     ...(fullDisk && { fullDisk: { percent: fullDisk.percent, sinceMs: fullDisk.sinceMs } }),
   };
   const containers = services.flatMap(({ spec }) => containersOf(spec.task));
+  const tests = containers.map(imageTest);
   const images = description.images.filter(
-    ({ imageId, references, localReferences }) =>
-      localReferences.some(isOwnImage) ||
-      containers.some(
-        (used) => used.imageId === imageId || references.includes(imageWithoutDigest(used.image)),
-      ),
+    (image) =>
+      tests.some((isUsed) => isUsed(image)) ||
+      image.localReferences.some(isOwnImage) ||
+      containers.some((used) => image.references.includes(imageWithoutDigest(used.image))),
   );
   const volumes = (description.volumes ?? []).filter(seesVolume);
   const items = webProblems?.items.filter(({ serviceId }) => services.some(({ id }) => id === serviceId));

@@ -407,7 +407,7 @@ function requireSameNode(view: StoreView, volume: string, node: Node, snapshot: 
       help:
         snapshot === ''
           ? `restore into a new volume with --to NAME; if ${volumeHost} can reach the backups, add --node ${volumeHost}`
-          : `first move the snapshot there: skep volume move ${snapshot} --to ${volumeHost}`,
+          : `restore into a new volume with --to NAME, or let an admin first move the snapshot there: skep volume move ${snapshot} --to ${volumeHost}`,
     },
   );
 }

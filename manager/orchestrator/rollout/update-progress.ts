@@ -12,6 +12,7 @@ import {
 import { taskPlace } from '../../../lib/identifiers.ts';
 import { endedByItself, mayRestart } from '../../../lib/services/restart-rule.ts';
 import { stopGraceMsOf } from '../../../lib/services/sidecars.ts';
+import { killingDefaultText } from '../../../lib/services/stack-limits.ts';
 import type { OutdatedCheck } from '../../rules/versions/outdated.ts';
 import {
   createdAtMsOf,
@@ -270,7 +271,7 @@ export function describeFailure(task: Task): string {
   const taskLabel = taskPlace(task);
   const { exitCode = 0, oomKilled = false } = container ?? {};
   if (container?.wasNodeFull) return `${taskLabel} was killed because its node ran out of memory`;
-  if (oomKilled) return `${taskLabel} was killed at its memory limit`;
+  if (oomKilled) return `${taskLabel} was killed at its memory limit${killingDefaultText(task)}`;
   // An unhealthy container ends by its stop signal.
   if (state === 'FAILED' && exitCode > 0 && health !== 'unhealthy')
     return `${taskLabel} exited with code ${exitCode}`;

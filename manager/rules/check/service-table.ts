@@ -12,8 +12,10 @@ import { validateTemplates } from '../../../lib/validation/templates.ts';
 import type { StoreView } from '../../store/store.ts';
 import { requireSupportedSettings } from '../earlier-releases/supported-settings.ts';
 import { platformWarnings } from '../images/platform-rules.ts';
+import { defaultWarnings, requireChosenSize } from '../limits/defaults.ts';
 import { encryptionWarnings } from '../networks/network-checks.ts';
 import { checkSwarmPorts } from '../networks/swarm-ports.ts';
+import { requireNoForeignVolume } from '../owners/foreign-volumes.ts';
 import { affinityWarnings, budgetWarnings, strategyWarnings } from '../placement/placement-warnings.ts';
 import { dependencyWarnings, requireAcyclicDependencies } from '../services/dependency-rules.ts';
 import {
@@ -166,6 +168,16 @@ export const REQUIREMENTS = {
     writers: USERS,
     require: ({ view, service, spec }) => requireOwnSlotVolumes(view, { ...service, spec }),
   },
+  'volume-of-other-stack': {
+    writers: USERS,
+    require: ({ view, service, before, isRollback }) =>
+      isRollback || requireNoForeignVolume(view, service, before),
+  },
+  'unchosen-size': {
+    writers: USERS,
+    require: ({ view, service, before, isRollback }) =>
+      isRollback || (before && beginsRollback(before, service)) || requireChosenSize(view, service, before),
+  },
   'release-with-volume': { writers: USERS, require: ({ view, spec }) => requirePossibleRelease(view, spec) },
 } satisfies Record<string, Requirement>;
 
@@ -193,6 +205,7 @@ export const ADVICE = {
   'hidden-alias': ({ view, spec }) => aliasWarnings(view, spec),
   'port-without-ipv6': ({ view, spec }) => ipv6PortWarnings(view, spec),
   'port-behind-nat': ({ view, spec }) => natPortWarnings(view, spec),
+  'default-limit': ({ view, service, before }) => defaultWarnings(view, service, before),
   'tight-budget': ({ view, spec }) => budgetWarnings(view, spec),
   'unmet-dependency': ({ view, spec }) => dependencyWarnings(view, spec),
   'domain-settings': ({ view, spec, before }) => ingressWarnings(view, spec, before?.spec),

@@ -81,8 +81,7 @@ function imageWarningsOf(view: StoreView, deploy: Deploy, nodes: readonly Node[]
   });
 }
 
-/** `nodes` has all images, which the view of a limited caller does not. */
-export function reportDeploy(view: StoreView, id: string, nodes = view.nodes): DeployReport {
+export function reportDeploy(view: StoreView, id: string): DeployReport {
   const deploy = view.deploys.get(id);
   if (deploy === undefined)
     throw notFound(`No such deploy: ${id}`, { help: 'a deploy is removed with its stack or service' });
@@ -93,7 +92,8 @@ export function reportDeploy(view: StoreView, id: string, nodes = view.nodes): D
   const waiting = deploy.state === 'succeeded' ? [] : parts.filter((part) => !isUp(standingOf(part)));
   const listed = deploy.scope === 'service' ? parts : waiting.slice(0, MAX_SHOWN_SERVICES);
   const progress = listed.flatMap((part) => progressOfPart(view, deploy, part) ?? []);
-  const imageWarnings = deploy.state === 'running' ? [] : imageWarningsOf(view, deploy, [...nodes.values()]);
+  const imageWarnings =
+    deploy.state === 'running' ? [] : imageWarningsOf(view, deploy, [...view.nodes.values()]);
   return {
     deploy: shown(deploy),
     progress,

@@ -32,6 +32,7 @@ import {
 import { isSameName } from '../../../lib/text/same-name.ts';
 import type { StoreView } from '../../store/store.ts';
 import { phaseOf } from '../versions/phase.ts';
+import { countedSize, defaultsOf, withoutEndedDefaults } from './defaults.ts';
 import { isAdmitted, membersOf } from './limited-stacks.ts';
 
 /** With the tasks that only run during an update, a stack may take this multiple of its limits. */
@@ -129,7 +130,8 @@ function usedBy({ sum, largest, maxSlots, asleep }: Account): StackAmount {
   return amountFrom((measure) => Math.min(sum[measure], largest[measure] * Math.min(maxSlots, sum.tasks)));
 }
 
-function openAccount(view: StoreView, limits: StackLimits, service: Service): Account {
+function openAccount(view: StoreView, stack: LimitedStack, service: Service): Account {
+  const { limits } = stack;
   const { id, spec, updateStatus, prunedUntilMs } = service;
   const deploys = view.deploysBy.ofService(id).filter((deploy) => !hasEnded(deploy));
   const isPruned = deploys.some(({ parts }) =>
@@ -149,7 +151,7 @@ function openAccount(view: StoreView, limits: StackLimits, service: Service): Ac
     limits,
     slots,
     maxSlots: isLeaving ? 0 : replicas,
-    asleep: spec.autoscale?.minReplicas === 0 && !isLeaving ? sizeOf(spec.task, limits) : NO_AMOUNT,
+    asleep: spec.autoscale?.minReplicas === 0 && !isLeaving ? countedSize(stack, spec) : NO_AMOUNT,
     isPaused,
     isRollingBack:
       kind === 'rolling-back' ||
@@ -162,7 +164,7 @@ function openAccount(view: StoreView, limits: StackLimits, service: Service): Ac
 
 export function openLedger(view: StoreView, stack: LimitedStack): Ledger {
   const { name, limits } = stack;
-  const accounts = new Map(membersOf(view, name).map((one) => [one.id, openAccount(view, limits, one)]));
+  const accounts = new Map(membersOf(view, name).map((one) => [one.id, openAccount(view, stack, one)]));
   const ofRemoved = [...view.servicesWithTasks()]
     .flatMap((id) => (view.services.has(id) ? [] : view.tasksOfService(id)))
     .filter(({ admission }) => isSameName(admission?.stack ?? '', name));
@@ -173,11 +175,12 @@ export function openLedger(view: StoreView, stack: LimitedStack): Ledger {
 
 /** A version goes on with the defaults under which it has run in its slot, because smaller ones could kill it. */
 function admissionOf(
-  stack: string,
-  { service, limits, slots }: Account,
+  { view, stack: limited }: Ledger,
+  { service, slots }: Account,
   task: Task,
   isReturn: boolean,
 ): Admission {
+  const stack = limited.name;
   const earlier = (slots.get(slotKey(service, task)) ?? []).filter(
     (one) => isAdmitted(one) && one.desiredState !== 'REMOVE',
   );
@@ -186,11 +189,13 @@ function admissionOf(
     return found && (found.admission ?? { stack, defaults: {} });
   };
   const same = admissionFor(task.spec);
-  if (same !== undefined && same.isReleased !== true) return same;
+  if (same !== undefined && same.isReleased !== true)
+    return { ...same, defaults: withoutEndedDefaults(limited, same.defaults) };
   // The tasks of a version that crashes push those of the previous one out of the history.
   const handedOn = earlier.at(-1)?.admission?.previousDefaults;
   const previousDefaults = admissionFor(service.previousSpec?.task)?.defaults ?? handedOn;
-  const { memoryBytes: _memory, nanoCpus: _cpus, tasks: _tasks, ...current } = limits;
+  const owner = view.services.get(service.deployment?.ownerId ?? '');
+  const current = defaultsOf(limited, owner?.spec ?? { name: service.spec.name, task: task.spec });
   return {
     stack,
     defaults: (isReturn && handedOn) || current,
@@ -243,7 +248,7 @@ export function requestRoom(ledger: Ledger, account: Account, task: Task): Verdi
   );
   const admission = restored
     ? { stack: stack.name, defaults: restored.defaults }
-    : admissionOf(stack.name, account, task, isReturn);
+    : admissionOf(ledger, account, task, isReturn);
   const admitted = { ...task, admission };
   const size = sizeOfTask(limits, admitted);
 

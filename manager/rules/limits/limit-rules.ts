@@ -1,4 +1,13 @@
-import { isWanted, type StackAmount, type StackLimits, type Task } from '../../../lib/domain/objects.ts';
+import {
+  type DefaultLimits,
+  isWanted,
+  type LimitedStack,
+  type Service,
+  type ServiceSpec,
+  type StackAmount,
+  type StackLimits,
+  type TaskSpec,
+} from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
@@ -13,6 +22,7 @@ import { unpackRecord, unpackSpec } from '../../../proto/packed-spec.ts';
 import { managersHave, requireAbility } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import type { Outcome } from '../rule.ts';
+import { defaultsOf, olderServicesOf } from './defaults.ts';
 import { openLedger } from './ledger.ts';
 import {
   findLimitedStack,
@@ -33,21 +43,31 @@ const RESOURCES = [
     flag: 'memory',
     total: 'memoryBytes',
     each: 'defaultMemoryBytes',
+    mark: 'isMemoryDerived',
     min: MIN_MEMORY_BYTES,
     step: KIB * KIB,
   },
   // The kernel grants no less than a millisecond in each period of 100 ms.
-  { flag: 'cpus', total: 'nanoCpus', each: 'defaultNanoCpus', min: 10 * MIN_NANO_CPUS, step: MIN_NANO_CPUS },
+  {
+    flag: 'cpus',
+    total: 'nanoCpus',
+    each: 'defaultNanoCpus',
+    mark: 'isCpuDerived',
+    min: 10 * MIN_NANO_CPUS,
+    step: MIN_NANO_CPUS,
+  },
 ] as const;
 
-/** A derived default is stored. If it followed its limit, a higher limit would make no room. */
-function changedLimits(stored: StackLimits, { name, limits: asked = {} }: LimitStackRequest): StackLimits {
+/** A derived default ends with its limit. If it also grew with it, a higher limit would make no room. */
+function changedLimits(before: LimitedStack | undefined, { name, limits: asked = {} }: LimitStackRequest) {
+  const stored = before?.limits ?? {};
+  const marks = { isMemoryDerived: false, isCpuDerived: false };
   const subject = `stack ${name}`;
   const limits: Partial<Record<keyof StackLimits, number>> = {};
   const tasks = asked.tasks ?? stored.tasks ?? 0;
   requireInteger(subject, 'tasks', tasks, { min: 0, max: MAX_TASKS });
   if (tasks > 0) limits.tasks = tasks;
-  for (const { flag, total, each, min, step } of RESOURCES) {
+  for (const { flag, total, each, mark, min, step } of RESOURCES) {
     for (const [field, option] of [
       [total, flag],
       [each, `default-${flag}`],
@@ -60,6 +80,10 @@ function changedLimits(stored: StackLimits, { name, limits: asked = {} }: LimitS
       limits[field] = amount;
     }
     const limit = limits[total];
+    if (before?.[mark] === true && asked[each] === undefined) {
+      if (limit === undefined) delete limits[each];
+      else marks[mark] = true;
+    }
     if (limit === undefined || (limits[each] ?? Infinity) <= limit) continue;
     if (asked[each])
       throw invalidArgument(
@@ -69,11 +93,13 @@ function changedLimits(stored: StackLimits, { name, limits: asked = {} }: LimitS
         },
       );
     limits[each] = Math.max(min, Math.floor(limit / (tasks || USUAL_CONTAINERS) / step) * step);
+    marks[mark] = true;
   }
-  return limits;
+  return { limits, ...marks };
 }
 
-function formerNeedOf(view: StoreView, name: string, limits: StackLimits): StackAmount {
+/** Returns the versions that each service can have again, the current one first. */
+function versionsOf(view: StoreView, name: string): readonly (readonly ServiceSpec[])[] {
   const ofServices = membersOf(view, name)
     .filter((service) => !isCommandJob(service))
     .flatMap(({ id, spec, previousSpec = spec }) => [
@@ -86,19 +112,24 @@ function formerNeedOf(view: StoreView, name: string, limits: StackLimits): Stack
     .ofStack(name)
     .flatMap(({ packedRecord }) => (packedRecord === '' ? [] : unpackRecord(packedRecord).services))
     .flatMap(({ before }) => before ?? []);
-  const versions = groupBy([...ofServices, ...ofDeploys], (spec) => spec.name);
-  const needs = [...versions.values()].map((specs) =>
-    largestOf(specs.map((spec) => needOf(view, spec, limits))),
+  return [...groupBy([...ofServices, ...ofDeploys.reverse()], (spec) => spec.name).values()];
+}
+
+function formerNeedOf(view: StoreView, stack: LimitedStack): StackAmount {
+  const needs = versionsOf(view, stack.name).map((specs) =>
+    largestOf(specs.map((spec) => needOf(view, spec, stack))),
   );
-  return largestOf([sumOf(needs), openLedger(view, { name, limits, formerNeed: NO_AMOUNT }).used]);
+  return largestOf([sumOf(needs), openLedger(view, stack).used]);
 }
 
 export function limitStackRule(view: StoreView, request: LimitStackRequest): Outcome<StackUsage> {
   const { name } = request;
   requireName('stack', name);
   const stored = findLimitedStack(view, name);
-  const limits = changedLimits(stored?.limits ?? {}, request);
-  if (isSameData(limits, stored?.limits ?? {})) return { changes: [], result: stackUsage(view, name) };
+  const changed = changedLimits(stored, request);
+  const { limits } = changed;
+  if (isSameData(changed, changedLimits(stored, { name, limits: {} })))
+    return { changes: [], result: stackUsage(view, name) };
   const items = limitedStacksOf(view).filter((one) => one !== stored);
   if (Object.keys(limits).length > 0) {
     requireAbility(view, 'stackLimits', 'limits of stacks');
@@ -109,7 +140,10 @@ export function limitStackRule(view: StoreView, request: LimitStackRequest): Out
           help: 'try again in a moment',
         },
       );
-    items.push({ ...stored, name, limits, formerNeed: formerNeedOf(view, name, limits) });
+    const current = versionsOf(view, name).flatMap(([spec]) => spec ?? []);
+    const olderServices = olderServicesOf(stored, limits, current);
+    const next = { ...stored, ...changed, name, olderServices, formerNeed: NO_AMOUNT };
+    items.push({ ...next, formerNeed: formerNeedOf(view, next) });
   }
   const cluster = withLimitedStacks(requireCluster(view), items);
   return { changes: [{ kind: 'put', object: cluster }], result: stackUsage({ ...view, cluster }, name) };
@@ -120,17 +154,25 @@ export function stackUsage(view: StoreView, name: string): StackUsage {
   const stack = stored ?? { name, limits: {}, formerNeed: NO_AMOUNT };
   const { limits } = stack;
   const members = membersOf(view, name);
-  const lacksDefault = ({ spec, admission }: Task) =>
-    !isSameData(sizeOf(spec, admission?.defaults ?? {}), sizeOf(spec, { ...limits, ...admission?.defaults }));
+  const lacksDefault = (spec: TaskSpec, defaults: DefaultLimits = {}) =>
+    !isSameData(sizeOf(spec, defaults), sizeOf(spec, { ...limits, ...defaults }));
+  const isUnlimited = ({ id, spec }: Service) =>
+    lacksDefault(spec.task, defaultsOf(stored, spec)) ||
+    view
+      .tasksOfService(id)
+      .some(
+        (task) => isWanted(task) && isAdmitted(task) && lacksDefault(task.spec, task.admission?.defaults),
+      );
   return {
     stack: stack.name,
     limits,
     used: openLedger(view, stack).used,
     waitingTasks: stored === undefined ? 0 : members.flatMap(({ id }) => unadmittedTasks(view, id)).length,
     unlimitedServices: members
-      .filter(({ id }) => view.tasksOfService(id).filter(isWanted).filter(isAdmitted).some(lacksDefault))
+      .filter(isUnlimited)
       .map(({ spec }) => spec.name)
       .sort(),
+    ...(stored?.isMemoryDerived && { isMemoryDerived: true }),
   };
 }
 

@@ -1,27 +1,15 @@
 // What the specifications of a stack ask for. It tells early what the ledger would keep waiting.
 
-import type {
-  DefaultLimits,
-  LimitedStack,
-  Service,
-  ServiceSpec,
-  StackAmount,
-} from '../../../lib/domain/objects.ts';
+import type { LimitedStack, Service, ServiceSpec, StackAmount } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, type SkepError } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
-import {
-  amountFrom,
-  amountText,
-  MEASURES,
-  type Measure,
-  sizeOf,
-  sumOf,
-} from '../../../lib/services/stack-limits.ts';
+import { amountFrom, amountText, MEASURES, type Measure, sumOf } from '../../../lib/services/stack-limits.ts';
 import type { StoreView } from '../../store/store.ts';
+import { countedSize } from './defaults.ts';
 import { settledSizes } from './ledger.ts';
 import { limitedStackOf, membersOf } from './limited-stacks.ts';
 
@@ -34,20 +22,20 @@ function tasksAtOnce({ nodes }: StoreView, spec: ServiceSpec): number {
   return [...nodes.values()].filter((node) => !violated(spec.task.placement.constraints, node)).length;
 }
 
-export function needOf(view: StoreView, spec: ServiceSpec, defaults: DefaultLimits): StackAmount {
-  const [size, count] = [sizeOf(spec.task, defaults), tasksAtOnce(view, spec)];
+export function needOf(view: StoreView, spec: ServiceSpec, stack: LimitedStack): StackAmount {
+  const [size, count] = [countedSize(stack, spec), tasksAtOnce(view, spec)];
   return amountFrom((measure) => size[measure] * count);
 }
 
 type Need = StackAmount & Pick<ServiceSpec, 'name' | 'task'>;
 
-function needsOf(view: StoreView, { name, limits }: LimitedStack): readonly Need[] {
-  return membersOf(view, name)
+function needsOf(view: StoreView, stack: LimitedStack): readonly Need[] {
+  return membersOf(view, stack.name)
     .filter((service) => !isCommandJob(service) && service.prunedUntilMs === undefined)
     .map((service) => {
       const { name, task } = service.spec;
-      const [size, count] = [sizeOf(task, limits), tasksAtOnce(view, service.spec)];
-      const settled = sumOf(settledSizes(view, limits, service).slice(0, count));
+      const [size, count] = [countedSize(stack, service.spec), tasksAtOnce(view, service.spec)];
+      const settled = sumOf(settledSizes(view, stack.limits, service).slice(0, count));
       return {
         name,
         task,
@@ -99,7 +87,7 @@ export function replicasWithinLimits(view: StoreView, service: Service): number 
   const stack = limitedStackOf(view, service);
   if (stack === undefined) return Infinity;
   const { limits } = stack;
-  const [total, size] = [sumOf(needsOf(view, stack)), sizeOf(service.spec.task, limits)];
+  const [total, size] = [sumOf(needsOf(view, stack)), countedSize(stack, service.spec)];
   const further = MEASURES.map((measure) => ((limits[measure] ?? Infinity) - total[measure]) / size[measure]);
   return tasksAtOnce(view, service.spec) + Math.max(0, Math.floor(Math.min(...further)));
 }

@@ -26,6 +26,14 @@ export function hasVolume(view: StoreView, service: Service, name: string): bool
   );
 }
 
+/** A node names the folder that a move or a replacement leaves, possibly long after the request. */
+function ownerOfLeftCopy(view: StoreView, name: string): Ownership | undefined {
+  const copyOf = /^(.+)_(?:moved|former)_\d{8}-\d{6}$/.exec(name)?.[1];
+  if (copyOf === undefined || !volumeExists(view, name)) return undefined;
+  const stack = stackOfVolume(view, copyOf);
+  return stack === undefined ? undefined : { stack, copyOf };
+}
+
 /**
  * Returns the owner that a volume gets when it is new, or from an earlier release: the stack whose service has created
  * it under a name of its own, or else the operators. Undefined while no service has had it, and while only
@@ -40,7 +48,7 @@ export function firstOwnerOfVolume(
   const users = servicesOf(name)
     .filter((service) => hasVolume(view, service, name))
     .map((service) => placeOfService(view, service).stack);
-  if (labelled.length + users.length === 0) return undefined;
+  if (labelled.length + users.length === 0) return ownerOfLeftCopy(view, name);
   const reserved = stackOfName(knownStacks(view), name);
   if (reserved !== undefined && [...labelled, ...users].every((one) => one === undefined)) return undefined;
   const isOnlyUser = users.every((one) => isSameStack(one, reserved));
@@ -84,14 +92,22 @@ export interface VolumeCopy {
   readonly isMade?: boolean;
 }
 
-/** Gives a copy the owner of its volume. One that an admin names for another stack gets its owner with its service. */
+/** Gives a copy the owner of its volume. One that an admin names for another stack goes to that with its service. */
 export function copyOwnerRule(view: StoreView, nowMs: number, copy: VolumeCopy): readonly Change[] {
   const { copyOf, name, isOfDeployer, isMade = false } = copy;
-  const stack = stackOfVolume(view, copyOf);
+  const source = ownerOfVolume(view, copyOf);
+  if (source === undefined || !managersHave(view, 'owners')) return [];
+  const { stack } = source;
+  const recorded = recordedOwner(view, 'volume', name);
   const isFree = isMade
-    ? recordedOwner(view, 'volume', name) === undefined
+    ? recorded === undefined || recorded.copyOf === copyOf
     : isFreeVolumeName(view, copyOf, name);
-  if (stack === undefined || !isFree || !managersHave(view, 'owners')) return [];
-  const ownership: Ownership = { stack, copyOf, ...(isOfDeployer && { maker: 'deployer' }) };
+  if (!isFree && (isOfDeployer || volumeExists(view, name) || ownerOfVolume(view, name))) return [];
+  const ownership: Ownership = {
+    copyOf,
+    ...(stack !== undefined && { stack }),
+    ...(!isFree && { isUnclaimed: true }),
+    ...(isOfDeployer && { maker: 'deployer' }),
+  };
   return [expectedOwner(view, newOwner('volume', name, ownership, nowMs))];
 }

@@ -32,13 +32,15 @@ export function storeService(
     commit,
     build: buildOf?.(service.spec.name),
   });
+  // The advice about new volumes names those of other stacks.
+  const advised = context.isLimited === true ? [] : volumes;
   const put: Change = { kind: 'put', object: service };
   return checkedService(view, context, {
     changes: [put, ...revisions, ...volumes.map((object): Change => ({ kind: 'put', object }))],
     result: {
       service,
       revision: revisionAfter(view, service, revisions),
-      warnings: [...warnings, ...volumeWarnings(withVolumes, service, before, volumes)],
+      warnings: [...warnings, ...volumeWarnings(withVolumes, service, before, advised)],
     },
   });
 }

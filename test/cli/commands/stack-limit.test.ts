@@ -8,9 +8,10 @@ describe('skep stack limit', () => {
     const { admin } = await openTwoStacks();
     assert.match(
       await admin('stack limit wiki --memory 4g --cpus 2 --tasks 32'),
-      /wiki +0B \/ 4GiB +0 \/ 2 +0 \/ 32 +0 +128MiB +0.062$/,
+      /wiki +0B \/ 4GiB +0 \/ 2 +0 \/ 32 +0 +128MiB +0.062$/m,
     );
-    assert.deepEqual(JSON.parse(await admin('stack limit WIKI --memory 8g --tasks 0 --format json')), {
+    await admin('stack limit wiki --memory 8g');
+    assert.deepEqual(JSON.parse(await admin('stack limit WIKI --tasks 0 --format json')), {
       Name: 'WIKI',
       MemoryBytes: { Used: 0, Limit: 2 ** 33 },
       NanoCPUs: { Used: 0, Limit: 2e9 },
@@ -23,6 +24,23 @@ describe('skep stack limit', () => {
     await admin('stack rm --detach blog');
     await admin('stack limit wiki --rm');
     assert.equal(await admin('stack limit --format {{.Name}}={{.Tasks.Limit}}'), 'blog=1');
+  });
+
+  it('ends a derived default with its limit, and says that it does not grow', async () => {
+    const { admin, skep } = await openTwoStacks();
+    await admin('stack limit zz --memory 512m --cpus 1 --default-cpus 0.5');
+    assert.match(
+      (await skep(ADMINISTRATOR, 'stack limit zz --memory 16g')).output,
+      /51MiB.*--default-memory/,
+    );
+    assert.match(await admin('stack limit zz --memory 0 --cpus 0'), / - +0.5$/);
+  });
+
+  it('makes a plan tell that a service gets the default', async () => {
+    const { admin, skep, image } = await openTwoStacks();
+    await admin('stack limit shop --default-memory 64m');
+    const file = `services: {web: {image: "${image}", environment: [A=c]}}`;
+    assert.match((await skep(DEPLOYER, 'stack diff -c - shop', file)).output, /default of its stack: 64MiB/);
   });
 
   it('refuses limits that cannot work', async () => {

@@ -39,7 +39,7 @@ describe('the owner of a volume', () => {
       await refuses(
         deployerOf('shop_db'),
         `service create -d --name shop_db_x --mount src=${name},dst=/d ${image}`,
-        /does not belong/,
+        /belongs to another stack/,
       );
       await deploy(DEPLOYER, 'shop', fileWith('db_data', keys));
     });
@@ -95,7 +95,7 @@ describe('the owner of a volume', () => {
     await report({ volumes: ['shop_1_data', 'shop_3_data'] });
     await admin('service rm shop_3_db');
     await must(DEPLOYER, 'service scale -d shop_db=2');
-    await refuses(DEPLOYER, 'service scale -d shop_db=3', /shop_3_data, which does not belong/);
+    await refuses(DEPLOYER, 'service scale -d shop_db=3', /shop_3_data belongs to another stack/);
   });
 });
 

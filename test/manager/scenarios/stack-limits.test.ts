@@ -190,8 +190,8 @@ describe('the limits of a stack', () => {
   }
 
   it('refuse a version for which a raised default leaves no room', () => {
-    const shop = startShop(replicas(0), { memoryBytes: 400 * MIB });
-    shop.change(replicas(6));
+    const shop = startShop(replicas(0), { memoryBytes: 400 * MIB, defaultMemoryBytes: 40 * MIB });
+    shop.change({ ...replicas(6), task: runs('web:3') });
     shop.limit({ defaultMemoryBytes: 100 * MIB });
     assert.throws(() => shop.change({ task: runs('web:2') }), /would need 600MiB/);
     shop.change(replicas(7));
@@ -211,6 +211,38 @@ describe('the limits of a stack', () => {
   });
 });
 
+describe('a service that is older than a default', () => {
+  const limits = { memoryBytes: 512 * MIB };
+
+  for (const chosen of [{}, { defaultMemoryBytes: 64 * MIB }]) {
+    it(`keeps its size without tasks: ${JSON.stringify(chosen)}`, () => {
+      const shop = startShop({}, { ...limits, ...chosen }, 0);
+      shop.change(replicas(0));
+      shop.limit({ tasks: 5 });
+      shop.change(replicas(2));
+      assert.deepEqual(shop.memory(), [0, 0]);
+    });
+  }
+
+  it('keeps its size in the next run of a job', () => {
+    const task = runs('work:1', { restart: { ...runs('').restart, condition: 'none' } });
+    const shop = startShop({ task, mode: { kind: 'replicated-job', replicas: 1 } }, limits);
+    assert.deepEqual(shop.usage().unlimitedServices, ['shop_web']);
+    shop.update((spec) => ({ ...spec, task: { ...spec.task, forceUpdate: 1 } }));
+    assert.deepEqual(shop.memory(), [0]);
+  });
+
+  it('gets a new image only with a size that somebody has chosen', () => {
+    const shop = startShop({}, limits);
+    assert.throws(() => shop.change({ task: runs('web:2') }), /needs a memory limit.*51MiB/);
+    shop.change(sized(200, 'web:2'));
+    assert.throws(() => shop.change({ task: runs('web:2') }), /needs a memory limit/);
+    shop.limit({ defaultMemoryBytes: 51 * MIB });
+    shop.change({ task: runs('web:2') });
+    assert.deepEqual(shop.memory(), [51]);
+  });
+});
+
 describe('a full stack', () => {
   it('is updated with all new tasks beside the old ones', () => {
     const shop = startShop(
@@ -222,7 +254,7 @@ describe('a full stack', () => {
   });
 
   it('runs a deploy command, with the default', () => {
-    const shop = startShop({}, { tasks: 1, memoryBytes: 64 * MIB });
+    const shop = startShop({}, { tasks: 1, memoryBytes: 64 * MIB, defaultMemoryBytes: 64 * MIB });
     shop.update((spec) => ({
       ...withImage('web:2')(spec),
       deployCommands: { before: { command: ['migrate'] } },
@@ -249,7 +281,7 @@ describe('a full stack', () => {
 
 for (const history of [0, 5]) {
   describe(`a stack beyond new limits, with a history of ${history} tasks`, () => {
-    const limits = { tasks: 1, memoryBytes: 10 * MIB };
+    const limits = { tasks: 1, memoryBytes: 10 * MIB, defaultMemoryBytes: 10 * MIB };
 
     it('restarts and moves its replicas as they were, until an update', () => {
       const shop = startShop({ ...replicas(5), task: runs('late-crash:1') }, limits, history);
