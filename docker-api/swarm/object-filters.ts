@@ -15,7 +15,7 @@ import { withoutConstraints } from '../../lib/placement/placement.ts';
 import { isSameData } from '../../lib/same-data.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
 import { mainContainerOf } from '../../lib/services/sidecars.ts';
-import { matchesLabel } from '../../lib/text/labels.ts';
+import { declaringStackOf, matchesLabel, STACK_LABEL } from '../../lib/text/labels.ts';
 import { findNetworks } from '../../lib/text/same-name.ts';
 import type { NetworkMember, StoredFile } from '../../proto/messages.ts';
 import type { Filters } from '../filters.ts';
@@ -49,6 +49,12 @@ function isAnyOf(word: string, words: readonly string[]): boolean {
 
 function hasLabels(labels: Labels, filters: readonly string[]): boolean {
   return filters.every((filter) => matchesLabel(labels, filter));
+}
+
+/** Docker's client removes all that it finds by the label of a stack, so that label finds nothing external. */
+function hasPartLabels(labels: Labels, filters: readonly string[]): boolean {
+  const { [STACK_LABEL]: _, ...others } = labels;
+  return hasLabels(declaringStackOf({ spec: { labels } }) === undefined ? others : labels, filters);
 }
 
 /** Throws INVALID_ARGUMENT unless all values of the filter are among the words. */
@@ -131,7 +137,7 @@ export function fileFilter(filters: Filters): (file: StoredFile) => boolean {
     beginsWithAny(id, filters.values('id')) &&
     beginsWithAny(spec.name, filters.values('name')) &&
     isAnyOf(spec.name, filters.values('names')) &&
-    hasLabels(spec.labels, filters.values('label'));
+    hasPartLabels(spec.labels, filters.values('label'));
 }
 
 /** Returns a test for names that contain one of the patterns, as Docker does for networks and volumes. */
@@ -179,7 +185,7 @@ export function networkFilter(filters: Filters): (shown: ShownNetwork) => boolea
       isAnyOf(driver === 'none' ? 'null' : driver, filters.values('driver')) &&
       isAnyOf(scope, filters.values('scope')) &&
       isAnyOf(isBuiltIn(shown) ? 'builtin' : 'custom', filters.values('type')) &&
-      hasLabels(labels, filters.values('label')) &&
+      hasPartLabels(labels, filters.values('label')) &&
       (dangling === undefined || dangling === (!members.some(runsInNetwork) && !isBuiltIn(shown)))
     );
   };

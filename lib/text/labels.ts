@@ -34,3 +34,11 @@ export const IMAGE_LABEL = 'com.docker.stack.image';
 export function stackOf({ spec }: { readonly spec: { readonly labels: Labels } }): string | undefined {
   return ownEntry(spec.labels, STACK_LABEL);
 }
+
+/** Marks a secret, config or network that a stack owns, but that was made by hand. */
+export const EXTERNAL_LABEL = 'skep.stack.external';
+
+/** Returns the stack with whose removal or prune a secret, config or network ends. */
+export function declaringStackOf(object: Parameters<typeof stackOf>[0]): string | undefined {
+  return Object.hasOwn(object.spec.labels, EXTERNAL_LABEL) ? undefined : stackOf(object);
+}

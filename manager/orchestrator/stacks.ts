@@ -1,5 +1,5 @@
 import type { Stack } from '../../lib/domain/objects.ts';
-import { stackOf } from '../../lib/text/labels.ts';
+import { declaringStackOf } from '../../lib/text/labels.ts';
 import { usersOfObject } from '../rules/check/users.ts';
 import { newestFiles, versionsOf } from '../rules/files/file-users.ts';
 import type { Decide, StoreView } from '../store/store.ts';
@@ -39,7 +39,7 @@ function removeFiles(pass: Pass, view: StoreView, { name, removing }: Stack): bo
   if (!removing) return false;
   let isComplete = true;
   for (const files of [view.secrets, view.configs]) {
-    const stackFiles = [...newestFiles(files).values()].filter((file) => stackOf(file) === name);
+    const stackFiles = [...newestFiles(files).values()].filter((file) => declaringStackOf(file) === name);
     for (const file of stackFiles) {
       const users = usersOfObject(view, file);
       if (users.some((user) => 'service' in user)) isComplete = false;

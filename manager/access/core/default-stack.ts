@@ -1,6 +1,6 @@
 import { type Holder, may, rightsOf } from '../../../lib/access/rights.ts';
 import type { Labels } from '../../../lib/domain/objects.ts';
-import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
+import { EXTERNAL_LABEL, STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
 import { isSameStack, knownStacks, stackOfName } from '../../rules/owners/places.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -30,5 +30,6 @@ export function withDefaultStack<
   if (rightsOf(caller).some(({ service = '' }) => isSameName(service, spec.name))) return request;
   const stack = stackFor(view, caller, spec.name);
   if (stack === undefined) return request;
-  return { ...request, spec: { ...spec, labels: { ...spec.labels, [STACK_LABEL]: stack } } };
+  const mark = 'task' in spec ? {} : { [EXTERNAL_LABEL]: 'true' };
+  return { ...request, spec: { ...spec, labels: { ...spec.labels, ...mark, [STACK_LABEL]: stack } } };
 }

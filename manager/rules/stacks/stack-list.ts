@@ -1,6 +1,6 @@
 import type { Repository, Stack } from '../../../lib/domain/objects.ts';
 import { fileIdOf } from '../../../lib/services/file-versions.ts';
-import { stackOf } from '../../../lib/text/labels.ts';
+import { declaringStackOf, stackOf } from '../../../lib/text/labels.ts';
 import { counted } from '../../../lib/text/units.ts';
 import type { StackRepository, StackSummary } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -65,7 +65,7 @@ export function listStacks(view: StoreView, withEmpty: boolean): readonly StackS
     if (name !== undefined) countsOf(name).services += 1;
   }
   for (const network of view.networks.values()) {
-    const name = stackOf(network);
+    const name = declaringStackOf(network);
     if (name !== undefined) countsOf(name).networks += 1;
   }
   const stored = new Map([...view.stacks.values()].map((stack) => [stack.name, stack]));

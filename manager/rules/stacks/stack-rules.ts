@@ -12,7 +12,7 @@ import type {
 } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
+import { declaringStackOf, STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { requireName } from '../../../lib/text/names.ts';
 import { findOneNamed, isSameName } from '../../../lib/text/same-name.ts';
 import type { DeployStackRequest, StackPart, StackResponse } from '../../../proto/messages.ts';
@@ -44,6 +44,10 @@ function partsOf<Part extends Service | Network>(
   name: string,
 ): readonly Part[] {
   return [...parts.values()].filter((part) => stackOf(part) === name);
+}
+
+function declaredNetworks({ networks }: StoreView, name: string) {
+  return [...networks.values()].filter((network) => declaringStackOf(network) === name);
 }
 
 function partOf(
@@ -142,7 +146,7 @@ function leftoverParts(
   const { view } = draft;
   const remaining = [
     ...partsOf(view.services, name).filter(({ spec }) => !requestedServices.has(spec.name.toLowerCase())),
-    ...partsOf(view.networks, name).filter(({ spec }) => !requestedNetworks.has(spec.name.toLowerCase())),
+    ...declaredNetworks(view, name).filter(({ spec }) => !requestedNetworks.has(spec.name.toLowerCase())),
   ];
   const specs = services.map(({ spec }) => spec);
   for (const service of partsOf(view.services, name)) {
@@ -335,7 +339,7 @@ export function removeStackRule(view: StoreView, context: RuleContext, name: str
   const before = findStack(view, name);
   const stackName = before?.name ?? name;
   const services = partsOf(view.services, stackName);
-  const others = [...partsOf(view.networks, stackName), ...filesOfStack(view, stackName)];
+  const others = [...declaredNetworks(view, stackName), ...filesOfStack(view, stackName)];
   if (before === undefined && services.length + others.length === 0) {
     throw notFound(`Nothing found in stack: ${name}`, { help: 'skep stack ls lists the stacks' });
   }

@@ -18,7 +18,7 @@ import {
   mapContainers,
 } from '../../../lib/services/sidecars.ts';
 import { withHistory } from '../../../lib/services/version-history.ts';
-import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
+import { declaringStackOf, STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { requireShortList } from '../../../lib/text/requirements.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
 import type {
@@ -390,7 +390,7 @@ export function* deployServices(
 
 export function filesOfStack({ secrets, configs }: StoreView, stack: string): readonly (Secret | Config)[] {
   return [secrets, configs].flatMap((files) =>
-    [...newestFiles(files).values()].filter((file) => stackOf(file) === stack),
+    [...newestFiles(files).values()].filter((file) => declaringStackOf(file) === stack),
   );
 }
 

@@ -1,13 +1,16 @@
 import assert from 'node:assert/strict';
 
 import { describe, it } from 'node:test';
+import { filtersOf } from '../../../docker-api/filters.ts';
+import { fileFilter } from '../../../docker-api/swarm/object-filters.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { DAY_MS } from '../../../lib/text/units.ts';
 import { requireOwnImageName } from '../../../manager/access/core/built-images.ts';
 import { requireUsableImage } from '../../../manager/access/core/images.ts';
+import { decideStacks } from '../../../manager/orchestrator/stacks.ts';
 import { stackOfVolume } from '../../../manager/rules/owners/volume-owners.ts';
 import { ADMINISTRATOR, callBy, tokenCaller } from '../../samples/call.ts';
-import { NOW_MS, nodeImage, task } from '../api/cluster-samples.ts';
+import { counter, NOW_MS, nodeImage, task } from '../api/cluster-samples.ts';
 import { BLOG_DEPLOYER, openOwnedSwarm } from './owned-swarm.ts';
 import { DEPLOYER, IN_SHOP } from './two-stacks.ts';
 
@@ -292,6 +295,22 @@ describe('the owner of an event', () => {
 });
 
 describe('a new object without a label', () => {
+  it('outlasts a prune and the removal of its stack', async () => {
+    const { must, store, fileWith, control } = await openOwnedSwarm();
+    for (const kind of ['secret', 'config']) await must(DEPLOYER, `${kind} create shop_key -`, 'x');
+    await must(DEPLOYER, 'network create -d overlay shop_key');
+    await must(DEPLOYER, 'secret update shop_key -', 'y');
+    const { files } = await control.listFiles({ kind: 'secret' }, callBy(DEPLOYER));
+    const ofDockerRemoval = filtersOf('{"label": ["com.docker.stack.namespace=shop"]}', ['label']);
+    assert.deepEqual(files.map(fileFilter(ofDockerRemoval)), [false]);
+    for (const line of ['stack deploy -d --prune -c - shop', 'stack rm --detach shop'])
+      assert.doesNotMatch(await must(DEPLOYER, line, fileWith('data')), /shop_key/);
+    await store.update((view) => decideStacks(view, { nowMs: NOW_MS, newId: counter('x') }).changes);
+    assert.ok([...store.view().networks.values()].some(({ spec }) => spec.name === 'shop_key'));
+    for (const kind of ['secret', 'config']) assert.match(await must(DEPLOYER, `${kind} ls`), /shop_key/);
+    assert.doesNotMatch(await must(DEPLOYER, 'stack ls'), /shop/);
+  });
+
   it('gets the stack of its deployer, if that is clear', async () => {
     const { must, refuses, image } = await openOwnedSwarm();
     const both = tokenCaller({ role: 'deployer', stack: 'SHOP' }, { role: 'deployer', stack: 'blog' });
