@@ -75,6 +75,8 @@ function* warningsOf(usage: StackUsage, asked: StackLimits): Generator<string> {
     yield `new services that name no memory limit get ${figure('memoryBytes', limits.defaultMemoryBytes)}, also if you raise --memory: choose a size with --default-memory`;
   if (exceededMeasure(limits, NO_AMOUNT, used) !== undefined)
     yield `stack ${stack} is beyond its limits: its replicas go on, but it cannot grow`;
+  for (const name of usage.cappedServices ?? [])
+    yield `the limits leave no room to scale ${name} up automatically`;
   for (const name of unlimitedServices)
     yield isMemoryDerived
       ? `${name} runs without the default limits; its next image needs a memory limit of its own, or --default-memory`

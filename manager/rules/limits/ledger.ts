@@ -15,7 +15,7 @@ import {
 import { groupBy } from '../../../lib/lists.ts';
 import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { jobOf } from '../../../lib/schedules/schedule.ts';
+import { jobOf, scheduleOf } from '../../../lib/schedules/schedule.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { hasEnded } from '../../../lib/services/deploys.ts';
 import { previousOutcomeOf } from '../../../lib/services/previous-version.ts';
@@ -48,6 +48,8 @@ interface Account {
   readonly maxSlots: number;
   readonly isPaused: boolean;
   readonly isRollingBack: boolean;
+  /** True for a job that the deploy of its stack waits for. */
+  readonly isAwaited: boolean;
   /** What it holds without a task, so that it can wake up. */
   readonly asleep: StackAmount;
   /** The sum of the rooms of its slots, and the largest one. */
@@ -153,6 +155,10 @@ function openAccount(view: StoreView, stack: LimitedStack, service: Service): Ac
     maxSlots: isLeaving ? 0 : replicas,
     asleep: spec.autoscale?.minReplicas === 0 && !isLeaving ? countedSize(stack, spec) : NO_AMOUNT,
     isPaused,
+    isAwaited:
+      jobOf(spec) !== undefined &&
+      scheduleOf(spec) === undefined &&
+      deploys.some(({ scope }) => scope === 'stack'),
     isRollingBack:
       kind === 'rolling-back' ||
       (updateStatus?.state === 'rollback_completed' && mode.kind === 'replicated') ||
@@ -260,12 +266,13 @@ export function requestRoom(ledger: Ledger, account: Account, task: Task): Verdi
   const used = amountFrom((measure) => ledger.used[measure] - before[measure] + after[measure]);
   const live = sumOf([ledger.live, size]);
 
+  const usual = account.isAwaited ? formerLimits(stack) : limits;
   const limitsOfReturn = holders.length > 0 && leavesFailure(account) ? {} : formerLimits(stack);
   // A rollback can enlarge a service in its sleep, so the room that it holds is examined when it wakes.
   const exceeded =
     account.asleep.tasks > 0 && account.sum.tasks === 0
       ? exceededMeasure(formerLimits(stack), NO_AMOUNT, used)
-      : exceededMeasure(isReturn || restored ? limitsOfReturn : limits, ledger.used, used);
+      : exceededMeasure(isReturn || restored ? limitsOfReturn : usual, ledger.used, used);
   if (exceeded !== undefined) return { reason: waitingReason(stack, exceeded) };
   const held = largestOf(holders.map((holder) => sizeOfTask(limits, holder)));
   const isReplacement =

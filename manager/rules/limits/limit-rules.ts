@@ -32,7 +32,7 @@ import {
   unadmittedTasks,
   withLimitedStacks,
 } from './limited-stacks.ts';
-import { needOf } from './needs.ts';
+import { isCapped, needOf } from './needs.ts';
 
 /** Without a limit on tasks, the first default lets this many containers run. */
 const USUAL_CONTAINERS = 10;
@@ -168,6 +168,7 @@ export function stackUsage(view: StoreView, name: string): StackUsage {
     limits,
     used: openLedger(view, stack).used,
     waitingTasks: stored === undefined ? 0 : members.flatMap(({ id }) => unadmittedTasks(view, id)).length,
+    cappedServices: members.flatMap((one) => (isCapped(view, one) ? one.spec.name : [])).sort(),
     unlimitedServices: members
       .filter(isUnlimited)
       .map(({ spec }) => spec.name)

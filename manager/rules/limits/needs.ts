@@ -82,12 +82,35 @@ export function limitRefusal(
   );
 }
 
+/** Returns what the services that a user has scaled to zero need to come back. */
+function needsOfStopped(view: StoreView, stack: LimitedStack): readonly StackAmount[] {
+  return membersOf(view, stack.name)
+    .filter(({ spec }) => spec.mode.kind === 'replicated' && tasksAtOnce(view, spec) === 0)
+    .map(({ spec, previousSpec = spec }) => {
+      const replicas = Math.max(1, spec.autoscale?.minReplicas ?? tasksAtOnce(view, previousSpec));
+      return needOf(view, { ...spec, mode: { kind: 'replicated', replicas } }, stack);
+    });
+}
+
+/** Reports whether the limits, and not its own maximum, keep automatic scaling from adding a replica. */
+export function isCapped(view: StoreView, service: Service): boolean {
+  const count = tasksAtOnce(view, service.spec);
+  return (
+    count > 0 &&
+    count < (service.spec.autoscale?.maxReplicas ?? 0) &&
+    replicasWithinLimits(view, service) === count
+  );
+}
+
 /** Returns how many replicas the service can have beside all else that its stack asks for, and at least those it has. */
 export function replicasWithinLimits(view: StoreView, service: Service): number {
   const stack = limitedStackOf(view, service);
   if (stack === undefined) return Infinity;
   const { limits } = stack;
-  const [total, size] = [sumOf(needsOf(view, stack)), countedSize(stack, service.spec)];
+  const [total, size] = [
+    sumOf([...needsOf(view, stack), ...needsOfStopped(view, stack)]),
+    countedSize(stack, service.spec),
+  ];
   const further = MEASURES.map((measure) => ((limits[measure] ?? Infinity) - total[measure]) / size[measure]);
   return tasksAtOnce(view, service.spec) + Math.max(0, Math.floor(Math.min(...further)));
 }

@@ -9,6 +9,7 @@ import { isRunning } from '../../../manager/orchestrator/slots.ts';
 import { explainTask } from '../../../manager/plan/explain-task.ts';
 import { rollBackStackRule } from '../../../manager/rules/deploys/history.ts';
 import { limitStackRule, stackUsage } from '../../../manager/rules/limits/limit-rules.ts';
+import { replicasWithinLimits } from '../../../manager/rules/limits/needs.ts';
 import { deployStackSteps } from '../../../manager/rules/stacks/stack-rules.ts';
 import { FOURTH_FORMAT, LOG_FORMAT } from '../../../proto/log-format.ts';
 import { cluster, counter, node, serviceSpec, viewOf } from '../api/cluster-samples.ts';
@@ -203,6 +204,28 @@ describe('the limits of a stack', () => {
     shop.deploy(member('web', sized(300)), member('db', sized(100)));
     shop.limit({ memoryBytes: 300 * MIB });
     assert.throws(() => shop.deploy(member('web', sized(200)), member('db', sized(200))), /would need 400/);
+  });
+
+  it('let the job of a deploy run while the stack is beyond them', () => {
+    const shop = startShop(replicas(2), {});
+    const restart = { ...runs('').restart, condition: 'none' } as const;
+    const job = (mebibytes: number) =>
+      member('migrate', {
+        task: runs('work:1', { restart, limits: { memoryBytes: mebibytes * MIB } }),
+        mode: { kind: 'replicated-job', replicas: 1 },
+      });
+    shop.deploy(member('web', replicas(2)), job(10));
+    shop.limit({ tasks: 1 });
+    shop.deploy(member('web', replicas(2)), job(20));
+    assert.deepEqual([shop.lastDeploy(), shop.usage().waitingTasks], ['succeeded', 0]);
+  });
+
+  it('keep automatic scaling out of the room of a stopped service, and say so', () => {
+    const web = member('web', { autoscale: { minReplicas: 1, maxReplicas: 8 } });
+    const shop = startShop(web, { tasks: 3 });
+    for (const count of [2, 0]) shop.deploy(web, member('db', replicas(count)));
+    assert.equal(replicasWithinLimits(shop.plane.view, shop.service()), 1);
+    assert.deepEqual(shop.usage().cappedServices, ['shop_web']);
   });
 
   it('need managers that all know them', () => {

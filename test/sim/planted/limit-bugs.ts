@@ -9,8 +9,8 @@ export const LIMIT_BUGS: readonly PlantedBug[] = [
     replacements: [
       {
         module: 'manager/rules/limits/ledger',
-        from: 'isReturn || restored ? limitsOfReturn : limits',
-        to: 'isPlanted ? {} : isReturn || restored ? limitsOfReturn : limits',
+        from: 'isReturn || restored ? limitsOfReturn : usual',
+        to: 'isPlanted ? {} : isReturn || restored ? limitsOfReturn : usual',
       },
     ],
   },
