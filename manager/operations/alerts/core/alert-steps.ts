@@ -10,6 +10,7 @@ import type { StoreView } from '../../../store/store.ts';
 import { passesFilter } from './channel-rules.ts';
 import { findProblems, MAX_ALERTS } from './problems.ts';
 import { silencedUntilMs } from './silence-rules.ts';
+import { AFFECTS } from './visible-problems.ts';
 
 /** A problem must be seen for this long, so that what belongs together is in one message. */
 const CONFIRM_MS = 5_000;
@@ -158,7 +159,7 @@ function withEffects(problem: Problem, effects: readonly Problem[] = []): Proble
     ...new Set(effects.filter((one) => mayCover(problem, one)).map(({ object }) => object)),
   ].filter((name) => name !== problem.object);
   if (names.length === 0) return problem;
-  const affected = `it affects ${shortList(names.map((name) => name.replace('/', ' ')))}`;
+  const affected = `${AFFECTS} ${shortList(names.map((name) => name.replace('/', ' ')))}`;
   return { ...problem, cause: problem.cause === '' ? affected : `${problem.cause}; ${affected}` };
 }
 

@@ -45,6 +45,10 @@ const NEXT_ON_NODE: Kinds = [
 ];
 const NEXT_FOR_DEPLOYERS: Kinds = ['out-of-memory', 'awaits-promotion', 'commit-failed', 'task-silent'];
 
+/** A stored alert, also one of 0.4.0, lists objects of any stack after these words of its cause. */
+export const AFFECTS = 'it affects';
+const EFFECTS = new RegExp(`(^|; )${AFFECTS} .*`);
+
 /** Returns who can take the next step, if the caller cannot. */
 function whoCanAct(
   caller: Caller,
@@ -76,7 +80,8 @@ export function visibleProblem(view: StoreView, caller: Caller, problem: Problem
     ((kind === 'route-not-served' || kind === 'disk-full') && !seesEverything(caller));
   const other = whoCanAct(caller, problem, service?.spec.name);
   const help = other === undefined ? problem.help : `tell ${other}, who can act on it`;
-  return [{ ...problem, help, ...(isHidden ? { cause: '' } : {}) }];
+  const cause = seesEverything(caller) ? problem.cause : problem.cause.replace(EFFECTS, '');
+  return [{ ...problem, help, cause: isHidden ? '' : cause }];
 }
 
 export function needsAdmin({ kind }: Pick<Problem, 'kind'>): boolean {
