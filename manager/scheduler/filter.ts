@@ -18,6 +18,7 @@ import {
 } from '../../lib/services/image-platforms.ts';
 import { containersOf, mainContainerOf } from '../../lib/services/sidecars.ts';
 import { counted } from '../../lib/text/units.ts';
+import { foreignVolumeCheck } from '../rules/owners/foreign-volumes.ts';
 import { hasEmulated } from '../rules/placement/emulation.ts';
 import { hostPortKeys } from '../store/core/node-use.ts';
 import { missingGeneric } from './generic-resources.ts';
@@ -39,6 +40,8 @@ export interface Demand {
   readonly unsharedImages: readonly { readonly image: string; readonly holders: ReadonlySet<string> }[];
   /** Returns an image that the node cannot run. Absent if no platforms are known. */
   readonly foreignImage: ((node: Node) => PlatformNeed | undefined) | undefined;
+  /** Refuses a node on which a template names the volume of another stack. */
+  readonly foreignVolume: ((node: Node) => Refusal) | undefined;
   readonly constraints: readonly { readonly text: string; readonly parsed: Constraint }[];
   /** Set when a stored constraint is invalid; no node is suitable then. */
   readonly constraintProblem: string | undefined;
@@ -62,13 +65,16 @@ export function demandOf(task: Task, context: DemandContext): Demand {
   const { reservations, placement } = task.spec;
   const [main, containers] = [mainContainerOf(task.spec), containersOf(task.spec)];
   const foreignImage = platformCheck(task, context);
+  const foreignVolume = foreignVolumeCheck(view, task);
   let constraints: readonly Constraint[] = [];
   let rules: readonly PlacementRule[] = [];
   let constraintProblem: string | undefined;
   try {
     constraints = parseConstraints(placement.constraints);
     const isEligible = ({ isOpen, node }: NodeRow): boolean =>
-      isOpen && nodeMatches(constraints, node) && foreignImage?.(node) === undefined;
+      isOpen &&
+      nodeMatches(constraints, node) &&
+      (foreignImage?.(node) ?? foreignVolume?.(node)) === undefined;
     rules = rulesFor(task, { ...context, isEligible });
   } catch (thrown) {
     if (!(thrown instanceof SkepError)) throw thrown;
@@ -89,6 +95,7 @@ export function demandOf(task: Task, context: DemandContext): Demand {
     })),
     constraintProblem,
     foreignImage,
+    foreignVolume,
     hostPorts: hostPortKeys(task.ports),
     maxReplicasPerNode: placement.maxReplicasPerNode,
     isEncrypted:
@@ -230,6 +237,12 @@ function ruleFilter(name: PlacementRule['filter']): Filter {
   };
 }
 
+const volumeRules = ruleFilter('volumes');
+const volumes: Filter = {
+  concerns: (demand) => demand.foreignVolume !== undefined || volumeRules.concerns(demand),
+  refusalOf: (demand, row) => demand.foreignVolume?.(row.node) ?? volumeRules.refusalOf(demand, row),
+};
+
 /** All filters, by the names shown to users. The first filter that refuses a node determines the reason. */
 export const FILTERS = {
   availability,
@@ -245,7 +258,7 @@ export const FILTERS = {
   files,
   'security modules': securityModules,
   sidecars,
-  volumes: ruleFilter('volumes'),
+  volumes,
   affinity: ruleFilter('affinity'),
   'anti-affinity': ruleFilter('anti-affinity'),
   spread: ruleFilter('spread'),

@@ -373,7 +373,10 @@ function groupKey({ specs, lastPlaced }: SchedulingPass, task: Task): string {
   const role = task.standsInFor === undefined ? '' : '/stand-in';
   const hasData = task.slot > 0 && namedMounts(task.spec).length > 0;
   const data = hasData ? [lastPlaced(task)?.nodeId, ...taskVolumes(task).map(({ name }) => name)].join() : '';
-  return `${task.serviceId}/${task.specVersion}/${place}/${data}/${hostPortKeys(task.ports).join(',')}${role}`;
+  // A name with both the node and the slot is not among the known ones.
+  const slot =
+    hasData && namedMounts(task.spec).some(({ source }) => source.includes('.Slot')) ? task.slot : '';
+  return `${task.serviceId}/${task.specVersion}/${place}/${slot}/${data}/${hostPortKeys(task.ports).join(',')}${role}`;
 }
 
 /** Groups the tasks of a service that can be placed together. */

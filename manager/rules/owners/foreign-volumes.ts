@@ -1,8 +1,9 @@
 // `shop_eu_data` is a name of both `shop` and `shop_eu`. Neither gets the other's volume by that accident.
 
-import { hasReached, type Service, type Task } from '../../../lib/domain/objects.ts';
+import { hasReached, type Node, type Service, type Task } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
-import { slotsOf, type TaskVolume, taskVolumes } from '../../../lib/services/task-volumes.ts';
+import { namingOf, slotsOf, type TaskVolume, taskVolumes } from '../../../lib/services/task-volumes.ts';
+import { namedMounts } from '../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import type { StoreView } from '../../store/store.ts';
 import { volumesOfTask } from '../volumes/volume-users.ts';
@@ -48,4 +49,15 @@ export function foreignVolumeDelay(view: StoreView, task: Task): string | undefi
     (one) => ['slot', 'node'].includes(one.naming) && isMistaken(view, service, one) && !hasHad(one.name),
   );
   return found && `volume ${found.name} belongs to another stack: ${adviceFor(service, found.name)}`;
+}
+
+/** Reports whether the names of a replica's volumes depend on the node that it will get. */
+function hasNodeNames({ slot, spec }: Task): boolean {
+  return slot > 0 && namedMounts(spec).some(({ source }) => namingOf(source) === 'node');
+}
+
+/** Returns {@link foreignVolumeDelay} for each node that a replica could get; undefined if the node does not matter. */
+export function foreignVolumeCheck(view: StoreView, task: Task) {
+  if (!hasNodeNames(task)) return undefined;
+  return (node: Node) => foreignVolumeDelay(view, { ...task, nodeId: node.id });
 }

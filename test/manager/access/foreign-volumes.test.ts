@@ -52,6 +52,29 @@ describe('the volume of another stack', () => {
     assert.doesNotMatch(await decisionWith(last), /another stack/);
   });
 
+  it('keeps a replica from the node that would give it that name', async () => {
+    const { deploy, fileWith, store, report } = await openOwnedSwarm();
+    const name = 'name: "shop_{{.Node.ID}}_data{{.Task.Slot}}"';
+    await deploy(
+      ADMINISTRATOR,
+      'shop',
+      fileWith('data', name, 'deploy: {placement: {constraints: [node.id==m1]}}'),
+    );
+    await deploy(ADMINISTRATOR, 'shop_m1', fileWith('data2'));
+    await report({ volumes: ['shop_m1_data2'] });
+    const service = store.view().servicesBy.named('shop_db')[0] ?? assert.fail();
+    const tasks = [1, 2].map((slot) =>
+      task(`t${slot}`, service.id, 'PENDING', { ...mounterOf(service, slot), nodeId: '' }),
+    );
+    await store.update(() => tasks.map((object) => ({ kind: 'put', object })));
+    await store.update((view) => decideScheduling(view, { nowMs: NOW_MS, newId: counter('x') }).changes);
+    assert.equal(store.view().tasks.get('t1')?.nodeId, 'm1');
+    assert.match(
+      store.view().tasks.get('t2')?.status.message ?? '',
+      /shop_m1_data2 belongs to another stack/,
+    );
+  });
+
   it('is only suggested to an admin', async () => {
     const { skep, fileWith, store, admin, settle } = await openOwnedSwarm();
     const volume = store.view().volumes.get('blog_data') ?? assert.fail();
