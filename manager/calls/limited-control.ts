@@ -35,6 +35,7 @@ import { needsProof } from '../access/core/images.ts';
 import { requireLimitedRepository, shownRepository } from '../access/core/repositories.ts';
 import { visiblePaths } from '../access/core/routes.ts';
 import { createVolumeFilter, ownsOrShares, visibleEvents, visibleView } from '../access/core/visible.ts';
+import { withVisibleWarnings } from '../access/core/visible-warnings.ts';
 import type { ImageResolver } from '../operations/images/registry-answers.ts';
 import { findTaskOfSlot } from '../plan/explain-task.ts';
 import { filesOf } from '../rules/files/file-rules.ts';
@@ -472,5 +473,6 @@ export function answerLimited(
   const handler = limitedControl(limited)[name] as AnyHandler | undefined;
   if (handler === undefined) throw refusalOf(call.caller, method, SWARM_OPERATOR);
   const answer = handler(request, call);
-  return method.kind === 'unary' ? masked(call.caller, answer) : answer;
+  if (method.kind !== 'unary') return answer;
+  return masked(call.caller, answer).then((one) => withVisibleWarnings(limited.view(), call.caller, one));
 }
