@@ -14,9 +14,12 @@ import {
   requireOwnCopy,
   requireOwnUsers,
   requireOwnVolume,
+  requireReplaceable,
   requireStoredSettings,
   shownSettings,
 } from '../access/core/own-volumes.ts';
+import { newerBackupWarning } from '../operations/recovery/core/coverage.ts';
+import { NO_PROGRESS } from '../operations/volumes/restore-control.ts';
 import type { StoreView } from '../store/store.ts';
 
 type Control = Handlers<typeof controlMethods>;
@@ -28,7 +31,7 @@ interface VolumeCall {
 }
 
 function requireTarget({ caller, view }: VolumeCall, volume: string, into: string): void {
-  if (into === '') requireOwnUsers(view(), caller, volume, 'change the data of');
+  if (into === '') requireReplaceable(view(), caller, volume);
   else requireFreeName(view(), caller, volume, into);
 }
 
@@ -94,6 +97,10 @@ function limitedBackups(limited: VolumeCall) {
           help: `skep volume backup ls ${own.volume} lists them; an admin can restore those of an earlier volume`,
         });
       }
+      // The handler gets an ID, and would take it for the user's choice.
+      const isDefault = own.to === '' && id === '' && !verify;
+      const warning = isDefault ? newerBackupWarning(view(), own.volume, Date.now()) : undefined;
+      if (warning !== undefined) yield { ...NO_PROGRESS, volume: own.volume, warning };
       yield* checked().restoreBackup({ ...request, ...own.access, backup: own, id: chosen.id }, call);
     },
   } satisfies Partial<Control>;

@@ -64,6 +64,17 @@ export function requireOwnUsers(
   }
 }
 
+/** An admin's copy on which a service runs is an ordinary volume. */
+export function requireReplaceable(view: StoreView, caller: Holder, reference: string): void {
+  requireOwnUsers(view, caller, reference, 'change the data of');
+  const { name } = splitVolume(reference);
+  const { copyOf, maker } = ownerOfVolume(view, name) ?? {};
+  if (!isLimited(caller) || copyOf === undefined || maker === 'deployer') return;
+  if (createMountLookup(view)(name).length > 0) return;
+  const help = 'restore into a new volume with --to NAME';
+  throw denied(caller, `overwrite ${name}, an admin's copy of ${copyOf}`, SWARM_OPERATOR, help);
+}
+
 export function requireFreeName(view: StoreView, caller: Holder, reference: string, name: string): void {
   if (!isLimited(caller)) return;
   requireOwnUsers(view, caller, name, 'change the data of');

@@ -383,7 +383,7 @@ export function restoreControl(options: VolumeControlOptions) {
   } satisfies Partial<Handlers<typeof controlMethods>>;
 }
 
-const NO_PROGRESS: VolumeProgress = {
+export const NO_PROGRESS: VolumeProgress = {
   doing: '',
   copiedBytes: 0,
   totalBytes: 0,

@@ -3,8 +3,12 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { resolveSubject } from '../../../daemon/audit/core/resolve-subject.ts';
 import { subjectOf } from '../../../daemon/audit/core/subjects.ts';
+import { limitedVolumes } from '../../../manager/calls/limited-volumes.ts';
+import { copyOwnerRule } from '../../../manager/rules/owners/volume-owners.ts';
+import { requireCluster } from '../../../manager/store/store.ts';
 import { controlMethods } from '../../../proto/services.ts';
 import { ADMINISTRATOR, callBy, tokenCaller } from '../../samples/call.ts';
+import { SPEC } from '../operations/recovery/old-swarm.ts';
 import { BLOG_DEPLOYER, openOwnedSwarm } from './owned-swarm.ts';
 import { DEPLOYER } from './two-stacks.ts';
 
@@ -75,6 +79,52 @@ describe('the data of a deployer', () => {
       backups().map((one) => [one.spec, one.run?.isExtra]),
       [[spec, true]],
     );
+  });
+
+  it('is restored with a warning if the backup of the swarm is newer', async () => {
+    const { store, backups } = await openWithBackup();
+    const last = { startedAtMs: 1, endedAtMs: 3, nodeId: 'm1', backupId: 'b', totalBytes: 1, fileCount: 1 };
+    const ofSwarm = { spec: SPEC, environment: {}, last: { ...last, startedAtMs: 2 } };
+    const recovery = { backups: [ofSwarm], formerClusterIds: [], isHintDismissed: false };
+    await store.update((view) => [
+      { kind: 'put', object: { ...requireCluster(view), recovery } },
+      { kind: 'put', object: { ...(backups()[0] ?? assert.fail()), last } },
+      { kind: 'put', object: { ...(view.volumes.get('shop_data') ?? assert.fail()), nodeId: 'm1' } },
+    ]);
+    const handlers = {
+      listStoredBackups: () => [{ backups: [{ id: 'b', origin: 'current' }] }],
+      restoreBackup: () => [],
+    };
+    const { restoreBackup } = limitedVolumes({
+      caller: DEPLOYER,
+      view: () => store.view(),
+      checked: () => handlers as never,
+    });
+    const warningFor = async (id: string) => {
+      const request = { backup: { volume: 'shop_data', to: '' }, id, into: '', stop: true, verify: false };
+      const steps = restoreBackup?.({ ...request, node: '', secret: '', environment: {} }, callBy(DEPLOYER));
+      for await (const { warning } of steps ?? []) return warning ?? '';
+      return '';
+    };
+    assert.match(await warningFor(''), /that of the swarm is newer/);
+    assert.equal(await warningFor('b'), '');
+  });
+
+  it("does not replace an admin's snapshot, unless a service runs on that", async () => {
+    const { store, report, refuses, admin, skep } = await openWithBackup();
+    for (const [name, isOfDeployer] of [
+      ['shop_kept', false],
+      ['shop_mine', true],
+    ] as const)
+      await store.update((view) =>
+        copyOwnerRule(view, Date.now(), { copyOf: 'shop_data', name, isOfDeployer }),
+      );
+    await report({ volumes: ['shop_data', 'shop_kept', 'shop_mine'] });
+    for (const line of ['restore shop_kept shop_data', 'backup restore shop_kept'])
+      await refuses(DEPLOYER, `volume ${line}`, /may not overwrite/);
+    await admin('service update -d --mount-add src=shop_kept,dst=/x shop_web');
+    for (const name of ['shop_kept', 'shop_mine'])
+      assert.doesNotMatch((await skep(DEPLOYER, `volume restore ${name} shop_data`)).output, /may not/);
   });
 
   it('goes nowhere else, and comes from nobody else', async () => {
