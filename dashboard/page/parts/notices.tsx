@@ -42,9 +42,14 @@ export function Command({ line, noun = 'command' }: { readonly line: string; rea
   );
 }
 
+/** A notice begins with a capital, unless its first word is a name such as `shop_db`. */
+export function noticeClass(kind: 'warning' | 'refused', text: string): string {
+  return /^\S*_/.test(text) ? `${kind} named` : kind;
+}
+
 export function Refused({ refusal }: { readonly refusal: Refusal }) {
   return (
-    <div class="refused" role="alert">
+    <div class={noticeClass('refused', refusal.message)} role="alert">
       <strong>{refusal.message}</strong>
       {refusal.help !== '' && <p>{refusal.help}</p>}
     </div>

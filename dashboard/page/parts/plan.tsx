@@ -10,7 +10,7 @@ import { refusalOf, useLive } from '../live/live.ts';
 import { type Difference, moveInWords, plainDifferences, volumeWarning } from '../state/plan-view.ts';
 import { serviceDifferences } from '../state/wanted.ts';
 import { CallDialog } from './dialog.tsx';
-import { Refused } from './notices.tsx';
+import { noticeClass, Refused } from './notices.tsx';
 
 /** The pause after typing before a plan is requested. */
 const TYPING_MS = 250;
@@ -59,7 +59,7 @@ function Plan({ change, plan }: { readonly change: Change; readonly plan: PlanRe
   return (
     <div class="plan">
       {plan.warnings.map((warning) => (
-        <p key={warning} class="warning">
+        <p key={warning} class={noticeClass('warning', warning)}>
           {warning}
         </p>
       ))}

@@ -310,8 +310,8 @@ export function BackupsView({ volume }: { readonly volume: string }) {
       <Waiting result={{ answer, refusal }} whom="managers" />
       {answer !== undefined && !maySetUp && backups.length === 0 && (
         <Empty>
-          No backup of {volume || 'your volumes'} is set up, apart from any of the whole swarm. An admin can
-          add one.
+          There is no backup of {volume || 'a volume'} that you may see. Deployers see those that an admin has
+          set up for their volumes, apart from those of the whole swarm.
         </Empty>
       )}
       {answer !== undefined && maySetUp && backups.length + ofSwarm.length === 0 && (

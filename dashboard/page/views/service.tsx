@@ -12,7 +12,7 @@ import { CallDialog } from '../parts/dialog.tsx';
 import { DomainLinks } from '../parts/domain-links.tsx';
 import { ServiceCharts } from '../parts/history.tsx';
 import { Logs } from '../parts/logs.tsx';
-import { Command, Empty, Refused } from '../parts/notices.tsx';
+import { Command, Empty, noticeClass, Refused } from '../parts/notices.tsx';
 import { PlannedChange } from '../parts/plan.tsx';
 import { Problems } from '../parts/problems.tsx';
 import { CurrentRelease } from '../parts/release.tsx';
@@ -309,7 +309,7 @@ function Remove({ service, onClose }: ActionProps) {
         are deleted. Volumes are kept.
       </p>
       {plan.answer?.warnings.map((warning) => (
-        <p key={warning} class="warning">
+        <p key={warning} class={noticeClass('warning', warning)}>
           {warning}
         </p>
       ))}
