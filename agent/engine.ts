@@ -13,6 +13,7 @@ import type { NetworkBrokerClient } from './network/local/network-broker-client.
 import type { NodeNetwork } from './network/node-network.ts';
 import type { UsageReader } from './standalone/usage-reader.ts';
 import type { Worker } from './swarm/worker/worker.ts';
+import type { Mirrors } from './volumes/mirrors/mirrors.ts';
 import type { VolumeClaims } from './volumes/volume-claims.ts';
 import type { VolumeStore } from './volumes/volume-store.ts';
 
@@ -41,6 +42,7 @@ export interface SwarmAgent {
   /** Connects containers of this node to networks of the cluster. */
   readonly networkBroker: NetworkBrokerClient;
   readonly volumeClaims: VolumeClaims;
+  readonly mirrors: Pick<Mirrors, 'leave'>;
 }
 
 /** Finds these components, which come and go as the node joins and leaves. */

@@ -82,6 +82,7 @@ async function stopNode(node: StoppingNode): Promise<void> {
     }),
   );
   await stopAll(engine.executor, clock, [...taskContainers, ...standaloneContainers]);
+  await membership.active()?.agent.mirrors.leave();
   await engine.ingress.leave();
   log('info', 'Everything on this node has stopped.', {
     containers: taskContainers.length + standaloneContainers.length,

@@ -15,6 +15,7 @@ import { decideFutureTimes } from './orchestrator/future-times.ts';
 import { decideGlobal } from './orchestrator/global.ts';
 import { decideJobResults } from './orchestrator/job-results.ts';
 import { decideJobs } from './orchestrator/jobs.ts';
+import { mirrorsBy } from './orchestrator/mirrors/mirrors.ts';
 import { decideOwners } from './orchestrator/owners.ts';
 import { decideOrphans, decideReaper, decideRevisions } from './orchestrator/reaper.ts';
 import { rebalanceBy } from './orchestrator/rebalance.ts';
@@ -31,6 +32,7 @@ import { decideStandIns } from './orchestrator/stand-ins.ts';
 import { decideBackups } from './orchestrator/volume-backups.ts';
 import { decideHolds, decideTaskVolumes, decideVolumes } from './orchestrator/volumes.ts';
 import { withCheckedChanges } from './rules/check/refused-decisions.ts';
+import { refusalsWithoutVolumes } from './scheduler/explanation.ts';
 import { planRebalance } from './scheduler/rebalance-plan.ts';
 import { decideScheduling } from './scheduler/scheduling.ts';
 import { plainView } from './store/core/plain-view.ts';
@@ -56,6 +58,7 @@ export const CONTROLLERS: readonly Controller[] = [
   { name: 'future-times', decide: decideFutureTimes },
   { name: 'orphans', decide: decideOrphans },
   { name: 'volumes', decide: decideVolumes },
+  { name: 'mirrors', decide: mirrorsBy(refusalsWithoutVolumes) },
   { name: 'holds', decide: decideHolds },
   { name: 'backups', decide: decideBackups },
   { name: 'constraints', decide: decideConstraints },

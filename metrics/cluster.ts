@@ -3,6 +3,7 @@ import {
   isWanted,
   type Node,
   type Problem,
+  type ReplicationStatus,
   type Service,
   TASK_STATE_ORDER,
   type Task,
@@ -34,7 +35,12 @@ export interface SiteCertificateFacts {
   readonly failedOrders: number;
 }
 
+interface ReplicatedVolumeFacts extends ReplicationStatus {
+  readonly name: string;
+}
+
 export interface ClusterFacts {
+  readonly replicatedVolumes: readonly ReplicatedVolumeFacts[];
   readonly nodes: Iterable<Node>;
   readonly encryptionStage: EncryptionStage;
   readonly services: readonly ServiceTally[];
@@ -122,6 +128,23 @@ const UPDATE: FamilyDefinition = {
   help: '1 for the state of the last update.',
   labels: ['service', 'state'],
 };
+const OF_VOLUME = { labels: ['volume'], type: 'gauge', reportedBy: 'leader' } as const;
+const REPLICATION: FamilyDefinition = {
+  ...OF_VOLUME,
+  name: 'skep_volume_replication_state',
+  help: '1 for the state of a replicated volume, with the nodes of its copies. Only `protected` survives the loss of a node.',
+  labels: ['volume', 'state', 'primary', 'secondary'],
+};
+const VOLUME_SIZE: FamilyDefinition = {
+  ...OF_VOLUME,
+  name: 'skep_volume_size_bytes',
+  help: 'Size of a replicated volume.',
+};
+const VOLUME_USED: FamilyDefinition = {
+  ...OF_VOLUME,
+  name: 'skep_volume_used_ratio',
+  help: 'How full a replicated volume is, from 0 to 1.',
+};
 const TASKS: FamilyDefinition = {
   ...OF_CLUSTER,
   name: 'skep_tasks',
@@ -173,6 +196,7 @@ const OBJECTS: FamilyDefinition = {
 export const CLUSTER_DEFINITIONS = [
   ...[NODES, NODE_READY, ENCRYPTION, UNREACHED_PAIRS, VOTERS, REACHABLE],
   ...[WANTED, READY, RESTARTS, QUICK_FAILURES, OUT_OF_MEMORY, UPDATE],
+  ...[REPLICATION, VOLUME_SIZE, VOLUME_USED],
   ...[TASKS, SCHEDULING, STARTING, CERTIFICATE_EXPIRY, CERTIFICATE_FAILURES, PROBLEMS, OBJECTS],
 ];
 
@@ -210,6 +234,20 @@ function countNodes(nodes: readonly Node[]): Family {
   return { definition: NODES, samples: [...counts.values()] };
 }
 
+function volumeFamilies(volumes: readonly ReplicatedVolumeFacts[]): readonly Family[] {
+  return [
+    each(REPLICATION, volumes, ({ name, state, nodeNames: [primary = '', secondary = ''] }) => ({
+      labels: [name, state, primary, secondary],
+      value: 1,
+    })),
+    each(VOLUME_SIZE, volumes, ({ name, sizeBytes }) => ({ labels: [name], value: sizeBytes })),
+    each(VOLUME_USED, volumes, ({ name, usedPercent }) => ({
+      labels: [name],
+      value: usedPercent && usedPercent / 100,
+    })),
+  ];
+}
+
 /** Returns the metrics of the cluster, which only the leader reports. */
 export function clusterFamilies(facts: ClusterFacts): readonly Family[] {
   const { services, taskStates, voters } = facts;
@@ -238,6 +276,7 @@ export function clusterFamilies(facts: ClusterFacts): readonly Family[] {
       labels: [service, updateState],
       value: updateState === '' ? undefined : 1,
     })),
+    ...volumeFamilies(facts.replicatedVolumes),
     each(TASKS, Object.keys(TASK_STATE_ORDER) as readonly TaskState[], (state) => ({
       labels: [state.toLowerCase()],
       value: taskStates.get(state) ?? 0,

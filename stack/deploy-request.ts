@@ -54,6 +54,7 @@ export function requestedObjects(
     externalNetworks: stack.externalNetworks.map(({ name }) => name),
     files: filesToCreate(stack),
     backups: { items: stack.backups },
+    ...(stack.replicas.length > 0 && { replicas: stack.replicas }),
   };
 }
 

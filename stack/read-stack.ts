@@ -1,10 +1,12 @@
 import { parseBeforeTimeout } from '../lib/backups/before-command.ts';
 import { formatDestination, parseDestination } from '../lib/backups/destination.ts';
 import { KEEP_ALL, parseRetention } from '../lib/backups/retention.ts';
-import type { BackupSpec } from '../lib/domain/objects.ts';
-import { SkepError } from '../lib/errors.ts';
+import type { BackupSpec, VolumeReplicas } from '../lib/domain/objects.ts';
+import { invalidArgument, SkepError } from '../lib/errors.ts';
 import { ownEntry } from '../lib/same-data.ts';
 import { requireSchedule } from '../lib/schedules/cron.ts';
+import { parseReplicas, validReplicas } from '../lib/services/replicated-volumes.ts';
+import { namingOf } from '../lib/services/task-volumes.ts';
 import { requireName } from '../lib/text/names.ts';
 import { quote } from '../lib/text/requirements.ts';
 import { parseDurationMs } from '../lib/text/units.ts';
@@ -142,6 +144,7 @@ export function readStack(
       secrets: desiredFiles(scope, 'secrets'),
       configs: desiredFiles(scope, 'configs'),
       backups: desiredBackups(scope),
+      replicas: desiredReplicas(scope),
       ...desiredRollback(scope),
     };
   });
@@ -247,5 +250,39 @@ function desiredBackups(scope: Scope): readonly BackupSpec[] {
   return entriesOf(valueAt(scope.content, 'volumes')).flatMap(([key, volume]) => {
     const backup = valueAt(volume, 'x-backup');
     return backup === undefined ? [] : (backupOf(scope, key, volume, backup) ?? []);
+  });
+}
+
+const REPLICA_KEYS = ['copies', 'size'];
+
+/** Reads `x-replicas:` of a volume. Throws INVALID_ARGUMENT. */
+function replicasOf(name: string, settings: Value): VolumeReplicas {
+  const help = 'write x-replicas: {copies: 2, size: 20g}';
+  const unknown = entriesOf(settings).find(
+    ([key, value]) => !REPLICA_KEYS.includes(key) || textOf(value) === undefined,
+  );
+  if (unknown !== undefined) throw invalidArgument(`invalid key ${quote(unknown[0])}`, { help });
+  if (entriesOf(settings).length === 0) throw invalidArgument('it has no size', { help });
+  if (namingOf(name) !== 'plain') {
+    throw invalidArgument('a name with a template stands for several volumes', {
+      help: 'replicate each with skep volume replicate',
+    });
+  }
+  const replicas = parseReplicas(textOf(valueAt(settings, 'copies')), textOf(valueAt(settings, 'size')));
+  return replicas.copies === 1 ? replicas : validReplicas(name, replicas);
+}
+
+function desiredReplicas({ stack, content, findings }: Scope): DesiredStack['replicas'] {
+  return entriesOf(valueAt(content, 'volumes')).flatMap(([key, volume]) => {
+    const settings = valueAt(volume, 'x-replicas');
+    if (settings === undefined) return [];
+    const name = clusterName(stack, key, volume);
+    try {
+      return { name, ...replicasOf(name, settings) };
+    } catch (thrown) {
+      if (!(thrown instanceof SkepError)) throw thrown;
+      findings.error(settings.place, `volumes.${key}.x-replicas: ${thrown.message}`, thrown.help);
+      return [];
+    }
   });
 }

@@ -2,7 +2,7 @@
 // gathered inside of it. The record has the step, so that after a crash containers get all old files or all new ones.
 
 import { mkdir, readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { failedPrecondition, SkepError } from '../../lib/errors.ts';
 import { formatByteSize, HOUR_MS } from '../../lib/text/units.ts';
 import { runProgram } from '../../platform/run-program.ts';
@@ -84,17 +84,48 @@ async function copyFormer(
   await syncVolume(temporary);
 }
 
+/** The other node does not have the record, so the folder is replaced by renames, which its mount completes. */
+async function restoreInMirror(
+  table: VolumeTable,
+  { name, path }: { readonly name: string; readonly path: string },
+  former: VolumeRecord,
+  make: MakeContent,
+): Promise<void> {
+  const inMirror = (script: string) =>
+    runProgram(
+      'sh',
+      ['-ec', `cd -- "$0"; [ "$(stat -c %d .)" != "$(stat -c %d ..)" ]\n${script}`, dirname(path)],
+      LIMITS,
+    );
+  try {
+    await inMirror('rm -rf restore; mkdir -m 700 restore');
+    await table.disk.create(former, async (temporary) => {
+      await copyFormer(table, name, path, temporary);
+      await make(join(dirname(path), 'restore'));
+      await syncVolume(path);
+    });
+    table.records.set(former.name, former);
+    table.listeners.call(former.name, true);
+    const { seen: _, ...record } = find(table, name);
+    await save(table, { ...record, backups: acceptedNotes(record.backups, table.nowMs()) });
+    await inMirror('mv data restore/old; mv restore/data data; sync --file-system data');
+  } finally {
+    await inMirror('[ -d data ] || mv restore/data data; rm -rf restore');
+  }
+}
+
 /** Replaces the files in the folder `seen`. A copy of the present ones becomes the volume `former`. */
 export async function restoreInPlace(
   table: VolumeTable,
   { name, seen }: { readonly name: string; readonly seen: SeenFolder },
-  { seen: _seen, exchange: _exchange, ...former }: VolumeRecord,
+  { seen: _seen, exchange: _exchange, mirrorCopyId, ...former }: VolumeRecord,
   make: MakeContent,
 ): Promise<void> {
   const { disk } = table;
   const { path } = seen;
   await finishExchange(table, name, path);
   await requireOneFileSystem(name, path);
+  if (mirrorCopyId !== undefined) return restoreInMirror(table, { name, path }, former, make);
   const record = find(table, name);
   const id = table.newIdentity();
   const staging = join(path, stagingName(id));

@@ -169,6 +169,13 @@ export async function removeNamedVolume(
   force: boolean,
 ): Promise<void> {
   const volume = volumes.list().find((candidate) => candidate.name === name);
+  if (volume?.mirrorCopyId !== undefined) {
+    throw new SkepError('FAILED_PRECONDITION', `remove ${name}: it is one copy of a replicated volume`, {
+      help: claims
+        ? `skep volume rm ${name} on a manager removes both`
+        : 'it becomes an ordinary volume when this node creates or joins another swarm',
+    });
+  }
   await volumes.remove(name, { force });
   if (volume !== undefined && canBeMounted(volume)) await claims?.release(volume, true);
 }

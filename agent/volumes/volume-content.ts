@@ -120,6 +120,15 @@ async function replaceContent(
     await recheck(table, name);
     return table.listeners.call(name, true);
   }
+  if (record.mirrorCopyId !== undefined) {
+    throw new SkepError(
+      'FAILED_PRECONDITION',
+      `cannot restore volume ${name}: its copy on this node is not in use`,
+      {
+        help: `choose another node, or first give up both copies with skep volume reset ${name} --node NODE`,
+      },
+    );
+  }
   const { seen: _seen, exchange: _exchange, ...kept } = record;
   const restored = { ...kept, backups: acceptedNotes(record.backups, table.nowMs()) };
   await disk.withTemporary(async (temporary) => {
@@ -146,19 +155,25 @@ function asCopy({
   return record;
 }
 
+/** Storage that is not mounted only looks empty. */
+async function isEmptyFolder({ disk }: VolumeTable, record: VolumeRecord): Promise<boolean> {
+  const isElsewhere =
+    hasStorage(record) || record.mirrorCopyId !== undefined || record.seen?.mountPoint !== undefined;
+  return !isElsewhere && disk.isEmpty(record.name);
+}
+
 /** Removes an unused volume that is empty, or that an earlier move has not completed. Throws for any other. */
 async function removeLeftover(table: VolumeTable, existing: VolumeRecord): Promise<void> {
   const { name } = existing;
-  // Storage that is not mounted looks empty.
-  const isEmpty =
-    !hasStorage(existing) && existing.seen?.mountPoint === undefined && (await table.disk.isEmpty(name));
+  const isEmpty = await isEmptyFolder(table, existing);
   if (!(isBeingReceived(existing) || isEmpty) || isUsed(table, name)) {
     throw new SkepError('ALREADY_EXISTS', `the node already has a volume ${name}`);
   }
   await removeVolume(table, name);
 }
 
-type RestoredRecord = Required<Pick<VolumeRecord, 'name' | 'labels' | 'identity'>>;
+type RestoredRecord = Required<Pick<VolumeRecord, 'name' | 'labels' | 'identity'>> &
+  Pick<VolumeRecord, 'mirrorCopyId'>;
 
 async function createOnce(
   table: VolumeTable,
@@ -255,18 +270,36 @@ export function volumeContent(table: VolumeTable) {
     },
     /** Sets an unused volume aside under another name. Throws unless it has the `identity`, if one is given. */
     rename: (name: string, newName: string, identity?: string) =>
+      serially(name, () => setAside(table, name, newName, identity)),
+    /** Frees the name of an unused volume. One with files of its own gets `newName`. */
+    makeWay: (name: string, newName: string) => serially(name, () => makeWay(table, name, newName)),
+    /** Notices at once that the data has come or gone. */
+    lookAgain: (name: string, backups: BackupNotes) =>
       serially(name, async () => {
-        const record = find(table, name);
-        requireIdentity(record, identity);
-        if (isUsed(table, name)) {
-          throw new SkepError('FAILED_PRECONDITION', `cannot rename volume ${name}: it is in use`);
-        }
-        requireFree(table, newName);
-        // What is left of a snapshot that has moved is no second snapshot.
-        const { [SNAPSHOT_LABEL]: _, ...labels } = record.labels;
-        await replace(table, name, { ...asCopy(record), labels, name: newName });
+        const { seen: _, ...record } = find(table, name);
+        await note(table, { ...record, backups });
+        await recheck(table, name);
       }),
   };
+}
+
+async function setAside(table: VolumeTable, name: string, newName: string, identity?: string): Promise<void> {
+  const record = find(table, name);
+  requireIdentity(record, identity);
+  if (isUsed(table, name)) {
+    throw new SkepError('FAILED_PRECONDITION', `cannot rename volume ${name}: it is in use`);
+  }
+  requireFree(table, newName);
+  // What is left of a snapshot that has moved is no second snapshot.
+  const { [SNAPSHOT_LABEL]: _, ...labels } = record.labels;
+  await replace(table, name, { ...asCopy(record), labels, name: newName });
+}
+
+async function makeWay(table: VolumeTable, name: string, newName: string): Promise<void> {
+  const record = table.records.get(name);
+  if (record === undefined) return;
+  const hasNoFiles = record.mirrorCopyId !== undefined || (await isEmptyFolder(table, record));
+  await (hasNoFiles ? removeVolume(table, name) : setAside(table, name, newName));
 }
 
 /** Returns all records. If a crash interrupted a restore, the volume gets its name back. */

@@ -3,7 +3,7 @@ import { request } from 'node:https';
 import type { Duplex, Readable, Writable } from 'node:stream';
 import type { PeerCertificate } from 'node:tls';
 import { ensureError, SkepError } from '../../lib/errors.ts';
-import { isInstalled, runProgram } from '../../platform/run-program.ts';
+import { isInstalled, runProgram, runUntilExit } from '../../platform/run-program.ts';
 import type { TransferTls } from '../images/transfer/transfer-server.ts';
 
 /** `everything` sends a tar into an empty folder, which is fastest for many small files. `changes` uses rsync. */
@@ -242,4 +242,12 @@ export async function markRecentFilesStale(folder: string, sinceMs: number): Pro
   const since = `@${Math.floor(sinceMs / 1_000) - 1}`;
   const args = [folder, '-type', 'f', '-newermt', since, '-exec', 'touch', '--date=@0', '{}', '+'];
   await runProgram('find', args, { timeoutMs: SYNC_TIMEOUT_MS });
+}
+
+/** Makes a folder of this node equal to another one. It waits for a copy that a killed daemon has left running. */
+export async function copyLocally(from: string, to: string): Promise<void> {
+  const end = await runUntilExit('flock', [to, 'rsync', ...RSYNC_OPTIONS, `${from}/`, `${to}/`]);
+  if (end.stderr.includes('No space left on device'))
+    throw new SkepError('RESOURCE_EXHAUSTED', 'there is no room for all files of the volume');
+  if (end.code !== 0 && end.code !== 24) throw failure(end, 'rsync');
 }

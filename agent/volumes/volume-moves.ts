@@ -117,7 +117,7 @@ function requireSpace(name: string, usedBytes: number, freeBytes: number): void 
 }
 
 /** Returns the name for a volume that is set aside. A volume name has at most 255 characters. */
-function nameAside(name: string, why: 'moved' | 'former', clock: Clock): string {
+export function nameAside(name: string, why: 'moved' | 'former', clock: Clock): string {
   return `${name.slice(0, 200)}_${why}_${timeStamp(clock.nowMs())}`;
 }
 

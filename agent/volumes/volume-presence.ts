@@ -39,6 +39,8 @@ async function absenceOf(table: VolumeTable, record: VolumeRecord): Promise<stri
   if (isBeingReceived(record)) return undefined;
   const sight = await table.disk.look(record);
   if (sight.kind === 'unknown') return table.absences.get(name) ?? (record.exchange && UNFINISHED);
+  if (record.mirrorCopyId !== undefined && sight.kind === 'missing')
+    return 'it is replicated, and the copy of this node is not the one in use';
   const absence = whyAbsent(seen, sight, { needsEntries: isOfService });
   if (absence !== undefined || sight.kind === 'missing') return absence;
   const { folder } = sight;

@@ -88,6 +88,8 @@ export interface VolumeStore extends VolumeContent {
   recheck(): Promise<void>;
   /** Returns the users of a volume whose containers were told to stop, and have not ended yet. */
   stoppingUsers(name: string): readonly VolumeUser[];
+  /** Returns the IDs of the containers that have a volume. */
+  userIds(name: string): readonly string[];
   /** Calls the listener for each created or removed volume. */
   onChange(listener: VolumeListener): () => void;
 }
@@ -221,7 +223,7 @@ async function prune(context: StoreContext, { all, matches, isKept }: Prune): Pr
   for (const name of [...context.records.keys()]) {
     await runSerially(context, name, async () => {
       const record = context.records.get(name);
-      if (record === undefined || !isUnused(record)) return;
+      if (record === undefined || record.mirrorCopyId !== undefined || !isUnused(record)) return;
       const volume = show(context, record);
       if ((!all && !isAnonymous(record)) || !matches(volume) || (await isKept?.(volume))) return;
       try {
@@ -297,6 +299,7 @@ function methods(context: StoreContext): VolumeStore {
     },
     recheck: () => recheckAll(context),
     stoppingUsers: (name) => usersOf(context, name).filter(({ isStopping }) => isStopping?.() === true),
+    userIds: (name) => usersOf(context, name).map(({ taskId }) => taskId),
     ...volumeContent(context),
     onChange: context.listeners.add,
   };

@@ -102,6 +102,7 @@ export const VOLUME_NOTES: Notes = {
   driver: '`local`, or [a driver](../run/volume-drivers.md)',
   driver_opts: 'Options of the driver. `size` of a local volume is ignored with a warning',
   labels: 'Ignored with a warning',
+  'x-replicas': '`{copies: 2, size: 20g}` makes it a [replicated volume](../run/replicated-volumes.md)',
   'x-backup': '[Backups](../operate/backups.md) of the volume, with the keys below',
 };
 

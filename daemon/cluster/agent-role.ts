@@ -11,6 +11,7 @@ import { machinePlatform } from '../../agent/images/pull/machine-platform.ts';
 import { type Emulators, findEmulators } from '../../agent/images/supply/emulators.ts';
 import type { ImageSupply } from '../../agent/images/supply/image-supply.ts';
 import { createImageSupply } from '../../agent/images/supply/image-supply.ts';
+import { createStandbyImages } from '../../agent/images/supply/standby-images.ts';
 import { createLoginOf } from '../../agent/images/supply/task-login.ts';
 import {
   createContentOf,
@@ -30,6 +31,9 @@ import {
   createVolumeCopies,
   type VolumeCopies,
 } from '../../agent/volumes/backup/volume-copies.ts';
+import { copyFolders } from '../../agent/volumes/mirrors/copy-folders.ts';
+import { createDrbd, THIS_HOST } from '../../agent/volumes/mirrors/drbd.ts';
+import { type Mirrors, startMirrors } from '../../agent/volumes/mirrors/mirrors.ts';
 import { createVolumeClaims } from '../../agent/volumes/volume-claims.ts';
 import { createVolumeMoves, type VolumeMoves } from '../../agent/volumes/volume-moves.ts';
 import { portOnAllAddresses } from '../../dashboard/server/tls-server.ts';
@@ -134,14 +138,17 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   const described = () => session.described();
   const volumeClaims = createVolumeClaims({ volumes: engine.volumes, described, clock, log });
   const keptLogs = openLogsOfEarlierTasks(dependencies);
+  const supply = createTaskImageSupply(dependencies, transfer, emulators);
+  const mirrors = openMirrors(dependencies, supply);
   const worker = await createWorker({
     executor: engine.executor,
     keeperInstance: engine.executor.keeperInstance,
     images: engine.images,
-    supply: createTaskImageSupply(dependencies, transfer, emulators),
+    supply,
     holdImage: engine.images.hold,
     volumes: engine.volumes,
     claims: volumeClaims,
+    hasFrozenVolume: mirrors.hasFrozenVolume,
     secrets,
     networkFor: (task) => networkFor(engine.network, task),
     facts: engine.facts,
@@ -151,8 +158,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     log,
     report: reporter.add,
   }).catch(async (thrown: unknown) => {
-    moves.close();
-    hostRoutes.close();
+    for (const part of [moves, mirrors, hostRoutes]) part.close();
     await keptLogs.close();
     await transfer.close();
     throw thrown;
@@ -177,6 +183,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
         ...disk.current(),
         emulatedPlatforms: emulators.current(),
         symptoms: symptoms.current(),
+        mirrorSupport: mirrors.support(),
       }),
     reporter,
     clock,
@@ -193,7 +200,9 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
       const ends = [
         transfer.broker.attach({ calls: callsOf(imageBrokerMethods), sessionId }),
         networkBroker.open({ calls: callsOf(networkBrokerMethods), sessionId }),
-        volumeClaims.open({ calls: callsOf(volumeBrokerMethods), sessionId }),
+        ...[volumeClaims, mirrors].map(({ open }) =>
+          open({ calls: callsOf(volumeBrokerMethods), sessionId }),
+        ),
         startCheckingVolumes(dependencies),
         close,
       ];
@@ -214,7 +223,10 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     engine.ingress.onChange(session.describe),
     engine.network.peers.onReported(session.describe),
     moves.close,
-    ...[hostRoutes, disk, symptoms].flatMap(({ onChange, close }) => [onChange(session.describe), close]),
+    ...[hostRoutes, disk, symptoms, mirrors].flatMap(({ onChange, close }) => [
+      onChange(session.describe),
+      close,
+    ]),
     emulators.follow(session.describe),
     engine.network.encryption()?.onChange(session.describe) ?? (() => undefined),
     followIdentity(identities, session),
@@ -241,6 +253,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     transfer,
     networkBroker,
     volumeClaims,
+    mirrors,
     diskFault: () => disk.current().diskFault,
     async close() {
       await disconnect();
@@ -250,6 +263,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
       await disconnect();
       worker.assign({ tasks: new Map(), withdrawn: new Set(), webPorts: new Map() });
       await untilTasksEnded(worker, clock);
+      await mirrors.leave();
       await closeWorker();
       await engine.ingress.leave();
       await engine.network.leave();
@@ -355,6 +369,13 @@ function watchFailures({ options, engine, localContainers, clock, log }: AgentDe
 function openVolumeMoves({ options, engine, identities, clock, log }: AgentDependencies): VolumeMoves {
   const { volumes } = engine;
   return createVolumeMoves({ volumes, nodeName: options.hostname, identity: identities.current, clock, log });
+}
+
+function openMirrors({ options, engine, clock, log }: AgentDependencies, supply: ImageSupply): Mirrors {
+  const root = join(options.dataRoot, 'volumes', '.mirrors');
+  const keepImages = createStandbyImages(supply, { clock, log });
+  const tools = { drbd: createDrbd(THIS_HOST, root), folders: copyFolders(root), volumes: engine.volumes };
+  return startMirrors({ ...tools, keepImages, clock, log });
 }
 
 function openVolumeCopies(dependencies: AgentDependencies): Promise<VolumeCopies> {

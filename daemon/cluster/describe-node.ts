@@ -3,7 +3,13 @@ import { machinePlatform } from '../../agent/images/pull/machine-platform.ts';
 import type { Image } from '../../agent/images/store/image-store.ts';
 import { describeVolumes } from '../../agent/volumes/volume-claims.ts';
 import { dashboardAddressOf } from '../../dashboard/server/tls-server.ts';
-import type { DiskFault, FullDisk, NodeDescription, Symptom } from '../../lib/domain/objects.ts';
+import type {
+  DiskFault,
+  FullDisk,
+  MirrorSupport,
+  NodeDescription,
+  Symptom,
+} from '../../lib/domain/objects.ts';
 import { basePlatform } from '../../lib/images/platform.ts';
 import { reportedPorts } from '../../lib/ingress/default-port.ts';
 import { encryptionStageOf, sendsEncrypted } from '../../lib/network/node-encryption.ts';
@@ -30,6 +36,7 @@ interface Observations {
   readonly fullDisk: FullDisk | undefined;
   readonly emulatedPlatforms: readonly string[];
   readonly symptoms: readonly Symptom[];
+  readonly mirrorSupport: MirrorSupport | undefined;
 }
 
 function describeImage(image: Image, programPlatform: string | undefined): NodeDescription['images'][number] {
@@ -52,7 +59,7 @@ function describeImage(image: Image, programPlatform: string | undefined): NodeD
 
 export function describeNode(
   { options, state, engine, identities }: DescribedNode,
-  { transferPort, hostRoutes, fullDisk, diskFault, emulatedPlatforms, symptoms }: Observations,
+  { transferPort, hostRoutes, fullDisk, diskFault, emulatedPlatforms, symptoms, mirrorSupport }: Observations,
 ): NodeDescription {
   const encryptionKeys = engine.network.encryption()?.keys() ?? [];
   const encryption = engine.network.encryption()?.report();
@@ -91,6 +98,7 @@ export function describeNode(
     ...(unreached.nodes.length + unreached.tasks.length === 0 ? {} : { unreached }),
     ...(webProblems.length === 0 ? {} : { webProblems: { items: webProblems } }),
     ...(symptoms.length === 0 ? {} : { symptoms: { items: symptoms } }),
+    ...(mirrorSupport && { mirrorSupport }),
     ...(diskFault === undefined ? {} : { diskFault }),
     ...(fullDisk === undefined ? {} : { fullDisk }),
     ...(generic.length === 0 ? {} : { generic: { items: generic } }),

@@ -25,6 +25,7 @@ import type { ManagerCounts } from '../../manager/manager-counts.ts';
 import { findProblems } from '../../manager/operations/alerts/core/problems.ts';
 import type { MemberStatus } from '../../manager/raft/member/thread-messages.ts';
 import { membersOf } from '../../manager/raft-quorum.ts';
+import { replicationOf } from '../../manager/rules/mirrors/replication-status.ts';
 import { serviceStatus } from '../../manager/rules/services/service-status.ts';
 import { nameOfCertificate } from '../../manager/rules/web/certificate-rules.ts';
 import type { Store, StoreView } from '../../manager/store/store.ts';
@@ -195,6 +196,13 @@ function objectsOf(view: StoreView): ClusterFacts['objects'] {
   return Object.entries(tables).map(([kind, { size: count }]) => ({ kind, count }));
 }
 
+function replicatedVolumesOf(view: StoreView): ClusterFacts['replicatedVolumes'] {
+  return [...view.volumes.values()].flatMap((volume) => {
+    const status = replicationOf(view, volume);
+    return status === undefined ? [] : { name: volume.id, ...status };
+  });
+}
+
 function certificatesOf({ certificates }: StoreView): ClusterFacts['certificates'] {
   const used = [...certificates.values()].filter(({ unusedSinceMs }) => unusedSinceMs === undefined);
   return used.map((certificate) => ({
@@ -237,6 +245,7 @@ export async function readClusterFacts(
       all: voters.length,
       reachable: voters.filter(({ isReachable }) => isReachable).length,
     },
+    replicatedVolumes: replicatedVolumesOf(store.view()),
     certificates: certificatesOf(store.view()),
     problems: findProblems(store.view(), Date.now()).problems,
     objects: objectsOf(store.view()),

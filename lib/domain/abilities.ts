@@ -58,6 +58,7 @@ export const ABILITIES = {
   ownProxies: 9,
   pastedFiles: 9,
   relayedSessions: 9,
+  replicatedVolumes: 9,
   repositoryKeys: 9,
   stackAlerts: 9,
   stackLimits: 9,

@@ -31,6 +31,7 @@ import {
 } from '../rules/deploys/standing.ts';
 import { whyStopped } from '../rules/deploys/stopped-routes.ts';
 import { inheritanceEndings } from '../rules/deploys/successors.ts';
+import { replicationOf } from '../rules/mirrors/replication-status.ts';
 import { earlierRunLimitMs, earlierRunOf } from '../rules/versions/earlier-run.ts';
 import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
@@ -153,7 +154,8 @@ function advance(scope: DeployPass): void {
     const { timeoutMs: _, ...unlimited } = deploy;
     if (deploy.state === 'running') put(pass, { ...unlimited, state: 'awaiting-promotion' });
   } else if (those('working').length > 0) endsLate(scope, those('working'));
-  else if (haveSitesPassed(scope) && haveGuardedUpdatesPassed(scope)) finish(scope, stableAtMs);
+  else if (haveSitesPassed(scope) && haveGuardedUpdatesPassed(scope) && haveVolumesPassed(scope))
+    finish(scope, stableAtMs);
 }
 
 /** Fails the deploy if a renamed site fails its requests. Returns false also while one is watched. */
@@ -199,6 +201,21 @@ function haveGuardedUpdatesPassed(scope: DeployPass): boolean {
     });
   } else return true;
   return false;
+}
+
+/** Like {@link haveSitesPassed}, for the volumes that are to get other copies or another size. */
+function haveVolumesPassed(scope: DeployPass): boolean {
+  const { view, deploy } = scope;
+  for (const volume of (deploy.replicatedVolumes ?? []).flatMap((name) => view.volumes.get(name) ?? [])) {
+    const { state, reason } = replicationOf(view, volume) ?? {};
+    if (state === 'failed') {
+      const help = `correct that, then run skep volume replicate ${volume.id}${volume.spec.replicas ? '' : ' --copies 1'}`;
+      end(scope, { state, message: `volume ${volume.id} is not as x-replicas says: ${reason}`, help });
+    } else if (state === 'changing') endsLate(scope, []);
+    else continue;
+    return false;
+  }
+  return true;
 }
 
 /** Fails the deploy if it has waited too long for a migration of an earlier one, which must not stop halfway. */

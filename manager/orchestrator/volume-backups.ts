@@ -3,6 +3,7 @@ import type { Backup, BackupResult, Change, SwarmBackup } from '../../lib/domain
 import { groupBy } from '../../lib/lists.ts';
 import { nextTimeMs, scheduleOfBackup } from '../../lib/schedules/cron.ts';
 import { MINUTE_MS } from '../../lib/text/units.ts';
+import { mirrorWait } from '../rules/mirrors/mirror-state.ts';
 import {
   changeRecovery,
   isRestoring,
@@ -145,7 +146,7 @@ function isResting(view: StoreView, { spec }: Backup): boolean {
   const volume = view.volumes.get(spec.volume);
   if (volume === undefined)
     return holdersOf(view, spec.volume).some((node) => absenceOn(node, spec.volume) !== undefined);
-  return volume.move !== undefined || volume.hold !== undefined || whyLost(view, volume) !== undefined;
+  return (volume.move ?? volume.hold ?? whyLost(view, volume) ?? mirrorWait(view, volume)) !== undefined;
 }
 
 export function withNextTime<Of extends Scheduled>(backup: Of, nowMs: number): Of {

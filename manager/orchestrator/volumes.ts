@@ -1,4 +1,11 @@
-import { hasReached, isWanted, type Service, type Task, type Volume } from '../../lib/domain/objects.ts';
+import {
+  hasReached,
+  isTerminal,
+  isWanted,
+  type Service,
+  type Task,
+  type Volume,
+} from '../../lib/domain/objects.ts';
 import { specsInUse } from '../../lib/services/references.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
 import { copiesInUse, isUsingVolumes } from '../../lib/services/task-volumes.ts';
@@ -44,7 +51,8 @@ export const decideVolumes: Decide = (view, { nowMs }, focus) => {
   const [servicesOf, tasksOf] = [createMountLookup(view), createTaskLookup(view)];
   for (const volume of view.volumes.values()) {
     if (isFull(pass)) break;
-    if (volume.spec.scope !== 'one-node' || volume.move !== undefined) continue;
+    if (volume.spec.scope !== 'one-node' || volume.move !== undefined || volume.mirror !== undefined)
+      continue;
     const twin =
       volume.isOfNode === true && !view.nodes.has(volume.nodeId) ? twinNodeOf(view, volume) : undefined;
     if (twin !== undefined) {
@@ -161,15 +169,31 @@ function firstNodeOf(
     .find((task) => hasPreparedVolume(task) && view.nodes.has(task.nodeId))?.nodeId;
 }
 
+function leftBehind(view: StoreView, { id, nodeId, mirror }: Volume, tasksOf: TaskLookup): readonly Task[] {
+  if (mirror === undefined || nodeId === '') return [];
+  const isElsewhere = (task: Task) => task.slot > 0 && task.nodeId !== '' && task.nodeId !== nodeId;
+  return tasksOf(id).filter(
+    (task) =>
+      isElsewhere(task) &&
+      isWanted(task) &&
+      !isTerminal(task.status.state) &&
+      oneNodeVolumes(view, task).some((one) => one.id === id),
+  );
+}
+
 /**
  * Stops the tasks that use a volume that is held for a backup or restore. No task gets the volume until the
- * hold ends. Jobs are not interrupted.
+ * hold ends. Jobs are not interrupted, unless their copy of a replicated volume has lost its place.
  */
 export const decideHolds: Decide = (view) => {
   const pass = createPass();
   const tasksOf = createTaskLookup(view);
   const stopped = new Set<string>();
   for (const volume of view.volumes.values()) {
+    for (const task of leftBehind(view, volume, tasksOf).filter(({ id }) => !stopped.has(id))) {
+      stopped.add(task.id);
+      put(pass, stoppedByManagers(task, `volume ${volume.id} has failed over to another node`));
+    }
     const reason = stopReasonOf(volume);
     if (reason === undefined) continue;
     for (const task of tasksOf(volume.spec.name)) {

@@ -55,6 +55,26 @@ export function explainPlacement(view: StoreView, task: Task, nowMs: number): Pl
   });
 }
 
+/** Returns why each unsuitable node could not run the task, even if it had its volumes. */
+export function refusalsWithoutVolumes(view: StoreView, task: Task): ReadonlyMap<string, string> {
+  const siblingsOf = createSiblingsOf((serviceId) => view.tasksOfService(serviceId));
+  return withNodeRows(view, siblingsOf, (table) => {
+    countTasksOf(view, table, siblingsOf, task.serviceId);
+    const rows = [...table.byId.values()].map((row) => rowFor(view, siblingsOf, row, task));
+    const demand = demandOf(task, { view, table, placed: () => [], rows: () => rows });
+    const check = nodeCheckFor({
+      ...demand,
+      rules: demand.rules.filter(({ filter }) => filter === 'anti-affinity'),
+    });
+    return new Map(
+      rows.flatMap((row) => {
+        const reason = check(row)?.replace('{count}', 'this node');
+        return reason === undefined ? [] : [[row.node.id, reason] as const];
+      }),
+    );
+  });
+}
+
 /** Returns the node's row without the task itself and without tasks that it replaces. */
 function rowFor(view: StoreView, siblingsOf: SiblingsOf, row: NodeRow, task: Task): NodeRow {
   if (task.awaitsRoom === true && row.node.id === task.nodeId) {

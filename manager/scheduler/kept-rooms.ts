@@ -1,10 +1,12 @@
 // A slot keeps the resources of its ended task for the next one, so that waiting tasks cannot take them in between.
 
 import { isTerminal, isWanted, type Task } from '../../lib/domain/objects.ts';
+import { copiesOf } from '../../lib/services/replicated-volumes.ts';
 import { mayRestart } from '../../lib/services/restart-rule.ts';
 import type { SiblingsOf } from '../../lib/services/sibling-tasks.ts';
 import { awaitsAdmission } from '../rules/limits/limited-stacks.ts';
 import { heldServices } from '../rules/volumes/volume-holds.ts';
+import { createTaskLookup } from '../rules/volumes/volume-users.ts';
 import { hostPortKeys, usesResources } from '../store/core/node-use.ts';
 import type { StoreView } from '../store/store.ts';
 import { demandOf, nodeCheckFor } from './filter.ts';
@@ -70,6 +72,33 @@ function* claimants({ view, lastPlaced }: RoomContext): Generator<Task, void> {
   }
 }
 
+/** Returns a task of each slot with a replicated volume, with each node of a copy on which the slot has no task. */
+function standbyClaims({ view, rows }: RoomContext) {
+  const claims = new Map<string, { readonly task: Task; readonly row: NodeRow; readonly isNext: boolean }>();
+  const tasksOf = createTaskLookup(view);
+  for (const { id, mirror } of view.volumes.values()) {
+    if (mirror === undefined) continue;
+    const tasks = tasksOf(id).filter(
+      (task) => task.slot > 0 && needsRoom(task) && !isTerminal(task.status.state),
+    );
+    for (const task of tasks.filter(isWanted)) {
+      const ofSlot = tasks.filter(
+        ({ serviceId, slot }) => serviceId === task.serviceId && slot === task.slot,
+      );
+      for (const copy of copiesOf(mirror.plan)) {
+        const row = rows.byId.get(copy.nodeId);
+        if (row === undefined || ofSlot.some(({ nodeId }) => nodeId === copy.nodeId)) continue;
+        claims.set(`${task.serviceId}/${task.slot}/${copy.nodeId}`, {
+          task,
+          row,
+          isNext: copy === mirror.plan.primary,
+        });
+      }
+    }
+  }
+  return claims.values();
+}
+
 /** Takes the kept rooms out of the rows. A room that its next task cannot use is not kept. */
 export function keepRooms(context: RoomContext): KeptRooms {
   const { view, rows, siblingsOf, lastPlaced } = context;
@@ -83,11 +112,11 @@ export function keepRooms(context: RoomContext): KeptRooms {
   let countedId = '';
   // If two slots had the same room, it belongs to the one that had it last.
   claims.sort((left, right) => right.last.statusAppliedAtMs - left.last.statusAppliedAtMs);
-  for (const { task, row } of claims) {
+  const keep = (task: Task, row: NodeRow, isNext: boolean): void => {
     if (countedId !== task.serviceId) countTasksOf(view, rows, siblingsOf, task.serviceId);
     countedId = task.serviceId;
     const demand = demandOf(task, { view, table: rows, placed: () => [], rows: () => rows.byId.values() });
-    if (nodeCheckFor(demand)(row) !== undefined) continue;
+    if (nodeCheckFor(isNext ? demand : { ...demand, rules: [] })(row) !== undefined) return;
     const assignedGeneric = chooseGeneric(row.freeGeneric, demand.generic);
     // A stopped task has its resources, but does not count as one of the node's tasks.
     const holder: Task = { ...task, desiredState: 'SHUTDOWN', ...(assignedGeneric && { assignedGeneric }) };
@@ -95,8 +124,11 @@ export function keepRooms(context: RoomContext): KeptRooms {
     row.isTouched = true;
     occupy(row, holder);
     updateLevel(rows.levels, row);
-    rooms.set(task.id, { row, holder });
-  }
+    if (isNext) rooms.set(task.id, { row, holder });
+  };
+  for (const { task, row } of claims) keep(task, row, true);
+  for (const { task, row, isNext } of standbyClaims(context))
+    if (!isNext || !rooms.has(task.id)) keep(task, row, isNext);
   return {
     hasRoom: ({ id }) => rooms.has(id),
     release(tasks) {

@@ -17,6 +17,7 @@ const PLACES: Readonly<Record<string, string>> = {
   'x-blue-green': IN_DEPLOY,
   'x-autoscale': IN_DEPLOY,
   'x-backup': 'below a volume in the top-level volumes:',
+  'x-replicas': 'below a volume in the top-level volumes:',
   'x-rollback-on-failure': 'at the top level, beside services:',
   'x-allow': 'beside target: in the ports of a service',
   'x-on-change': 'beside source: in the secrets or configs of a service',
@@ -78,6 +79,7 @@ export function checkIgnoredExtension(key: string, entry: Entry, path: string, f
   if (flagHelp !== undefined || meant === undefined) return;
   const place = `belongs ${PLACES[meant]}`;
   const help = key === meant ? `it ${place}` : `did you mean ${meant}? It ${place}`;
-  if (closest === null || isTopLevel) findings.warn(entry.keyPlace, message, help);
+  // Files had keys like this one before Skep gave it a meaning.
+  if (closest === null || isTopLevel || meant === 'x-replicas') findings.warn(entry.keyPlace, message, help);
   else findings.error(entry.keyPlace, message, help);
 }

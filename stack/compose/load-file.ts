@@ -63,7 +63,15 @@ const network = fields(
 );
 
 const volume = fields(
-  { name: text, driver: text, driver_opts: keyValues(), external, labels: keyValues(), 'x-backup': anything },
+  {
+    name: text,
+    driver: text,
+    driver_opts: keyValues(),
+    external,
+    labels: keyValues(),
+    'x-backup': anything,
+    'x-replicas': anything,
+  },
   { nullable: true },
 );
 

@@ -1,4 +1,11 @@
-import type { BackupSpec, Labels, NetworkSpec, Service, ServiceSpec } from '../../lib/domain/objects.ts';
+import type {
+  BackupSpec,
+  Labels,
+  NetworkSpec,
+  Service,
+  ServiceSpec,
+  VolumeReplicas,
+} from '../../lib/domain/objects.ts';
 import type { Position } from '../text/position.ts';
 
 export interface FileReference {
@@ -97,6 +104,7 @@ export interface DesiredStack {
   readonly secrets: readonly DesiredFile[];
   readonly configs: readonly DesiredFile[];
   readonly backups: readonly BackupSpec[];
+  readonly replicas: readonly (VolumeReplicas & { readonly name: string })[];
   /** Set if a deploy that fails or takes too long is to be taken back. */
   readonly rollbackOnFailure?: { readonly timeoutMs?: number };
 }

@@ -73,7 +73,7 @@ const WITH_TERMINAL = named('Containers', 'Exec Diff StatPath CopyFrom CopyTo');
 const FOR_OPERATORS = [
   ...FOR_DEPLOYERS,
   ...WITH_TERMINAL,
-  ...named('Control', 'CreateClusterVolume MoveVolume UpdateNode RemoveNode'),
+  ...named('Control', 'CreateClusterVolume MoveVolume ReplicateVolume UpdateNode RemoveNode'),
   ...named('Local', 'CreateVolume RemoveVolume PruneVolumes'),
   ...named('Holdings', 'CreateNodeVolume RemoveNodeVolume'),
   ...named('Control', 'LimitStack'),

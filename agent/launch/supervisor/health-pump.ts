@@ -41,6 +41,8 @@ export interface HealthPumpOptions<Probed extends ProbedRecord> {
   readonly executor: Pick<Executor, 'exec' | 'list'>;
   readonly clock: Clock;
   readonly probeSettingsOf: (record: Probed) => ProcessSettings;
+  /** Reports whether the container waits for a replicated volume, which a restart would not end. Absent = never. */
+  readonly hasFrozenVolume?: ((containerId: string) => Promise<boolean>) | undefined;
   readonly changed: (record: Probed) => void;
 }
 
@@ -90,6 +92,7 @@ export function createHealthPump<Probed extends ProbedRecord>(
   }
 
   async function isPausedNow(id: string): Promise<boolean> {
+    if (await options.hasFrozenVolume?.(id)) return true;
     const containers = await options.executor.list().catch(() => []);
     return containers.some((container) => container.id === id && container.paused === true);
   }

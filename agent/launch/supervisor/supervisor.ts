@@ -31,7 +31,7 @@ export interface Driver<Supervised extends SupervisedRecord, Step extends { read
 /** The owner of supervised containers, which decides and performs their steps. */
 export interface Owner<Supervised extends SupervisedRecord, Step extends { readonly kind: string }>
   extends Pick<Driver<Supervised, Step>, 'next' | 'perform' | 'describe' | 'onWait'>,
-    Pick<HealthPumpOptions<Supervised>, 'probeSettingsOf'> {
+    Pick<HealthPumpOptions<Supervised>, 'probeSettingsOf' | 'hasFrozenVolume'> {
   readonly records: ReadonlyMap<string, Supervised>;
   /** The noun for log messages: `task`. */
   readonly recordNoun: string;

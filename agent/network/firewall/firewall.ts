@@ -5,6 +5,7 @@ import type { NetlinkMessage } from '../../../lib/network/netlink-message.ts';
 import { INNER_SUBNET } from '../../../lib/network/node-encryption.ts';
 import { encryptedPort } from '../../../lib/network/ports.ts';
 import type { Log } from '../../../lib/seams.ts';
+import { FIRST_MIRROR_PORT, LAST_MIRROR_PORT } from '../../../lib/services/replicated-volumes.ts';
 import { runUntilExit } from '../../../platform/run-program.ts';
 import { GATEWAY_ADDRESS, OVERLAY_LINK, TASK_LINK_PREFIX } from '../core/names.ts';
 import { type NodeFacts, usablePeers } from '../core/node-plan.ts';
@@ -189,13 +190,14 @@ interface AllowedTraffic {
 
 function peerRules({ peers, tcpPorts, dataPathPort }: AllowedTraffic): readonly string[] {
   if (dataPathPort === 0) return [];
+  const allTcpPorts = [...tcpPorts, `${FIRST_MIRROR_PORT}:${LAST_MIRROR_PORT}`].join(',');
   const udpPorts = `${dataPathPort}:${encryptedPort(dataPathPort, 1)}`;
   return peers
     .toSorted()
     .flatMap((peer) => [
       ...(tcpPorts.length === 0
         ? []
-        : [`-A ${INPUT} -s ${peer}/32 -p tcp -m multiport --dports ${tcpPorts.join(',')} -j ACCEPT`]),
+        : [`-A ${INPUT} -s ${peer}/32 -p tcp -m multiport --dports ${allTcpPorts} -j ACCEPT`]),
       `-A ${INPUT} -s ${peer}/32 -p udp -m udp --dport ${udpPorts} -j ACCEPT`,
     ]);
 }

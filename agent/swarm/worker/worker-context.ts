@@ -28,6 +28,7 @@ export interface WorkerDependencies {
   readonly holdImage: (imageId: string) => () => void;
   readonly volumes: VolumeStore;
   readonly claims: Pick<VolumeClaims, 'claim'>;
+  readonly hasFrozenVolume?: (containerId: string) => Promise<boolean>;
   readonly secrets: TaskSecrets;
   readonly networkFor: (task: Task) => ContainerNetwork;
   readonly facts: Omit<NodeFacts, 'logPath' | 'volumeFolders' | 'secretFiles'>;

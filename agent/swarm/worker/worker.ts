@@ -103,6 +103,7 @@ function superviseTasks(
       fields: { taskId: task.id, state: status.state },
     }),
     probeSettingsOf: (record) => probeSettingsOf(dependencies, record),
+    hasFrozenVolume: dependencies.hasFrozenVolume,
     healthChanged: (record) => void supervisor.drive(record),
     mustNotRun: ({ status }) => isTerminal(status.state),
   });

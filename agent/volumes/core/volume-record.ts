@@ -44,6 +44,8 @@ export interface VolumeRecord {
   /** The folder in which the node last found the data. */
   readonly seen?: SeenFolder;
   readonly backups?: BackupNotes;
+  /** The copy of a replicated volume into which `data` is a link. It leads nowhere unless the copy is the primary. */
+  readonly mirrorCopyId?: string;
 }
 
 /** Reports whether a volume is still being copied to this node. */
@@ -113,6 +115,7 @@ export function parseVolumeRecord(name: string, text: string): VolumeRecord {
     ...(isExchange(value.exchange) ? { exchange: value.exchange } : {}),
     ...(isSeenFolder(value.seen) ? { seen: value.seen } : {}),
     ...(isBackupNotes(value.backups) ? { backups: value.backups } : {}),
+    ...(typeof value.mirrorCopyId === 'string' && { mirrorCopyId: value.mirrorCopyId }),
     ...(typeof returnsTo === 'string' ? { returnsTo } : {}),
   };
 }

@@ -21,6 +21,11 @@ const UPDATE_LISTS = `
 tries=30
 while timeout 60 apt-get $options update 2>&1 | grep /var/lib/apt/lists/lock && [ $((tries -= 1)) -gt 0 ]; do sleep 2; done`;
 
+/** The package only suggests the tools for replicated volumes, because what they recommend includes a mail server. */
+const INSTALL_DRBD = `if PATH=$PATH:/usr/sbin modinfo drbd >/dev/null 2>&1; then
+  apt-get $options --no-install-recommends --no-upgrade install drbd-utils e2fsprogs || true
+fi`;
+
 /**
  * Returns a script that installs a package file, also over a half-configured one, and keeps an edited skepd.conf. If the
  * installation fails, it is retried without the recommended packages, which the settings of many cloud images would skip.
@@ -37,6 +42,7 @@ case $(dpkg-query --show --showformat='\${db:Status-Status}' skep 2>/dev/null) i
 esac
 apt-get $options --install-recommends install --reinstall ${file} ||
   apt-get $options --no-install-recommends install --reinstall ${file} || exit 1
+${INSTALL_DRBD}
 [ -z "\${SUDO_USER:-}" ] || usermod --append --groups skep "$SUDO_USER"
 `;
 

@@ -22,6 +22,7 @@ import { CHANGES_EXIT_CODE, planWith } from '../print-plan.ts';
 import { reportDefaultPorts } from '../service/default-ports.ts';
 import { requireKnownDomains, requireKnownPorts } from '../service/earlier-nodes.ts';
 import { type LoginContext, loginOfService, loginsFor, SERVICE_CALL } from '../service/registry-flags.ts';
+import { awaitReplication } from '../volume/replicate.ts';
 import { type StackBuildOptions, withBuiltImages, withLastImages } from './build-images.ts';
 import {
   addFileOptions,
@@ -94,6 +95,7 @@ async function sendStack<Answer>(
   const specs = stack.services.map(({ spec }) => spec);
   await requireKnownDomains(context, specs);
   await requireKnownPorts(context, specs);
+  if (stack.replicas.length > 0) await requireOfManagers(context, 'replicatedVolumes', 'x-replicas');
   const request = await stackRequest(context, options, stack);
   try {
     return await send(request);
@@ -181,6 +183,7 @@ export async function deployStack(
     warnings,
     changedBackups = [],
     endedBackups = [],
+    changedReplicas = [],
     deployId,
   } = await sendStack(context, options, stack, (request) =>
     context.control().deployStack({ ...withBuilds(request, builds), ...rollback }, SERVICE_CALL),
@@ -195,10 +198,15 @@ export async function deployStack(
     terminal.writeOut(
       `${endedBackups.includes(volume) ? 'Ending' : 'Updating'} the backups of volume ${volume}\n`,
     );
-  if (changedBackups.length === 0 && parts.every(({ outcome }) => VERBS[outcome] === undefined))
+  for (const volume of changedReplicas) terminal.writeOut(`Updating the copies of volume ${volume}\n`);
+  if (
+    changedBackups.length + changedReplicas.length === 0 &&
+    parts.every(({ outcome }) => VERBS[outcome] === undefined)
+  )
     terminal.writeOut(`No changes in ${name}\n`);
   if (options.isDetached === true) return;
   await awaitStack(context, name, parts, { checkTime, deployId, isQuiet: options.isQuiet === true });
+  for (const volume of changedReplicas) await awaitReplication(context, volume, options.isQuiet);
   const late = (await imageWarningsOf(context, deployId)).filter((one) => !warnings.includes(one));
   for (const warning of late) terminal.writeError(`Warning: ${warning}\n`);
   const shown = [...warnings, ...late];
@@ -315,6 +323,7 @@ export async function compareStack(
     services: planned,
     changedBackups = [],
     endedBackups = [],
+    changedReplicas = [],
   } = await sendStack(context, options, stack, (request) =>
     context.control().planStack(request, SERVICE_CALL),
   );
@@ -326,7 +335,10 @@ export async function compareStack(
       differences: [],
     }),
   );
-  return { changes: [...changesOfParts(parts, services, planned), ...backups], warnings };
+  const copies = changedReplicas.map(
+    (name): StackChange => ({ kind: 'volume', name, outcome: 'updated', differences: [] }),
+  );
+  return { changes: [...changesOfParts(parts, services, planned), ...backups, ...copies], warnings };
 }
 
 export function changesText(changes: readonly StackChange[]): string {

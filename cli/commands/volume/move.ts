@@ -18,6 +18,7 @@ export function movingLine({
   volume,
   name,
   moveWaitsFor,
+  replication,
   copiedBytes = 0,
   totalBytes = 0,
 }: ClusterVolume): OperationState {
@@ -27,6 +28,7 @@ export function movingLine({
   }
   if (volume.move.phase === 'switching') return { line: `starting tasks with ${name} there`, isDone: false };
   if (moveWaitsFor !== undefined) return { line: `waiting for ${moveWaitsFor}`, isDone: false };
+  if (replication !== undefined) return { line: replication.reason, isDone: false };
   const percent = totalBytes === 0 ? 0 : Math.min(100, Math.round((copiedBytes / totalBytes) * 100));
   const amount = totalBytes === 0 ? '' : `, ${percent}% of ${formatByteSize(totalBytes)}`;
   return { line: `copying ${name}${amount}`, isDone: false };

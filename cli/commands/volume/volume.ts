@@ -1,9 +1,10 @@
 import { isDangling, volumeJson } from '../../../docker-api/endpoints/volume-routes.ts';
 import { splitVolume } from '../../../lib/backups/volume-reference.ts';
-import { nodeHas } from '../../../lib/domain/abilities.ts';
+import { type Ability, nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Node } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { withoutTaskId } from '../../../lib/identifiers.ts';
+import { replicationLine } from '../../../lib/services/replicated-volumes.ts';
 import { matchesLabel, negatedLabelTest } from '../../../lib/text/labels.ts';
 import { parseBoolean } from '../../../lib/text/units.ts';
 import { LOCAL_DRIVER } from '../../../lib/validation/volume-driver.ts';
@@ -38,6 +39,7 @@ import { type Pruned, printPruned } from '../pruned.ts';
 import { addBackup } from './backup.ts';
 import { addMoveVolume } from './move.ts';
 import { volumeIdOf, volumesOfCluster } from './node-volumes.ts';
+import { addReplicaOptions, addReplicate, awaitReplication, replicasFlags } from './replicate.ts';
 import { addSizes } from './sizes.ts';
 import { addDuringOptions, duringFlag, printRestored, untilDone } from './volume-progress.ts';
 
@@ -50,7 +52,8 @@ async function createInCluster(context: Context, name: string, flags: Flags): Pr
   if (scope !== 'one-node' && scope !== 'each-node') {
     throw new UsageError(`invalid scope "${scope}"`, 'use one-node or each-node');
   }
-  if ((scope === 'one-node') === (node === '')) {
+  const replicas = isReplicated(flags) ? { replicas: replicasFlags(flags) } : undefined;
+  if (replicas === undefined && (scope === 'one-node') === (node === '')) {
     const help = '--node NODE for a volume on one node, --scope each-node for a volume on each';
     throw new UsageError('specify either --node or --scope each-node', help);
   }
@@ -58,7 +61,7 @@ async function createInCluster(context: Context, name: string, flags: Flags): Pr
   if (listFlag(flags, 'opt').length > 0) {
     throw new UsageError(
       '--opt cannot be combined with --node or --scope',
-      'omit --node and --scope: any node can mount external storage',
+      'omit --node, --scope and --copies: any node can mount external storage',
     );
   }
   if ((textFlag(flags, 'driver') ?? LOCAL_DRIVER) !== LOCAL_DRIVER) {
@@ -67,7 +70,13 @@ async function createInCluster(context: Context, name: string, flags: Flags): Pr
   }
   const labels = parseLabels('label', listFlag(flags, 'label'));
   const folders = (await volumesOfCluster(context)).filter((row) => row.name === name && row.nodeId !== '');
-  const volume = await context.control().createClusterVolume({ spec: { name, labels, scope }, node });
+  // An earlier leader would make an ordinary volume.
+  if (replicas)
+    requireFormatOfLeader((await context.control().listNodes({})).nodes, '--copies', 'replicatedVolumes');
+  const volume = await context
+    .control()
+    .createClusterVolume({ spec: { name, labels, scope, ...replicas }, node });
+  if (replicas) await awaitReplication(context, name, true);
   context.terminal.writeOut(`${volume.spec.name}\n`);
   if (scope === 'each-node' || folders.length === 0 || folders.some(({ nodeId }) => nodeId === volume.nodeId))
     return;
@@ -77,8 +86,18 @@ async function createInCluster(context: Context, name: string, flags: Flags): Pr
   );
 }
 
+function isReplicated(flags: Flags): boolean {
+  return (
+    (textFlag(flags, 'copies') ?? textFlag(flags, 'size')) !== undefined && replicasFlags(flags).copies !== 1
+  );
+}
+
 async function create(context: Context, name: string, flags: Flags): Promise<void> {
-  if (textFlag(flags, 'node') !== undefined || textFlag(flags, 'scope') !== undefined) {
+  if (
+    textFlag(flags, 'node') !== undefined ||
+    textFlag(flags, 'scope') !== undefined ||
+    isReplicated(flags)
+  ) {
     return createInCluster(context, name, flags);
   }
   const volume = await context.local().createVolume({
@@ -139,10 +158,12 @@ async function removeVolume(context: Context, typed: string, flags: Flags): Prom
   const rows = cluster?.all.filter(({ name }) => name === reference) ?? [];
   if (node !== undefined) {
     // Such a leader would ignore the node, and remove the volume from another one.
-    requireFormatOfLeader((await context.control().listNodes({})).nodes, '--node');
+    requireFormatOfLeader((await context.control().listNodes({})).nodes, '--node', 'volumesOfOtherNodes');
     await context.control().removeClusterVolume({ ...request, node }, settings);
     return;
   }
+  if (rows.length === 1 && rows[0]?.replication)
+    return void (await context.control().removeClusterVolume(request, settings));
   const { volumes } = await context.local().listVolumes({});
   const isLocal = volumes.some(({ name }) => name === reference);
   const others = rows.filter(({ nodeId }) => nodeId !== '' && nodeId !== cluster?.nodeId);
@@ -163,9 +184,9 @@ async function removeVolume(context: Context, typed: string, flags: Flags): Prom
   }
 }
 
-function requireFormatOfLeader(nodes: readonly Node[], flag: string): void {
+function requireFormatOfLeader(nodes: readonly Node[], flag: string, ability: Ability): void {
   const leader = nodes.find(({ manager }) => manager?.leader === true);
-  if (nodeHas(leader, 'volumesOfOtherNodes')) return;
+  if (nodeHas(leader, ability)) return;
   throw new SkepError('FAILED_PRECONDITION', `${flag} needs a newer version of Skep on the leader`, {
     help: 'upgrade all managers, or run the command on that node',
   });
@@ -218,6 +239,7 @@ function addCreate(volume: SkepCommand, context: Context): void {
   createCommand
     .option('--node <node>', 'Create the volume on this node, where tasks that mount it will run')
     .option('--scope <scope>', 'each-node: every node has a separate volume with this name');
+  addReplicaOptions(createCommand);
   createCommand.action((name: string | undefined, flags: Flags) => create(context, name ?? '', flags));
 }
 
@@ -256,6 +278,7 @@ export function addVolume(program: SkepCommand, context: Context): void {
   actOnEach(removeCommand, context, (reference, flags) => removeVolume(context, reference, flags));
   addSizes(volume, context);
   addMoveVolume(volume, context);
+  addReplicate(volume, context);
   addReplace(volume, context);
   addSnapshots(volume, context);
   addBackup(volume, context);
@@ -375,7 +398,9 @@ function statusOf(row: ClusterVolume): string {
   if (hasRejoined === true) return `waits for skep node rm ${volume?.nodeId}`;
   if (volume?.spec.scope === 'each-node') return 'one on each node';
   if (lostBecause !== undefined) return `lost: ${lostBecause}`;
-  if (volume?.move !== undefined && volume.nodeId === nodeId) return 'moving';
+  const isMoving = volume?.move !== undefined && volume.nodeId === nodeId;
+  if (row.replication) return `${isMoving ? 'moving, ' : ''}${replicationLine(row.replication)}`;
+  if (isMoving) return 'moving';
   if (volume !== undefined && nodeId === '') return 'the first task decides its node';
   if (isOtherFolder(volume, nodeId)) return 'another folder with this name';
   return nodeState === undefined || nodeState === 'ready' ? '' : `node is ${nodeState}`;
@@ -396,16 +421,20 @@ function volumeRows(
   { all, nodeId, hostname }: ClusterVolumes,
 ): readonly VolumeRow[] {
   const here = new Map(all.flatMap((row) => (row.nodeId === nodeId ? [[row.name, row]] : [])));
-  const localRows = localVolumes.map(({ name, driver, users }) => {
-    const row = here.get(name);
-    return {
-      name,
-      driver,
-      node: hostname,
-      users: usersOf(users, row),
-      status: row === undefined ? '' : statusOf(row),
-    };
-  });
+  const isStandby = (name: string) =>
+    !here.has(name) && all.some((row) => row.name === name && row.replication);
+  const localRows = localVolumes
+    .filter(({ name }) => !isStandby(name))
+    .map(({ name, driver, users }) => {
+      const row = here.get(name);
+      return {
+        name,
+        driver,
+        node: hostname,
+        users: usersOf(users, row),
+        status: row === undefined ? '' : statusOf(row),
+      };
+    });
   const names = new Set(localVolumes.map(({ name }) => name));
   const others = all
     .filter((row) => row.nodeId !== nodeId || !names.has(row.name))

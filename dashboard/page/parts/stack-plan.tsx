@@ -30,7 +30,15 @@ const OUTCOMES: Readonly<Record<StackPart['outcome'], string>> = {
 };
 
 export function StackChanges({ of: plan }: { readonly of: ComparedPlan }) {
-  const { parts, warnings, services, before, changedBackups = [], endedBackups = [] } = plan;
+  const {
+    parts,
+    warnings,
+    services,
+    before,
+    changedBackups = [],
+    endedBackups = [],
+    changedReplicas = [],
+  } = plan;
   const networks = new Map<string, { readonly name: string }>(useLive().cluster.networks);
   for (const part of parts) if (part.kind === 'network') networks.set(part.id, part);
   // A loss must not be out of sight below a long list.
@@ -48,12 +56,16 @@ export function StackChanges({ of: plan }: { readonly of: ComparedPlan }) {
   return (
     <section class="plan outcome stack-plan" aria-label="Plan">
       <Warnings of={warnings} />
-      {changed.every((part) => part.isKeptForRollback) && changedBackups.length === 0 && (
-        <p>Nothing changes.</p>
-      )}
+      {changed.every((part) => part.isKeptForRollback) &&
+        changedBackups.length + changedReplicas.length === 0 && <p>Nothing changes.</p>}
       {changedBackups.map((volume) => (
         <p key={volume} class={endedBackups.includes(volume) ? 'loss' : ''}>
           The backups of <b>{volume}</b> {endedBackups.includes(volume) ? 'end' : 'are changed'}.
+        </p>
+      ))}
+      {changedReplicas.map((volume) => (
+        <p key={volume}>
+          The copies of <b>{volume}</b> are changed.
         </p>
       ))}
       {changed.map((part) => (

@@ -1,4 +1,6 @@
 import { useState } from 'preact/hooks';
+import type { ReplicationStatus } from '../../../lib/domain/objects.ts';
+import { replicationLine } from '../../../lib/services/replicated-volumes.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
 import type { ClusterVolume } from '../../../proto/generated/skep.js';
@@ -21,6 +23,12 @@ export function LostVolume({ name, reason }: { readonly name: string; readonly r
       <code>skep volume reset {name} --node NODE</code>.
     </p>
   );
+}
+
+export function Copies({ of: status }: { readonly of: ReplicationStatus | undefined }) {
+  if (status === undefined) return null;
+  const isAtRisk = ['unprotected', 'stalled', 'failed'].includes(status.state);
+  return <div class={isAtRisk ? 'warning' : 'faint'}>{replicationLine(status)}</div>;
 }
 
 function TakeSnapshot({
@@ -143,7 +151,10 @@ export function StackVolumes({ stack }: { readonly stack?: string }) {
                   formatByteSize(bytes)
                 )}
               </td>
-              <td>{volume.nodeName}</td>
+              <td class={volume.replication && 'long'}>
+                {volume.nodeName}
+                <Copies of={volume.replication} />
+              </td>
               <td class="long">
                 <ServiceLinks of={usersOf(volume)} />
               </td>

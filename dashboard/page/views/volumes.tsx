@@ -16,7 +16,7 @@ import { hrefOf } from '../state/route.ts';
 import { knownVolumes } from '../state/task-groups.ts';
 import { userLabel } from '../state/task-view.ts';
 import { commandLine } from '../state/wanted.ts';
-import { LostVolume, StackVolumes } from './stack-volumes.tsx';
+import { Copies, LostVolume, StackVolumes } from './stack-volumes.tsx';
 
 /** A volume on one node. Its size and users are unknown when the node does not answer. */
 interface VolumeOnNode {
@@ -195,9 +195,17 @@ function AllVolumes() {
   const namesOn = ({ id }: NodeRow): readonly string[] =>
     reported?.flatMap(({ name, nodeId }) => (nodeId === id ? [name] : [])) ??
     knownVolumes(id, services, groups);
+  const replicated = new Map(
+    reported?.flatMap(({ name, replication }) => (replication ? [[name, replication]] : [])),
+  );
+  const copiesOf = (name: string, node: NodeRow) =>
+    [replicated.get(name)].find((one) => one?.nodeNames.includes(node.name));
+  const isStandby = (name: string, node: NodeRow) => copiesOf(name, node)?.nodeNames[1] === node.name;
   const listed = answers.flatMap(({ node, volumes, problem }): readonly VolumeOnNode[] =>
     problem === ''
-      ? volumes.filter(({ anonymous }) => !anonymous).map((held) => ({ node, name: held.name, held }))
+      ? volumes
+          .filter(({ anonymous, name }) => !anonymous && !isStandby(name, node))
+          .map((held) => ({ node, name: held.name, held }))
       : namesOn(node).map((name) => ({ node, name, held: undefined })),
   );
   const usersOf = ({ name }: VolumeOnNode) => services.filter(({ volumes }) => volumes.includes(name));
@@ -253,8 +261,9 @@ function AllVolumes() {
                   {name}
                   <div class="faint">{moveText(clusterVolumes.get(`${node.id} ${name}`), nodeNameOf)}</div>
                 </th>
-                <td>
+                <td class={copiesOf(name, node) && 'long'}>
                   <a href={hrefOf('nodes', node.name, 'volumes')}>{node.name}</a>
+                  <Copies of={copiesOf(name, node)} />
                 </td>
                 <td class="long">
                   <ServiceLinks of={usersOf(volume)} />

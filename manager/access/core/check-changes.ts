@@ -218,6 +218,15 @@ function checkStored(check: Check, object: StoreObject): void {
       if (services.has(object.serviceId) && !isWanted(object)) return;
       break;
     case 'volume': {
+      if (!isSameData(object.spec.replicas, view.volumes.get(object.id)?.spec.replicas)) {
+        const help = 'leave x-replicas out, or as an admin has set it; the volume keeps its copies';
+        throw denied(
+          caller,
+          `change the copies of ${object.id}, which take room on two nodes`,
+          SWARM_OPERATOR,
+          help,
+        );
+      }
       // The record that comes with the first mount, which was checked with its service.
       const isMounted = [...services.values()].some(({ spec }) => mayMount(spec, object.id));
       if (isMounted && !view.volumes.has(object.id)) return;

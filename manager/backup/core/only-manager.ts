@@ -25,14 +25,14 @@ export interface OnlyManager {
  * keep their order: the former managers come first. Throws FAILED_PRECONDITION without a cluster.
  */
 export function changesForOnlyManager(
-  view: Pick<StoreView, 'cluster' | 'nodes'>,
+  view: Pick<StoreView, 'cluster' | 'nodes' | 'volumes'>,
   self: OnlyManager,
 ): readonly Change[] {
   return objectsForOnlyManager(view, self).map((object) => ({ kind: 'put', object }));
 }
 
 function objectsForOnlyManager(
-  view: Pick<StoreView, 'cluster' | 'nodes'>,
+  view: Pick<StoreView, 'cluster' | 'nodes' | 'volumes'>,
   self: OnlyManager,
 ): readonly StoreObject[] {
   const { cluster } = view;
@@ -50,6 +50,10 @@ function objectsForOnlyManager(
     },
     asOnlyManager(view.nodes.get(self.nodeId), self, raftId),
     ...others.filter(isManager).map(asWorker),
+    // The nodes of a replicated volume may have followed plans that this state lacks.
+    ...[...view.volumes.values()].flatMap((volume) =>
+      volume.mirror ? { ...volume, mirror: { ...volume.mirror, reports: [], isUnconfirmed: true } } : [],
+    ),
     ...others.filter((node) => !isManager(node)).map(asWorker),
   ];
 }
@@ -64,8 +68,14 @@ export function preparedForRestore(
   { version, nowMs }: { readonly version: number; readonly nowMs: number },
 ): readonly StoreObject[] {
   const nodes = objects.flatMap((object) => (object.kind === 'node' ? [[object.id, object] as const] : []));
+  const volumes = objects.flatMap((object) =>
+    object.kind === 'volume' ? [[object.id, object] as const] : [],
+  );
   const cluster = objects.find((object) => object.kind === 'cluster');
-  const changedObjects = objectsForOnlyManager({ cluster, nodes: new Map(nodes) }, self);
+  const changedObjects = objectsForOnlyManager(
+    { cluster, nodes: new Map(nodes), volumes: new Map(volumes) },
+    self,
+  );
   const changed = new Map(changedObjects.map((object) => [keyOf(object), object] as const));
   const withVersion = (object: StoreObject): StoreObject => ({ ...object, version, updatedAtMs: nowMs });
   const existing = objects.map((object) => {

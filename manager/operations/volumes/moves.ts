@@ -45,8 +45,8 @@ export function startMoves(options: NodeCallOptions) {
     kinds: ['volume'],
     retryMs: RETRY_MS,
     pending: ({ volumes }) =>
-      [...volumes.values()].flatMap(({ id: volume, move }): readonly Job[] => {
-        if (move === undefined) return [];
+      [...volumes.values()].flatMap(({ id: volume, move, mirror }): readonly Job[] => {
+        if (move === undefined || mirror !== undefined) return [];
         const { id } = move;
         return [
           {

@@ -6,6 +6,7 @@ import type { Node, Volume } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { requireVolumeName } from '../../../lib/text/names.ts';
+import { until } from '../../../platform/until.ts';
 import type {
   NodeProgress,
   RestoreBackupRequest,
@@ -16,6 +17,8 @@ import type { Caller, ReplaceVolumeRequest } from '../../../proto/messages.ts';
 import type { Handlers, ServerStreamMethod } from '../../../proto/method.ts';
 import { type controlMethods, volumeCopiesMethods } from '../../../proto/services.ts';
 import { findNode } from '../../rules/find.ts';
+import { adoptCopyRule, copyToAdopt } from '../../rules/mirrors/mirror-rules.ts';
+import { mirrorWait } from '../../rules/mirrors/mirror-state.ts';
 import { copyOwnerRule } from '../../rules/owners/volume-owners.ts';
 import { readerOf, storageOf } from '../../rules/volumes/backup-access.ts';
 import { volumeOn } from '../../rules/volumes/node-volumes.ts';
@@ -248,6 +251,35 @@ function onlyNeedsConsent(view: StoreView, node: Node, name: string): boolean {
   return isOutdated && volume.nodeId === node.id && !isOutOfReach(view, volume);
 }
 
+const ADOPT_TIMEOUT_MS = 60_000;
+
+async function adoptCopy(
+  { store, clock, random }: VolumeControlOptions,
+  name: string,
+  node: Node,
+  signal: AbortSignal,
+): Promise<void> {
+  await store.update((view) =>
+    adoptCopyRule(view, { nowMs: clock.nowMs(), newId: () => newId(random) }, name, node),
+  );
+  const wait = () => {
+    const volume = store.view().volumes.get(name);
+    return volume && mirrorWait(store.view(), volume);
+  };
+  if (
+    await until(clock, () => wait() === undefined, {
+      watch: store.watch,
+      timeoutMs: ADOPT_TIMEOUT_MS,
+      signal,
+    })
+  )
+    return;
+  throw new SkepError(
+    'DEADLINE_EXCEEDED',
+    `the copy on ${nodeName(node)} was chosen, but tasks are still ${wait()}`,
+  );
+}
+
 /** Gives a volume an empty folder, or the folder that a node has. */
 async function* replaceVolume(
   options: VolumeControlOptions,
@@ -265,6 +297,11 @@ async function* replaceVolume(
       { ...options.leading(), nodeId: node.id, signal },
       { name, empty: false, accepts: true },
     );
+    return yield done;
+  }
+  if (request.content === 'existing' && copyToAdopt(view, name, node) !== undefined) {
+    requireReady(node);
+    await adoptCopy(options, name, node, signal);
     return yield done;
   }
   const volume = requireReplaceable(view, node, request);

@@ -1,3 +1,4 @@
+import { createHmac } from 'node:crypto';
 import type { Volume } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import type { Clock } from '../../../lib/seams.ts';
@@ -6,6 +7,7 @@ import type { IdentifiedVolume, IdentifyVolumeRequest } from '../../../proto/mes
 import type { Call, Handlers } from '../../../proto/method.ts';
 import { type volumeBrokerMethods, volumeMovesMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
+import { hasCopies, ordersFor, reportCopiesRule } from '../../rules/mirrors/mirror-orders.ts';
 import { nodeVolumeOf } from '../../rules/volumes/node-volumes.ts';
 import { claimVolumesRule, releaseVolumeRule, whyHeld } from '../../rules/volumes/volume-data-rules.ts';
 import { identityOn, whyLost, withFolder } from '../../rules/volumes/volume-places.ts';
@@ -19,6 +21,8 @@ import { type Runner, startRunner } from '../runner.ts';
 const RETRY_MS = 1_000;
 /** A node reports a new identity to the managers well within this time. */
 const IDENTIFY_TIMEOUT_MS = 3_000;
+/** How long the call of a node without copies waits for its first one. */
+const IDLE_SYNC_MS = 60_000;
 const MAX_QUESTIONS_AT_ONCE = 8;
 
 export interface VolumeBrokerOptions extends Pick<Replica, 'store' | 'readBarrier'> {
@@ -49,6 +53,18 @@ export function volumeBrokerHandlers(options: VolumeBrokerOptions): Handlers<typ
         return { name, services: servicesOf(name).map(({ spec }) => spec.name), ...(refusal && { refusal }) };
       });
       return { volumes: volumes.filter(({ services }) => services.length > 0) };
+    },
+    async syncMirrors({ sessionId, copies }, call) {
+      const nodeId = nodeIdOf(sessionId, call);
+      const isNeeded = () => copies.length > 0 || hasCopies(store.view(), nodeId);
+      const waiting = { watch: store.watch, timeoutMs: IDLE_SYNC_MS, signal: call.signal };
+      if (!(await until(clock, isNeeded, waiting))) return { orders: [] };
+      await store.update((view) => reportCopiesRule(view, nodeId, copies));
+      await readBarrier();
+      const view = store.view();
+      const key = view.cluster?.rootAuthority.keyPem ?? '';
+      const secretOf = (id: string) => createHmac('sha256', key).update(`mirror ${id}`).digest('base64url');
+      return { orders: ordersFor(view, nodeId, copies, secretOf) };
     },
     async releaseVolume(request, call) {
       const nodeId = nodeIdOf(request.sessionId, call);

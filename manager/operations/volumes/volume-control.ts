@@ -1,7 +1,13 @@
+import { failedPrecondition } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
+import { hasFilesInMirror } from '../../../lib/services/replicated-volumes.ts';
+import { until } from '../../../platform/until.ts';
+import type { RemoveClusterVolumeRequest } from '../../../proto/messages.ts';
 import type { Handlers } from '../../../proto/rpc.ts';
 import { type controlMethods, holdingsMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
+import { removeMirrorRule, replicateVolumeRule } from '../../rules/mirrors/mirror-rules.ts';
+import { isMirrored } from '../../rules/mirrors/mirror-state.ts';
 import { moveWarnings } from '../../rules/volumes/backup-rules.ts';
 import { planRemoval, releaseVolumeRule } from '../../rules/volumes/volume-data-rules.ts';
 import {
@@ -14,6 +20,33 @@ import { askNode } from '../call-node.ts';
 import { moveDelayOf } from './core/move-step.ts';
 import { untilIdentified } from './volume-broker.ts';
 import type { VolumeControlOptions } from './volume-operations.ts';
+
+const REMOVE_TIMEOUT_MS = 5 * 60_000;
+
+/** Removes a replicated volume, and waits until its nodes have deleted their copies. */
+async function removeCopies(
+  { store, clock, random, log }: VolumeControlOptions,
+  request: RemoveClusterVolumeRequest,
+  signal: AbortSignal,
+) {
+  const name = request.reference;
+  const mirrorId = await commit(store, (view) => {
+    const { volume } = planRemoval(view, request);
+    if (volume === undefined || !isMirrored(volume))
+      throw failedPrecondition(`volume ${name} was changed in the meantime`, { help: 'try again' });
+    const context = { nowMs: clock.nowMs(), newId: () => newId(random) };
+    return { changes: removeMirrorRule(view, context, volume, request), result: volume.mirror.plan.id };
+  });
+  const hasEnded = () => store.view().volumes.get(name)?.mirror?.plan.stage !== 'removing';
+  await until(clock, hasEnded, { watch: store.watch, timeoutMs: REMOVE_TIMEOUT_MS, signal });
+  const { mirror, mirrorFailure } = store.view().volumes.get(name) ?? {};
+  if (mirror?.plan.id === mirrorId)
+    throw failedPrecondition(
+      `remove ${name}: ${mirrorFailure?.message ?? 'its nodes have not deleted their copies yet'}`,
+    );
+  log('info', 'Removed a volume.', { name });
+  return {};
+}
 
 export function volumeControl(options: VolumeControlOptions) {
   const { store, leading, clock, random, log } = options;
@@ -39,7 +72,7 @@ export function volumeControl(options: VolumeControlOptions) {
     },
     async createClusterVolume(request, { signal }) {
       const { nodeId, spec } = createVolumeRule(store.view(), context(), request).result;
-      if (nodeId !== '') {
+      if (nodeId !== '' && store.view().volumes.get(spec.name)?.mirror === undefined) {
         const { name, labels } = spec;
         const volumeRequest = { reference: nodeId, name, labels };
         await askNode({ ...leading(), nodeId, signal }, holdingsMethods.createNodeVolume, volumeRequest);
@@ -53,6 +86,8 @@ export function volumeControl(options: VolumeControlOptions) {
     async removeClusterVolume(request, { signal }) {
       const name = request.reference;
       const { node, volume } = planRemoval(store.view(), request);
+      if (volume?.mirror !== undefined && hasFilesInMirror(volume.mirror.plan))
+        return removeCopies(options, request, signal);
       if (node !== undefined) {
         const volumeRequest = { reference: node.id, name, labels: {} };
         await askNode(
@@ -68,6 +103,7 @@ export function volumeControl(options: VolumeControlOptions) {
       log('info', 'Removed a volume.', { name, nodeId: node?.id });
       return {};
     },
+    replicateVolume: (request) => commit(store, (view) => replicateVolumeRule(view, context(), request)),
     async moveVolume(request) {
       const volume = await commit(store, (view) => moveVolumeRule(view, context(), request));
       log('info', 'Moving a volume.', { name: request.name, toNodeId: volume.move?.toNodeId });

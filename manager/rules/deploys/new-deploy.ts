@@ -46,7 +46,10 @@ const MAX_RECORD_BYTES = 192 * 1_024;
 const MAX_RUN_ID_LENGTH = 64;
 
 export interface DeployRequest
-  extends Pick<Deploy, 'stack' | 'scope' | 'action' | 'parts' | 'returnsTo' | 'stackCalls' | 'pastedFile'> {
+  extends Pick<
+    Deploy,
+    'stack' | 'scope' | 'action' | 'parts' | 'returnsTo' | 'stackCalls' | 'pastedFile' | 'replicatedVolumes'
+  > {
   /** Returns a service as the transaction stores it. */
   readonly serviceAfter: (id: string) => Service | undefined;
   readonly rollbackOnFailure?: RollbackOnFailure | undefined;

@@ -25,6 +25,7 @@ import { describeUsers, usersOfObject } from '../check/users.ts';
 import { requireEditable } from '../deploys/pasted-files.ts';
 import { asDeploy } from '../deploys/stack-deploy.ts';
 import { withRepeatedRenames } from '../deploys/successors.ts';
+import { deployReplicas } from '../mirrors/mirror-rules.ts';
 import { createNetworkRule } from '../networks/network-rules.ts';
 import { decideAbout, type Outcome, type RuleContext, type SteppedOutcome, type Steps } from '../rule.ts';
 import { serviceRemoval } from '../services/service-rules.ts';
@@ -287,6 +288,7 @@ export function* deployStackSteps(
   const remainingFiles = leftoverFiles(view, draft, request);
   const backups = stackBackupsRule(draft.view, context, name, request.backups?.items ?? []);
   draft.add(backups.changes);
+  const replicas = deployReplicas(draft, context, request.replicas ?? []);
   const keyWarnings = backups.result.isKeyNew ? [NEW_KEY_WARNING] : [];
   draft.add(stackChanges(before, context, deployedState(name, before, [...networks, ...remaining])));
   const deployed = parts.flatMap(({ id }) => draft.view.services.get(id) ?? []);
@@ -313,6 +315,7 @@ export function* deployStackSteps(
         ],
         rollbackOnFailure: request.rollbackOnFailure,
         ...(request.pastedFile && { pastedFile: request.pastedFile }),
+        ...(request.replicas?.length && { replicatedVolumes: request.replicas.map((one) => one.name) }),
         draft,
         changes,
       })
@@ -327,7 +330,9 @@ export function* deployStackSteps(
         ...stackMoveWarnings(view, members, draft.view),
         ...backups.result.warnings,
         ...keyWarnings,
+        ...replicas.warnings,
       ],
+      ...replicas.fields,
       ...backupFields(backups.result),
     },
     isCurrent: (current) => draft.isCurrent(current),

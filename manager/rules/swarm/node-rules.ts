@@ -1,6 +1,7 @@
 import { isSilent, nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Change, Node, NodeSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
+import { copiesOf, hasFilesInMirror } from '../../../lib/services/replicated-volumes.ts';
 import type { UpdateNodeRequest } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 import { checkedChanges } from '../check/check-write.ts';
@@ -65,8 +66,15 @@ export function removeNodeRule(
     );
   return {
     changes: [{ kind: 'remove', objectKind: 'node', id: node.id }, ...abandoned],
-    result: { node, lostVolumes },
+    // The other copy of a replicated volume takes over, or waits for a user.
+    result: { node, lostVolumes: lostVolumes.filter((name) => !hasCopyElsewhere(view, name, node)) },
   };
+}
+
+function hasCopyElsewhere({ volumes, nodes }: StoreView, name: string, node: Node): boolean {
+  const { plan } = volumes.get(name)?.mirror ?? {};
+  if (plan === undefined || !hasFilesInMirror(plan) || plan.phase !== 'in-sync') return false;
+  return copiesOf(plan).some(({ nodeId }) => nodeId !== node.id && nodes.has(nodeId));
 }
 
 function checkManagerRemoval(view: StoreView, node: Node, force: boolean): void {

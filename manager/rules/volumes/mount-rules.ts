@@ -34,6 +34,7 @@ import { stackOf } from '../../../lib/text/labels.ts';
 import { normalizePath } from '../../../lib/text/normalize-path.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
+import { mirrorWait } from '../mirrors/mirror-state.ts';
 import type { RuleContext } from '../rule.ts';
 import { specOfVolume, volumeOn } from './node-volumes.ts';
 import { stopReasonOf } from './volume-holds.ts';
@@ -324,7 +325,8 @@ export function volumeWaitReason(view: StoreView, task: Task): string | undefine
   const hasStarted = hasReached(task.status.state, 'RUNNING');
   for (const volume of oneNodeVolumes(view, task)) {
     const obstacle = hasStarted && volume.nodeId === '' ? undefined : volumeObstacle(view, volume, task.spec);
-    if (obstacle !== undefined) return obstacle;
+    const wait = obstacle ?? mirrorWait(view, volume);
+    if (wait !== undefined) return wait;
     const node = view.nodes.get(volume.nodeId);
     if (
       node?.status.state === 'ready' &&
@@ -350,7 +352,9 @@ export function volumeDelay(view: StoreView, task: Task, nodeId = ''): string | 
   const here = volumesOfTask(view, { ...task, nodeId }).flatMap(
     ({ name }) => volumeOn(view, name, nodeId) ?? [],
   );
-  const [stopReason] = [...bound, ...here].flatMap((volume) => stopReasonOf(volume) ?? []);
+  const [stopReason] = [...bound, ...here].flatMap(
+    (volume) => stopReasonOf(volume) ?? mirrorWait(view, volume) ?? [],
+  );
   if (stopReason !== undefined) return stopReason;
   // A task that starts later can already be placed and prepared.
   const moving = task.slot > 0 && task.desiredState === 'RUNNING' ? arrivingVolume(view, task) : undefined;

@@ -11,6 +11,7 @@ import {
 import { failedPrecondition, notFound } from '../../../lib/errors.ts';
 import { ownEntry } from '../../../lib/same-data.ts';
 import { specsInUse } from '../../../lib/services/references.ts';
+import { copiesOf, hasFilesInMirror } from '../../../lib/services/replicated-volumes.ts';
 import { mayMount } from '../../../lib/services/volume-mounts.ts';
 import type {
   ClaimVolumesRequest,
@@ -21,6 +22,7 @@ import type { StoreView } from '../../store/store.ts';
 import { HELD_HELP } from '../check/removals.ts';
 import { describeUsers, type ObjectUser } from '../check/users.ts';
 import { findNode } from '../find.ts';
+import { isMirrored, isServed, mirrorWait } from '../mirrors/mirror-state.ts';
 import type { Outcome } from '../rule.ts';
 import { nodeVolumeOf, nodeVolumesNamed, volumeLabel, volumeOn } from './node-volumes.ts';
 import { holdersOf, newVolume, oneNodeVolumes, waysOut, whyLost, withFolder } from './volume-places.ts';
@@ -37,6 +39,8 @@ function claimRefusal(view: StoreView, volume: Volume, nodeId: string, identity:
   const id = volumeLabel(view, volume);
   if (hold !== undefined && volume.isOfNode === true) return hold.reason;
   if (move?.phase === 'switching') return `volume ${id} is being moved to another node`;
+  const wait = mirrorWait(view, volume);
+  if (wait !== undefined) return wait;
   if (volume.nodeId === '') return undefined;
   if (volume.nodeId !== nodeId) {
     const node = view.nodes.get(volume.nodeId);
@@ -124,6 +128,15 @@ function nodeToRemoveFrom(view: StoreView, name: string, reference: string | und
     ...new Set([...holdersOf(view, name), ...recorded, ...(owner === undefined ? [] : [owner])]),
   ];
   const help = 'skep volume ls lists the volumes';
+  const { plan } = volume?.mirror ?? {};
+  if (plan !== undefined && hasFilesInMirror(plan)) {
+    if (reference === undefined) return owner;
+    if (copiesOf(plan).some(({ nodeId }) => nodeId === findNode(view, reference).id)) {
+      throw failedPrecondition(`remove ${name}: the volume of that node is one copy of a replicated volume`, {
+        help: `skep volume rm ${name} removes both; skep volume replicate ${name} --copies 1 keeps one`,
+      });
+    }
+  }
   if (reference !== undefined) {
     const node = findNode(view, reference);
     if (nodes.includes(node)) return node;
@@ -185,7 +198,7 @@ export function planRemoval(
     volume.nodeId !== '' &&
     volume.isOfNode !== true &&
     waiting !== undefined &&
-    node?.status.state !== 'ready'
+    (node?.status.state !== 'ready' || isMirrored(volume))
   ) {
     throw failedPrecondition(`remove ${name}: service ${waiting.serviceName} waits for the volume`, {
       help: waysOut(view, volume),
@@ -202,6 +215,7 @@ export function planRemoval(
 
 /** Reports whether a volume's data is out of reach, so that users may give it other data on any node. */
 export function isOutOfReach(view: StoreView, volume: Volume): boolean {
+  if (isMirrored(volume) && hasFilesInMirror(volume.mirror.plan)) return !isServed(view, volume);
   return whyLost(view, volume) !== undefined || view.nodes.get(volume.nodeId)?.status.state === 'down';
 }
 

@@ -12,6 +12,7 @@ import { SkepError } from '../../../lib/errors.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import type { StoreView } from '../../store/store.ts';
+import { mirrorStopReason } from '../mirrors/mirror-state.ts';
 import { isSwarmBackupRunning } from '../swarm/recovery.ts';
 import { nodeVolumeOf, volumeLabel } from './node-volumes.ts';
 import { holdersOf, waysOut, whyLost } from './volume-places.ts';
@@ -67,9 +68,12 @@ export function requireNodeOfVolume(
 }
 
 /** Returns why no task may have the volume now. Tasks do not follow a node's own volume, so they stop for its move. */
-export function stopReasonOf({ spec, hold, move, isOfNode }: Volume): string | undefined {
+export function stopReasonOf(volume: Volume): string | undefined {
+  const { spec, hold, move, isOfNode } = volume;
   const isLeaving = isOfNode === true && move?.phase === 'switching';
-  return isLeaving ? `volume ${spec.name} is being moved to another node` : hold?.reason;
+  return isLeaving
+    ? `volume ${spec.name} is being moved to another node`
+    : (hold?.reason ?? mirrorStopReason(volume));
 }
 
 function heldVolumes({ volumes }: Pick<StoreView, 'volumes'>): readonly Volume[] {
@@ -113,8 +117,8 @@ export function beginHold(
     });
   }
   if (volume.hold?.id === id) return [];
-  if (volume.hold !== undefined) {
-    throw new SkepError('FAILED_PRECONDITION', `volume ${name} is in use: ${volume.hold.reason}`, {
+  if (stopReasonOf(volume) !== undefined) {
+    throw new SkepError('FAILED_PRECONDITION', `volume ${name} is in use: ${stopReasonOf(volume)}`, {
       help: 'try again when the volume is no longer in use',
     });
   }

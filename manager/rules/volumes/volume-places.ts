@@ -1,10 +1,20 @@
 import { newLineage } from '../../../lib/backups/retention.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { MAX_REPORTED_VOLUMES } from '../../../lib/defaults.ts';
-import type { Node, Service, ServiceMode, Task, TaskSpec, Volume } from '../../../lib/domain/objects.ts';
+import type {
+  Mirror,
+  MirrorCopy,
+  Node,
+  Service,
+  ServiceMode,
+  Task,
+  TaskSpec,
+  Volume,
+} from '../../../lib/domain/objects.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { ownEntry } from '../../../lib/same-data.ts';
 import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
+import { copiesOf, hasFilesInMirror, lastReportOf } from '../../../lib/services/replicated-volumes.ts';
 import { isJob, isPerNode } from '../../../lib/services/service-mode.ts';
 import {
   type Mounter,
@@ -116,8 +126,8 @@ export function mayBeShared(node: Node, name: string): boolean {
 }
 
 /** Returns another node that has the very folder of a volume, as after its machine has joined again. */
-export function twinNodeOf(view: Nodes, { spec, nodeId, identity }: Volume): Node | undefined {
-  if (identity === undefined) return undefined;
+export function twinNodeOf(view: Nodes, { spec, nodeId, identity, mirror }: Volume): Node | undefined {
+  if (identity === undefined || mirror !== undefined) return undefined;
   return [...view.nodes.values()].find(
     (node) => node.id !== nodeId && identityOn(node, spec.name) === identity,
   );
@@ -128,11 +138,19 @@ export function absenceOn({ description }: Node, name: string): string | undefin
   return description?.volumeDetails?.absent?.find((volume) => volume.name === name)?.reason;
 }
 
+function whyCopiesLost({ nodes }: Nodes, mirror: Mirror): string | undefined {
+  const isThere = (copy: MirrorCopy) => nodes.has(copy.nodeId) && lastReportOf(mirror, copy)?.fileBytes !== 0;
+  const isKept = mirror.plan.stage === 'removing' || copiesOf(mirror.plan).some(isThere);
+  return isKept ? undefined : 'no node of the swarm has one of its copies';
+}
+
 /** Returns why the data of a volume is gone; undefined if its node has it, even a node that is down. */
 export function whyLost({ nodes }: Nodes, volume: Volume): string | undefined {
   const { nodeId, identity, removedNodeName = nodeId } = volume;
   const { name } = volume.spec;
   if (nodeId === '') return undefined;
+  if (volume.mirror !== undefined && hasFilesInMirror(volume.mirror.plan))
+    return whyCopiesLost({ nodes }, volume.mirror);
   const node = nodes.get(nodeId);
   if (node === undefined) return `its node ${removedNodeName} was removed`;
   const absence = absenceOn(node, name);
@@ -214,6 +232,7 @@ export function countsAsRemovedAtMs(
   servicesOf = createMountLookup(view),
 ): number | undefined {
   if (spec.scope !== 'one-node' || move !== undefined || identity !== undefined) return undefined;
+  if (spec.replicas !== undefined) return undefined;
   const node = view.nodes.get(nodeId);
   const isUnreachable = nodeId !== '' && (node?.status.state !== 'ready' || node.description === undefined);
   if (isUnreachable || node?.description?.volumes?.includes(spec.name) === true) return undefined;
@@ -237,10 +256,13 @@ export function newVolume(nowMs: number, spec: Volume['spec'], nodeId = ''): Vol
 
 /** Returns the volume with its data in another folder. `identity` is undefined if the node cannot tell it. */
 export function withFolder(
-  { identity: _, removedNodeName: _name, ...volume }: Volume,
+  { identity: before, removedNodeName: _name, mirror, ...volume }: Volume,
   nodeId: string,
   identity: string | undefined,
 ): Volume {
+  // Other data is replicated anew.
+  const isInMirror = mirror !== undefined && identity === before && identity === mirror.plan.id;
+  if (isInMirror) return { ...volume, mirror, identity };
   if (identity === undefined) return { ...volume, nodeId };
   return { ...volume, nodeId, identity, lineage: volume.lineage ?? newLineage(identity, volume.updatedAtMs) };
 }

@@ -4,7 +4,9 @@ import type { Change, Node, Volume, VolumeMove } from '../../../lib/domain/objec
 import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
+import { isSameData } from '../../../lib/same-data.ts';
 import { platformObstacle } from '../../../lib/services/image-platforms.ts';
+import { validReplicas } from '../../../lib/services/replicated-volumes.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
 import {
   isUsingVolumes,
@@ -23,13 +25,18 @@ import type {
 import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { findNode } from '../find.ts';
+import { withReplicas } from '../mirrors/mirror-rules.ts';
+import { isInDoubt, isMirrored, mirrorObstacle, mirrorWait, nameObstacle } from '../mirrors/mirror-state.ts';
+import { replicationOf } from '../mirrors/replication-status.ts';
 import { recordedOwner } from '../owners/records.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { findNodeVolume, nodeVolumeOf, volumeOn } from './node-volumes.ts';
 import { requireNotLost, runOfBackup } from './volume-holds.ts';
 import {
+  absenceOn,
   countsAsRemovedAtMs,
   holdersOf,
+  identityOn,
   isOnStorage,
   mayBeShared,
   newVolume,
@@ -72,18 +79,27 @@ export function createVolumeRule(
   { spec, node: reference }: CreateClusterVolumeRequest,
 ): Outcome<Volume> {
   if (spec === undefined) throw invalidArgument('the request contains no volume specification');
-  const { name, labels, scope } = spec;
+  const { replicas, ...plain } = spec;
+  const { name, labels, scope } = plain;
   requireVolumeName(SUBJECT, name);
   requireLabels(SUBJECT, 'labels', labels);
   requireAbility(view, 'boundVolumes', 'volumes with a node');
-  const node = scope === 'each-node' ? undefined : findNode(view, reference);
+  const isUnplaced = scope === 'each-node' || (replicas !== undefined && reference === '');
+  const node = isUnplaced ? undefined : findNode(view, reference);
   const before = view.volumes.get(name);
   const isGone =
     before !== undefined && (countsAsRemovedAtMs(view, before) ?? Number.POSITIVE_INFINITY) <= context.nowMs;
-  const isUndecided = before?.spec.scope === 'one-node' && before.nodeId === '';
+  const isUndecided = before?.spec.scope === 'one-node' && before.nodeId === '' && !isMirrored(before);
   if (before !== undefined && !isGone && !isUndecided) {
     requireNotLost(view, before);
     const holder = view.nodes.get(before.nodeId);
+    if (replicas !== undefined) {
+      if (isSameData(validReplicas(name, replicas), before.spec.replicas))
+        return { changes: [], result: before };
+      throw new SkepError('ALREADY_EXISTS', `volume ${name} already exists`, {
+        help: `change its copies or size with skep volume replicate ${name} --size SIZE`,
+      });
+    }
     if (before.spec.scope === scope && holder?.id === node?.id) return { changes: [], result: before };
     const location = holder === undefined ? 'already exists' : `is on ${nodeName(holder)}`;
     throw new SkepError('ALREADY_EXISTS', `volume ${name} ${location}`, {
@@ -103,7 +119,9 @@ export function createVolumeRule(
   }
   const folder = node && nodeVolumeOf(view, name, node.id);
   if (folder !== undefined) requireNotLost(view, folder);
-  const volume = withDataOf(newVolume(context.nowMs, spec, node?.id), folder);
+  const ordinary = withDataOf(newVolume(context.nowMs, plain, node?.id), folder);
+  const wanted = replicas ?? before?.spec.replicas;
+  const volume = wanted === undefined ? ordinary : withReplicas(view, ordinary, wanted);
   return { changes: [{ kind: 'put', object: volume }], result: volume };
 }
 
@@ -198,6 +216,11 @@ export function moveVolumeRule(
   }
   requireTransferSupport(from, name);
   requireTransferSupport(to, name);
+  requireMovableCopies(
+    view,
+    volumes.filter(({ nodeId }) => nodeId !== to.id),
+    to,
+  );
   for (const each of volumes) requireSuitableNode(view, each, to);
   const move: VolumeMove = {
     id: context.newId(),
@@ -210,6 +233,26 @@ export function moveVolumeRule(
     .filter(({ nodeId }) => nodeId !== to.id)
     .map((object): Change => ({ kind: 'put', object: { ...object, move } }));
   return { changes, result: { ...volume, move } };
+}
+
+/** Replicated volumes switch to their other copy, so ordinary ones cannot move with them. */
+function requireMovableCopies(view: StoreView, volumes: readonly Volume[], to: Node): void {
+  const first = volumes.find(isMirrored);
+  if (first === undefined) return;
+  const subject = `volume ${first.id} cannot be moved to ${nodeName(to)}`;
+  const isDoubted = volumes.some(({ mirror }) => mirror !== undefined && isInDoubt(mirror));
+  const obstacle = isDoubted
+    ? 'its nodes have to report first'
+    : (mirrorObstacle(view, to) ?? nameObstacle(volumes, to));
+  if (obstacle !== undefined) throw failedPrecondition(`${subject}: ${obstacle}`);
+  const other = volumes.find(({ mirror }) => mirror?.plan.stage !== 'active');
+  if (other === undefined) return;
+  throw failedPrecondition(
+    `${subject}: volume ${other.id} ${isMirrored(other) ? 'is changing its storage' : 'is not replicated'}`,
+    {
+      help: `the volumes of a task move together: skep volume replicate ${other.id} --size SIZE`,
+    },
+  );
 }
 
 /** Throws when a service that mounts the volume cannot run on the node. */
@@ -291,6 +334,9 @@ export function onlyCopies(
     const { name } = volume.spec;
     const isNeeded = volume.isOfNode !== true || servicesOf(name).length > 0;
     if (hasData && isNeeded && !hasJoinedAgain(view, volume)) add(volume.nodeId, name);
+    const { secondary } = volume.mirror?.plan ?? {};
+    if (hasData && secondary !== undefined && mirrorWait(view, volume) !== undefined)
+      add(secondary.nodeId, name);
   }
   const folders = [...view.nodes.values()].flatMap((node) =>
     (node.description?.volumes ?? []).map((name) => ({ node, name })),
@@ -306,6 +352,13 @@ export function onlyCopies(
   return found;
 }
 
+/** Reports whether the node's volume only leads into a copy that is not in use. The row of the primary names it. */
+export function isStandbyOn(view: Pick<StoreView, 'volumes'>, name: string, node: Node): boolean {
+  const { mirror, nodeId } = view.volumes.get(name) ?? {};
+  if (mirror === undefined || nodeId === node.id) return false;
+  return absenceOn(node, name) !== undefined || identityOn(node, name) === mirror.plan.id;
+}
+
 export function listClusterVolumes(view: StoreView): readonly ClusterVolume[] {
   const rows: ClusterVolume[] = [];
   const servicesOf = createMountLookup(view);
@@ -318,8 +371,10 @@ export function listClusterVolumes(view: StoreView): readonly ClusterVolume[] {
     const record = isOfRecord ? volume : nodeVolume;
     const lostBecause = record && whyLost(view, record);
     const { stack, copyOf } = recordedOwner(view, 'volume', name) ?? {};
+    const replication = record && replicationOf(view, record);
     rows.push({
       name,
+      ...(replication && { replication }),
       ...(stack !== undefined && { stack }),
       ...(copyOf !== undefined && { isCopy: true }),
       nodeId: node?.id ?? '',
@@ -337,7 +392,7 @@ export function listClusterVolumes(view: StoreView): readonly ClusterVolume[] {
     });
   };
   for (const node of view.nodes.values()) {
-    for (const name of node.description?.volumes ?? []) add(name, node);
+    for (const name of node.description?.volumes ?? []) if (!isStandbyOn(view, name, node)) add(name, node);
   }
   const reported = groupBy(rows, ({ name }) => name);
   for (const { spec, nodeId } of view.volumes.values()) {

@@ -149,6 +149,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['clockOffset'],
     ['description', 'symptoms'],
     ['description', 'diskFault'],
+    ['description', 'mirrorSupport'],
     ['description', 'fullDisk', 'largestVolume'],
     ['status', 'isRelayed'],
     ['reconnectedAtMs'],
@@ -175,6 +176,7 @@ const FIFTH_FIELDS: FieldPaths = {
   ],
   // Not `admission`, which only exists after `limitedStacks`. Without it, no task of those stacks would start.
   task: [['status', 'container', 'wasNodeFull']],
+  // Not those of replicated volumes, which earlier managers prevent. Without them, a volume would have one copy.
   volume: [['bindsSlots'], ['keptFor']],
   secret: [['restoredId']],
   config: [['restoredId']],

@@ -1,3 +1,5 @@
+import type { Mirrors } from '../../../agent/volumes/mirrors/mirrors.ts';
+import type { VolumeStore } from '../../../agent/volumes/volume-store.ts';
 import type { Snapshot } from '../../../lib/backups/snapshots.ts';
 import type { NetworkState } from '../../../lib/domain/assignment.ts';
 import type {
@@ -119,12 +121,17 @@ export interface Part {
 
   /** Adds to the description that a node sends. */
   describe?(machine: NodeMachine): Partial<NodeDescription>;
+  /** Gives a daemon replicated volumes. */
+  startMirrors?(machine: NodeMachine, volumes: VolumeStore): Mirrors;
+  onReboot?(machine: NodeMachine): void;
   /** Called in the daemon with each network state. */
   onNetwork?(machine: NodeMachine, state: NetworkState): void;
   /** The rule for each entry of the log. */
   onEntry?(view: StoreView, changes: readonly Change[]): void;
   /** The rule for each state that the proxy of a node applies. */
   onRoutes?(machine: NodeMachine): void;
+  /** The rule for each row that a container acknowledges. */
+  onRow?(container: Container, volume: string, row: number): void;
   /** The rule for each container that starts. */
   onStart?(machine: NodeMachine, container: Container): void;
 

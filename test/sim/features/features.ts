@@ -10,6 +10,7 @@ import { EDITS } from './edits/edits.ts';
 import { ENCRYPTION } from './encryption.ts';
 import { STACK_LIMITS } from './limits/limits.ts';
 import { MIGRATIONS } from './migrations/migrations.ts';
+import { MIRRORS } from './mirrors/mirrors.ts';
 import { PROTECTION } from './protection.ts';
 import { PUSHES } from './pushes.ts';
 import { RECOVERY } from './recovery/recovery.ts';
@@ -35,6 +36,7 @@ export const FEATURES: readonly Feature[] = [
   MIGRATIONS,
   EDITS,
   STACK_LIMITS,
+  MIRRORS,
   RECOVERY,
 ];
 

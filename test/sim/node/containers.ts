@@ -9,7 +9,9 @@ import { notFound, SkepError } from '../../../lib/errors.ts';
 import { createListeners } from '../../../lib/listeners.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type { ServiceLoad } from '../../../proto/messages.ts';
+import { checkRule } from '../cluster/inputs.ts';
 import type { World } from '../cluster/world.ts';
+import { writeRow } from '../drbd/kernel.ts';
 import { createFile } from '../world/disk.ts';
 import { type SimProcess, WORLD } from '../world/schedule.ts';
 import { contentAt, volumeOfPath } from './folders.ts';
@@ -62,13 +64,21 @@ function listen({ nodeDisks, inputs }: World, { name }: NodeMachine, pid: number
   }
 }
 
-function write(world: World, { mounts, state }: Container): void {
-  if (state.paused === true) return;
-  for (const content of mounts.values()) {
+function write(world: World, container: Container): void {
+  if (container.state.paused === true) return;
+  for (const [volume, content] of container.mounts) {
     const row = ++world.lastRow;
+    const acknowledge = (): void => {
+      if (container.state.exit !== null) return;
+      world.oracle.noteRow(content, row);
+      for (const part of world.parts) checkRule(world.inputs, () => part.onRow?.(container, volume, row));
+    };
+    const device = content.mounted?.();
+    if (device !== undefined) writeRow(device, row, acknowledge);
+    if (content.mounted !== undefined) continue;
     content.rows.add(row);
     content.synced?.add(row);
-    world.oracle.noteRow(content, row);
+    acknowledge();
   }
 }
 

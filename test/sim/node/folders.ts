@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import type { Sight } from '../../../agent/volumes/core/data-proof.ts';
 import {
   encodeVolumeRecord,
   hasStorage,
@@ -9,6 +10,7 @@ import type { VolumeFolder } from '../../../agent/volumes/volume-folder.ts';
 import type { VolumeStorage } from '../../../agent/volumes/volume-storage.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type { Inputs } from '../cluster/inputs.ts';
+import type { Device } from '../drbd/kernel.ts';
 
 /** The files of a volume: numbered rows. It stays the same object when its folder is renamed. */
 export interface Content {
@@ -17,6 +19,8 @@ export interface Content {
   synced: Set<number> | undefined;
   /** The content that a move has copied into this one. */
   copyOf: Content | undefined;
+  /** For the copy of a replicated volume: returns its device while that is mounted. */
+  readonly mounted?: () => Device | undefined;
 }
 
 export interface Folder {
@@ -82,6 +86,13 @@ export function cutPower({ folders }: VolumeDisk): void {
   }
 }
 
+/** The data of an ordinary folder is on the disk of its record. */
+function sightOf(content: Content | undefined, path: string): Sight {
+  if (content?.mounted === undefined) return { kind: 'unknown' };
+  if (content.mounted() === undefined) return { kind: 'missing', path };
+  return { kind: 'folder', folder: { path, inode: '', entries: [] }, unmounted: undefined };
+}
+
 function textOf(record: VolumeRecord): string {
   return Buffer.from(encodeVolumeRecord(record)).toString();
 }
@@ -137,8 +148,7 @@ export function openFolders({ disk, deviceOf, events, inputs }: FolderOptions): 
     withTemporary,
     names: async () => [...folders.keys()],
     read: async (name) => (folders.has(name) ? parseVolumeRecord(name, folderOf(disk, name).text) : null),
-    // The data of a folder is on the disk of its record.
-    look: async () => ({ kind: 'unknown' }),
+    look: async ({ name }) => sightOf(folders.get(name)?.data, dataFolder(name)),
     whyUnmounted: async () => undefined,
     realDataFolder: async (name) => dataFolder(name),
     moveContent: async (from, to) => void temporaries.set(to, temporaries.get(from) ?? createContent()),

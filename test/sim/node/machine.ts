@@ -1,6 +1,7 @@
 import type { ContainerState } from '../../../agent/containers/executor/executor.ts';
 import type { Session } from '../../../agent/swarm/session/session.ts';
 import type { Worker } from '../../../agent/swarm/worker/worker.ts';
+import type { Mirrors } from '../../../agent/volumes/mirrors/mirrors.ts';
 import type { VolumeClaims } from '../../../agent/volumes/volume-claims.ts';
 import type { VolumeMoves } from '../../../agent/volumes/volume-moves.ts';
 import type { VolumeStore } from '../../../agent/volumes/volume-store.ts';
@@ -46,6 +47,7 @@ export interface DaemonParts {
   readonly volumes: VolumeStore;
   readonly claims: VolumeClaims;
   readonly moves: VolumeMoves;
+  readonly mirrors: readonly Mirrors[];
   readonly worker: Worker;
   readonly session: Session;
 }

@@ -84,6 +84,7 @@ function brokerClient(
   return {
     claimVolumes: unary(({ claimVolumes }) => claimVolumes),
     findVolumeServices: unary(({ findVolumeServices }) => findVolumeServices),
+    syncMirrors: unary(({ syncMirrors }) => syncMirrors),
     releaseVolume: unary(({ releaseVolume }) => releaseVolume),
   };
 }
@@ -92,7 +93,7 @@ function brokerClient(
 export async function serveLeader(
   world: World,
   session: OpenSession,
-  parts: Pick<DaemonParts, 'volumes' | 'claims' | 'moves'> & { readonly copies: VolumeCopies },
+  parts: Pick<DaemonParts, 'volumes' | 'claims' | 'moves' | 'mirrors'> & { readonly copies: VolumeCopies },
 ): Promise<void> {
   const { caller, address, sessionId, signal } = session;
   const manager = world.managerOf(address);
@@ -104,7 +105,8 @@ export async function serveLeader(
       parts.volumes.create({ name, driver: 'local', labels }).then(() => ({})),
     removeNodeVolume: ({ name }) => removeNamedVolume(parts, name, false).then(() => ({})),
   };
-  const end = parts.claims.open({ calls: brokerClient(world, session, manager), sessionId });
+  const broker = { calls: brokerClient(world, session, manager), sessionId };
+  const ends = [parts.claims, ...parts.mirrors].map(({ open }) => open(broker));
   try {
     await serveTunnels(
       tunnelClient(world, caller, manager),
@@ -113,6 +115,6 @@ export async function serveLeader(
       signal,
     );
   } finally {
-    end();
+    for (const end of ends) end();
   }
 }

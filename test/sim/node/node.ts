@@ -76,12 +76,13 @@ export function startDaemon(world: World, machine: NodeMachine): void {
 }
 
 /** Kills the daemon. A reboot also ends the containers and the mounts. */
-export function killDaemon({ inputs }: World, machine: NodeMachine, isReboot: boolean): void {
+export function killDaemon({ inputs, parts }: World, machine: NodeMachine, isReboot: boolean): void {
   inputs.log('info', 'A daemon is killed.', { machine: machine.name, isReboot });
   if (isReboot) {
     machine.keeper = createKeeper(newId(inputs.random));
     machine.proxy.served = undefined;
     cutPower(machine.volumes);
+    for (const part of parts) part.onReboot?.(machine);
   }
   const { daemon } = machine;
   if (daemon === undefined) return;
@@ -94,11 +95,12 @@ export function killDaemon({ inputs }: World, machine: NodeMachine, isReboot: bo
 export async function leave(
   world: World,
   machine: NodeMachine,
-  { session, worker }: DaemonParts,
+  { session, worker, mirrors }: DaemonParts,
 ): Promise<void> {
   await session.close();
   assign(world, machine, worker, { tasks: new Map(), withdrawn: new Set(), webPorts: new Map() });
   while (worker.tasks().length > 0) await pause(world.inputs.clock, LEAVE_POLL_MS);
+  for (const each of mirrors) await each.leave();
   machine.membership = 'left';
   killDaemon(world, machine, false);
 }
@@ -224,6 +226,7 @@ async function boot(world: World, machine: NodeMachine, process: SimProcess): Pr
   const reporter = createStatusReporter();
   const worker = await startWorker(world, machine, { executor, volumes, claims, networkFor }, reporter);
   for (const [taskId, status] of worker.statuses()) reporter.add(taskId, status);
+  const mirrors = world.parts.flatMap((part) => part.startMirrors?.(machine, volumes) ?? []);
   const session: Session = openSession({
     managers: () => managerNames().map((manager) => ({ nodeId: manager, address: manager })),
     random: world.inputs.random,
@@ -254,9 +257,9 @@ async function boot(world: World, machine: NodeMachine, process: SimProcess): Pr
       serveLeader(
         world,
         { caller, address, sessionId, signal },
-        { volumes, claims, moves, copies: { ...copies, ...imageCopies(world, machine) } },
+        { volumes, claims, moves, mirrors, copies: { ...copies, ...imageCopies(world, machine) } },
       ),
   });
   volumes.onChange(session.describe);
-  return { volumes, claims, moves, worker, session };
+  return { volumes, claims, moves, mirrors, worker, session };
 }

@@ -2,6 +2,7 @@ import { DEPLOY_BUGS } from './deploy-bugs.ts';
 import { ENCRYPTION_BUGS } from './encryption-bugs.ts';
 import { GAP_BUGS } from './gap-bugs.ts';
 import { LIMIT_BUGS } from './limit-bugs.ts';
+import { MIRROR_BUGS } from './mirror-bugs.ts';
 import type { PlantedBug } from './planted-bug.ts';
 import { RECOVERY_BUGS } from './recovery-bugs.ts';
 import { RELEASE_BUGS } from './release-bugs.ts';
@@ -170,4 +171,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...ENCRYPTION_BUGS,
   ...DEPLOY_BUGS,
   ...LIMIT_BUGS,
+  ...MIRROR_BUGS,
 ];

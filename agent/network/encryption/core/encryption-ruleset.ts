@@ -1,4 +1,5 @@
 import { INNER_SUBNET } from '../../../../lib/network/node-encryption.ts';
+import { FIRST_MIRROR_PORT, LAST_MIRROR_PORT } from '../../../../lib/services/replicated-volumes.ts';
 import { OVERLAY_LINK, TASK_LINK_PREFIX } from '../../core/names.ts';
 import type { NodeFacts } from '../../core/node-plan.ts';
 import { ENCRYPTED_LINK_PREFIX } from './encryption-names.ts';
@@ -36,6 +37,7 @@ function underlayRules(
       ...[transferPort, dashboardPort].flatMap((port) =>
         port === 0 ? [] : `tcp dport ${port} ${fromNode} accept`,
       ),
+      `tcp dport ${FIRST_MIRROR_PORT}-${LAST_MIRROR_PORT} ${fromNode} accept`,
       // Transfers that began earlier may end; TLS protects them.
       ...(closesTransfers
         ? [`tcp dport ${transferPort} tcp flags & (syn | ack) == syn iifname != "lo" drop`]

@@ -103,7 +103,10 @@ function unboundRecords({ record }: MountedVolume): readonly Volume[] {
 }
 
 /** Returns the record of a volume whose tasks wait until the user gives it data. */
-export function lostRecord({ nodes }: ObjectTables, { move: _move, hold: _hold, ...record }: Volume): Volume {
+export function lostRecord(
+  { nodes }: ObjectTables,
+  { move: _move, hold: _hold, mirror: _mirror, ...record }: Volume,
+): Volume {
   const node = nodes.get(record.nodeId);
   return node === undefined ? record : { ...record, removedNodeName: `${nodeName(node)} of the old swarm` };
 }

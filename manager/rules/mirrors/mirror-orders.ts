@@ -1,0 +1,192 @@
+// The exchange between a node and the leader about its copies. It stores what a node tells before the node gets its
+// next order; orchestrator/mirrors decides all else.
+
+import {
+  type Change,
+  isWanted,
+  type MirrorCopy,
+  type MirrorPlan,
+  type MirrorReport,
+} from '../../../lib/domain/objects.ts';
+import { isSameData } from '../../../lib/same-data.ts';
+import {
+  COPIES,
+  copiesOf,
+  hasFilesInMirror,
+  isValidPlan,
+  lastReportOf,
+} from '../../../lib/services/replicated-volumes.ts';
+import { containersOf } from '../../../lib/services/sidecars.ts';
+import type { HeldCopy, MirrorDetails, MirrorOrder } from '../../../proto/messages.ts';
+import type { StoreView } from '../../store/store.ts';
+import { serviceUsingVolume } from '../volumes/volume-holds.ts';
+import { tasksMounting } from '../volumes/volume-users.ts';
+import {
+  currentReport,
+  isGone,
+  isInDoubt,
+  isMirrored,
+  isReverted,
+  isSound,
+  type MirroredVolume,
+  mirrorAddressOf,
+  withPlan,
+} from './mirror-state.ts';
+
+function copyOn(plan: MirrorPlan, nodeId: string): MirrorCopy | undefined {
+  return copiesOf(plan).find((copy) => copy.nodeId === nodeId);
+}
+
+/** Takes over a plan that the managers have forgotten. Its nodes may know a still later one. */
+function withLaterPlan(volume: MirroredVolume, held: readonly HeldCopy[]): MirroredVolume | undefined {
+  const { mirror } = volume;
+  const { plan } = held.find((copy) => copy.plan.generation > mirror.plan.generation) ?? {};
+  if (plan === undefined || mirror.isUnconfirmed !== true || !isValidPlan(plan)) return undefined;
+  const unconfirmed = { ...volume, mirror: { ...mirror, plan, reports: [], isUnconfirmed: true } };
+  return withPlan(unconfirmed, { generation: plan.generation, volume: volume.id });
+}
+
+/** Finds the copy of a removed node on the same machine, which has joined again. */
+function withRejoined(
+  view: StoreView,
+  volume: MirroredVolume,
+  nodeId: string,
+  held: readonly HeldCopy[],
+): MirroredVolume | undefined {
+  const { plan } = volume.mirror;
+  const isRejoined = !view.nodes.has(plan.primary.nodeId) && held.some(({ id }) => id === plan.primary.id);
+  if (!isRejoined || copyOn(plan, nodeId) !== undefined) return undefined;
+  return withPlan(volume, { primary: { ...plan.primary, nodeId } });
+}
+
+function withReport(
+  volume: MirroredVolume,
+  nodeId: string,
+  held: readonly HeldCopy[],
+): MirroredVolume | undefined {
+  const { mirror } = volume;
+  const copy = copyOn(mirror.plan, nodeId);
+  if (copy === undefined) return undefined;
+  const before = lastReportOf(mirror, copy);
+  const missing = {
+    copyId: copy.id,
+    generation: mirror.plan.generation,
+    fileBytes: 0,
+    isTrusted: false,
+    isStageDone: false,
+    ageMinutes: before?.ageMinutes ?? 0,
+  };
+  const { report } = held.find(({ id }) => id === copy.id) ?? { report: missing };
+  if (report?.copyId !== copy.id || isSameData(report, before)) return undefined;
+  const reports = [...mirror.reports.filter(({ copyId }) => copyId !== copy.id), report];
+  const commonBytes = reports.length < COPIES ? 0 : Math.min(...reports.map(({ fileBytes }) => fileBytes));
+  const sizeBytes = Math.max(mirror.sizeBytes ?? 0, commonBytes);
+  const isOlder = before !== undefined && hasGoneBack(before, report);
+  const reverted = isOlder && { revertedIds: [...(mirror.revertedIds ?? []), copy.id] };
+  const next = { ...volume, mirror: { ...mirror, reports, sizeBytes, ...reverted } };
+  // A secondary that has been away only counts again when the primary has seen it equal, under a later plan.
+  const hasChanged = copy === mirror.plan.secondary && (isOlder || isSound(before) !== isSound(report));
+  const isConnecting = ['in-sync', 'catching-up'].includes(mirror.plan.phase) && !isInDoubt(next.mirror);
+  return hasChanged && isConnecting ? withPlan(next, { phase: 'catching-up' }) : next;
+}
+
+/** DRBD would only send such a copy the changes since it was lost. The call of a running node may be a minute late. */
+function hasGoneBack(before: MirrorReport, { ageMinutes, device, fileBytes }: MirrorReport): boolean {
+  return fileBytes > 0 && ageMinutes < before.ageMinutes - (device === undefined ? 0 : 1);
+}
+
+export function reportCopiesRule(
+  view: StoreView,
+  nodeId: string,
+  copies: readonly HeldCopy[],
+): readonly Change[] {
+  return [...view.volumes.values()].filter(isMirrored).flatMap((volume) => {
+    const held = copies.filter(({ plan }) => plan.id === volume.mirror.plan.id);
+    const object =
+      withLaterPlan(volume, held) ??
+      withRejoined(view, volume, nodeId, held) ??
+      withReport(volume, nodeId, held);
+    return object === undefined ? [] : { kind: 'put', object };
+  });
+}
+
+function detailsOf(view: StoreView, volume: MirroredVolume, copy: MirrorCopy, secret: string): MirrorDetails {
+  const { id, spec, mirror, identity, hold } = volume;
+  const { plan } = mirror;
+  const peer = copiesOf(plan).find((other) => other !== copy);
+  const [address, peerAddress] = [copy, peer].map((one) =>
+    mirrorAddressOf(view, view.nodes.get(one?.nodeId ?? '')),
+  );
+  const sizes = [copy, peer].map((one) => lastReportOf(mirror, one)?.fileBytes ?? 0);
+  const tasks = copy === plan.primary ? [] : tasksMounting(view, id).filter(isWanted);
+  return {
+    labels: spec.labels,
+    sizeBytes: Math.max(spec.replicas?.sizeBytes ?? 0, mirror.sizeBytes ?? 0),
+    commonBytes: Math.min(...sizes),
+    ...(address && peerAddress && { link: { address, peerAddress, port: plan.port, secret } }),
+    ...(identity !== undefined && !hasFilesInMirror(plan) && { sourceIdentity: identity }),
+    hasTasks: plan.stage === 'active' || serviceUsingVolume(view, id) !== undefined,
+    isHeld: hold !== undefined,
+    images: tasks
+      .flatMap(({ spec }) => containersOf(spec))
+      .map(({ image, imageId }) => ({ image, ...(imageId && { imageId }) })),
+  };
+}
+
+function actionOfMember(
+  view: StoreView,
+  { mirror }: MirroredVolume,
+  copy: MirrorCopy,
+): MirrorOrder['action'] {
+  const { stage, primary } = mirror.plan;
+  if (isInDoubt(mirror)) return 'wait';
+  if (stage !== 'removing') return isReverted(mirror, copy) ? 'park' : 'follow';
+  // The primary refuses if a container uses the volume, which then keeps both copies.
+  const isDue =
+    copy === primary || isGone(view, primary) || currentReport(view, mirror, primary)?.fileBytes === 0;
+  return isDue ? 'discard' : 'wait';
+}
+
+/** A node deletes a copy only if the managers know that its files are elsewhere. */
+function actionOfLeftover({ volumes }: StoreView, { id, plan: known }: HeldCopy): MirrorOrder['action'] {
+  const { mirror, discardedMirrorId } = volumes.get(known.volume) ?? {};
+  if (mirror?.plan.id !== known.id) {
+    const isUnneeded = ['formatting', 'filling'].includes(known.stage);
+    return isUnneeded || discardedMirrorId === known.id ? 'discard' : 'export';
+  }
+  const { plan } = mirror;
+  if (isInDoubt(mirror) || known.generation > plan.generation) return 'wait';
+  if (plan.abandonedIds.includes(id)) return 'export';
+  const isKept =
+    plan.stage !== 'removing' && [...copiesOf(plan), plan.former].some((copy) => copy?.id === id);
+  return isKept ? 'park' : 'discard';
+}
+
+export function hasCopies({ volumes }: Pick<StoreView, 'volumes'>, nodeId: string): boolean {
+  return [...volumes.values()].some(({ mirror }) => mirror !== undefined && copyOn(mirror.plan, nodeId));
+}
+
+export function ordersFor(
+  view: StoreView,
+  nodeId: string,
+  held: readonly HeldCopy[],
+  secretOf: (mirrorId: string) => string,
+): readonly MirrorOrder[] {
+  const ofMembers = [...view.volumes.values()].filter(isMirrored).flatMap((volume): MirrorOrder[] => {
+    const { plan } = volume.mirror;
+    const copy = copyOn(plan, nodeId);
+    if (copy === undefined) return [];
+    const action = actionOfMember(view, volume, copy);
+    const details = action === 'follow' && { details: detailsOf(view, volume, copy, secretOf(plan.id)) };
+    return [{ copyId: copy.id, action, plan, ...details }];
+  });
+  const leftovers = held.filter(({ id }) => !ofMembers.some(({ copyId }) => copyId === id));
+  return [
+    ...ofMembers,
+    ...leftovers.map((copy) => {
+      const { nodeId: owner, mirror } = view.volumes.get(copy.plan.volume) ?? {};
+      const keepsName = !owner && mirror === undefined;
+      return { copyId: copy.id, action: actionOfLeftover(view, copy), plan: copy.plan, keepsName };
+    }),
+  ];
+}

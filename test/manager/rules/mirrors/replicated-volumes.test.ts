@@ -1,0 +1,323 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { MirrorReport, NodeDescription } from '../../../../lib/domain/objects.ts';
+import { copiesOf } from '../../../../lib/services/replicated-volumes.ts';
+import { changesForOnlyManager } from '../../../../manager/backup/core/only-manager.ts';
+import { CONTROLLERS } from '../../../../manager/control-loop.ts';
+import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
+import { ordersFor, reportCopiesRule } from '../../../../manager/rules/mirrors/mirror-orders.ts';
+import { adoptCopyRule } from '../../../../manager/rules/mirrors/mirror-rules.ts';
+import { replicationOf } from '../../../../manager/rules/mirrors/replication-status.ts';
+import { ADMINISTRATOR } from '../../../samples/call.ts';
+import { openOwnedSwarm } from '../../access/owned-swarm.ts';
+import { DEPLOYER } from '../../access/two-stacks.ts';
+import { counter } from '../../api/cluster-samples.ts';
+
+const GIBIBYTE = 1024 ** 3;
+const NAME = 'shop_data';
+const KEY = 'x-replicas: {size: 1g}';
+const APART = { connection: 'connecting', peerRole: 'unknown', peerDisk: 'unknown' } as const;
+
+/** The nodes a, b and c have DRBD. Their reports are written by hand. */
+async function openSwarm(fields: Partial<NodeDescription> = {}, role: 'manager' | 'worker' = 'manager') {
+  const swarm = await openOwnedSwarm();
+  const { store } = swarm;
+  const context = { nowMs: Date.now(), newId: counter('id') };
+  const nodeOf = (id: string) => store.view().nodes.get(id) ?? assert.fail(id);
+  const setNode = (id: string, change: Partial<NodeDescription>, state: 'ready' | 'down' = 'ready') => {
+    const node = store.view().nodes.get(id) ?? { ...nodeOf('m1'), id, version: 0, routerAddress: '' };
+    const description = { ...(node.description ?? assert.fail()), hostname: id, ...change };
+    const object = { ...node, description, spec: { ...node.spec, role }, status: { ...node.status, state } };
+    return store.update(() => [{ kind: 'put', object }]);
+  };
+  for (const [place, id] of ['a', 'b', 'c'].entries())
+    await setNode(id, {
+      mirrorSupport: {},
+      dataPathAddress: `192.168.7.${place + 1}`,
+      memoryBytes: 4 * GIBIBYTE,
+      ...fields,
+    });
+  const volume = () => store.view().volumes.get(NAME) ?? assert.fail();
+  const plan = () => volume().mirror?.plan ?? assert.fail(volume().mirrorFailure?.message);
+  const decide = async (laterMs = 0) => {
+    context.nowMs += laterMs;
+    for (let pass = 0; pass < 4; pass++)
+      for (const one of CONTROLLERS) await store.update((view) => one.decide(view, context).changes);
+  };
+  const tell = async (
+    nodeId: string,
+    device: Partial<MirrorReport['device']> = {},
+    other: Partial<MirrorReport> = {},
+  ) => {
+    const { id } = copiesOf(plan()).find((copy) => copy.nodeId === nodeId) ?? assert.fail();
+    const [role, peerRole] =
+      id === plan().primary.id ? (['primary', 'secondary'] as const) : (['secondary', 'primary'] as const);
+    const report: MirrorReport = {
+      ...{
+        copyId: id,
+        generation: plan().generation,
+        fileBytes: GIBIBYTE,
+        isTrusted: true,
+        isStageDone: true,
+        ageMinutes: 5,
+        ...other,
+      },
+      device: {
+        connection: 'connected',
+        role,
+        peerRole,
+        disk: 'up-to-date',
+        peerDisk: 'up-to-date',
+        isFrozen: false,
+        ...device,
+      },
+    };
+    await store.update((view) => reportCopiesRule(view, nodeId, [{ id, plan: plan(), report }]));
+    await decide();
+  };
+  const held = (nodeId: string) => ({
+    id: copiesOf(plan()).find((copy) => copy.nodeId === nodeId)?.id ?? '',
+    plan: plan(),
+  });
+  return {
+    ...{ ...swarm, context, nodeOf, setNode, volume, plan, decide, tell, held },
+    status: () => replicationOf(store.view(), volume()) ?? assert.fail(),
+    orderFor: (nodeId: string, copy = held(nodeId)) => ordersFor(store.view(), nodeId, [copy], String)[0],
+    problems: () =>
+      findProblems(store.view(), context.nowMs).problems.flatMap(({ kind, object }) =>
+        object === `volume/${NAME}` && kind !== 'no-backup' ? kind : [],
+      ),
+  };
+}
+
+/** The primary is on a, and the secondary on b. */
+async function openProtected(serviceKeys = '') {
+  const swarm = await openSwarm();
+  await swarm.deploy(ADMINISTRATOR, 'shop', swarm.fileWith('data', KEY, serviceKeys));
+  await swarm.decide();
+  for (let round = 0; round < 6; round++) for (const nodeId of ['b', 'a']) await swarm.tell(nodeId);
+  await swarm.setNode('a', {
+    volumes: [NAME],
+    volumeDetails: { identities: { [NAME]: swarm.plan().id }, onStorage: [] },
+  });
+  await swarm.setNode('b', {
+    volumes: [NAME],
+    volumeDetails: { identities: {}, onStorage: [], absent: [{ name: NAME, reason: 'link' }] },
+  });
+  await swarm.decide();
+  assert.deepEqual([swarm.status().state, swarm.problems()], ['protected', []]);
+  return swarm;
+}
+
+describe('a replicated volume', () => {
+  for (const [fields, role, reason] of [
+    [{}, 'worker', /needs 3 managers/],
+    [
+      { mirrorSupport: { obstacle: 'it lacks the package drbd-utils' } },
+      'manager',
+      /a: it lacks the package drbd-utils/,
+    ],
+    [{ dataPathAddress: '192.0.2.7' }, 'manager', /address is public.*--encrypt/],
+  ] as const) {
+    it(`is refused with its whole deploy: ${reason.source}`, async () => {
+      const { deploy, fileWith, store } = await openSwarm(fields, role);
+      const { index } = store.view();
+      await assert.rejects(deploy(ADMINISTRATOR, 'shop', fileWith('data', KEY)), reason);
+      assert.equal(store.view().index, index);
+    });
+  }
+
+  it('is neither begun nor changed by a deployer', async () => {
+    const { deploy, fileWith, volume, refuses } = await openProtected();
+    for (const keys of [KEY, '', 'x-replicas: {size: 100m}'])
+      await deploy(DEPLOYER, 'shop', fileWith('data', keys));
+    for (const file of [
+      fileWith('other', KEY),
+      fileWith('data', 'x-replicas: {copies: 1}'),
+      fileWith('data', 'x-replicas: {size: 2g}'),
+    ])
+      await assert.rejects(deploy(DEPLOYER, 'shop', file), /change the copies/);
+    await refuses(DEPLOYER, `volume replicate ${NAME} --copies 1`, /may not/);
+    assert.deepEqual(volume().spec.replicas, { copies: 2, sizeBytes: GIBIBYTE });
+  });
+
+  it('has the room and the image of its task on the second node', async () => {
+    const { admin, image, decide, store, orderFor } = await openProtected(
+      'deploy: {resources: {reservations: {memory: 3g}}}',
+    );
+    for (const id of ['b', 'c'])
+      await admin(
+        `service create -d --name on-${id} --reserve-memory 2g --constraint node.hostname==${id} ${image}`,
+      );
+    await decide();
+    const nodeOf = (name: string) =>
+      [...store.view().tasks.values()].find((task) => task.serviceName === name)?.nodeId;
+    assert.deepEqual(['shop_db', 'on-b', 'on-c'].map(nodeOf), ['a', '', 'c']);
+    assert.equal(orderFor('b')?.details?.images.length, 1);
+  });
+
+  it('loses its link when a node gets a public address', async () => {
+    const { setNode, orderFor } = await openProtected();
+    assert.equal(orderFor('a')?.details?.link?.peerAddress, '192.168.7.2');
+    await setNode('b', { dataPathAddress: '192.0.2.7' });
+    assert.deepEqual(
+      ['a', 'b'].map((id) => orderFor(id)?.details?.link),
+      [undefined, undefined],
+    );
+  });
+
+  it('gets a new copy for one that stays away, whose files are kept until that is current', async () => {
+    const { setNode, tell, decide, plan, problems, held, orderFor } = await openProtected();
+    const old = held('b');
+    await setNode('b', {}, 'down');
+    await tell('a', { ...APART, isFrozen: true });
+    for (const isFrozen of [true, false]) await tell('a', { ...APART, connection: 'standalone', isFrozen });
+    await decide(6 * 60_000);
+    assert.deepEqual(
+      [plan().phase, plan().secondary?.nodeId, problems()],
+      ['alone', 'b', ['volume-unprotected']],
+    );
+    await decide(5 * 60_000);
+    for (const id of ['a', 'c']) await tell(id, { ...APART, connection: 'standalone' });
+    assert.equal(orderFor('b', old)?.action, 'park');
+    await tell('a');
+    assert.equal(orderFor('b', old)?.action, 'discard');
+  });
+
+  it('waits for a user if its only copy has rebooted, and then keeps the other one', async () => {
+    const { setNode, tell, decide, status, problems, store, context, nodeOf, volume, held, orderFor } =
+      await openProtected();
+    const old = held('a');
+    const adopt = () => store.update((view) => adoptCopyRule(view, context, NAME, nodeOf('b')));
+    await assert.rejects(adopt(), /has a current copy on another node/);
+    await setNode('a', {}, 'down');
+    await tell('b', { ...APART, disk: 'consistent' }, { isTrusted: false });
+    await decide(60 * 60_000);
+    assert.match(status().reason, /a is down.*skep volume adopt shop_data --node b$/);
+    assert.deepEqual([volume().nodeId, problems()], ['a', ['volume-stalled']]);
+    await adopt();
+    assert.deepEqual([volume().nodeId, orderFor('a', old)?.action], ['b', 'export']);
+  });
+
+  it('is left alone after a restore of the state, until both nodes have reported', async () => {
+    const { store, tell, orderFor } = await openProtected();
+    const self = { nodeId: 'm1', endpoints: { address: '', raftAddress: '' }, certificateExpiresAtMs: 0 };
+    await store.update((view) => changesForOnlyManager(view, self));
+    await tell('b');
+    assert.equal(orderFor('b')?.action, 'wait');
+    await tell('a');
+    assert.equal(orderFor('b')?.action, 'follow');
+  });
+
+  it('is unprotected while its task has an ordinary volume too', async () => {
+    const { admin, decide, status } = await openProtected();
+    await admin('service update -d --mount-add src=logs,dst=/logs shop_db');
+    await decide();
+    assert.match(`${status().state}: ${status().reason}`, /^unprotected: .*logs, which is not replicated/);
+  });
+
+  it('keeps one earlier copy, however often its secondary is replaced, and lets a user adopt that', async () => {
+    const { setNode, tell, decide, held, orderFor, status, store, context, nodeOf, plan } =
+      await openProtected();
+    const copies = [held('b')];
+    for (const next of ['c', 'b']) {
+      await tell('a', { ...APART, isFrozen: true });
+      await tell('a', { ...APART, connection: 'standalone' });
+      await tell('a', { ...APART, connection: 'standalone' });
+      await decide(11 * 60_000);
+      await tell(next, { ...APART, disk: 'inconsistent' });
+      copies.push(held(next));
+    }
+    const actions = ordersFor(store.view(), 'm1', copies.slice(0, 2), String).map(({ action }) => action);
+    assert.deepEqual(actions, ['park', 'discard']);
+    await setNode('a', {}, 'down');
+    assert.match(status().reason, /adopt shop_data --node b$/);
+    await store.update((view) => adoptCopyRule(view, context, NAME, nodeOf('b')));
+    assert.deepEqual([plan().primary.id, orderFor('b')?.action], [copies[0]?.id, 'follow']);
+  });
+
+  it('takes a plan from a node only after a restore, and no ID that is a path', async () => {
+    const { store, plan, held, volume } = await openProtected();
+    const before = plan();
+    const send = (id: string) => {
+      const later = { ...before, generation: 999, secondary: { id, nodeId: 'c' } };
+      return store.update((view) => reportCopiesRule(view, 'a', [{ ...held('a'), plan: later }]));
+    };
+    await send('other');
+    const object = { ...volume(), mirror: { ...(volume().mirror ?? assert.fail()), isUnconfirmed: true } };
+    await store.update(() => [{ kind: 'put', object }]);
+    await send('../../manager');
+    assert.deepEqual(plan(), before);
+  });
+
+  it('makes the copy of a server that returns from an image anew', async () => {
+    const { tell, held, orderFor, plan } = await openProtected();
+    const old = held('b');
+    await tell('b', APART, { ageMinutes: 2 });
+    assert.deepEqual([plan().phase, orderFor('b')?.action], ['catching-up', 'park']);
+    for (let round = 0; round < 3; round++) await tell('a', { ...APART, connection: 'standalone' });
+    assert.notEqual(held('b').id, old.id);
+  });
+
+  it('does not fail over to a copy that has only told by itself that it has caught up', async () => {
+    const { setNode, tell, volume } = await openProtected();
+    await tell('b', { ...APART, disk: 'consistent' }, { isTrusted: false });
+    await setNode('a', {}, 'down');
+    for (let round = 0; round < 3; round++) await tell('b', { ...APART, connection: 'standalone' });
+    assert.equal(volume().nodeId, 'a');
+  });
+
+  it('gives its port to a service', async () => {
+    const { admin, image, plan, decide } = await openProtected();
+    const { port } = plan();
+    await admin(`service create -d --name search -p ${port}:80 ${image}`);
+    await decide();
+    assert.notEqual(plan().port, port);
+  });
+
+  it('is unprotected without room beside its secondary, or without a quorum', async () => {
+    const { setNode, decide, status } = await openProtected(
+      'deploy: {resources: {reservations: {memory: 3g}}}',
+    );
+    await setNode('c', {}, 'down');
+    assert.match(status().reason, /too few managers/);
+    await setNode('b', { memoryBytes: GIBIBYTE });
+    await decide();
+    assert.match(status().reason, /^b: shop_db cannot start: insufficient memory/);
+  });
+
+  it('avoids a node that has another volume with its name', async () => {
+    const { setNode, tell, store, status } = await openProtected();
+    await setNode('c', { volumes: [NAME] });
+    await store.update(() => [{ kind: 'remove', objectKind: 'node', id: 'b' }]);
+    for (let round = 0; round < 3; round++) await tell('a', { ...APART, connection: 'standalone' });
+    assert.deepEqual(status().nodeNames, ['a', 'a removed node']);
+  });
+
+  it('fails each deploy whose size a node refuses, until a smaller one is given', async () => {
+    const { deploy, fileWith, tell, decide, store, orderFor } = await openProtected();
+    const send = (size: string) =>
+      deploy(ADMINISTRATOR, 'shop', fileWith('data', `x-replicas: {size: ${size}}`, 'deploy: {replicas: 0}'));
+    for (let attempt = 0; attempt < 2; attempt++) {
+      await send('9g');
+      await tell('a', {}, { fileBytes: 9 * GIBIBYTE, grownBytes: GIBIBYTE });
+      await tell('b', {}, { problem: 'no room' });
+      await store.update(({ tasks }) =>
+        [...tasks.keys()].map((id) => ({ kind: 'remove', objectKind: 'task', id })),
+      );
+      await decide(60_000);
+      assert.match(
+        [...store.view().deploys.values()].at(-1)?.message ?? '',
+        /not as x-replicas says: b: no room/,
+      );
+    }
+    await send('1g');
+    assert.equal(orderFor('b')?.details?.sizeBytes, GIBIBYTE);
+  });
+
+  it('is a problem when it is nearly full', async () => {
+    const { tell, problems } = await openProtected();
+    await tell('a', {}, { usedPercent: 90 });
+    assert.deepEqual(problems(), ['volume-full']);
+  });
+});

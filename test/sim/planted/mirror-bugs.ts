@@ -1,0 +1,37 @@
+import type { PlantedBug, Replacement } from './planted-bug.ts';
+
+function losingWrites(name: string, ...replacements: readonly Replacement[]): PlantedBug {
+  return { name, features: ['mirrors'], rule: 'but lacks earlier ones', replacements };
+}
+
+/** Bugs that lose acknowledged writes of a replicated volume. */
+export const MIRROR_BUGS: readonly PlantedBug[] = [
+  losingWrites('thaws the copy that has lost its place', {
+    module: 'agent/volumes/mirrors/copy-work',
+    from: 'const { drbd, volumes, copy } = work;',
+    to: 'const { drbd, volumes, copy } = work; if (isPlanted) await drbd.disconnect(copy.record).then(() => drbd.thaw(copy.record));',
+  }),
+  losingWrites(
+    'promotes a copy that is only consistent',
+    {
+      module: 'manager/rules/mirrors/mirror-state',
+      from: 'return report?.isTrusted === true',
+      to: 'return (isPlanted && report?.device?.disk === "consistent") || report?.isTrusted === true',
+    },
+    {
+      module: 'manager/rules/mirrors/mirror-orders',
+      from: 'return hasChanged &&',
+      to: 'return !isPlanted && hasChanged &&',
+    },
+  ),
+  losingWrites('promotes a copy that the primary has left behind', {
+    module: 'manager/orchestrator/mirrors/phases',
+    from: 'return isReady && isInUse &&',
+    to: 'return (isPlanted && isReady && isInUse && isSound(lastReportOf(mirror, secondary))) || isReady && isInUse &&',
+  }),
+  losingWrites('evicts a copy before its programs are killed', {
+    module: 'agent/volumes/mirrors/copy-work',
+    from: 'volumes.userIds(name)',
+    to: '(isPlanted ? [] : volumes.userIds(name))',
+  }),
+];
