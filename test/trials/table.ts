@@ -72,6 +72,13 @@ export const TRIALS: readonly Trial[] = [
     smallest: { kind: 'test', file: 'manager/operations/certificates/renewals.test.js' },
   },
   {
+    name: 'drbd',
+    purpose: "the cases of the simulation's DRBD, on the kernels of Debian 12 and 13",
+    minutes: 4,
+    program: 'vm/mirrors/drbd-run.js',
+    smallest: { kind: 'arguments', args: ['--small'] },
+  },
+  {
     name: 'clients',
     purpose: "all versions of docker, buildx, Compose, and other clients of Docker's API",
     minutes: 5,
@@ -175,6 +182,21 @@ export const TRIALS: readonly Trial[] = [
     program: 'cluster/total-loss-run.js',
     needsConda: true,
     smallest: { kind: 'test', file: 'cluster/total-loss/total-loss.test.js' },
+  },
+  {
+    name: 'mirror-database',
+    purpose: 'PostgreSQL on a replicated volume of two emulated machines, which fail in every way',
+    minutes: 45,
+    program: 'vm/mirrors/database-run.js',
+    environment: { SKEP_TEST_PATIENCE: '6' },
+    smallest: { kind: 'none', reason: 'a swarm in the emulator needs minutes to start' },
+  },
+  {
+    name: 'mirror-pressure',
+    purpose: 'DRBD on loop files does not hang when memory is short',
+    minutes: 65,
+    program: 'vm/mirrors/pressure.js',
+    smallest: { kind: 'none', reason: 'a hang takes minutes to tell; the trial drbd uses the same guests' },
   },
   {
     name: 'soak',

@@ -31,6 +31,12 @@ ip link set lo up
 echo 1 >/proc/sys/net/ipv4/ip_forward
 for module in overlay veth bridge vxlan wireguard sctp nf_tables nf_conntrack br_netfilter; do modprobe $module; done
 
+# A guest of mirrors/guest.ts runs scripts instead of tests.
+if [ -e /usr/sbin/serve-scripts ]; then
+  sh -c 'echo 0 >/sys/fs/cgroup/system.slice/skep-test.service/cgroup.procs; exec serve-scripts'
+  busybox poweroff -f
+fi
+
 # An emulated processor is about twenty times slower, and each test file has a timeout.
 export SKEP_LEAK_STARTS=100 SKEP_RACE_ROUNDS=40 SKEP_FUZZ_RUNS=40 SKEP_TEST_PATIENCE=4
 

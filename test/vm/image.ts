@@ -35,6 +35,7 @@ const PROGRAMS = [
   ],
   ...['cp', 'du', 'find', 'flock', 'nice', 'pgrep', 'rm', 'stat', 'sync'],
   ...['setpriv', 'dig', 'curl', 'ps', 'haproxy', 'rsync', 'ping', 'hey', 'wrk', 'iperf3', 'wg', 'busybox'],
+  ...['chattr', 'dd', 'e2fsck', 'fallocate', 'head', 'losetup', 'mkfs.ext4', 'resize2fs', 'timeout'],
 ];
 /** Large folders of the project that are copied separately or not needed. */
 const EXCLUDED_FOLDERS = ['node_modules', '.git', 'build', 'docs'];
@@ -50,7 +51,7 @@ const EXCLUDED_MODULES = [
   '.bin',
   '.cache',
 ];
-const DISK_BYTES = 2 * 1024 ** 3;
+const DISK_BYTES = 4 * 1024 ** 3;
 
 export interface Image {
   readonly diskPath: string;
@@ -60,11 +61,16 @@ export interface Image {
 export interface ImageRequest {
   readonly folder: string;
   readonly kernel: Kernel;
-  readonly project: string;
+  /** Absent = the machine has neither Skep nor Node.js. */
+  readonly project?: string;
+  /** True if the disk has to survive a loss of power. */
+  readonly hasJournal?: boolean;
   /** The script that the machine runs as its first process. */
   readonly initPath: string;
   /** Additional programs: their paths on this machine, and inside the test machine. */
   readonly files: Readonly<Record<string, string>>;
+  /** Folders that keep their owners and links, like `files`. */
+  readonly folders?: Readonly<Record<string, string>>;
   readonly filters: readonly string[];
 }
 
@@ -129,7 +135,6 @@ function addPrograms(root: string): void {
     const path = findProgram(name);
     if (path !== undefined) copyProgram(root, path, `/usr/bin/${name}`);
   }
-  copyProgram(root, process.execPath, '/usr/bin/node');
   for (const name of command('busybox', ['--list']).trim().split('\n')) {
     const path = join(root, 'usr/bin', name);
     if (!existsSync(path)) symlinkSync('busybox', path);
@@ -140,6 +145,7 @@ function addPrograms(root: string): void {
 }
 
 function addProject(root: string, project: string): void {
+  copyProgram(root, process.execPath, '/usr/bin/node');
   const target = join(root, GUEST_PROJECT);
   cpSync(project, target, {
     recursive: true,
@@ -163,7 +169,10 @@ function addProject(root: string, project: string): void {
 
 function addModules(root: string, kernel: Kernel): void {
   const modules = join('lib/modules', kernel.release);
-  cpSync(join(kernel.folder, modules), join(root, 'usr', modules), { recursive: true });
+  // Debian 13 has them below /usr, and compresses them in a way that busybox cannot read.
+  const source = join(kernel.folder, existsSync(join(kernel.folder, modules)) ? '' : 'usr', modules);
+  command('find', [source, '-name', '*.ko.xz', '-exec', 'xz', '-d', '{}', '+']);
+  cpSync(source, join(root, 'usr', modules), { recursive: true });
   command('busybox', ['depmod', '-b', root, kernel.release]);
 }
 
@@ -173,9 +182,13 @@ export function buildImage(request: ImageRequest): Image {
   const root = join(folder, 'root');
   makeFolders(root);
   addPrograms(root);
-  addProject(root, request.project);
+  if (request.project !== undefined) addProject(root, request.project);
   addModules(root, kernel);
   for (const [source, target] of Object.entries(request.files)) copyProgram(root, source, target);
+  for (const [source, target] of Object.entries(request.folders ?? {})) {
+    mkdirSync(dirname(join(root, target)), { recursive: true });
+    command('cp', ['--archive', source, join(root, target)]);
+  }
   copyInto(root, request.initPath, '/usr/sbin/init');
   writeFileSync(join(root, 'etc/skep-tests'), request.filters.map((filter) => `${filter}\n`).join(''));
   const initramfsPath = makeInitramfs(folder, root, kernel, join(root, 'usr/bin/busybox'));
@@ -185,7 +198,7 @@ export function buildImage(request: ImageRequest): Image {
     '-t',
     'ext4',
     '-O',
-    '^has_journal',
+    request.hasJournal === true ? 'has_journal' : '^has_journal',
     '-d',
     root,
     diskPath,

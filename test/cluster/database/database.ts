@@ -8,7 +8,7 @@ import { eventually, requireSkep, type TestCluster } from '../test-cluster.ts';
 import { DATA_FOLDER } from './processes.ts';
 import type { Row } from './verdict.ts';
 
-const IMAGE = 'localhost/postgresql:15';
+export const IMAGE = 'localhost/postgresql:15';
 const PASSWORD = 'secret';
 const FIRST_PORT = 5500;
 /** A container that reads a copy has the port of its database plus this. */
@@ -22,7 +22,7 @@ const CREATE_TABLE = `create table if not exists written (
 /** Prints the ID of each row after its commit. Connects again after an error, for as long as the file `$1` exists. */
 const WRITER = String.raw`
 while [ -e "$1" ]; do
-  printf '%s\n' 'insert into written default values returning id \watch 0.1' | psql -XqAt "$2" 2>/dev/null
+  printf '%s\n' "insert into written default values returning id \watch $3" | psql -XqAt "$2" 2>/dev/null
   sleep 1
 done`;
 
@@ -40,6 +40,8 @@ export interface Database {
   rows(host?: string): Promise<ReadonlySet<Row>>;
   /** Returns the lines of the result. */
   execute(statement: string, host?: string): Promise<ReadonlySet<string>>;
+  /** Starts another writer outside the cluster, which calls this host. */
+  addWriter(host: string): Promise<void>;
   stopWriters(): Promise<void>;
   /** Starts a server on another volume, and returns its rows. */
   rowsOfCopy(host: string, volume: string): Promise<ReadonlySet<Row>>;
@@ -59,7 +61,7 @@ export async function provideImage(cluster: TestCluster): Promise<void> {
 }
 
 /** Returns the settings of a connection that ends within seconds if the other side vanishes. */
-function connectionTo({ state }: TestCluster, host: string, port: number): string {
+export function connectionTo({ state }: TestCluster, host: string, port: number): string {
   const address = state.hosts.find((one) => one.host === host)?.address;
   if (address === undefined) throw new Error(`no test host is called ${host}`);
   const limits = 'connect_timeout=5 tcp_user_timeout=5000 keepalives_idle=2 keepalives_interval=1';
@@ -67,7 +69,11 @@ function connectionTo({ state }: TestCluster, host: string, port: number): strin
 }
 
 /** Repeats a statement until a server answers it. */
-async function query(cluster: TestCluster, connection: string, statement: string): Promise<ReadonlySet<Row>> {
+export async function query(
+  cluster: TestCluster,
+  connection: string,
+  statement: string,
+): Promise<ReadonlySet<Row>> {
   let lines: readonly string[] = [];
   await eventually(`the server answers "${statement.slice(0, 30)}"`, async () => {
     const argv = ['psql', '-XqAt', '-c', statement, connection];
@@ -82,7 +88,7 @@ async function query(cluster: TestCluster, connection: string, statement: string
 async function startWriter(
   cluster: TestCluster,
   host: string,
-  words: readonly [flagFile: string, connection: string],
+  words: readonly [flagFile: string, connection: string, pauseSeconds: string],
   onRow: (row: Row) => void,
 ): Promise<void> {
   const { stdout } = await spawnInHost(cluster.name, host, ['sh', '-c', WRITER, 'writer', ...words]);
@@ -98,7 +104,11 @@ async function startWriter(
  */
 export async function createDatabase(
   cluster: TestCluster,
-  { source, bystander }: Pick<Roles, 'source' | 'bystander'>,
+  {
+    source,
+    bystander,
+    pauseSeconds = 0.1,
+  }: Pick<Roles, 'source' | 'bystander'> & { readonly pauseSeconds?: number },
   number: number,
   flags: readonly string[],
 ): Promise<Database> {
@@ -118,12 +128,13 @@ export async function createDatabase(
   await writeFile(flagFile, '');
   const acknowledged: Row[] = [];
   let outsideCount = 0;
-  await startWriter(cluster, CLIENT_HOST, [flagFile, connection], (row) => {
-    acknowledged.push(row);
-    outsideCount++;
-  });
-  const onSource = connectionTo(cluster, source, port);
-  await startWriter(cluster, source, [flagFile, onSource], (row) => acknowledged.push(row));
+  const write = (from: string, to: string) =>
+    startWriter(cluster, from, [flagFile, connectionTo(cluster, to, port), String(pauseSeconds)], (row) => {
+      acknowledged.push(row);
+      if (from === CLIENT_HOST && to === bystander) outsideCount++;
+    });
+  await write(CLIENT_HOST, bystander);
+  await write(source, source);
   const execute = (statement: string, host = bystander) =>
     query(cluster, connectionTo(cluster, host, port), statement);
   return {
@@ -135,6 +146,7 @@ export async function createDatabase(
     },
     rows: (host) => execute('select id from written', host),
     execute,
+    addWriter: (host) => write(CLIENT_HOST, host),
     stopWriters: () => rm(flagFile),
     async rowsOfCopy(host, volume) {
       const [container, copyPort] = [`${name}-copy`, port + COPY_PORT_OFFSET];
