@@ -30,7 +30,7 @@ describe('the iptables rules of the network', () => {
     assert.deepEqual(input, [
       '-A SKEP-INPUT -d 169.254.1.1/32 -i skt+ -j ACCEPT',
       '-A SKEP-INPUT -i skep0 -p icmp -j ACCEPT',
-      '-A SKEP-INPUT -s 10.0.0.2/32 -p tcp -m multiport --dports 2377,7946 -j ACCEPT',
+      '-A SKEP-INPUT -s 10.0.0.2/32 -p tcp -m multiport --dports 2377,7946,27700:27899 -j ACCEPT',
       '-A SKEP-INPUT -s 10.0.0.2/32 -p udp -m udp --dport 4789:4791 -j ACCEPT',
     ]);
     assert.match(script, /^-I INPUT 1 -j SKEP-INPUT$/m);

@@ -1,6 +1,8 @@
 // What happens to PostgreSQL on a replicated volume. The cases run in this order, on one database.
 
 import assert from 'node:assert/strict';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { killHost, startHost, stopHost } from '../../../playground/playground.ts';
 import { createDatabase, type Database } from '../../cluster/database/database.ts';
 import { eventually, isUp, nodeOf, pause, skep, tasksOf } from '../../cluster/test-cluster.ts';
@@ -219,6 +221,36 @@ export const CASES: readonly (readonly [name: string, run: Case])[] = [
     },
   ],
   [
+    'its server shuts down',
+    async (scene) => {
+      assert.doesNotMatch(
+        await scene.primary.sh(`${SKEP} system stop; cat /proc/drbd; losetup`),
+        /cs:|mirrors/,
+      );
+      await killPrimary(scene);
+    },
+  ],
+  [
+    'only the secondary returns from a loss of power, and is adopted',
+    async (scene) => {
+      const { swarm, database, primary, secondary } = scene;
+      const formerOnes = async () => (await swarm.skep('volume ls')).match(/\S+_former_\S+/g) ?? [];
+      const before = new Set(await formerOnes());
+      await Promise.all(swarm.guests.map((guest) => guest.cutPower()));
+      await powerOn(secondary);
+      await untilReason(scene, /not known to be current/);
+      await eventually('the adoption', () =>
+        swarm.skep(`volume adopt ${database.name} --node ${secondary.name}`).then(() => ''),
+      );
+      await check(scene);
+      await powerOn(primary);
+      await eventually('the other copy is kept', async () => {
+        const kept = (await formerOnes()).find((name) => !before.has(name));
+        return primary.sh(`test -s /var/lib/skep/volumes/${kept}/data/PG_VERSION`);
+      });
+    },
+  ],
+  [
     'the primary is also the leader, and is killed',
     async (scene) => {
       const { swarm, database, primary } = scene;
@@ -251,4 +283,33 @@ export async function goBack(scene: Scene): Promise<void> {
       ),
     );
   }
+}
+
+/** Deploys two new volumes, and has their writes encrypted. Only guests have WireGuard, so the other nodes leave. */
+export async function deployAndEncrypt({ swarm }: Scene): Promise<void> {
+  const { cluster, guests } = swarm;
+  const file = join(cluster.folder, 'site.yml');
+  await writeFile(
+    file,
+    `services: {web: {image: "hello-web:1", volumes: ["programs:/bin", "data:/data"]}}
+volumes: {programs: {x-replicas: {size: 64m}}, data: {x-replicas: {size: 64m}}}`,
+  );
+  await swarm.skep(`stack deploy --resolve-image never -c ${file} site`);
+  const { primary } = await swarm.pairOf('site_data');
+  assert.equal((await swarm.pairOf('site_programs')).primary, primary);
+  const onGuest = (line: string) => eventually(line, () => primary.sh(`${SKEP} ${line}`).then(() => ''));
+  await swarm.skep(`node promote ${primary.name}`);
+  await onGuest('node demote h1 h2 h3');
+  for (const host of cluster.hosts) await onGuest(`node rm --force ${host}`);
+  await onGuest('swarm update --encrypt');
+  for (const guest of guests) {
+    await eventually('both mirrors are inside WireGuard', async () => {
+      const text = await guest.sh('cat /proc/drbd; drbdsetup show');
+      const counts = [/Connected.*UpToDate.UpToDate/g, /address.* 247\.83\./g].map(
+        (pattern) => text.match(pattern)?.length,
+      );
+      return counts.join() === '2,4' ? '' : text;
+    });
+  }
+  await primary.sh('dd if=/dev/zero of=/var/lib/skep/volumes/site_data/data/file bs=1M count=2 conv=fsync');
 }

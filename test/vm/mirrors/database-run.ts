@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { compareCommitRates } from './commit-rate.ts';
-import { CASES, check, goBack, type Scene, setUp } from './database-cases.ts';
+import { CASES, check, deployAndEncrypt, goBack, type Scene, setUp } from './database-cases.ts';
 import { bringUpSwarm, type Swarm } from './swarm.ts';
 
 describe('a database on a replicated volume', () => {
@@ -33,4 +33,6 @@ describe('a database on a replicated volume', () => {
       /\S+_former_\S+/.exec(await swarm.skep('volume ls')) ?? [];
     await compareCommitRates(swarm, former);
   });
+
+  it('is deployed from a file, and follows the swarm into WireGuard', () => deployAndEncrypt(scene));
 });
