@@ -16,7 +16,7 @@ export function replicasFlags(flags: Flags): VolumeReplicas {
 /** Waits until the volume has the copies and the size that it should. Throws if it does not get them. */
 export async function awaitReplication(context: Context, name: string, isQuiet = false): Promise<void> {
   const { terminal } = context;
-  let last = { reason: '', sinceMs: 0 };
+  let last = { reason: '', sinceMs: terminal.nowMs() };
   const check = async (): Promise<OperationState> => {
     const { volumes } = await context.control().listClusterVolumes({});
     const { replication, volume } = volumes.find((row) => row.name === name && row.replication) ?? {};

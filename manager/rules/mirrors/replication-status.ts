@@ -72,8 +72,10 @@ function stateInMirror(view: StoreView, volume: MirroredVolume): State {
   }
   const { sizeBytes } = spec.replicas;
   const { grownBytes, problem } = lastReportOf(mirror, mirror.plan.primary) ?? {};
-  const isSmall = grownBytes !== undefined && grownBytes < sizeBytes;
+  const isSmall = (grownBytes ?? mirror.sizeBytes ?? 0) < sizeBytes;
   const reason = whyUnprotected(view, volume);
+  if (reason === undefined && grownBytes === undefined)
+    return { state: 'changing', reason: 'checking its size' };
   if (reason === undefined)
     return isSmall ? { state: 'changing', reason: 'growing' } : { state: 'protected', reason: '' };
   const hasProblem = (problem ?? lastReportOf(mirror, mirror.plan.secondary)?.problem) !== undefined;

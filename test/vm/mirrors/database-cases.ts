@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { DEFAULT_REPLACE_AFTER_MS } from '../../../lib/defaults.ts';
 import { killHost, startHost, stopHost } from '../../../playground/playground.ts';
 import { createDatabase, type Database } from '../../cluster/database/database.ts';
 import { eventually, isUp, nodeOf, pause, skep, tasksOf } from '../../cluster/test-cluster.ts';
@@ -170,12 +171,15 @@ export const CASES: readonly (readonly [name: string, run: Case])[] = [
     'each daemon restarts',
     (scene) =>
       undisturbed(scene, async () => {
+        // A daemon needs a minute to start in a guest.
+        await scene.swarm.skep('swarm update --replace-after 5m');
         for (const guest of [scene.secondary, scene.primary]) {
           await guest.sh('kill -KILL $(cat /run/skepd.pid)');
           await scene.database.awaitWrites();
           await startDaemon(guest);
           await scene.swarm.pairOf(scene.database.name);
         }
+        await scene.swarm.skep(`swarm update --replace-after ${DEFAULT_REPLACE_AFTER_MS}ms`);
       }),
   ],
   [

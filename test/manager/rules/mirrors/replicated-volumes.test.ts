@@ -60,6 +60,7 @@ async function openSwarm(fields: Partial<NodeDescription> = {}, role: 'manager' 
         isTrusted: true,
         isStageDone: true,
         ageMinutes: 5,
+        grownBytes: GIBIBYTE,
         ...other,
       },
       device: {
@@ -265,6 +266,16 @@ describe('a replicated volume', () => {
     await setNode('a', {}, 'down');
     for (let round = 0; round < 3; round++) await tell('b', { ...APART, connection: 'standalone' });
     assert.equal(volume().nodeId, 'a');
+  });
+
+  it('is not called protected before its size is known', async () => {
+    const { tell, status, admin } = await openProtected();
+    assert.match(
+      await admin(`volume replicate ${NAME} --size 1g`),
+      /verify: shop_data: protected, on a and b/,
+    );
+    await tell('a', {}, { grownBytes: undefined } as object);
+    assert.equal(status().state, 'changing');
   });
 
   it('gives its port to a service', async () => {
