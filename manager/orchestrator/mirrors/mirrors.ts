@@ -32,6 +32,7 @@ function withObservations(scope: MirrorPass, volume: Volume, group: readonly Vol
     degradedSinceMs = nowMs,
     stalledSinceMs = nowMs,
     troubledSinceMs = nowMs,
+    unservedSinceMs = nowMs,
     ...timeless
   } = volume.mirror;
   const { standbyRefusal: _, ...rest } = timeless;
@@ -43,6 +44,7 @@ function withObservations(scope: MirrorPass, volume: Volume, group: readonly Vol
     ...(rest.plan.phase !== 'in-sync' && { degradedSinceMs }),
     ...(isPrimaryStalled(view, rest) && { stalledSinceMs }),
     ...(state !== 'protected' && state !== 'changing' && { troubledSinceMs }),
+    ...(state === 'stalled' && { unservedSinceMs }),
   };
   return isSameData(mirror, volume.mirror) ? volume : { ...volume, mirror };
 }

@@ -86,16 +86,23 @@ function replicationConditions(view: StoreView, volume: Volume): readonly Condit
   const common = { object: `volume/${id}`, stack: stackOfVolume(view, id) ?? stackOf(volume) ?? '', sinceMs };
   const ofCopies = { ...common, key: `copies/${id}`, cause, help: 'skep volume ls' };
   const conditions: Condition[] = [];
-  if (state === 'stalled') {
-    const summary = `no copy of volume ${id} is in use`;
+  if (mirror?.unservedSinceMs !== undefined) {
     conditions.push({
       ...ofCopies,
+      key: `stalled/${id}`,
       kind: 'volume-stalled',
       severity: 'critical',
-      summary,
-      dueAtMs: sinceMs + STALLED_MS,
+      summary: `no copy of volume ${id} is in use`,
+      sinceMs: mirror.unservedSinceMs,
+      dueAtMs: mirror.unservedSinceMs + STALLED_MS,
     });
-  } else if (state === 'unprotected' || state === 'failed') {
+  }
+  // A warning from before a pause goes on.
+  if (
+    state === 'unprotected' ||
+    state === 'failed' ||
+    sinceMs + UNPROTECTED_MS <= (mirror?.unservedSinceMs ?? 0)
+  ) {
     const summary =
       state === 'failed'
         ? `the copies of volume ${id} could not be changed`

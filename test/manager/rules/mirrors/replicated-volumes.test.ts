@@ -278,6 +278,14 @@ describe('a replicated volume', () => {
     assert.equal(status().state, 'changing');
   });
 
+  it('is not critical for a short pause after a long time without protection', async () => {
+    const { setNode, decide, tell, problems } = await openProtected();
+    await setNode('c', {}, 'down');
+    for (const laterMs of [0, 6 * 60_000]) await decide(laterMs);
+    await tell('a', { ...APART, isFrozen: true });
+    assert.deepEqual(problems(), ['volume-unprotected']);
+  });
+
   it('gives its port to a service', async () => {
     const { admin, image, plan, decide } = await openProtected();
     const { port } = plan();
