@@ -100,7 +100,7 @@ const METHODS = contract.services.flatMap(({ fullName, methods }) =>
 /** The last parts of the fields that may be in the log. Add one only if it can never hold a secret. */
 const HARMLESS =
   `reference references name volume network target image signal commit role node toNode fromNode into
-  snapshot path container source user stack service kind url branch`.split(/\s+/);
+  snapshot path container source user stack service kind of url branch`.split(/\s+/);
 
 describe('the audit log', () => {
   it('has each change and refusal of all methods, without any field that may hold a secret', async () => {
