@@ -6,6 +6,7 @@ import { createListeners } from '../../../../lib/listeners.ts';
 import { canFallBack } from '../../../../lib/services/previous-version.ts';
 import { followObjects } from '../../../../manager/calls/object-events.ts';
 import { findLimitedStack } from '../../../../manager/rules/limits/limited-stacks.ts';
+import { isUnderWay } from '../../../../manager/rules/versions/phase.ts';
 import type { StoreView } from '../../../../manager/store/store.ts';
 import { createChance } from '../../../manager/raft/core/simulation/chance.ts';
 import { runClient } from '../../cluster/command-line.ts';
@@ -111,13 +112,18 @@ function commandsOf(world: World, counts: Counts): readonly Command[] {
   ];
 }
 
-function leavesFailure(service: Service): boolean {
+function leavesFailure(service: Service, before: Service | undefined): boolean {
+  const wasUnfinished =
+    before !== undefined && before.specVersion !== service.specVersion && isUnderWay(before);
   const state = service.updateStatus?.state ?? '';
-  return state.endsWith('paused') || (state.startsWith('rollback') && !canFallBack(service));
+  return (
+    state.endsWith('paused') || (state.startsWith('rollback') && (wasUnfinished || !canFallBack(service)))
+  );
 }
 
 function rulesOf(world: World, counts: Counts): Part {
   const wanted = new Set<string>();
+  const databases = new Map<string, Service>();
   const nameChecks = new Map<string, ReturnType<typeof createNameCheck>>();
   const granted = new Map(CUSTOMERS.map((stack) => [stack, { ...LIMITS, hasReturned: false }]));
   const entries = createListeners<[readonly Change[], number, number]>();
@@ -138,7 +144,10 @@ function rulesOf(world: World, counts: Counts): Part {
         const { formerNeed = most } = findLimitedStack(view, stack) ?? {};
         most.tasks = Math.max(most.tasks, formerNeed.tasks);
         most.memoryBytes = Math.max(most.memoryBytes, formerNeed.memoryBytes);
-        most.hasReturned ||= view.servicesBy.named(`${stack}_sql`).some(leavesFailure);
+        for (const service of view.servicesBy.named(`${stack}_sql`)) {
+          most.hasReturned ||= leavesFailure(service, databases.get(stack));
+          databases.set(stack, service);
+        }
         checkLimits(view, stack, most);
         if (tasks.length < changes.length) checkHidden(view, stack);
         for (const task of tasks.filter(({ serviceName }) => customerOf(serviceName) === stack)) {
