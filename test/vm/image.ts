@@ -35,6 +35,7 @@ const PROGRAMS = [
   ],
   ...['cp', 'du', 'find', 'flock', 'nice', 'pgrep', 'rm', 'stat', 'sync'],
   ...['setpriv', 'dig', 'curl', 'ps', 'haproxy', 'rsync', 'ping', 'hey', 'wrk', 'iperf3', 'wg', 'busybox'],
+  'restic',
   ...['chattr', 'dd', 'e2fsck', 'fallocate', 'head', 'losetup', 'mkfs.ext4', 'resize2fs', 'timeout'],
 ];
 /** Large folders of the project that are copied separately or not needed. */

@@ -6,8 +6,8 @@ import { DATA_FOLDER } from '../../cluster/database/processes.ts';
 import type { Guest } from './guest.ts';
 import { SKEP, type Swarm } from './swarm.ts';
 
-const ROUNDS = 15;
-const SECONDS = 3;
+const ROUNDS = 25;
+const SECONDS = 2;
 const FIRST_PORT = 7000;
 
 const COUNT_COMMITS = `do $$ declare stop timestamptz := clock_timestamp() + '${SECONDS} s'; begin

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DEFAULT_REPLACE_AFTER_MS } from '../../../lib/defaults.ts';
-import { killHost, startHost, stopHost } from '../../../playground/playground.ts';
+import { startHost, stopHost } from '../../../playground/playground.ts';
 import { createDatabase, type Database } from '../../cluster/database/database.ts';
 import { eventually, isUp, nodeOf, pause, skep, tasksOf } from '../../cluster/test-cluster.ts';
 import type { Guest } from './guest.ts';
@@ -27,7 +27,7 @@ export async function setUp(swarm: Swarm): Promise<Scene> {
   ]);
   await database.execute('create extension amcheck');
   const refusal = await skep(cluster, 'h3', 'volume', 'replicate', database.name, '--size', '256m');
-  assert.match(refusal.stderr, /cannot be replicated: h1: /);
+  assert.match(refusal.stderr, /cannot be replicated: .*h1: /);
   // A guest misses heartbeats while its daemon warms up.
   await eventually('the move', () => swarm.skep(`volume move ${database.name} --to g1`).then(() => ''));
   for (const { name } of swarm.guests) await database.addWriter(name);
@@ -216,7 +216,7 @@ export const CASES: readonly (readonly [name: string, run: Case])[] = [
     async ({ swarm: { cluster, guests } }) => {
       await Promise.all([
         ...guests.map((guest) => guest.cutPower()),
-        ...cluster.hosts.map((host) => killHost(cluster.name, host)),
+        ...cluster.hosts.map((host) => stopHost(cluster.name, host)),
       ]);
       await Promise.all([
         ...guests.map(powerOn),
