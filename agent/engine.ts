@@ -9,6 +9,7 @@ import type { CountingPuller } from './images/pull/create-image-puller.ts';
 import type { ImageExchange } from './images/store/image-exchange.ts';
 import type { ImageStore } from './images/store/image-store.ts';
 import type { NodeFacts } from './launch/request/container-request.ts';
+import type { NodeAddresses } from './network/addresses/node-addresses.ts';
 import type { NetworkBrokerClient } from './network/local/network-broker-client.ts';
 import type { NodeNetwork } from './network/node-network.ts';
 import type { UsageReader } from './standalone/usage-reader.ts';
@@ -43,6 +44,7 @@ export interface SwarmAgent {
   readonly networkBroker: NetworkBrokerClient;
   readonly volumeClaims: VolumeClaims;
   readonly mirrors: Pick<Mirrors, 'leave'>;
+  readonly addresses: Pick<NodeAddresses, 'handOver'>;
 }
 
 /** Finds these components, which come and go as the node joins and leaves. */

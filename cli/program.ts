@@ -166,6 +166,7 @@ export const COMMAND_GROUPS: readonly CommandPart[] = [
     load: async () => (await import('./commands/certificate/certificate.ts')).addCertificate,
   },
   { names: ['context'], load: async () => (await import('./commands/context/context.ts')).addContext },
+  { names: ['address'], load: async () => (await import('./commands/address.ts')).addAddress },
   { names: ['alert'], load: async () => (await import('./commands/alert/alert.ts')).addAlert },
   { names: ['audit'], load: async () => (await import('./commands/audit/audit.ts')).addAudit },
   {
@@ -222,6 +223,7 @@ const HELP_SECTIONS: readonly (readonly [title: string, names: readonly string[]
       'secret',
       'config',
       'ingress',
+      'address',
       'certificate',
       'alert',
       'dashboard',

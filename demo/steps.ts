@@ -6,7 +6,7 @@ import type { Task } from '../lib/domain/objects.ts';
 import { SkepError } from '../lib/errors.ts';
 import { projectRoot } from '../platform/project.ts';
 import { requireCommand } from '../playground/command.ts';
-import { CLIENT_HOST } from '../playground/core/names.ts';
+import { CLIENT_HOST, spareAddress } from '../playground/core/names.ts';
 import { connectControl } from '../playground/form.ts';
 import { execInHost, type PlaygroundState, spawnInHost, stopHost } from '../playground/playground.ts';
 import type { LoadSummary } from './core/answers.ts';
@@ -14,6 +14,8 @@ import type { Screen } from './screen.ts';
 
 const PUBLISHED_PORT = 8080;
 const DOMAIN = 'web.localhost';
+/** Stands for the address of the swarm in lists of hosts. */
+const SHARED = 'the shared address';
 /** The time limit for a command, including convergence. */
 const COMMAND_TIMEOUT_MS = 120_000;
 const POLL_MS = 100;
@@ -61,6 +63,7 @@ function rootPath({ folder }: Stage): string {
 }
 
 function addressOf(stage: Stage, host: string): string {
+  if (host === SHARED) return spareAddress(stage.playground.subnet);
   return stage.playground.hosts.find((candidate) => candidate.host === host)?.address ?? '';
 }
 
@@ -292,7 +295,25 @@ async function rollBackService(stage: Stage): Promise<void> {
   await underLoad(stage, ['skep', 'service', 'rollback', '--quiet', SERVICE], '1', true);
 }
 
-/** Powers off a worker and waits until the service has recovered. */
+async function shareAddress(stage: Stage): Promise<void> {
+  const [address, host = ''] = [addressOf(stage, SHARED), clusterHosts(stage).at(-1)];
+  await runOn(stage, 'h1', ['skep', 'address', 'add', address]);
+  await runOn(stage, 'h1', ['skep', 'address', 'move', address, '--to', host]);
+  await probeSharedAddress(stage);
+}
+
+async function probeSharedAddress(stage: Stage): Promise<void> {
+  const summary = await sendRequests(stage, [SHARED], PROBE_PER_SECOND, PROBE_REQUESTS);
+  const address = addressOf(stage, SHARED);
+  requireThat(
+    summary.failures === 0,
+    `${summary.failures} requests to ${address} failed: ${firstReasons(summary)}`,
+  );
+  const host = await runQuietlyOn(stage, 'h1', ['skep', 'address', 'ls', '--format', '{{.Node}}']);
+  stage.screen.success(`${address} is on ${host.trim()}, and answered ${summary.requests} requests`);
+}
+
+/** Powers off the worker that has the address, and waits until the service has recovered. */
 async function loseHost(stage: Stage): Promise<void> {
   const lostHost = clusterHosts(stage).at(-1) ?? '';
   const lostNodeId = (await nodeIds(stage))[lostHost];
@@ -314,6 +335,7 @@ async function loseHost(stage: Stage): Promise<void> {
     `${lostHost} lost power with ${lost} replicas; all ${REPLICAS} are running again on the other hosts after ` +
       `${(tookMs / 1_000).toFixed(1)} s`,
   );
+  await probeSharedAddress(stage);
   await probeEveryHost(stage, REPLICAS, '1', lostHost);
 }
 
@@ -325,5 +347,6 @@ export const STEPS: readonly (readonly [headline: string, act: (stage: Stage) =>
   ['A domain with HTTPS', addDomain],
   ['Update to version 2 under 50 requests a second', updateService],
   ['Roll back under 50 HTTPS requests a second', rollBackService],
-  ['Lose a host', loseHost],
+  ['One address for all hosts', shareAddress],
+  ['Lose the host that has the address', loseHost],
 ];

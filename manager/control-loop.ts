@@ -4,6 +4,7 @@ import type { LoadWindows } from '../lib/services/load-windows.ts';
 import { createDelayedRun } from '../lib/time/timing.ts';
 import { type Agenda, createAgenda } from './agenda.ts';
 import { decideAllocation } from './allocator/allocation.ts';
+import { decideAddresses } from './orchestrator/addresses.ts';
 import { decideAdmission } from './orchestrator/admission.ts';
 import { decideAutoscale } from './orchestrator/autoscale.ts';
 import { decideCertificates } from './orchestrator/certificates.ts';
@@ -56,6 +57,7 @@ export interface Controller {
 /** The leader's controllers in the order of orchestrator/README.md: later ones see the decisions of earlier ones. */
 export const CONTROLLERS: readonly Controller[] = [
   { name: 'future-times', decide: decideFutureTimes },
+  { name: 'addresses', decide: decideAddresses },
   { name: 'orphans', decide: decideOrphans },
   { name: 'volumes', decide: decideVolumes },
   { name: 'mirrors', decide: mirrorsBy(refusalsWithoutVolumes) },

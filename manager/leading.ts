@@ -11,6 +11,8 @@ import { createDnsProviders } from './ca/sites/dns-provider.ts';
 import { CONTROLLERS, type ControlLoopDependencies, startControlLoop } from './control-loop.ts';
 import { createDispatcher, type Dispatcher } from './dispatcher/dispatcher.ts';
 import { createLogBroker, type LogBroker } from './logbroker/log-broker.ts';
+import { startProviderLoop } from './operations/addresses/provider-loop.ts';
+import type { RunProvider } from './operations/addresses/run-provider.ts';
 import { startAlertLoop } from './operations/alerts/alert-loop.ts';
 import type { SendMessage } from './operations/alerts/send-message.ts';
 import type { Tunnels } from './operations/call-node.ts';
@@ -53,6 +55,7 @@ export interface LeadingDependencies extends Seams {
   readonly onOwnChanges?: (changes: readonly ObjectChange[]) => void;
   readonly askAuthority: AskAuthority;
   readonly send: SendMessage;
+  readonly runProvider: RunProvider;
   /** The git working copies of the repositories that stacks follow. */
   readonly copies: WorkingCopies;
   /** Reports whether the machine of a silent node still answers connections. */
@@ -139,6 +142,7 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
   });
   const repositories = startRepositoryLoop({ store, copies: dependencies.copies, clock, log });
   const stopAlerts = startAlertLoop({ store, clock, random, log, send: dependencies.send });
+  const stopProviders = startProviderLoop({ ...dependencies, store });
   dispatcher.start().catch((thrown: unknown) => {
     log('warn', 'This manager could not start as leader; retrying.', {
       error: describeError(thrown),
@@ -162,6 +166,7 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
       stopCertificates();
       repositories.close();
       stopAlerts();
+      stopProviders();
       dispatcher.stop();
       logBroker.stop();
       tunnels.stop();

@@ -68,6 +68,15 @@ end_name_server() {
   echo "process skep-dns"
 }
 
+# A guard deletes its address when it ends.
+end_address_guards() {
+  guards=$(find_processes "skep-address --address $run/")
+  [ -z "$guards" ] && return
+  # shellcheck disable=SC2086
+  kill $guards 2>/dev/null
+  echo "process skep-address, with its address"
+}
+
 # Removes the control groups in all hierarchies of cgroups v1 and v2. Reports those that still contain processes.
 clear_groups() {
   for hierarchy in /sys/fs/cgroup /sys/fs/cgroup/*; do
@@ -134,6 +143,7 @@ stop_containers
 end_keeper
 end_web_server
 end_name_server
+end_address_guards
 clear_groups
 clear_firewall
 clear_networks

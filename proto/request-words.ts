@@ -5,6 +5,7 @@ import { type Method, methodName } from './method.ts';
 
 const OBJECTS: Readonly<Record<string, string>> = {
   swarm: 'the swarm',
+  address: 'addresses',
   file: 'secrets or configs',
   repository: 'repositories',
 };

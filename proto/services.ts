@@ -1,5 +1,6 @@
 /** A table of methods for each service of the .proto files. */
 export {
+  addressChecksMethods,
   auditMethods,
   certificateAuthorityMethods,
   containersMethods as containerMethods,

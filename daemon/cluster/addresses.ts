@@ -4,6 +4,7 @@ import { OVERLAY_LINK } from '../../agent/network/core/names.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { failedPrecondition, invalidArgument } from '../../lib/errors.ts';
 import { type HostPort, splitHostPort } from '../../lib/network/host-port.ts';
+import { ADDRESS_LABEL } from '../../lib/network/link-names.ts';
 import { isPublicAddress } from '../../lib/network/public-address.ts';
 
 export const DOCKER_TLS_PORT = 2376;
@@ -14,8 +15,8 @@ export function usableAddresses(
   interfaces: Interfaces,
 ): readonly { readonly name: string; readonly address: string }[] {
   return Object.entries(interfaces).flatMap(([name, infos]) =>
-    // Skip the overlay interface: a node that has not joined yet cannot reach its addresses.
-    (name === OVERLAY_LINK ? [] : (infos ?? []))
+    // A node that has not joined yet cannot reach the overlay, and the swarm's addresses move.
+    (name === OVERLAY_LINK || name === ADDRESS_LABEL ? [] : (infos ?? []))
       .filter((info) => info.family === 'IPv4' && !info.internal && !info.address.startsWith('169.254.'))
       .map((info) => ({ name, address: info.address })),
   );

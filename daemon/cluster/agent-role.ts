@@ -18,6 +18,7 @@ import {
   createTaskSecrets,
   type TaskSecrets,
 } from '../../agent/launch/secrets/task-secrets.ts';
+import type { NodeAddresses } from '../../agent/network/addresses/node-addresses.ts';
 import { createNetworkBrokerClient } from '../../agent/network/local/network-broker-client.ts';
 import type { NodeNetwork } from '../../agent/network/node-network.ts';
 import type { StoredContainer } from '../../agent/standalone/core/container-record.ts';
@@ -44,15 +45,15 @@ import { platformsOfMachine } from '../../lib/images/platform.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
 import { nodePorts } from '../../lib/network/ports.ts';
 import type { Clock } from '../../lib/seams.ts';
-import { isSidecar } from '../../lib/services/sidecar-task.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { createImageResolver } from '../../manager/operations/images/registry-answers.ts';
 import { pause, untilAborted } from '../../platform/system-clock.ts';
 import { guard } from '../../proto/gate.ts';
-import type { ManagerAddress, ServiceLoad, SessionMessage, TaskLoad } from '../../proto/messages.ts';
+import type { ManagerAddress, SessionMessage } from '../../proto/messages.ts';
 import type { Cancellable } from '../../proto/method.ts';
 import { connect, type Handlers, type RpcClient } from '../../proto/rpc.ts';
 import {
+  addressChecksMethods,
   type containerMethods,
   type holdingsMethods,
   imageBrokerMethods,
@@ -72,6 +73,8 @@ import { followDisk } from './follow-disk.ts';
 import { followHostRoutes } from './follow-machine.ts';
 import type { NodeState } from './node-state.ts';
 import { type NodeTransfer, startNodeTransfer } from './node-transfer.ts';
+import { readLoad } from './service-load.ts';
+import { addressChecks, openAddresses } from './swarm-addresses.ts';
 
 /** How long a node that leaves the swarm waits for its tasks to stop. */
 const LEAVE_TIMEOUT_MS = 30_000;
@@ -128,6 +131,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   const { options, engine, identities, clock, log } = dependencies;
   const reporter = createStatusReporter();
   await joinNetwork(dependencies);
+  const addresses = await openAddresses(dependencies);
   const copies = await openVolumeCopies(dependencies);
   const moves = openVolumeMoves(dependencies);
   const transfer = await openTransfer(dependencies, moves);
@@ -184,6 +188,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
         emulatedPlatforms: emulators.current(),
         symptoms: symptoms.current(),
         mirrorSupport: mirrors.support(),
+        addressReports: addresses.reports(),
       }),
     reporter,
     clock,
@@ -192,7 +197,11 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     network: engine.network,
     ingress: engine.ingress,
     readLoad: (serviceIds) => readLoad(dependencies, worker, serviceIds),
-    onSession: dependencies.onSession,
+    onSession(message) {
+      addresses.follow(message.addresses?.items ?? []);
+      dependencies.onSession(message);
+    },
+    onServing: addresses.noteServing,
     onRejected: dependencies.onRejected,
     async whileOpen(address, sessionId, signal) {
       // A second connection, so that the data of containers does not delay heartbeats.
@@ -210,7 +219,13 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
         await Promise.race([
           untilAborted(signal),
           serveLogs(dependencies, { worker, keptLogs }, callsOf(logBrokerMethods), sessionId, signal),
-          serveContainers(dependencies, { moves, copies }, callsOf(tunnelAgentMethods), sessionId, signal),
+          serveContainers(
+            dependencies,
+            { moves, copies, addresses },
+            callsOf(tunnelAgentMethods),
+            sessionId,
+            signal,
+          ),
         ]);
       } finally {
         for (const end of ends) end();
@@ -223,7 +238,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     engine.ingress.onChange(session.describe),
     engine.network.peers.onReported(session.describe),
     moves.close,
-    ...[hostRoutes, disk, symptoms, mirrors].flatMap(({ onChange, close }) => [
+    ...[hostRoutes, disk, symptoms, mirrors, addresses].flatMap(({ onChange, close }) => [
       onChange(session.describe),
       close,
     ]),
@@ -254,13 +269,16 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     networkBroker,
     volumeClaims,
     mirrors,
+    addresses,
     diskFault: () => disk.current().diskFault,
     async close() {
       await disconnect();
       await closeWorker();
     },
     async leave() {
+      await addresses.handOver();
       await disconnect();
+      await addresses.leave();
       worker.assign({ tasks: new Map(), withdrawn: new Set(), webPorts: new Map() });
       await untilTasksEnded(worker, clock);
       await mirrors.leave();
@@ -400,45 +418,6 @@ function openVolumeCopies(dependencies: AgentDependencies): Promise<VolumeCopies
   });
 }
 
-/** Returns the load of the services: the web requests that reached this node, and the resource usage of its tasks. */
-async function readLoad(
-  { engine, options }: AgentDependencies,
-  worker: Worker,
-  serviceIds: readonly string[],
-): Promise<readonly ServiceLoad[]> {
-  const running = worker
-    .containers()
-    .filter(({ task, container }) => serviceIds.includes(task.serviceId) && container.exit === null)
-    .filter(({ task }) => !isSidecar(task));
-  const toRead = running.map(({ task, container: { pid } }) => ({
-    id: task.id,
-    pid,
-    cgroupPath: join(options.cgroupParent, task.id),
-  }));
-  const [readings, requests] = await Promise.all([
-    engine.usage.read(toRead, false),
-    engine.ingress.load(serviceIds),
-  ]);
-  return serviceIds.map((serviceId) => {
-    const counted = requests.get(serviceId);
-    const usages = running.flatMap(({ task }, index): readonly TaskLoad[] => {
-      const usage = readings[index];
-      return usage === undefined || task.serviceId !== serviceId ? [] : [{ taskId: task.id, usage }];
-    });
-    const counts = [...(counted?.tasks ?? [])].map(([taskId, taskCounts]) => ({
-      taskId,
-      requests: taskCounts,
-    }));
-    return {
-      serviceId,
-      ...(counted === undefined
-        ? {}
-        : { countedForMs: counted.countedForMs, lastAnswers: { items: counted.lastAnswers } }),
-      tasks: [...usages, ...counts],
-    };
-  });
-}
-
 /** How often the node looks whether the volumes of services are still on its disk. */
 const VOLUME_CHECK_PERIOD_MS = 10_000;
 
@@ -465,15 +444,22 @@ async function serveLogs(
 
 async function serveContainers(
   { nodeHandlers }: AgentDependencies,
-  { moves, copies }: { readonly moves: VolumeMoves; readonly copies: VolumeCopies },
+  {
+    moves,
+    copies,
+    addresses,
+  }: { readonly moves: VolumeMoves; readonly copies: VolumeCopies; readonly addresses: NodeAddresses },
   calls: RpcClient<typeof tunnelAgentMethods>,
   sessionId: string,
   signal: AbortSignal,
 ): Promise<void> {
   const handlers = nodeHandlers();
   if (handlers === null) return new Promise(() => undefined);
-  const table = { ...calledNodeMethods, ...volumeMovesMethods, ...copiesMethods };
-  const service = { table, handlers: guard(table, { ...handlers, ...moves.handlers, ...copies }) };
+  const table = { ...calledNodeMethods, ...volumeMovesMethods, ...copiesMethods, ...addressChecksMethods };
+  const service = {
+    table,
+    handlers: guard(table, { ...handlers, ...moves.handlers, ...copies, ...addressChecks(addresses) }),
+  };
   await serveTunnels(calls, sessionId, service, signal);
 }
 

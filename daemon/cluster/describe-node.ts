@@ -1,9 +1,10 @@
-import { cpus, totalmem } from 'node:os';
+import { cpus, networkInterfaces, totalmem } from 'node:os';
 import { machinePlatform } from '../../agent/images/pull/machine-platform.ts';
 import type { Image } from '../../agent/images/store/image-store.ts';
 import { describeVolumes } from '../../agent/volumes/volume-claims.ts';
 import { dashboardAddressOf } from '../../dashboard/server/tls-server.ts';
 import type {
+  AddressReports,
   DiskFault,
   FullDisk,
   MirrorSupport,
@@ -13,12 +14,14 @@ import type {
 import { basePlatform } from '../../lib/images/platform.ts';
 import { reportedPorts } from '../../lib/ingress/default-port.ts';
 import { encryptionStageOf, sendsEncrypted } from '../../lib/network/node-encryption.ts';
+import { isPublicAddress } from '../../lib/network/public-address.ts';
 import { isTraefikImage } from '../../lib/services/own-proxies.ts';
 import { NANO_PER_CPU } from '../../lib/text/units.ts';
 import { VERSION } from '../../lib/version.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import type { NodeSeams } from '../engine/engine.ts';
 import { describeRoots, type IdentityHolder } from '../identity/node-identity.ts';
+import { usableAddresses } from './addresses.ts';
 import type { NodeState } from './node-state.ts';
 
 /** A node reports at most this many declared volumes of each image. */
@@ -36,6 +39,7 @@ interface Observations {
   readonly fullDisk: FullDisk | undefined;
   readonly emulatedPlatforms: readonly string[];
   readonly symptoms: readonly Symptom[];
+  readonly addressReports: AddressReports | undefined;
   readonly mirrorSupport: MirrorSupport | undefined;
 }
 
@@ -59,12 +63,24 @@ function describeImage(image: Image, programPlatform: string | undefined): NodeD
 
 export function describeNode(
   { options, state, engine, identities }: DescribedNode,
-  { transferPort, hostRoutes, fullDisk, diskFault, emulatedPlatforms, symptoms, mirrorSupport }: Observations,
+  {
+    transferPort,
+    hostRoutes,
+    fullDisk,
+    diskFault,
+    emulatedPlatforms,
+    symptoms,
+    mirrorSupport,
+    addressReports,
+  }: Observations,
 ): NodeDescription {
   const encryptionKeys = engine.network.encryption()?.keys() ?? [];
   const encryption = engine.network.encryption()?.report();
   const usesInner = sendsEncrypted(encryptionStageOf(encryption?.stage));
   const innerAddress = usesInner ? engine.network.encryption()?.innerAddress() : undefined;
+  const publicAddress = usableAddresses(networkInterfaces())
+    .map(({ address }) => address)
+    .find(isPublicAddress);
   const generic = options.genericResources;
   const webServer = engine.ingress.webServer();
   const webProblems = engine.ingress.problems();
@@ -98,6 +114,8 @@ export function describeNode(
     ...(unreached.nodes.length + unreached.tasks.length === 0 ? {} : { unreached }),
     ...(webProblems.length === 0 ? {} : { webProblems: { items: webProblems } }),
     ...(symptoms.length === 0 ? {} : { symptoms: { items: symptoms } }),
+    ...(addressReports && { addressReports }),
+    ...(publicAddress && { publicAddress }),
     ...(mirrorSupport && { mirrorSupport }),
     ...(diskFault === undefined ? {} : { diskFault }),
     ...(fullDisk === undefined ? {} : { fullDisk }),

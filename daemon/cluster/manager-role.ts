@@ -26,6 +26,8 @@ import { parseStoreAddress } from '../../manager/etcd/core/records.ts';
 import { createEtcdReplica } from '../../manager/etcd/etcd-replica.ts';
 import { followLeadership } from '../../manager/leading.ts';
 import { countAtManager, type ManagerCounts } from '../../manager/manager-counts.ts';
+import { addressControl } from '../../manager/operations/addresses/address-control.ts';
+import { createProviders } from '../../manager/operations/addresses/run-provider.ts';
 import { alertControl } from '../../manager/operations/alerts/alert-control.ts';
 import type { SendMessage } from '../../manager/operations/alerts/send-message.ts';
 import { certificateControl } from '../../manager/operations/certificates/certificate-control.ts';
@@ -241,7 +243,16 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
     createImageResolver(dependencies.registry, clock),
     dependencies.registry,
   );
-  const leading = followLeadership({ ...dependencies, replica, quorum, resolve, copies, isMachineAnswering });
+  const runProvider = createProviders();
+  const leading = followLeadership({
+    ...dependencies,
+    runProvider,
+    replica,
+    quorum,
+    resolve,
+    copies,
+    isMachineAnswering,
+  });
   const toManagers = {
     replica,
     credentials: () => channelCredentials(identities),
@@ -269,6 +280,7 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
     volumes: volumeCalls(leader),
     certificates: certificateControl(leader),
     repositories: repositoryControl(leader),
+    addresses: addressControl({ ...leader, runProvider }),
     alerts: alertControl({ ...leader, send: dependencies.send }, dependencies),
     store,
     logBroker: () => toLeader.requireLeading().logBroker,

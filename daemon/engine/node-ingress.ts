@@ -37,6 +37,8 @@ export interface NodeIngress {
   outcome(): IngressOutcome;
   /** Returns `HAProxy 2.6.12`; undefined when no usable version is installed. */
   webServer(): string | undefined;
+  /** Returns why the node serves no domains; empty = it does, or the swarm has none. */
+  fault(): string;
   /** Returns the routes and certificates that HAProxy refuses. */
   problems(): readonly WebProblem[];
   silentTasks(): readonly Unanswered[];
@@ -193,6 +195,11 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
     applied: () => ingress.applied(),
     outcome: () => (version === undefined ? { refusals: [] } : ingress.outcome()),
     webServer: () => (version === undefined ? undefined : `HAProxy ${version}`),
+    fault() {
+      if (!latest?.balancers.length) return '';
+      if (version === undefined) return 'it has no HAProxy';
+      return ingress.outcome().failure === undefined ? '' : 'its HAProxy does not start';
+    },
     problems: () => problems,
     silentTasks: tasks.reported,
     onChange: listeners.add,

@@ -43,6 +43,7 @@ export const ABILITIES = {
   volumeLabels: 8,
   volumesOfOtherNodes: 8,
 
+  addresses: 9,
   backupProofs: 9,
   clockOffsets: 9,
   brokenLinks: 9,

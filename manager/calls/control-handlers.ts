@@ -26,6 +26,7 @@ import type { RootControl } from '../ca/rotate-root.ts';
 import { CONTROLLERS } from '../control-loop.ts';
 import type { Dispatcher } from '../dispatcher/dispatcher.ts';
 import type { LogBroker } from '../logbroker/log-broker.ts';
+import type { AddressControl } from '../operations/addresses/address-control.ts';
 import type { AlertControl } from '../operations/alerts/alert-control.ts';
 import type { CertificateControl } from '../operations/certificates/certificate-control.ts';
 import {
@@ -62,6 +63,7 @@ export interface ControlHandlersOptions {
   readonly certificates: CertificateControl;
   readonly repositories: RepositoryControl;
   readonly alerts: AlertControl;
+  readonly addresses: AddressControl;
   readonly store: Store;
   /** Throws NOT_LEADER. */
   readonly logBroker: () => LogBroker;
@@ -180,6 +182,7 @@ function handlersOver(options: HandlerParts): Control {
     ...options.certificates,
     ...options.repositories.over(store),
     ...options.alerts,
+    ...options.addresses,
     createService: async (request, call) => {
       const answers = await answersForRequest(store, resolve, request, call.signal);
       const { registryLogin, writtenForm } = request;

@@ -23,6 +23,7 @@ import type {
 } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/method.ts';
 import type { dispatcherMethods } from '../../proto/services.ts';
+import { addressPlans } from '../rules/addresses/address-status.ts';
 import { requireEncryptingSession } from '../rules/swarm/encryption-admission.ts';
 import { type Bookmark, bookmark, changedSince } from '../store/core/journal.ts';
 import { commonFormat, managersHave } from '../store/core/manager-formats.ts';
@@ -419,11 +420,14 @@ async function* streamSession(
 function sessionMessage(options: DispatcherOptions, session: OpenSession): SessionMessage {
   const view = options.store.view();
   const roots = options.roots?.();
+  const node = requireKnownNode(view, session.nodeId);
+  const plans = addressPlans(view, node);
   return {
     sessionId: session.id,
     heartbeatPeriodMs: heartbeatPeriodMs(view),
     managers: options.managers(),
-    node: requireKnownNode(view, session.nodeId),
+    node,
+    ...(plans.length > 0 && { addresses: { items: plans } }),
     nodeCount: view.nodes.size,
     ...(roots === undefined ? {} : { roots }),
   };
@@ -436,6 +440,7 @@ function hasRelevantChange(last: SessionMessage, message: SessionMessage): boole
     last.node.routerAddress !== message.node.routerAddress ||
     !isSameData(last.node.spec, message.node.spec) ||
     !isSameData(last.managers, message.managers) ||
+    !isSameData(last.addresses, message.addresses) ||
     last.roots?.certificatesPem !== message.roots?.certificatesPem ||
     last.roots?.signingRoot !== message.roots?.signingRoot
   );

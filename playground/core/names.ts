@@ -57,6 +57,11 @@ export function hostAddress(subnet: number, host: string): string {
   return `172.30.${subnet}.${number === undefined ? CLIENT_ADDRESS : FIRST_HOST_ADDRESS + number}`;
 }
 
+/** Returns an address of the subnet that no host gets. */
+export function spareAddress(subnet: number): string {
+  return `172.30.${subnet}.5`;
+}
+
 /** Returns the machine's address in the subnet, the gateway of the test hosts. */
 export function gatewayAddress(subnet: number): string {
   return `172.30.${subnet}.1`;

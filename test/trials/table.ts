@@ -192,6 +192,22 @@ export const TRIALS: readonly Trial[] = [
     smallest: { kind: 'none', reason: 'a swarm in the emulator needs minutes to start' },
   },
   {
+    name: 'address-failover',
+    purpose: 'how long visitors wait when the holder of an address loses power, beside keepalived',
+    minutes: 6,
+    program: 'cluster/addresses/failover-run.js',
+    smallest: { kind: 'none', reason: 'it measures times; cluster/addresses/lan.test has the same faults' },
+  },
+  {
+    name: 'any-server',
+    purpose:
+      'a site with a replicated database behind one address, whose three emulated servers lose power in turn',
+    minutes: 25,
+    program: 'vm/mirrors/site-run.js',
+    environment: { SKEP_TEST_PATIENCE: '6' },
+    smallest: { kind: 'none', reason: 'a swarm in the emulator needs minutes to start' },
+  },
+  {
     name: 'mirror-pressure',
     purpose: 'DRBD on loop files does not hang when memory is short',
     minutes: 65,

@@ -29,6 +29,7 @@
 #include "container/freezer.h"
 #include "container/program.h"
 #include "container/spawn.h"
+#include "one_shot/address.h"
 #include "one_shot/echo.h"
 #include "one_shot/one_shot.h"
 #include "one_shot/rebind.h"
@@ -195,6 +196,7 @@ int main(int argc, char **argv, char **env) {
   if (argc > 2 && strcmp(argv[0], INIT_NAME) == 0) run_init(argv, env);
   if (argc == 2 && strcmp(argv[1], "--build") == 0) return print_build();
   if (argc == 2 && strcmp(argv[1], "--echo") == 0) return relay_echoes();
+  if (argc == 2 + ADDRESS_ARGUMENTS && strcmp(argv[1], "--address") == 0) return guard_address(argv + 2);
   if (argc == 3 && strcmp(argv[1], "--can-resume") == 0) return can_resume(argv[2]);
   if (argc == 5 && strcmp(argv[1], LOG_INPUT_OPTION) == 0) return run_log_input(argv[2], argv[3], argv[4]);
   if (argc == 2 + REBIND_WORDS && strcmp(argv[1], REBIND_OPTION) == 0) return run_rebind(argv + 2);

@@ -90,6 +90,8 @@ export interface SessionDependencies {
   readonly readLoad: ReadLoad;
   /** Called with the node as the managers see it, and their addresses. */
   readonly onSession: (message: SessionMessage) => void;
+  /** Called in each session, when the kernel and the ingress have applied its first assignments. */
+  readonly onServing?: () => void;
   /** Runs other streams to the same manager while the session is open. */
   readonly whileOpen: (address: string, sessionId: string, signal: AbortSignal) => Promise<void>;
   readonly witness?: Witness;
@@ -145,11 +147,13 @@ async function followAssignments(
     signal.throwIfAborted();
     for (const message of messages) state = applyAssignments(state, message);
     if (state === null) throw new SkepError('DATA_LOSS', 'the assignments stream has a gap; reopening it');
+    const isFirst = ingressState === undefined;
     if (ingressState === undefined || messages.some(touchesNetwork)) {
       network.apply(networkStateOf(state));
       ingressState = ingressStateOf(state);
       ingress.apply(ingressState);
     }
+    if (isFirst) void Promise.all([network.applied(), ingress.applied()]).then(dependencies.onServing);
     const tasks = tasksOf(state);
     network.resolvers.setTasks(tasks.values());
     worker.assign({ tasks, withdrawn: withdrawnOf(state), webPorts: webPortsOf(state, ingressState) });

@@ -86,7 +86,9 @@ export function formatOfObjects(tables: ObjectTables): number {
   // An earlier version would serve the labels that are meant for a proxy.
   if ((tables.cluster?.ownProxies ?? tables.cluster?.spec.ingress?.traefikLabels) !== undefined)
     formats.push(FIFTH_FORMAT);
-  if ((tables.cluster?.closedPaths ?? tables.cluster?.limitedStacks) !== undefined)
+  if (
+    (tables.cluster?.closedPaths ?? tables.cluster?.limitedStacks ?? tables.cluster?.addresses) !== undefined
+  )
     formats.push(FIFTH_FORMAT);
   return Math.max((dashboardAccess ?? dockerAccess) === undefined ? 0 : SECOND_FORMAT, ...formats);
 }

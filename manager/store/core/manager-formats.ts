@@ -127,6 +127,7 @@ const FOURTH_FIELDS: FieldPaths = {
 };
 
 const FIFTH_FIELDS: FieldPaths = {
+  // Not `addresses` and the reports about them, which earlier managers prevent.
   cluster: [
     ['spec', 'ingress', 'traefikLabels'],
     ['ownProxies'],
@@ -150,6 +151,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['description', 'symptoms'],
     ['description', 'diskFault'],
     ['description', 'mirrorSupport'],
+    ['description', 'publicAddress'],
     ['description', 'fullDisk', 'largestVolume'],
     ['status', 'isRelayed'],
     ['reconnectedAtMs'],

@@ -12,7 +12,7 @@ import { controlMethods } from '../../../proto/services.ts';
 import { withDaemon } from '../../cli/daemon-double.ts';
 import { ADMINISTRATOR, callBy, tokenCaller } from '../../samples/call.ts';
 import { openApi, UPGRADED_CLUSTER } from '../api/api-store.ts';
-import { accountsOf, alertsOf, certificatesOf, repositoriesOf } from '../calls/volumes-of.ts';
+import { accountsOf, addressesOf, alertsOf, certificatesOf, repositoriesOf } from '../calls/volumes-of.ts';
 
 export const SHOP: Right = { role: 'deployer', stack: 'shop' };
 export const DEPLOYER = tokenCaller(SHOP);
@@ -71,6 +71,7 @@ export async function openTwoStacks() {
       certificates: certificatesOf(store),
       repositories: repositoriesOf(),
       alerts: alertsOf(store),
+      addresses: addressesOf(store),
       accounts: accountsOf(store),
       logBroker: () => assert.fail('the call reached the logs'),
       dispatcher: () => assert.fail('the call reached the connections'),

@@ -15,7 +15,14 @@ import { LOCAL_CALL } from '../../samples/call.ts';
 import { nodeDescription } from '../../samples/node.ts';
 import { CLUSTER, openApi } from '../api/api-store.ts';
 import { node, serviceSpec } from '../api/cluster-samples.ts';
-import { accountsOf, alertsOf, certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
+import {
+  accountsOf,
+  addressesOf,
+  alertsOf,
+  certificatesOf,
+  repositoriesOf,
+  volumesOf,
+} from './volumes-of.ts';
 
 const described = () => Promise.resolve();
 const leadership = () => ({ isLeader: false, leaderId: 'old', term: 1 });
@@ -36,6 +43,7 @@ async function openManager(...more: readonly StoreObject[]) {
     certificates: certificatesOf(store),
     repositories: repositoriesOf(),
     alerts: alertsOf(store),
+    addresses: addressesOf(store),
     accounts: accountsOf(store),
     api,
     root: createRootControl({ store, nowMs: Date.now, random: systemRandom, log: () => undefined }),

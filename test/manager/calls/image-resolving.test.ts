@@ -19,7 +19,14 @@ import { steppedClock } from '../../harness/stepped-clock.ts';
 import { LOCAL_CALL } from '../../samples/call.ts';
 import { CLUSTER, openApi } from '../api/api-store.ts';
 import { NOW_MS, service, serviceSpec, taskSpec } from '../api/cluster-samples.ts';
-import { accountsOf, alertsOf, certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
+import {
+  accountsOf,
+  addressesOf,
+  alertsOf,
+  certificatesOf,
+  repositoriesOf,
+  volumesOf,
+} from './volumes-of.ts';
 
 const DIGEST = `sha256:${'d'.repeat(64)}`;
 const LOGIN: RegistryLogin = {
@@ -116,6 +123,7 @@ describe('a manager that creates or updates a service', () => {
       certificates: certificatesOf(store),
       repositories: repositoriesOf(),
       alerts: alertsOf(store),
+      addresses: addressesOf(store),
       accounts: accountsOf(store),
       ...{ api, root, store, logBroker, dispatcher, resolve },
     });

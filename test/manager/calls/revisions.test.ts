@@ -7,7 +7,14 @@ import { LOG_FORMAT } from '../../../proto/log-format.ts';
 import { withDaemon } from '../../cli/daemon-double.ts';
 import { CLUSTER, openApi } from '../api/api-store.ts';
 import { node } from '../api/cluster-samples.ts';
-import { accountsOf, alertsOf, certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
+import {
+  accountsOf,
+  addressesOf,
+  alertsOf,
+  certificatesOf,
+  repositoriesOf,
+  volumesOf,
+} from './volumes-of.ts';
 
 describe('the revisions of a service', () => {
   it('can be listed, compared, planned and restored', async () => {
@@ -19,6 +26,7 @@ describe('the revisions of a service', () => {
       certificates: certificatesOf(store),
       repositories: repositoriesOf(),
       alerts: alertsOf(store),
+      addresses: addressesOf(store),
       accounts: accountsOf(store),
       ...{ api, root, store },
       logBroker: () => assert.fail('nobody asked for logs'),

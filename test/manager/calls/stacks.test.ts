@@ -13,7 +13,14 @@ import { type DaemonDouble, withDaemon } from '../../cli/daemon-double.ts';
 import { LOCAL_CALL } from '../../samples/call.ts';
 import { openApi, PRESENT_CLUSTER } from '../api/api-store.ts';
 import { counter, NOW_MS, network, task } from '../api/cluster-samples.ts';
-import { accountsOf, alertsOf, certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
+import {
+  accountsOf,
+  addressesOf,
+  alertsOf,
+  certificatesOf,
+  repositoriesOf,
+  volumesOf,
+} from './volumes-of.ts';
 
 /** Creates a task for each service with a status according to its name, and removes tasks without a service. */
 function simulateNodes(view: StoreView): readonly Change[] {
@@ -49,6 +56,7 @@ async function openControl(...objects: readonly StoreObject[]) {
     certificates: certificatesOf(store),
     repositories: repositoriesOf(),
     alerts: alertsOf(store),
+    addresses: addressesOf(store),
     accounts: accountsOf(store),
     ...{ api, root, store },
     logBroker: () => assert.fail('nobody asked for logs'),

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { accountControl } from '../../../manager/access/account-control.ts';
+import { addressControl } from '../../../manager/operations/addresses/address-control.ts';
 import { alertControl } from '../../../manager/operations/alerts/alert-control.ts';
 import {
   type CertificateControl,
@@ -41,4 +42,9 @@ export function accountsOf(store: Store) {
 export function alertsOf(store: Store) {
   const send = () => assert.fail('no message is sent');
   return alertControl({ store, send, clock: systemClock, random: systemRandom, log: () => undefined });
+}
+
+export function addressesOf(store: Store) {
+  const unused = () => assert.fail('no node or provider is asked');
+  return addressControl({ store, clock: systemClock, leading: unused, runProvider: unused });
 }

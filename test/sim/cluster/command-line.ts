@@ -5,6 +5,7 @@ import { hasCode, SkepError } from '../../../lib/errors.ts';
 import { accountControl } from '../../../manager/access/account-control.ts';
 import { createRootControl } from '../../../manager/ca/rotate-root.ts';
 import { controlHandlers } from '../../../manager/calls/control-handlers.ts';
+import { addressControl } from '../../../manager/operations/addresses/address-control.ts';
 import { alertControl } from '../../../manager/operations/alerts/alert-control.ts';
 import { certificateControl } from '../../../manager/operations/certificates/certificate-control.ts';
 import { repositoryControl } from '../../../manager/operations/repositories/repository-control.ts';
@@ -66,6 +67,7 @@ function handlersAt(
     volumes: volumeCalls(parts),
     certificates: certificateControl(parts),
     repositories: repositoryControl(parts),
+    addresses: addressControl({ ...parts, runProvider: async () => noStream() }),
     alerts: alertControl({ ...parts, send: async () => noStream() }),
     logBroker: () => leading().logBroker,
     dispatcher: () => leading().dispatcher,

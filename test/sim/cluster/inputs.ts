@@ -58,6 +58,8 @@ export interface Inputs {
   readonly managerNames: () => readonly string[];
   /** The registry and the git server that a leader asks; absent = they do not answer. */
   outside?: (api: ControlApi) => Pick<LeadingDependencies, 'resolve' | 'copies'>;
+  /** Absent = no address has a provider. */
+  runProvider?: LeadingDependencies['runProvider'];
   /** Reports that a rule is broken for a reason in the list of known faults. */
   readonly failKnown: (name: KnownFault, problem: string) => void;
   /** Reports an error, which ends the simulation. */

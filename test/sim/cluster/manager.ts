@@ -188,6 +188,7 @@ function leadWhenElected(
     quorum: null,
     resolve: unused,
     askAuthority: unused,
+    runProvider: inputs.runProvider ?? unused,
     send: unused,
     copies: { read: unused, deploy: unused, remove: unused, clear: async () => undefined },
     ...inputs.outside?.(api),

@@ -1,3 +1,4 @@
+import type { NodeAddresses } from '../../../agent/network/addresses/node-addresses.ts';
 import type { Mirrors } from '../../../agent/volumes/mirrors/mirrors.ts';
 import type { VolumeStore } from '../../../agent/volumes/volume-store.ts';
 import type { Snapshot } from '../../../lib/backups/snapshots.ts';
@@ -123,6 +124,8 @@ export interface Part {
   describe?(machine: NodeMachine): Partial<NodeDescription>;
   /** Gives a daemon replicated volumes. */
   startMirrors?(machine: NodeMachine, volumes: VolumeStore): Mirrors;
+  /** Lets a daemon have addresses of the swarm. */
+  startAddresses?(machine: NodeMachine): NodeAddresses;
   onReboot?(machine: NodeMachine): void;
   /** Called in the daemon with each network state. */
   onNetwork?(machine: NodeMachine, state: NetworkState): void;

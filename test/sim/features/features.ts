@@ -3,6 +3,7 @@ import type { Chance } from '../../manager/raft/core/simulation/chance.ts';
 import { createChance } from '../../manager/raft/core/simulation/chance.ts';
 import { BRISK, SLOW, STEADY } from '../cluster/inputs.ts';
 import type { Feature, Part, SwarmPlan, World } from '../cluster/world.ts';
+import { ADDRESSES } from './addresses.ts';
 import { CLOCKS } from './clocks.ts';
 import { CONSENSUS } from './consensus/consensus.ts';
 import { DEPLOYERS } from './deployers.ts';
@@ -37,6 +38,7 @@ export const FEATURES: readonly Feature[] = [
   EDITS,
   STACK_LIMITS,
   MIRRORS,
+  ADDRESSES,
   RECOVERY,
 ];
 

@@ -1,4 +1,5 @@
 import type { ContainerState } from '../../../agent/containers/executor/executor.ts';
+import type { NodeAddresses } from '../../../agent/network/addresses/node-addresses.ts';
 import type { Session } from '../../../agent/swarm/session/session.ts';
 import type { Worker } from '../../../agent/swarm/worker/worker.ts';
 import type { Mirrors } from '../../../agent/volumes/mirrors/mirrors.ts';
@@ -48,6 +49,7 @@ export interface DaemonParts {
   readonly claims: VolumeClaims;
   readonly moves: VolumeMoves;
   readonly mirrors: readonly Mirrors[];
+  readonly addresses: NodeAddresses | undefined;
   readonly worker: Worker;
   readonly session: Session;
 }

@@ -95,9 +95,11 @@ export function killDaemon({ inputs, parts }: World, machine: NodeMachine, isReb
 export async function leave(
   world: World,
   machine: NodeMachine,
-  { session, worker, mirrors }: DaemonParts,
+  { session, worker, mirrors, addresses }: DaemonParts,
 ): Promise<void> {
   await session.close();
+  addresses?.close();
+  await addresses?.leave();
   assign(world, machine, worker, { tasks: new Map(), withdrawn: new Set(), webPorts: new Map() });
   while (worker.tasks().length > 0) await pause(world.inputs.clock, LEAVE_POLL_MS);
   for (const each of mirrors) await each.leave();
@@ -227,6 +229,7 @@ async function boot(world: World, machine: NodeMachine, process: SimProcess): Pr
   const worker = await startWorker(world, machine, { executor, volumes, claims, networkFor }, reporter);
   for (const [taskId, status] of worker.statuses()) reporter.add(taskId, status);
   const mirrors = world.parts.flatMap((part) => part.startMirrors?.(machine, volumes) ?? []);
+  const [addresses] = world.parts.flatMap((part) => part.startAddresses?.(machine) ?? []);
   const session: Session = openSession({
     managers: () => managerNames().map((manager) => ({ nodeId: manager, address: manager })),
     random: world.inputs.random,
@@ -251,7 +254,8 @@ async function boot(world: World, machine: NodeMachine, process: SimProcess): Pr
     },
     ingress: connectToProxy(world, machine),
     readLoad: async (serviceIds) => serviceIds.map((id) => loadOf(machine, id, clock.nowMs())),
-    onSession: () => undefined,
+    onSession: (message) => addresses?.follow(message.addresses?.items ?? []),
+    onServing: () => addresses?.noteServing(),
     onRejected: () => undefined,
     whileOpen: (address, sessionId, signal) =>
       serveLeader(
@@ -261,5 +265,6 @@ async function boot(world: World, machine: NodeMachine, process: SimProcess): Pr
       ),
   });
   volumes.onChange(session.describe);
-  return { volumes, claims, moves, mirrors, worker, session };
+  addresses?.onChange(session.describe);
+  return { volumes, claims, moves, mirrors, addresses, worker, session };
 }

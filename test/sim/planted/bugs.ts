@@ -1,3 +1,4 @@
+import { ADDRESS_BUGS } from './address-bugs.ts';
 import { DEPLOY_BUGS } from './deploy-bugs.ts';
 import { ENCRYPTION_BUGS } from './encryption-bugs.ts';
 import { GAP_BUGS } from './gap-bugs.ts';
@@ -169,6 +170,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...RELEASE_BUGS,
   ...RECOVERY_BUGS,
   ...ENCRYPTION_BUGS,
+  ...ADDRESS_BUGS,
   ...DEPLOY_BUGS,
   ...LIMIT_BUGS,
   ...MIRROR_BUGS,

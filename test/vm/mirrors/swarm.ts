@@ -7,11 +7,11 @@ import { CLIENT_HOST, hostAddress, hostPaths, linkNames } from '../../../playgro
 import { provideImage } from '../../cluster/database/database.ts';
 import { ask, bringUp, eventually, requireSkep, type TestCluster } from '../../cluster/test-cluster.ts';
 import { GUEST_PROJECT } from '../image.ts';
-import { buildSystem, createGuest, type Guest } from './guest.ts';
+import { buildSystem, createGuest, type Guest, type GuestSystem } from './guest.ts';
 
 /** No test host has a number this high. */
 const FIRST_NUMBER = 121;
-const SLOW_MS = 15 * 60_000;
+export const SLOW_MS = 15 * 60_000;
 
 export const SKEP = `${GUEST_PROJECT}/bin/skep`;
 
@@ -30,7 +30,16 @@ export async function powerOn(guest: Guest): Promise<void> {
   await startDaemon(guest);
 }
 
-async function addGuest(cluster: TestCluster, place: number, release: string | undefined): Promise<Guest> {
+/** Returns a system with Skep and the images of the last host. */
+export function systemOf({ folder, name, hosts }: TestCluster, release: string | undefined): GuestSystem {
+  return buildSystem(folder, {
+    release,
+    imageFolder: join(hostPaths(name, hosts.at(-1) ?? '').data, 'image'),
+  });
+}
+
+/** Boots a guest on the network of the playground. */
+export async function connectGuest(cluster: TestCluster, place: number, system: GuestSystem): Promise<Guest> {
   const { folder, state } = cluster;
   const name = `g${place + 1}`;
   const { switchName } = linkNames(cluster.name);
@@ -38,11 +47,17 @@ async function addGuest(cluster: TestCluster, place: number, release: string | u
   await requireCommand(['ip', '-n', switchName, 'link', 'set', name, 'master', switchName, 'up']);
   const guest = createGuest({
     ...{ folder, name, memoryMib: 1536, address: hostAddress(state.subnet, `h${FIRST_NUMBER + place}`) },
-    system: buildSystem(folder, { release, imageFolder: join(hostPaths(cluster.name, 'h3').data, 'image') }),
+    system,
     network: `tap,ifname=${name},script=no,downscript=no`,
     prefix: ['nsenter', `--net=/run/netns/${switchName}`],
   });
   await powerOn(guest);
+  return guest;
+}
+
+async function addGuest(cluster: TestCluster, place: number, release: string | undefined): Promise<Guest> {
+  const { state } = cluster;
+  const guest = await connectGuest(cluster, place, systemOf(cluster, release));
   const token = (await requireSkep(cluster, 'h1', 'swarm', 'join-token', '-q', 'worker')).trim();
   await guest.sh(`${SKEP} swarm join --token ${token} ${hostAddress(state.subnet, 'h1')}`, SLOW_MS);
   return guest;

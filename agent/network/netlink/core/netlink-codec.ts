@@ -1,4 +1,5 @@
 import { EADDRNOTAVAIL, EAFNOSUPPORT, EEXIST, ENODEV, ENOENT, ESRCH } from '../../../../lib/errno.ts';
+import { ADDRESS_LABEL } from '../../../../lib/network/link-names.ts';
 import type { NetlinkMessage } from '../../../../lib/network/netlink-message.ts';
 import { joinBytes } from '../../../../lib/text/units.ts';
 import {
@@ -77,7 +78,7 @@ const INET6_ADDR_GEN_MODE = 8;
 const VETH_PEER = 1;
 export const VXLAN = { id: 1, local: 4, learning: 7, port: 15 } as const;
 /** Attributes of an address. */
-export const IFA = { address: 1, local: 2, cacheInfo: 6, flags: 8 } as const;
+export const IFA = { address: 1, local: 2, label: 3, cacheInfo: 6, flags: 8 } as const;
 /** Attributes of a route. */
 export const RTA = {
   destination: 1,
@@ -101,7 +102,8 @@ export const FRA = {
   protocol: 21,
 } as const;
 export const RTNH_F_ONLINK = 4;
-export const NTF_SELF = 2;
+export const NTF_USE = 1;
+const NTF_SELF = 2;
 export const NUD_PERMANENT = 0x80;
 export const SCOPE_UNIVERSE = 0;
 export const SCOPE_LINK = 253;
@@ -265,6 +267,13 @@ export function addAddress(address: KernelAddress, scope: 'universe' | 'host' = 
   return addressMessage(RTM_NEWADDR, REPLACE, address, scope, [EEXIST], description);
 }
 
+/** Builds a request that causes no notice when it is repeated. The kernel prefers other addresses as sources. */
+export function addSwarmAddress(address: KernelAddress): NetlinkMessage {
+  const scope = familyOf(address.address) === 4 ? 'universe' : 'host';
+  const labelled = { ...address, label: ADDRESS_LABEL };
+  return addressMessage(RTM_NEWADDR, CREATE, labelled, scope, [EEXIST], `add address ${address.address}`);
+}
+
 /** Succeeds when the address or its device is gone. */
 export function deleteAddress(address: KernelAddress): NetlinkMessage {
   const description = `delete address ${address.address}/${address.prefixLength}`;
@@ -296,8 +305,18 @@ export function replaceNeighbour(neighbour: KernelNeighbour): NetlinkMessage {
   return build(RTM_NEWNEIGH, REPLACE, head, attributes, [], `add neighbour ${neighbour.address}`);
 }
 
+/** Builds the request that has the kernel ask its link for the MAC address. */
+export function resolveNeighbour({
+  address,
+  linkIndex,
+}: Pick<KernelNeighbour, 'address' | 'linkIndex'>): NetlinkMessage {
+  const head = neighbourHead(familyNumber(familyOf(address)), linkIndex, 0, NTF_USE);
+  const attributes = [bytesAttribute(NDA.destination, addressBytes(address))];
+  return build(RTM_NEWNEIGH, REPLACE, head, attributes, [], `resolve neighbour ${address}`);
+}
+
 /** Succeeds when there is no such entry. */
-export function deleteNeighbour(neighbour: KernelNeighbour): NetlinkMessage {
+export function deleteNeighbour(neighbour: Pick<KernelNeighbour, 'address' | 'linkIndex'>): NetlinkMessage {
   const head = neighbourHead(familyNumber(familyOf(neighbour.address)), neighbour.linkIndex, 0, 0);
   const attributes = [bytesAttribute(NDA.destination, addressBytes(neighbour.address))];
   const description = `delete neighbour ${neighbour.address}`;
@@ -393,7 +412,7 @@ function routeHead(
 function addressMessage(
   type: number,
   flags: number,
-  address: KernelAddress,
+  address: KernelAddress & { readonly label?: string },
   scope: 'universe' | 'host',
   tolerated: readonly number[],
   description: string,
@@ -405,6 +424,7 @@ function addressMessage(
   const head = joinBytes([fixed, u32Bytes(address.linkIndex)]);
   const bytes = addressBytes(address.address);
   const attributes = [bytesAttribute(IFA.local, bytes), bytesAttribute(IFA.address, bytes)];
+  if (family === 4 && address.label !== undefined) attributes.push(textAttribute(IFA.label, address.label));
   if (family === 4 && address.isOffLink === true)
     attributes.push(u32Attribute(IFA.flags, IFA_F_NOPREFIXROUTE));
   if (family === 6) {

@@ -24,6 +24,7 @@ import { nameOfCertificate } from '../../../rules/web/certificate-rules.ts';
 import { heirServices } from '../../../rules/web/closed-path-rules.ts';
 import { closedPathsOf, proxyFactsOf } from '../../../rules/web/web-routes.ts';
 import type { StoreView } from '../../../store/store.ts';
+import { addressConditions } from './address-problems.ts';
 import { backupConditions } from './backup-problems.ts';
 import { diskImageConditions } from './disk-image-problems.ts';
 import { causedByDisk, diskProblem } from './disk-problems.ts';
@@ -339,6 +340,7 @@ function conditionsOf(view: StoreView, nowMs: number): readonly Condition[] {
     ...clockConditions(view),
     ...backupConditions(view),
     ...routeConditions(view),
+    ...addressConditions(view, nowMs),
     ...closedPathConditions(view),
     ...services.map((service) => hiddenNameCondition(view, service)),
     ...[...view.certificates.values()].flatMap(certificateConditions),

@@ -169,6 +169,10 @@ export function restoredSettings(current: Cluster, saved: Cluster, restore: Swar
     channelIds: channels.map(({ id }) => id),
     omissions: [
       ...omissions,
+      ...(saved.addresses?.items ?? []).map(({ spec }) => ({
+        what: `address ${spec.name}`,
+        reason: 'the old swarm may still have it; take it with skep address add',
+      })),
       ...oldChannels
         .filter(({ name }) => isTaken(name))
         .map(({ name }) => ({ what: `channel ${name}`, reason: 'this swarm has one with this name' })),

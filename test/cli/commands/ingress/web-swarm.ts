@@ -9,6 +9,7 @@ import { LOG_FORMAT } from '../../../../proto/log-format.ts';
 import { openApi, PRESENT_CLUSTER } from '../../../manager/api/api-store.ts';
 import {
   accountsOf,
+  addressesOf,
   alertsOf,
   certificatesOf,
   repositoriesOf,
@@ -49,6 +50,7 @@ export async function withWebSwarm(
     ...{ api, store, volumes: volumesOf(store), certificates: certificatesOf(store) },
     repositories: repositoriesOf(),
     alerts: alertsOf(store),
+    addresses: addressesOf(store),
     accounts: accountsOf(store),
     root: createRootControl({ store, nowMs: Date.now, random: systemRandom, log: () => undefined }),
     logBroker: () => assert.fail('nobody asked for logs'),
