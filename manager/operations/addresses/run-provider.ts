@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process';
-import { lstatSync } from 'node:fs';
+import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describeError, failedPrecondition, invalidArgument, tryOr } from '../../../lib/errors.ts';
 import { asText, parseRecord, recordOrEmpty, textsOrEmpty } from '../../../lib/text/json-fields.ts';
@@ -49,12 +49,16 @@ const MAX_REASON_CHARACTERS = 500;
 const MAX_RETRY_AFTER_MS = 3_600_000;
 const INHERITED = /^(PATH|(HTTPS?|NO)_PROXY|NODE_EXTRA_CA_CERTS|NODE_USE_SYSTEM_CA|SSL_CERT_(FILE|DIR))$/i;
 
-function findCommand(folder: string, provider: string): readonly string[] {
+async function findCommand(folder: string, provider: string): Promise<readonly string[]> {
   if (!/^\w[\w.-]*$/.test(provider)) {
     throw invalidArgument(`invalid provider "${provider}": use the name of a file in ${folder}`);
   }
   const path = join(folder, provider);
-  if (lstatSync(path, { throwIfNoEntry: false }) !== undefined) return [path];
+  const isInstalled = await lstat(path).then(
+    () => true,
+    (error: NodeJS.ErrnoException) => error.code !== 'ENOENT',
+  );
+  if (isInstalled) return [path];
   if (SHIPPED.includes(provider)) return [process.execPath, join(projectRoot(), SHIPPED_PROGRAM)];
   throw failedPrecondition(`the provider ${path} does not exist`, {
     help: `install it on each manager, or use one of ${SHIPPED.join(', ')}`,
@@ -164,8 +168,9 @@ function readState(
 export function createProviders(folder = '/etc/skep/address-providers'): RunProvider {
   return async (request, signal) => {
     try {
+      const command = await findCommand(folder, request.provider);
       signal.throwIfAborted();
-      const result = await runGroup(findCommand(folder, request.provider), request, signal);
+      const result = await runGroup(command, request, signal);
       return result.code === 0 ? readState(result.stdout, request) : readFailure(result, request);
     } catch (error) {
       return { kind: 'failed', reason: mask(describeError(error), request.credential) };
