@@ -8,6 +8,7 @@ import type { LoadHistory } from './history/load-history.ts';
 import type { CountingPuller } from './images/pull/create-image-puller.ts';
 import type { ImageExchange } from './images/store/image-exchange.ts';
 import type { ImageStore } from './images/store/image-store.ts';
+import type { StandbyImages } from './images/supply/standby-images.ts';
 import type { NodeFacts } from './launch/request/container-request.ts';
 import type { NodeAddresses } from './network/addresses/node-addresses.ts';
 import type { NetworkBrokerClient } from './network/local/network-broker-client.ts';
@@ -45,6 +46,7 @@ export interface SwarmAgent {
   readonly volumeClaims: VolumeClaims;
   readonly mirrors: Pick<Mirrors, 'leave'>;
   readonly addresses: Pick<NodeAddresses, 'handOver'>;
+  readonly standbyImages: Pick<StandbyImages, 'has'>;
 }
 
 /** Finds these components, which come and go as the node joins and leaves. */

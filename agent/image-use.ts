@@ -50,7 +50,7 @@ export type ServiceTasks = () => readonly TaskSpec[];
 
 /**
  * Like `imageUsersOf`, for removals that do not name an image. It includes what services without a task here have
- * pinned by ID, because no registry has such an image.
+ * pinned by ID, because no registry has such an image, and what this node keeps for the loss of another.
  */
 export function imageKeepersOf(
   node: Parameters<typeof imageUsersOf>[0] & { readonly serviceTasks: ServiceTasks },
@@ -59,7 +59,8 @@ export function imageKeepersOf(
   const pinned = new Set(
     node.serviceTasks().flatMap((spec) => containersOf(spec).map(({ imageId }) => imageId)),
   );
-  return (imageId) => pinned.has(imageId) || isUsed(imageId);
+  const standby = node.membership.active()?.agent.standbyImages;
+  return (imageId) => pinned.has(imageId) || standby?.has(imageId) === true || isUsed(imageId);
 }
 
 export interface UpkeepDependencies {

@@ -143,7 +143,8 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   const volumeClaims = createVolumeClaims({ volumes: engine.volumes, described, clock, log });
   const keptLogs = openLogsOfEarlierTasks(dependencies);
   const supply = createTaskImageSupply(dependencies, transfer, emulators);
-  const mirrors = openMirrors(dependencies, supply);
+  const mirrors = openMirrors(dependencies);
+  const standbyImages = createStandbyImages(supply, dependencies);
   const worker = await createWorker({
     executor: engine.executor,
     keeperInstance: engine.executor.keeperInstance,
@@ -208,6 +209,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
       const { callsOf, close } = connect({}, address, channelCredentials(identities, PATIENT));
       const ends = [
         transfer.broker.attach({ calls: callsOf(imageBrokerMethods), sessionId }),
+        standbyImages.open({ calls: callsOf(imageBrokerMethods), sessionId }),
         networkBroker.open({ calls: callsOf(networkBrokerMethods), sessionId }),
         ...[volumeClaims, mirrors].map(({ open }) =>
           open({ calls: callsOf(volumeBrokerMethods), sessionId }),
@@ -238,6 +240,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     engine.ingress.onChange(session.describe),
     engine.network.peers.onReported(session.describe),
     moves.close,
+    standbyImages.close,
     ...[hostRoutes, disk, symptoms, mirrors, addresses].flatMap(({ onChange, close }) => [
       onChange(session.describe),
       close,
@@ -270,6 +273,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     volumeClaims,
     mirrors,
     addresses,
+    standbyImages,
     diskFault: () => disk.current().diskFault,
     async close() {
       await disconnect();
@@ -389,11 +393,10 @@ function openVolumeMoves({ options, engine, identities, clock, log }: AgentDepen
   return createVolumeMoves({ volumes, nodeName: options.hostname, identity: identities.current, clock, log });
 }
 
-function openMirrors({ options, engine, clock, log }: AgentDependencies, supply: ImageSupply): Mirrors {
+function openMirrors({ options, engine, clock, log }: AgentDependencies): Mirrors {
   const root = join(options.dataRoot, 'volumes', '.mirrors');
-  const keepImages = createStandbyImages(supply, { clock, log });
   const tools = { drbd: createDrbd(THIS_HOST, root), folders: copyFolders(root), volumes: engine.volumes };
-  return startMirrors({ ...tools, keepImages, clock, log });
+  return startMirrors({ ...tools, clock, log });
 }
 
 function openVolumeCopies(dependencies: AgentDependencies): Promise<VolumeCopies> {

@@ -63,6 +63,7 @@ export const ABILITIES = {
   repositoryKeys: 9,
   stackAlerts: 9,
   stackLimits: 9,
+  standbyImages: 9,
   versionPorts: 9,
   volumesOfSlots: 9,
 } as const;

@@ -38,6 +38,7 @@ import type { RepositoryControl } from '../operations/repositories/repository-co
 import type { VolumeCalls } from '../operations/volumes/volume-calls.ts';
 import { explainTask, findTaskOfSlot } from '../plan/explain-task.ts';
 import { forecastChange, taskMoves } from '../plan/forecast.ts';
+import { checkSwarm } from '../plan/swarm-check.ts';
 import { isSoonUnused } from '../rules/check/users.ts';
 import { findNetwork, findService } from '../rules/find.ts';
 import { withoutLogin } from '../rules/images/registry-logins.ts';
@@ -222,6 +223,7 @@ function handlersOver(options: HandlerParts): Control {
       const view = store.view();
       return explainTask(view, findTaskOfSlot(view, reference), Date.now());
     },
+    checkSwarm: (_request, { signal }) => checkInSteps(store, signal),
     removeNetwork: async (request, { signal }) => {
       const { id } = findNetwork(store.view(), request.reference);
       await untilUnused(store, id, signal);
@@ -311,9 +313,21 @@ async function planRule(store: Store, rule: PlannedRule, signal: AbortSignal): P
       const moves = taskMoves(before, after);
       return { ...service, warnings: result?.warnings ?? [], moves, cutShort: isCutShort };
     }
-    await new Promise((resolve) => setImmediate(resolve));
-    if (signal.aborted) throw toCancellation(signal);
+    await letOthersWork(signal);
   }
+}
+
+async function* checkInSteps(store: Store, signal: AbortSignal) {
+  const context = { nowMs: Date.now(), newId: () => newId(systemRandom) };
+  for (const message of checkSwarm(store.view(), CONTROLLERS, context)) {
+    if (message !== undefined) yield message;
+    await letOthersWork(signal);
+  }
+}
+
+async function letOthersWork(signal: AbortSignal): Promise<void> {
+  await new Promise((resolve) => setImmediate(resolve));
+  if (signal.aborted) throw toCancellation(signal);
 }
 
 /** Returns the rule that the real change would use. Skips the version check, so a plan never fails with a conflict. */

@@ -5,6 +5,7 @@ import { sealLogin } from '../../proto/sealed-login.ts';
 import type { imageBrokerMethods } from '../../proto/services.ts';
 import { fileOfTask } from '../dispatcher/core/task-file.ts';
 import { locateImage } from '../images/locate-image.ts';
+import { standbyImages } from '../images/standby-images.ts';
 import { loginOfTask } from '../images/task-login.ts';
 import type { Store } from '../store/store.ts';
 import type { ToLeader } from './to-leader.ts';
@@ -12,6 +13,8 @@ import { requireSession } from './to-leader.ts';
 
 /** The list of nodes with an image is rotated by a random offset below this number, to spread the downloads. */
 const MAX_OFFSET = 2 ** 20;
+/** All nodes ask for their standby images, so one decision answers them for this time. */
+const STANDBY_CACHE_MS = 2_000;
 
 export interface ImageBrokerOptions {
   readonly store: Pick<Store, 'view'>;
@@ -22,7 +25,16 @@ export function imageBrokerHandlers(
   toLeader: ToLeader,
   { store, random }: ImageBrokerOptions,
 ): Handlers<typeof imageBrokerMethods> {
+  let standby: { index: number; atMs: number; byNode: ReturnType<typeof standbyImages> } | undefined;
   return {
+    listStandbyImages: async ({ sessionId }, call) => {
+      const { nodeId } = requireSession(toLeader, sessionId, call);
+      const view = store.view();
+      const atMs = performance.now();
+      if (standby === undefined || (standby.index !== view.index && atMs > standby.atMs + STANDBY_CACHE_MS))
+        standby = { index: view.index, atMs, byNode: standbyImages(view) };
+      return { images: standby.byNode.get(nodeId) ?? [] };
+    },
     locate: async ({ sessionId, digest, reference }, call) => {
       const { nodeId } = requireSession(toLeader, sessionId, call);
       const offset = Math.floor(random.fraction() * MAX_OFFSET);

@@ -157,6 +157,10 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
     getTask: (request, call) => visible().getTask(find.task(request), call),
     // Why a task waits depends on the tasks of others.
     explainTask: (request, call) => checked().explainTask(find.task(request, findTaskOfSlot), call),
+    checkSwarm: (request, call) => {
+      requireAbility(caller, 'view', { stack: undefined }, 'check the swarm');
+      return checked().checkSwarm(request, call);
+    },
     listNodes: (request, call) => visible().listNodes(request, call),
     getNode: (request, call) => visible().getNode(request, call),
     listNetworks: (request, call) => visible().listNetworks(request, call),

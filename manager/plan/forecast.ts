@@ -13,13 +13,7 @@ import { createAgenda } from '../agenda.ts';
 import type { Controller } from '../control-loop.ts';
 import type { Rule } from '../rules/rule.ts';
 import { objectsOf } from '../store/core/indexes.ts';
-import {
-  applyTransaction,
-  createState,
-  type MemoryState,
-  restoreObjects,
-  viewOfState,
-} from '../store/core/memory-state.ts';
+import { applyTransaction, createState, restoreObjects, viewOfState } from '../store/core/memory-state.ts';
 import type { DecisionContext, StoreView } from '../store/store.ts';
 
 const OBJECTS_PER_SLICE = 1_000;
@@ -37,11 +31,13 @@ export interface Forecast<T> {
   readonly isCutShort: boolean;
 }
 
-interface Simulation {
-  readonly state: MemoryState;
+/** A copy of the state, with its own time. */
+export interface Simulation {
   readonly view: StoreView;
   readonly context: { nowMs: number; readonly newId: () => string };
   readonly apply: (changes: readonly Change[]) => void;
+  /** Returns what the agents report next. */
+  readonly reports: () => readonly Change[];
 }
 
 /**
@@ -54,6 +50,20 @@ export function* forecastChange<T>(
   controllers: readonly Controller[],
   start: DecisionContext,
 ): Generator<undefined, Forecast<T>> {
+  const simulation = yield* copySimulation(current, start);
+  const round = createRound(simulation, controllers);
+  yield* runUntilStable(simulation, round);
+  const before = placedTasks(simulation.view);
+  const { changes, result } = rule(simulation.view);
+  simulation.apply(changes);
+  const isStable = yield* runUntilStable(simulation, round);
+  return { result, before, after: placedTasks(simulation.view), isCutShort: !isStable };
+}
+
+export function* copySimulation(
+  current: StoreView,
+  start: DecisionContext,
+): Generator<undefined, Simulation> {
   const state = createState();
   const objects = [...objectsOf(current)];
   const { index } = current;
@@ -64,7 +74,6 @@ export function* forecastChange<T>(
   state.index = index;
   const agents = createInstantAgents(objects);
   const simulation: Simulation = {
-    state,
     view: viewOfState(state),
     context: { nowMs: start.nowMs, newId: start.newId },
     apply(changes) {
@@ -73,20 +82,9 @@ export function* forecastChange<T>(
       const updates = changes.map(withoutDeployment);
       agents.update(applyTransaction(state, { changes: updates, proposedAtMs }, state.index + 1));
     },
+    reports: () => agents.reports(simulation.view, simulation.context.nowMs),
   };
-  // Skip schedules, whose runs the change does not cause, and deploy commands, which are assumed to succeed.
-  const untimedControllers = controllers.filter(
-    ({ name }) => !['schedules', 'deploy-commands'].includes(name),
-  );
-  const round = createRound(simulation, untimedControllers, () =>
-    agents.reports(simulation.view, simulation.context.nowMs),
-  );
-  yield* runUntilStable(simulation, round);
-  const before = placedTasks(simulation.view);
-  const { changes, result } = rule(simulation.view);
-  simulation.apply(changes);
-  const isStable = yield* runUntilStable(simulation, round);
-  return { result, before, after: placedTasks(simulation.view), isCutShort: !isStable };
+  return simulation;
 }
 
 /** Removes the deployment state, because a forecast assumes that deploy commands succeed at once. */
@@ -98,13 +96,19 @@ function withoutDeployment(change: Change): Change {
 
 type Round = ReturnType<typeof createRound>;
 
-function createRound(
-  { view, context, apply }: Simulation,
+export function createRound(
+  { view, context, apply, reports }: Simulation,
   controllers: readonly Controller[],
-  reports: () => readonly Change[],
 ) {
-  const scheduled = controllers.map(({ decide }) => ({ decide, agenda: createAgenda() }));
+  // Skip schedules, whose runs the change does not cause, and deploy commands, which are assumed to succeed.
+  const scheduled = controllers
+    .filter(({ name }) => !['schedules', 'deploy-commands'].includes(name))
+    .map(({ decide }) => ({ decide, agenda: createAgenda() }));
   return {
+    /** For a state that has settled: the controllers only examine what changes from now on. */
+    skipPresentState() {
+      for (const { agenda } of scheduled) agenda.next(view, context.nowMs);
+    },
     /** Runs each controller and the agents; returns true after any change. */
     run() {
       const { index } = view;
@@ -123,7 +127,7 @@ function createRound(
 }
 
 /** Runs the controllers until nothing more will change. Returns false if the forecast was cut short. */
-function* runUntilStable({ view, context }: Simulation, round: Round): Generator<undefined, boolean> {
+export function* runUntilStable({ view, context }: Simulation, round: Round): Generator<undefined, boolean> {
   for (let count = 0; count < MAX_ROUNDS; count++) {
     const hasChanged = round.run();
     yield;

@@ -9,7 +9,7 @@ import type { Log } from '../../../lib/seams.ts';
 import { MINUTE_MS } from '../../../lib/text/units.ts';
 import { createWakeup, roughly } from '../../../lib/time/timing.ts';
 import { pause } from '../../../platform/system-clock.ts';
-import type { HeldCopy, MirrorOrder, StandbyImage } from '../../../proto/messages.ts';
+import type { HeldCopy, MirrorOrder } from '../../../proto/messages.ts';
 import { isLocalContainerId } from '../../containers/core/container-ids.ts';
 import type { VolumeBrokerSession } from '../volume-claims.ts';
 import type { CopyRecord } from './copy-folders.ts';
@@ -40,8 +40,6 @@ const EXPORT_RETRY_MS = 3_600_000;
 type Step = keyof typeof STEPS;
 
 export interface MirrorsOptions extends CopyTools {
-  /** Gets the images that this node needs to take over tasks. */
-  readonly keepImages: (images: readonly StandbyImage[]) => void;
   readonly log: Log;
 }
 
@@ -230,7 +228,6 @@ async function tendOnce(
       tending.log('warn', 'Cannot store the plan of a replicated volume.', fields);
     });
   }
-  tending.keepImages(orders.flatMap(({ details }) => details?.images ?? []));
 }
 
 async function release(tending: Tending, copy: Tended): Promise<void> {

@@ -13,6 +13,7 @@ import { INTERRUPTED_EXIT_CODE, type SkepCommand, UsageError } from '../../usage
 import { readNamedFile } from '../../user-file.ts';
 import { addRefusedOption } from '../options.ts';
 import { addSwarmBackup } from './backup.ts';
+import { addSwarmCheck } from './check.ts';
 import { addSwitchOptions, checkSwitch, followSwitch, requireStoredEncryption } from './encryption-switch.ts';
 import { addIngressOptions, applyIngressFlags, requireStoredIngress } from './ingress-flags.ts';
 import {
@@ -160,6 +161,7 @@ export function addSwarm(program: SkepCommand, context: Context): void {
   addUnlock(swarm, context);
   addSnapshot(swarm, context);
   addSwarmBackup(swarm, context);
+  addSwarmCheck(swarm, context);
   addSwarmRestore(swarm, context);
 }
 

@@ -1,13 +1,7 @@
 // The exchange between a node and the leader about its copies. It stores what a node tells before the node gets its
 // next order; orchestrator/mirrors decides all else.
 
-import {
-  type Change,
-  isWanted,
-  type MirrorCopy,
-  type MirrorPlan,
-  type MirrorReport,
-} from '../../../lib/domain/objects.ts';
+import type { Change, MirrorCopy, MirrorPlan, MirrorReport } from '../../../lib/domain/objects.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import {
   COPIES,
@@ -16,11 +10,9 @@ import {
   isValidPlan,
   lastReportOf,
 } from '../../../lib/services/replicated-volumes.ts';
-import { containersOf } from '../../../lib/services/sidecars.ts';
 import type { HeldCopy, MirrorDetails, MirrorOrder } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 import { serviceUsingVolume } from '../volumes/volume-holds.ts';
-import { tasksMounting } from '../volumes/volume-users.ts';
 import {
   currentReport,
   isGone,
@@ -118,7 +110,6 @@ function detailsOf(view: StoreView, volume: MirroredVolume, copy: MirrorCopy, se
     mirrorAddressOf(view, view.nodes.get(one?.nodeId ?? '')),
   );
   const sizes = [copy, peer].map((one) => lastReportOf(mirror, one)?.fileBytes ?? 0);
-  const tasks = copy === plan.primary ? [] : tasksMounting(view, id).filter(isWanted);
   return {
     labels: spec.labels,
     sizeBytes: Math.max(spec.replicas?.sizeBytes ?? 0, mirror.sizeBytes ?? 0),
@@ -127,9 +118,6 @@ function detailsOf(view: StoreView, volume: MirroredVolume, copy: MirrorCopy, se
     ...(identity !== undefined && !hasFilesInMirror(plan) && { sourceIdentity: identity }),
     hasTasks: plan.stage === 'active' || serviceUsingVolume(view, id) !== undefined,
     isHeld: hold !== undefined,
-    images: tasks
-      .flatMap(({ spec }) => containersOf(spec))
-      .map(({ image, imageId }) => ({ image, ...(imageId && { imageId }) })),
   };
 }
 

@@ -122,6 +122,8 @@ export interface Part {
 
   /** Adds to the description that a node sends. */
   describe?(machine: NodeMachine): Partial<NodeDescription>;
+  /** Called when a task needs an image by its ID. Throws if the node cannot get it. */
+  obtainImage?(machine: NodeMachine, imageId: string): void;
   /** Gives a daemon replicated volumes. */
   startMirrors?(machine: NodeMachine, volumes: VolumeStore): Mirrors;
   /** Lets a daemon have addresses of the swarm. */

@@ -10,6 +10,7 @@ import { DEPLOYERS } from './deployers.ts';
 import { EDITS } from './edits/edits.ts';
 import { ENCRYPTION } from './encryption.ts';
 import { STACK_LIMITS } from './limits/limits.ts';
+import { LOSSES } from './losses/losses.ts';
 import { MIGRATIONS } from './migrations/migrations.ts';
 import { MIRRORS } from './mirrors/mirrors.ts';
 import { PROTECTION } from './protection.ts';
@@ -37,6 +38,7 @@ export const FEATURES: readonly Feature[] = [
   MIGRATIONS,
   EDITS,
   STACK_LIMITS,
+  LOSSES,
   MIRRORS,
   ADDRESSES,
   RECOVERY,

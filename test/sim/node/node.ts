@@ -160,9 +160,10 @@ function startWorker(
   const image = { id: 'image', config: { ...EMPTY_IMAGE_CONFIG, entrypoint: ['program'] } };
   const images = { inspect: () => image, resolve: () => ({ image, layerFolders: [] }) };
   const supply = {
-    async obtain() {
+    async obtain({ imageId = '' }) {
       await pause(clock, chance.below(MAX_PULL_MS));
       if (!world.isHealed && chance.happens(REJECTION_RATE)) throw notFound('the registry lacks the image');
+      for (const part of world.parts) part.obtainImage?.(machine, imageId);
       return { image };
     },
   };

@@ -3,6 +3,7 @@ import { DEPLOY_BUGS } from './deploy-bugs.ts';
 import { ENCRYPTION_BUGS } from './encryption-bugs.ts';
 import { GAP_BUGS } from './gap-bugs.ts';
 import { LIMIT_BUGS } from './limit-bugs.ts';
+import { LOSS_BUGS } from './loss-bugs.ts';
 import { MIRROR_BUGS } from './mirror-bugs.ts';
 import type { PlantedBug } from './planted-bug.ts';
 import { RECOVERY_BUGS } from './recovery-bugs.ts';
@@ -174,4 +175,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...DEPLOY_BUGS,
   ...LIMIT_BUGS,
   ...MIRROR_BUGS,
+  ...LOSS_BUGS,
 ];

@@ -154,7 +154,6 @@ describe('a replicated volume', () => {
     const nodeOf = (name: string) =>
       [...store.view().tasks.values()].find((task) => task.serviceName === name)?.nodeId;
     assert.deepEqual(['shop_db', 'on-b', 'on-c'].map(nodeOf), ['a', '', 'c']);
-    assert.equal(orderFor('b')?.details?.images.length, 1);
   });
 
   it('loses its link when a node gets a public address', async () => {

@@ -98,7 +98,7 @@ export function createMachines(world: World) {
         work: () => pause(clock, chance.fraction() ** 3 * MAX_COMMAND_MS),
       });
       const folders = foldersOf(world, machine, hostOf(machine));
-      return startMirrors({ drbd, folders, volumes, keepImages: () => undefined, clock, log });
+      return startMirrors({ drbd, folders, volumes, clock, log });
     },
   };
 }

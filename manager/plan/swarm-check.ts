@@ -1,0 +1,130 @@
+// Which node must not fail.
+
+import { isAbsent, nodeName } from '../../lib/cluster/nodes.ts';
+import { isWanted, type Service, type Volume } from '../../lib/domain/objects.ts';
+import { jobOf } from '../../lib/schedules/schedule.ts';
+import { isPerNode } from '../../lib/services/service-mode.ts';
+import type { Outage, SwarmCheckMessage } from '../../proto/messages.ts';
+import type { Controller } from '../control-loop.ts';
+import { type LocalImage, localImagesInUse } from '../images/standby-images.ts';
+import { volumesOfService } from '../rules/volumes/volume-places.ts';
+import { createTaskLookup } from '../rules/volumes/volume-users.ts';
+import type { DecisionContext, StoreView } from '../store/store.ts';
+import { copySimulation, createRound, runUntilStable } from './forecast.ts';
+import { imageAdvice, quorumAdvice, serviceAdvice, volumeAdvice } from './loss-advice.ts';
+import {
+  isPresent,
+  isUsable,
+  isWorking,
+  loseNode,
+  type NodeLoss,
+  type Works,
+  workingSlots,
+} from './node-loss.ts';
+
+interface Subject {
+  readonly works: Works;
+  /** `downMs` is undefined if it has worked all the time. */
+  outages(loss: NodeLoss, downMs: number | undefined): readonly Outage[];
+}
+
+function volumeSubject(volume: Volume): Subject {
+  const named = { kind: 'volume', name: volume.id } as const;
+  const works: Works = (view) => isUsable(view, view.volumes.get(volume.id) ?? volume);
+  return {
+    works,
+    outages(loss, downMs) {
+      if (!works(loss.after)) {
+        // The folders of the other nodes go on, and cannot be replicated.
+        if (volume.isOfNode !== true) return [{ ...named, effect: 'down', ...volumeAdvice(loss, volume) }];
+        const reason = 'each node has its own data, and that of this one would be missing';
+        return [{ ...named, name: volume.spec.name, effect: 'reduced', reason, remedy: '' }];
+      }
+      if (downMs === undefined) return [];
+      const reason =
+        volume.nodeId === loss.node.id ? 'its other copy takes over' : 'it pauses, and goes on with one copy';
+      return [{ ...named, effect: 'interrupted', downMs, reason, remedy: '' }];
+    },
+  };
+}
+
+function imageSubject({ image, holders }: LocalImage): Subject {
+  const works: Works = (view) => holders.some(({ id }) => isPresent(view, id));
+  return {
+    works,
+    outages: (loss) =>
+      works(loss.after) ? [] : [{ kind: 'image', name: image, effect: 'down', ...imageAdvice(loss, image) }],
+  };
+}
+
+function serviceSubject(before: StoreView, service: Service): Subject {
+  const { name, mode } = service.spec;
+  const tasks = workingSlots(before, service);
+  const spread = tasks === 1 ? `skep service scale ${name}=2` : `skep service rebalance ${name}`;
+  const meanwhile =
+    volumesOfService(before, service).length > 0
+      ? { reason: 'it waits for its volumes', remedy: '' }
+      : { reason: 'it starts again on another node', remedy: spread };
+  return {
+    works: (view) => view.tasksOfService(service.id).some((task) => isWorking(view, task)),
+    outages(loss, downMs) {
+      const remainingTasks = workingSlots(loss.after, service);
+      const named = { kind: 'service', name, remainingTasks } as const;
+      if (remainingTasks === 0) return [{ ...named, effect: 'down', ...serviceAdvice(loss, service) }];
+      const outages: Outage[] = [];
+      if (downMs !== undefined) outages.push({ ...named, effect: 'interrupted', downMs, ...meanwhile });
+      if (remainingTasks < tasks && !isPerNode(mode))
+        outages.push({ ...named, effect: 'reduced', ...serviceAdvice(loss, service) });
+      return outages;
+    },
+  };
+}
+
+/** Returns what works now. */
+function subjectsOf(view: StoreView): readonly Subject[] {
+  const tasksOf = createTaskLookup(view);
+  const byName = (left: Service | Volume, right: Service | Volume) =>
+    left.spec.name.localeCompare(right.spec.name, 'en');
+  const volumes = [...view.volumes.values()].filter(({ spec, nodeId }) =>
+    tasksOf(spec.name).some((task) => isWanted(task) && task.nodeId === nodeId),
+  );
+  const images = new Map(localImagesInUse(view).map((local) => [local.imageId, local]));
+  const services = [...view.services.values()].filter(({ spec }) => jobOf(spec) === undefined);
+  return [
+    ...volumes.sort(byName).map(volumeSubject),
+    ...[...images.values()].map(imageSubject),
+    ...services.sort(byName).map((service) => serviceSubject(view, service)),
+  ].filter(({ works }) => works(view));
+}
+
+function hintsOf(view: StoreView): readonly string[] {
+  return [...view.nodes.values()]
+    .filter(({ status }) => status.state !== 'ready')
+    .map(
+      (node) =>
+        `${nodeName(node)} is ${node.status.state}, and the check assumes that it stays so; skep alert ls shows what is down already`,
+    );
+}
+
+/** Yields a verdict for each node that is present, and then the hints. Each undefined lets other work run. */
+export function* checkSwarm(
+  current: StoreView,
+  controllers: readonly Controller[],
+  start: DecisionContext,
+): Generator<SwarmCheckMessage | undefined, void> {
+  const settled = yield* copySimulation(current, start);
+  yield* runUntilStable(settled, createRound(settled, controllers));
+  const subjects = subjectsOf(settled.view);
+  const watched = subjects.map(({ works }) => works);
+  const nodes = [...settled.view.nodes.values()]
+    .filter((node) => !isAbsent(node))
+    .sort((left, right) => nodeName(left).localeCompare(nodeName(right), 'en', { numeric: true }));
+  for (const node of nodes) {
+    const loss = yield* loseNode(settled, node, controllers, watched);
+    const outages = subjects.flatMap((subject) => subject.outages(loss, loss.gapsMs.get(subject.works)));
+    if (!loss.hasQuorum) outages.unshift({ kind: 'quorum', name: '', effect: 'down', ...quorumAdvice(loss) });
+    const mayFail = outages.every(({ effect }) => effect !== 'down');
+    yield { verdict: { nodeId: node.id, node: nodeName(node), mayFail, outages } };
+  }
+  for (const hint of hintsOf(settled.view)) yield { hint };
+}

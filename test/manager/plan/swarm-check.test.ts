@@ -1,0 +1,100 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { Node, ServiceSpec, StoreObject, TaskSpec } from '../../../lib/domain/objects.ts';
+import { initialNetworks } from '../../../manager/allocator/initial-networks.ts';
+import { CONTROLLERS } from '../../../manager/control-loop.ts';
+import { checkSwarm } from '../../../manager/plan/swarm-check.ts';
+import { LOG_FORMAT } from '../../../proto/log-format.ts';
+import { node, nodeImage, service, taskSpec, viewOf } from '../api/cluster-samples.ts';
+import { clusterObject, nextId } from '../dispatcher/cluster-fixture.ts';
+
+const context = { nowMs: 1_700_000_000_000, newId: nextId };
+const GIBIBYTE = 2 ** 30;
+const { placement, container } = taskSpec();
+
+function manager(id: string, raftAddress = id): Node {
+  const images = id === 'h1' ? [nodeImage('sha256:01', 'web:1')] : [];
+  return node(id, {
+    spec: { role: 'manager' },
+    manager: { raftId: 1, address: id, raftAddress, leader: false, reachability: 'reachable' },
+    description: {
+      hostname: id,
+      logFormat: LOG_FORMAT,
+      memoryBytes: 4 * GIBIBYTE,
+      transferPort: 7946,
+      images,
+    },
+  });
+}
+
+const THREE = ['h1', 'h2', 'h3'].map((id) => manager(id));
+
+function web(replicas: number, task: Partial<TaskSpec> = {}, spec: Partial<ServiceSpec> = {}) {
+  return service('web', {
+    name: 'web',
+    mode: { kind: 'replicated', replicas },
+    task: taskSpec(task),
+    ...spec,
+  });
+}
+
+function check(...objects: readonly StoreObject[]) {
+  const view = viewOf(clusterObject(), ...initialNetworks(context), ...objects);
+  return [...checkSwarm(view, CONTROLLERS, context)].flatMap((message) => message ?? []);
+}
+
+function linesOfFirst(...objects: readonly StoreObject[]) {
+  return check(...objects)[0]?.verdict?.outages.map(
+    ({ kind, effect, remedy }) => `${kind} ${effect}: ${remedy}`,
+  );
+}
+
+describe('the check of a swarm', () => {
+  const save = 'skep save web:1 | ssh NODE skep load';
+  const replicate = 'skep volume replicate data --size SIZE';
+  const mounts = [
+    { kind: 'volume', source: 'data', target: '/data', readOnly: false, noCopy: false } as const,
+  ];
+  const cases: Readonly<Record<string, readonly [StoreObject, ...string[]]>> = {
+    'two replicas': [web(2)],
+    'one replica': [web(1), 'service interrupted: skep service scale web=2'],
+    'a constraint': [
+      web(1, { placement: { ...placement, constraints: ['node.hostname==h1'] } }),
+      "service down: skep service update --constraint-rm 'node.hostname==h1' web",
+    ],
+    'a limit for each node': [
+      web(3, { placement: { ...placement, maxReplicasPerNode: 1 } }),
+      'service reduced: skep service update --replicas-max-per-node 2 web',
+    ],
+    'too little memory': [
+      web(3, { reservations: { memoryBytes: 3 * GIBIBYTE } }),
+      'service reduced: skep service update --reserve-memory LESS web',
+    ],
+    'a task that waits for its node': [
+      web(1, {}, { onPartition: { action: 'keep' } }),
+      'service down: skep service update --on-partition replace web',
+    ],
+    'an image on one node': [
+      web(1, { container: { ...container, imageId: 'sha256:01' } }),
+      `image down: ${save}`,
+      `service down: ${save}`,
+    ],
+    'an ordinary volume': [
+      web(1, { container: { ...container, mounts } }),
+      `volume down: ${replicate}`,
+      `service down: ${replicate}`,
+    ],
+  };
+  for (const [name, [object, ...lines]] of Object.entries(cases))
+    it(`says what helps with ${name}`, () => assert.deepEqual(linesOfFirst(...THREE, object), lines));
+
+  it('needs both of two managers, unless etcd has the state', () => {
+    assert.deepEqual(linesOfFirst(manager('h1'), manager('h2')), ['quorum down: skep machine add USER@HOST']);
+    assert.deepEqual(linesOfFirst(manager('h1', ''), manager('h2', '')), []);
+  });
+
+  it('follows a long wait for a node to its end', () => {
+    const [first] = check(...THREE, web(1, {}, { onPartition: { action: 'wait', waitMs: 7_200_000 } }));
+    assert.equal(first?.verdict?.outages[0]?.downMs, 7_203_000);
+  });
+});
