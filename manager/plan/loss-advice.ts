@@ -1,12 +1,19 @@
 // Why something stays away after the loss of a node, and the command that prevents it.
 
 import { isActive, nodeName } from '../../lib/cluster/nodes.ts';
-import { isWanted, type Service, type Task, type Volume } from '../../lib/domain/objects.ts';
+import {
+  isWanted,
+  type Service,
+  type SwarmAddress,
+  type Task,
+  type Volume,
+} from '../../lib/domain/objects.ts';
 import { createPlacementCheck } from '../../lib/placement/placement-check.ts';
 import { isPerNode, replicasOf } from '../../lib/services/service-mode.ts';
 import { containersOf } from '../../lib/services/sidecars.ts';
 import { counted } from '../../lib/text/units.ts';
 import type { Outage } from '../../proto/messages.ts';
+import { candidatesOf, listReasons } from '../rules/addresses/candidates.ts';
 import { isReplicated, volumesBeside } from '../rules/mirrors/mirror-state.ts';
 import { MIN_MANAGERS, replicationOf } from '../rules/mirrors/replication-status.ts';
 import { withWaitingReason } from '../rules/services/dependency-rules.ts';
@@ -17,7 +24,7 @@ import { isPresent, isUsable, isWorking, managersWithout, type NodeLoss } from '
 
 export type Advice = Pick<Outage, 'reason' | 'remedy'>;
 
-export const ADD_NODE = 'skep machine add USER@HOST';
+const ADD_NODE = 'skep machine add USER@HOST';
 
 export function quorumAdvice({ before, node }: NodeLoss): Advice {
   const { total, left, needed, away } = managersWithout(before, node);
@@ -32,8 +39,23 @@ export function quorumAdvice({ before, node }: NodeLoss): Advice {
   return { reason, remedy: names.length < missing ? ADD_NODE : `skep node promote ${names.join(' ')}` };
 }
 
-export function withoutQuorum(loss: NodeLoss, consequence: string): Advice {
+function withoutQuorum(loss: NodeLoss, consequence: string): Advice {
   return { reason: `without a quorum, ${consequence}`, remedy: quorumAdvice(loss).remedy };
+}
+
+export function addressAdvice(loss: NodeLoss, address: SwarmAddress): Advice {
+  if (!loss.hasQuorum) return withoutQuorum(loss, 'it goes on leading to this node');
+  const { name, provider, constraints } = address.spec;
+  const addAgain = `skep address add ${name}${provider && ` --provider ${provider} --credential-file FILE`}`;
+  if (address.failure !== undefined)
+    return { reason: `${provider} fails: ${address.failure.reason}`, remedy: addAgain };
+  const others = candidatesOf(loss.after, address, loss.endedAtMs).filter(
+    ({ node }) => node.id !== loss.node.id,
+  );
+  return {
+    reason: `no other node can serve it: ${listReasons(others)}`,
+    remedy: constraints.length > 0 ? addAgain : ADD_NODE,
+  };
 }
 
 export function volumeAdvice(loss: NodeLoss, volume: Volume): Advice {

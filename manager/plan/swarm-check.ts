@@ -1,17 +1,19 @@
 // Which node must not fail.
 
 import { isAbsent, nodeName } from '../../lib/cluster/nodes.ts';
-import { isWanted, type Service, type Volume } from '../../lib/domain/objects.ts';
+import { isWanted, type Service, type SwarmAddress, type Volume } from '../../lib/domain/objects.ts';
+import { ingressOf } from '../../lib/ingress/ingress.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import type { Outage, SwarmCheckMessage } from '../../proto/messages.ts';
 import type { Controller } from '../control-loop.ts';
 import { type LocalImage, localImagesInUse } from '../images/standby-images.ts';
+import { addressesOf, candidatesOf, RANKS } from '../rules/addresses/candidates.ts';
 import { volumesOfService } from '../rules/volumes/volume-places.ts';
 import { createTaskLookup } from '../rules/volumes/volume-users.ts';
 import type { DecisionContext, StoreView } from '../store/store.ts';
 import { copySimulation, createRound, runUntilStable } from './forecast.ts';
-import { imageAdvice, quorumAdvice, serviceAdvice, volumeAdvice } from './loss-advice.ts';
+import { addressAdvice, imageAdvice, quorumAdvice, serviceAdvice, volumeAdvice } from './loss-advice.ts';
 import {
   isPresent,
   isUsable,
@@ -26,6 +28,32 @@ interface Subject {
   readonly works: Works;
   /** `downMs` is undefined if it has worked all the time. */
   outages(loss: NodeLoss, downMs: number | undefined): readonly Outage[];
+}
+
+const ADDRESS_MOVES: Readonly<Record<SwarmAddress['spec']['way'], string>> = {
+  lan: 'another node announces it',
+  provider: 'it moves to another node, for which the provider needs its own time',
+  dns: 'some visitors try this node until its record is removed, and has left their caches',
+};
+
+function addressSubject(address: SwarmAddress): Subject {
+  const { name, way } = address.spec;
+  const named = { kind: 'address', name } as const;
+  const chosenIn = (view: StoreView) =>
+    addressesOf(view).find(({ spec }) => spec.name === name)?.nodeIds ?? [];
+  return {
+    works: (view) => chosenIn(view).every((id) => isPresent(view, id)),
+    outages(loss, downMs) {
+      if (downMs === undefined) return [];
+      const chosen = chosenIn(loss.after);
+      const canServe = candidatesOf(loss.after, address, loss.endedAtMs).every(
+        ({ node, rank }) => !chosen.includes(node.id) || rank > RANKS.impaired,
+      );
+      return canServe && address.failure === undefined
+        ? [{ ...named, effect: 'interrupted', downMs, reason: ADDRESS_MOVES[way], remedy: '' }]
+        : [{ ...named, effect: 'down', ...addressAdvice(loss, address) }];
+    },
+  };
 }
 
 function volumeSubject(volume: Volume): Subject {
@@ -91,19 +119,27 @@ function subjectsOf(view: StoreView): readonly Subject[] {
   const images = new Map(localImagesInUse(view).map((local) => [local.imageId, local]));
   const services = [...view.services.values()].filter(({ spec }) => jobOf(spec) === undefined);
   return [
+    ...addressesOf(view).map(addressSubject),
     ...volumes.sort(byName).map(volumeSubject),
     ...[...images.values()].map(imageSubject),
     ...services.sort(byName).map((service) => serviceSubject(view, service)),
   ].filter(({ works }) => works(view));
 }
 
+const NO_ADDRESS_HINT =
+  'visitors who know only one node lose all sites and ports with it; unless a load balancer of yours is in front, run skep address add ADDRESS';
+
 function hintsOf(view: StoreView): readonly string[] {
-  return [...view.nodes.values()]
+  const hasVisitors = [...view.services.values()].some(
+    ({ spec }) => spec.endpoint.ports.length > 0 || ingressOf(spec) !== undefined,
+  );
+  const absences = [...view.nodes.values()]
     .filter(({ status }) => status.state !== 'ready')
     .map(
       (node) =>
         `${nodeName(node)} is ${node.status.state}, and the check assumes that it stays so; skep alert ls shows what is down already`,
     );
+  return hasVisitors && addressesOf(view).length === 0 ? [...absences, NO_ADDRESS_HINT] : absences;
 }
 
 /** Yields a verdict for each node that is present, and then the hints. Each undefined lets other work run. */

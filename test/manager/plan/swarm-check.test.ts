@@ -5,7 +5,7 @@ import { initialNetworks } from '../../../manager/allocator/initial-networks.ts'
 import { CONTROLLERS } from '../../../manager/control-loop.ts';
 import { checkSwarm } from '../../../manager/plan/swarm-check.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
-import { node, nodeImage, service, taskSpec, viewOf } from '../api/cluster-samples.ts';
+import { node, nodeImage, port, service, taskSpec, viewOf } from '../api/cluster-samples.ts';
 import { clusterObject, nextId } from '../dispatcher/cluster-fixture.ts';
 
 const context = { nowMs: 1_700_000_000_000, newId: nextId };
@@ -91,6 +91,12 @@ describe('the check of a swarm', () => {
   it('needs both of two managers, unless etcd has the state', () => {
     assert.deepEqual(linesOfFirst(manager('h1'), manager('h2')), ['quorum down: skep machine add USER@HOST']);
     assert.deepEqual(linesOfFirst(manager('h1', ''), manager('h2', '')), []);
+  });
+
+  it('suggests an address only to a swarm with visitors', () => {
+    const endpoint = { ...web(2).spec.endpoint, ports: [port(8080)] };
+    assert.match(check(...THREE, web(2, {}, { endpoint })).at(-1)?.hint ?? '', /skep address add/);
+    assert.equal(check(...THREE, web(2)).at(-1)?.hint, undefined);
   });
 
   it('follows a long wait for a node to its end', () => {

@@ -124,6 +124,8 @@ export interface Part {
   describe?(machine: NodeMachine): Partial<NodeDescription>;
   /** Called when a task needs an image by its ID. Throws if the node cannot get it. */
   obtainImage?(machine: NodeMachine, imageId: string): void;
+  /** Returns the addresses that lead only to machines that answer at them. */
+  servedAddresses?(): readonly string[];
   /** Gives a daemon replicated volumes. */
   startMirrors?(machine: NodeMachine, volumes: VolumeStore): Mirrors;
   /** Lets a daemon have addresses of the swarm. */

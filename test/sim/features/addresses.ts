@@ -141,6 +141,13 @@ function unfinished(scene: Scene, view: StoreView): string | undefined {
   return undefined;
 }
 
+function isServed(scene: Scene, name: string): boolean {
+  const machines =
+    name === DOMAIN ? members(scene.world).filter(({ daemon }) => daemon) : holdersOf(scene, name);
+  if (name === ON_LAN) return machines.length > 0;
+  return scene.assigned.get(name)?.every((id) => machines.some(({ nodeId }) => nodeId === id)) === true;
+}
+
 function addAddresses({ shell, inputs }: World): Promise<boolean> {
   return shell.onLeader('address add', async ({ store }) => {
     for (const name of [ON_LAN, FLOATING, DOMAIN]) {
@@ -225,6 +232,7 @@ export const ADDRESSES: Feature = {
           ...(addressReports && { addressReports }),
         };
       },
+      servedAddresses: () => [ON_LAN, FLOATING, DOMAIN].filter((name) => isServed(scene, name)),
       onReboot: (machine) => void scene.guards.delete(machine),
       rest() {
         scene.hasFaults = false;

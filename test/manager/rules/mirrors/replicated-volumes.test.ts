@@ -4,6 +4,7 @@ import type { MirrorReport, NodeDescription } from '../../../../lib/domain/objec
 import { copiesOf } from '../../../../lib/services/replicated-volumes.ts';
 import { changesForOnlyManager } from '../../../../manager/backup/core/only-manager.ts';
 import { CONTROLLERS } from '../../../../manager/control-loop.ts';
+import { standbyImages } from '../../../../manager/images/standby-images.ts';
 import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
 import { ordersFor, reportCopiesRule } from '../../../../manager/rules/mirrors/mirror-orders.ts';
 import { adoptCopyRule } from '../../../../manager/rules/mirrors/mirror-rules.ts';
@@ -143,7 +144,7 @@ describe('a replicated volume', () => {
   });
 
   it('has the room and the image of its task on the second node', async () => {
-    const { admin, image, decide, store, orderFor } = await openProtected(
+    const { admin, image, decide, store } = await openProtected(
       'deploy: {resources: {reservations: {memory: 3g}}}',
     );
     for (const id of ['b', 'c'])
@@ -154,6 +155,7 @@ describe('a replicated volume', () => {
     const nodeOf = (name: string) =>
       [...store.view().tasks.values()].find((task) => task.serviceName === name)?.nodeId;
     assert.deepEqual(['shop_db', 'on-b', 'on-c'].map(nodeOf), ['a', '', 'c']);
+    assert.ok(standbyImages(store.view()).has('b'));
   });
 
   it('loses its link when a node gets a public address', async () => {

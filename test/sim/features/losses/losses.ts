@@ -5,6 +5,7 @@ import { pause } from '../../../../platform/system-clock.ts';
 import { leader } from '../../cluster/cluster.ts';
 import { type Feature, members, servicesOf, type World } from '../../cluster/world.ts';
 import { type NodeMachine, runningContainers } from '../../node/machine.ts';
+import { ADDRESSES } from '../addresses.ts';
 import { MIRRORS } from '../mirrors/mirrors.ts';
 import { checkVerdict, findWorking } from './oracle.ts';
 import { cutPowerOf, verdictsOf } from './servers.ts';
@@ -17,6 +18,8 @@ const REPORT_MS = 3_000;
 const CASES = [
   'lost nodes that may fail',
   'foreseen: quorum down',
+  'foreseen: address down',
+  'foreseen: address interrupted',
   'foreseen: image down',
   'foreseen: volume down',
   'foreseen: volume interrupted',
@@ -110,7 +113,7 @@ async function removeServices(world: World): Promise<void> {
 /** A user runs `swarm check` in the calm swarm, and then a server loses power. */
 export const LOSSES: Feature = {
   name: 'losses',
-  needs: [MIRRORS],
+  needs: [MIRRORS, ADDRESSES],
   managerCounts: [1, 2, 3, 3, 3],
   join(world) {
     const counts = Object.fromEntries(CASES.map((name) => [name, 0]));

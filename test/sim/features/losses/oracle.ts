@@ -39,6 +39,8 @@ export function findWorking(world: World): Working {
     for (const name of mounts.keys()) working.set(`volume ${name}`, 1);
   }
   if (machines.some(({ images }) => images.includes(BUILT_IMAGE))) working.set('image built:1', 1);
+  for (const name of world.parts.flatMap((part) => part.servedAddresses?.() ?? []))
+    working.set(`address ${name}`, 1);
   if (leader(world) !== undefined) working.set(QUORUM, 1);
   return working;
 }
