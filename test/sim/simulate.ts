@@ -218,6 +218,7 @@ async function run(world: World): Promise<Tally> {
   if (parts.some(({ calmCommands }) => calmCommands !== undefined)) {
     await runFor(world, AFTERMATH_MS);
     await repair(world);
+    inputs.gapCheck.allowLosses();
   }
   world.isCalm = true;
   for (const command of parts.flatMap(({ calmCommands = [] }) => calmCommands)) {

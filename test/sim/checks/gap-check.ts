@@ -44,6 +44,8 @@ export interface GapCheck {
   noteSession(): void;
   /** Called before a single short gap or broken link in a calm cluster. From then on, no node may be down. */
   expectNoLoss(): void;
+  /** Called when that gap is long over, because features lose nodes on purpose. */
+  allowLosses(): void;
   counts(): Readonly<Record<'stand-ins' | 'takeovers' | 'nodes down' | 'sessions', number>>;
 }
 
@@ -117,6 +119,9 @@ export function createGapCheck(nowMs: () => number, fail: (error: Error) => void
     noteSession: () => void counts.sessions++,
     expectNoLoss: () => {
       mayLoseNodes = false;
+    },
+    allowLosses: () => {
+      mayLoseNodes = true;
     },
     counts: () => counts,
   };
