@@ -11,6 +11,7 @@ import type { ImageStore } from './images/store/image-store.ts';
 import type { StandbyImages } from './images/supply/standby-images.ts';
 import type { NodeFacts } from './launch/request/container-request.ts';
 import type { NodeAddresses } from './network/addresses/node-addresses.ts';
+import type { HealthPath } from './network/ingress/health-path.ts';
 import type { NetworkBrokerClient } from './network/local/network-broker-client.ts';
 import type { NodeNetwork } from './network/node-network.ts';
 import type { UsageReader } from './standalone/usage-reader.ts';
@@ -21,6 +22,7 @@ import type { VolumeStore } from './volumes/volume-store.ts';
 
 /** The components that a node runs whether or not it is in a cluster: images, volumes and containers. */
 export interface Engine {
+  readonly ingress: { readonly health: Pick<HealthPath, 'status'> };
   readonly executor: Awaited<ReturnType<typeof createExecutor>>;
   readonly images: ImageStore & ImageExchange;
   /** Opens no connection before the first use. */

@@ -3,6 +3,7 @@ import { mainContainerOf } from '../lib/services/sidecars.ts';
 import { pause } from '../platform/system-clock.ts';
 import type { Engine, SwarmLink } from './engine.ts';
 import { type StoppedContainer, stopAll } from './launch/supervisor/stop-all.ts';
+import type { HealthPath } from './network/ingress/health-path.ts';
 import type { LocalContainers } from './standalone/local-containers.ts';
 import { hasRunningProcess, stopSignalOf } from './standalone/local-context.ts';
 import { beginStop, nextDrainStep, type StopProgress, TRANSIT_MS } from './swarm/worker/core/drain-step.ts';
@@ -14,7 +15,9 @@ const MAX_WITHDRAWAL_MS = 5_000;
 const CHECK_PERIOD_MS = 50;
 
 export interface StoppingNode {
-  readonly engine: Pick<Engine, 'network' | 'executor'> & { readonly ingress: { leave(): Promise<void> } };
+  readonly engine: Pick<Engine, 'network' | 'executor'> & {
+    readonly ingress: { readonly health: Pick<HealthPath, 'announceStop'>; leave(): Promise<void> };
+  };
   readonly membership: SwarmLink;
   readonly containers: LocalContainers;
   readonly clock: Clock;
@@ -49,14 +52,15 @@ async function drain(clock: Clock, { task, container }: TaskContainer): Promise<
 }
 
 /**
- * Stops everything on this node, as for a shutdown: tasks leave the routing mesh, then each container gets its stop
- * signal and grace period. The desired state is unchanged, so the next daemon starts the containers again, unless the
- * managers have moved their tasks to other nodes.
+ * Stops everything on this node, as for a shutdown: visitors turn to other nodes, tasks leave the routing mesh, then
+ * each container gets its stop signal and grace period. The desired state is unchanged, so the next daemon starts the
+ * containers again, unless the managers have moved their tasks to other nodes.
  */
 async function stopNode(node: StoppingNode): Promise<void> {
   const { engine, membership, containers, clock, log } = node;
   const { context } = containers;
   log('info', 'Stopping everything on this node.', {});
+  await Promise.all([membership.active()?.agent.addresses.handOver(), engine.ingress.health.announceStop()]);
   // From here on, nothing restarts ended containers.
   containers.close();
   const worker = membership.active()?.agent.worker;

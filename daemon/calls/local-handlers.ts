@@ -99,6 +99,7 @@ async function describeNode(dependencies: LocalDependencies): Promise<NodeInfo> 
     system: await localOperatingSystem(),
     ...(active === null ? {} : { dataPathAddress: active.state.dataPathAddress }),
     listeners: { items: listenersOf(options) },
+    healthPath: await engine.ingress.health.status(),
     ...(quorum === undefined ? {} : { quorum }),
     ...(encryption === undefined ? {} : { encryption }),
     ...(active?.manager && options.dockerTcp !== ''

@@ -215,7 +215,8 @@ export async function activate(
       clock,
       random,
       log,
-      onSession: ({ managers: known, roots }) => {
+      onSession: ({ managers: known, roots, node }) => {
+        engine.ingress.health.setDrained(node.spec.availability === 'drain');
         context.rejection = '';
         context.standing = 'node';
         if (roots !== undefined) renewal.follow(roots);

@@ -70,7 +70,7 @@ import { connectToManager } from '../identity/manager-connection.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
 import { describeNode } from './describe-node.ts';
 import { followDisk } from './follow-disk.ts';
-import { followHostRoutes } from './follow-machine.ts';
+import { followMachine } from './follow-machine.ts';
 import type { NodeState } from './node-state.ts';
 import { type NodeTransfer, startNodeTransfer } from './node-transfer.ts';
 import { readLoad } from './service-load.ts';
@@ -135,7 +135,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   const copies = await openVolumeCopies(dependencies);
   const moves = openVolumeMoves(dependencies);
   const transfer = await openTransfer(dependencies, moves);
-  const hostRoutes = await followHostRoutes(clock);
+  const machine = await followMachine(clock);
   const emulators = await findEmulators(clock);
   const networkBroker = createNetworkBrokerClient();
   const secrets = openTaskSecrets(dependencies, transfer);
@@ -163,7 +163,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     log,
     report: reporter.add,
   }).catch(async (thrown: unknown) => {
-    for (const part of [moves, mirrors, hostRoutes]) part.close();
+    for (const part of [moves, mirrors, machine]) part.close();
     await keptLogs.close();
     await transfer.close();
     throw thrown;
@@ -184,7 +184,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     describeNode: () =>
       describeNode(dependencies, {
         transferPort: transfer.port,
-        hostRoutes: hostRoutes.current(),
+        machine: machine.current(),
         ...disk.current(),
         emulatedPlatforms: emulators.current(),
         symptoms: symptoms.current(),
@@ -241,7 +241,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     engine.network.peers.onReported(session.describe),
     moves.close,
     standbyImages.close,
-    ...[hostRoutes, disk, symptoms, mirrors, addresses].flatMap(({ onChange, close }) => [
+    ...[machine, disk, symptoms, mirrors, addresses].flatMap(({ onChange, close }) => [
       onChange(session.describe),
       close,
     ]),

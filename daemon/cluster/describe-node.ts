@@ -22,6 +22,7 @@ import { LOG_FORMAT } from '../../proto/log-format.ts';
 import type { NodeSeams } from '../engine/engine.ts';
 import { describeRoots, type IdentityHolder } from '../identity/node-identity.ts';
 import { usableAddresses } from './addresses.ts';
+import type { MachineFacts } from './follow-machine.ts';
 import type { NodeState } from './node-state.ts';
 
 /** A node reports at most this many declared volumes of each image. */
@@ -34,7 +35,7 @@ interface DescribedNode extends NodeSeams {
 
 interface Observations {
   readonly transferPort: number | undefined;
-  readonly hostRoutes: readonly string[];
+  readonly machine: MachineFacts;
   readonly diskFault: DiskFault | undefined;
   readonly fullDisk: FullDisk | undefined;
   readonly emulatedPlatforms: readonly string[];
@@ -65,7 +66,7 @@ export function describeNode(
   { options, state, engine, identities }: DescribedNode,
   {
     transferPort,
-    hostRoutes,
+    machine,
     fullDisk,
     diskFault,
     emulatedPlatforms,
@@ -101,7 +102,7 @@ export function describeNode(
       .map((image) => describeImage(image, engine.images.ownProgramPlatform(image.id))),
     dataPathAddress: state.dataPathAddress,
     advertiseAddress: state.advertiseAddress,
-    hostRoutes,
+    ...machine,
     ...describeVolumes(engine.volumes.list()),
     ...describeRoots(identities.current()),
     ...(encryptionKeys.length === 0 ? {} : { encryptionKeys }),

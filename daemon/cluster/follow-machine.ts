@@ -1,22 +1,39 @@
 // The facts about its machine that a node polls for its description.
 
+import { stat } from 'node:fs/promises';
+import { REBOOT_REQUIRED_PATH } from '../../lib/cluster/reboot-mark.ts';
 import { createListeners } from '../../lib/listeners.ts';
+import { isSameData } from '../../lib/same-data.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { readHostRoutes } from '../../platform/host-facts/host-routes.ts';
 
-/** How often the host's routes are read. Routes change rarely, and no operation waits for a change. */
-const ROUTE_CHECK_PERIOD_MS = 60_000;
+/** The facts change rarely, and no operation waits for a change. */
+const CHECK_PERIOD_MS = 60_000;
 
-/** Polls the subnets that this node reaches without Skep. Resolves once they have been read for the first time. */
-export async function followHostRoutes(clock: Clock) {
+export interface MachineFacts {
+  /** The subnets that this node reaches without Skep. */
+  readonly hostRoutes: readonly string[];
+  readonly rebootRequiredSinceMs?: number;
+}
+
+async function readMachine(): Promise<MachineFacts> {
+  const request = await stat(REBOOT_REQUIRED_PATH).catch(() => undefined);
+  return {
+    hostRoutes: await readHostRoutes(),
+    ...(request && { rebootRequiredSinceMs: Math.floor(request.mtimeMs) }),
+  };
+}
+
+/** Resolves once the facts have been read for the first time. */
+export async function followMachine(clock: Clock) {
   const listeners = createListeners<[]>();
-  let current = await readHostRoutes();
-  const stop = runPeriodically(clock, ROUTE_CHECK_PERIOD_MS, async () => {
-    const next = await readHostRoutes();
-    if (next.join() === current.join()) return;
+  let current = await readMachine();
+  const stop = runPeriodically(clock, CHECK_PERIOD_MS, async () => {
+    const next = await readMachine();
+    if (isSameData(next, current)) return;
     current = next;
     listeners.call();
   });
-  return { current: (): readonly string[] => current, onChange: listeners.add, close: stop };
+  return { current: () => current, onChange: listeners.add, close: stop };
 }

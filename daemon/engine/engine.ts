@@ -105,6 +105,7 @@ export async function startEngine(options: DaemonOptions, log: Log): Promise<Sta
   const ingress = await createNodeIngress({
     options,
     peers: network.peers,
+    networkApplied: () => Promise.all([network.applied(), network.encryption()?.applied()]),
     keeperBinaryPath: KEEPER_BINARY,
     ...seams,
   });

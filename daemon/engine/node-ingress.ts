@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { NamedRequests } from '../../agent/history/core/differences.ts';
 import type { FailureCounter } from '../../agent/history/core/symptoms.ts';
 import { type AccessLog, followAccessLog } from '../../agent/network/ingress/access-log.ts';
+import { type HealthPath, openHealthPath } from '../../agent/network/ingress/health-path.ts';
 import { createIngress, type Ingress } from '../../agent/network/ingress/ingress.ts';
 import { avoidingSilent, watchTasks } from '../../agent/network/ingress/task-watch.ts';
 import { avoiding } from '../../agent/network/reach/core/avoidance.ts';
@@ -30,6 +31,7 @@ const VERSION_PERIOD_MS = 30_000;
 
 /** Controls this node's web server (HAProxy), which routes requests to services. Exists even outside a swarm. */
 export interface NodeIngress {
+  readonly health: Pick<HealthPath, 'status' | 'setDrained' | 'announceStop'>;
   apply(state: IngressState): void;
   /** Resolves when the web server routes requests according to the latest state. */
   applied(): Promise<void>;
@@ -73,6 +75,7 @@ export interface NodeIngressOptions extends Seams {
   /** The keeper's executable, which is also used to write the access log. */
   readonly keeperBinaryPath: string;
   readonly peers: Pick<PeerWatch, 'isAvoided' | 'onAvoided'>;
+  readonly networkApplied: () => Promise<unknown>;
 }
 
 /** The limit to assume if /proc/self/limits cannot be read. */
@@ -136,6 +139,7 @@ async function createNodeCertificate({ clock, random }: Seams): Promise<string> 
 /** Looks for HAProxy, then creates the ingress. */
 export async function createNodeIngress(dependencies: NodeIngressOptions): Promise<NodeIngress> {
   const { options, keeperBinaryPath, peers, clock, log } = dependencies;
+  const { healthPort, healthDelayMs: delayMs } = options.web;
   const accessLogPath = join(options.dataRoot, 'web', 'access.log');
   const place = { folder: join(options.runRoot, 'web'), accessLogPath, keeperBinaryPath };
   const currentVersion = followVersion();
@@ -167,8 +171,9 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
   const applyLatest = (): void => {
     if (version === undefined || latest === undefined) return;
     const reachable = avoiding(latest, ({ nodeId }) => peers.isAvoided(nodeId));
-    ingress.apply(avoidingSilent(reachable, tasks));
+    ingress.apply({ ...avoidingSilent(reachable, tasks), health: health.state(), healthPort });
   };
+  const health = await openHealthPath({ ...dependencies, place, delayMs, onChange: applyLatest });
   const tasks = watchTasks({
     activity: () => ingress.activity(),
     tasks: () => latest?.backends.filter(({ ready, nodeId }) => ready && !peers.isAvoided(nodeId)) ?? [],
@@ -188,10 +193,12 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
   });
   const apply = (state: IngressState) => {
     latest = { ...state, judgedGrpcServices: judgedGrpcServicesOf(accessLog, state) };
+    health.awaitNetwork();
     applyLatest();
   };
   return {
     apply,
+    health,
     applied: () => ingress.applied(),
     outcome: () => (version === undefined ? { refusals: [] } : ingress.outcome()),
     webServer: () => (version === undefined ? undefined : `HAProxy ${version}`),
@@ -234,6 +241,7 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
     async close() {
       stopChecking();
       tasks.close();
+      health.close();
       await ingress.close();
       await accessLog.close();
     },

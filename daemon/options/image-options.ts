@@ -39,7 +39,7 @@ function parseAge(text: string): number {
   return Number(count) * unitMs;
 }
 
-function parsePort(text: string): number {
+export function parsePort(text: string): number {
   if (!/^\d{1,5}$/.test(text) || Number(text) > 65_535)
     throw new InvalidArgumentError('Use a port number from 0 to 65535.');
   return Number(text);

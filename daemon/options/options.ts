@@ -20,7 +20,7 @@ import { LOG_DRIVER_NAMES, parseLogDriver } from '../../lib/validation/log-drive
 import { type AuditSettings, addAuditOptions, auditSettingsOf } from './audit-options.ts';
 import { addDashboardOptions, dashboardSettingsOf } from './dashboard-options.ts';
 import { addEtcdOptions, type EtcdFiles, etcdFilesOf } from './etcd-access.ts';
-import { addImageOptions, append, type ImageOptions, imageOptionsOf } from './image-options.ts';
+import { addImageOptions, append, type ImageOptions, imageOptionsOf, parsePort } from './image-options.ts';
 import { addMetricsOptions, type MetricsOptions, metricsOptionsOf } from './metrics-options.ts';
 
 export interface DaemonOptions extends ImageOptions {
@@ -246,6 +246,20 @@ interface WebOptions {
   readonly trustedProxies: readonly string[];
   /** True when these load balancers send the PROXY protocol. */
   readonly usesProxyProtocol: boolean;
+  readonly healthPort: number | undefined;
+  /** The time that load balancers need to notice a change of the health path. */
+  readonly healthDelayMs: number;
+}
+
+const DEFAULT_HEALTH_DELAY_MS = 30_000;
+/** The unit allows five minutes for the whole shutdown. */
+const MAX_HEALTH_DELAY_MS = 180_000;
+
+function parseHealthDelay(text: string): number {
+  const delayMs = parseDurationMs(text);
+  if (delayMs === undefined || delayMs < 0 || delayMs > MAX_HEALTH_DELAY_MS)
+    throw new InvalidArgumentError('Use a duration from 0s to 3m.');
+  return delayMs;
 }
 
 function addWebOptions(command: Command): Command {
@@ -256,7 +270,17 @@ function addWebOptions(command: Command): Command {
       append,
       [],
     )
-    .option('--proxy-protocol', 'web requests from the trusted proxies begin with the PROXY protocol');
+    .option('--proxy-protocol', 'web requests from the trusted proxies begin with the PROXY protocol')
+    .option(
+      '--health-port <port>',
+      'also serve the health path on this port, even without domains',
+      parsePort,
+    )
+    .option(
+      '--health-delay <duration>',
+      'time that load balancers need to notice a change of the health path (default: 30s)',
+      parseHealthDelay,
+    );
 }
 
 /** Converts a single address to CIDR notation; a network is unchanged. */
@@ -267,9 +291,11 @@ function asNetwork(text: string): string {
 
 /** Exits when the options are invalid. */
 function webOptionsOf(command: Command): WebOptions {
-  const { trustedProxy, proxyProtocol } = command.opts<{
+  const { trustedProxy, proxyProtocol, healthPort, healthDelay } = command.opts<{
     readonly trustedProxy: readonly string[];
     readonly proxyProtocol?: boolean;
+    readonly healthPort?: number;
+    readonly healthDelay?: number;
   }>();
   const trustedProxies = trustedProxy.map(asNetwork);
   const invalidIndex = trustedProxies.findIndex(
@@ -283,5 +309,12 @@ function webOptionsOf(command: Command): WebOptions {
   if (proxyProtocol === true && trustedProxies.length === 0) {
     command.error('--proxy-protocol needs --trusted-proxy, because other clients could send a false address');
   }
-  return { trustedProxies, usesProxyProtocol: proxyProtocol === true };
+  if (healthPort === 80 || healthPort === 443)
+    command.error(`--health-port ${healthPort}: this port is for sites; choose another one`);
+  return {
+    trustedProxies,
+    usesProxyProtocol: proxyProtocol === true,
+    healthPort: healthPort || undefined,
+    healthDelayMs: healthDelay ?? DEFAULT_HEALTH_DELAY_MS,
+  };
 }

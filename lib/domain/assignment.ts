@@ -238,4 +238,10 @@ export interface IngressState {
   /** The names of tasks that this node avoids, but that keep the clients which a cookie ties to them. */
   readonly stickyOnlyTasks?: readonly string[];
   readonly dashboard?: DashboardSite;
+  /** Absent = `ok`. */
+  readonly health?: HealthPathState;
+  /** A port for the health path alone, which is open even without sites. */
+  readonly healthPort?: number | undefined;
 }
+
+export type HealthPathState = 'ok' | 'starting' | 'drained' | 'stopping';

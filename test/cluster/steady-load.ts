@@ -64,17 +64,18 @@ export interface Load {
   stop(): Promise<void>;
 }
 
+function targetsOf({ state }: TestCluster): readonly string[] {
+  return state.hosts.filter(({ host }) => host !== CLIENT_HOST).map(({ address }) => `${address}:${PORT}`);
+}
+
 /** Continuously sends requests to all hosts. `ports` determines the local ports: see steady-client.ts. */
 export async function startLoad(
   cluster: TestCluster,
   ports: 'any' | 'each-once' = 'any',
-  { maxKept = Number.POSITIVE_INFINITY, page = '' } = {},
+  { maxKept = Number.POSITIVE_INFINITY, page = '', targets = targetsOf(cluster) } = {},
 ): Promise<Load> {
   const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js';
   const script = fileURLToPath(new URL(`./steady-client.${extension}`, import.meta.url));
-  const targets = cluster.state.hosts
-    .filter(({ host }) => host !== CLIENT_HOST)
-    .map(({ address }) => `${address}:${PORT}`);
   const argv = [process.execPath, ...process.execArgv, script, targets.join(), ports, String(maxKept), page];
   const child: ChildProcess = await spawnInHost(cluster.name, CLIENT_HOST, argv);
   const { stdin, stdout } = child;

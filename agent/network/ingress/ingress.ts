@@ -114,8 +114,8 @@ interface State {
   isClosed: boolean;
 }
 
-function isNeeded({ sections, maps }: IngressPlan): boolean {
-  return sections.size > 0 || maps.challenges.size > 0;
+function isNeeded({ sections, maps, healthPort }: IngressPlan): boolean {
+  return sections.size > 0 || maps.challenges.size > 0 || healthPort !== undefined;
 }
 
 /** Returns the sections that all services share, and a digest of the whole configuration and the HAProxy version. */
@@ -131,6 +131,7 @@ function markedFrame({ facts, version }: IngressOptions, plan: IngressPlan): Mar
 function hasAllSections(loaded: IngressPlan | undefined, plan: IngressPlan): boolean {
   return (
     loaded !== undefined &&
+    loaded.isOnlyForHealth === plan.isOnlyForHealth &&
     loaded.hasRates === plan.hasRates &&
     isSameData([loaded.rules, loaded.trustedProxies], [plan.rules, plan.trustedProxies]) &&
     [...plan.sections].every(([head, text]) => loaded.sections.get(head) === text)
@@ -211,6 +212,7 @@ export function createIngress(options: IngressOptions): Ingress {
 function isSameState(before: IngressState, after: IngressState): boolean {
   const lists = ['balancers', 'backends', 'certificates', 'challenges'] as const;
   return (
+    before.health === after.health &&
     before.networkId === after.networkId &&
     isSameData(before.trustedProxies, after.trustedProxies) &&
     isSameData(before.judgedGrpcServices, after.judgedGrpcServices) &&

@@ -9,6 +9,7 @@ import type { SkepCommand } from '../../usage.ts';
 import { awaitEmptyNode, changeNode, warnOfManagerCount } from '../node/manage.ts';
 import { printLost, requireNoOnlyCopy } from '../volume/node-volumes.ts';
 import { addInstallOptions, addSetUpOptions, requireCluster, saveCluster, upAndSave } from './cluster.ts';
+import { rebootServers } from './reboot.ts';
 import { upgradeServers } from './upgrade.ts';
 
 async function add(context: Context, targets: readonly string[], flags: Flags): Promise<void> {
@@ -119,7 +120,7 @@ async function remove(context: Context, text: string, flags: Flags): Promise<voi
 export function addMachine(program: SkepCommand, context: Context): void {
   const parent = program
     .command('machine')
-    .description('Add, upgrade and remove servers of a cluster over SSH');
+    .description('Add, upgrade, reboot and remove servers of a cluster over SSH');
   const addCommand = parent
     .command('add')
     .description('Install Skep on servers, and let them join the cluster');
@@ -137,6 +138,16 @@ export function addMachine(program: SkepCommand, context: Context): void {
   upgradeCommand.option('--no-snapshot', 'Do not save the state of the swarm on this machine first');
   addInstallOptions(upgradeCommand);
   upgradeCommand.action((targets: string[], flags: Flags) => upgradeServers(context, targets, flags));
+  parent
+    .command('reboot')
+    .description('Reboot servers one at a time, while the others do their work')
+    .argument('[user@host...]', 'servers, or the names of their nodes (default all)')
+    .option('--cluster <name>', 'Cluster (default the current one)')
+    .option('--if-required', 'Only servers on which an update has asked for a reboot')
+    .option('-f, --force', 'Accept the nodes, services, volumes and addresses that are faulty at the start')
+    .option('--timeout <duration>', 'Maximum duration of each step (default 15m)')
+    .option('--sudo-password-stdin', 'Read the password for sudo from standard input')
+    .action((targets: string[], flags: Flags) => rebootServers(context, targets, flags));
   parent
     .command('rm')
     .alias('remove')

@@ -37,6 +37,8 @@ export interface Server {
   upload(path: string): Promise<string>;
   /** Logs in again, because membership in the group skep takes effect only at the next login. */
   reconnect(): Promise<void>;
+  /** Logs in again if the connection has ended, as after a reboot. */
+  resume(): Promise<void>;
   /** The context for calls to the daemon of this server. */
   readonly node: Context;
 }
@@ -70,9 +72,10 @@ async function findPassword(connection: SshConnection, { known, ask }: Passwords
 
 async function openServer(
   firstConnection: SshConnection,
-  { terminal }: Context,
+  context: Context,
   passwords: Passwords,
 ): Promise<Server> {
+  const { terminal } = context;
   const { target } = firstConnection;
   const name = target.text;
   let connection = firstConnection;
@@ -118,6 +121,9 @@ async function openServer(
         mayAsk: true,
         acceptsNewKeys: true,
       });
+    },
+    async resume() {
+      connection = await logIn(context, target, passwords);
     },
     node: createContext(
       terminal,

@@ -149,6 +149,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['copies'],
     ['clockOffset'],
     ['description', 'symptoms'],
+    ['description', 'rebootRequiredSinceMs'],
     ['description', 'diskFault'],
     ['description', 'mirrorSupport'],
     ['description', 'publicAddress'],

@@ -9,6 +9,7 @@ import {
   IS_UPLOAD,
 } from './cut-requests.ts';
 import { GRPC_LOG_FIELDS } from './grpc-status.ts';
+import { HEALTH_FRONTEND_LINES, HEALTH_LINES } from './health-lines.ts';
 import type {
   IngressPlan,
   MapFile,
@@ -359,11 +360,25 @@ function socketLine(file: string, hasOwnUser: boolean): string {
   return `bind unix@${EMPTY_FOLDER}/${file} mode 600${hasOwnUser ? ' user haproxy' : ''}`;
 }
 
-function frontend(scheme: 'http' | 'https', facts: WebServerFacts, plan: PlannedFrontends): string {
+function listenLines(
+  scheme: 'http' | 'https',
+  facts: WebServerFacts,
+  plan: PlannedFrontends,
+): readonly string[] {
   const tls = ` ssl crt ${NODE_CERTIFICATE_FILE} crt-list ${CERTIFICATE_LIST_FILE} alpn h2,http/1.1`;
+  if (scheme === 'http') return plan.isOnlyForHealth ? [] : bindLines(facts, 80, '');
+  // HAProxy accepts certificates only for a list that a listener uses.
+  return plan.isOnlyForHealth ? [`${socketLine('unused.sock', false)}${tls}`] : bindLines(facts, 443, tls);
+}
+
+function healthFrontend(facts: WebServerFacts, port: number): string {
+  return section('frontend :health', [...bindLines(facts, port, ''), 'default_backend :unknown-host']);
+}
+
+function frontend(scheme: 'http' | 'https', facts: WebServerFacts, plan: PlannedFrontends): string {
   const trusted = [...facts.trustedProxies, ...plan.trustedProxies];
   return section(`frontend :${scheme}`, [
-    ...(scheme === 'http' ? bindLines(facts, 80, '') : bindLines(facts, 443, tls)),
+    ...listenLines(scheme, facts, plan),
     ...LOG_LINES,
     ...proxyProtocolLines(facts, trusted),
     ...handOverLines(scheme, facts),
@@ -371,6 +386,7 @@ function frontend(scheme: 'http' | 'https', facts: WebServerFacts, plan: Planned
     ...proxyLines(trusted),
     ...(scheme === 'http' ? [CHALLENGE_LINE] : []),
     ...REQUEST_LINES,
+    ...HEALTH_FRONTEND_LINES,
     ...(scheme === 'http' ? CERTIFIED_LINES : []),
     ...forwardedLines(scheme, trusted.length > 0),
     ...LOOKUP_LINES,
@@ -395,7 +411,8 @@ export function sharedSections(facts: WebServerFacts, plan: PlannedFrontends): s
       socketLine(RESUMING_SOCKET, facts.hasOwnUser),
       ...RESUMING_FRONTEND_LINES,
     ]),
-    section('backend :unknown-host', [NOT_FOUND_LINE]),
+    section('backend :unknown-host', [...HEALTH_LINES, NOT_FOUND_LINE]),
+    ...(plan.healthPort === undefined ? [] : [healthFrontend(facts, plan.healthPort)]),
     ...(plan.hasLogins ? [loginFrontend(facts)] : []),
     ...(plan.hasSplits ? [VERSIONS] : []),
   ].join('\n');

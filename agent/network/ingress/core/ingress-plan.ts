@@ -14,6 +14,7 @@ import { namedSection } from './access-steps.ts';
 import { isAddressBlock, needsPattern } from './conditions.ts';
 import { dashboardBalancer } from './dashboard-route.ts';
 import { GRPC_STATUS_LINES } from './grpc-status.ts';
+import { HEALTH_KEY } from './health-lines.ts';
 import { loginBackend } from './login-step.ts';
 import { type Claim, planLookup, usableMatch } from './route-lookup.ts';
 import {
@@ -29,7 +30,7 @@ import { planSpellings } from './spellings.ts';
 import { section } from './syntax.ts';
 
 /** The map files: the tables in which HAProxy looks up requests. */
-export const MAP_FILES = ['routes', 'secure', 'wildcard-secure', 'challenges'] as const;
+export const MAP_FILES = ['routes', 'secure', 'wildcard-secure', 'challenges', 'health'] as const;
 export type MapFile = (typeof MAP_FILES)[number];
 export type MapContent = ReadonlyMap<string, string>;
 
@@ -60,6 +61,9 @@ export interface PlannedFrontends {
   readonly rules: readonly string[];
   /** Those of the swarm. */
   readonly trustedProxies: readonly string[];
+  readonly healthPort: number | undefined;
+  /** True when HAProxy runs only for that port, and leaves 80 and 443 to others. */
+  readonly isOnlyForHealth: boolean;
 }
 
 /** The desired state of HAProxy. Only new sections, other rules and other proxies need a reload. */
@@ -133,6 +137,7 @@ export function planIngress(state: IngressState, refusals: Refusals = new Map())
     maps[host.startsWith('*.') ? 'wildcard-secure' : 'secure'].set(host.replace(/^\*\./, ''), '1');
   }
   for (const { id, answer } of state.challenges) maps.challenges.set(id, answer);
+  maps.health.set(HEALTH_KEY, state.health ?? 'ok');
   return {
     ...{ sections: plan.sections, servers: plan.servers, maps, rules },
     hasSplits: state.balancers.some(({ split }) => split !== undefined),
@@ -140,6 +145,8 @@ export function planIngress(state: IngressState, refusals: Refusals = new Map())
     hasRates: steps.some(({ rate }) => rate !== undefined),
     hasLogins: logins.length > 0,
     trustedProxies: state.trustedProxies ?? [],
+    healthPort: state.healthPort,
+    isOnlyForHealth: state.healthPort !== undefined && plan.sections.size + maps.challenges.size === 0,
     certificates: certificates.map(plannedCertificate),
   };
 }
@@ -166,6 +173,7 @@ export function emptyMaps(): Record<MapFile, Map<string, string>> {
     secure: new Map(),
     'wildcard-secure': new Map(),
     challenges: new Map(),
+    health: new Map(),
   };
 }
 

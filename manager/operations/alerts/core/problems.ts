@@ -31,6 +31,7 @@ import { causedByDisk, diskProblem } from './disk-problems.ts';
 import { clockConditions, symptomConditions } from './measured-problems.ts';
 import { hiddenNameCondition } from './name-problems.ts';
 import { withReachConditions } from './reach-problems.ts';
+import { rebootCondition } from './reboot-problems.ts';
 import { aboutService, type Condition, REPOSITORY_MS, serviceConditions } from './service-problems.ts';
 import { volumeConditions } from './volume-problems.ts';
 
@@ -331,6 +332,7 @@ function conditionsOf(view: StoreView, nowMs: number): readonly Condition[] {
   return [
     ...[...view.nodes.values()].map(nodeCondition),
     ...[...view.nodes.values()].map(behindCondition),
+    ...[...view.nodes.values()].map(rebootCondition),
     quorumCondition(view),
     ...diskImageConditions(view),
     ...volumeConditions(view),

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { fullDiskAfter } from '../../../../lib/cluster/nodes.ts';
+import { withRebootMark } from '../../../../lib/cluster/reboot-mark.ts';
 import type {
   Backup,
   FullDisk,
@@ -106,6 +107,11 @@ const CASES: Readonly<Record<string, readonly [readonly StoreObject[], string, n
     [{ ...node('m2'), manager }, { ...node('m3'), manager }, down('m4', { manager })],
     'node-lost quorum-at-risk',
     MINUTE_MS,
+  ],
+  'a node that a reboot has left drained': [
+    [{ ...node('w2'), updatedAtMs: NOW_MS, spec: withRebootMark(node('w2').spec, true) }],
+    'reboot-unfinished',
+    30 * MINUTE_MS,
   ],
   'a full disk': [[node('w2', { description: { fullDisk: { percent: 80, sinceMs: NOW_MS } } })], 'disk-full'],
   'a volume of a removed node': [[sample<Volume>('volume', { nodeId: 'gone' })], 'volume-lost'],

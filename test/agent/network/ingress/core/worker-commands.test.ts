@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import {
-  emptyMaps,
   type IngressPlan,
   type PlannedServer,
   planIngress,
@@ -76,7 +75,7 @@ describe('the commands for an HAProxy worker', () => {
         };
         const before: WorkerState = {
           servers: new Map([['web', new Map(Object.entries(present))]]),
-          maps: { ...emptyMaps(), routes: new Map(Object.entries(presentRoutes)) },
+          maps: { ...NOTHING.maps, routes: new Map(Object.entries(presentRoutes)) },
           certificates: new Set(),
         };
         const commands = workerCommands(plan, before, HAS_SECTIONS);
@@ -110,7 +109,7 @@ describe('the commands for an HAProxy worker', () => {
       fc.property(maps('old'), maps('new'), (old, wanted) => {
         const before = {
           servers: new Map(),
-          maps: { ...emptyMaps(), routes: old },
+          maps: { ...NOTHING.maps, routes: old },
           certificates: new Set<string>(),
         };
         const commands = workerCommands(
@@ -135,7 +134,7 @@ describe('the commands for an HAProxy worker', () => {
     ];
     const old = {
       servers: new Map(backends.map((name) => [name, new Map()])),
-      maps: emptyMaps(),
+      maps: NOTHING.maps,
       certificates: new Set<string>(),
     };
     const commands = workerCommands(planIngress(stateOf({ shop: {} })), old, false).filter((command) =>
@@ -152,7 +151,7 @@ describe('the commands for an HAProxy worker', () => {
     ]);
     const { backends } = stateOf({ old: {}, new: {} });
     const plan = planIngress({ ...stateOf({ new: {} }), backends });
-    const worker = { servers, maps: emptyMaps(), certificates: new Set<string>() };
+    const worker = { servers, maps: NOTHING.maps, certificates: new Set<string>() };
     assert.deepEqual(workerCommands(plan, worker, false), [`set server ${backend}/old.1.ended state maint`]);
   });
 });

@@ -1,0 +1,100 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import {
+  faultsOf,
+  needsDrain,
+  pendingHandovers,
+  quorumWithout,
+  type SwarmFacts,
+  strandedServices,
+} from '../../../cli/commands/cluster/core/reboot-plan.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { withoutRebootMark, withRebootMark } from '../../../lib/cluster/reboot-mark.ts';
+import type { Node, ReplicationStatus } from '../../../lib/domain/objects.ts';
+import type { AddressRow, ClusterVolume } from '../../../proto/messages.ts';
+import { node, service, task, taskSpec } from '../../manager/api/cluster-samples.ts';
+
+const running = task('t', 'web', 'RUNNING', { nodeId: 'a', desiredState: 'RUNNING' });
+
+function swarm(fields: Partial<SwarmFacts>): SwarmFacts {
+  return { nodes: [node('a'), node('b')], services: [], tasks: [], volumes: [], addresses: [], ...fields };
+}
+
+function manager(id: string, reachability: 'reachable' | 'unreachable' = 'reachable'): Node {
+  return { ...node(id), manager: { raftId: 1, address: id, raftAddress: id, leader: false, reachability } };
+}
+
+function replicated(state: ReplicationStatus['state'], reason = ''): ClusterVolume {
+  const replication = { state, reason, nodeNames: ['a', 'b'], sizeBytes: 1 };
+  return { name: 'data', nodeId: 'a', nodeName: 'a', users: [], services: ['web'], replication };
+}
+
+describe('a reboot', () => {
+  it('tells a quorum that has to pause from one that it would break', () => {
+    const beside = (...others: Node[]) =>
+      quorumWithout(swarm({ nodes: [manager('a'), ...others] }), manager('a'));
+    assert.deepEqual([beside(), beside(manager('b'))], ['pauses', 'pauses']);
+    assert.equal(beside(manager('b'), manager('c')), 'kept');
+    assert.equal(beside(manager('b'), manager('c', 'unreachable')), 'lost');
+  });
+
+  it('does not drain a single server, and strands no task on a paused one', () => {
+    const paused: Node = { ...node('a'), spec: { ...node('a').spec, availability: 'pause' } };
+    assert.equal(needsDrain(swarm({ nodes: [node('a')] }), 'a'), false);
+    assert.deepEqual(strandedServices(swarm({ nodes: [paused], tasks: [running] }), paused), ['web']);
+  });
+
+  it('waits for the task of a replicated volume to switch, and for its copies', () => {
+    const whole = swarm({ tasks: [running], volumes: [replicated('protected')] });
+    assert.deepEqual(faultsOf(whole), []);
+    assert.deepEqual(pendingHandovers(whole, 'a', []), ['service web has a task there']);
+    assert.equal(faultsOf(swarm({ volumes: [replicated('unprotected')] })).length, 1);
+  });
+
+  it('waits for an address to leave, unless no other node can take it', () => {
+    const row: AddressRow = {
+      address: '192.0.2.1',
+      spec: { name: '192.0.2.1', way: 'lan', constraints: [], link: '', provider: '', options: {} },
+      state: 'ready',
+      reason: '',
+      nodeIds: ['a'],
+      nodeNames: [],
+      chosenNodeIds: ['a'],
+      standbyNames: [nodeName(node('b'))],
+    };
+    assert.deepEqual(pendingHandovers(swarm({ addresses: [row] }), 'a', []), [
+      'address 192.0.2.1 leads there',
+    ]);
+    const bound = swarm({ addresses: [{ ...row, state: 'at-risk', standbyNames: [] }] });
+    assert.deepEqual(pendingHandovers(bound, 'a', []), []);
+    assert.equal(faultsOf(bound).length, 1);
+    assert.deepEqual(faultsOf({ ...bound, nodes: [node('a')] }), []);
+  });
+
+  it('accepts with --force nothing worse than it has found', () => {
+    const found = swarm({
+      services: [service('web')],
+      tasks: [running],
+      volumes: [replicated('unprotected', 'too few managers')],
+    });
+    assert.deepEqual(faultsOf(found, faultsOf(found)), []);
+    const worse = { ...found, tasks: [], volumes: [replicated('unprotected', 'b is catching up')] };
+    assert.equal(faultsOf(worse, faultsOf(found)).length, 2);
+  });
+
+  it('does not wait for a migration that has completed', () => {
+    const once = { ...taskSpec(), restart: { ...taskSpec().restart, condition: 'none' } } as const;
+    const services = [service('web', { mode: { kind: 'replicated', replicas: 1 }, task: once })];
+    assert.equal(faultsOf(swarm({ services, tasks: [task('t', 'web', 'COMPLETE')] })).length, 0);
+    assert.equal(faultsOf(swarm({ services, tasks: [task('t', 'web', 'FAILED')] })).length, 1);
+  });
+
+  it('restores each availability, unless a user has chosen another', () => {
+    for (const availability of ['active', 'pause', 'drain'] as const) {
+      const spec = { ...node('a').spec, availability };
+      const marked = withRebootMark(withRebootMark(spec, true), true);
+      assert.deepEqual(withoutRebootMark(marked), spec);
+      assert.equal(withoutRebootMark({ ...marked, availability: 'pause' }).availability, 'pause');
+    }
+  });
+});
