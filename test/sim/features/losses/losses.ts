@@ -79,7 +79,7 @@ async function loseServer(world: World, counts: Record<string, number>): Promise
   await pause(clock, REPORT_MS);
   const holders = running(world).filter(hasImage);
   const machine = chance.pick(holders.length === 1 && chance.happens(0.7) ? holders : running(world));
-  const verdict = verdictsOf(world).find(({ nodeId }) => nodeId === machine.nodeId);
+  const verdict = (await verdictsOf(world)).find(({ nodeId }) => nodeId === machine.nodeId);
   assert.ok(verdict !== undefined, `losses: the check leaves out ${machine.name}`);
   log('info', 'The swarm is checked.', { verdict: JSON.stringify(verdict) });
   const before = findWorking(world);

@@ -8,7 +8,7 @@ import { checkSwarm } from '../../../../manager/plan/swarm-check.ts';
 import { objectsOf } from '../../../../manager/store/core/indexes.ts';
 import { stateFromObjects, viewOfState } from '../../../../manager/store/core/memory-state.ts';
 import type { NodeVerdict } from '../../../../proto/messages.ts';
-import { presentManagers, start } from '../../cluster/cluster.ts';
+import { leader, presentManagers, start } from '../../cluster/cluster.ts';
 import { type ManagerMachine, stopManager } from '../../cluster/manager.ts';
 import { nodeOf } from '../../cluster/objects.ts';
 import { members, type World } from '../../cluster/world.ts';
@@ -23,16 +23,30 @@ function managersByNode(world: World): ReadonlyMap<string, ManagerMachine> {
   return new Map(managers.map((one, place) => [given[place] ?? free.shift()?.nodeId ?? one.name, one]));
 }
 
+/** The simulated operator leaves learners behind, which a real leader would promote. */
+async function votersOf(world: World): Promise<readonly number[]> {
+  let voters: readonly number[] = [];
+  await world.shell.onLeader('node ls', async () => {
+    voters = (await leader(world)?.running?.member?.status())?.confState.voters ?? [];
+  });
+  return voters;
+}
+
 /** Runs the check on the stored state, with the status of managers that the loop of a real quorum would store. */
-export function verdictsOf(world: World): readonly NodeVerdict[] {
+export async function verdictsOf(world: World): Promise<readonly NodeVerdict[]> {
+  const voters = await votersOf(world);
   const { view = assert.fail('there is no state'), inputs } = world;
   const nodes = new Map<string, Node>();
   for (const { manager: _, ...node } of view.nodes.values()) nodes.set(node.id, node);
   for (const [id, { raftId, name, running }] of managersByNode(world)) {
+    if (!voters.includes(raftId)) continue;
     const reachability = running === undefined ? 'unreachable' : 'reachable';
-    const leader = running?.leading !== undefined;
+    const leads = running?.leading !== undefined;
     const node = nodes.get(id) ?? nodeOf(id, 0);
-    nodes.set(id, { ...node, manager: { raftId, address: name, raftAddress: name, leader, reachability } });
+    nodes.set(id, {
+      ...node,
+      manager: { raftId, address: name, raftAddress: name, leader: leads, reachability },
+    });
   }
   const state = stateFromObjects([...objectsOf(view), ...nodes.values()], view.index);
   const context = { nowMs: inputs.clock.nowMs(), newId: () => newId(inputs.random) };
