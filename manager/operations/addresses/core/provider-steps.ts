@@ -32,7 +32,7 @@ export function nextRequest(view: AddressView, address: SwarmAddress, nowMs: num
   const { nodeIds: wanted, movingSinceMs } = address;
   const best = bestOf(candidatesOf(view, address, nowMs)).map(({ id }) => id);
   const isDue = movingSinceMs !== undefined && wanted.length > 0 && wanted.every((id) => best.includes(id));
-  return { ...statusRequest(view, address), ...(isDue && { operation: 'assign', wanted }) };
+  return { ...statusRequest(view, address), operation: isDue ? 'assign' : 'status', wanted };
 }
 
 /** The provider may refuse only one server, so the nodes take turns, unless the address can stay where it is. */

@@ -24,6 +24,7 @@ const SILENCED_KINDS = [
   'backup',
   'repository',
   'certificate',
+  'address',
   'token',
   'context',
   'channel',
