@@ -80,7 +80,9 @@ async function add(context: Context, name: string, flags: Flags): Promise<void> 
   if (!row.address.includes(':')) return;
   const { networks } = await context.control().listNetworks({});
   if (networks.some(({ spec, subnet6 }) => spec.ingress && !subnet6))
-    context.terminal.writeError('warning: it serves domains, but published ports need an ingress network with --ipv6\n');
+    context.terminal.writeError(
+      'warning: it serves domains, but published ports need an ingress network with --ipv6\n',
+    );
 }
 
 async function move(context: Context, name: string, flags: Flags): Promise<void> {

@@ -146,21 +146,12 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   const mirrors = openMirrors(dependencies);
   const standbyImages = createStandbyImages(supply, dependencies);
   const worker = await createWorker({
-    executor: engine.executor,
-    keeperInstance: engine.executor.keeperInstance,
-    images: engine.images,
+    ...workerBasics(dependencies),
     supply,
-    holdImage: engine.images.hold,
-    volumes: engine.volumes,
     claims: volumeClaims,
     hasFrozenVolume: mirrors.hasFrozenVolume,
     secrets,
-    networkFor: (task) => networkFor(engine.network, task),
-    facts: engine.facts,
-    folder: workerFolder(options.dataRoot),
     keepLog: keptLogs.keep,
-    clock,
-    log,
     report: reporter.add,
   }).catch(async (thrown: unknown) => {
     for (const part of [moves, mirrors, machine]) part.close();
@@ -175,6 +166,16 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   const history = openHistory(dependencies, worker);
   const symptoms = watchFailures(dependencies, worker);
   const witness = await openWitness(join(workerFolder(options.dataRoot), 'seen.json'), clock, log);
+  const parts = {
+    worker,
+    keptLogs,
+    transfer,
+    networkBroker,
+    volumeClaims,
+    mirrors,
+    addresses,
+    standbyImages,
+  };
   const session: Session = openSession({
     witness,
     random: dependencies.random,
@@ -204,35 +205,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     },
     onServing: addresses.noteServing,
     onRejected: dependencies.onRejected,
-    async whileOpen(address, sessionId, signal) {
-      // A second connection, so that the data of containers does not delay heartbeats.
-      const { callsOf, close } = connect({}, address, channelCredentials(identities, PATIENT));
-      const ends = [
-        transfer.broker.attach({ calls: callsOf(imageBrokerMethods), sessionId }),
-        standbyImages.open({ calls: callsOf(imageBrokerMethods), sessionId }),
-        networkBroker.open({ calls: callsOf(networkBrokerMethods), sessionId }),
-        ...[volumeClaims, mirrors].map(({ open }) =>
-          open({ calls: callsOf(volumeBrokerMethods), sessionId }),
-        ),
-        startCheckingVolumes(dependencies),
-        close,
-      ];
-      try {
-        await Promise.race([
-          untilAborted(signal),
-          serveLogs(dependencies, { worker, keptLogs }, callsOf(logBrokerMethods), sessionId, signal),
-          serveContainers(
-            dependencies,
-            { moves, copies, addresses },
-            callsOf(tunnelAgentMethods),
-            sessionId,
-            signal,
-          ),
-        ]);
-      } finally {
-        for (const end of ends) end();
-      }
-    },
+    whileOpen: (...open) => serveSession(dependencies, { ...parts, moves, copies }, ...open),
   });
   const cleanups = [
     engine.images.onChange(session.describe),
@@ -264,16 +237,9 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   }
 
   return {
-    worker,
-    keptLogs,
+    ...parts,
     history,
     session,
-    transfer,
-    networkBroker,
-    volumeClaims,
-    mirrors,
-    addresses,
-    standbyImages,
     diskFault: () => disk.current().diskFault,
     async close() {
       await disconnect();
@@ -290,6 +256,17 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
       await engine.ingress.leave();
       await engine.network.leave();
     },
+  };
+}
+
+function workerBasics({ options, engine, clock, log }: AgentDependencies) {
+  const { executor, images, volumes, facts } = engine;
+  return {
+    ...{ executor, images, volumes, facts, clock, log },
+    keeperInstance: executor.keeperInstance,
+    holdImage: images.hold,
+    networkFor: (task: Task) => networkFor(engine.network, task),
+    folder: workerFolder(options.dataRoot),
   };
 }
 
@@ -432,6 +409,45 @@ function startCheckingVolumes({ engine, clock, log }: AgentDependencies): () => 
   );
 }
 
+interface SessionParts
+  extends Pick<AgentRole, 'worker' | 'keptLogs' | 'transfer' | 'networkBroker' | 'volumeClaims'> {
+  readonly mirrors: Mirrors;
+  readonly moves: VolumeMoves;
+  readonly copies: VolumeCopies;
+  readonly addresses: NodeAddresses;
+  readonly standbyImages: ReturnType<typeof createStandbyImages>;
+}
+
+/** Runs the other calls between the node and the leader, until the session ends. */
+async function serveSession(
+  dependencies: AgentDependencies,
+  parts: SessionParts,
+  address: string,
+  sessionId: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const { transfer, standbyImages, networkBroker, volumeClaims, mirrors } = parts;
+  // A second connection, so that the data of containers does not delay heartbeats.
+  const { callsOf, close } = connect({}, address, channelCredentials(dependencies.identities, PATIENT));
+  const ends = [
+    transfer.broker.attach({ calls: callsOf(imageBrokerMethods), sessionId }),
+    standbyImages.open({ calls: callsOf(imageBrokerMethods), sessionId }),
+    networkBroker.open({ calls: callsOf(networkBrokerMethods), sessionId }),
+    ...[volumeClaims, mirrors].map(({ open }) => open({ calls: callsOf(volumeBrokerMethods), sessionId })),
+    startCheckingVolumes(dependencies),
+    close,
+  ];
+  try {
+    await Promise.race([
+      untilAborted(signal),
+      serveLogs(dependencies, parts, callsOf(logBrokerMethods), sessionId, signal),
+      serveContainers(dependencies, parts, callsOf(tunnelAgentMethods), sessionId, signal),
+    ]);
+  } finally {
+    for (const end of ends) end();
+  }
+}
+
 async function serveLogs(
   { options, state, clock, log }: AgentDependencies,
   { worker, keptLogs }: Pick<SwarmAgent, 'worker' | 'keptLogs'>,
@@ -447,11 +463,7 @@ async function serveLogs(
 
 async function serveContainers(
   { nodeHandlers }: AgentDependencies,
-  {
-    moves,
-    copies,
-    addresses,
-  }: { readonly moves: VolumeMoves; readonly copies: VolumeCopies; readonly addresses: NodeAddresses },
+  { moves, copies, addresses }: SessionParts,
   calls: RpcClient<typeof tunnelAgentMethods>,
   sessionId: string,
   signal: AbortSignal,

@@ -222,19 +222,24 @@ async function isMachineAnswering(node: Node): Promise<boolean> {
   return (await findPortState(host, port)) !== 'silent';
 }
 
+async function openWorkingCopies({ runRoot }: ManagerDependencies, folder: string) {
+  const copies = createWorkingCopies({
+    folder: join(folder, 'repositories'),
+    keyFolder: join(runRoot, 'repository-keys'),
+    program: [process.execPath, '--', join(projectRoot(), 'bin', 'skep')],
+    socket: join(runRoot, 'skep.sock'),
+  });
+  // Remove git working copies left by a killed daemon now, because this manager may never become the leader again.
+  await copies.clear();
+  return copies;
+}
+
 /** Starts everything that a manager does in addition to a worker: store, control loops, and the cluster port. */
 export async function startManager(dependencies: ManagerDependencies): Promise<ManagerRole> {
   const { clock, random, log, nodeId, raftId, identities } = dependencies;
   const folder = managerFolder(dependencies.dataRoot);
   await requireKnownFormat(folder);
-  const copies = createWorkingCopies({
-    folder: join(folder, 'repositories'),
-    keyFolder: join(dependencies.runRoot, 'repository-keys'),
-    program: [process.execPath, '--', join(projectRoot(), 'bin', 'skep')],
-    socket: join(dependencies.runRoot, 'skep.sock'),
-  });
-  // Remove git working copies left by a killed daemon now, because this manager may never become the leader again.
-  await copies.clear();
+  const copies = await openWorkingCopies(dependencies, folder);
   const { replica, member } = await openReplica(dependencies);
   const { store } = replica;
   const counts = countAtManager(replica);

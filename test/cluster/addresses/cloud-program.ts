@@ -10,8 +10,14 @@ import { hetznerStandIn } from '../../manager/operations/addresses/stand-ins.ts'
 const [port, address = '', ...privateIps] = process.argv.slice(2);
 const { handler, state } = hetznerStandIn({
   address,
-  servers: privateIps.map((privateIp, place) => ({ id: place + 1, name: `h${place + 1}`, privateIp, ipv4: `198.51.100.${place + 1}` })),
-  onAssigned: ({ privateIp = '' }) => void execFileSync('ip', ['route', 'replace', address, 'via', privateIp]),
+  servers: privateIps.map((privateIp, place) => ({
+    id: place + 1,
+    name: `h${place + 1}`,
+    privateIp,
+    ipv4: `198.51.100.${place + 1}`,
+  })),
+  onAssigned: ({ privateIp = '' }) =>
+    void execFileSync('ip', ['route', 'replace', address, 'via', privateIp]),
 });
 Object.assign(state, { delayMs: 50, actionMs: 300 });
 createServer(handler).listen(Number(port), () => console.log('listening'));

@@ -32,7 +32,11 @@ describe('addresses on a LAN', { skip }, () => {
       CLIENT_HOST,
       'for file in /proc/sys/net/ipv?/neigh/eth0/base_reachable_time_ms; do echo 3600000 >$file; done',
     );
-    await sh(cluster, 'h1', 'echo y | skep network rm ingress; skep network create -d overlay --ingress --ipv6 ingress');
+    await sh(
+      cluster,
+      'h1',
+      'echo y | skep network rm ingress; skep network create -d overlay --ingress --ipv6 ingress',
+    );
     await deploySite(cluster);
   });
   after(() => cluster?.close());

@@ -21,7 +21,9 @@ describe('an address at a provider', { skip }, () => {
   async function add(token: string): Promise<string> {
     const file = join(cluster.folder, 'token.txt');
     await writeFile(file, `\ufeff${token}\r\n`, 'utf16le');
-    return onManager(`address add ${ADDRESS} --provider hetzner --credential-file ${file} -o endpoint=http://${addressOf(CLIENT_HOST)}:${PORT}`);
+    return onManager(
+      `address add ${ADDRESS} --provider hetzner --credential-file ${file} -o endpoint=http://${addressOf(CLIENT_HOST)}:${PORT}`,
+    );
   }
 
   before(async () => {
@@ -44,11 +46,18 @@ describe('an address at a provider', { skip }, () => {
   it('is served when the command ends, and its token is nowhere in plain text', async () => {
     await add(STAND_IN_TOKEN);
     await visit(cluster, ADDRESS);
-    const shown = await onManager('address ls --format json; skep audit --format json; skep info --format json');
+    const shown = await onManager(
+      'address ls --format json; skep audit --format json; skep info --format json',
+    );
     assert.match(shown, /address\/203.0.113.10/);
     assert.ok(!shown.includes(STAND_IN_TOKEN));
-    const paths = cluster.hosts.map((host) => hostPaths(cluster.name, host)).flatMap(({ data, log }) => [data, log]);
-    assert.equal(await sh(cluster, CLIENT_HOST, `grep -rlsF -D skip ${STAND_IN_TOKEN} ${paths.join(' ')} || true`), '');
+    const paths = cluster.hosts
+      .map((host) => hostPaths(cluster.name, host))
+      .flatMap(({ data, log }) => [data, log]);
+    assert.equal(
+      await sh(cluster, CLIENT_HOST, `grep -rlsF -D skip ${STAND_IN_TOKEN} ${paths.join(' ')} || true`),
+      '',
+    );
   });
 
   it('leaves a lost leader, although the first action fails', async () => {

@@ -15,7 +15,12 @@ export async function sh({ name }: TestCluster, host: string, script: string): P
 
 export async function deploySite(cluster: TestCluster): Promise<void> {
   const line = `service create --quiet --no-resolve-image --name web --mode global -p 8080:8080 --domain ${DOMAIN}:8080`;
-  await requireSkep(cluster, 'h1', ...line.split(' '), 'hello-web:1');
+  // The image's own command only listens on IPv4.
+  await requireSkep(
+    cluster,
+    'h1',
+    ...`${line} --stop-signal KILL hello-web:1 httpd -f -p 8080 -h /www`.split(' '),
+  );
 }
 
 /** Returns the hosts whose kernels have the address. */

@@ -40,7 +40,7 @@ const STACK = {
       'x-ingress': `${DOMAIN}:8080`,
     },
   },
-  configs: { page: { file: '/root/page' } },
+  configs: { page: { file: '/etc/page' } },
   volumes: { data: { 'x-replicas': { copies: 2, size: '256m' } } },
 };
 
@@ -97,11 +97,11 @@ describe('a site whose three servers lose power in turn', () => {
     for (const guest of others)
       await untilDone(guest, `swarm join --token ${token} ${first.address} || ${SKEP} node ls`);
     await first.run(
-      'printf %s "$page" >/root/page; printf %s "$stack" >/root/site.yml',
+      'printf %s "$page" >/etc/page; printf %s "$stack" >/etc/site.yml',
       { page: PAGE, stack: JSON.stringify(STACK) },
       SLOW_MS,
     );
-    await untilDone(first, 'stack deploy --detach --resolve-image never -c /root/site.yml site');
+    await untilDone(first, 'stack deploy --detach --resolve-image never -c /etc/site.yml site');
     await untilDone(first, `address add ${address}`);
     await eventually('the table', () => pause(3_000).then(() => request('create')));
   });

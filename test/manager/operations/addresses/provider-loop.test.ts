@@ -2,22 +2,48 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Node } from '../../../../lib/domain/objects.ts';
 import { startProviderLoop } from '../../../../manager/operations/addresses/provider-loop.ts';
-import type { ProviderAnswer, ProviderRequest, RunProvider } from '../../../../manager/operations/addresses/run-provider.ts';
-import { findAddress, moveAddress, requestedAddress, storeAddress } from '../../../../manager/rules/addresses/address-rules.ts';
+import type {
+  ProviderAnswer,
+  ProviderRequest,
+  RunProvider,
+} from '../../../../manager/operations/addresses/run-provider.ts';
+import {
+  findAddress,
+  moveAddress,
+  requestedAddress,
+  storeAddress,
+} from '../../../../manager/rules/addresses/address-rules.ts';
 import { UPGRADED_CLUSTER } from '../../api/api-store.ts';
 import { brief, openWatchedSwarm } from '../alerts/watched-swarm.ts';
 
 const IP = '203.0.113.10';
-const REQUEST = { name: IP, provider: 'cloud', constraints: ['node.labels.edge==yes'], link: '', options: {}, credential: 'token', force: false };
+const REQUEST = {
+  name: IP,
+  provider: 'cloud',
+  constraints: ['node.labels.edge==yes'],
+  link: '',
+  options: {},
+  credential: 'token',
+  force: false,
+};
 const SAMPLE = UPGRADED_CLUSTER.find((object) => object.kind === 'node') as Node;
 
-function edge(id: string, name: string, { webFault = '', availability = 'active' as Node['spec']['availability'] } = {}): Node {
+function edge(
+  id: string,
+  name: string,
+  { webFault = '', availability = 'active' as Node['spec']['availability'] } = {},
+): Node {
   const { manager: _, description = assert.fail(), ...node } = SAMPLE;
   const addressReports = { items: [{ name, generation: 0, obstacle: '' }], webFault };
   return {
     ...{ ...node, id, routerAddress: '' },
     spec: { role: 'worker', availability, labels: { edge: 'yes' } },
-    description: { ...description, hostname: id, addressReports, publicAddress: `198.51.100.${id.charCodeAt(0)}` },
+    description: {
+      ...description,
+      hostname: id,
+      addressReports,
+      publicAddress: `198.51.100.${id.charCodeAt(0)}`,
+    },
   };
 }
 
@@ -25,7 +51,11 @@ function edge(id: string, name: string, { webFault = '', availability = 'active'
 async function open(name = IP) {
   const swarm = await openWatchedSwarm(...['a', 'b', 'c'].map((id) => edge(id, name)));
   const { store, clock } = swarm;
-  const cloud = { assigned: [] as readonly string[], calls: 0, answer: (_: ProviderRequest): ProviderAnswer | undefined => undefined };
+  const cloud = {
+    assigned: [] as readonly string[],
+    calls: 0,
+    answer: (_: ProviderRequest): ProviderAnswer | undefined => undefined,
+  };
   const runProvider: RunProvider = async (request) => {
     cloud.calls++;
     const answer = cloud.answer(request);
@@ -33,12 +63,18 @@ async function open(name = IP) {
     return answer ?? { kind: 'state', assigned: cloud.assigned, foreign: [], unusable: {} };
   };
   startProviderLoop({ store, clock, runProvider, log: () => undefined });
-  await store.update((view) => storeAddress(view, requestedAddress(view, { ...REQUEST, name }, clock.nowMs())));
+  await store.update((view) =>
+    storeAddress(view, requestedAddress(view, { ...REQUEST, name }, clock.nowMs())),
+  );
   const after = (seconds: number) => swarm.pass(seconds).then(() => cloud.assigned.join());
   await after(10);
   const change = (id: string, state: Parameters<typeof edge>[2]) =>
     swarm.put({ ...edge(id, name, state), version: store.view().nodes.get(id)?.version ?? 0 });
-  const messages = () => swarm.messages.map(brief).join().match(/.address\/[^,]*/g) ?? [];
+  const messages = () =>
+    swarm.messages
+      .map(brief)
+      .join()
+      .match(/.address\/[^,]*/g) ?? [];
   return { swarm, cloud, after, change, messages };
 }
 
@@ -48,7 +84,10 @@ describe('an address with a provider', () => {
     await change('b', { webFault: 'it has no HAProxy' });
     await change('a', { availability: 'drain' });
     assert.equal(await after(10), 'c');
-    assert.throws(() => moveAddress(swarm.store.view(), { name: IP, toNode: '' }, 0), /a \(it is drained\), b \(it has no HAProxy\)/);
+    assert.throws(
+      () => moveAddress(swarm.store.view(), { name: IP, toNode: '' }, 0),
+      /a \(it is drained\), b \(it has no HAProxy\)/,
+    );
     await swarm.setNode('c', 'down');
     assert.equal(await after(10), 'a');
     await swarm.setNode('a', 'down');
@@ -78,7 +117,10 @@ describe('an address with a provider', () => {
   });
 
   it('tries the next node if the provider refuses one, or only pretends to move it', async () => {
-    const answers: readonly ProviderAnswer[] = [{ kind: 'failed', reason: 'no' }, { kind: 'state', assigned: ['a'], foreign: [], unusable: {} }];
+    const answers: readonly ProviderAnswer[] = [
+      { kind: 'failed', reason: 'no' },
+      { kind: 'state', assigned: ['a'], foreign: [], unusable: {} },
+    ];
     for (const answer of answers) {
       const { swarm, cloud, after } = await open();
       cloud.answer = ({ wanted }) => (wanted.includes('b') ? answer : undefined);
@@ -94,7 +136,10 @@ describe('an address with a provider', () => {
     await swarm.setNode('a', 'down');
     await after(100);
     assert.equal(cloud.calls, 1);
-    assert.equal(swarm.problems().find(({ kind }) => kind === 'address-not-served')?.cause, 'cloud: too many requests');
+    assert.equal(
+      swarm.problems().find(({ kind }) => kind === 'address-not-served')?.cause,
+      'cloud: too many requests',
+    );
     cloud.answer = () => undefined;
     assert.equal(await after(600), 'b');
     assert.deepEqual(messages(), [`+address/${IP} address-not-served`, `-address/${IP} address-not-served`]);
@@ -110,7 +155,11 @@ describe('an address with a provider', () => {
   it('keeps the last record of a name', async () => {
     const { swarm, after } = await open('www.example.com');
     assert.equal(await after(1), 'a,b,c');
-    for (const [id, left] of [['a', 'b,c'], ['b', 'c'], ['c', 'c']] as const) {
+    for (const [id, left] of [
+      ['a', 'b,c'],
+      ['b', 'c'],
+      ['c', 'c'],
+    ] as const) {
       await swarm.setNode(id, 'down');
       assert.equal(await after(40), left);
     }
@@ -124,7 +173,15 @@ describe('an address with a provider', () => {
     assert.equal(request({ options: { endpoint: 'https://other.test' } }).credential, '');
     assert.ok(request({}).generation > findAddress(view, IP).generation);
     assert.equal(request({ name: '2001:DB8:0::1' }).spec.name, '2001:db8::1');
-    for (const name of ['', '10.0.0.1/24', '10.0.0.256', '127.0.0.1', 'ff02::1', '::ffff:10.0.0.1', 'a b.example.com'])
+    for (const name of [
+      '',
+      '10.0.0.1/24',
+      '10.0.0.256',
+      '127.0.0.1',
+      'ff02::1',
+      '::ffff:10.0.0.1',
+      'a b.example.com',
+    ])
       assert.throws(() => request({ name }), { code: 'INVALID_ARGUMENT' }, name);
     assert.throws(() => request({ provider: '../sh' }), /invalid provider/);
     assert.throws(() => request({ provider: '' }), /has 203.0.113.10 with --provider cloud/);
