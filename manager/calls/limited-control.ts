@@ -161,6 +161,10 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
       requireAbility(caller, 'view', { stack: undefined }, 'check the swarm');
       return checked().checkSwarm(request, call);
     },
+    listAddresses: (request, call) => {
+      requireAbility(caller, 'view', { stack: undefined }, 'list the addresses of the swarm');
+      return checked().listAddresses(request, call);
+    },
     listNodes: (request, call) => visible().listNodes(request, call),
     getNode: (request, call) => visible().getNode(request, call),
     listNetworks: (request, call) => visible().listNetworks(request, call),

@@ -42,7 +42,7 @@ const FOR_ANYONE = ofServices('CertificateAuthority');
 const FOR_VIEWERS = [
   ...named(
     'Control',
-    `GetService ListRevisions GetRevision CheckSwarm ExplainTask GetTask GetNode NetworkUse ListClusterVolumes
+    `GetService ListRevisions GetRevision CheckSwarm ListAddresses ExplainTask GetTask GetNode NetworkUse ListClusterVolumes
     ListStacks ListStackLimits GetCertificate ListCertificates PlanRollBack ServiceConnections Events Logs
     ListServices ListTasks ListNodes ListNetworks GetNetwork ListFiles GetCluster Watch ListShares WhoAmI
     GetRootRotation GetFile ListProblems ListSilences RotateToken UpdateUser ListPastAlerts GetDeploy ListDeploys`,
@@ -76,7 +76,7 @@ const FOR_OPERATORS = [
   ...named('Control', 'CreateClusterVolume MoveVolume ReplicateVolume UpdateNode RemoveNode'),
   ...named('Local', 'CreateVolume RemoveVolume PruneVolumes'),
   ...named('Holdings', 'CreateNodeVolume RemoveNodeVolume'),
-  ...named('Control', 'LimitStack'),
+  ...named('Control', 'LimitStack MoveAddress'),
 ];
 const FOR_ADMINISTRATORS = ofServices(
   'Control',

@@ -16,8 +16,10 @@ const { handler, state } = hetznerStandIn({
     privateIp,
     ipv4: `198.51.100.${place + 1}`,
   })),
-  onAssigned: ({ privateIp = '' }) =>
-    void execFileSync('ip', ['route', 'replace', address, 'via', privateIp]),
+  onAssigned: (server) => {
+ const route = server === undefined ? ['unreachable', address] : [address, 'via', server.privateIp ?? ''];
+ execFileSync('ip', ['route', 'replace', ...route]);
+},
 });
 Object.assign(state, { delayMs: 50, actionMs: 300 });
 createServer(handler).listen(Number(port), () => console.log('listening'));
