@@ -3,7 +3,7 @@
 
 import { mkdir, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { failedPrecondition, SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, hasCode, SkepError } from '../../lib/errors.ts';
 import { formatByteSize, HOUR_MS } from '../../lib/text/units.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import { diskSpaceOf } from '../images/store/upkeep.ts';
@@ -97,11 +97,22 @@ async function restoreInMirror(
       ['-ec', `cd -- "$0"; [ "$(stat -c %d .)" != "$(stat -c %d ..)" ]\n${script}`, dirname(path)],
       LIMITS,
     );
+  const explainFull = (cause: unknown): never => {
+    if (!hasCode(cause, 'RESOURCE_EXHAUSTED')) throw cause;
+    throw new SkepError(
+      'RESOURCE_EXHAUSTED',
+      `volume ${name} has no room for the restored files beside its present ones`,
+      {
+        help: `grow it with skep volume replicate ${name} --size SIZE, or restore with --to NAME`,
+        cause,
+      },
+    );
+  };
   try {
-    await inMirror('rm -rf restore; mkdir -m 700 restore');
+    await inMirror('rm -rf restore; mkdir -m 700 restore').catch(explainFull);
     await table.disk.create(former, async (temporary) => {
       await copyFormer(table, name, path, temporary);
-      await make(join(dirname(path), 'restore'));
+      await make(join(dirname(path), 'restore')).catch(explainFull);
       await syncVolume(path);
     });
     table.records.set(former.name, former);

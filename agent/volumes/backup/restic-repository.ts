@@ -32,7 +32,9 @@ import { placesIn, probeStorage } from './storage-traces.ts';
 const EXIT_SOME_FILES_UNREAD = 3;
 const FORGET_TIMEOUT_MS = 10 * 60_000;
 /** Space that a restore leaves to the other volumes of the node. */
-const SPARE_BYTES = 64 * 1024 * 1024;
+const MAX_SPARE_BYTES = 64 * 1024 * 1024;
+/** On a small file system, such as that of a replicated volume. */
+const SPARE_SHARE = 0.1;
 const SPACE_CHECK_PERIOD_MS = 100;
 
 /** Reports whether a path has no file, or another one than at `sinceMs`. */
@@ -163,6 +165,10 @@ function noSpace(reason: string, help: string): SkepError {
 
 const FREE_SPACE = 'free space on the node, or choose another one with --node';
 
+async function spareBytesOf(folder: string): Promise<number> {
+  return Math.min(MAX_SPARE_BYTES, Math.ceil((await diskSpaceOf(folder)).totalBytes * SPARE_SHARE));
+}
+
 /** Throws unless the files fit with their holes filled. */
 async function requireSpace(
   access: ResticAccess,
@@ -170,9 +176,10 @@ async function requireSpace(
   folder: string,
   signal: AbortSignal,
 ): Promise<void> {
-  let neededBytes = SPARE_BYTES;
+  const spareBytes = await spareBytesOf(folder);
+  let neededBytes = spareBytes;
   const onMessage = (message: Message): void => {
-    neededBytes = SPARE_BYTES + Number(message.total_size ?? 0);
+    neededBytes = spareBytes + Number(message.total_size ?? 0);
   };
   await runRestic(access, ['stats', id, '--json', '--no-lock'], { signal, onMessage });
   const { freeBytes } = await diskSpaceOf(folder);
@@ -199,10 +206,11 @@ async function restore(
   const version = await runProgram('restic', ['version'], { timeoutMs: OPEN_TIMEOUT_MS });
   // A backup does not say how large its holes are, so with holes the space can only be watched.
   if (!restoresHoles(version)) await requireSpace(access, id, temporary, signal);
+  const spareBytes = await spareBytesOf(temporary);
   const full = new AbortController();
   const checkSpace = async (): Promise<void> => {
-    if ((await diskSpaceOf(temporary)).freeBytes >= SPARE_BYTES) return;
-    full.abort(noSpace(`less than ${formatByteSize(SPARE_BYTES)} would remain`, FREE_SPACE));
+    if ((await diskSpaceOf(temporary)).freeBytes >= spareBytes) return;
+    full.abort(noSpace(`less than ${formatByteSize(spareBytes)} would remain`, FREE_SPACE));
   };
   await checkSpace();
   const timer = setInterval(() => void checkSpace().catch(() => undefined), SPACE_CHECK_PERIOD_MS);

@@ -43,6 +43,14 @@ export interface MirrorsOptions extends CopyTools {
   readonly log: Log;
 }
 
+interface Pause {
+  readonly untilMs: number;
+  readonly stageId: string;
+  readonly problem?: string;
+  /** The size to which the copy could not grow. Another one is tried at once. */
+  readonly refusedBytes?: number | undefined;
+}
+
 interface Tended extends CopyState {
   readonly busy: Set<'device' | 'files'>;
   /** False while a command of an earlier daemon, or one that timed out, may still change the device. */
@@ -50,10 +58,7 @@ interface Tended extends CopyState {
   saveProblem?: string | undefined;
   agedAtMs?: number;
   /** The steps that have just run, and are not repeated before `untilMs`. */
-  readonly pauses: Map<
-    Step,
-    { readonly untilMs: number; readonly problem?: string; readonly stageId: string }
-  >;
+  readonly pauses: Map<Step, Pause>;
 }
 
 interface Tending extends MirrorsOptions {
@@ -102,7 +107,7 @@ function reportOf(
   const container = volumes.userIds(plan.volume).find(isLocalContainerId)?.slice(0, 12);
   const { device, isTrusted } = sight;
   const { usedPercent, grownBytes } = sight.isMounted ? mounted : {};
-  const { problem = saveProblem } =
+  const { problem = saveProblem, refusedBytes } =
     [...pauses.values()].find((one) => one.problem && one.stageId === plan.stageId) ?? {};
   return {
     ...{ copyId: id, generation: plan.generation, fileBytes, isTrusted, ageMinutes },
@@ -112,6 +117,7 @@ function reportOf(
     ...(usedPercent !== undefined && { usedPercent }),
     ...(grownBytes !== undefined && { grownBytes }),
     ...(problem !== undefined && { problem }),
+    ...(refusedBytes !== undefined && { refusedBytes }),
   };
 }
 
@@ -140,7 +146,13 @@ async function takeStep(tending: Tending, copy: Tended, order: MirrorOrder, step
     log('warn', 'A step of a replicated volume failed.', { volume, problem });
     const slowMs = step === 'export' ? EXPORT_RETRY_MS : SLOW_RETRY_MS;
     const isSlow = ['create', 'enlarge', 'grow', 'copy-in', 'copy-out', 'export'].includes(step);
-    copy.pauses.set(step, { untilMs: clock.nowMs() + (isSlow ? slowMs : RETRY_MS), problem, stageId });
+    const refusedBytes = step === 'enlarge' ? order.details?.sizeBytes : undefined;
+    copy.pauses.set(step, {
+      untilMs: clock.nowMs() + (isSlow ? slowMs : RETRY_MS),
+      problem,
+      stageId,
+      refusedBytes,
+    });
     copy.isSettled = false;
   }
 }
@@ -154,7 +166,9 @@ function beginSteps(tending: Tending, copy: Tended, order: MirrorOrder, sight: C
   const due = { device: deviceStep ? [deviceStep] : [], files: dueFilesSteps(order, facts) };
   for (const [step, last] of pauses) {
     const isOver = nowMs >= last.untilMs && ![...due.device, ...due.files].includes(step);
-    if (isOver || last.stageId !== stageId || last.untilMs > nowMs + EXPORT_RETRY_MS) pauses.delete(step);
+    const isOfOtherSize = last.refusedBytes !== undefined && last.refusedBytes !== order.details?.sizeBytes;
+    if (isOver || last.stageId !== stageId || isOfOtherSize || last.untilMs > nowMs + EXPORT_RETRY_MS)
+      pauses.delete(step);
   }
   if (sight.device?.disk === 'diskless' && !pauses.has('evict'))
     pauses.set('attach', { untilMs: nowMs + SLOW_RETRY_MS, problem: 'its disk has failed', stageId });

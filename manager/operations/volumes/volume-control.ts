@@ -4,7 +4,7 @@ import { hasFilesInMirror } from '../../../lib/services/replicated-volumes.ts';
 import { until } from '../../../platform/until.ts';
 import type { RemoveClusterVolumeRequest } from '../../../proto/messages.ts';
 import type { Handlers } from '../../../proto/rpc.ts';
-import { type controlMethods, holdingsMethods } from '../../../proto/services.ts';
+import { controlMethods, holdingsMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
 import { removeMirrorRule, replicateVolumeRule } from '../../rules/mirrors/mirror-rules.ts';
 import { isMirrored } from '../../rules/mirrors/mirror-state.ts';
@@ -21,7 +21,7 @@ import { moveDelayOf } from './core/move-step.ts';
 import { untilIdentified } from './volume-broker.ts';
 import type { VolumeControlOptions } from './volume-operations.ts';
 
-const REMOVE_TIMEOUT_MS = 5 * 60_000;
+const REMOVE_TIMEOUT_MS = controlMethods.removeClusterVolume.rule.waitMs ?? 0;
 
 /** Removes a replicated volume, and waits until its nodes have deleted their copies. */
 async function removeCopies(

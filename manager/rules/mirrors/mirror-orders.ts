@@ -110,9 +110,12 @@ function detailsOf(view: StoreView, volume: MirroredVolume, copy: MirrorCopy, se
     mirrorAddressOf(view, view.nodes.get(one?.nodeId ?? '')),
   );
   const sizes = [copy, peer].map((one) => lastReportOf(mirror, one)?.fileBytes ?? 0);
+  const { sizeBytes = 0 } = mirror;
+  // A copy that is made again begins with the present size, so that a growth without room does not prevent it.
+  const isMadeAgain = sizeBytes > 0 && sizes[0] === 0;
   return {
     labels: spec.labels,
-    sizeBytes: Math.max(spec.replicas?.sizeBytes ?? 0, mirror.sizeBytes ?? 0),
+    sizeBytes: isMadeAgain ? sizeBytes : Math.max(spec.replicas?.sizeBytes ?? 0, sizeBytes),
     commonBytes: Math.min(...sizes),
     ...(address && peerAddress && { link: { address, peerAddress, port: plan.port, secret } }),
     ...(identity !== undefined && !hasFilesInMirror(plan) && { sourceIdentity: identity }),

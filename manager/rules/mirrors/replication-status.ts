@@ -8,6 +8,7 @@ import {
 } from '../../../lib/services/replicated-volumes.ts';
 import type { StoreView } from '../../store/store.ts';
 import {
+  currentReport,
   faultOf,
   hostOf,
   isInDoubt,
@@ -71,14 +72,16 @@ function stateInMirror(view: StoreView, volume: MirroredVolume): State {
       : { state: 'changing', reason: 'copying its files into a folder' };
   }
   const { sizeBytes } = spec.replicas;
-  const { grownBytes, problem } = lastReportOf(mirror, mirror.plan.primary) ?? {};
+  const { grownBytes } = lastReportOf(mirror, mirror.plan.primary) ?? {};
   const isSmall = (grownBytes ?? mirror.sizeBytes ?? 0) < sizeBytes;
   const reason = whyUnprotected(view, volume);
-  if (reason === undefined && grownBytes === undefined)
+  const reports = copiesOf(mirror.plan).flatMap((copy) => currentReport(view, mirror, copy) ?? []);
+  const isOfEarlierSize = reports.some(({ refusedBytes = sizeBytes }) => refusedBytes !== sizeBytes);
+  if (isOfEarlierSize || (reason === undefined && grownBytes === undefined))
     return { state: 'changing', reason: 'checking its size' };
   if (reason === undefined)
     return isSmall ? { state: 'changing', reason: 'growing' } : { state: 'protected', reason: '' };
-  const hasProblem = (problem ?? lastReportOf(mirror, mirror.plan.secondary)?.problem) !== undefined;
+  const hasProblem = reports.some(({ problem }) => problem !== undefined);
   return { state: isSmall && hasProblem ? 'failed' : 'unprotected', reason };
 }
 
@@ -107,7 +110,7 @@ export function replicationOf(view: StoreView, volume: Volume): ReplicationStatu
   return {
     ...stateOf(view, volume),
     nodeNames: mirror === undefined ? [] : copiesOf(mirror.plan).map((copy) => hostOf(view, copy)),
-    sizeBytes: grownBytes ?? spec.replicas?.sizeBytes ?? fileBytes,
+    sizeBytes: grownBytes ?? (mirror?.sizeBytes || spec.replicas?.sizeBytes || fileBytes),
     ...(usedPercent !== undefined && { usedPercent }),
   };
 }

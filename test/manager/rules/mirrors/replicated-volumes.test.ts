@@ -287,6 +287,22 @@ describe('a replicated volume', () => {
     assert.deepEqual(problems(), ['volume-unprotected']);
   });
 
+  it('is not held up by a size that a disk has refused', async () => {
+    const { admin, tell, status, store, setNode, decide } = await openProtected();
+    await admin(`volume replicate -d ${NAME} --size 900g`);
+    await tell('b', {}, { problem: 'no room', refusedBytes: 900 * GIBIBYTE });
+    assert.equal(status().state, 'failed');
+    await admin(`volume replicate -d ${NAME} --size 800g`);
+    assert.equal(status().state, 'changing');
+    await setNode('b', {}, 'down');
+    for (const laterMs of [0, 10_000, 10_000, 11 * 60_000]) {
+      await decide(laterMs);
+      await tell('a', { ...APART, connection: 'standalone' }, { grownBytes: undefined } as object);
+    }
+    assert.deepEqual([status().state, status().sizeBytes], ['unprotected', GIBIBYTE]);
+    assert.equal(ordersFor(store.view(), 'c', [], () => '')[0]?.details?.sizeBytes, GIBIBYTE);
+  });
+
   it('gives its port to a service', async () => {
     const { admin, image, plan, decide } = await openProtected();
     const { port } = plan();
