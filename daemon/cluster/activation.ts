@@ -215,8 +215,9 @@ export async function activate(
       clock,
       random,
       log,
-      onSession: ({ managers: known, roots, node }) => {
-        engine.ingress.health.setDrained(node.spec.availability === 'drain');
+      onSession: (message) => {
+        const { managers: known, roots } = message;
+        engine.ingress.health.follow(message);
         context.rejection = '';
         context.standing = 'node';
         if (roots !== undefined) renewal.follow(roots);

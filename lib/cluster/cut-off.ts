@@ -47,13 +47,17 @@ export function cutOffNodeIds(nodes: Nodes): ReadonlySet<string> {
   return ids;
 }
 
+export function isNodeCutOff(nodes: Nodes, node: Node): boolean {
+  return missesMost(nodes, node) && cutOffNodeIds(nodes).has(node.id);
+}
+
 export function needsOverlay({ attachments }: Task): boolean {
   return attachments.length > 0;
 }
 
 export function isCutOff(nodes: Nodes, task: Task): boolean {
   const node = needsOverlay(task) ? nodes.get(task.nodeId) : undefined;
-  return node !== undefined && missesMost(nodes, node) && cutOffNodeIds(nodes).has(node.id);
+  return node !== undefined && isNodeCutOff(nodes, node);
 }
 
 /** Reports whether clients that reach a task would not reach its successor. */

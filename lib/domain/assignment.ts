@@ -244,4 +244,4 @@ export interface IngressState {
   readonly healthPort?: number | undefined;
 }
 
-export type HealthPathState = 'ok' | 'starting' | 'drained' | 'stopping';
+export type HealthPathState = 'ok' | 'starting' | 'drained' | 'rebooting' | 'cut-off' | 'stopping';

@@ -114,3 +114,10 @@ export function describeAccess(access: PortAccess | undefined): string {
     return `to each node's own processes on ${addresses.join(', ')}`;
   return `to ${clients.join(', ') || 'everybody'} on ${addresses.join(', ') || 'all addresses'}`;
 }
+
+/** Reports whether visitors reach the port, but only on the nodes that run a task of the service. */
+export function needsLocalTask({ publishMode, policy, access }: PortConfig): boolean {
+  const { addresses = [] } = access ?? {};
+  if (addresses.length > 0 && addresses.every(isLoopback)) return false;
+  return publishMode === 'host' || policy === 'local-only';
+}

@@ -1,3 +1,4 @@
+import { isNodeCutOff } from '../../lib/cluster/cut-off.ts';
 import { MAX_CLOCK_OFFSET_MS } from '../../lib/cluster/nodes.ts';
 import { HEARTBEATS_BEFORE_SILENT } from '../../lib/defaults.ts';
 import type { AssignmentMessage } from '../../lib/domain/assignment.ts';
@@ -428,6 +429,7 @@ function sessionMessage(options: DispatcherOptions, session: OpenSession): Sessi
     managers: options.managers(),
     node,
     ...(plans.length > 0 && { addresses: { items: plans } }),
+    ...(isNodeCutOff(view.nodes, node) && { isCutOff: true }),
     nodeCount: view.nodes.size,
     ...(roots === undefined ? {} : { roots }),
   };
@@ -437,6 +439,7 @@ function sessionMessage(options: DispatcherOptions, session: OpenSession): Sessi
 function hasRelevantChange(last: SessionMessage, message: SessionMessage): boolean {
   return (
     last.heartbeatPeriodMs !== message.heartbeatPeriodMs ||
+    last.isCutOff !== message.isCutOff ||
     last.node.routerAddress !== message.node.routerAddress ||
     !isSameData(last.node.spec, message.node.spec) ||
     !isSameData(last.managers, message.managers) ||

@@ -43,18 +43,41 @@ function withoutQuorum(loss: NodeLoss, consequence: string): Advice {
   return { reason: `without a quorum, ${consequence}`, remedy: quorumAdvice(loss).remedy };
 }
 
+/** `address add` replaces all settings. The values of options are not for viewers. */
+function addAgain({ spec }: SwarmAddress, constraints = spec.constraints): string {
+  return [
+    `skep address add ${spec.name}`,
+    ...(spec.provider === '' ? [] : [`--provider ${spec.provider} --credential-file FILE`]),
+    ...(spec.link === '' ? [] : [`--interface ${spec.link}`]),
+    ...[...new Set(constraints)].map((constraint) => `--constraint '${constraint}'`),
+    ...Object.keys(spec.options).map((key) => `--opt ${key}=VALUE`),
+  ].join(' ');
+}
+
+export function portAdvice({ before }: NodeLoss, address: SwarmAddress, { spec }: Service): Advice {
+  const reason = `it moves to a node without a task of ${spec.name}, whose port is only open where it runs`;
+  const own = address.spec.constraints;
+  const lacking = spec.task.placement.constraints.filter((constraint) => !own.includes(constraint));
+  if (lacking.length > 0) return { reason, remedy: addAgain(address, [...own, ...lacking]) };
+  const nodes = [...before.nodes.values()].filter(isActive).length;
+  const canGrow = !isPerNode(spec.mode) && replicasOf(spec.mode) < nodes;
+  return { reason, remedy: canGrow ? `skep service scale ${spec.name}=${nodes}` : ADD_NODE };
+}
+
 export function addressAdvice(loss: NodeLoss, address: SwarmAddress): Advice {
   if (!loss.hasQuorum) return withoutQuorum(loss, 'it goes on leading to this node');
-  const { name, provider, constraints } = address.spec;
-  const addAgain = `skep address add ${name}${provider && ` --provider ${provider} --credential-file FILE`}`;
+  const { provider, constraints } = address.spec;
   if (address.failure !== undefined)
-    return { reason: `${provider} fails: ${address.failure.reason}`, remedy: addAgain };
+    return { reason: `${provider} fails: ${address.failure.reason}`, remedy: addAgain(address) };
   const others = candidatesOf(loss.after, address, loss.endedAtMs).filter(
     ({ node }) => node.id !== loss.node.id,
   );
+  const violated = createPlacementCheck();
+  const [narrow] = others.flatMap(({ node }) => violated(constraints, node) ?? []);
+  const wider = constraints.map((constraint) => (constraint === narrow ? 'WIDER' : constraint));
   return {
     reason: `no other node can serve it: ${listReasons(others)}`,
-    remedy: constraints.length > 0 ? addAgain : ADD_NODE,
+    remedy: narrow === undefined ? ADD_NODE : addAgain(address, wider),
   };
 }
 

@@ -1,5 +1,6 @@
 // Plays the loss of a node through on a copy of the state.
 
+import { isCutOff } from '../../lib/cluster/cut-off.ts';
 import { isAbsent, quorumOf, replaceAfterMs } from '../../lib/cluster/nodes.ts';
 import { HEARTBEATS_BEFORE_SILENT } from '../../lib/defaults.ts';
 import { isWanted, type Node, type Service, type Task, type Volume } from '../../lib/domain/objects.ts';
@@ -41,7 +42,7 @@ export function isUsable(view: StoreView, volume: Volume): boolean {
 }
 
 export function isWorking(view: StoreView, task: Task): boolean {
-  if (!isRunning(task) || !isPresent(view, task.nodeId)) return false;
+  if (!isRunning(task) || !isPresent(view, task.nodeId) || isCutOff(view.nodes, task)) return false;
   return oneNodeVolumes(view, task).every(
     (volume) => volume.nodeId !== task.nodeId || isUsable(view, volume),
   );

@@ -1,8 +1,10 @@
 // Which node must not fail.
 
+import { isNodeCutOff } from '../../lib/cluster/cut-off.ts';
 import { isAbsent, nodeName } from '../../lib/cluster/nodes.ts';
 import { isWanted, type Service, type SwarmAddress, type Volume } from '../../lib/domain/objects.ts';
 import { ingressOf } from '../../lib/ingress/ingress.ts';
+import { needsLocalTask } from '../../lib/network/port-access.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import type { Outage, SwarmCheckMessage } from '../../proto/messages.ts';
@@ -13,7 +15,14 @@ import { volumesOfService } from '../rules/volumes/volume-places.ts';
 import { createTaskLookup } from '../rules/volumes/volume-users.ts';
 import type { DecisionContext, StoreView } from '../store/store.ts';
 import { copySimulation, createRound, runUntilStable } from './forecast.ts';
-import { addressAdvice, imageAdvice, quorumAdvice, serviceAdvice, volumeAdvice } from './loss-advice.ts';
+import {
+  addressAdvice,
+  imageAdvice,
+  portAdvice,
+  quorumAdvice,
+  serviceAdvice,
+  volumeAdvice,
+} from './loss-advice.ts';
 import {
   isPresent,
   isUsable,
@@ -36,22 +45,31 @@ const ADDRESS_MOVES: Readonly<Record<SwarmAddress['spec']['way'], string>> = {
   dns: 'some visitors try this node until its record is removed, and has left their caches',
 };
 
-function addressSubject(address: SwarmAddress): Subject {
+function addressSubject(before: StoreView, address: SwarmAddress): Subject {
   const { name, way } = address.spec;
   const named = { kind: 'address', name } as const;
   const chosenIn = (view: StoreView) =>
     addressesOf(view).find(({ spec }) => spec.name === name)?.nodeIds ?? [];
+  const isReached = (view: StoreView, { id }: Service) =>
+    view.tasksOfService(id).some((task) => chosenIn(view).includes(task.nodeId) && isWorking(view, task));
+  const withLocalPorts = [...before.services.values()].filter(
+    (service) => service.spec.endpoint.ports.some(needsLocalTask) && isReached(before, service),
+  );
+  const unreachedIn = (view: StoreView) => withLocalPorts.find((service) => !isReached(view, service));
   return {
-    works: (view) => chosenIn(view).every((id) => isPresent(view, id)),
+    works: (view) => chosenIn(view).every((id) => isPresent(view, id)) && unreachedIn(view) === undefined,
     outages(loss, downMs) {
-      if (downMs === undefined) return [];
+      if (downMs === undefined || !address.nodeIds.includes(loss.node.id)) return [];
       const chosen = chosenIn(loss.after);
       const canServe = candidatesOf(loss.after, address, loss.endedAtMs).every(
         ({ node, rank }) => !chosen.includes(node.id) || rank > RANKS.impaired,
       );
-      return canServe && address.failure === undefined
+      if (!canServe || address.failure !== undefined)
+        return [{ ...named, effect: 'down', ...addressAdvice(loss, address) }];
+      const unreached = unreachedIn(loss.after);
+      return unreached === undefined
         ? [{ ...named, effect: 'interrupted', downMs, reason: ADDRESS_MOVES[way], remedy: '' }]
-        : [{ ...named, effect: 'down', ...addressAdvice(loss, address) }];
+        : [{ ...named, effect: 'down', ...portAdvice(loss, address, unreached) }];
     },
   };
 }
@@ -119,7 +137,7 @@ function subjectsOf(view: StoreView): readonly Subject[] {
   const images = new Map(localImagesInUse(view).map((local) => [local.imageId, local]));
   const services = [...view.services.values()].filter(({ spec }) => jobOf(spec) === undefined);
   return [
-    ...addressesOf(view).map(addressSubject),
+    ...addressesOf(view).map((address) => addressSubject(view, address)),
     ...volumes.sort(byName).map(volumeSubject),
     ...[...images.values()].map(imageSubject),
     ...services.sort(byName).map((service) => serviceSubject(view, service)),
@@ -134,10 +152,10 @@ function hintsOf(view: StoreView): readonly string[] {
     ({ spec }) => spec.endpoint.ports.length > 0 || ingressOf(spec) !== undefined,
   );
   const absences = [...view.nodes.values()]
-    .filter(({ status }) => status.state !== 'ready')
+    .filter((node) => node.status.state !== 'ready' || isNodeCutOff(view.nodes, node))
     .map(
       (node) =>
-        `${nodeName(node)} is ${node.status.state}, and the check assumes that it stays so; skep alert ls shows what is down already`,
+        `${nodeName(node)} is ${node.status.state === 'ready' ? 'cut off from the overlay' : node.status.state}, and the check assumes that it stays so; skep alert ls shows what is down already`,
     );
   return hasVisitors && addressesOf(view).length === 0 ? [...absences, NO_ADDRESS_HINT] : absences;
 }

@@ -1,10 +1,12 @@
+import { hasRebootMark } from '../../../lib/cluster/reboot-mark.ts';
 import type { HealthPathState } from '../../../lib/domain/assignment.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { runPeriodically } from '../../../lib/time/timing.ts';
 import { pause } from '../../../platform/system-clock.ts';
-import type { HealthPathStatus } from '../../../proto/messages.ts';
+import type { HealthPathStatus, SessionMessage } from '../../../proto/messages.ts';
+import type { PeerWatch } from '../reach/peer-watch.ts';
 import { mapFileName } from './core/configuration.ts';
-import { HEALTH_KEY, PROBE_VARIABLE } from './core/health-lines.ts';
+import { HEALTH_KEY, PROBE_VARIABLE, RENEW_COMMAND, RENEW_PERIOD_MS } from './core/health-lines.ts';
 import { parseMap } from './core/worker-state.ts';
 import { type HaproxyPaths, masterSocketPath } from './haproxy-process.ts';
 import { askHaproxy } from './runtime-socket.ts';
@@ -24,6 +26,7 @@ export interface HealthPathOptions {
   readonly delayMs: number;
   /** Resolves when the latest network state is in the kernel. */
   readonly networkApplied: () => Promise<unknown>;
+  readonly peers: Pick<PeerWatch, 'reported' | 'onReported'>;
   readonly onChange: () => void;
   readonly clock: Clock;
   readonly log: Log;
@@ -35,7 +38,7 @@ export interface HealthPath {
   status(): Promise<HealthPathStatus>;
   /** Must be called after the network has got a state from the managers. */
   awaitNetwork(): void;
-  setDrained(isDrained: boolean): void;
+  follow(session: SessionMessage): void;
   /** Fails the path for good. If it is probed, waits until balancers have noticed and open requests have ended. */
   announceStop(): Promise<void>;
   close(): void;
@@ -57,24 +60,38 @@ async function untilRequestsEnded({ place, clock }: HealthPathOptions): Promise<
   }
 }
 
+function stateInSwarm({ node, nodeCount, isCutOff }: SessionMessage, missesPeers: boolean): HealthPathState {
+  if (node.spec.availability === 'drain') return 'drained';
+  if (hasRebootMark(node.spec) && nodeCount !== 1) return 'rebooting';
+  // Only managers can tell a broken overlay from dead peers, but the node sees the repair without them.
+  return isCutOff === true && missesPeers ? 'cut-off' : 'ok';
+}
+
 export async function openHealthPath(options: HealthPathOptions): Promise<HealthPath> {
-  const { place, delayMs, onChange, clock, log } = options;
+  const { place, delayMs, peers, onChange, clock, log } = options;
   const earlier = await askWorker(place, `show map ${mapFileName('health')}`);
   // The kernel still has the network that an earlier daemon has loaded.
   let hasNetwork = earlier !== undefined && parseMap(earlier).get(HEALTH_KEY) !== 'starting';
-  let isDrained = false;
+  let session: SessionMessage | undefined;
   let isStopping = false;
   let probedAtMs = Number.NEGATIVE_INFINITY;
   const state = (): HealthPathState => {
     if (isStopping) return 'stopping';
     if (!hasNetwork) return 'starting';
-    return isDrained ? 'drained' : 'ok';
+    return session === undefined ? 'ok' : stateInSwarm(session, peers.reported().length > 0);
   };
   const isProbed = async () => {
     const seconds = /value=<(\d+)>/.exec((await askWorker(place, `get var ${PROBE_VARIABLE}`)) ?? '')?.[1];
     if (seconds !== undefined) probedAtMs = Number(seconds) * 1_000;
     return clock.nowMs() - probedAtMs < PROBED_FOR_MS;
   };
+  const renew = async () => void (await askWorker(place, RENEW_COMMAND));
+  if (earlier !== undefined) await renew();
+  const stops = [
+    runPeriodically(clock, RENEW_PERIOD_MS, renew),
+    runPeriodically(clock, REMEMBER_PERIOD_MS, async () => void (await isProbed())),
+    peers.onReported(onChange),
+  ];
   return {
     state,
     status: async () => ({ isProbed: await isProbed(), state: state(), delayMs }),
@@ -85,10 +102,10 @@ export async function openHealthPath(options: HealthPathOptions): Promise<Health
         onChange();
       });
     },
-    setDrained(value) {
-      if (isDrained === value) return;
-      isDrained = value;
-      onChange();
+    follow(message) {
+      const before = state();
+      session = message;
+      if (state() !== before) onChange();
     },
     async announceStop() {
       isStopping = true;
@@ -100,6 +117,8 @@ export async function openHealthPath(options: HealthPathOptions): Promise<Health
       await pause(clock, delayMs);
       await untilRequestsEnded(options);
     },
-    close: runPeriodically(clock, REMEMBER_PERIOD_MS, async () => void (await isProbed())),
+    close() {
+      for (const stop of stops) stop();
+    },
   };
 }

@@ -18,7 +18,7 @@ export interface SwarmWatch {
   facts(): Promise<SwarmFacts>;
   infoOf(server: string): Promise<NodeInfo>;
   /** Waits until nothing is pending, and prints what is. An error counts as pending. */
-  until(server: string, pending: () => Promise<readonly string[]>): Promise<void>;
+  until(server: string, pending: () => Promise<readonly string[]>, limitMs?: number): Promise<void>;
   /** Throws after Ctrl-C, as `until` does. */
   pause(durationMs: number): Promise<void>;
 }
@@ -47,23 +47,27 @@ export function watchSwarm(
   let order = saved.servers;
   let cluster = connect(order);
   const watch: SwarmWatch = {
-    call: (use) =>
-      use(cluster).catch((thrown: unknown) => {
+    call(use) {
+      const used = cluster;
+      return use(used).catch((thrown: unknown) => {
+        if (used !== cluster) throw thrown;
         order = [...order.slice(1), ...order.slice(0, 1)];
         cluster = connect(order);
         throw thrown;
-      }),
+      });
+    },
     facts: () => watch.call(readFacts),
     infoOf: (server) => connect([server]).local().info({}),
-    async until(server, pending) {
-      const deadlineMs = terminal.nowMs() + timeoutMs;
+    async until(server, pending, limitMs = timeoutMs) {
+      const waitMs = Math.min(limitMs, timeoutMs);
+      const deadlineMs = terminal.nowMs() + waitMs;
       let printed = '';
       for (;;) {
         const items = await pending().catch((thrown: unknown) => [describeError(thrown)]);
         if (items.length === 0) return;
         const line = shortList(items);
         if (terminal.nowMs() > deadlineMs)
-          throw new SkepError('DEADLINE_EXCEEDED', `${server}: after ${formatDuration(timeoutMs)}, ${line}`);
+          throw new SkepError('DEADLINE_EXCEEDED', `${server}: after ${formatDuration(waitMs)}, ${line}`);
         if (line !== printed) terminal.writeOut(`${server}: waiting: ${line}\n`);
         printed = line;
         await watch.pause(POLL_MS);

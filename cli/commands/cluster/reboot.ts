@@ -1,12 +1,14 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import {
   hasRebootMark,
+  isMarkedBy,
   REBOOT_REQUIRED_PATH,
+  withEarlierAvailability,
   withoutRebootMark,
   withRebootMark,
 } from '../../../lib/cluster/reboot-mark.ts';
 import type { Node, Service } from '../../../lib/domain/objects.ts';
-import { describeError, failedPrecondition, SkepError } from '../../../lib/errors.ts';
+import { describeError, failedPrecondition, hasCode, SkepError } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
 import { formatDuration, MINUTE_MS } from '../../../lib/text/units.ts';
@@ -16,21 +18,26 @@ import { booleanFlag, durationFlag, type Flags, textFlag } from '../../flag-valu
 import { clusterTitle, type SavedCluster } from '../../remote/saved-clusters.ts';
 import { parseSshTarget } from '../../remote/ssh.ts';
 import { InterruptedError, UsageError } from '../../usage.ts';
-import { changeNode } from '../node/manage.ts';
 import { requireCluster } from './cluster.ts';
 import {
   type Fault,
+  faultsBeside,
   faultsOf,
   interruptions,
   isPresent,
   needsDrain,
+  pendingAddresses,
   pendingHandovers,
+  pendingPorts,
   quorumWithout,
+  REBOOT_SCRIPT,
+  rebootRefusal,
   type SwarmFacts,
   servicesOn,
   strandedServices,
 } from './core/reboot-plan.ts';
 import { markedLines } from './core/server-facts.ts';
+import { anotherRun, type Claim, openClaim, requireAbandoned } from './reboot-claim.ts';
 import { type SwarmWatch, watchSwarm } from './reboot-watch.ts';
 import { openServers, readPasswords, type Server } from './servers.ts';
 
@@ -39,12 +46,14 @@ const DEFAULT_TIMEOUT_MS = 15 * MINUTE_MS;
 const SETTLE_MS = 1_000;
 /** The default lifetime of the DNS records of an address. */
 const DNS_CACHE_MS = MINUTE_MS;
+/** A fault that lasts longer is no passing effect of a handover, and the swarm needs the marked node back. */
+const PASSING_FAULT_MS = 30_000;
+/** One service that does not start must not keep the visitors of all others away. */
+const OPEN_PORTS_MS = 2 * MINUTE_MS;
 const BOOT_ID_PATH = '/proc/sys/kernel/random/boot_id';
 const BOOT_SCRIPT = `id=$(cat ${BOOT_ID_PATH}) || exit
 echo "skep:boot=$id"
 [ ! -e ${REBOOT_REQUIRED_PATH} ] || echo skep:required=yes`;
-/** A refusal is printed, because an exit code could also mean that the reboot has cut the connection. */
-const REBOOT_SCRIPT = 'text=$(systemctl reboot 2>&1) || [ $? -gt 128 ] || echo skep:refused=$text';
 
 interface Run {
   readonly terminal: Terminal;
@@ -94,11 +103,18 @@ function untilWhole({ watch, accepted }: Run, name: string): Promise<void> {
   return watch.until(name, async () => faultsOf(await watch.facts(), accepted).map(({ text }) => text));
 }
 
-function restoreAvailability({ watch }: Run, name: string, nodeId: string): Promise<void> {
-  return watch.until(name, async () => {
-    await watch.call((cluster) => changeNode(cluster, nodeId, withoutRebootMark));
-    return [];
-  });
+/** Lets the tasks return, and then the visitors. */
+async function release({ terminal, watch }: Run, name: string, claim: Claim): Promise<void> {
+  const change: Claim['change'] = (edit) => watch.until(name, () => claim.change(edit).then(() => []));
+  await change(withEarlierAvailability);
+  try {
+    await watch.pause(SETTLE_MS);
+    await watch.until(name, async () => pendingPorts(await watch.facts(), claim.nodeId), OPEN_PORTS_MS);
+  } catch (thrown) {
+    // After Ctrl-C, the mark is still removed.
+    if (hasCode(thrown, 'DEADLINE_EXCEEDED')) terminal.writeError(`Warning: ${describeError(thrown)}\n`);
+  }
+  await change(withoutRebootMark);
 }
 
 async function warnOfInterruptions({ terminal, watch }: Run, name: string, facts: SwarmFacts, node: Node) {
@@ -116,30 +132,61 @@ async function warnOfInterruptions({ terminal, watch }: Run, name: string, facts
   for (const text of interruptions(facts, node.id, plan?.moves ?? [])) warn(text);
 }
 
+/** Returns the time that load balancers need to notice a change; 0 if none probes the server. */
+async function balancerDelayMs({ watch }: Run, name: string): Promise<number> {
+  const { healthPath } = await watch.infoOf(name);
+  return healthPath?.isProbed === true ? healthPath.delayMs : 0;
+}
+
+async function waitFor({ terminal, watch }: Run, name: string, what: string, delayMs: number): Promise<void> {
+  if (delayMs > 0) terminal.writeOut(`${name}: waiting ${formatDuration(delayMs)} for ${what}\n`);
+  await watch.pause(delayMs);
+}
+
+async function untilVisitorsLeft(run: Run, { server: { name }, nodeId }: Candidate, before: SwarmFacts) {
+  const { watch } = run;
+  await watch.until(name, async () => pendingAddresses(await watch.facts(), nodeId));
+  await watch.until(name, async () =>
+    (await watch.infoOf(name)).healthPath?.state === 'ok' ? ['the health path does not fail yet'] : [],
+  );
+  const delayMs = await balancerDelayMs(run, name);
+  await waitFor(run, name, 'load balancers', delayMs);
+  if (before.addresses.some(({ spec, nodeIds }) => spec.way === 'dns' && nodeIds.includes(nodeId)))
+    await waitFor(run, name, 'DNS caches', Math.max(0, DNS_CACHE_MS - delayMs));
+}
+
+/** Judges the swarm again after a wait. `node` is from before the mark. */
+async function requireDispensable({ watch, accepted }: Run, name: string, node: Node, claim: Claim) {
+  let facts = await watch.facts();
+  const isAlone = () =>
+    facts.nodes.every(({ id, spec }) => (id === node.id ? isMarkedBy(spec, claim.id) : !hasRebootMark(spec)));
+  const faults = async () => {
+    facts = await watch.facts();
+    return isAlone() ? faultsBeside(facts, node.id, accepted).map(({ text }) => text) : [];
+  };
+  await watch.until(name, faults, PASSING_FAULT_MS);
+  if (!isAlone()) throw anotherRun();
+  requireRebootable(facts, node);
+  await watch.pause(0);
+}
+
 /** Drains the node and orders its reboot. The unit of skepd hands over the leadership during the shutdown. */
-async function takeDown(run: Run, candidate: Candidate, before: SwarmFacts): Promise<void> {
+async function takeDown(run: Run, candidate: Candidate, before: SwarmFacts, claim: Claim): Promise<void> {
   const { terminal, watch } = run;
   const { server, nodeId } = candidate;
-  const drains = needsDrain(before, nodeId);
-  await watch.call((cluster) => changeNode(cluster, nodeId, (spec) => withRebootMark(spec, drains)));
-  const leaving = servicesOn(before, nodeId);
-  if (drains)
+  const node = nodeOf(before, candidate);
+  await claim.take();
+  if (before.nodes.length > 1) await untilVisitorsLeft(run, candidate, before);
+  if (needsDrain(before, nodeId)) {
+    await requireDispensable(run, server.name, node, claim);
+    await claim.change((spec) => withRebootMark(spec, true));
+    const leaving = servicesOn(before, nodeId);
     await watch.until(server.name, async () => pendingHandovers(await watch.facts(), nodeId, leaving));
-  if (
-    drains &&
-    before.addresses.some(({ spec, nodeIds }) => spec.way === 'dns' && nodeIds.includes(nodeId))
-  ) {
-    terminal.writeOut(`${server.name}: waiting ${formatDuration(DNS_CACHE_MS)} for DNS caches\n`);
-    await watch.pause(DNS_CACHE_MS);
   }
-  const facts = await watch.facts();
-  requireRebootable(facts, nodeOf(before, candidate));
-  if (facts.nodes.some(({ id, spec }) => hasRebootMark(spec) !== (id === nodeId)))
-    throw failedPrecondition('another skep machine reboot is running', { help: 'wait until it has ended' });
   await server.resume();
-  await watch.pause(0);
+  await requireDispensable(run, server.name, node, claim);
   terminal.writeOut(`${server.name}: rebooting\n`);
-  const refusal = markedLines(await server.run(REBOOT_SCRIPT).catch(() => '')).get('refused')?.[0];
+  const refusal = rebootRefusal(await server.attempt(REBOOT_SCRIPT));
   if (refusal !== undefined) throw failedPrecondition(`${server.name} refuses to reboot: ${refusal}`);
 }
 
@@ -175,32 +222,21 @@ async function spreadAgain({ terminal, watch }: Run, services: readonly Service[
   }
 }
 
-async function bringBack(run: Run, name: string, nodeId: string, moved: readonly Service[]): Promise<void> {
-  const { terminal, watch } = run;
-  await untilInSwarm(run, name, nodeId);
-  await restoreAvailability(run, name, nodeId);
-  await watch.pause(SETTLE_MS);
+async function bringBack(run: Run, name: string, claim: Claim, moved: readonly Service[]): Promise<void> {
+  await untilInSwarm(run, name, claim.nodeId);
+  await release(run, name, claim);
   await spreadAgain(run, moved);
   await untilWhole(run, name);
-  terminal.writeOut(`${name}: back in the swarm\n`);
+  run.terminal.writeOut(`${name}: back in the swarm\n`);
 }
 
-/** A server that has just booted may have had no probe yet, so the next one tells whether there is a balancer. */
-async function untilBalancersNotice({ terminal, watch }: Run, returned: string, next: string): Promise<void> {
-  const paths = await Promise.all(
-    [returned, next].map(async (name) => (await watch.infoOf(name)).healthPath),
-  );
-  const delayMs = Math.max(...paths.map((path) => (path?.isProbed === true ? path.delayMs : 0)));
-  if (delayMs === 0) return;
-  terminal.writeOut(`${returned}: waiting ${formatDuration(delayMs)} for load balancers\n`);
-  await watch.pause(delayMs);
-}
-
-async function rebootOne(run: Run, candidate: Candidate, onOrdered: () => void): Promise<void> {
+async function rebootOne(run: Run, candidate: Candidate, claim: Claim, onOrdered: () => void): Promise<void> {
   const { terminal, watch } = run;
   const { server, nodeId } = candidate;
   await untilWhole(run, server.name);
   const boot = await readBoot(server);
+  // A server that has just booted may have had no probe yet.
+  const delayMs = await balancerDelayMs(run, server.name);
   const facts = await watch.facts();
   requireRebootable(facts, nodeOf(facts, candidate));
   await warnOfInterruptions(run, server.name, facts, nodeOf(facts, candidate));
@@ -209,25 +245,23 @@ async function rebootOne(run: Run, candidate: Candidate, onOrdered: () => void):
     terminal.writeError(
       `${server.name} may still be drained; to repair this, run: skep machine reboot --if-required ${server.name}\n`,
     );
-  await takeDown(run, candidate, facts).catch(async (thrown: unknown) => {
-    await restoreAvailability(run, server.name, nodeId).catch(warnOfMark);
+  await takeDown(run, candidate, facts, claim).catch(async (thrown: unknown) => {
+    await release(run, server.name, claim).catch(warnOfMark);
     throw thrown;
   });
   onOrdered();
   try {
     await watch.until(server.name, async () => {
-      const now = await server
-        .resume()
-        .then(() => readBoot(server))
-        .catch(() => undefined);
-      if (now === undefined) return ['the server does not answer'];
+      await server.resume();
+      const now = await readBoot(server);
       return now.id === boot.id ? ['the server has not shut down'] : [];
     });
-    await bringBack(run, server.name, nodeId, servicesOn(facts, nodeId));
+    await bringBack(run, server.name, claim, servicesOn(facts, nodeId));
   } catch (thrown) {
     warnOfMark();
     throw thrown;
   }
+  await waitFor(run, server.name, 'load balancers', delayMs);
 }
 
 /** Returns workers, managers, then the leader, so that leadership changes only once. */
@@ -282,19 +316,29 @@ function selectServers(
   });
 }
 
-/** Finishes what an interrupted run has left, and returns the server that it was about. */
-async function finishEarlierRun(run: Run, facts: SwarmFacts): Promise<string | undefined> {
-  let name: string | undefined;
+/** Finishes what an interrupted run has left. */
+async function finishEarlierRun(run: Run, facts: SwarmFacts): Promise<void> {
+  const { terminal, saved, watch } = run;
+  let server: string | undefined;
   for (const node of facts.nodes.filter(({ spec }) => hasRebootMark(spec))) {
-    name = serverOf(run.saved, node);
-    run.terminal.writeOut(`${name ?? nodeName(node)}: finishing an earlier reboot\n`);
-    if (name !== undefined) await untilInSwarm(run, name, node.id);
-    await restoreAvailability(run, name ?? nodeName(node), node.id);
-    await run.watch.pause(SETTLE_MS);
+    server = serverOf(saved, node);
+    const name = server ?? nodeName(node);
+    terminal.writeOut(`${name}: checking whether an earlier reboot is still running\n`);
+    await requireAbandoned(watch, node);
+    terminal.writeOut(`${name}: finishing an earlier reboot\n`);
+    const claim = openClaim(watch, node.id, node.spec);
+    try {
+      await claim.take();
+      if (server !== undefined) await untilInSwarm(run, server, node.id);
+      await release(run, name, claim);
+    } finally {
+      claim.close();
+    }
     await spreadAgain(run, facts.services);
   }
-  if (name !== undefined) await untilWhole(run, name);
-  return name;
+  if (server === undefined) return;
+  await untilWhole(run, server);
+  await waitFor(run, server, 'load balancers', await balancerDelayMs(run, server));
 }
 
 async function rebootAll(
@@ -307,7 +351,7 @@ async function rebootAll(
   const facts = await watch.facts();
   const names = selectServers(saved, facts, targets);
   const run = { ...base, accepted: booleanFlag(flags, 'force') === true ? faultsOf(facts) : [] };
-  let returned = await finishEarlierRun(run, facts);
+  await finishEarlierRun(run, facts);
   const candidates = await findCandidates(context, run, names, flags);
   const faults = faultsOf(await watch.facts(), run.accepted).map(({ text }) => text);
   if (candidates.length > 0 && faults.length > 0) {
@@ -320,12 +364,9 @@ async function rebootAll(
     for (const candidate of candidates) {
       const { server } = candidate;
       await server.resume();
-      if (returned !== undefined) await untilBalancersNotice(run, returned, server.name);
-      await rebootOne(run, candidate, () => remaining.delete(server.name));
-      returned = server.name;
+      const claim = openClaim(watch, candidate.nodeId);
+      await rebootOne(run, candidate, claim, () => remaining.delete(server.name)).finally(claim.close);
     }
-    // A script may go on with the next server.
-    if (returned !== undefined) await untilBalancersNotice(run, returned, returned);
   } finally {
     if (remaining.size > 0) terminal.writeError(`Not rebooted: ${[...remaining].join(' ')}\n`);
   }

@@ -1,4 +1,5 @@
 import { describeError, SkepError } from '../../../lib/errors.ts';
+import type { ProgramResult } from '../../../platform/run-program.ts';
 import { createSerialQueue } from '../../../platform/slots.ts';
 import { type Context, createContext } from '../../context.ts';
 import {
@@ -34,6 +35,8 @@ export interface Server {
   readonly sshAddress: string | undefined;
   /** Runs a shell script as root; returns its standard output. */
   run(script: string, timeoutMs?: number): Promise<string>;
+  /** Like `run`, but also returns after a failure. */
+  attempt(script: string): Promise<ProgramResult>;
   upload(path: string): Promise<string>;
   /** Logs in again, because membership in the group skep takes effect only at the next login. */
   reconnect(): Promise<void>;
@@ -112,6 +115,7 @@ async function openServer(
     sshPort: markedLines(stdout).get('sshPort')?.[0] || (target.port ?? '22'),
     sshAddress: await findSshAddress(target, terminal.environment),
     run,
+    attempt: (script) => connection.run(script, { timeoutMs: SCRIPT_TIMEOUT_MS, ...sudo }),
     upload: (path) => connection.upload(path),
     async reconnect() {
       if (access === 'is-root') return;

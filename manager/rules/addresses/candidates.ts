@@ -1,6 +1,7 @@
 // Which nodes can have an address, and which of them should.
 
 import { isAbsent, isSilent, nodeName } from '../../../lib/cluster/nodes.ts';
+import { hasRebootMark } from '../../../lib/cluster/reboot-mark.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { AddressReport, Node, SwarmAddress } from '../../../lib/domain/objects.ts';
 import { shortList } from '../../../lib/lists.ts';
@@ -94,11 +95,12 @@ function judge(view: AddressView, address: SwarmAddress, node: Node, nowMs: numb
   const obstacle = exclusionOf(address, node) ?? obstacleOf(address, node, nowMs);
   if (obstacle !== undefined) return { node, rank: RANKS.unable, reason: obstacle };
   const impairment = impairmentOf(view, node);
-  const isDrained = node.spec.availability === 'drain';
+  const isRebooted = hasRebootMark(node.spec);
+  const isDrained = isRebooted || node.spec.availability === 'drain';
   if (impairment !== undefined)
     return { node, rank: isDrained ? RANKS.impairedAndDrained : RANKS.impaired, reason: impairment };
   return isDrained
-    ? { node, rank: RANKS.drained, reason: 'it is drained' }
+    ? { node, rank: RANKS.drained, reason: isRebooted ? 'it is being rebooted' : 'it is drained' }
     : { node, rank: RANKS.fit, reason: '' };
 }
 

@@ -1,10 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
+  faultsBeside,
   faultsOf,
+  interruptions,
   needsDrain,
   pendingHandovers,
+  pendingPorts,
   quorumWithout,
+  rebootRefusal,
   type SwarmFacts,
   strandedServices,
 } from '../../../cli/commands/cluster/core/reboot-plan.ts';
@@ -12,7 +16,7 @@ import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { withoutRebootMark, withRebootMark } from '../../../lib/cluster/reboot-mark.ts';
 import type { Node, ReplicationStatus } from '../../../lib/domain/objects.ts';
 import type { AddressRow, ClusterVolume } from '../../../proto/messages.ts';
-import { node, service, task, taskSpec } from '../../manager/api/cluster-samples.ts';
+import { node, port, service, task, taskSpec } from '../../manager/api/cluster-samples.ts';
 
 const running = task('t', 'web', 'RUNNING', { nodeId: 'a', desiredState: 'RUNNING' });
 
@@ -69,6 +73,48 @@ describe('a reboot', () => {
     assert.deepEqual(pendingHandovers(bound, 'a', []), []);
     assert.equal(faultsOf(bound).length, 1);
     assert.deepEqual(faultsOf({ ...bound, nodes: [node('a')] }), []);
+  });
+
+  it('tells the effects of its own drain from what has failed meanwhile', () => {
+    const marked = { ...node('a'), spec: withRebootMark(node('a').spec, true) };
+    const keys = (fields: Partial<SwarmFacts>) =>
+      faultsBeside(swarm({ nodes: [marked, node('b')], services: [service('web')], ...fields }), 'a', []).map(
+        ({ key }) => key,
+      );
+    assert.deepEqual(keys({ volumes: [{ ...replicated('unprotected'), nodeId: 'b' }] }), []);
+    assert.deepEqual(keys({ volumes: [{ ...replicated('stalled'), nodeId: 'b' }] }), ['volume/data/']);
+    assert.deepEqual(keys({ volumes: [replicated('unprotected')] }), ['volume/data/']);
+    assert.deepEqual(keys({ nodes: [marked, manager('b', 'unreachable')] }), ['node/b']);
+    assert.deepEqual(keys({ tasks: [running] }), ['service/web']);
+  });
+
+  it('takes a broken overlay for a fault', () => {
+    const unreached = { nodes: [{ id: 'a', sinceMs: 0 }], tasks: [] };
+    const faults = faultsOf(swarm({ nodes: [node('a'), node('b', { description: { unreached } })] }));
+    assert.deepEqual(
+      faults.map(({ key }) => key),
+      ['link/a/b'],
+    );
+  });
+
+  it('lets visitors return when the ports of the node are open', () => {
+    const endpoint = { ...service('web').spec.endpoint, ports: [port(80, { publishMode: 'host' })] };
+    const open = swarm({
+      services: [service('web', { endpoint })],
+      tasks: [running, { ...running, nodeId: 'b' }],
+    });
+    const starting = task('t', 'web', 'STARTING', { nodeId: 'a', desiredState: 'RUNNING' });
+    assert.deepEqual([pendingPorts(open, 'a'), interruptions(open, 'a', [])], [[], []]);
+    assert.deepEqual(pendingPorts({ ...open, tasks: [starting] }, 'a'), ['service web is starting there']);
+  });
+
+  it('tells a failure of sudo or SSH from a connection that the reboot has cut', () => {
+    assert.equal(
+      rebootRefusal({ stdout: '', stderr: 'sudo: a password is required\n' }),
+      'sudo: a password is required',
+    );
+    assert.equal(rebootRefusal({ stdout: '', stderr: '' }), 'it does not answer');
+    assert.equal(rebootRefusal({ stdout: 'skep:started=yes\n', stderr: 'Connection closed' }), undefined);
   });
 
   it('accepts with --force nothing worse than it has found', () => {

@@ -50,6 +50,7 @@ it('rebooting all servers behind a load balancer loses no request', { skip }, as
   test.diagnostic(`${answers + keptAnswers} answers\n${text}`);
   assert.deepEqual([exitCode, booted.toSorted()], [0, cluster.hosts], text);
   assert.deepEqual(failures, []);
+  assert.equal(text.match(/back in the swarm\n.*for load balancers/g)?.length, 3, text);
   assert.ok(answers > 100 && keptAnswers > 100);
   assert.equal(new Set((await awaitUp(cluster, 'web', 3)).map(({ nodeId }) => nodeId)).size, 3);
   for (const host of cluster.hosts) {

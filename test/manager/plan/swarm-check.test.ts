@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { Node, ServiceSpec, StoreObject, TaskSpec } from '../../../lib/domain/objects.ts';
+import type { Node, ServiceSpec, StoreObject, SwarmAddress, TaskSpec } from '../../../lib/domain/objects.ts';
 import { initialNetworks } from '../../../manager/allocator/initial-networks.ts';
 import { CONTROLLERS } from '../../../manager/control-loop.ts';
 import { checkSwarm } from '../../../manager/plan/swarm-check.ts';
@@ -9,6 +9,7 @@ import { node, nodeImage, port, service, taskSpec, viewOf } from '../api/cluster
 import { clusterObject, nextId } from '../dispatcher/cluster-fixture.ts';
 
 const context = { nowMs: 1_700_000_000_000, newId: nextId };
+const IP = '192.0.2.1';
 const GIBIBYTE = 2 ** 30;
 const { placement, container } = taskSpec();
 
@@ -23,6 +24,7 @@ function manager(id: string, raftAddress = id): Node {
       memoryBytes: 4 * GIBIBYTE,
       transferPort: 7946,
       images,
+      addressReports: { items: [{ name: IP, generation: 1, obstacle: '' }], webFault: '' },
     },
   });
 }
@@ -39,7 +41,8 @@ function web(replicas: number, task: Partial<TaskSpec> = {}, spec: Partial<Servi
 }
 
 function check(...objects: readonly StoreObject[]) {
-  const view = viewOf(clusterObject(), ...initialNetworks(context), ...objects);
+  const cluster = objects.some(({ kind }) => kind === 'cluster') ? [] : [clusterObject()];
+  const view = viewOf(...cluster, ...initialNetworks(context), ...objects);
   return [...checkSwarm(view, CONTROLLERS, context)].flatMap((message) => message ?? []);
 }
 
@@ -93,6 +96,23 @@ describe('the check of a swarm', () => {
     assert.deepEqual(linesOfFirst(manager('h1', ''), manager('h2', '')), []);
   });
 
+  it('does not count on a replica that the overlay does not reach', () => {
+    const missing = (id: string, ...peers: string[]): Node => {
+      const whole = manager(id);
+      const unreached = { nodes: peers.map((peer) => ({ id: peer, sinceMs: 0 })), tasks: [] };
+      return node(id, { ...whole, description: { ...whole.description, unreached } });
+    };
+    const endpoint = { ...web(2).spec.endpoint, ports: [port(8080)] };
+    const pair = web(
+      2,
+      { placement: { ...placement, constraints: ['node.hostname!=h2'] } },
+      { endpoint, mode: { kind: 'global' } },
+    );
+    assert.deepEqual(linesOfFirst(...THREE, pair), []);
+    const nodes = [missing('h1', 'h3'), missing('h2', 'h3'), missing('h3', 'h1', 'h2')];
+    assert.match(linesOfFirst(...nodes, pair)?.join() ?? '', /^service down/);
+  });
+
   it('suggests an address only to a swarm with visitors', () => {
     const endpoint = { ...web(2).spec.endpoint, ports: [port(8080)] };
     assert.match(check(...THREE, web(2, {}, { endpoint })).at(-1)?.hint ?? '', /skep address add/);
@@ -102,5 +122,61 @@ describe('the check of a swarm', () => {
   it('follows a long wait for a node to its end', () => {
     const [first] = check(...THREE, web(1, {}, { onPartition: { action: 'wait', waitMs: 7_200_000 } }));
     assert.equal(first?.verdict?.outages[0]?.downMs, 7_203_000);
+  });
+});
+
+describe('the check of an address', () => {
+  function held(spec: Partial<SwarmAddress['spec']> = {}, fields: Partial<SwarmAddress> = {}): StoreObject {
+    const address: SwarmAddress = {
+      spec: { name: IP, way: 'lan', constraints: [], link: '', provider: '', options: {}, ...spec },
+      credential: '',
+      nodeIds: ['h1'],
+      reachedNodeIds: ['h1'],
+      generation: 1,
+      unusable: {},
+      ...fields,
+    };
+    return { ...clusterObject(), addresses: { items: [address] } };
+  }
+  const MOVES = 'address interrupted: ';
+
+  it('needs the task of a local port on the next node', () => {
+    const lineWith = (published: ReturnType<typeof port>, ...constraints: string[]) => {
+      const endpoint = { ...web(1).spec.endpoint, ports: [published] };
+      const proxy = web(
+        1,
+        { placement: { ...placement, constraints } },
+        { endpoint, mode: { kind: 'global' } },
+      );
+      return linesOfFirst(...THREE, held(), proxy)?.join();
+    };
+    const rule = 'node.hostname!=h2';
+    for (const local of [port(8080, { publishMode: 'host' }), port(8080, { policy: 'local-only' })]) {
+      assert.equal(lineWith(local, rule), `address down: skep address add ${IP} --constraint '${rule}'`);
+      assert.equal(lineWith(local), MOVES);
+      assert.equal(lineWith({ ...local, access: { addresses: ['127.0.0.1'], clients: [] } }, rule), MOVES);
+    }
+    assert.equal(lineWith(port(8080), rule), MOVES);
+  });
+
+  it('does not count on a provider that fails, and repeats all settings but the values of options', () => {
+    const spec = {
+      way: 'provider',
+      provider: 'own',
+      link: 'eth1',
+      constraints: ['node.role==manager'],
+      options: { zone: 'private' },
+    } as const;
+    assert.deepEqual(linesOfFirst(...THREE, held(spec)), [MOVES]);
+    assert.deepEqual(linesOfFirst(...THREE, held(spec, { failure: { reason: '403', sinceMs: 0 } })), [
+      `address down: skep address add ${IP} --provider own --credential-file FILE --interface eth1 --constraint 'node.role==manager' --opt zone=VALUE`,
+    ]);
+  });
+
+  it('asks to widen only the constraint that is in the way', () => {
+    assert.deepEqual(
+      linesOfFirst(...THREE, held({ constraints: ['node.role==manager', 'node.hostname==h1'] })),
+      [`address down: skep address add ${IP} --constraint 'node.role==manager' --constraint 'WIDER'`],
+    );
   });
 });

@@ -9,7 +9,7 @@ import {
   IS_UPLOAD,
 } from './cut-requests.ts';
 import { GRPC_LOG_FIELDS } from './grpc-status.ts';
-import { HEALTH_FRONTEND_LINES, HEALTH_LINES } from './health-lines.ts';
+import { DAEMON_TABLE, HEALTH_FRONTEND_LINES, HEALTH_LINES } from './health-lines.ts';
 import type {
   IngressPlan,
   MapFile,
@@ -412,6 +412,7 @@ export function sharedSections(facts: WebServerFacts, plan: PlannedFrontends): s
       ...RESUMING_FRONTEND_LINES,
     ]),
     section('backend :unknown-host', [...HEALTH_LINES, NOT_FOUND_LINE]),
+    DAEMON_TABLE,
     ...(plan.healthPort === undefined ? [] : [healthFrontend(facts, plan.healthPort)]),
     ...(plan.hasLogins ? [loginFrontend(facts)] : []),
     ...(plan.hasSplits ? [VERSIONS] : []),

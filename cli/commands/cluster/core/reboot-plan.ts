@@ -1,5 +1,6 @@
 // What a reboot waits for, and what it interrupts.
 
+import { isCutOff, misses } from '../../../../lib/cluster/cut-off.ts';
 import { nodeName, quorumOf } from '../../../../lib/cluster/nodes.ts';
 import { hasRebootMark } from '../../../../lib/cluster/reboot-mark.ts';
 import {
@@ -11,9 +12,12 @@ import {
   type Task,
 } from '../../../../lib/domain/objects.ts';
 import { groupBy } from '../../../../lib/lists.ts';
+import { needsLocalTask } from '../../../../lib/network/port-access.ts';
 import { scheduleOf } from '../../../../lib/schedules/schedule.ts';
+import { lastReportOf } from '../../../../lib/services/replicated-volumes.ts';
 import { isJob, isLeftBehind, isPerNode, replicasOf } from '../../../../lib/services/service-mode.ts';
 import type { AddressRow, ClusterVolume, TaskMove } from '../../../../proto/messages.ts';
+import { markedLines } from './server-facts.ts';
 
 export interface SwarmFacts {
   readonly nodes: readonly Node[];
@@ -56,6 +60,18 @@ function nodeFaults(node: Node): readonly Fault[] {
   return isRetired
     ? []
     : fault(node.status.state === 'ready' ? 'unreachable as a manager' : node.status.state);
+}
+
+function linkFaults({ nodes }: SwarmFacts): readonly Fault[] {
+  const present = nodes.filter(isPresent);
+  return present.flatMap((node) =>
+    present
+      .filter((peer) => node.id < peer.id && (misses(node, peer) || misses(peer, node)))
+      .map((peer) => ({
+        key: `link/${node.id}/${peer.id}`,
+        text: `the overlay between ${nodeName(node)} and ${nodeName(peer)} is broken`,
+      })),
+  );
 }
 
 /** Reports whether a slot has done its work for good, as a migration does. */
@@ -104,12 +120,46 @@ function addressFaults({ nodes, addresses }: SwarmFacts): readonly Fault[] {
 export function faultsOf(facts: SwarmFacts, accepted: readonly Fault[] = []): readonly Fault[] {
   return [
     ...facts.nodes.flatMap(nodeFaults),
+    ...linkFaults(facts),
     ...facts.volumes.flatMap(volumeFaults),
     ...addressFaults(facts),
     ...lastingServices(facts).flatMap(({ service, tasks }) => serviceFaults(service, tasks, facts.nodes)),
   ].filter(
     ({ key, missing = 0 }) => !accepted.some((one) => one.key === key && missing <= (one.missing ?? 0)),
   );
+}
+
+/** A drained node cannot take over, so the drain itself leaves the volumes unprotected whose second copy it has. */
+function goesOnWithout({ nodeId, replication, volume }: ClusterVolume, drainedId: string): boolean {
+  if (nodeId === drainedId || replication?.state !== 'unprotected') return false;
+  const mirror = volume?.mirror;
+  return mirror === undefined || lastReportOf(mirror, mirror.plan.primary)?.device?.disk === 'up-to-date';
+}
+
+/** Returns the faults that forbid to go on with a marked node. A service that has left it has nothing more to lose. */
+export function faultsBeside(
+  facts: SwarmFacts,
+  nodeId: string,
+  accepted: readonly Fault[],
+): readonly Fault[] {
+  const remaining = facts.tasks.filter((task) => task.nodeId === nodeId && isReady(task));
+  const services = facts.services.filter(({ id }) => remaining.some(({ serviceId }) => serviceId === id));
+  const volumes = facts.volumes.filter((volume) => !goesOnWithout(volume, nodeId));
+  return faultsOf({ ...facts, services, volumes }, accepted).filter(({ key }) => key !== `node/${nodeId}`);
+}
+
+/** The script prints how far it got, because an exit code could also mean that the reboot has cut the connection. */
+export const REBOOT_SCRIPT = `echo skep:started=yes
+text=$(systemctl reboot 2>&1) || [ $? -gt 128 ] || echo skep:refused=$text`;
+
+/** Returns why that script has ordered no reboot; undefined if it has. */
+export function rebootRefusal(output: {
+  readonly stdout: string;
+  readonly stderr: string;
+}): string | undefined {
+  const values = markedLines(output.stdout);
+  if (values.has('started')) return values.get('refused')?.[0];
+  return output.stderr.trim().split('\n').at(-1) || 'it does not answer';
 }
 
 /** With `pauses`, the swarm has too few managers to do without one. With `lost`, it would if all were there. */
@@ -182,10 +232,21 @@ export function pendingHandovers(
   const volumes = facts.volumes
     .filter(({ volume }) => volume?.move !== undefined)
     .map(({ name }) => `volume ${name} is moving`);
-  const addresses = addressesOn(facts, nodeId)
-    .filter(({ others }) => others.some(({ spec }) => spec.availability !== 'drain'))
+  return [...new Set([...pendingAddresses(facts, nodeId), ...volumes, ...tasks])];
+}
+
+export function pendingAddresses(facts: SwarmFacts, nodeId: string): readonly string[] {
+  return addressesOn(facts, nodeId)
+    .filter(({ others }) => others.some(({ spec }) => spec.availability !== 'drain' && !hasRebootMark(spec)))
     .map(({ address }) => `address ${address} leads there`);
-  return [...new Set([...addresses, ...volumes, ...tasks])];
+}
+
+/** Returns the ports of its own that a node has still to open before visitors return to it. */
+export function pendingPorts(facts: SwarmFacts, nodeId: string): readonly string[] {
+  return lastingServices(facts)
+    .filter(({ service }) => service.spec.endpoint.ports.some(needsLocalTask))
+    .filter(({ tasks }) => tasks.some((task) => task.nodeId === nodeId && isWanted(task) && !isReady(task)))
+    .map(({ service }) => `service ${service.spec.name} is starting there`);
 }
 
 /** Returns the services without faults that have a task on the node. */
@@ -213,18 +274,12 @@ function interruptedServices(
   nodeId: string,
   moves: readonly TaskMove[],
 ): readonly string[] {
+  const nodes = new Map(facts.nodes.map((node) => [node.id, node]));
   return lastingServices(facts).flatMap(({ service: { spec }, tasks }) => {
     const ready = tasks.filter(isReady);
     const subject = `service ${spec.name}`;
     if (!ready.some((task) => task.nodeId === nodeId)) return [];
-    if (ready.some((task) => task.nodeId !== nodeId)) {
-      const hasOwnPorts = spec.endpoint.ports.some(
-        ({ publishMode, policy }) => publishMode === 'host' || policy === 'local-only',
-      );
-      return hasOwnPorts
-        ? [`${subject} closes its ports on this server, without notice to load balancers`]
-        : [];
-    }
+    if (ready.some((task) => task.nodeId !== nodeId && !isCutOff(nodes, task))) return [];
     const isDown = `${subject} is down until the server is back`;
     const volume = keepingVolume(facts, nodeId, spec.name);
     if (volume !== undefined) return [`${isDown}: it stays with volume ${volume}`];

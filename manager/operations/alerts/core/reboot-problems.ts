@@ -9,14 +9,14 @@ const UNFINISHED_MS = 30 * MINUTE_MS;
 export function rebootCondition(node: Node): Condition | undefined {
   const name = nodeName(node);
   const common = { object: `node/${name}`, stack: '', help: 'skep machine reboot --if-required' };
-  // A drained node is never reported as lost.
-  if (hasRebootMark(node.spec) && node.spec.availability === 'drain') {
+  // A drained node is never reported as lost, and a marked one gets no visitors.
+  if (hasRebootMark(node.spec)) {
     return {
       ...common,
       key: `reboot/${node.id}`,
       kind: 'reboot-unfinished',
       severity: 'warning',
-      summary: `node ${name} is still drained for its reboot`,
+      summary: `node ${name} is still ${node.spec.availability === 'drain' ? 'drained' : 'marked'} for its reboot`,
       cause: 'the command was interrupted, or the server has not returned',
       sinceMs: node.updatedAtMs,
       dueAtMs: node.updatedAtMs + UNFINISHED_MS,

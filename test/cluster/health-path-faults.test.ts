@@ -1,0 +1,53 @@
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { CLIENT_HOST } from '../../playground/core/names.ts';
+import { killHost, startHost } from '../../playground/playground.ts';
+import { shell } from './reboot/servers.ts';
+import { bringUp, eventually, requireSkep, skip } from './test-cluster.ts';
+
+const BREAK_OVERLAY = `nft 'add table inet broken
+add chain inet broken in { type filter hook input priority -10; }
+add rule inet broken in meta l4proto udp drop'`;
+
+it('the health path fails while the daemon is gone for long, or the overlay is broken', {
+  skip,
+}, async (test) => {
+  const cluster = await bringUp('health-faults', {
+    managers: 1,
+    workers: 3,
+    daemonOptions: ['--health-port=8099'],
+  });
+  test.after(cluster.close);
+  const probe = (host: string) =>
+    shell(
+      cluster,
+      CLIENT_HOST,
+      'curl -s --noproxy "*" -w "%{http_code}" $1:8099/.well-known/skep/health || true',
+      host,
+    );
+  const until = (host: string, expected: string) =>
+    eventually(`${host} answers ${expected}`, async () => {
+      const answer = await probe(host);
+      return answer === expected ? '' : answer;
+    });
+  await requireSkep(
+    cluster,
+    'h1',
+    'service',
+    'create',
+    '--mode=global',
+    '--publish=8080:8080',
+    'hello-web:1',
+  );
+  for (const host of cluster.hosts) await until(host, 'ok\n200');
+
+  await killHost(cluster.name, 'h3');
+  await shell(cluster, 'h4', BREAK_OVERLAY);
+  await until('h4', 'cut-off\n503');
+  await until('h3', 'stale\n503');
+  assert.deepEqual([await probe('h1'), await probe('h2')], ['ok\n200', 'ok\n200']);
+
+  await shell(cluster, 'h4', 'nft delete table inet broken');
+  await startHost(cluster.name, 'h3');
+  for (const host of cluster.hosts) await until(host, 'ok\n200');
+});
