@@ -2,6 +2,7 @@
 
 import { isNodeCutOff } from '../../lib/cluster/cut-off.ts';
 import { isAbsent, nodeName } from '../../lib/cluster/nodes.ts';
+import { hasRebootMark } from '../../lib/cluster/reboot-mark.ts';
 import { isWanted, type Service, type SwarmAddress, type Volume } from '../../lib/domain/objects.ts';
 import { ingressOf } from '../../lib/ingress/ingress.ts';
 import { needsLocalTask } from '../../lib/network/port-access.ts';
@@ -157,7 +158,17 @@ function hintsOf(view: StoreView): readonly string[] {
       (node) =>
         `${nodeName(node)} is ${node.status.state === 'ready' ? 'cut off from the overlay' : node.status.state}, and the check assumes that it stays so; skep alert ls shows what is down already`,
     );
-  return hasVisitors && addressesOf(view).length === 0 ? [...absences, NO_ADDRESS_HINT] : absences;
+  const reboots = [...view.nodes.values()]
+    .filter(({ spec }) => hasRebootMark(spec))
+    .map(
+      (node) =>
+        `the reboot of ${nodeName(node)} has not ended, and what waits for it is not listed; if it was interrupted, run skep machine reboot --if-required`,
+    );
+  return [
+    ...absences,
+    ...reboots,
+    ...(hasVisitors && addressesOf(view).length === 0 ? [NO_ADDRESS_HINT] : []),
+  ];
 }
 
 /** Yields a verdict for each node that is present, and then the hints. Each undefined lets other work run. */

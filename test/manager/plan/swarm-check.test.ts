@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { withRebootMark } from '../../../lib/cluster/reboot-mark.ts';
 import type { Node, ServiceSpec, StoreObject, SwarmAddress, TaskSpec } from '../../../lib/domain/objects.ts';
 import { initialNetworks } from '../../../manager/allocator/initial-networks.ts';
 import { CONTROLLERS } from '../../../manager/control-loop.ts';
@@ -117,6 +118,11 @@ describe('the check of a swarm', () => {
     const endpoint = { ...web(2).spec.endpoint, ports: [port(8080)] };
     assert.match(check(...THREE, web(2, {}, { endpoint })).at(-1)?.hint ?? '', /skep address add/);
     assert.equal(check(...THREE, web(2)).at(-1)?.hint, undefined);
+  });
+
+  it('names a reboot that has not ended', () => {
+    const marked = node('h4', { spec: withRebootMark(node('h4').spec, true) });
+    assert.match(check(...THREE, marked).at(-1)?.hint ?? '', /reboot of .* has not ended/);
   });
 
   it('follows a long wait for a node to its end', () => {
