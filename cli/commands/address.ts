@@ -5,7 +5,7 @@ import { isSameData } from '../../lib/same-data.ts';
 import type { AddressRow } from '../../proto/messages.ts';
 import type { Context } from '../context.ts';
 import { type Flags, listFlag, textFlag } from '../flag-values.ts';
-import { type Column, type FilterTests, filterRows, formatList } from '../format/list.ts';
+import { type Column, type FilterTests, filterRows, formatList, isTable } from '../format/list.ts';
 import { type SkepCommand, UsageError } from '../usage.ts';
 import { readNamedFile, readPasswordInput } from '../user-file.ts';
 import { actOnEach } from './each.ts';
@@ -21,6 +21,11 @@ const COLUMNS: readonly Column<AddressRow>[] = [
   { title: 'STANDBY', field: 'Standby', cell: ({ standbyNames }) => shortList(standbyNames) },
   { title: 'STATE', field: 'State', cell: ({ state }) => state },
   { title: 'REASON', field: 'Reason', cell: ({ reason }) => reason },
+];
+
+const SETTINGS: readonly Column<AddressRow>[] = [
+  { title: 'CONSTRAINTS', field: 'Constraints', cell: ({ spec }) => spec.constraints.join(', ') },
+  { title: 'INTERFACE', field: 'Interface', cell: ({ spec }) => spec.link },
 ];
 
 const FILTERS: FilterTests<AddressRow> = {
@@ -117,7 +122,14 @@ export function addAddress(program: SkepCommand, context: Context): void {
   addListCommand(parent, 'List addresses with their nodes', async (options) => {
     const { addresses } = await context.control().listAddresses({});
     const rows = filterRows(addresses, options.filter ?? [], FILTERS);
-    context.terminal.writeOut(formatList(COLUMNS, rows, options, ({ address }) => address));
+    context.terminal.writeOut(
+      formatList(
+        [...COLUMNS, ...(isTable(options) ? [] : SETTINGS)],
+        rows,
+        options,
+        ({ address }) => address,
+      ),
+    );
   });
   parent
     .command('move')

@@ -57,6 +57,7 @@ import {
 import { loadNodeState, type NodeState, removeNodeState, saveNodeState } from './node-state.ts';
 import { becomeManager, checkRole, untilCaughtUp } from './role-change.ts';
 import { watchedManager } from './stopped-manager.ts';
+import { releaseAddresses } from './swarm-addresses.ts';
 
 const LEAVE_QUORUM_TIMEOUT_MS = 15_000;
 const LEAVE_QUORUM_RETRY_MS = 200;
@@ -233,6 +234,7 @@ async function leave(context: MembershipContext, force: boolean): Promise<void> 
 /** Leaves while locked, which only deletes the local state. The other managers must remove the node from the quorum. */
 async function leaveLocked(context: MembershipContext, force: boolean): Promise<void> {
   if (!force) throw managerIsLocked();
+  await releaseAddresses(context);
   context.isLocked = false;
   await context.engine.network.leave();
   await removeClusterData(context);

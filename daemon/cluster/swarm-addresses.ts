@@ -27,3 +27,10 @@ export function addressChecks(addresses: NodeAddresses): Handlers<typeof address
     },
   };
 }
+
+/** For a node that leaves while its agent is not running. */
+export async function releaseAddresses(seams: NodeSeams): Promise<void> {
+  const addresses = await openAddresses(seams);
+  addresses.close();
+  await addresses.leave();
+}

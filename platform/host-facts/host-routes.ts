@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import type { MachineAddresses } from '../../lib/host-check/host-facts.ts';
 import { defaultLinkOf, hostRoutesOf, isIgnored } from '../../lib/host-check/route-table.ts';
+import { ADDRESS_LABEL } from '../../lib/network/link-names.ts';
 import { isPublicAddress } from '../../lib/network/public-address.ts';
 
 /** With systemd-resolved, only the second file names the real servers. */
@@ -26,9 +27,10 @@ export async function readHostRoutes(): Promise<readonly string[]> {
 
 export async function readMachineAddresses(): Promise<MachineAddresses> {
   return {
-    // A public address on the loopback is still one that packets arrive at.
+    // A public address on the loopback, or of the swarm, is still one that packets arrive at.
     addresses: interfaceAddresses().filter(
-      ({ link, address }) => !isIgnored(link) || (link === 'lo' && isPublicAddress(address)),
+      ({ link, address }) =>
+        !isIgnored(link) || (['lo', ADDRESS_LABEL].includes(link) && isPublicAddress(address)),
     ),
     defaultLink: defaultLinkOf(await readFile('/proc/net/route', 'utf8').catch(() => '')),
   };

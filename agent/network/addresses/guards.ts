@@ -6,7 +6,8 @@ import type { Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { failedPrecondition, tryOr } from '../../../lib/errors.ts';
+import { failedPrecondition, SkepError, tryOr } from '../../../lib/errors.ts';
+import { defaultLinkOf } from '../../../lib/host-check/route-table.ts';
 import { canonicalIp } from '../../../lib/network/swarm-address.ts';
 import { nullIfMissing, replaceFile } from '../../../platform/files.ts';
 import { readPids } from '../../../platform/host-facts/port-holders.ts';
@@ -27,6 +28,7 @@ import type { AddressHost } from './node-addresses.ts';
 const PROGRAM = 'skep-address';
 /** The kernel asks twice in this time. */
 const RESOLUTION_MS = 1_500;
+const EXIT_SUPERSEDED = 3;
 const END_POLL_MS = 5;
 const MAX_END_POLLS = 400;
 
@@ -110,7 +112,13 @@ function start(keeperBinaryPath: string, guard: Guard): Promise<void> {
   return new Promise((resolve, reject) => {
     let reason = 'its guard has ended';
     child.on('error', reject);
-    child.on('close', () => reject(failedPrecondition(reason)));
+    child.on('close', (code) =>
+      reject(
+        code === EXIT_SUPERSEDED
+          ? new SkepError('CONFLICT', 'another machine has taken it')
+          : failedPrecondition(reason),
+      ),
+    );
     child.stderr.on('data', (text: Buffer) => {
       reason = text.toString().trim();
     });
@@ -154,6 +162,7 @@ async function findUser(netlink: SendNetlink, name: string, link: string): Promi
 export async function openGuards({ runRoot, keeperBinaryPath, netlink }: GuardOptions): Promise<AddressHost> {
   const folder = join(runRoot, 'addresses');
   const guards = await readGuards(folder);
+  let uplink = '';
   async function release(name: string): Promise<void> {
     const guard = guards.get(name);
     if (guard === undefined) return;
@@ -169,7 +178,11 @@ export async function openGuards({ runRoot, keeperBinaryPath, netlink }: GuardOp
         async ([name, guard]) =>
           [name, { holding: guard.holding, isGuarded: await isRunning(guard) }] as const,
       );
-      return { holdings: new Map(await Promise.all(states)), addresses: readAddresses() };
+      const addresses = readAddresses();
+      // The table has a route for each task, so it is only read when the known interface does not work.
+      if (!addresses.some(({ link }) => link === uplink))
+        uplink = defaultLinkOf(await readFile('/proc/net/route', 'utf8')) || uplink;
+      return { holdings: new Map(await Promise.all(states)), addresses, uplink };
     },
     async hold(holding) {
       const { name } = holding;

@@ -1,5 +1,5 @@
 import type { AddressReport, AddressReports, AddressSpec } from '../../../lib/domain/objects.ts';
-import { describeError } from '../../../lib/errors.ts';
+import { describeError, hasCode } from '../../../lib/errors.ts';
 import { createListeners } from '../../../lib/listeners.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
@@ -10,6 +10,7 @@ import {
   type AddressSight,
   foreignUse,
   type Holding,
+  linkObstacle,
   nextAddressStep,
   placeOf,
 } from './core/address-step.ts';
@@ -27,7 +28,7 @@ const POLL_MS = 100;
 /** The interfaces of a machine. What it holds outlives the daemon. */
 export interface AddressHost {
   look(): Promise<AddressSight>;
-  /** Replaces an earlier holding without a gap. Rejects if another machine has a later generation. */
+  /** Replaces an earlier holding without a gap. Rejects with CONFLICT if another machine has a later generation. */
   hold(holding: Holding): Promise<void>;
   release(name: string): Promise<void>;
   /** Returns the MAC address of a neighbour that has the address; empty = none. */
@@ -60,7 +61,7 @@ export interface NodeAddresses {
 interface State extends NodeAddressesOptions {
   plans: readonly AddressPlan[] | undefined;
   phase: 'loading' | 'late' | 'serving' | 'stopping';
-  readonly failures: Map<string, string>;
+  readonly failures: Map<string, Pick<AddressReport, 'obstacle' | 'superseded'>>;
 }
 
 async function followPlan(state: State, plan: AddressPlan, sight: AddressSight): Promise<void> {
@@ -71,13 +72,20 @@ async function followPlan(state: State, plan: AddressPlan, sight: AddressSight):
     await host.release(name);
     log('info', 'This node no longer has an address of the swarm.', { address: name });
   }
+  if ((failures.get(name)?.superseded ?? plan.generation) !== plan.generation) failures.delete(name);
   if (step.kind !== 'hold' || failures.has(name)) return;
   try {
     await host.hold(step.holding);
     log('info', 'This node has an address of the swarm.', { address: name, link: step.holding.link });
   } catch (thrown) {
     log('warn', 'Cannot take an address of the swarm.', { address: name, error: describeError(thrown) });
-    failures.set(name, describeError(thrown));
+    // No other node would fare better against a claim.
+    failures.set(
+      name,
+      hasCode(thrown, 'CONFLICT')
+        ? { obstacle: '', superseded: plan.generation }
+        : { obstacle: describeError(thrown) },
+    );
     clock.schedule(FAILURE_MS, () => failures.delete(name));
   }
 }
@@ -88,8 +96,12 @@ function reportOf({ phase, failures }: State, spec: AddressSpec, sight: AddressS
   const generation = held?.isGuarded === true ? held.holding.generation : 0;
   if (phase === 'stopping') return { name, generation, obstacle: 'it is shutting down' };
   if (phase !== 'serving') return { name, generation, obstacle: 'it has not loaded its routes' };
-  const place = placeOf(spec, sight);
-  return { name, generation, obstacle: 'obstacle' in place ? place.obstacle : (failures.get(name) ?? '') };
+  const obstacle = linkObstacle(spec, sight);
+  return {
+    name,
+    generation,
+    ...(obstacle === undefined ? (failures.get(name) ?? { obstacle: '' }) : { obstacle }),
+  };
 }
 
 async function reconcile(state: State, plans: readonly AddressPlan[]): Promise<AddressReports | undefined> {

@@ -147,7 +147,8 @@ export function addressControl(options: AddressControlOptions) {
     async addAddress(request, { signal }) {
       const address = requestedAddress(store.view(), request, clock.nowMs());
       const { name, way } = address.spec;
-      const mustBeFree = !request.force && addressNamed(store.view(), name) === undefined;
+      const stored = addressNamed(store.view(), name);
+      const mustBeFree = !request.force && (stored === undefined || stored.takenBy !== undefined);
       const check = { ...options, address, mustBeFree, signal };
       if (way === 'lan') await checkLan(check);
       const found = way === 'lan' ? {} : await checkProvider(check);

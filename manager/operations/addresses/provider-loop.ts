@@ -49,7 +49,9 @@ export function startProviderLoop(
       next = afterCall(view, current, { operation, answer }, nowMs);
       return storeAddress(view, next);
     });
-    const { failure } = next;
+    const hasFailed =
+      answer.kind === 'failed' || (operation === 'assign' && next.movingSinceMs !== undefined);
+    const failure = hasFailed ? next.failure : undefined;
     const failures = failure === undefined ? 0 : before.failures + 1;
     if (failure !== undefined && failure.reason !== address.failure?.reason)
       log('warn', 'The provider of an address has failed.', {

@@ -1,7 +1,13 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { AddressSpec, Change, SwarmAddress } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, notFound } from '../../../lib/errors.ts';
-import { addressName, canonicalIp, checkAddressName } from '../../../lib/network/swarm-address.ts';
+import { blockContaining6, formatBlock6, parseAddress6 } from '../../../lib/network/ip-address.ts';
+import {
+  addressName,
+  canonicalIp,
+  checkAddressName,
+  isInSubnet,
+} from '../../../lib/network/swarm-address.ts';
 import { parseConstraints } from '../../../lib/placement/placement.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import type { AddAddressRequest, MoveAddressRequest } from '../../../proto/messages.ts';
@@ -41,10 +47,14 @@ export function findAddress(view: StoreView, text: string): SwarmAddress {
 
 export function choosing(address: SwarmAddress, nodeIds: readonly string[], nowMs: number): SwarmAddress {
   const { generation, movingSinceMs = nowMs } = address;
-  return { ...address, nodeIds, generation: Math.max(generation + 1, Math.floor(nowMs)), movingSinceMs };
+  return { ...address, nodeIds, generation: generation + 1, movingSinceMs };
 }
 
-export function arrived({ movingSinceMs: _, ...address }: SwarmAddress): SwarmAddress {
+export function arrived({
+  movingSinceMs: _since,
+  takenBy: _takenBy,
+  ...address
+}: SwarmAddress): SwarmAddress {
   return { ...address, reachedNodeIds: address.nodeIds };
 }
 
@@ -71,6 +81,18 @@ function parseSpec(request: AddAddressRequest): AddressSpec {
   return { name, way: isName ? 'dns' : wayOfIp, constraints, link, provider, options };
 }
 
+/** Hetzner moves a whole /64 at a time. */
+function requireOwnBlock(view: StoreView, { name, provider }: AddressSpec): void {
+  const own = parseAddress6(name);
+  if (provider !== 'hetzner' || own === undefined) return;
+  const block = formatBlock6(blockContaining6(own, 64));
+  const other = addressesOf(view).find(({ spec }) => spec.name !== name && isInSubnet(spec.name, block));
+  if (other !== undefined)
+    throw failedPrecondition(`${name} is of the same floating IP as ${other.spec.name}`, {
+      help: 'many domains can share that address',
+    });
+}
+
 /** Returns the address as the request wants it. One that the swarm has stays on its node. */
 export function requestedAddress(view: StoreView, request: AddAddressRequest, nowMs: number): SwarmAddress {
   const spec = parseSpec(request);
@@ -82,7 +104,10 @@ export function requestedAddress(view: StoreView, request: AddAddressRequest, no
       help: 'use an additional address',
     });
   }
+  requireOwnBlock(view, spec);
   const stored = addressNamed(view, name);
+  // Of two swarms on a LAN, the one that has added the address last keeps it.
+  const generation = Math.max(stored?.generation ?? 0, Math.floor(nowMs));
   if (stored === undefined) {
     if (addressesOf(view).length >= MAX_ADDRESSES)
       throw failedPrecondition(`a swarm has at most ${MAX_ADDRESSES} addresses`, {
@@ -90,7 +115,7 @@ export function requestedAddress(view: StoreView, request: AddAddressRequest, no
       });
     const { credential } = request;
     return choosing(
-      { spec, credential, nodeIds: [], generation: 0, reachedNodeIds: [], unusable: {} },
+      { spec, credential, nodeIds: [], generation, reachedNodeIds: [], unusable: {} },
       [],
       nowMs,
     );
@@ -105,8 +130,8 @@ export function requestedAddress(view: StoreView, request: AddAddressRequest, no
   // Other options could send the credential elsewhere.
   const credential =
     request.credential || (isSameData(stored.spec.options, spec.options) ? stored.credential : '');
-  const { failure: _, ...kept } = stored;
-  return choosing({ ...kept, spec, credential }, stored.nodeIds, nowMs);
+  const { failure: _failure, takenBy: _takenBy, ...kept } = stored;
+  return choosing({ ...kept, spec, credential, generation }, stored.nodeIds, nowMs);
 }
 
 export function moveAddress(

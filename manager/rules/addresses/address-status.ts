@@ -23,6 +23,11 @@ function stateOf(
   const able = candidates.filter(({ rank }) => rank > RANKS.unable);
   const chosen = candidates.filter(({ node }) => nodeIds.includes(node.id));
   const isMoving = movingSinceMs !== undefined;
+  if (address.takenBy !== undefined)
+    return {
+      state: 'failed',
+      reason: `${address.takenBy}, outside this swarm, has taken it; skep address add --force takes it back`,
+    };
   if (able.length === 0) {
     const isAwaited = ({ node }: Candidate) =>
       node.status.state === 'ready' && (exclusionOf(address, node) ?? reportOf(node, address)) === undefined;

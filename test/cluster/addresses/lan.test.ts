@@ -6,6 +6,7 @@ import {
   healHost,
   killHost,
   pauseHost,
+  releaseDaemon,
   resumeHost,
   startHost,
   stopHost,
@@ -94,7 +95,7 @@ describe('addresses on a LAN', { skip }, () => {
     await killHost(cluster.name, 'h2');
     await sh(cluster, 'h2', `ip address delete ${addresses[0]}/32 dev eth0`);
     await untilOnlyOn('h2');
-    await startHost(cluster.name, 'h2');
+    await releaseDaemon(cluster.name, 'h2');
     await pause(2_000);
     await untilOnlyOn('h2');
     await startHost(cluster.name, 'h1');
@@ -139,10 +140,28 @@ describe('addresses on a LAN', { skip }, () => {
     await untilOnlyOn('h1');
   });
 
-  it('hands them over before a node leaves, and leaves nothing behind', async () => {
+  it('hands them over before a node leaves', async () => {
     await moveToWorker();
     await sh(cluster, 'h2', 'skep swarm leave');
     for (const address of addresses) assert.deepEqual(await holdersOf(cluster, address), ['h1']);
+  });
+
+  it('leaves one to another swarm for as long as that has it', async () => {
+    const [address] = addresses;
+    await sh(cluster, 'h2', `skep swarm init; skep address add --force ${address}`);
+    await eventually('the first swarm says so', async () => {
+      const { state, reason } = await rowOf(cluster, address);
+      return state === 'failed' && reason.includes('outside this swarm') ? '' : `${state}: ${reason}`;
+    });
+    assert.deepEqual(await holdersOf(cluster, address), ['h2']);
+    await sh(cluster, 'h2', 'skep swarm update --autolock');
+    await killHost(cluster.name, 'h2');
+    await releaseDaemon(cluster.name, 'h2');
+    await sh(cluster, 'h2', 'skep swarm leave --force');
+    await untilOnlyOn('h1');
+  });
+
+  it('leaves nothing behind', async () => {
     await onManager(`address rm ${addresses.join(' ')}`);
     const look = `pgrep -r S,R -x skep-address || true; ls /run/skep/addresses; ip -o address show to ${addresses[0]}; ip -o address show to ${ADDRESS_6}`;
     for (const host of cluster.hosts) await eventually('nothing is left', () => sh(cluster, host, look));

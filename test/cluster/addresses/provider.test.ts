@@ -46,6 +46,7 @@ describe('an address at a provider', { skip }, () => {
   it('is served when the command ends, and its token is nowhere in plain text', async () => {
     await add(STAND_IN_TOKEN);
     await visit(cluster, ADDRESS);
+    assert.match(await onManager('system check || true'), /203\.0\.113\.10/);
     const shown = await onManager(
       'address ls --format json; skep audit --format json; skep info --format json',
     );

@@ -1,5 +1,6 @@
 import type { Holding } from '../../../agent/network/addresses/core/address-step.ts';
 import { type AddressHost, startNodeAddresses } from '../../../agent/network/addresses/node-addresses.ts';
+import { SkepError } from '../../../lib/errors.ts';
 import type { RunProvider } from '../../../manager/operations/addresses/run-provider.ts';
 import {
   moveAddress,
@@ -74,6 +75,7 @@ function hostOf(scene: Scene, machine: NodeMachine, isLeaving: () => boolean): A
       const present = [...guards].filter(([, { isGuarded }]) => isGuarded);
       return {
         holdings: structuredClone(guards),
+        uplink: 'eth0',
         addresses: [ETHERNET, ...present.map(([address]) => ({ ...ETHERNET, address, prefixLength: 32 }))],
       };
     },
@@ -81,7 +83,7 @@ function hostOf(scene: Scene, machine: NodeMachine, isLeaving: () => boolean): A
       const guard = { holding, isGuarded: true };
       guards.set(holding.name, guard);
       exchangeClaims(scene);
-      if (!guard.isGuarded) throw new Error('another machine has taken the address');
+      if (!guard.isGuarded) throw new SkepError('CONFLICT', 'another machine has taken it');
       scene.announced = Math.max(scene.announced, holding.generation);
       scene.counts['addresses taken']++;
     },

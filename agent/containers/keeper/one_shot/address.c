@@ -131,11 +131,11 @@ static int fail(const char *what) {
 }
 
 /* The last claim makes the other machine announce the address at once. */
-static int give_up(struct guard *guard, const char *reason) {
+static int give_up(struct guard *guard, int exit_code) {
   if (!ask_kernel(guard, &guard->delete, EADDRNOTAVAIL)) return fail("it cannot delete the address");
   guard->has_address = false;
   speak(guard);
-  return fputs(reason, stderr) < 0;
+  return exit_code;
 }
 
 int guard_address(char **arguments) {
@@ -146,10 +146,10 @@ int guard_address(char **arguments) {
   for (;;) {
     struct pollfd sources[] = {{guard.signals, POLLIN, 0}, {guard.frames, POLLIN, 0}, {guard.timer, POLLIN, 0}};
     if (poll(sources, 3, -1) < 0 && errno != EINTR) return fail("poll");
-    if (sources[0].revents != 0) return give_up(&guard, "its guard was stopped\n");
+    if (sources[0].revents != 0) return give_up(&guard, 0);
     /* Frames come first, so that a machine that wakes up hears of its successor before it speaks. */
     if (sources[1].revents != 0) {
-      if (is_superseded(&guard)) return give_up(&guard, "another machine has taken the address\n");
+      if (is_superseded(&guard)) return give_up(&guard, EXIT_SUPERSEDED);
     } else if (sources[2].revents != 0 && !renew(&guard)) {
       return fail("it cannot add the address");
     }

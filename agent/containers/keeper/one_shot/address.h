@@ -2,15 +2,15 @@
 #ifndef SKEP_ADDRESS_H
 #define SKEP_ADDRESS_H
 
-enum { ADDRESS_ARGUMENTS = 6 };
+enum { ADDRESS_ARGUMENTS = 6, EXIT_SUPERSEDED = 3 };
 
 /*
  * The arguments are a name by which the process is found, the index of the interface, and four messages in hexadecimal
  * (agent/network/addresses/core/frames.ts): the requests that add and delete the address, its announcement, and its
  * claim. The last two are empty for an address that is not announced.
  *
- * Writes a line to standard output once it has the address. Deletes the address, and returns the exit code, on SIGTERM
- * and when another machine claims a later generation.
+ * Writes a line to standard output once it has the address. Deletes it and returns 0 on SIGTERM, and EXIT_SUPERSEDED
+ * when another machine claims a later generation.
  */
 int guard_address(char **arguments);
 

@@ -34,6 +34,8 @@ export interface Holding {
 
 export interface AddressSight {
   readonly addresses: readonly LinkAddress[];
+  /** The interface that has or had the default route; empty = none. */
+  readonly uplink: string;
   readonly holdings: ReadonlyMap<string, { readonly holding: Holding; readonly isGuarded: boolean }>;
 }
 
@@ -97,4 +99,15 @@ export function nextAddressStep(
   // Usually the guard has heard of a move, whose plan is on its way.
   if (!isPresent) return { kind: 'release' };
   return held.isGuarded ? { kind: 'rest' } : { kind: 'hold', holding };
+}
+
+/** Returns why visitors would not reach the node at the address; undefined if they would. */
+export function linkObstacle(spec: AddressSpec, sight: AddressSight): string | undefined {
+  const { addresses, uplink } = sight;
+  const place = placeOf(spec, sight);
+  if ('obstacle' in place) return place.obstacle;
+  // A default route without an interface, such as an unreachable one, has an asterisk.
+  const isDown =
+    place.link === 'lo' && !['', '*'].includes(uplink) && !addresses.some(({ link }) => link === uplink);
+  return isDown ? `its interface ${uplink} is down` : undefined;
 }

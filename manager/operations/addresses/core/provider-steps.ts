@@ -29,9 +29,13 @@ export function statusRequest(
 
 /** Nothing is assigned to a node that cannot serve: somebody may have saved the address by hand. */
 export function nextRequest(view: AddressView, address: SwarmAddress, nowMs: number): ProviderRequest {
-  const { nodeIds: wanted, movingSinceMs } = address;
+  const { nodeIds: wanted, movingSinceMs, takenBy } = address;
   const best = bestOf(candidatesOf(view, address, nowMs)).map(({ id }) => id);
-  const isDue = movingSinceMs !== undefined && wanted.length > 0 && wanted.every((id) => best.includes(id));
+  const isDue =
+    movingSinceMs !== undefined &&
+    takenBy === undefined &&
+    wanted.length > 0 &&
+    wanted.every((id) => best.includes(id));
   return { ...statusRequest(view, address), operation: isDue ? 'assign' : 'status', wanted };
 }
 
@@ -50,26 +54,52 @@ export interface ProviderCall {
   readonly answer: ProviderAnswer;
 }
 
+function afterFailure(
+  view: AddressView,
+  address: SwarmAddress,
+  { reason, isOfMove }: { readonly reason: string; readonly isOfMove: boolean },
+  nowMs: number,
+): SwarmAddress {
+  const failed = {
+    ...address,
+    failure: { sinceMs: nowMs, ...address.failure, reason, ...(isOfMove && { isOfMove }) },
+  };
+  return isOfMove ? withNextNode(view, failed, nowMs) : failed;
+}
+
 export function afterCall(
   view: AddressView,
   before: SwarmAddress,
   { operation, answer }: ProviderCall,
   nowMs: number,
 ): SwarmAddress {
-  const { failure, ...address } = before;
-  const sinceMs = failure?.sinceMs ?? nowMs;
-  if (answer.kind === 'failed') {
-    const failed = { ...address, failure: { reason: answer.reason, sinceMs } };
-    return operation === 'assign' && answer.retryAfterMs === undefined
-      ? withNextNode(view, failed, nowMs)
-      : failed;
+  const isOfMove = operation === 'assign';
+  if (answer.kind === 'failed')
+    return afterFailure(
+      view,
+      before,
+      { ...answer, isOfMove: isOfMove && answer.retryAfterMs === undefined },
+      nowMs,
+    );
+  const { failure, takenBy, ...address } = before;
+  const { assigned, foreign, unusable } = answer;
+  const reached = assigned.toSorted().flatMap((id) => view.nodes.get(id) ?? []);
+  const reachedNodeIds = reached.map(({ id }) => id);
+  const hasMoved = isOfMove && !isSameData(reachedNodeIds, address.reachedNodeIds);
+  const seen = { ...address, reachedNodeIds, unusable, ...(failure?.isOfMove && !hasMoved && { failure }) };
+  if (reached.length > 0 && foreign.length === 0 && isSameData(reachedNodeIds, address.nodeIds)) {
+    if (bestOf(candidatesOf(view, seen, nowMs)).length === 0) return seen;
+    return arrived({ ...seen, published: reached.flatMap(publicAddressesOf) });
   }
-  const reached = answer.assigned.toSorted().flatMap((id) => view.nodes.get(id) ?? []);
-  const seen = { ...address, reachedNodeIds: reached.map(({ id }) => id), unusable: answer.unusable };
-  if (reached.length > 0 && answer.foreign.length === 0 && isSameData(seen.reachedNodeIds, address.nodeIds))
-    return bestOf(candidatesOf(view, seen, nowMs)).length === 0 ? seen : arrived(seen);
-  if (operation === 'status')
-    return address.movingSinceMs === undefined ? choosing(seen, seen.nodeIds, nowMs) : seen;
-  const reason = `after the move, it leads to ${shortList([...reached.map(nodeName), ...answer.foreign]) || 'no server'}`;
-  return withNextNode(view, { ...seen, failure: { reason, sinceMs } }, nowMs);
+  if (isOfMove) {
+    const reason = `after the move, it leads to ${shortList([...reached.map(nodeName), ...foreign]) || 'no server'}`;
+    return afterFailure(view, seen, { reason, isOfMove }, nowMs);
+  }
+  const isAway =
+    reached.length === 0 && foreign.length > 0 && !foreign.some((one) => address.published?.includes(one));
+  const wasMoving = address.movingSinceMs !== undefined && takenBy === undefined;
+  // An address that is added with --force starts there, and has reached no node yet.
+  if (isAway && (!wasMoving || address.reachedNodeIds.length > 0))
+    return { movingSinceMs: nowMs, ...seen, takenBy: shortList(foreign) };
+  return wasMoving ? seen : choosing(seen, seen.nodeIds, nowMs);
 }

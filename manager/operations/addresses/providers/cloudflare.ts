@@ -41,8 +41,8 @@ function readSettings({ address, options }: ProviderRequest) {
   }
   const { ttl = '60', proxied } = options;
   const ttlS = Number(ttl);
-  if (!/^\d+$/.test(ttl) || (ttlS !== AUTOMATIC_TTL && (ttlS < 30 || ttlS > 86_400))) {
-    throw invalidArgument(`the option ttl must be 30 to 86400 seconds, or 1 for automatic, not "${ttl}"`);
+  if (!/^\d+$/.test(ttl) || (ttlS !== AUTOMATIC_TTL && (ttlS < 60 || ttlS > 86_400))) {
+    throw invalidArgument(`the option ttl must be 60 to 86400 seconds, or 1 for automatic, not "${ttl}"`);
   }
   if (proxied !== undefined && proxied !== 'true' && proxied !== 'false') {
     throw invalidArgument(`the option proxied must be true or false, not "${proxied}"`);
@@ -135,6 +135,7 @@ export async function runCloudflare(request: ProviderRequest): Promise<ProviderS
       help: 'check whether another program changes them',
     });
   const proxied = isProxied ?? before.some((record) => record.proxied);
+  const failures: unknown[] = [];
   for (const content of missingIn(before)) {
     const record = {
       type: isIPv6(content) ? 'AAAA' : 'A',
@@ -143,14 +144,19 @@ export async function runCloudflare(request: ProviderRequest): Promise<ProviderS
       proxied,
       ttl: proxied ? AUTOMATIC_TTL : ttlS,
     };
-    await api.call('POST', path, 'result', record).catch(ignore(RECORD_EXISTS));
+    await api
+      .call('POST', path, 'result', record)
+      .catch(ignore(RECORD_EXISTS))
+      .catch((error: unknown) => failures.push(error));
+    if (failures.length > 0) break;
   }
   const extended = await readRecords(api, path, name);
-  if (missingIn(extended).length > 0) throw unconfirmed();
+  // The record of a lost node goes as long as a good one stays.
+  if (missingIn(extended).length === wanted.length) throw failures[0] ?? unconfirmed();
   for (const { id } of surplusIn(extended)) {
     await api.call('DELETE', `${path}/${id}`, 'result').catch(ignore(RECORD_IS_GONE));
   }
   const after = await readRecords(api, path, name);
-  if (missingIn(after).length > 0 || surplusIn(after).length > 0) throw unconfirmed();
+  if (missingIn(after).length > 0 || surplusIn(after).length > 0) throw failures[0] ?? unconfirmed();
   return stateOf(after, request);
 }

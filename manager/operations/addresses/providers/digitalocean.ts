@@ -54,13 +54,19 @@ function toAction({ id, status }: { readonly id: number; readonly status: string
   };
 }
 
-function obstacleOf({ region, networks }: Droplet, ip: ReservedIp): string | undefined {
+function obstacleOf(
+  { id, region, networks }: Droplet,
+  ip: ReservedIp,
+  all: readonly ReservedIp[],
+): string | undefined {
+  const other = all.find((one) => one.ip !== ip.ip && one.droplet?.id === id);
+  if (other !== undefined) return `its Droplet has ${other.ip}, and can only have one reserved IP`;
   const home = ip.region?.slug ?? ip.region_slug;
   if (region.slug !== home) return `its Droplet is in ${region.slug}, and the address in ${home}`;
   return isIPv6(ip.ip) && !networks.v6?.length ? 'IPv6 is not enabled on its Droplet' : undefined;
 }
 
-function toServer(droplet: Droplet, ip: ReservedIp): Server {
+function toServer(droplet: Droplet, ip: ReservedIp, all: readonly ReservedIp[]): Server {
   const links = [...(droplet.networks.v4 ?? []), ...(droplet.networks.v6 ?? [])];
   const addressesOf = (type: Link['type']) =>
     links.filter((link) => link.type === type).map((link) => link.ip_address);
@@ -70,7 +76,7 @@ function toServer(droplet: Droplet, ip: ReservedIp): Server {
     name: droplet.name,
     publicBlocks: addressesOf('public'),
     privateAddresses: addressesOf('private').map((address) => ({ network, address })),
-    obstacle: obstacleOf(droplet, ip),
+    obstacle: obstacleOf(droplet, ip, all),
   };
 }
 
@@ -78,7 +84,8 @@ export function openDigitalOcean(request: ProviderRequest): FindFloatingIp {
   const api = openApi(DIGITALOCEAN, request);
   const address = canonicalAddress(request.address);
   const isV6 = isIPv6(address);
-  const path = `/${isV6 ? 'reserved_ipv6' : 'reserved_ips'}/${address}`;
+  const listPath = isV6 ? '/reserved_ipv6' : '/reserved_ips';
+  const path = `${listPath}/${address}`;
   const read = () => api.call<ReservedIp>('GET', path, isV6 ? 'reserved_ipv6' : 'reserved_ip');
   const start = async (body: JsonRecord) =>
     toAction(await api.call('POST', `${path}/actions`, 'action', body));
@@ -89,8 +96,11 @@ export function openDigitalOcean(request: ProviderRequest): FindFloatingIp {
         help: 'reserve an address in the data center of the Droplets',
       });
     });
+    const all = await api.list<ReservedIp>(listPath, isV6 ? 'reserved_ipv6s' : 'reserved_ips');
     return {
-      servers: (await api.list<Droplet>('/droplets', 'droplets')).map((droplet) => toServer(droplet, ip)),
+      servers: (await api.list<Droplet>('/droplets', 'droplets')).map((droplet) =>
+        toServer(droplet, ip, all),
+      ),
       holder: ip.droplet?.id,
       async read() {
         const { droplet, locked } = await read();

@@ -25,7 +25,7 @@ function conditionOf(view: StoreView, address: SwarmAddress, nowMs: number): Con
       ...about,
       kind: 'address-not-served',
       severity: 'critical',
-      summary: `address ${name} does not move`,
+      summary: `address ${name} has not reached a node that can serve it`,
       sinceMs,
       dueAtMs: sinceMs + (state === 'failed' ? FAILED_MOVE_MS : SLOW_MOVE_MS),
     };
@@ -37,7 +37,8 @@ function conditionOf(view: StoreView, address: SwarmAddress, nowMs: number): Con
       severity: 'warning',
       summary: `address ${name} could not move if its node failed`,
       sinceMs: failure.sinceMs,
-      dueAtMs: failure.sinceMs + FAILED_STATUS_MS,
+      dueAtMs: failure.sinceMs + (failure.isOfMove ? FAILED_MOVE_MS : FAILED_STATUS_MS),
+      help: 'if the token is the cause, replace it with skep address add; try an IP address with skep address move',
     }
   );
 }

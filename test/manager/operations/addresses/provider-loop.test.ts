@@ -145,6 +145,48 @@ describe('an address with a provider', () => {
     assert.deepEqual(messages(), [`+address/${IP} address-not-served`, `-address/${IP} address-not-served`]);
   });
 
+  it('stays at risk after a failed move, until one succeeds', async () => {
+    const { swarm, cloud, after, messages } = await open();
+    const move = () =>
+      swarm.store.update((view) => moveAddress(view, { name: IP, toNode: 'b' }, swarm.clock.nowMs()));
+    cloud.answer = ({ wanted }) =>
+      wanted.includes('a') ? undefined : { kind: 'failed', reason: 'read-only' };
+    await move();
+    assert.equal(await after(120), 'a');
+    assert.deepEqual(messages(), [`+address/${IP} address-at-risk`]);
+    cloud.answer = () => undefined;
+    await move();
+    assert.equal(await after(10), 'b');
+    assert.equal(findAddress(swarm.store.view(), IP).failure, undefined);
+  });
+
+  it('is left to a server outside the swarm for as long as that has it', async () => {
+    for (const name of [IP, 'www.example.com']) {
+      const { swarm, cloud, after, messages } = await open(name);
+      cloud.assigned = [];
+      cloud.answer = ({ operation }) =>
+        operation === 'status'
+          ? { kind: 'state', assigned: [], foreign: ['192.0.2.9'], unusable: {} }
+          : undefined;
+      await after(40);
+      await swarm.setNode('a', 'down');
+      assert.equal(await after(100), '');
+      assert.deepEqual(messages(), [`+address/${name} address-not-served`]);
+      cloud.answer = () => undefined;
+      assert.match(await after(40), /^b/);
+    }
+  });
+
+  it('refuses a second address of one floating IP', async () => {
+    const { store } = (await open()).swarm;
+    const add = (name: string) =>
+      store.update((view) =>
+        storeAddress(view, requestedAddress(view, { ...REQUEST, name, provider: 'hetzner' }, 0)),
+      );
+    for (const name of ['2001:db8::1', '2001:db8::1', '2001:db8:0:1::1']) await add(name);
+    await assert.rejects(add('2001:db8::2'), /same floating IP as 2001:db8::1/);
+  });
+
   it('warns of a token that has expired', async () => {
     const { cloud, after, messages } = await open();
     cloud.answer = () => ({ kind: 'failed', reason: 'unauthorized' });

@@ -77,7 +77,7 @@ for (const [provider, standIn, reserved6] of [
       });
       const { run } = await start(t, provider, handler);
       assert.deepEqual(summary(await run()), [[], ['stranger'], ['c']]);
-      assert.equal(state.calls.length, 3);
+      assert.equal(state.calls.length, provider === 'hetzner' ? 3 : 4);
       for (const round of ['first', 'repeated']) {
         assert.deepEqual(summary(await run({ wanted: ['b'] })), [['b'], [], ['c']]);
         assert.equal(state.holder, 2);
@@ -107,6 +107,20 @@ for (const [provider, standIn, reserved6] of [
   });
 }
 
+describe('a Droplet', () => {
+  it('cannot stand by while it has another reserved IP', async (t) => {
+    const taken = servers.map((server) =>
+      server.id === 2 ? { ...server, otherIp: '203.0.113.77' } : server,
+    );
+    const { run } = await start(
+      t,
+      'digitalocean',
+      digitalOceanStandIn({ address, servers: taken, holder: 1 }).handler,
+    );
+    assert.deepEqual(summary(await run()), [['a'], [], ['b', 'c']]);
+  });
+});
+
 describe('the provider cloudflare', () => {
   const name = '*.app.example.com';
   const records = [
@@ -132,6 +146,13 @@ describe('the provider cloudflare', () => {
     assert.deepEqual(state.records, [...records.slice(0, 4), added]);
   });
 
+  it('deletes the record of a lost node although another one cannot be added', async (t) => {
+    const { handler, state } = cloudflareStandIn({ zone: 'example.com', records, failedActions: 1 });
+    const { run } = await start(t, 'cloudflare', handler, name);
+    assertFailed(await run({ wanted: ['a'] }), /500/);
+    assert.deepEqual(state.records, records.slice(0, 4));
+  });
+
   it('reports failures and deletes nothing', async (t) => {
     const { handler, state } = cloudflareStandIn({
       zone: 'example.com',
@@ -141,11 +162,12 @@ describe('the provider cloudflare', () => {
     });
     const { run } = await start(t, 'cloudflare', handler, name);
     assertFailed(await run(), /429/, 10_000);
-    assertFailed(await run({ wanted: ['a'] }), /500/);
+    const fresh = { id: 'd', hostname: 'd', addresses: [], publicAddresses: ['192.0.2.4'] };
+    assertFailed(await run({ nodes: [fresh], wanted: ['d'] }), /500/);
     assertFailed(await run({ wanted: ['b'] }), /no chosen node has a public address/);
     assertFailed(await run({ address: 'www.example.com' }), /is a CNAME/);
     assertFailed(await run({ address }), /needs a DNS name/);
-    assertFailed(await run({ options: { ttl: '5' } }), /ttl must be/);
+    assertFailed(await run({ options: { ttl: '30' } }), /ttl must be/);
     assert.deepEqual(state.records, records);
   });
 });

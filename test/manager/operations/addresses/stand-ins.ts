@@ -10,6 +10,8 @@ export interface StandInServer {
   /** A /64 at Hetzner. */
   readonly ipv6?: string;
   readonly privateIp?: string;
+  /** Another reserved IP that it has. */
+  readonly otherIp?: string;
   readonly network?: number;
   /** The address is in the region `home`, which is the default. */
   readonly region?: string;
@@ -228,6 +230,13 @@ export function digitalOceanStandIn(options: CloudOptions): StandIn<CloudState> 
     const droplets = state.servers.map(describe);
     const isV6 = state.address.includes(':');
     const path = `/${isV6 ? 'reserved_ipv6' : 'reserved_ips'}/${state.address}`;
+    if (call === 'GET /reserved_ips' || call === 'GET /reserved_ipv6') {
+      const others = state.servers.flatMap((server) =>
+        server.otherIp ? { ip: server.otherIp, droplet: describe(server) } : [],
+      );
+      const own = { ip: state.address, droplet: droplets.find(({ id }) => id === state.holder) ?? null };
+      return [200, { [isV6 ? 'reserved_ipv6s' : 'reserved_ips']: [own, ...others], links: {} }];
+    }
     if (call === 'GET /droplets') {
       const { items, next } = pageOf(droplets, query);
       return [200, { droplets: items, links: next ? { pages: { next: `/droplets?page=${next}` } } : {} }];
