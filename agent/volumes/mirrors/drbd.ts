@@ -85,6 +85,8 @@ meta=$(open_loop meta.img)
 echo 0 >"/sys/block/\${data#/dev/}/queue/discard_max_bytes"
 drbdmeta "$minor" v08 "$meta" flex-external apply-al
 drbdsetup new-resource "$resource"
+# Fencing belongs to the disk. Without both disk and peer, a waiting write that the disk had taken would succeed.
+drbdsetup resource-options "$resource" --on-no-data-accessible=suspend-io
 drbdsetup new-minor "$resource" "$minor" 0
 drbdsetup attach "$minor" "$data" "$meta" flexible --fencing=resource-and-stonith --on-io-error=detach \\
   --c-min-rate=10M --c-fill-target=1M`;
@@ -129,6 +131,7 @@ const EVICT = `if has cs:; then
     for pid in $(grep -lsF "/$container" /proc/[0-9]*/cgroup | cut -d/ -f3); do kill -KILL "$pid" 2>/dev/null || true; done
   done
   if has ro:Primary; then
+    drbdsetup resource-options "$resource" --on-no-data-accessible=io-error
     has ds:Diskless || drbdsetup detach "$minor" --force
     until has 'ds:(Diskless|Failed)'; do sleep 0.1; done
     drbdsetup resume-io "$minor"

@@ -52,7 +52,7 @@ interface Pause {
 }
 
 interface Tended extends CopyState {
-  readonly busy: Set<'device' | 'files'>;
+  readonly busy: Map<'device' | 'files', Step | 'settle'>;
   /** False while a command of an earlier daemon, or one that timed out, may still change the device. */
   isSettled: boolean;
   saveProblem?: string | undefined;
@@ -68,7 +68,7 @@ interface Tending extends MirrorsOptions {
 
 function tended(record: CopyRecord): Tended {
   const state = { record, saving: Promise.resolve(), mounted: {}, lock: undefined, isDeleted: false };
-  return { ...state, busy: new Set(), isSettled: false, pauses: new Map() };
+  return { ...state, busy: new Map(), isSettled: false, pauses: new Map() };
 }
 
 /** Also finds the copies on a disk that was mounted late. */
@@ -86,7 +86,7 @@ async function loadCopies({ folders, copies, log }: Tending): Promise<void> {
 async function look({ drbd, wake, log }: Tending, copy: Tended): Promise<CopySight | undefined> {
   if (copy.busy.has('device') || copy.isDeleted) return undefined;
   if (copy.isSettled) return drbd.look(copy.record);
-  copy.busy.add('device');
+  copy.busy.set('device', 'settle');
   const settle = async () => {
     await drbd.settle(copy.record);
     copy.isSettled = true;
@@ -177,7 +177,7 @@ function beginSteps(tending: Tending, copy: Tended, order: MirrorOrder, sight: C
     const needsFiles = step === 'delete' || step === 'export';
     if (step === undefined || busy.has(lane) || (needsFiles && busy.has('files'))) continue;
     if (lane === 'files' && deviceStep === 'evict') continue;
-    busy.add(lane);
+    busy.set(lane, step);
     void takeStep(tending, copy, order, step).finally(() => {
       busy.delete(lane);
       tending.wake();
@@ -195,13 +195,27 @@ async function addCopy({ copies, folders, wake }: Tending, { copyId, plan }: Mir
   wake();
 }
 
+/** After a way out that was called off, a task would take the new folder, and keep the link from replacing it. */
+function needsLock(
+  { volumes }: Tending,
+  { lock, busy }: Tended,
+  { copyId, plan, action, details }: MirrorOrder,
+): boolean {
+  if (action !== 'follow') return false;
+  if (lock?.stageId === plan.stageId) return true;
+  const isLinked = linksOf(volumes, copyId).some(({ name }) => name === plan.volume);
+  return (
+    plan.stage === 'active' && details?.isHeld !== true && (busy.get('files') === 'copy-out' || !isLinked)
+  );
+}
+
 async function obey(tending: Tending, order: MirrorOrder, sight: CopySight | undefined): Promise<void> {
   const { copyId, plan, action } = order;
   const copy = tending.copies.get(copyId);
   if (copy === undefined)
     return action === 'follow' && mayCreate(plan, copyId) ? addCopy(tending, order) : undefined;
   if (copy.isDeleted || plan.generation < copy.record.plan.generation) return;
-  if (copy.lock !== undefined && (copy.lock.stageId !== plan.stageId || action !== 'follow')) {
+  if (copy.lock !== undefined && !needsLock(tending, copy, order)) {
     copy.lock.end();
     copy.lock = undefined;
   }

@@ -57,6 +57,10 @@ async function commit(bench: Bench, row: number): Promise<void> {
   await acknowledges(bench, bench.primary, row);
 }
 
+function linkOf(side: Side, peer: Side) {
+  return { address: side.address, peerAddress: peer.address, port: 7700, secret: 'honey' };
+}
+
 async function connect(bench: Bench, disk: MirrorDevice['disk'] = 'up-to-date'): Promise<void> {
   const { primary, secondary } = bench;
   for (const [side, peer] of [
@@ -65,8 +69,7 @@ async function connect(bench: Bench, disk: MirrorDevice['disk'] = 'up-to-date'):
   ] as const) {
     if ((await side.drbd.look(COPY)).device === undefined) await side.drbd.attach(COPY);
     await side.drbd.disconnect(COPY);
-    const link = { address: side.address, peerAddress: peer.address, port: 7700, secret: 'honey' };
-    await side.drbd.connect(COPY, link, side === secondary);
+    await side.drbd.connect(COPY, linkOf(side, peer), side === secondary);
   }
   for (const side of [primary, secondary])
     await shows(bench, side, { connection: 'connected', disk, peerDisk: disk });
@@ -174,6 +177,36 @@ const CASES: Readonly<Record<string, (bench: Bench) => Promise<void>>> = {
     await primary.drbd.promote(COPY);
     await primary.drbd.mount(COPY);
     assert.ok(await primary.has(8));
+  },
+  async 'a cut-off primary whose disk fails does not acknowledge what only that disk has'(bench) {
+    const { primary } = bench;
+    await bench.setCut(true);
+    await primary.write(11);
+    await primary.setDiskFailed(true);
+    await primary.write(12);
+    await shows(bench, primary, { connection: 'connecting', disk: 'diskless' });
+    await swap(bench, 'alone');
+    await primary.drbd.evict(COPY, [WRITER]);
+    assert.equal(await primary.isAcknowledged(11), false);
+    await primary.setDiskFailed(false);
+    await bench.setCut(false);
+    await connect(bench);
+  },
+  async 'a primary without a disk sends its waiting writes when its peer has rebooted'(bench) {
+    const { primary, secondary } = bench;
+    await primary.setDiskFailed(true);
+    await commit(bench, 13);
+    await cutDuringWrite(bench, 14);
+    await secondary.cyclePower();
+    await bench.setCut(false);
+    await secondary.drbd.attach(COPY);
+    await secondary.drbd.connect(COPY, linkOf(secondary, primary), true);
+    await acknowledges(bench, primary, 14);
+    await swap(bench, 'alone');
+    assert.deepEqual([await secondary.has(13), await secondary.has(14)], [true, true]);
+    await primary.drbd.evict(COPY, [WRITER]);
+    await primary.setDiskFailed(false);
+    await connect(bench);
   },
   async 'a primary that is woken after a failover acknowledges nothing'(bench) {
     bench.primary.setPaused(true);

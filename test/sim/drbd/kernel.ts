@@ -33,6 +33,8 @@ export interface Device {
   peer: Device | undefined;
   peerRole: MirrorDevice['peerRole'];
   peerDisk: MirrorDevice['disk'];
+  /** The generation that a primary without a disk has last read from its peer. */
+  exposed?: symbol | undefined;
   isSyncing: boolean;
   isFrozen: boolean;
   isMounted: boolean;
@@ -87,6 +89,7 @@ export function exchangeStates(device: Device): void {
     one.isSyncing = false;
     other.isSyncing = false;
     if (one.role === 'primary' || other.role === 'primary') newGeneration(one);
+    if (other.role === 'primary' && one.disk === 'up-to-date') other.exposed = one.backing.history.at(-1);
   }
 }
 
@@ -127,7 +130,7 @@ export function losePeer(device: Device): void {
   Object.assign(device, { peer: undefined, peerRole: 'unknown', isSyncing: false });
   if (device.peerDisk !== 'inconsistent') device.peerDisk = 'unknown';
   if (device.role !== 'primary') return;
-  device.isFrozen = device.peerDisk === 'unknown' && device.disk !== 'diskless';
+  device.isFrozen = device.peerDisk === 'unknown' || device.disk === 'diskless';
   flush(device);
 }
 
@@ -150,8 +153,8 @@ function meet(one: Device, other: Device): void {
   const diskless = pair.find(({ disk }) => disk === 'diskless');
   const source = diskless ? 'none' : sourceOf(pair);
   const target = typeof source === 'string' ? undefined : pair.find((device) => device !== source);
-  const hasOtherData =
-    diskless?.role === 'primary' && one.backing.history.at(-1) !== other.backing.history.at(-1);
+  const [first, second] = pair.map(({ exposed, backing }) => exposed ?? backing.history.at(-1));
+  const hasOtherData = diskless?.role === 'primary' && first !== second;
   if (
     source === 'conflict' ||
     hasOtherData ||

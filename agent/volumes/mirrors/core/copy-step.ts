@@ -60,7 +60,13 @@ export function linkText({ address, peerAddress, port }: MirrorLink): string {
 /** DRBD also calls a disk up to date that has only met a peer without one. */
 function hasMetPeer(device: MirrorDevice): boolean {
   const isSource = device.connection === 'syncing' && device.peerDisk === 'inconsistent';
-  return hasPeer(device) && device.disk === 'up-to-date' && (device.peerDisk === 'up-to-date' || isSource);
+  // A primary without a disk only accepts a peer with the data that it has shown to its programs.
+  const isRead = device.peerRole === 'primary' && device.peerDisk === 'diskless';
+  return (
+    hasPeer(device) &&
+    device.disk === 'up-to-date' &&
+    (device.peerDisk === 'up-to-date' || isSource || isRead)
+  );
 }
 
 function stepAlone(plan: MirrorPlan, device: MirrorDevice, isTrusted: boolean): DeviceStep | undefined {
