@@ -21,6 +21,7 @@ import { InterruptedError, UsageError } from '../../usage.ts';
 import { requireCluster } from './cluster.ts';
 import {
   type Fault,
+  failedHandover,
   faultsBeside,
   faultsOf,
   interruptions,
@@ -181,7 +182,16 @@ async function takeDown(run: Run, candidate: Candidate, before: SwarmFacts, clai
     await requireDispensable(run, server.name, node, claim);
     await claim.change((spec) => withRebootMark(spec, true));
     const leaving = servicesOn(before, nodeId);
-    await watch.until(server.name, async () => pendingHandovers(await watch.facts(), nodeId, leaving));
+    let failure: string | undefined;
+    await watch.until(server.name, async () => {
+      const facts = await watch.facts();
+      failure = failedHandover(before, facts, nodeId);
+      return failure === undefined ? pendingHandovers(facts, nodeId, leaving) : [];
+    });
+    if (failure !== undefined)
+      throw failedPrecondition(`${server.name} was not rebooted: ${failure}`, {
+        help: 'repair that, or keep the service on its node with a constraint',
+      });
   }
   await server.resume();
   await requireDispensable(run, server.name, node, claim);

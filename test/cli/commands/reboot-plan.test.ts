@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
+  failedHandover,
   faultsBeside,
   faultsOf,
   interruptions,
@@ -53,6 +54,20 @@ describe('a reboot', () => {
     assert.deepEqual(faultsOf(whole), []);
     assert.deepEqual(pendingHandovers(whole, 'a', []), ['service web has a task there']);
     assert.equal(faultsOf(swarm({ volumes: [replicated('unprotected')] })).length, 1);
+  });
+
+  it('stops when a service keeps failing on the other nodes', () => {
+    const web = service('web');
+    const before = swarm({
+      services: [{ ...web, spec: { ...web.spec, mode: { kind: 'replicated', replicas: 1 } } }],
+      tasks: [running],
+    });
+    const status = { ...running.status, state: 'REJECTED', error: 'no such folder' } as const;
+    const failed = ['1', '2', '3'].map((id) => ({ ...running, id, nodeId: 'b', status }));
+    const judge = (tasks: SwarmFacts['tasks']) => failedHandover(before, { ...before, tasks }, 'a');
+    assert.equal(judge(failed), 'service web fails on other nodes: no such folder');
+    assert.equal(judge(failed.slice(1)), undefined);
+    assert.equal(judge([...failed, { ...running, id: '4', nodeId: 'b' }]), undefined);
   });
 
   it('waits for an address to leave, unless no other node can take it', () => {

@@ -17,9 +17,9 @@ const { handler, state } = hetznerStandIn({
     ipv4: `198.51.100.${place + 1}`,
   })),
   onAssigned: (server) => {
- const route = server === undefined ? ['unreachable', address] : [address, 'via', server.privateIp ?? ''];
- execFileSync('ip', ['route', 'replace', ...route]);
-},
+    const route = server === undefined ? ['unreachable', address] : [address, 'via', server.privateIp ?? ''];
+    execFileSync('ip', ['route', 'replace', ...route]);
+  },
 });
 Object.assign(state, { delayMs: 50, actionMs: 300 });
 createServer(handler).listen(Number(port), () => console.log('listening'));

@@ -235,6 +235,22 @@ export function pendingHandovers(
   return [...new Set([...pendingAddresses(facts, nodeId), ...volumes, ...tasks])];
 }
 
+/** A program may fail once or twice while the database that it needs is moving. */
+const MAX_FAILED_REPLACEMENTS = 3;
+
+/** Returns why a service that has left the node does not start elsewhere; undefined while it may. */
+export function failedHandover(before: SwarmFacts, facts: SwarmFacts, nodeId: string): string | undefined {
+  const known = new Set(before.tasks.map(({ id }) => id));
+  if (facts.volumes.some(({ volume }) => volume?.move !== undefined)) return undefined;
+  for (const { id, spec } of servicesOn(before, nodeId)) {
+    const fresh = facts.tasks.filter((task) => task.serviceId === id && !known.has(task.id));
+    const failed = fresh.filter(({ status }) => status.state === 'FAILED' || status.state === 'REJECTED');
+    if (failed.length >= MAX_FAILED_REPLACEMENTS && !fresh.some(isReady))
+      return `service ${spec.name} fails on other nodes: ${failed.at(-1)?.status.error}`;
+  }
+  return undefined;
+}
+
 export function pendingAddresses(facts: SwarmFacts, nodeId: string): readonly string[] {
   return addressesOn(facts, nodeId)
     .filter(({ others }) => others.some(({ spec }) => spec.availability !== 'drain' && !hasRebootMark(spec)))
