@@ -74,7 +74,12 @@ function tended(record: CopyRecord): Tended {
 /** Also finds the copies on a disk that was mounted late. */
 async function loadCopies({ folders, copies, log }: Tending): Promise<void> {
   for (const [id, { isDeleted }] of copies) if (isDeleted) copies.delete(id);
-  for (const id of (await folders.ids()).filter((each) => !copies.has(each))) {
+  const ids = await folders.ids().catch((thrown: unknown) => {
+    // The copies on a disk that has died still need their orders.
+    if (copies.size === 0) throw thrown;
+    return [];
+  });
+  for (const id of ids.filter((each) => !copies.has(each))) {
     const record = await folders.read(id).catch((thrown: unknown) => {
       log('debug', 'Cannot read a copy of a replicated volume.', { id, error: describeError(thrown) });
     });
@@ -221,7 +226,12 @@ async function obey(tending: Tending, order: MirrorOrder, sight: CopySight | und
   }
   if (plan.generation > copy.record.plan.generation && sight !== undefined) {
     copy.saveProblem = 'it cannot write to its disk';
-    await save(tending.folders, copy, { plan });
+    await save(tending.folders, copy, { plan }).catch((thrown: unknown) => {
+      // This step is safe under any plan, and the programs of a frozen device cannot end without it.
+      if (nextDeviceStep(order, factsOf(tending, copy, sight)) === 'evict')
+        beginSteps(tending, copy, order, sight);
+      throw thrown;
+    });
     copy.saveProblem = undefined;
     tending.wake();
   }
