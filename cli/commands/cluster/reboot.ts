@@ -7,7 +7,7 @@ import {
   withoutRebootMark,
   withRebootMark,
 } from '../../../lib/cluster/reboot-mark.ts';
-import type { Node, Service } from '../../../lib/domain/objects.ts';
+import { isWanted, type Node, type Service } from '../../../lib/domain/objects.ts';
 import { describeError, failedPrecondition, hasCode, SkepError } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
@@ -25,6 +25,7 @@ import {
   faultsBeside,
   faultsOf,
   interruptions,
+  isDataMoving,
   isPresent,
   needsDrain,
   pendingAddresses,
@@ -49,6 +50,8 @@ const SETTLE_MS = 1_000;
 const DNS_CACHE_MS = MINUTE_MS;
 /** A fault that lasts longer is no passing effect of a handover, and the swarm needs the marked node back. */
 const PASSING_FAULT_MS = 30_000;
+/** As long as an update monitors a task by default. */
+const STEADY_MS = 5_000;
 /** One service that does not start must not keep the visitors of all others away. */
 const OPEN_PORTS_MS = 2 * MINUTE_MS;
 const BOOT_ID_PATH = '/proc/sys/kernel/random/boot_id';
@@ -171,9 +174,39 @@ async function requireDispensable({ watch, accepted }: Run, name: string, node: 
   await watch.pause(0);
 }
 
+/** Waits until the tasks of a drained node run elsewhere, and have not ended again at once. */
+async function untilHandedOver(
+  { terminal, watch }: Run,
+  { server: { name }, nodeId }: Candidate,
+  before: SwarmFacts,
+): Promise<void> {
+  const leaving = servicesOn(before, nodeId);
+  let earlier = before;
+  let failure: string | undefined;
+  let steady = { tasks: '', sinceMs: 0 };
+  await watch.until(name, async () => {
+    const facts = await watch.facts();
+    if (isDataMoving(facts, leaving)) earlier = facts;
+    failure = failedHandover(earlier, facts, leaving);
+    if (failure !== undefined) return [];
+    const pending = pendingHandovers(facts, nodeId, leaving);
+    const tasks = facts.tasks
+      .filter((task) => isWanted(task) && leaving.some(({ id }) => id === task.serviceId))
+      .map(({ id }) => id)
+      .join();
+    if (pending.length > 0 || tasks !== steady.tasks) steady = { tasks, sinceMs: terminal.nowMs() };
+    const isNew = pending.length === 0 && tasks !== '' && terminal.nowMs() < steady.sinceMs + STEADY_MS;
+    return isNew ? ['the new tasks have only just started'] : pending;
+  });
+  if (failure === undefined) return;
+  throw failedPrecondition(`${name} was not rebooted: ${failure}`, {
+    help: 'repair that, or keep the service on its node with a constraint',
+  });
+}
+
 /** Drains the node and orders its reboot. The unit of skepd hands over the leadership during the shutdown. */
 async function takeDown(run: Run, candidate: Candidate, before: SwarmFacts, claim: Claim): Promise<void> {
-  const { terminal, watch } = run;
+  const { terminal } = run;
   const { server, nodeId } = candidate;
   const node = nodeOf(before, candidate);
   await claim.take();
@@ -181,17 +214,7 @@ async function takeDown(run: Run, candidate: Candidate, before: SwarmFacts, clai
   if (needsDrain(before, nodeId)) {
     await requireDispensable(run, server.name, node, claim);
     await claim.change((spec) => withRebootMark(spec, true));
-    const leaving = servicesOn(before, nodeId);
-    let failure: string | undefined;
-    await watch.until(server.name, async () => {
-      const facts = await watch.facts();
-      failure = failedHandover(before, facts, nodeId);
-      return failure === undefined ? pendingHandovers(facts, nodeId, leaving) : [];
-    });
-    if (failure !== undefined)
-      throw failedPrecondition(`${server.name} was not rebooted: ${failure}`, {
-        help: 'repair that, or keep the service on its node with a constraint',
-      });
+    await untilHandedOver(run, candidate, before);
   }
   await server.resume();
   await requireDispensable(run, server.name, node, claim);

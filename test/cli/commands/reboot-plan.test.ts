@@ -5,6 +5,7 @@ import {
   faultsBeside,
   faultsOf,
   interruptions,
+  isDataMoving,
   needsDrain,
   pendingHandovers,
   pendingPorts,
@@ -58,13 +59,15 @@ describe('a reboot', () => {
 
   it('stops when a service keeps failing on the other nodes', () => {
     const web = service('web');
-    const before = swarm({
-      services: [{ ...web, spec: { ...web.spec, mode: { kind: 'replicated', replicas: 1 } } }],
-      tasks: [running],
-    });
+    const before = swarm({ tasks: [running] });
     const status = { ...running.status, state: 'REJECTED', error: 'no such folder' } as const;
     const failed = ['1', '2', '3'].map((id) => ({ ...running, id, nodeId: 'b', status }));
-    const judge = (tasks: SwarmFacts['tasks']) => failedHandover(before, { ...before, tasks }, 'a');
+    const judge = (tasks: SwarmFacts['tasks']) => failedHandover(before, { ...before, tasks }, [web]);
+    const volumes = [replicated('protected')];
+    assert.deepEqual(
+      [failed, [running]].map((tasks) => isDataMoving(swarm({ volumes, tasks }), [web])),
+      [true, false],
+    );
     assert.equal(judge(failed), 'service web fails on other nodes: no such folder');
     assert.equal(judge(failed.slice(1)), undefined);
     assert.equal(judge([...failed, { ...running, id: '4', nodeId: 'b' }]), undefined);

@@ -235,16 +235,32 @@ export function pendingHandovers(
   return [...new Set([...pendingAddresses(facts, nodeId), ...volumes, ...tasks])];
 }
 
-/** A program may fail once or twice while the database that it needs is moving. */
 const MAX_FAILED_REPLACEMENTS = 3;
 
-/** Returns why a service that has left the node does not start elsewhere; undefined while it may. */
-export function failedHandover(before: SwarmFacts, facts: SwarmFacts, nodeId: string): string | undefined {
-  const known = new Set(before.tasks.map(({ id }) => id));
-  if (facts.volumes.some(({ volume }) => volume?.move !== undefined)) return undefined;
-  for (const { id, spec } of servicesOn(before, nodeId)) {
+function hasFailed({ status }: SwarmFacts['tasks'][number]): boolean {
+  return status.state === 'FAILED' || status.state === 'REJECTED';
+}
+
+/** Reports whether a service with a replicated volume is still on its way, so that its clients may fail. */
+export function isDataMoving({ volumes, tasks }: SwarmFacts, leaving: readonly Service[]): boolean {
+  const unready = leaving.filter(({ id }) => !tasks.some((task) => task.serviceId === id && isReady(task)));
+  return volumes.some(
+    ({ volume, replication, services }) =>
+      volume?.move !== undefined ||
+      (replication && unready.some(({ spec }) => services?.includes(spec.name))),
+  );
+}
+
+/** Returns why a service that has left the node keeps failing since `earlier`; undefined if none does. */
+export function failedHandover(
+  earlier: SwarmFacts,
+  facts: SwarmFacts,
+  leaving: readonly Service[],
+): string | undefined {
+  const known = new Set(earlier.tasks.map(({ id }) => id));
+  for (const { id, spec } of leaving) {
     const fresh = facts.tasks.filter((task) => task.serviceId === id && !known.has(task.id));
-    const failed = fresh.filter(({ status }) => status.state === 'FAILED' || status.state === 'REJECTED');
+    const failed = fresh.filter(hasFailed);
     if (failed.length >= MAX_FAILED_REPLACEMENTS && !fresh.some(isReady))
       return `service ${spec.name} fails on other nodes: ${failed.at(-1)?.status.error}`;
   }
