@@ -208,10 +208,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     whileOpen: (...open) => serveSession(dependencies, { ...parts, moves, copies }, ...open),
   });
   const cleanups = [
-    engine.images.onChange(session.describe),
-    engine.volumes.onChange(session.describe),
-    engine.ingress.onChange(session.describe),
-    engine.network.peers.onReported(session.describe),
+    ...followEngine(dependencies, session.describe),
     moves.close,
     standbyImages.close,
     ...[machine, disk, symptoms, mirrors, addresses].flatMap(({ onChange, close }) => [
@@ -219,7 +216,6 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
       close,
     ]),
     emulators.follow(session.describe),
-    engine.network.encryption()?.onChange(session.describe) ?? (() => undefined),
     followIdentity(identities, session),
     engine.forwarding.addSources(() => taskLogSources(worker, options.logDriver)),
   ];
@@ -257,6 +253,14 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
       await engine.network.leave();
     },
   };
+}
+
+function followEngine({ engine }: AgentDependencies, listener: () => void): readonly (() => void)[] {
+  const { images, volumes, ingress, network } = engine;
+  return [
+    ...[images, volumes, ingress, network.encryption()].flatMap((part) => part?.onChange(listener) ?? []),
+    network.peers.onReported(listener),
+  ];
 }
 
 function workerBasics({ options, engine, clock, log }: AgentDependencies) {
