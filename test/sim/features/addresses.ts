@@ -128,8 +128,9 @@ function unfinished(scene: Scene, view: StoreView): string | undefined {
     .sort();
   const undrained = all.filter((id) => view.nodes.get(id)?.spec.availability !== 'drain');
   const good = undrained.length > 0 ? undrained : all;
-  for (const { spec, reachedNodeIds, movingSinceMs } of addressesOf(view)) {
+  for (const { spec, reachedNodeIds, movingSinceMs, failure } of addressesOf(view)) {
     const { name, way } = spec;
+    if (failure !== undefined) return `addresses: ${name} is at risk: ${failure.reason}`;
     const holderIds = holdersOf(scene, name).map(({ nodeId }) => nodeId);
     const reached = way === 'lan' ? holderIds : (scene.assigned.get(name) ?? []);
     const [only = ''] = reached;
@@ -238,6 +239,12 @@ export const ADDRESSES: Feature = {
       onReboot: (machine) => void scene.guards.delete(machine),
       rest() {
         scene.hasFaults = false;
+      },
+      async repair() {
+        const stored = world.view === undefined ? [] : addressesOf(world.view);
+        // A failed move is only forgotten after a good one, or when a user adds the address again.
+        if (stored.some(({ failure, movingSinceMs }) => failure && movingSinceMs === undefined))
+          await addAddresses(world);
       },
       unfinished: (view) => unfinished(scene, view),
       counts: () => counts,
