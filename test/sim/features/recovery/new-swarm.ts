@@ -81,8 +81,15 @@ function watchStarts(world: World, wanted: Wanted, counts: Counts): void {
   inputs.watchers.push((view) => {
     for (const task of view.tasks.values()) if (!seenServices.has(task.serviceName)) checkTask(task);
   });
-  world.containerStarts.add(({ name }, { mounts }) => {
+  world.containerStarts.add(({ name }, { mounts, task }) => {
     for (const [volume, content] of [...mounts].filter(([one]) => !seenVolumes.has(one))) {
+      // A global service gets a new folder on a node that had none in the backup.
+      const isGlobal = world.view?.services.get(task.serviceId)?.spec.mode.kind === 'global';
+      const parts = wanted.volumes.filter((part) => part.name === volume);
+      const holders = nodes.filter(({ volumes }) =>
+        hasData(world, wanted, volume, volumes.folders.get(volume)?.data),
+      );
+      if (isGlobal && content.rows.size === 0 && holders.length >= parts.length) continue;
       seenVolumes.add(volume);
       if (!hasData(world, wanted, volume, content))
         fail(`a container on ${name} lacks the rows of volume ${volume}`);
