@@ -216,10 +216,10 @@ describe('a backup', { skip: reasonToSkip(), concurrency: 2 }, () => {
     truncateSync(place.data('data', 'rows'), 40_000_000);
     await backUp();
     const temporary = join(place.volumes, '.temporary');
-    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=80m', 'skep-test', temporary]);
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=40m', 'skep-test', temporary]);
     const verifying = restore({ verify: true }).finally(() => execFileSync('umount', [temporary]));
     if (!restoresHoles(execFileSync('restic', ['version'], { encoding: 'utf8' }))) {
-      return assert.rejects(verifying, refusal('RESOURCE_EXHAUSTED', /it needs 107/));
+      return assert.rejects(verifying, refusal('RESOURCE_EXHAUSTED', /it needs 44/));
     }
     await verifying;
     await restore({ into: 'again' });

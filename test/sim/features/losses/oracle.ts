@@ -1,9 +1,10 @@
 // Compares a verdict with what the machines do. It reads none of Skep's records.
 
 import assert from 'node:assert/strict';
+import { needsLocalTask } from '../../../../lib/network/port-access.ts';
 import type { NodeVerdict } from '../../../../proto/messages.ts';
 import { leader } from '../../cluster/cluster.ts';
-import { members, type World } from '../../cluster/world.ts';
+import { members, servicesOf, type World } from '../../cluster/world.ts';
 import { type Container, runningContainers } from '../../node/machine.ts';
 import { BUILT_IMAGE, PREFIX } from './services.ts';
 
@@ -39,7 +40,9 @@ export function findWorking(world: World): Working {
     for (const name of mounts.keys()) working.set(`volume ${name}`, 1);
   }
   if (machines.some(({ images }) => images.includes(BUILT_IMAGE))) working.set('image built:1', 1);
-  for (const name of world.parts.flatMap((part) => part.servedAddresses?.() ?? []))
+  // Whether an address then works depends on the ports of its node, which are not simulated.
+  const hasLocalPorts = servicesOf(world).some(({ spec }) => spec.endpoint.ports.some(needsLocalTask));
+  for (const name of hasLocalPorts ? [] : world.parts.flatMap((part) => part.servedAddresses?.() ?? []))
     working.set(`address ${name}`, 1);
   if (leader(world) !== undefined) working.set(QUORUM, 1);
   return working;
