@@ -50,7 +50,7 @@ export async function remains(name: string): Promise<readonly string[]> {
   for (const pid of (await readdir('/proc')).filter((entry) => /^\d+$/.test(entry))) {
     if (!readNow(`/proc/${pid}/cgroup`).includes(`/${CGROUP_ROOT}/${name}/`)) continue;
     // Dead processes that their parent has not collected yet hold no resources.
-    if (!/^State:\s+[ZX]/m.test(readNow(`/proc/${pid}/status`))) found.push(`process ${pid}`);
+    if (/^State:\s+[^ZX\s]/m.test(readNow(`/proc/${pid}/status`))) found.push(`process ${pid}`);
   }
   return found;
 }
