@@ -42,6 +42,7 @@ import {
   type Warn,
   wordOf,
 } from './field-values.ts';
+import { withKeptSettings } from './kept-settings.ts';
 import { mountOf } from './mount-request.ts';
 import { asWritten, previousForm, withPreviousForm, writtenForm } from './written-form.ts';
 
@@ -271,7 +272,8 @@ export function parseServiceUpdate(
   );
   const changed = withoutStalePin(withRestrictionsOf(current, merged), current);
   const hasNewCondition = changed.task.restart.condition !== current.task.restart.condition;
-  const spec = hasNewCondition ? changed : withScheduledRestart(current, changed);
+  const written = hasNewCondition ? changed : withScheduledRestart(current, changed);
+  const spec = withKeptSettings(current, written);
   const { image } = mainContainerOf(spec.task);
   // A client that has looked up a new image sends its digest.
   const isLookedUp = image !== mainContainerOf(current.task).image && image.includes('@');
@@ -280,7 +282,11 @@ export function parseServiceUpdate(
   return {
     spec,
     ...(isStated && { statedPlatforms: statedPlatforms ?? { items: [] } }),
-    writtenForm: withPreviousForm(formOf(body, spec), isSameData(spec, current) ? previousForm(form) : form),
+    // Kept parts are no defaults to hide: a client that did not see them would remove them with its next update.
+    writtenForm: withPreviousForm(
+      formOf(body, written),
+      isSameData(spec, current) ? previousForm(form) : form,
+    ),
     warnings: [
       ...warnings.filter((sentence) => !shown.warnings.includes(sentence)),
       ...forcedUpdateWarnings(current, spec),
@@ -291,7 +297,7 @@ export function parseServiceUpdate(
 const READABLE_BY_ALL = 0o444;
 
 /** The image's health check is not known here, so timing options without a `Test` have no effect. */
-function healthOf(health: Fields | undefined, warn: Warn): HealthCheck | undefined {
+export function healthOf(health: Fields | undefined, warn: Warn): HealthCheck | undefined {
   if (health === undefined) return undefined;
   const test = health.texts('Test');
   const times = {

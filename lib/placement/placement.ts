@@ -22,6 +22,9 @@ interface Rule extends NodeProperty {
 /** A parsed placement constraint: it holds when one of its rules does. */
 export type Constraint = readonly Rule[];
 
+/** Stops a global service on purpose, as 0 replicas stop another. */
+export const ON_NO_NODE = 'node.id==none';
+
 const EXAMPLE = 'for example: node.role==worker, node.labels.disk!=ssd or node.labels.zone in (a, b)';
 const MAX_CONSTRAINT_LENGTH = 512;
 const SYMBOL_RULE = /^(.*?)([=!][=~]|[<>]=?)(.*)$/su;

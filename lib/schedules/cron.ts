@@ -1,5 +1,6 @@
 import type { BackupSpec } from '../domain/objects.ts';
 import { invalidArgument, type SkepError } from '../errors.ts';
+import { hashOf } from '../text/text-hash.ts';
 import { DAY_MS, HOUR_MS, MINUTE_MS, parseDurationMs } from '../text/units.ts';
 
 /** The longest gap between two due times: eight years, for a schedule on 29 February. */
@@ -81,15 +82,6 @@ function invalidSchedule(cron: string, why: string): SkepError {
   return invalidArgument(`invalid schedule "${cron}": ${why}`, {
     help: 'use five fields as in crontab: "0 3 * * *" is every night at three o\'clock',
   });
-}
-
-/** Returns a stable number for a text (FNV-1a). */
-function hashOf(text: string): number {
-  let hash = 0x811c9dc5;
-  for (let index = 0; index < text.length; index++) {
-    hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193) >>> 0;
-  }
-  return hash;
 }
 
 /** Every `step`th value from `first` to `last`. */

@@ -7,8 +7,9 @@ import {
   type Task,
 } from '../domain/objects.ts';
 import { createPlacementCheck, mayRunOn } from '../placement/placement-check.ts';
+import { FINISHED_LABEL } from '../text/labels.ts';
 import { findOneNamed, isSameName } from '../text/same-name.ts';
-import { isJob, isPerNode } from './service-mode.ts';
+import { isJob, isPerNode, wantsNoTasks } from './service-mode.ts';
 import { hasJustReturned, isCleared, versionKey } from './version-history.ts';
 
 /** Finds services by name, without regard to case. */
@@ -133,6 +134,7 @@ function lackOf(
   if (hasJustReturned(service)) return 'it is being rolled back';
   if (service.history?.withdrawn?.dependentKeys.includes(dependentKey) === true)
     return 'its run for this version was rolled back; deploy it again, or roll this service back too';
+  if (FINISHED_LABEL in service.spec.labels && wantsNoTasks(service.spec)) return undefined;
   const { done, wanted } =
     condition === 'completed' ? countCompletedSlots(view, service) : countTasks(view, service, condition);
   const isMet = done > 0 && (condition !== 'completed' || done >= wanted);

@@ -14,3 +14,13 @@ export const NO_HEALTH_CHECK: HealthCheck = {
   startPeriodMs: 0,
   startIntervalMs: DEFAULT_HEALTH_START_INTERVAL_MS,
 };
+
+export function completeHealth(health: HealthCheck): HealthCheck {
+  return {
+    ...health,
+    intervalMs: health.intervalMs || DEFAULT_HEALTH_INTERVAL_MS,
+    timeoutMs: health.timeoutMs || DEFAULT_HEALTH_TIMEOUT_MS,
+    retries: health.retries || DEFAULT_HEALTH_RETRIES,
+    startIntervalMs: health.startIntervalMs || DEFAULT_HEALTH_START_INTERVAL_MS,
+  };
+}

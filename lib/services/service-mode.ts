@@ -1,4 +1,5 @@
-import type { Node, Service, ServiceMode } from '../domain/objects.ts';
+import type { Node, Service, ServiceMode, ServiceSpec } from '../domain/objects.ts';
+import { ON_NO_NODE } from '../placement/placement.ts';
 
 export type Job = Extract<ServiceMode, { readonly kind: 'replicated-job' | 'global-job' }>;
 
@@ -23,4 +24,8 @@ export function isPerNode(mode: ServiceMode): boolean {
  */
 export function isLeftBehind({ spec }: Service, node: Node | undefined): boolean {
   return isPerNode(spec.mode) && node?.status.state === 'down';
+}
+
+export function wantsNoTasks({ mode, task }: ServiceSpec): boolean {
+  return 'replicas' in mode ? mode.replicas === 0 : task.placement.constraints.includes(ON_NO_NODE);
 }

@@ -42,3 +42,8 @@ export const EXTERNAL_LABEL = 'skep.stack.external';
 export function declaringStackOf(object: Parameters<typeof stackOf>[0]): string | undefined {
   return Object.hasOwn(object.spec.labels, EXTERNAL_LABEL) ? undefined : stackOf(object);
 }
+
+/** The start of the labels that name the parts of a service which deploys keep. */
+export const KEEP_PREFIX = 'skep.keep.';
+/** Marks a job that is stopped because its version has already run. */
+export const FINISHED_LABEL = `${KEEP_PREFIX}finished`;

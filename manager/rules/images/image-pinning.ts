@@ -202,9 +202,10 @@ function lookupOf(view: StoreView, container: ContainerSpec, facts: PinningFacts
   }
   if (imagePolicy === 'always')
     return { kind: 'unchanged', image: formatReference({ ...parsed, digest: null }) };
-  if (parsed.digest !== null) return { kind: 'unchanged', image };
-  if (standInOwner(view, container, facts) !== undefined) return { kind: 'registry', reference: image };
   const requestedId = imagePolicy === 'pinned' ? requestedImageId(view, container, before) : undefined;
+  if (parsed.digest !== null)
+    return requestedId === undefined ? { kind: 'unchanged', image } : { kind: 'id', imageId: requestedId };
+  if (standInOwner(view, container, facts) !== undefined) return { kind: 'registry', reference: image };
   if (requestedId !== undefined) return { kind: 'id', imageId: requestedId };
   // A tracked image must come from a registry, even if nodes have a local image with the same name.
   const named = imagePolicy === 'pinned' ? localNames(view, image) : [];
@@ -308,6 +309,14 @@ function pinWithoutRegistry(
   };
 }
 
+/** An image that was loaded from an archive has lost its digest, so only the service knows which ID that stands for. */
+function withLoadedCopy(view: StoreView, container: ContainerSpec, { before }: PinningFacts): ContainerSpec {
+  if (before?.imageId === undefined) return container;
+  const { image, imageId, imagePolicy } = before;
+  const isSame = image.includes('@') && image === container.image && imagePolicy === container.imagePolicy;
+  return isSame && isOnAnyNode(view, imageId) ? { ...container, imageId } : container;
+}
+
 /**
  * Pins the container's image: by digest if a registry or node knows it, or by ID if only nodes have the image. Keeps
  * what `before` has pinned. Throws NOT_FOUND for an ID that no node has, and INVALID_ARGUMENT for a policy that the
@@ -323,7 +332,7 @@ export function pinContainer(
   const lookup = lookupOf(view, container, facts);
   switch (lookup.kind) {
     case 'unchanged':
-      return { container: { ...unpinned, image: lookup.image }, warnings: [] };
+      return { container: withLoadedCopy(view, { ...unpinned, image: lookup.image }, facts), warnings: [] };
     case 'id':
       requireImageOnNode(view, lookup.imageId);
       return { container: { ...unpinned, imageId: lookup.imageId }, warnings: [] };
@@ -345,7 +354,8 @@ export function pinContainer(
         );
       }
       if (answer.kind === 'failed') return pinWithoutRegistry(view, unpinned, answer);
-      return { container: { ...unpinned, image: `${lookup.reference}@${answer.digest}` }, warnings: [] };
+      const image = `${lookup.reference}@${answer.digest}`;
+      return { container: withLoadedCopy(view, { ...unpinned, image }, facts), warnings: [] };
     }
   }
 }

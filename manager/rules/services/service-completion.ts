@@ -1,12 +1,7 @@
-import {
-  DEFAULT_HEALTH_INTERVAL_MS,
-  DEFAULT_HEALTH_RETRIES,
-  DEFAULT_HEALTH_START_INTERVAL_MS,
-  DEFAULT_HEALTH_TIMEOUT_MS,
-} from '../../../lib/defaults.ts';
-import type { ContainerSpec, HealthCheck } from '../../../lib/domain/container-spec.ts';
+import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type {
   FileReferences,
+  NetworkAttachmentSpec,
   Resources,
   RestartPolicy,
   ServiceSpec,
@@ -15,17 +10,8 @@ import type {
 import { formatReference, isDigest, parseReference } from '../../../lib/images/image-reference.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { jobOf, scheduleOf } from '../../../lib/schedules/schedule.ts';
+import { completeHealth } from '../../../lib/services/health-check.ts';
 import { containerNamed, mainContainerOf, mapContainers } from '../../../lib/services/sidecars.ts';
-
-function completeHealth(health: HealthCheck): HealthCheck {
-  return {
-    ...health,
-    intervalMs: health.intervalMs || DEFAULT_HEALTH_INTERVAL_MS,
-    timeoutMs: health.timeoutMs || DEFAULT_HEALTH_TIMEOUT_MS,
-    retries: health.retries || DEFAULT_HEALTH_RETRIES,
-    startIntervalMs: health.startIntervalMs || DEFAULT_HEALTH_START_INTERVAL_MS,
-  };
-}
 
 /**
  * Returns the canonical reference for a specification: `web` becomes `web:latest`. An image ID (`sha256:…`) is
@@ -92,6 +78,28 @@ function inOrderOf<Item>(before: readonly Item[] | undefined, wanted: readonly I
   return common.length + added.length === wanted.length ? [...common, ...added] : wanted;
 }
 
+/** Returns `before` if it has the same items. Of two items with one key the last counts, so their order has a meaning. */
+function unlessReordered<Item>(
+  before: readonly Item[] | undefined,
+  wanted: readonly Item[],
+  keyOf: (item: Item) => string | undefined,
+): readonly Item[] {
+  if (before?.length !== wanted.length) return wanted;
+  const remaining = new Map(wanted.map((item) => [keyOf(item), item]));
+  const takes = (item: Item) => isSameData(item, remaining.get(keyOf(item))) && remaining.delete(keyOf(item));
+  return before.every(takes) ? before : wanted;
+}
+
+/** Docker's client repeats an alias that is also the name of the service. */
+function withAliasesOf(
+  before: readonly NetworkAttachmentSpec[],
+  wanted: NetworkAttachmentSpec,
+): NetworkAttachmentSpec {
+  const { aliases } = before.find(({ target }) => target === wanted.target) ?? wanted;
+  const [old, next] = [aliases, wanted.aliases].map((names) => [...new Set(names)].sort());
+  return isSameData(old, next) ? { ...wanted, aliases } : wanted;
+}
+
 function referencesInOrderOf(before: FileReferences | undefined, wanted: FileReferences): FileReferences {
   return { items: inOrderOf(before?.items, wanted.items) };
 }
@@ -100,6 +108,8 @@ function containerInOrderOf(before: ContainerSpec | undefined, wanted: Container
   const { secrets, configs } = wanted;
   return {
     ...wanted,
+    env: unlessReordered(before?.env, wanted.env, (line) => line.split('=', 1)[0]),
+    mounts: unlessReordered(before?.mounts, wanted.mounts, ({ target }) => target),
     capabilityAdd: inOrderOf(before?.capabilityAdd, wanted.capabilityAdd),
     capabilityDrop: inOrderOf(before?.capabilityDrop, wanted.capabilityDrop),
     groups: inOrderOf(before?.groups, wanted.groups),
@@ -122,7 +132,10 @@ export function withOrderOf(before: ServiceSpec, wanted: ServiceSpec): ServiceSp
       ...mapContainers(task, (container, sidecar) =>
         containerInOrderOf(containerNamed(old, sidecar?.name), container),
       ),
-      networks: inOrderOf(old.networks, task.networks),
+      networks: inOrderOf(
+        old.networks,
+        task.networks.map((network) => withAliasesOf(old.networks, network)),
+      ),
       placement: {
         ...placement,
         constraints: inOrderOf(old.placement.constraints, placement.constraints),

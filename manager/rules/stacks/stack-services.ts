@@ -18,6 +18,7 @@ import {
   mapContainers,
 } from '../../../lib/services/sidecars.ts';
 import { withHistory } from '../../../lib/services/version-history.ts';
+import { asUnfinished, withKeptParts } from '../../../lib/specification/kept-parts.ts';
 import { declaringStackOf, STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { requireShortList } from '../../../lib/text/requirements.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
@@ -90,7 +91,7 @@ const WITHOUT_KEYS = ['onPartition', 'minAvailable', 'priority', 'rebalance'] as
 
 /**
  * Keeps what a file does not specify: the pinned images, the number of forced restarts, the maintenance page, the
- * replicas of a service that scales itself, and settings for which files have no key.
+ * replicas of a service that scales itself, settings for which files have no key, and the parts that labels name.
  */
 export function keepUnspecified(
   before: Service,
@@ -115,11 +116,7 @@ export function keepUnspecified(
   const scaled = withReplicasOf(before.spec, requested);
   const next = requested.ingress?.maintenance === undefined ? withMaintenanceOf(before.spec, scaled) : scaled;
   const kept = WITHOUT_KEYS.filter((key) => key in before.spec).map((key) => [key, before.spec[key]]);
-  return {
-    ...Object.fromEntries(kept),
-    ...next,
-    task: { ...task, forceUpdate },
-  };
+  return withKeptParts(before.spec, { ...Object.fromEntries(kept), ...next, task: { ...task, forceUpdate } });
 }
 
 /** A tag to look up in a registry before a stack is deployed. */
@@ -277,10 +274,16 @@ function deployService(
     const extras = { registryLogin, ...imageAnswers };
     return { ...createServiceRule(view, context, spec, extras), outcome: 'created' };
   }
-  const next = keepUnspecified(before, spec, resolveImage, answers);
-  const request = { reference: before.id, version: 0, spec: next, rollback: false };
   const login = registryLogin === undefined ? {} : { registryLogin };
-  const { changes, result } = updateServiceRule(view, context, { ...request, ...login }, imageAnswers);
+  const updateKeeping = (stored: ServiceSpec) => {
+    const next = keepUnspecified({ ...before, spec: stored }, spec, resolveImage, answers);
+    const request = { reference: before.id, version: 0, spec: next, rollback: false };
+    return updateServiceRule(view, context, { ...request, ...login }, imageAnswers);
+  };
+  const updated = updateKeeping(before.spec);
+  const unfinished = asUnfinished(before.spec);
+  const runsAgain = unfinished !== before.spec && updated.result.service.specVersion !== before.specVersion;
+  const { changes, result } = runsAgain ? updateKeeping(unfinished) : updated;
   const warnings = [...result.warnings, ...keptImageWarnings(before, spec, answers)];
   if (retries && result.service.specVersion === before.specVersion && hasFailedForGood(view, before))
     return { ...withNewTry(view, context, before, { ...result, warnings }), outcome: 'updated' };

@@ -20,7 +20,7 @@ import { keepsChanges } from '../../../lib/services/kept-changes.ts';
 import { canFallBack } from '../../../lib/services/previous-version.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
 import { mayRestart } from '../../../lib/services/restart-rule.ts';
-import { isJob, isLeftBehind, isPerNode } from '../../../lib/services/service-mode.ts';
+import { isJob, isLeftBehind, isPerNode, wantsNoTasks } from '../../../lib/services/service-mode.ts';
 import { imageProgress, taskReason } from '../../../lib/services/task-reason.ts';
 import type { ProgressQuestion, ServiceProgress, SlotProgress } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -294,7 +294,7 @@ export function assessProgress(observation: Observation): ServiceProgress {
   const desired = 'replicas' in mode ? mode.replicas : slots.length;
   const running = slots.filter((slot) => slot.done).length;
   const status = currentStatus(observation);
-  const waitsForTasks = isPerNode(mode) && slots.length === 0;
+  const waitsForTasks = isPerNode(mode) && slots.length === 0 && !wantsNoTasks(service.spec);
   // A job that is scaled down keeps the slots that have completed.
   const isComplete = running === slots.length && (running === desired || isJob(mode)) && !waitsForTasks;
   return {

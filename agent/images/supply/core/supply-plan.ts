@@ -96,7 +96,8 @@ export function planSupply(
   if (pinnedId !== undefined) {
     const localImage = images.find(({ id }) => id === pinnedId);
     if (localImage !== undefined) return [{ kind: 'here', imageId: localImage.id }];
-    return [nodesStep(pinnedId, reference, images)];
+    // The tag beside a digest belongs to the registry: as a local name, it would hide later pushes.
+    return [nodesStep(pinnedId, reference.includes('@') ? '' : reference, images)];
   }
   const unpinned = unpinnedName(request);
   if (unpinned !== undefined) return planUnpinned(unpinned, images, newest);
