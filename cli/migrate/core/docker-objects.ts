@@ -18,7 +18,10 @@ export interface DockerMount {
   readonly Source?: string;
   readonly Target: string;
   readonly ReadOnly?: boolean;
-  readonly VolumeOptions?: { readonly DriverConfig?: { readonly Name?: string; readonly Options?: TextMap } };
+  readonly VolumeOptions?: {
+    readonly Labels?: TextMap | null;
+    readonly DriverConfig?: { readonly Name?: string; readonly Options?: TextMap };
+  };
 }
 
 export interface DockerPort {
@@ -65,7 +68,10 @@ export interface DockerSpec extends Named {
 
 export interface DockerService extends Stored<DockerSpec> {
   /** Has the numbers that Docker chose. */
-  readonly Endpoint?: { readonly Ports?: readonly DockerPort[] };
+  readonly Endpoint?: {
+    readonly VirtualIPs?: readonly { readonly Addr?: string }[];
+    readonly Ports?: readonly DockerPort[];
+  };
   readonly UpdateStatus?: { readonly State?: string };
 }
 
@@ -81,7 +87,11 @@ export interface DockerTask {
     readonly ContainerStatus?: { readonly ContainerID?: string; readonly PID?: number };
   };
   /** The only place that shows a network as it was requested, without the subnet that Docker chose. */
-  readonly NetworksAttachments?: readonly { readonly Network: Stored<Named> }[];
+  readonly NetworksAttachments?: readonly {
+    readonly Network: Stored<
+      Named & { readonly IPAMOptions?: { readonly Configs?: readonly DockerSubnet[] | null } }
+    >;
+  }[];
 }
 
 export interface DockerNode
@@ -95,11 +105,19 @@ export interface DockerNode
   readonly ManagerStatus?: { readonly Addr: string };
 }
 
+export interface DockerSubnet {
+  readonly Subnet?: string;
+  readonly Gateway?: string;
+  readonly IPRange?: string;
+}
+
 export interface DockerNetwork extends Named {
   readonly Id: string;
   readonly Scope: string;
   readonly Driver: string;
   readonly Ingress?: boolean;
+  readonly Options?: TextMap | null;
+  readonly IPAM?: { readonly Config?: readonly DockerSubnet[] | null };
 }
 
 /** A secret or a config. Only a config has `Data`, in base64. */
