@@ -69,6 +69,7 @@ import { channelCredentials, PATIENT } from '../identity/channel-credentials.ts'
 import { connectToManager } from '../identity/manager-connection.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
 import { describeNode } from './describe-node.ts';
+import { transferPortOf } from './entry-ports.ts';
 import { followDisk } from './follow-disk.ts';
 import { followMachine } from './follow-machine.ts';
 import type { NodeState } from './node-state.ts';
@@ -122,7 +123,7 @@ function networkFor(network: NodeNetwork, task: Task): ContainerNetwork {
 /** Returns the TCP ports that other nodes connect to. Includes the manager ports, because the node may be promoted. */
 function tcpPortsOf({ options, state }: AgentDependencies): readonly number[] {
   const { port: api } = splitHostPort(state.advertiseAddress, DEFAULT_API_PORT);
-  const chosen = { api, dataPath: state.dataPathPort, transfer: options.transferPort };
+  const chosen = { api, dataPath: state.dataPathPort, transfer: transferPortOf(options, state) };
   return nodePorts(chosen).flatMap(({ protocol, port }) => (protocol === 'tcp' ? [port] : []));
 }
 
@@ -291,7 +292,7 @@ async function joinNetwork(dependencies: AgentDependencies): Promise<void> {
     dataPathAddress: state.dataPathAddress,
     dataPathPort: state.dataPathPort,
     tcpPorts: tcpPortsOf(dependencies),
-    transferPort: options.transferPort,
+    transferPort: transferPortOf(options, state),
     dashboardPort: portOnAllAddresses(options.dashboard),
   });
   // Load the existing encryption keys first. If the session reported no keys, other nodes would discard them.

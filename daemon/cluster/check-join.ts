@@ -13,6 +13,8 @@ export interface JoiningNode extends NodeAddresses {
   readonly remoteAddress: string;
   /** 0 = the node does not serve images. */
   readonly transferPort: number;
+  /** Throws if the node cannot have its overlay on this port. */
+  requireDataPath(port: number): Promise<void>;
 }
 
 const NAT_PAGE = 'docs/start/nat.md';
@@ -95,6 +97,7 @@ export async function checkJoin(node: JoiningNode, ask: AskLeader): Promise<void
     throw thrown;
   });
   if (leader === undefined) return;
+  if (leader.dataPathPort !== undefined) await node.requireDataPath(leader.dataPathPort);
   await requireReachableManager(node, leader);
   await requireReachableNode(node, leader, ask);
 }

@@ -42,10 +42,11 @@ import {
 } from '../identity/node-secrets.ts';
 import { registrySettings } from '../options/image-options.ts';
 import { activate, isAdmittedManager, raftAddressOf } from './activation.ts';
-import { currentAddresses, resolveNodeAddresses } from './addresses.ts';
+import { currentAddresses } from './addresses.ts';
 import { workerFolder } from './agent-role.ts';
 import { checkJoin } from './check-join.ts';
 import { outdatedFolder } from './disk-images.ts';
+import { planEntry } from './entry-ports.ts';
 import { forceNewCluster } from './force-new-cluster.ts';
 import { dataKeysOf, type ManagerRole, managerFolder, raftFolder, secretsPaths } from './manager-role.ts';
 import {
@@ -106,12 +107,14 @@ async function init(context: MembershipContext, request: SwarmInitRequest): Prom
     );
   }
   const { options, clock, random } = context;
-  const addresses = resolveNodeAddresses(options, request, networkInterfaces());
+  const { addresses, dataPathPortFor, requireDataPath, report } = await planEntry(options, request);
+  const dataPathPort = dataPathPortFor(request.spec.dataPathPort);
+  await requireDataPath(dataPathPort);
   const nowMs = clock.nowMs();
   const authority = await createRootAuthority({ nowMs, random });
   const clusterId = newId(random);
   const nodeId = newId(random);
-  const { certificateExpiryMs: expiryMs, dataPathPort } = request.spec;
+  const { certificateExpiryMs: expiryMs } = request.spec;
   const identity = await createFirstIdentity({ authority, clusterId, nodeId, nowMs, expiryMs, random });
   const state: NodeState = {
     nodeId,
@@ -125,7 +128,7 @@ async function init(context: MembershipContext, request: SwarmInitRequest): Prom
   };
   const ranges = initialRanges(request.spec.defaultAddressPools, await readHostRoutes());
   const { cluster, objects } = firstObjects({
-    request,
+    request: { ...request, spec: { ...request.spec, dataPathPort } },
     ranges,
     authority,
     clusterId,
@@ -139,7 +142,7 @@ async function init(context: MembershipContext, request: SwarmInitRequest): Prom
     random,
   });
   const response = await becomeFirstManager(context, { state, identity, cluster, objects });
-  return ranges.areFree ? response : { ...response, hasNoFreeRange: true };
+  return { ...response, ...report(dataPathPort), ...(!ranges.areFree && { hasNoFreeRange: true }) };
 }
 
 async function join(
@@ -151,15 +154,17 @@ async function join(
   const { options } = context;
   const remote = splitHostPort(request.remoteAddress, DEFAULT_API_PORT);
   const remoteAddress = `${remote.host}:${remote.port}`;
-  const addresses = resolveNodeAddresses(options, request, networkInterfaces());
+  const { addresses, transferPort, requireDataPath, report } = await planEntry(options, request, remote.port);
   const identity = await joinCluster({
     address: remoteAddress,
     token: request.token,
     signal,
     hasWireguard: await kernelHasWireGuard(context.engine.executor.netlink),
     availability: (request.availability || 'active') as NodeAvailability,
-    check: (ask) => checkJoin({ ...addresses, remoteAddress, transferPort: options.transferPort }, ask),
+    check: (ask) => checkJoin({ ...addresses, remoteAddress, transferPort, requireDataPath }, ask),
   });
+  // A leader of release 0.4.0 or earlier names the port only now.
+  await requireDataPath(identity.dataPathPort);
   const state: NodeState = {
     nodeId: identity.nodeId,
     clusterId: identity.clusterId,
@@ -185,6 +190,7 @@ async function join(
     nodeId: identity.nodeId,
     role: identity.role,
     ...(identity.encrypts === true && { encrypts: true }),
+    ...report(identity.dataPathPort),
   };
 }
 
@@ -397,11 +403,13 @@ async function restoreBackup(
   backup: AsyncIterable<Uint8Array>,
 ): Promise<SwarmInitResponse> {
   const { options, clock, random } = context;
-  const addresses = resolveNodeAddresses(options, request, networkInterfaces());
+  const { addresses, requireDataPath, report } = await planEntry(options, request);
   const decoded = await decodeBackup(backup);
   const objects = await objectsOfBackup(decoded);
   const cluster = objects.find((object) => object.kind === 'cluster');
   if (cluster === undefined) throw new SkepError('DATA_LOSS', 'the backup contains no cluster');
+  const { dataPathPort } = cluster.spec;
+  await requireDataPath(dataPathPort);
   const nodeId = newId(random);
   const nowMs = clock.nowMs();
   const identity = await createFirstIdentity({
@@ -420,7 +428,7 @@ async function restoreBackup(
     raftId: 0,
     storeAddress: '',
     ...addresses,
-    dataPathPort: cluster.spec.dataPathPort,
+    dataPathPort,
     managers: [{ nodeId, address: addresses.advertiseAddress }],
   };
   const version = decoded.header.index + 1;
@@ -445,7 +453,8 @@ async function restoreBackup(
       index: version,
       parts: encodeParts(prepared),
     });
-  return becomeFirstManager(context, { state, identity, cluster, objects: null, seed });
+  const response = await becomeFirstManager(context, { state, identity, cluster, objects: null, seed });
+  return { ...response, ...report(dataPathPort) };
 }
 
 interface FirstManager {

@@ -21,6 +21,8 @@ export interface NodeState {
   /** Whether the advertised address stays while no interface has it. Absent in release 0.3.0 and earlier. */
   readonly keepsAddress?: boolean;
   readonly dataPathPort: number;
+  /** Applies unless `--transfer-port` names an unusual one. Absent = the usual port. */
+  readonly defaultTransferPort?: number;
   /** The addresses of the machine that last had a session. Absent in release 0.4.0 and earlier. */
   readonly confirmed?: { readonly advertiseAddress: string; readonly ownAddresses: readonly string[] };
   /** A Raft ID that must not vote again, because its log lacks entries that it had confirmed. */

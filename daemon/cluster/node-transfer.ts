@@ -22,6 +22,7 @@ import { authenticatePeer } from '../../manager/ca/authenticate.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
 import type { DaemonOptions } from '../options/options.ts';
 import { isOnInterface } from './addresses.ts';
+import { transferPortOf } from './entry-ports.ts';
 import type { NodeState } from './node-state.ts';
 
 /** The compression of layers between nodes; see docs/decisions/0012-images-between-nodes.md. */
@@ -68,7 +69,7 @@ async function startServer(dependencies: NodeTransferOptions): Promise<TransferS
       onTlsChange: identities.watch,
       authenticate: (certificate) =>
         authenticatePeer(certificate, identities.current().rootCertificatePem, clock.nowMs(), clusterId),
-      listen: { host: listenHost(state), port: options.transferPort },
+      listen: { host: listenHost(state), port: transferPortOf(options, state) },
       rateBytesPerSecond: options.transferRateBytes,
       clock,
       log,

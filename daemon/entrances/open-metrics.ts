@@ -41,6 +41,7 @@ import { ingressFamilies } from '../../metrics/ingress.ts';
 import { managerFamilies } from '../../metrics/manager.ts';
 import { type NodeFacts, nodeFamilies } from '../../metrics/node.ts';
 import { CONTENT_TYPES, formatFor, metricsPieces, type TextFormat } from '../../metrics/text-format.ts';
+import { textOrNull } from '../../platform/host-facts/text-or-null.ts';
 import { collectYoungGarbage } from '../../platform/idle-memory.ts';
 import { listenOnAddress } from '../../platform/listen.ts';
 import { singleFlight } from '../../platform/slots.ts';
@@ -56,12 +57,24 @@ export interface OpenMetricsOptions extends MetricsSources {
   readonly log: Log;
 }
 
+/** dockerd does not start if Skep has taken this port first, as it may after a reboot. */
+async function isPortOfDocker(): Promise<boolean> {
+  const settings = (await textOrNull('/etc/docker/daemon.json')) ?? '';
+  return Number(/"metrics-addr"\s*:\s*"[^"]*:(\d+)"/.exec(settings)?.[1]) === DEFAULT_METRICS_PORT;
+}
+
 /** Serves the metrics. If it cannot listen, throws FAILED_PRECONDITION, or just warns if no address was set. */
 export async function openMetrics(sources: OpenMetricsOptions): Promise<{ close(): Promise<void> }> {
   const { options, log } = sources;
   const { address, isExplicit } = options.metrics;
   const noServer = { close: async () => undefined };
   if (address === '') return noServer;
+  if (!isExplicit && (await isPortOfDocker())) {
+    log('warn', 'The metrics of this node are not available, because Docker is set to use their port.', {
+      help: 'choose another address with --metrics',
+    });
+    return noServer;
+  }
   const access = await readScrapeAccess(options.metrics);
   const listen = splitHostPort(address, DEFAULT_METRICS_PORT);
   try {

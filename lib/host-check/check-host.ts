@@ -1,5 +1,6 @@
 import { SKEP_CONTEXTS, SKEP_PROFILE } from '../containers/security-modules.ts';
 import { DEFAULT_CLUSTER_SPEC } from '../defaults.ts';
+import { overlayConflict } from '../network/beside-docker.ts';
 import { blocksOverlap, parseBlock } from '../network/ip-address.ts';
 import { encryptionStageOf } from '../network/node-encryption.ts';
 import { type ChosenPorts, DEFAULT_PORTS } from '../network/ports.ts';
@@ -24,6 +25,8 @@ import { portFindings } from './port-check.ts';
 export interface SwarmFacts {
   readonly ports: ChosenPorts;
   readonly isWorker: boolean;
+  /** Whether the machine is also in a swarm of Docker. */
+  readonly hasDockerSwarm?: boolean;
   readonly pools: readonly string[];
   readonly networks: readonly NamedSubnet[];
   readonly peers: readonly PeerFacts[];
@@ -65,6 +68,7 @@ export function checkHost(host: HostFacts, swarm: SwarmFacts = NO_SWARM): readon
     appArmorFinding(host.appArmor),
     selinuxFinding(host.selinux),
     ...portFindings(swarm.ports, host.portHolders, swarm.isWorker),
+    ...dockerSwarmFindings(swarm),
     ...firewallFindings(host.firewall, firewallUse(host, swarm)),
     ...otherProgramFindings(host.otherPrograms),
     webServerFinding(host.haproxyVersion),
@@ -73,6 +77,11 @@ export function checkHost(host: HostFacts, swarm: SwarmFacts = NO_SWARM): readon
     ...addressFindings(host.routes, swarm.pools, swarm.networks),
     ...connectionFindings(swarm),
   ];
+}
+
+function dockerSwarmFindings({ hasDockerSwarm, ports }: SwarmFacts): readonly Finding[] {
+  const conflict = hasDockerSwarm === true ? overlayConflict(ports.dataPath) : undefined;
+  return conflict === undefined ? [] : [errorFinding('docker swarm', conflict.reason, conflict.help)];
 }
 
 function firewallUse({ portHolders }: HostFacts, swarm: SwarmFacts): FirewallUse {

@@ -145,6 +145,7 @@ async function checkJoin(
     role,
     encrypts: cluster.spec.encrypt === true && sendsEncrypted(stageOfSwarm(cluster)),
     seenAddress,
+    dataPathPort: cluster.spec.dataPathPort,
     managerAddresses: [...view.nodes.values()].flatMap(({ manager }) => manager?.address ?? []),
   };
 }

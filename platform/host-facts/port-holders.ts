@@ -5,6 +5,7 @@ import {
   type ListeningSocket,
   listeningSockets,
 } from '../../lib/host-check/machine-texts.ts';
+import { DOCKER_SWARM_PORTS, showsDockerSwarm } from '../../lib/network/beside-docker.ts';
 import { encryptedPort, type NodePort } from '../../lib/network/ports.ts';
 import { textOrNull } from './text-or-null.ts';
 
@@ -72,6 +73,12 @@ export function readPortHolders(
     const ports = wanted.filter((each) => each.protocol === protocol).map(({ port }) => port);
     return listeningSockets(table, protocol, ports);
   });
+}
+
+export async function isInDockerSwarm(): Promise<boolean> {
+  return showsDockerSwarm(
+    await readPortHolders(DOCKER_SWARM_PORTS.map((port) => ({ protocol: 'tcp', port }))),
+  );
 }
 
 async function isLinkUp(name: string): Promise<boolean> {

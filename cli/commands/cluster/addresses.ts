@@ -20,9 +20,13 @@ function addressesOfOthers(server: UnprobedServer, all: readonly UnprobedServer[
   return [...new Set(all.filter(({ name }) => name !== server.name).flatMap(knownAddresses))];
 }
 
-async function probe(context: Context, servers: readonly UnprobedServer[]): Promise<readonly ProbedServer[]> {
+async function probe(
+  context: Context,
+  servers: readonly UnprobedServer[],
+  managerPort: number,
+): Promise<readonly ProbedServer[]> {
   const found = await forEachServer(context, servers, async (server) =>
-    readPortStates(await server.run(portTestScript(addressesOfOthers(server, servers)))),
+    readPortStates(await server.run(portTestScript(addressesOfOthers(server, servers), managerPort))),
   );
   return found.map(({ server, result: paths }) => ({ ...server, paths }));
 }
@@ -33,9 +37,10 @@ async function openFirewalls(
   firewalled: readonly UnprobedServer[],
   all: readonly UnprobedServer[],
   flags: Flags,
+  managerPort: number,
 ): Promise<void> {
   const { terminal } = context;
-  const commandsFor = (server: UnprobedServer) => ufwCommands(addressesOfOthers(server, all));
+  const commandsFor = (server: UnprobedServer) => ufwCommands(addressesOfOthers(server, all), managerPort);
   for (const server of firewalled) {
     for (const command of commandsFor(server)) terminal.writeOut(`${server.name}: ${command}\n`);
   }
@@ -56,12 +61,13 @@ export async function probeServers(
   context: Context,
   servers: readonly UnprobedServer[],
   flags: Flags,
+  managerPort: number,
 ): Promise<readonly ProbedServer[]> {
   if (servers.length < 2) return servers.map((server) => ({ ...server, paths: new Map() }));
-  const probed = await probe(context, servers);
+  const probed = await probe(context, servers, managerPort);
   const isBlocked = (server: ProbedServer) => (chooseAddress(server, probed)?.blocked.length ?? 0) > 0;
   const firewalled = probed.filter((server) => server.facts.ufwIsActive && isBlocked(server));
   if (firewalled.length === 0) return probed;
-  await openFirewalls(context, firewalled, servers, flags);
-  return probe(context, servers);
+  await openFirewalls(context, firewalled, servers, flags, managerPort);
+  return probe(context, servers, managerPort);
 }

@@ -1,4 +1,7 @@
-import { encryptedPort } from '../../../lib/network/ports.ts';
+import { RAFT_PORT_OFFSET } from '../../../lib/defaults.ts';
+import type { Node } from '../../../lib/domain/objects.ts';
+import { splitHostPort } from '../../../lib/network/host-port.ts';
+import { type ChosenPorts, encryptedPort } from '../../../lib/network/ports.ts';
 import { isPublicAddress } from '../../../lib/network/public-address.ts';
 import { tryPorts } from '../../../platform/try-ports.ts';
 import type { Context } from '../../context.ts';
@@ -7,25 +10,33 @@ import { knownAddresses, ufwCommands } from './core/paths.ts';
 import type { PlacedServer } from './encryption.ts';
 import type { ClusterUp } from './up.ts';
 
-/** TCP ports for traffic between nodes, which should not be public (docs/operate/security.md#ports). */
-const NODE_PORTS = [2377, 2378, 7946];
+/** Returns the TCP ports for traffic between nodes, which should not be public (docs/operate/security.md#ports). */
+function tcpPortsOf(nodes: readonly Node[], { api, transfer }: ChosenPorts): readonly number[] {
+  const apis = nodes.map(({ manager }) =>
+    manager?.address ? splitHostPort(manager.address, api).port : api,
+  );
+  const transfers = nodes.map(({ description }) => description?.transferPort ?? transfer);
+  return [...new Set([...apis.flatMap((port) => [port, port + RAFT_PORT_OFFSET]), ...transfers])];
+}
 
 /** What the advice for all servers depends on. */
 interface Swarm {
   readonly encrypts: boolean;
   readonly dataPathPort: number;
+  readonly managerPort: number;
+  readonly tcpPorts: readonly number[];
   /** All addresses from which nodes may connect. */
   readonly sources: readonly string[];
 }
 
 /** Returns a command that leaves only SSH and web sites open to machines outside the cluster. */
-function closingCommand(server: PlacedServer, { sources }: Swarm): string {
+function closingCommand(server: PlacedServer, { sources, managerPort }: Swarm): string {
   const others = sources.filter(
     (address) => !server.facts.addresses.includes(address) && address !== server.address,
   );
   return [
     `ufw allow proto tcp to any port ${[...new Set([server.sshPort, '80', '443'])].join(',')}`,
-    ...ufwCommands(others),
+    ...ufwCommands(others, managerPort),
     'ufw default deny incoming',
     'ufw --force enable',
   ].join(' && ');
@@ -40,7 +51,7 @@ function udpPorts({ facts }: PlacedServer, { encrypts, dataPathPort }: Swarm): r
 
 async function describeOpenPorts(server: PlacedServer, swarm: Swarm): Promise<string> {
   const addresses = knownAddresses(server).filter(isPublicAddress);
-  const results = (await Promise.all(addresses.map((address) => tryPorts(address, NODE_PORTS)))).flat();
+  const results = (await Promise.all(addresses.map((address) => tryPorts(address, swarm.tcpPorts)))).flat();
   const open = new Set(results.filter(({ reached }) => reached).map(({ port }) => port));
   if (open.size === 0) return '';
   const remedy = server.facts.ufwIsActive
@@ -66,7 +77,7 @@ function describeTraffic(addresses: readonly string[], encrypts: boolean): strin
 /** Tells what others can see of the cluster: ports of nodes that this machine can reach, and container traffic. */
 export async function warnOfExposure(
   { terminal }: Context,
-  { servers, manager, encrypts }: ClusterUp,
+  { servers, manager, encrypts, ports }: ClusterUp,
 ): Promise<void> {
   const control = manager.node.control();
   const [{ spec }, { nodes }] = await Promise.all([
@@ -76,7 +87,13 @@ export async function warnOfExposure(
   // Only the managers know the public address of a router.
   const seen = nodes.map(({ status }) => status.address).filter(isPublicAddress);
   const sources = [...new Set([...servers.flatMap(knownAddresses), ...seen])];
-  const swarm = { encrypts, dataPathPort: spec.dataPathPort, sources };
+  const swarm = {
+    encrypts,
+    dataPathPort: spec.dataPathPort,
+    managerPort: ports.api,
+    tcpPorts: tcpPortsOf(nodes, ports),
+    sources,
+  };
   const lines = (await Promise.all(servers.map((server) => describeOpenPorts(server, swarm)))).join('');
   if (lines !== '') {
     terminal.writeOut(

@@ -1,7 +1,14 @@
-import { DEFAULT_CLUSTER_SPEC } from '../../../lib/defaults.ts';
+import { DEFAULT_API_PORT, DEFAULT_CLUSTER_SPEC } from '../../../lib/defaults.ts';
 import type { ClusterSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
+import {
+  defaultPorts,
+  otherPortsNotice,
+  PORTS_BESIDE_DOCKER,
+  showsDockerSwarm,
+} from '../../../lib/network/beside-docker.ts';
 import { splitHostPort } from '../../../lib/network/host-port.ts';
+import type { ChosenPorts } from '../../../lib/network/ports.ts';
 import { validateClusterSpec } from '../../../lib/validation/cluster-spec.ts';
 import type { NodeInfo } from '../../../proto/messages.ts';
 import { SWARM_CALL_TIMEOUT_MS } from '../../../proto/method.ts';
@@ -11,22 +18,29 @@ import { changeNode } from '../node/manage.ts';
 import { applyClusterFlags } from '../swarm/init.ts';
 import { type ProbedServer, probeServers } from './addresses.ts';
 import { wantsEncryption } from './core/encryption.ts';
-import { findPath, MANAGER_PORT, readChosenAddresses } from './core/paths.ts';
+import { findPath, readChosenAddresses } from './core/paths.ts';
 import { planSetUp, type SetUpPlan } from './core/roles.ts';
-import { type Refusal, refusalOf } from './core/server-facts.ts';
+import { portRefusalOf, type Refusal, refusalOf } from './core/server-facts.ts';
 import { type PlacedServer, requireEncryptable, setEncryption } from './encryption.ts';
 import { awaitDaemon, installOn, warnOfMissingPrograms } from './install.ts';
 import { findPackages } from './package-file.ts';
 import { forEachServer, openServers, readPasswords, reportServerError, type Server } from './servers.ts';
 
-async function startSwarm(context: Context, server: PlacedServer, spec: ClusterSpec): Promise<void> {
+async function startSwarm(
+  context: Context,
+  server: PlacedServer,
+  spec: ClusterSpec,
+  { api, dataPath }: ChosenPorts,
+): Promise<void> {
+  // A daemon only knows of the Docker on its own server. Those that join follow its port.
+  const knowsPort = api === DEFAULT_API_PORT || showsDockerSwarm(server.facts.holders);
   const request = {
     advertiseAddress: server.address,
-    listenAddress: '',
+    listenAddress: knowsPort ? '' : `0.0.0.0:${api}`,
     dataPathAddress: '',
     availability: 'active',
     storeAddress: '',
-    spec,
+    spec: { ...spec, dataPathPort: dataPath },
     forceNewCluster: false,
   };
   await server.node.local().swarmInit(request, { timeoutMs: SWARM_CALL_TIMEOUT_MS });
@@ -55,7 +69,9 @@ async function joinSwarm(
   const { advertiseAddress } = await manager.node.local().info({});
   const request = {
     token: joinTokens[role],
-    remoteAddress: /:\d+$/.test(advertiseAddress) ? advertiseAddress : `${advertiseAddress}:${MANAGER_PORT}`,
+    remoteAddress: /:\d+$/.test(advertiseAddress)
+      ? advertiseAddress
+      : `${advertiseAddress}:${DEFAULT_API_PORT}`,
     advertiseAddress: server.address,
     listenAddress: '',
     dataPathAddress: '',
@@ -136,6 +152,7 @@ export interface ClusterUp {
   readonly isChanged: boolean;
   readonly isNew: boolean;
   readonly encrypts: boolean;
+  readonly ports: ChosenPorts;
 }
 
 /** Returns the address that a server has in the swarm, or that the user chose. Throws if these differ. */
@@ -146,7 +163,7 @@ function fixedAddressOf(
 ): string | undefined {
   const wanted = chosen.get(name);
   if (info?.swarmState !== 'active') return wanted;
-  const { host } = splitHostPort(info.advertiseAddress, MANAGER_PORT);
+  const { host } = splitHostPort(info.advertiseAddress, DEFAULT_API_PORT);
   if (wanted === undefined || wanted === host) return host;
   throw failedPrecondition(`${name} is already a node, with the address ${host}`, {
     help: `to change it, restart its daemon with --advertise-addr ${wanted} (docs/start/nat.md)`,
@@ -164,22 +181,33 @@ async function readSwarm(manager: Server | undefined) {
   return { spec, addresses: nodes.flatMap(({ description }) => description?.dataPathAddress ?? []) };
 }
 
+/** Returns the ports of the existing swarm, or chooses those of a new one. */
+async function findPorts(manager: Server | undefined, servers: readonly Server[]): Promise<ChosenPorts> {
+  if (manager === undefined)
+    return defaultPorts(servers.some(({ facts }) => showsDockerSwarm(facts.holders)));
+  const { advertiseAddress } = await manager.node.local().info({});
+  const { spec } = await manager.node.control().getCluster({ withoutTokens: true });
+  const { port: api } = splitHostPort(advertiseAddress, DEFAULT_API_PORT);
+  return { ...defaultPorts(false, api), api, dataPath: spec.dataPathPort };
+}
+
 /** Chooses the addresses of the servers and the encryption. Reports the servers that cannot take part. Changes no swarm. */
 async function placeServers(
   context: Context,
   probed: readonly ProbedServer[],
   manager: Server | undefined,
   requested: boolean | undefined,
+  ports: ChosenPorts,
 ): Promise<{ readonly placed: readonly PlacedServer[]; readonly encrypts: boolean }> {
   const { spec, addresses: existing } = await readSwarm(manager);
   const isOn = spec.encrypt === true;
   const joining = probed.flatMap((server) => {
-    const path = findPath(server, probed, requested !== false);
+    const path = findPath(server, probed, requested !== false, ports.api);
     return server.isMember === true || 'refusal' in path ? [] : [path.address];
   });
   const encrypts = wantsEncryption({ requested, isOn, existing, joining });
   const placed = probed.flatMap((server) => {
-    const path = findPath(server, probed, encrypts);
+    const path = findPath(server, probed, encrypts, ports.api);
     if (!('refusal' in path)) return [{ ...server, ...path, isMember: server.isMember === true }];
     reportRefusal(context, server.name, path.refusal);
     return [];
@@ -193,7 +221,7 @@ async function placeServers(
       },
     );
   }
-  if (encrypts && (!isOn || joining.length > 0)) await requireEncryptable(placed, spec.dataPathPort);
+  if (encrypts && (!isOn || joining.length > 0)) await requireEncryptable(placed, ports.dataPath);
   return { placed, encrypts };
 }
 
@@ -211,19 +239,23 @@ async function prepareServers(context: Context, targets: readonly string[], flag
   const known = running.map(({ server, result }) => ({ name: server.name, info: result, server }));
   const { manager, promoted } = planSetUp(known, countFlag(flags, 'managers'));
   if (manager !== undefined) await requireSamePools(manager.server, flags);
-  const servers = supported.map((server) => {
+  const ports = await findPorts(manager?.server, supported);
+  const servers = supported.flatMap((server) => {
     const info = infos.get(server.name);
-    return {
-      ...server,
-      isMember: info?.swarmState === 'active',
-      fixedAddress: fixedAddressOf(server.name, info, chosen),
-    };
+    const isMember = info?.swarmState === 'active';
+    const refusal = isMember ? undefined : portRefusalOf(server.facts, ports);
+    if (refusal === undefined)
+      return [{ ...server, isMember, fixedAddress: fixedAddressOf(server.name, info, chosen) }];
+    reportRefusal(context, server.name, refusal);
+    return [];
   });
+  if (ports.api === PORTS_BESIDE_DOCKER.api && servers.some(({ isMember }) => !isMember))
+    context.terminal.writeOut(otherPortsNotice(ports));
   const isSettled = servers.every(({ isMember }) => isMember) && promoted.length === 0 && requested !== false;
   const probed = isSettled
     ? servers.map((server) => ({ ...server, paths: new Map() }))
-    : await probeServers(context, servers, flags);
-  const { placed, encrypts } = await placeServers(context, probed, manager?.server, requested);
+    : await probeServers(context, servers, flags, ports.api);
+  const { placed, encrypts } = await placeServers(context, probed, manager?.server, requested, ports);
   const toInstall = placed.filter(({ facts }) => facts.version === '');
   for (const { server, result } of await installOnAll(context, toInstall, listFlag(flags, 'package')))
     infos.set(server.name, result);
@@ -231,7 +263,7 @@ async function prepareServers(context: Context, targets: readonly string[], flag
     const info = infos.get(server.name);
     return info === undefined ? [] : [{ name: server.name, isReachable: server.isReachable, info, server }];
   });
-  return { members, encrypts, hasInstalled: toInstall.length > 0 };
+  return { members, encrypts, ports, hasInstalled: toInstall.length > 0 };
 }
 
 /** Joins servers into one swarm, keeping its existing nodes. `formerNodes` names the servers that joined earlier. */
@@ -243,13 +275,13 @@ export async function setUpServers(
 ): Promise<ClusterUp> {
   const spec = applyClusterFlags(DEFAULT_CLUSTER_SPEC, flags);
   validateClusterSpec(spec);
-  const { members, encrypts, hasInstalled } = await prepareServers(context, targets, flags);
+  const { members, encrypts, ports, hasInstalled } = await prepareServers(context, targets, flags);
   const plan = planSetUp(members, countFlag(flags, 'managers'), formerNodes);
   for (const { server, refusal } of plan.refused) reportRefusal(context, server.name, refusal);
   const manager = (plan.manager ?? plan.first)?.server;
   if (manager === undefined) throw new SkepError('UNAVAILABLE', 'none of the servers can become a manager');
   if (plan.first !== undefined)
-    await startSwarm(context, manager, encrypts ? { ...spec, encrypt: true } : spec);
+    await startSwarm(context, manager, encrypts ? { ...spec, encrypt: true } : spec, ports);
   // No server joins before this, so that none of its packets is plain.
   await setEncryption(context.terminal, manager, encrypts);
   const joined = await joinAll(context, plan.joining, manager);
@@ -268,6 +300,7 @@ export async function setUpServers(
     managers: plan.managers.filter(({ server }) => servers.includes(server)).map(({ name }) => name),
     manager,
     encrypts,
+    ports,
     isNew: plan.first !== undefined,
     isChanged:
       plan.first !== undefined ||

@@ -1,6 +1,7 @@
 import { DEFAULT_CLUSTER_SPEC } from '../../../lib/defaults.ts';
 import type { AcmeSpec, ClusterSpec } from '../../../lib/domain/objects.ts';
 import { AUTHORITIES } from '../../../lib/ingress/site-certificates.ts';
+import { otherPortsNotice } from '../../../lib/network/beside-docker.ts';
 import type { AcmeBinding, SwarmInitResponse } from '../../../proto/messages.ts';
 import { SWARM_CALL_TIMEOUT_MS } from '../../../proto/method.ts';
 import type { Context } from '../../context.ts';
@@ -113,6 +114,7 @@ export function firstManagerText(answer: SwarmInitResponse): string {
   return (
     joinInstructions('worker', answer.workerToken, answer.managerAddress) +
     "To add a manager to this swarm, run 'skep swarm join-token manager' and follow the instructions.\n\n" +
+    (answer.otherPorts === undefined ? '' : `${otherPortsNotice(answer.otherPorts)}\n`) +
     (answer.unlockKey === '' ? '' : unlockInstructions(answer.unlockKey))
   );
 }

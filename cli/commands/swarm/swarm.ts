@@ -2,6 +2,7 @@ import { type FileHandle, open } from 'node:fs/promises';
 import { RIGHTS_HELP } from '../../../lib/access/rights.ts';
 import { DEFAULT_API_PORT } from '../../../lib/defaults.ts';
 import { SkepError } from '../../../lib/errors.ts';
+import { otherPortsNotice } from '../../../lib/network/beside-docker.ts';
 import { counted, formatByteSize } from '../../../lib/text/units.ts';
 import type { RootRotationStatus, RotateRootRequest, SwarmRestoreRequest } from '../../../proto/messages.ts';
 import { SWARM_CALL_TIMEOUT_MS } from '../../../proto/method.ts';
@@ -43,8 +44,11 @@ async function join(context: Context, remoteAddress: string, flags: Flags): Prom
     dataPathAddress: textFlag(flags, 'dataPathAddr') ?? '',
     availability: availabilityFlag(flags),
   };
-  const { role, encrypts } = await context.local().swarmJoin(request, { timeoutMs: SWARM_CALL_TIMEOUT_MS });
+  const { role, encrypts, otherPorts } = await context
+    .local()
+    .swarmJoin(request, { timeoutMs: SWARM_CALL_TIMEOUT_MS });
   context.terminal.writeOut(`This node joined a swarm as a ${role}.\n`);
+  if (otherPorts !== undefined) context.terminal.writeOut(otherPortsNotice(otherPorts));
   await (encrypts === true ? awaitHandshakes(context) : warnOfPlainTraffic(context));
 }
 

@@ -10,7 +10,9 @@ import {
   warningFinding,
 } from '../../../lib/host-check/finding.ts';
 import { renewalMs } from '../../../lib/ingress/site-certificates.ts';
+import { defaultPorts } from '../../../lib/network/beside-docker.ts';
 import { readMachineAddresses } from '../../../platform/host-facts/host-routes.ts';
+import { isInDockerSwarm } from '../../../platform/host-facts/port-holders.ts';
 import { readHostFacts } from '../../../platform/host-facts/read-host-facts.ts';
 import { textOrNull } from '../../../platform/host-facts/text-or-null.ts';
 import { UnreachableDaemon } from '../../../proto/local/local-call.ts';
@@ -71,7 +73,8 @@ async function fetchCertificates(context: Context): Promise<readonly SiteFacts[]
 }
 
 async function readSwarm(context: Context, info: NodeInfo | null): Promise<SwarmFacts> {
-  if (info === null || info.nodeId === '') return NO_SWARM;
+  const hasDockerSwarm = await isInDockerSwarm();
+  if (info === null || info.nodeId === '') return { ...NO_SWARM, ports: defaultPorts(hasDockerSwarm) };
   const isWorker = info.role !== 'manager';
   const [checked, cluster] = await Promise.all([
     context.local().checkPeers({}, { timeoutMs: PEERS_TIMEOUT_MS }),
@@ -88,6 +91,7 @@ async function readSwarm(context: Context, info: NodeInfo | null): Promise<Swarm
   return {
     ports: { api, dataPath, transfer },
     isWorker,
+    hasDockerSwarm,
     pools: cluster.pools,
     networks: cluster.networks,
     peers,

@@ -111,9 +111,9 @@ async function formDockerSwarm(scene: Scene): Promise<void> {
 
 async function formSkepSwarm(scene: Scene, isBeside: boolean): Promise<void> {
   const [manager = '', ...workers] = scene.skepHosts;
-  const [port, dataPathPort] = isBeside ? [2387, 4799] : [2377, 4789];
-  const flags = (host: string) => `--advertise-addr ${addressOf(scene, host)} --listen-addr 0.0.0.0:${port}`;
-  await scene.sh(manager, `skep swarm init ${flags(manager)} --data-path-port ${dataPathPort}`);
+  const port = isBeside ? 2387 : 2377;
+  const flags = (host: string) => `--advertise-addr ${addressOf(scene, host)}`;
+  await scene.sh(manager, `skep swarm init ${flags(manager)}`);
   const token = (await scene.sh(manager, 'skep swarm join-token --quiet worker')).trim();
   for (const host of workers)
     await scene.sh(
@@ -143,7 +143,6 @@ export async function startScene(name: string, shape: SceneShape): Promise<Scene
     managers: 1,
     workers: (isBeside ? count : 2 * count) - 1,
     formsSwarm: false,
-    daemonOptions: isBeside ? ['--transfer-port', '7947'] : [],
   });
   const run = (host: string, script: string) =>
     execInHost(cluster.name, host, [entranceOf(cluster), 'sh', '-ec', script], {

@@ -3,8 +3,6 @@ import { parseAddress } from '../../../../lib/network/ip-address.ts';
 import { isPublicAddress } from '../../../../lib/network/public-address.ts';
 import { markedLines, type Refusal, type ServerFacts } from './server-facts.ts';
 
-/** The port at which managers accept joining nodes. */
-export const MANAGER_PORT = 2377;
 const CONNECT_TIMEOUT_S = 3;
 
 /** The state of another server's port. `closed` means that packets reach the server, but no program listens. */
@@ -14,13 +12,13 @@ export type PortState = 'open' | 'closed' | 'blocked';
 export type PortStates = ReadonlyMap<string, PortState>;
 
 /** Returns a shell script that tests the manager port at each address. It uses perl, which is part of every Debian. */
-export function portTestScript(addresses: readonly string[]): string {
+export function portTestScript(addresses: readonly string[], managerPort: number): string {
   return `for address in ${addresses.join(' ')}; do
   perl -MSocket -MErrno -e '
     $SIG{ALRM} = sub { print "skep:path=$ARGV[0] blocked\\n"; exit };
     alarm ${CONNECT_TIMEOUT_S};
     socket(my $socket, PF_INET, SOCK_STREAM, 0);
-    my $done = connect($socket, pack_sockaddr_in(${MANAGER_PORT}, inet_aton($ARGV[0])));
+    my $done = connect($socket, pack_sockaddr_in(${managerPort}, inet_aton($ARGV[0])));
     print "skep:path=$ARGV[0] ", $done ? "open" : $!{ECONNREFUSED} ? "closed" : "blocked", "\\n"' "$address" </dev/null &
 done
 wait
@@ -114,7 +112,12 @@ function memberRefusal(server: Neighbor, all: readonly Neighbor[]): Refusal | un
 }
 
 /** Decides how a server is connected. With encryption, it is enough that of each two servers one reaches the other. */
-export function findPath(server: Neighbor, all: readonly Neighbor[], encrypts: boolean): Path {
+export function findPath(
+  server: Neighbor,
+  all: readonly Neighbor[],
+  encrypts: boolean,
+  managerPort: number,
+): Path {
   const choice = chooseAddress(server, all);
   if (choice === undefined) {
     const help = `name one with --advertise-addr ${server.name}=ADDRESS`;
@@ -126,7 +129,7 @@ export function findPath(server: Neighbor, all: readonly Neighbor[], encrypts: b
   if (refusal !== undefined) return { refusal };
   if (blocked.length === 0) return { address, isReachable: true };
   const tried = candidateAddresses(server, all).join(' or ');
-  const reason = `${blocked.join(' and ')} cannot reach ${tried} on port ${MANAGER_PORT}`;
+  const reason = `${blocked.join(' and ')} cannot reach ${tried} on port ${managerPort}`;
   if (server.facts.addresses.some(isPublicAddress)) return { refusal: { reason, help: OPEN_PORTS } };
   const reachesAll = all
     .filter(({ name }) => blocked.includes(name))
@@ -161,6 +164,6 @@ export function readChosenAddresses(
 }
 
 /** Returns the ufw commands that allow other nodes to connect. skepd opens all other ports itself. */
-export function ufwCommands(addresses: readonly string[]): readonly string[] {
-  return addresses.map((address) => `ufw allow proto tcp from ${address} to any port ${MANAGER_PORT}`);
+export function ufwCommands(addresses: readonly string[], managerPort: number): readonly string[] {
+  return addresses.map((address) => `ufw allow proto tcp from ${address} to any port ${managerPort}`);
 }

@@ -1,9 +1,17 @@
+import { RAFT_PORT_OFFSET } from '../../../../lib/defaults.ts';
+import {
+  defaultPorts,
+  overlayConflict,
+  PORTS_BESIDE_DOCKER,
+  showsDockerSwarm,
+} from '../../../../lib/network/beside-docker.ts';
 import { blockContains, parseAddress } from '../../../../lib/network/ip-address.ts';
+import { type ChosenPorts, DEFAULT_PORTS } from '../../../../lib/network/ports.ts';
 import { withoutInput } from '../../../../lib/text/shell-script.ts';
 
 /** A program that listens on a port that Skep needs. */
 export interface PortHolder {
-  readonly port: string;
+  readonly port: number;
   readonly program: string;
 }
 
@@ -25,7 +33,11 @@ export interface ServerFacts {
 }
 
 const MARK = 'skep:';
-const PORTS = [2377, 2378, 7946, 4789];
+const PORTS = [DEFAULT_PORTS, PORTS_BESIDE_DOCKER].flatMap(neededPorts);
+
+function neededPorts({ api, transfer, dataPath }: ChosenPorts): readonly number[] {
+  return [api, api + RAFT_PORT_OFFSET, transfer, dataPath];
+}
 
 /** How a user gets root access: the user is root, sudo needs no password, sudo needs one, or there is no access. */
 export type RootAccess = 'is-root' | 'sudo' | 'password' | 'none';
@@ -94,7 +106,7 @@ export function readServerFacts(output: string): ServerFacts | undefined {
     addresses: [...new Set(values.get('address'))],
     holders: (values.get('holder') ?? []).map((text) => {
       const [port = '', program = ''] = text.split(' ');
-      return { port, program };
+      return { port: Number(port), program };
     }),
   };
 }
@@ -120,20 +132,27 @@ export function refusalOf(facts: ServerFacts): Refusal | undefined {
   if (major < OLDEST_KERNEL[0] || (major === OLDEST_KERNEL[0] && minor < OLDEST_KERNEL[1])) {
     return { reason: `its kernel ${facts.kernel} is older than 5.12`, help: 'upgrade the system' };
   }
-  // Ports and disk space are checked only before the first installation.
+  // Disk space is checked only before the first installation.
   if (facts.version !== '') return undefined;
-  const holder = facts.holders.find(({ program }) => !ALLOWED_PROGRAMS.includes(program));
-  if (holder !== undefined) {
-    const help =
-      holder.program === 'dockerd'
-        ? "leave Docker's swarm first: docker swarm leave"
-        : `stop ${holder.program}, or configure it to use another port`;
-    return { reason: `${holder.program} uses port ${holder.port}`, help };
-  }
   if (facts.freeKibibytes < NEEDED_KIBIBYTES) {
     return { reason: 'less than 1 GB is free in /var/lib', help: 'free some disk space' };
   }
   return undefined;
+}
+
+/** Returns why a server cannot enter a swarm with these ports; undefined when it can. */
+export function portRefusalOf({ holders, version }: ServerFacts, ports: ChosenPorts): Refusal | undefined {
+  const hasDockerSwarm = showsDockerSwarm(holders);
+  const conflict = hasDockerSwarm ? overlayConflict(ports.dataPath) : undefined;
+  // An installed daemon may have options for other ports, and checks them itself.
+  if (conflict !== undefined || version !== '') return conflict;
+  const needed = neededPorts({ ...defaultPorts(hasDockerSwarm, ports.api), dataPath: ports.dataPath });
+  const holder = holders.find(
+    ({ port, program }) => needed.includes(port) && !ALLOWED_PROGRAMS.includes(program),
+  );
+  if (holder === undefined) return undefined;
+  const help = `stop ${holder.program}, or configure it to use another port`;
+  return { reason: `${holder.program} uses port ${holder.port}`, help };
 }
 
 const PRIVATE_BLOCKS = [

@@ -13,11 +13,14 @@ import {
 } from '../../../../../cli/commands/cluster/core/paths.ts';
 import { type Member, planSetUp } from '../../../../../cli/commands/cluster/core/roles.ts';
 import {
+  portRefusalOf,
   readServerFacts,
   refusalOf,
   type ServerFacts,
 } from '../../../../../cli/commands/cluster/core/server-facts.ts';
 import { parseSshTarget } from '../../../../../cli/remote/ssh.ts';
+import { PORTS_BESIDE_DOCKER } from '../../../../../lib/network/beside-docker.ts';
+import { DEFAULT_PORTS } from '../../../../../lib/network/ports.ts';
 
 const READY: ServerFacts = {
   ...{
@@ -72,7 +75,7 @@ describe('the facts of a server', () => {
         hasWireguard: false,
         addresses: ['10.0.0.1', '192.0.2.1'],
       },
-      holders: [{ port: '2377', program: 'dockerd' }],
+      holders: [{ port: 2377, program: 'dockerd' }],
     });
     assert.equal(readServerFacts('Welcome to a!'), undefined);
   });
@@ -84,8 +87,6 @@ describe('the facts of a server', () => {
     [{ kernel: '5.10.0' }, /5\.10\.0 is older/],
     [{ kernel: '5.15.0' }, undefined],
     [{ freeKibibytes: 100 }, /less than 1 GB/],
-    [{ holders: [{ port: '2377', program: 'dockerd' }] }, /dockerd uses port 2377/],
-    [{ holders: [{ port: '2377', program: 'dockerd' }], version: '0.3.0' }, undefined],
   ];
   for (const [change, reason] of refused) {
     it(`${JSON.stringify(change)} are ${reason === undefined ? 'sufficient' : 'refused'}`, () => {
@@ -94,6 +95,25 @@ describe('the facts of a server', () => {
       else assert.match(refusal?.reason ?? '', reason);
     });
   }
+});
+
+describe('the ports of a server', () => {
+  const heldBy = (program: string, port: number) => ({ ...READY, holders: [{ port, program }] });
+
+  it('only have to be free if its swarm uses them', () => {
+    assert.equal(portRefusalOf(heldBy('etcd', 2378), DEFAULT_PORTS)?.reason, 'etcd uses port 2378');
+    assert.equal(portRefusalOf(heldBy('etcd', 2388), PORTS_BESIDE_DOCKER)?.reason, 'etcd uses port 2388');
+    assert.equal(portRefusalOf(heldBy('etcd', 2388), DEFAULT_PORTS), undefined);
+    assert.equal(portRefusalOf({ ...heldBy('etcd', 2378), version: '0.3.0' }, DEFAULT_PORTS), undefined);
+  });
+
+  it("must not include that of Docker's overlay, even while it is free", () => {
+    const worker = heldBy('dockerd', 7946);
+    for (const dataPath of [4787, 4789])
+      assert.match(portRefusalOf(worker, { ...DEFAULT_PORTS, dataPath })?.reason ?? '', /4789\/udp/);
+    assert.equal(portRefusalOf(worker, { ...DEFAULT_PORTS, dataPath: 5000 }), undefined);
+    assert.equal(portRefusalOf(worker, PORTS_BESIDE_DOCKER), undefined);
+  });
 });
 
 describe('the address of a server', () => {
@@ -140,11 +160,14 @@ describe('the address of a server', () => {
   const office = neighbor('office', ['192.168.1.2'], { ...blocked, '192.0.2.1': 'closed' });
 
   it('may be behind a router only with encryption, and only if it reaches all others', () => {
-    assert.deepEqual(findPath(office, [cloud, office], true), { address: '192.168.1.2', isReachable: false });
-    assert.match(JSON.stringify(findPath(office, [cloud, office], false)), /refusal.*needs --encrypt/);
+    assert.deepEqual(findPath(office, [cloud, office], true, 2377), {
+      address: '192.168.1.2',
+      isReachable: false,
+    });
+    assert.match(JSON.stringify(findPath(office, [cloud, office], false, 2377)), /refusal.*needs --encrypt/);
     const home = neighbor('home', ['192.168.2.2'], { ...blocked, '192.0.2.1': 'closed' });
     assert.match(
-      JSON.stringify(findPath(home, [cloud, office, home], true)),
+      JSON.stringify(findPath(home, [cloud, office, home], true, 2377)),
       /refusal.*one has to reach the other/,
     );
   });
@@ -158,7 +181,7 @@ describe('the address of a server', () => {
     };
     const added = neighbor('b', ['192.0.2.2'], { '10.0.0.1': 'blocked', '192.0.2.9': 'open' });
     assert.match(
-      JSON.stringify(findPath(added, [first, added], true)),
+      JSON.stringify(findPath(added, [first, added], true, 2377)),
       /refusal.*of a with --advertise-addr 192\.0\.2\.9/,
     );
   });
@@ -170,7 +193,10 @@ describe('the address of a server', () => {
       fixedAddress: each.facts.addresses[0],
     }));
     const added = neighbor('b', ['192.0.2.2'], { ...blocked, '192.0.2.1': 'open' });
-    assert.deepEqual(findPath(added, [...members, added], true), { address: '192.0.2.2', isReachable: true });
+    assert.deepEqual(findPath(added, [...members, added], true, 2377), {
+      address: '192.0.2.2',
+      isReachable: true,
+    });
   });
 
   it('can be named, with or without the user', () => {
