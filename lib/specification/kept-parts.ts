@@ -53,7 +53,7 @@ function mountNamed({ task }: ServiceSpec, name: string) {
   return mainContainerOf(task).mounts.find((mount) => mountPart(mount) === name);
 }
 
-/** Only the source is kept, so that a file can make a mount read-only without losing its data. */
+/** Only the source identifies it, so that a file can make a mount read-only without losing its data. */
 const MOUNT: Part = {
   read(spec, name) {
     const mount = mountNamed(spec, name);
@@ -66,8 +66,7 @@ const MOUNT: Part = {
     const [kept, written] = [mountNamed(stored, name), mountNamed(spec, name)];
     if (kept === undefined) return spec;
     if (written === undefined) return withContainer(spec, { mounts: [...mounts, kept] });
-    const next =
-      kept.kind !== 'tmpfs' && kept.kind === written.kind ? { ...written, source: kept.source } : kept;
+    const next = { ...(kept.kind === written.kind && written), ...kept, readOnly: written.readOnly };
     return withContainer(spec, { mounts: mounts.map((mount) => (mount === written ? next : mount)) });
   },
 };

@@ -70,6 +70,10 @@ export function translateNetwork(
   swarm: DockerSwarm,
 ): TranslatedNetwork {
   const { Name, Driver, Scope, Ingress } = network;
+  if (Ingress === true && network.Options?.encrypted !== undefined) {
+    const text = "Skep's ingress network is only encrypted if all traffic between its nodes is";
+    return { spec: undefined, notes: [changed(text)] };
+  }
   if (Ingress === true || Driver === 'host') return { spec: undefined, notes: [] };
   const isOwnBridge = Driver === 'bridge' && Scope === 'swarm' && Name !== 'bridge';
   if (Driver !== 'overlay' && !isOwnBridge) {

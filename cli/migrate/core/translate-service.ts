@@ -31,8 +31,9 @@ interface TranslatedService {
   readonly notes: readonly Note[];
 }
 
-/** Fields that others repeat: files also have names, and the networks of the task replace those beside it. */
-const REPEATED_PATH = /\.(?:SecretID|ConfigID)$|^Networks\[\d+\]\.(?:Target|Aliases)$/;
+/** A plugin has its own note, files also have names, and the networks of the task replace those beside it. */
+const COVERED_PATH =
+  /\.DriverConfig\.Options\.|\.(?:SecretID|ConfigID)$|^Networks\[\d+\]\.(?:Target|Aliases)$/;
 
 function fieldNotes(service: DockerService, around: Surroundings): readonly Note[] {
   const { TaskTemplate: task } = service.Spec;
@@ -43,7 +44,7 @@ function fieldNotes(service: DockerService, around: Surroundings): readonly Note
   );
   return [
     ...parsed.warnings.map(changed),
-    ...unread.filter((path) => !REPEATED_PATH.test(path)).map(unreadNote),
+    ...unread.filter((path) => !COVERED_PATH.test(path)).map(unreadNote),
   ];
 }
 
