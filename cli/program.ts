@@ -167,6 +167,7 @@ export const COMMAND_GROUPS: readonly CommandPart[] = [
   },
   { names: ['context'], load: async () => (await import('./commands/context/context.ts')).addContext },
   { names: ['address'], load: async () => (await import('./commands/address.ts')).addAddress },
+  { names: ['migrate'], load: async () => (await import('./migrate/migrate.ts')).addMigrate },
   { names: ['alert'], load: async () => (await import('./commands/alert/alert.ts')).addAlert },
   { names: ['audit'], load: async () => (await import('./commands/audit/audit.ts')).addAudit },
   {
@@ -218,6 +219,7 @@ const HELP_SECTIONS: readonly (readonly [title: string, names: readonly string[]
     [
       'cluster',
       'machine',
+      'migrate',
       'swarm',
       'task',
       'secret',

@@ -1,10 +1,11 @@
+import { type Readable, type Writable } from 'node:stream';
 import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 
 /** Ends the output of the user's shell profile. */
-const MARK = 'skep:relay\n';
+export const MARK = 'skep:relay\n';
 
 /**
  * Returns a command for the server that connects its input and output to a socket. It uses the Node.js of Skep, and
@@ -18,17 +19,22 @@ export function relayCommand(remotePath: string): string {
   return `sh -c 'PATH=/usr/lib/skep/bin:$PATH exec node -e "${quoted}" ${remotePath}'`;
 }
 
-function relay(socket: Socket, { stdin, stdout, stderr }: ChildProcessWithoutNullStreams): void {
+/** Passes on what follows {@link MARK}. */
+export function pipeAfterMark(from: Readable, to: Writable): void {
   let start = Buffer.alloc(0);
   const skipProfile = (bytes: Buffer) => {
     start = Buffer.concat([start.subarray(-MARK.length), bytes]);
     const index = start.indexOf(MARK);
     if (index < 0) return;
-    stdout.off('data', skipProfile);
-    socket.write(start.subarray(index + MARK.length));
-    stdout.pipe(socket);
+    from.off('data', skipProfile);
+    to.write(start.subarray(index + MARK.length));
+    from.pipe(to);
   };
-  stdout.on('data', skipProfile).once('close', () => socket.end());
+  from.on('data', skipProfile).once('close', () => to.end());
+}
+
+function relay(socket: Socket, { stdin, stdout, stderr }: ChildProcessWithoutNullStreams): void {
+  pipeAfterMark(stdout, socket);
   stderr.resume();
   // The caller learns of a failure from the end of its connection.
   for (const stream of [socket, stdin]) stream.on('error', () => undefined);

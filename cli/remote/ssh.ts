@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process';
+import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { describeError, SkepError } from '../../lib/errors.ts';
-import { withoutInput } from '../../lib/text/shell-script.ts';
+import { withoutInput, formatCommand } from '../../lib/text/shell-script.ts';
 import { type ProgramResult, runUntilExit } from '../../platform/run-program.ts';
 import { relayCommand, serveRelay } from './relay.ts';
 
@@ -56,6 +56,8 @@ export interface SshConnection {
     /** With `sudoPassword`, the script runs under sudo; null means that sudo needs no password. */
     options: { readonly timeoutMs: number; readonly sudoPassword?: string | null },
   ): Promise<ProgramResult>;
+  /** Starts a script whose streams belong to the caller. Other users of the server can see the script. */
+  start(script: string, options: { readonly sudoPassword?: string | null }): ChildProcessWithoutNullStreams;
   /** Copies a local file to a new file on the server. Returns its path. */
   upload(path: string): Promise<string>;
   /** Returns the path of a local socket that leads to a socket on the server. */
@@ -139,6 +141,13 @@ export async function findSshAddress(
   return found?.family === 4 ? found.address : undefined;
 }
 
+/** sudo takes the first line of input as the password. -k makes it always ask, so the shell never gets that line. */
+function shellFor(sudoPassword: string | null | undefined): { shell: string; firstInput: string } {
+  if (sudoPassword === undefined) return { shell: 'sh', firstInput: '' };
+  if (sudoPassword === null) return { shell: 'sudo -n sh', firstInput: '' };
+  return { shell: "sudo -k -S -p '' sh", firstInput: `${sudoPassword}\n` };
+}
+
 /** Thrown when the server rejects the login, or its host key cannot be verified. */
 export class LoginRefused extends SkepError {}
 
@@ -203,16 +212,18 @@ export async function connectSsh(target: SshTarget, options: SshOptions): Promis
   return {
     target,
     run(script, { timeoutMs, sudoPassword }) {
-      // sudo takes the first line of input as the password. -k makes it always ask, so the shell never gets that line.
-      let command = 'sh -s';
-      let input = withoutInput(script);
-      if (sudoPassword === null) command = 'sudo -n sh -s';
-      else if (sudoPassword !== undefined) {
-        command = "sudo -k -S -p '' sh -s";
-        input = `${sudoPassword}\n${input}`;
-      }
+      const { shell, firstInput } = shellFor(sudoPassword);
+      const input = firstInput + withoutInput(script);
       const settings = { env, input, timeoutMs, maxCharacters: MAX_OUTPUT_CHARACTERS };
-      return runUntilExit('ssh', sshArguments('-o', 'BatchMode=yes', destination, command), settings);
+      return runUntilExit('ssh', sshArguments('-o', 'BatchMode=yes', destination, `${shell} -s`), settings);
+    },
+    start(script, { sudoPassword }) {
+      const { shell, firstInput } = shellFor(sudoPassword);
+      const command = `${shell} -c ${formatCommand([script])}`;
+      const child = spawn('ssh', sshArguments('-o', 'BatchMode=yes', destination, command), { env });
+      // The exit code tells of a lost connection.
+      child.stdin.on('error', () => undefined).write(firstInput);
+      return child;
     },
     async upload(path) {
       const script = `file=$(mktemp) && cat > "$file" && mv "$file" "$file.deb" && echo "skep:file=$file.deb"`;

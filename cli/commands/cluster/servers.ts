@@ -1,3 +1,4 @@
+import { type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { describeError, SkepError } from '../../../lib/errors.ts';
 import type { ProgramResult } from '../../../platform/run-program.ts';
 import { createSerialQueue } from '../../../platform/slots.ts';
@@ -37,6 +38,8 @@ export interface Server {
   run(script: string, timeoutMs?: number): Promise<string>;
   /** Like `run`, but also returns after a failure. */
   attempt(script: string): Promise<ProgramResult>;
+  /** Starts a script as root. Other users of the server can see it. */
+  start(script: string): ChildProcessWithoutNullStreams;
   upload(path: string): Promise<string>;
   /** Logs in again, because membership in the group skep takes effect only at the next login. */
   reconnect(): Promise<void>;
@@ -73,13 +76,9 @@ async function findPassword(connection: SshConnection, { known, ask }: Passwords
   });
 }
 
-async function openServer(
-  firstConnection: SshConnection,
-  context: Context,
-  passwords: Passwords,
-): Promise<Server> {
+export async function openServer(context: Context, target: SshTarget, passwords: Passwords): Promise<Server> {
   const { terminal } = context;
-  const { target } = firstConnection;
+  const firstConnection = await logIn(context, target, passwords);
   const name = target.text;
   let connection = firstConnection;
   const { stdout, stderr } = await firstConnection.run(FIRST_SCRIPT, { timeoutMs: SCRIPT_TIMEOUT_MS });
@@ -116,6 +115,7 @@ async function openServer(
     sshAddress: await findSshAddress(target, terminal.environment),
     run,
     attempt: (script) => connection.run(script, { timeoutMs: SCRIPT_TIMEOUT_MS, ...sudo }),
+    start: (script) => connection.start(script, sudo),
     upload: (path) => connection.upload(path),
     async reconnect() {
       if (access === 'is-root') return;
@@ -192,7 +192,7 @@ export async function openServers(
 ): Promise<readonly Server[]> {
   const attempts = texts.map(parseSshTarget).map(async (target) => {
     try {
-      return [await openServer(await logIn(context, target, passwords), context, passwords)];
+      return [await openServer(context, target, passwords)];
     } catch (thrown) {
       reportServerError(context, target.text, thrown);
       return [];

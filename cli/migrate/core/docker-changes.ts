@@ -1,0 +1,64 @@
+// The specifications with which Docker's services stop and return.
+
+import { NANOSECONDS_PER_MS, parseBoolean } from '../../../lib/text/units.ts';
+import type { DockerService, DockerSpec } from './docker-objects.ts';
+import { dockerMounts, MIGRATION_LABEL } from './facts.ts';
+import { type AddedMount, cleanPath } from './service-data.ts';
+
+const SCHEDULE_LABEL = 'swarm.cronjob.enable';
+const DEFAULT_GRACE_MS = 10_000;
+
+export function isDockerJob({ Mode }: DockerSpec): boolean {
+  return (Mode.ReplicatedJob ?? Mode.GlobalJob) !== undefined;
+}
+
+export function isScheduled({ Labels }: DockerSpec): boolean {
+  return parseBoolean(Labels?.[SCHEDULE_LABEL] ?? '') === true;
+}
+
+export function longestStopMs(services: readonly { readonly docker: DockerService }[]): number {
+  const periods = services.map(({ docker }) => docker.Spec.TaskTemplate.ContainerSpec?.StopGracePeriod);
+  return Math.max(...periods.map((period) => (period === undefined ? DEFAULT_GRACE_MS : period / NANOSECONDS_PER_MS)));
+}
+
+/** A service has the mark from its stop until it runs as before. */
+export function isMarked({ Labels }: DockerSpec): boolean {
+  return Labels?.[MIGRATION_LABEL] === 'stopped';
+}
+
+export function withMark(spec: DockerSpec): DockerSpec {
+  return { ...spec, Labels: { ...spec.Labels, [MIGRATION_LABEL]: 'stopped', ...(isScheduled(spec) && { [SCHEDULE_LABEL]: 'false' }) } };
+}
+
+export function withReplicas(spec: DockerSpec, Replicas: number): DockerSpec {
+  return { ...spec, Mode: { Replicated: { Replicas } } };
+}
+
+export function onlyOn(spec: DockerSpec, nodeId: string): DockerSpec {
+  const { Placement } = spec.TaskTemplate;
+  const Constraints = [...(Placement?.Constraints ?? []), `node.id==${nodeId}`];
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement: { ...Placement, Constraints } } };
+}
+
+/** Stops all tasks at once and frees the ports. What has finished keeps its tasks, because new ones would run. */
+export function stoppedSpec(spec: DockerSpec, isFinished: boolean): DockerSpec {
+  if (isFinished) return withMark(spec);
+  const closed = { ...withMark(spec), EndpointSpec: { ...spec.EndpointSpec, Ports: [] } };
+  return spec.Mode.Global === undefined ? withReplicas(closed, 0) : onlyOn(closed, 'moved-to-skep');
+}
+
+/** Names what Docker would choose anew: the numbers of ports, and anonymous volumes. */
+export function returnedSpec({ Spec, Endpoint }: DockerService, addedMounts: readonly AddedMount[]): DockerSpec {
+  const written = Spec.EndpointSpec?.Ports ?? [];
+  const chosen = (Endpoint?.Ports ?? []).filter((port) => !written.some(({ PublishedPort }) => PublishedPort === port.PublishedPort));
+  const Ports = written.map((port) => {
+    const index = chosen.findIndex((one) => one.TargetPort === port.TargetPort && one.Protocol === port.Protocol && one.PublishMode === port.PublishMode);
+    return port.PublishedPort || index < 0 ? port : (chosen.splice(index, 1)[0] ?? port);
+  });
+  const spec = Ports.length === 0 ? Spec : { ...Spec, EndpointSpec: { ...Spec.EndpointSpec, Ports } };
+  const { ContainerSpec } = Spec.TaskTemplate;
+  if (ContainerSpec === undefined || addedMounts.length === 0) return spec;
+  const mounts = new Map(dockerMounts(Spec).map((mount) => [cleanPath(mount.Target), mount]));
+  for (const { source, target } of addedMounts) mounts.set(target, { ...mounts.get(target), Type: 'volume', Source: source, Target: target });
+  return { ...spec, TaskTemplate: { ...Spec.TaskTemplate, ContainerSpec: { ...ContainerSpec, Mounts: [...mounts.values()] } } };
+}

@@ -1,0 +1,249 @@
+// Which services move together, and with what.
+
+import type { FileSpec, NetworkSpec } from '../../../lib/domain/objects.ts';
+import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
+import { groupBy } from '../../../lib/lists.ts';
+import { mayBeOwnProxy } from '../../../lib/services/own-proxies.ts';
+import { STACK_LABEL } from '../../../lib/text/labels.ts';
+import type { DockerContainer, DockerFile, DockerService } from './docker-objects.ts';
+import { type Facts, hostnameOf, isInside, isStarted, SERVICE_ID_LABEL, successorOf } from './facts.ts';
+import { changed, type Note, unsupported } from './notes.ts';
+import { type PlannedService, planService } from './plan-service.ts';
+import type { Migration } from './record.ts';
+import type { Data } from './service-data.ts';
+import { translateNetwork } from './translate-network.ts';
+import { translateFile } from './translate-service.ts';
+
+/** A line of the plan. */
+export interface Item {
+  readonly kind: 'node' | 'service' | 'network' | 'secret' | 'config' | 'volume' | 'container';
+  readonly name: string;
+  readonly notes: readonly Note[];
+}
+
+export interface PlannedNetwork extends Item {
+  readonly id: string;
+  readonly spec: NetworkSpec | undefined;
+}
+
+export interface PlannedFile extends Item {
+  readonly kind: 'secret' | 'config';
+  readonly docker: DockerFile;
+  readonly spec: FileSpec;
+}
+
+export interface Group {
+  /** Its stacks, and its services outside of stacks. */
+  readonly names: readonly string[];
+  /** What keeps them together. */
+  readonly ties: readonly string[];
+  readonly services: readonly PlannedService[];
+  readonly networks: readonly PlannedNetwork[];
+  readonly files: readonly PlannedFile[];
+  readonly data: readonly Data[];
+  /** All its objects, and what is in their way. */
+  readonly items: readonly Item[];
+}
+
+export interface Plan {
+  readonly nodes: readonly Item[];
+  readonly groups: readonly Group[];
+  /** Those that no group has. */
+  readonly networks: readonly PlannedNetwork[];
+  readonly files: readonly PlannedFile[];
+  readonly staying: readonly Item[];
+}
+
+export const isProxy = ({ request }: Pick<PlannedService, 'request'>) => request !== undefined && mayBeOwnProxy(request.spec);
+export const hasRoutes = ({ request }: PlannedService) => traefikLabelsOf(request?.spec.labels ?? {}) !== undefined;
+export const isVolume = ({ kind }: Data) => kind === 'volume' || kind === 'anonymous';
+
+function networkIdsOf({ Spec }: DockerService): readonly string[] {
+  return [...(Spec.TaskTemplate.Networks ?? []), ...(Spec.Networks ?? [])].map(({ Target }) => Target);
+}
+
+export function fileIdsOf({ Spec }: DockerService): readonly string[] {
+  const { Secrets = [], Configs = [] } = Spec.TaskTemplate.ContainerSpec ?? {};
+  return [...Secrets.map(({ SecretID }) => SecretID), ...Configs.map(({ ConfigID }) => ConfigID)];
+}
+
+export function hasFixedContent({ Spec }: DockerFile): boolean {
+  return !Spec.Driver?.Name && !Spec.Templating?.Name;
+}
+
+function planFile(kind: PlannedFile['kind'], docker: DockerFile): PlannedFile {
+  const { spec, notes } = translateFile(kind, docker);
+  const own = kind === 'config' || hasFixedContent(docker) ? [] : [changed('its content comes from a driver or template, so you have to create it in Skep')];
+  return { kind, name: docker.Spec.Name, docker, spec, notes: [...notes, ...own] };
+}
+
+function overlaps(one: string, other: string): boolean {
+  return isInside(one, other) || isInside(other, one);
+}
+
+/** Returns what a service cannot share across the two swarms. `written` are the folders that get a copy. */
+function tiesOf(facts: Facts, service: PlannedService, written: readonly Data[]): readonly string[] {
+  const networkIds = networkIdsOf(service.docker);
+  return [
+    service.stack === '' ? `service ${service.name}` : `stack ${service.stack}`,
+    ...facts.networks.flatMap(({ Id, Name, Driver }) => (networkIds.includes(Id) && Driver !== 'host' ? `network ${Name}` : [])),
+    ...service.data.filter(isVolume).map(({ name }) => `volume ${name}`),
+    ...written.flatMap(({ nodeId, path }) => (service.data.some((own) => own.nodeId === nodeId && overlaps(own.path, path)) ? path : [])),
+    ...(isProxy(service) || hasRoutes(service) ? ["Traefik's labels"] : []),
+  ];
+}
+
+function connect(facts: Facts, services: readonly PlannedService[]): readonly Pick<Group, 'names' | 'ties' | 'services'>[] {
+  const written = services.flatMap(({ data }) => data.filter((one) => !isVolume(one) && one.isCopied && one.isWritten));
+  const links = services.flatMap((service) => tiesOf(facts, service, written).map((tie) => ({ service, tie })));
+  const [byService, byTie] = [groupBy(links, ({ service }) => service), groupBy(links, ({ tie }) => tie)];
+  const namesOf = (some: Iterable<PlannedService>) => [...new Set([...some].map(({ stack, name }) => stack || name))].sort();
+  const left = new Set(services);
+  return services.flatMap((first) => {
+    if (!left.has(first)) return [];
+    const members = new Set([first]);
+    const ties: string[] = [];
+    for (const member of members) {
+      left.delete(member);
+      for (const { tie } of byService.get(member) ?? []) {
+        const tied = (byTie.get(tie) ?? []).map(({ service }) => service);
+        byTie.delete(tie);
+        for (const service of tied) members.add(service);
+        if (namesOf(tied).length > 1) ties.push(tie);
+      }
+    }
+    return { names: namesOf(members), ties, services: services.filter((service) => members.has(service)) };
+  });
+}
+
+/** Returns each volume once, and no folder that is part of another one. */
+function mergeData(all: readonly Data[]): readonly Data[] {
+  const outerFirst = all.toSorted((left, right) => left.path.length - right.path.length);
+  const contains = (outer: Data, inner: Data) =>
+    outer.nodeId === inner.nodeId && isInside(inner.path, outer.path) && isInside(inner.name, outer.name) && outer.isCopied === inner.isCopied;
+  return [...groupBy(all, (inner) => outerFirst.find((outer) => contains(outer, inner)) ?? inner)].map(([outer, uses]) => ({
+    ...outer,
+    isWritten: uses.some(({ isWritten }) => isWritten),
+    isInUse: uses.some(({ isInUse }) => isInUse),
+    isPerNode: uses.every(({ isPerNode }) => isPerNode),
+  }));
+}
+
+function dataConflicts(facts: Facts, data: readonly Data[]): readonly Item[] {
+  const copies = data.filter(({ isCopied }) => isCopied);
+  return [...groupBy(copies, ({ name }) => name)].flatMap(([name, same]) => {
+    const where = `it has different data on ${same.map(({ nodeId }) => hostnameOf(facts, nodeId)).join(' and ')}`;
+    const conflict = (text: string): Item => ({ kind: 'volume', name, notes: [unsupported(`${where}, ${text}`)] });
+    if (new Set(same.map(({ nodeId }) => successorOf(facts, nodeId).id)).size < same.length)
+      return conflict('which would meet on one node; give each its own with --node');
+    const bound = same.filter((one) => isVolume(one) && !one.isPerNode && one.isInUse);
+    return bound.length > 1 ? conflict('for services that would share one folder in Skep; give each its own volume') : [];
+  });
+}
+
+/** Returns the data of which a container would go on using the old copy. */
+export function dataUsedBy(container: DockerContainer, nodeId: string, data: readonly Data[]): Data | undefined {
+  const isMounted = ({ source, path }: Data) =>
+    container.Mounts.some(({ Name, Source, RW }) => Name === source || (RW && isInside(Source, path)));
+  return data.find((one) => isStarted(container) && one.nodeId === nodeId && one.isCopied && isMounted(one));
+}
+
+export function containerName({ Id, Names }: DockerContainer): string {
+  return Names[0]?.slice(1) ?? Id;
+}
+
+function containersInTheWay(facts: Facts, { services, networks, data }: Pick<Group, 'services' | 'networks' | 'data'>): readonly Item[] {
+  const memberIds = new Set(services.map(({ docker }) => docker.ID));
+  return [...facts.hosts].flatMap(([nodeId, { containers }]) =>
+    containers.filter(isStarted).flatMap((container) => {
+      const serviceId = container.Labels?.[SERVICE_ID_LABEL];
+      if (memberIds.has(serviceId ?? '')) return [];
+      const joined = Object.values(container.NetworkSettings?.Networks ?? {}).map(({ NetworkID }) => NetworkID);
+      const network = networks.find(({ id }) => serviceId === undefined && joined.includes(id));
+      const used = dataUsedBy(container, nodeId, data);
+      const notes = [
+        ...(network ? [unsupported(`it would lose the services in network ${network.name}; stop or disconnect it`)] : []),
+        ...(used ? [unsupported(`it would go on using Docker's copy of ${used.source}; stop it`)] : []),
+      ];
+      return notes.length === 0 ? [] : { kind: 'container' as const, name: `${containerName(container)} on ${hostnameOf(facts, nodeId)}`, notes };
+    }),
+  );
+}
+
+function nodeItems(facts: Facts): readonly Item[] {
+  return facts.nodes.map(({ ID, Spec }) => {
+    const [failure, successor] = [facts.failures.get(ID), facts.successors.get(ID)];
+    const driver = facts.hosts.get(ID)?.info.LoggingDriver ?? 'local';
+    const notes: Note[] = failure === undefined ? [] : [unsupported(failure)];
+    if (successor?.isSameServer === false) notes.push(changed(`its tasks and data go to the server ${successorOf(facts, ID).hostname}`));
+    if (successor !== undefined && successor.node.spec.role !== Spec.Role) notes.push(changed(`it is a ${successor.node.spec.role} in Skep`));
+    if (!['json-file', 'local'].includes(driver)) notes.push(changed(`its engine sends logs to ${driver}; Skep keeps them on the node`));
+    return { kind: 'node', name: hostnameOf(facts, ID), notes };
+  });
+}
+
+function whyStaying({ choices }: Facts, { Spec }: DockerService): string | undefined {
+  if (choices.without.includes(Spec.Name)) return 'it is left out with --without, and reaches no service that has moved';
+  const isScheduler = /(^|\/)swarm-cronjob([:@]|$)/.test(Spec.TaskTemplate.ContainerSpec?.Image ?? '');
+  return isScheduler ? 'Skep runs the schedules itself; remove this service from its stack file' : undefined;
+}
+
+function stayingItems(facts: Facts): readonly Item[] {
+  const services = facts.services.flatMap((service): Item | [] => {
+    const why = whyStaying(facts, service);
+    return why === undefined ? [] : { kind: 'service', name: service.Spec.Name, notes: [changed(why)] };
+  });
+  const containers = [...facts.hosts].flatMap(([nodeId, host]) =>
+    host.containers
+      .filter((one) => isStarted(one) && one.Labels?.[SERVICE_ID_LABEL] === undefined)
+      .map((one): Item => ({ kind: 'container', name: `${containerName(one)} on ${hostnameOf(facts, nodeId)}`, notes: [] })),
+  );
+  return [...services, ...containers];
+}
+
+/** Plans for the services that are in none of the migrations that have `begun`. */
+export function makePlan(facts: Facts, begun: readonly Migration[]): Plan {
+  const moved = begun.flatMap(({ services }) => services);
+  const movedIds = new Set(moved.map(({ docker }) => docker.ID));
+  const services = facts.services
+    .filter((service) => !movedIds.has(service.ID) && whyStaying(facts, service) === undefined)
+    .map((service) => planService(facts, service));
+  const tasks = [...facts.tasks.values()].flat();
+  const networks = facts.networks
+    .map((one): PlannedNetwork => ({ kind: 'network', id: one.Id, name: one.Name, ...translateNetwork(one, tasks, facts.swarm) }))
+    .filter(({ spec, notes }) => spec !== undefined || notes.length > 0);
+  const files = (['secret', 'config'] as const).flatMap((kind) =>
+    facts.files[kind].map((docker) => planFile(kind, docker)),
+  );
+  const objectsOf = (members: readonly Pick<PlannedService, 'docker' | 'stack'>[]) => {
+    const ids = new Set(members.flatMap(({ docker }) => [...networkIdsOf(docker), ...fileIdsOf(docker)]));
+    const isDeclared = (spec: NetworkSpec | FileSpec | undefined) => members.some(({ stack }) => stack === spec?.labels[STACK_LABEL]);
+    return {
+      networks: networks.filter(({ id, spec }) => ids.has(id) || isDeclared(spec)),
+      files: files.filter(({ docker, spec }) => ids.has(docker.ID) || isDeclared(spec)),
+    };
+  };
+  const groups = connect(facts, services).map((members): Group => {
+    const group = { ...members, ...objectsOf(members.services), data: mergeData(members.services.flatMap(({ data }) => data)) };
+    const items = [
+      ...group.services.map(({ name, notes }): Item => ({ kind: 'service', name, notes })),
+      ...group.networks,
+      ...group.files,
+      ...dataConflicts(facts, group.data),
+      ...containersInTheWay(facts, group),
+    ];
+    return { ...group, items };
+  });
+  const used = objectsOf([...services, ...moved]);
+  return {
+    nodes: nodeItems(facts),
+    groups,
+    networks: networks.filter((network) => !used.networks.includes(network)),
+    files: files.filter((file) => !used.files.includes(file)),
+    staying: stayingItems(facts),
+  };
+}
+
+export function obstaclesOf(items: readonly Item[]): readonly string[] {
+  return items.flatMap(({ kind, name, notes }) => notes.flatMap(({ verdict, text }) => (verdict === 'unsupported' ? `${kind} ${name}: ${text}` : [])));
+}

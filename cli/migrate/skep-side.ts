@@ -1,0 +1,143 @@
+// Starts the services of a group in Skep, and removes them again.
+
+import { isTerminal, type Service } from '../../lib/domain/objects.ts';
+import { failedPrecondition, ignoreNotFound } from '../../lib/errors.ts';
+import { groupBy } from '../../lib/lists.ts';
+import { imagesOf } from '../../lib/services/sidecars.ts';
+import { stackOf } from '../../lib/text/labels.ts';
+import { isSameName } from '../../lib/text/same-name.ts';
+import { MINUTE_MS } from '../../lib/text/units.ts';
+import type { CreateServiceRequest, DeployStackRequest } from '../../proto/messages.ts';
+import { loginOfService, loginsFor, SERVICE_CALL } from '../commands/service/registry-flags.ts';
+import { waitingServices } from '../format/progress.ts';
+import { longestStopMs } from './core/docker-changes.ts';
+import { isProxy } from './core/plan.ts';
+import type { Move, MovingService } from './core/record.ts';
+import type { Session } from './session.ts';
+import { persistently, until } from './waiting.ts';
+
+
+/** No client has this address. Lifting a restriction restarts no task, while adding a port would. */
+const NOBODY = { addresses: [], clients: ['192.0.2.255'] };
+
+function withClosedPorts(service: MovingService): MovingService {
+  const { spec } = service.request;
+  const endpoint = { ...spec.endpoint, ports: spec.endpoint.ports.map((port) => ({ ...port, access: NOBODY })) };
+  return { ...service, request: { ...service.request, spec: { ...spec, endpoint } } };
+}
+
+type Deployment = { readonly stack: DeployStackRequest } | { readonly service: CreateServiceRequest };
+
+/** A proxy comes first, so that Skep never serves the sites in its labels past it. */
+function deploymentsOf(services: readonly MovingService[]): readonly Deployment[] {
+  const ordered = services.toSorted((left, right) => Number(isProxy(right)) - Number(isProxy(left)));
+  return [...groupBy(ordered, (service) => service.stack || service)].map(([key, members]): Deployment => {
+    if (typeof key !== 'string') return { service: { ...key.request, noResolveImage: true } };
+    const requests = members.map(({ request }) => request);
+    return { stack: { name: key, services: requests, networks: [], externalNetworks: [], files: [], prune: false, resolveImage: 'never' } };
+  });
+}
+
+/** Throws what the managers would answer to the deploys. */
+export async function requireAcceptance({ context }: Session, { services }: Move): Promise<void> {
+  const control = context.control();
+  for (const one of deploymentsOf(services.map(withClosedPorts))) {
+    if ('stack' in one) await control.planStack(one.stack, SERVICE_CALL);
+    else await control.planChange({ createService: one.service }, SERVICE_CALL);
+  }
+}
+
+async function send({ context }: Session, one: Deployment): Promise<{ readonly deployId?: string | undefined; readonly warnings: readonly string[] }> {
+  const control = context.control();
+  if ('stack' in one) return control.deployStack(one.stack, SERVICE_CALL);
+  const found = (await control.listServices({})).services.find(({ spec }) => spec.name === one.service.spec.name);
+  if (found === undefined) return control.createService(one.service, SERVICE_CALL);
+  const answer = await control.updateService({ ...one.service, reference: found.id, version: 0, rollback: false }, SERVICE_CALL);
+  const { deploys } = await control.listDeploys({ of: 'service', reference: found.id });
+  return { deployId: deploys.toSorted((left, right) => right.number - left.number)[0]?.id, ...answer };
+}
+
+/** Sends all deploys at once, because their services need each other. Returns their warnings if all succeed. */
+async function deploy(session: Session, deployments: readonly Deployment[], timeoutMs: number): Promise<readonly string[]> {
+  const running = new Set<string>();
+  const warnings: string[] = [];
+  for (const one of deployments) {
+    await persistently(async () => {
+      const answer = await send(session, one);
+      running.add(answer.deployId ?? '');
+      warnings.push(...answer.warnings);
+    });
+  }
+  await until(async () => {
+    const waiting: string[] = [];
+    for (const reference of running) {
+      const report = await session.context.control().getDeploy({ reference });
+      const { state, message } = report.deploy;
+      if (state === 'running') waiting.push(`waiting for ${waitingServices(report).join(', ') || 'the result of the deploy'}`);
+      else if (state !== 'succeeded') throw failedPrecondition(message);
+      else {
+        running.delete(reference);
+        for (const warning of report.deploy.warnings) session.warn(warning);
+      }
+    }
+    return waiting;
+  }, timeoutMs);
+  return warnings;
+}
+
+/** Returns the services with the user's logins, which Docker does not give back and the record must not have. */
+export async function withLogins<Kind extends Move>({ context }: Session, move: Kind): Promise<Kind> {
+  const logins = await loginsFor(context, move.services.flatMap(({ request }) => imagesOf(request.spec.task)));
+  const services = move.services.map((service) => {
+    const registryLogin = loginOfService(context, service.request.spec, logins);
+    return { ...service, request: { ...service.request, ...(registryLogin && { registryLogin }) } };
+  });
+  return { ...move, services };
+}
+
+/** Until all services run, no client gets in. Otherwise the return after a failure would lose its writes. */
+export async function startClosed(session: Session, { services }: Move, timeoutMs: number): Promise<void> {
+  const warnings = await deploy(session, deploymentsOf(services.map(withClosedPorts)), timeoutMs);
+  for (const warning of new Set(warnings)) session.warn(warning);
+}
+
+export async function openPorts(session: Session, { services }: Move, timeoutMs: number): Promise<void> {
+  const hasPorts = (one: Deployment) => ('stack' in one ? one.stack.services : [one.service]).some(({ spec }) => spec.endpoint.ports.length > 0);
+  await deploy(session, deploymentsOf(services).filter(hasPorts), timeoutMs);
+}
+
+/** Returns Skep's services that have the name or the stack of one of the group. */
+export async function servicesInSkep({ context }: Session, members: readonly Pick<MovingService, 'name' | 'stack'>[]): Promise<readonly Service[]> {
+  return (await context.control().listServices({})).services.filter((service) =>
+    members.some(({ name, stack }) => isSameName(name, service.spec.name) || (stack !== '' && isSameName(stack, stackOf(service) ?? ''))),
+  );
+}
+
+export async function requireNoneInSkep(...call: Parameters<typeof servicesInSkep>): Promise<void> {
+  await persistently(async () => {
+  const [existing] = await servicesInSkep(...call);
+  if (existing !== undefined)
+    throw failedPrecondition(`Skep already has the service ${existing.spec.name}`, { help: 'remove it, because a switch replaces nothing' });
+  });
+}
+
+/** Removes the services, and waits for their tasks. Volumes, networks and secrets stay for the next switch. */
+export async function removeFromSkep(session: Session, { services }: Move): Promise<void> {
+  const control = session.context.control();
+  const names = new Set(services.map(({ name }) => name));
+  const isLast = (service: Service) => Number(isProxy({ request: service }));
+  await persistently(async () => {
+    for (const { id, spec } of (await servicesInSkep(session, services)).toSorted((left, right) => isLast(left) - isLast(right))) {
+      names.add(spec.name);
+      await control.removeService({ reference: id }).catch(ignoreNotFound);
+    }
+  });
+  await until(async () => {
+    const { nodes } = await control.listNodes({});
+    const { tasks } = await control.listTasks({ serviceReferences: [], nodeReferences: [], desiredRunning: false, progress: [] });
+    return tasks
+      .filter(({ serviceName, status }) => names.has(serviceName) && !isTerminal(status.state))
+      .filter(({ nodeId }) => nodes.some(({ id, status }) => id === nodeId && status.state !== 'down'))
+      .map(({ serviceName }) => `a task of ${serviceName} still runs in Skep`);
+  }, longestStopMs(services) + 2 * MINUTE_MS);
+}

@@ -1,0 +1,119 @@
+// The steps of a switch and of its undo. Each is stored before it begins (docs/decisions/0068-migration.md).
+
+import { describeError, failedPrecondition } from '../../lib/errors.ts';
+import { DEPLOY_TIMEOUT_MS } from '../../lib/services/deploys.ts';
+import { describeWrites, handOverCopies, makeLastCopies, markPaths, requireCopiesInUse } from './copies.ts';
+import { type Migration, titleOf } from './core/record.ts';
+import { requireUnchanged, requireWayBack, returnToDocker, stopInDocker } from './docker-side.ts';
+import { awaitReleasedPorts } from './ports.ts';
+import { advance, endMigration } from './records.ts';
+import type { Session } from './session.ts';
+import { openPorts, removeFromSkep, servicesInSkep, startClosed, requireNoneInSkep } from './skep-side.ts';
+import { forEach } from './waiting.ts';
+
+export interface UndoOptions {
+  readonly timeoutMs: number;
+  /** The user vouches that Skep's tasks have stopped. */
+  readonly isForced: boolean;
+  readonly confirm: (question: string) => Promise<boolean>;
+}
+
+const command = (name: string, { names }: Migration) => `skep migrate ${name} ${names[0]}`;
+const isInSkep = ({ step }: Migration) => step !== 'stopping' && step !== 'returning';
+
+async function requireSameSkep({ context }: Session, migration: Migration): Promise<void> {
+  if ((await context.control().getCluster({})).id === migration.clusterId) return;
+  throw failedPrecondition(`${titleOf(migration)} was switched to another swarm of Skep`, { help: 'choose that one with skep cluster use or --host' });
+}
+
+async function goBack(session: Session, migration: Migration, timeoutMs: number, asksSkep: boolean): Promise<void> {
+try {  if (asksSkep) {
+    await advance(session, migration, 'leaving');
+    session.say(`Stopping ${titleOf(migration)} in Skep`);
+    await removeFromSkep(session, migration);
+  }
+  await advance(session, migration, 'returning');
+  session.say(`Starting ${titleOf(migration)} in Docker`);
+  await returnToDocker(session, migration, timeoutMs);
+  await markPaths(session, migration, 'undone').catch((thrown) => session.warn(describeError(thrown)));
+  await endMigration(session, migration);
+} catch (thrown) {
+throw failedPrecondition(`${titleOf(migration)} is not back in Docker yet: ${describeError(thrown)}`, { help: `continue with ${command('undo', migration)}` });
+}
+}
+
+/** Does the steps that are left. If one fails before clients were let in, Docker's services return. */
+export async function continueSwitch(session: Session, begun: Migration, timeoutMs: number): Promise<void> {
+  const title = titleOf(begun);
+  if (begun.step === 'leaving' || begun.step === 'returning')
+    throw failedPrecondition(`${title} is on its way back to Docker`, { help: `finish that with ${command('undo', begun)}` });
+  await requireSameSkep(session, begun);
+  if (begun.step === 'switched') return session.say(`${title} has already moved to Skep`);
+  let migration = begun;
+  try {
+    if (migration.step === 'stopping') {
+      session.say(`Stopping ${title} in Docker`);
+      await stopInDocker(session, migration);
+      session.say('Copying the last changes');
+      await forEach([makeLastCopies, awaitReleasedPorts], (work) => work(session, migration));
+      await requireNoneInSkep(session, migration.services);
+      migration = await advance(session, migration, 'starting');
+    }
+    await requireUnchanged(session, migration);
+    if (migration.step === 'starting') {
+      session.say(`Starting ${title} in Skep`);
+      await handOverCopies(session, migration);
+      await startClosed(session, migration, timeoutMs);
+      await requireCopiesInUse(session, migration);
+      await requireUnchanged(session, migration);
+      migration = await advance(session, migration, 'opening');
+    }
+    session.say('Opening the ports');
+    await openPorts(session, migration, timeoutMs);
+    await advance(session, migration, 'switched');
+  } catch (thrown) {
+    const failure = `the switch of ${title} has failed: ${describeError(thrown)}`;
+    if (migration.step === 'opening')
+      throw failedPrecondition(failure, { help: `clients may already use Skep; run ${command('switch', begun)} again, or ${command('undo', begun)}` });
+    session.warn(failure);
+    await goBack(session, migration, DEPLOY_TIMEOUT_MS, isInSkep(migration));
+    throw failedPrecondition(failure, { help: 'it runs in Docker again' });
+  }
+  session.say(`${title} runs in Skep. Docker keeps its data, for ${command('undo', begun)}`);
+}
+
+/** Says what an undo costs. Returns false if it has to do without Skep. */
+async function announceUndo(session: Session, migration: Migration, isForced: boolean): Promise<boolean> {
+  const control = session.context.control();
+  const answers = await control.getCluster({}).then(() => true, (thrown) => {
+    if (isForced) return false;
+    throw failedPrecondition(`Skep does not answer: ${describeError(thrown)}`, { help: 'if none of its tasks can run any more, add --force' });
+  });
+  if (answers) {
+    await requireSameSkep(session, migration);
+    const { repositories } = await control.listRepositories({});
+    const followed = repositories.find(({ spec }) => migration.names.includes(spec.name))?.spec.name;
+    if (followed !== undefined)
+      throw failedPrecondition(`the repository of stack ${followed} would deploy it again`, { help: `first run skep gitops rm ${followed}` });
+    const names = (await servicesInSkep(session, migration.services)).map(({ spec }) => spec.name);
+    if (names.length > 0) session.say(`This removes from Skep, with all later changes of their settings: ${names.sort().join(', ')}`);
+  }
+  const writes = await describeWrites(session, migration);
+  session.say(
+    writes.length === 0
+      ? 'So far, no copied file has changed in Skep.'
+      : `Docker continues with its data from before the switch. It will lack the writes to:\n  ${writes.join('\n  ')}\nSkep keeps its copies.`,
+  );
+  return answers;
+}
+
+export async function undo(session: Session, migration: Migration, { timeoutMs, isForced, confirm }: UndoOptions): Promise<void> {
+  const title = titleOf(migration);
+  const isServing = migration.step === 'opening' || migration.step === 'switched';
+  if (isServing) await requireWayBack(session, migration);
+  const asksSkep = isInSkep(migration) && (await announceUndo(session, migration, isForced));
+  if (isInSkep(migration) && migration.step !== 'leaving' && !(await confirm(`Return ${title} to Docker?`)))
+    throw failedPrecondition('nothing was changed', { help: 'answer y, or add --yes' });
+  await goBack(session, migration, timeoutMs, asksSkep);
+  session.say(`${title} runs in Docker again`);
+}

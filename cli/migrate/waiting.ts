@@ -1,0 +1,40 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
+import { formatDuration, MINUTE_MS } from '../../lib/text/units.ts';
+import { createSlots } from '../../platform/slots.ts';
+import { UnreachableDaemon } from '../../proto/local/local-call.ts';
+
+const POLL_MS = 200;
+/** sshd allows ten sessions on a connection, and ten logins at a time. */
+const AT_ONCE = 4;
+
+function mayPass(thrown: unknown): boolean {
+  return thrown instanceof UnreachableDaemon || hasCode(thrown, 'UNAVAILABLE') || hasCode(thrown, 'DEADLINE_EXCEEDED');
+}
+
+/** Repeats `check` until it returns nothing to wait for, also while one of the swarms has no leader. */
+export async function until(check: () => Promise<readonly string[]>, timeoutMs = MINUTE_MS): Promise<void> {
+  const deadlineMs = performance.now() + timeoutMs;
+  for (;;) {
+    const missing = await check().catch((thrown: unknown) => {
+      if (mayPass(thrown)) return [describeError(thrown)];
+      throw thrown;
+    });
+    if (missing.length === 0) return;
+    if (performance.now() > deadlineMs)
+      throw new SkepError('FAILED_PRECONDITION', `after ${formatDuration(timeoutMs)}: ${missing.slice(0, 3).join('; ')}`);
+    await pause(POLL_MS);
+  }
+}
+
+/** For work that may be done twice. */
+export function persistently(work: () => Promise<unknown>): Promise<void> {
+  return until(() => work().then(() => []));
+}
+
+/** Works on a few items at a time. The first failure is thrown only when all work has ended. */
+export async function forEach<Item>(items: Iterable<Item>, work: (item: Item) => Promise<unknown>): Promise<void> {
+  const slots = createSlots(AT_ONCE, Number.POSITIVE_INFINITY);
+  const results = await Promise.allSettled([...items].map((item) => slots.run(() => work(item))));
+  for (const result of results) if (result.status === 'rejected') throw result.reason;
+}
