@@ -21,13 +21,25 @@ export function addAccessOptions(command: SkepCommand): void {
   command
     .option('--from <address>', "A manager of Docker's swarm, as ssh://USER@HOST; forgets the saved flags")
     .option('--sudo-password-stdin', 'Read the password for sudo from standard input');
-  addListOption(command, '--server <user@host>', 'A node of Docker or Skep that SSH does not reach at its advertised address');
+  addListOption(
+    command,
+    '--server <user@host>',
+    'A node of Docker or Skep that SSH does not reach at its advertised address',
+  );
 }
 
 export function addChoiceOptions(command: SkepCommand): void {
   addAccessOptions(command);
-  addListOption(command, '--node <old=new>', "The node of Skep that takes over from one of Docker (default that on its server, or with its name)");
-  addListOption(command, '--volume <name=node>', 'The node of Docker with the data of a volume that no task uses');
+  addListOption(
+    command,
+    '--node <old=new>',
+    'The node of Skep that takes over from one of Docker (default that on its server, or with its name)',
+  );
+  addListOption(
+    command,
+    '--volume <name=node>',
+    'The node of Docker with the data of a volume that no task uses',
+  );
   addListOption(command, '--without <service>', 'Leave a service in Docker');
   addListOption(command, '--temporary <service>', 'Do not keep the anonymous volumes of a service');
 }
@@ -54,7 +66,8 @@ async function readSaved(environment: Environment): Promise<Choices> {
 
 export async function readChoices(environment: Environment, flags: Flags): Promise<Choices> {
   const from = textFlag(flags, 'from');
-  const saved = from === undefined ? await readSaved(environment) : { ...NONE, from: parseSshTarget(from).text };
+  const saved =
+    from === undefined ? await readSaved(environment) : { ...NONE, from: parseSshTarget(from).text };
   const both = (old: readonly string[], key: string) => [...new Set([...old, ...listFlag(flags, key)])];
   return {
     from: saved.from,
@@ -70,12 +83,25 @@ export async function readChoices(environment: Environment, flags: Flags): Promi
 export function requireKnownNames({ services, nodes, hosts }: Facts, flags: Flags): void {
   const check = (kind: string, names: readonly string[], known: readonly (string | undefined)[]) => {
     const unknown = names.find((name) => !known.includes(name));
-    if (unknown !== undefined) throw notFound(`Docker has no ${kind} ${unknown}`, { help: 'skep migrate plan lists what it has' });
+    if (unknown !== undefined)
+      throw notFound(`Docker has no ${kind} ${unknown}`, { help: 'skep migrate plan lists what it has' });
   };
   const volumes = pairsOf(flags, 'volume', '');
-  check('service', [...listFlag(flags, 'without'), ...listFlag(flags, 'temporary')], services.map(({ Spec }) => Spec.Name));
-  check('node', [...Object.keys(pairsOf(flags, 'node', '')), ...Object.values(volumes)], nodes.map(({ Description }) => Description.Hostname));
-  check('volume', Object.keys(volumes), [...hosts.values()].flatMap((host) => host.volumes.map(({ Name }) => Name)));
+  check(
+    'service',
+    [...listFlag(flags, 'without'), ...listFlag(flags, 'temporary')],
+    services.map(({ Spec }) => Spec.Name),
+  );
+  check(
+    'node',
+    [...Object.keys(pairsOf(flags, 'node', '')), ...Object.values(volumes)],
+    nodes.map(({ Description }) => Description.Hostname),
+  );
+  check(
+    'volume',
+    Object.keys(volumes),
+    [...hosts.values()].flatMap((host) => host.volumes.map(({ Name }) => Name)),
+  );
 }
 
 export async function saveChoices(environment: Environment, choices: Choices): Promise<void> {

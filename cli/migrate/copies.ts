@@ -24,7 +24,8 @@ type Copies = Pick<Move, 'data' | 'successorIds'>;
 
 const targetIdOf = ({ successorIds }: Copies, { nodeId }: Data) => successorIds[nodeId] ?? '';
 const copiedOf = ({ data }: Copies) => data.filter(({ isCopied }) => isCopied);
-const formerName = (name: string) => `${name}_former_${new Date().toISOString().replaceAll(/[-:]|\..*/g, '')}`;
+const formerName = (name: string) =>
+  `${name}_former_${new Date().toISOString().replaceAll(/[-:]|\..*/g, '')}`;
 
 /** This file lies beside a copied folder, and says `copy` until Skep's services start, then `used`, and `undone` after them. */
 const markerOf = (path: string) => `${path}.skep-migration`;
@@ -37,7 +38,9 @@ async function routeOf(session: Session, copies: Copies, data: Data): Promise<Ro
     to,
     isSameServer: session.neighbours.get(data.nodeId) === targetId,
     source: data.path,
-    target: isVolume(data) ? (await to.node.local().inspectVolume({ reference: data.name })).mountpoint : data.name,
+    target: isVolume(data)
+      ? (await to.node.local().inspectVolume({ reference: data.name })).mountpoint
+      : data.name,
     isFile: data.kind === 'file',
   };
 }
@@ -48,27 +51,45 @@ async function rowsOf({ context }: Session, copies: Copies): Promise<readonly Cl
 }
 
 function foreignVolume(name: string, why: string): SkepError {
-  return failedPrecondition(`Skep already has a volume ${name}, ${why}`, { help: `if you do not need it, remove it with skep volume rm ${name}` });
+  return failedPrecondition(`Skep already has a volume ${name}, ${why}`, {
+    help: `if you do not need it, remove it with skep volume rm ${name}`,
+  });
 }
 
 /** Sets aside what Skep's tasks wrote before an undo, and removes first copies whose task has changed its node. */
 async function clearVolumes(session: Session, copies: Copies): Promise<void> {
-  for (const { name, nodeId, nodeName, services = [], volume, nodeVolume, replication } of await rowsOf(session, copies)) {
+  for (const { name, nodeId, nodeName, services = [], volume, nodeVolume, replication } of await rowsOf(
+    session,
+    copies,
+  )) {
     if (services.length > 0) throw foreignVolume(name, `for ${shortList(services)}`);
     if (nodeId === '' || replication !== undefined) throw foreignVolume(name, 'with settings of its own');
     const server = skepServer(session, nodeId);
     const local = server.node.local();
     const found = await local.inspectVolume({ reference: name }).catch(ignoreNotFound);
-    if (found !== undefined && found.labels[MIGRATION_LABEL] !== session.swarm.ID) throw foreignVolume(name, `on ${nodeName}`);
+    if (found !== undefined && found.labels[MIGRATION_LABEL] !== session.swarm.ID)
+      throw foreignVolume(name, `on ${nodeName}`);
     if (found?.users.length) throw foreignVolume(name, `for ${shortList(found.users)}`);
     const wasUsed = (volume ?? nodeVolume) !== undefined;
-    if (!wasUsed && copies.data.some((data) => data.name === name && targetIdOf(copies, data) === nodeId)) continue;
+    if (!wasUsed && copies.data.some((data) => data.name === name && targetIdOf(copies, data) === nodeId))
+      continue;
     if (wasUsed && found !== undefined) {
-      const former = await local.createVolume({ name: formerName(name), driver: '', labels: {}, options: {} });
-      await run(server, `set volume ${name} aside`, sh`mv -T ${found.mountpoint} ${former.mountpoint}; mkdir ${found.mountpoint}`);
+      const former = await local.createVolume({
+        name: formerName(name),
+        driver: '',
+        labels: {},
+        options: {},
+      });
+      await run(
+        server,
+        `set volume ${name} aside`,
+        sh`mv -T ${found.mountpoint} ${former.mountpoint}; mkdir ${found.mountpoint}`,
+      );
       session.say(`Keeping Skep's earlier data as volume ${former.name} on ${nodeName}`);
     }
-    await session.context.control().removeClusterVolume({ reference: name, node: nodeId, force: false }, NO_TIMEOUT);
+    await session.context
+      .control()
+      .removeClusterVolume({ reference: name, node: nodeId, force: false }, NO_TIMEOUT);
   }
 }
 
@@ -78,25 +99,40 @@ async function claimVolume(session: Session, copies: Copies, data: Data): Promis
   const local = server.node.local();
   const { labels, users } =
     (await local.inspectVolume({ reference: name }).catch(ignoreNotFound)) ??
-    (await local.createVolume({ name, driver: '', labels: { [MIGRATION_LABEL]: session.swarm.ID }, options: {} }));
-  if (labels[MIGRATION_LABEL] !== session.swarm.ID || users.length > 0) throw foreignVolume(name, `on ${server.name}`);
+    (await local.createVolume({
+      name,
+      driver: '',
+      labels: { [MIGRATION_LABEL]: session.swarm.ID },
+      options: {},
+    }));
+  if (labels[MIGRATION_LABEL] !== session.swarm.ID || users.length > 0)
+    throw foreignVolume(name, `on ${server.name}`);
 }
 
 /** Returns false if the server already has files that the services only read. */
 async function claimPath(session: Session, route: Route, { isWritten }: Data): Promise<boolean> {
   const { to, target, isFile } = route;
   const marker = markerOf(target);
-  const state = await run(to, `examine ${target}`, sh`if [ ! -e ${target} ]; then echo free
+  const state = await run(
+    to,
+    `examine ${target}`,
+    sh`if [ ! -e ${target} ]; then echo free
 elif [ -e ${marker} ]; then cat ${marker}
-else find -H ${target} -maxdepth 0 -empty -printf free; fi`);
+else find -H ${target} -maxdepth 0 -empty -printf free; fi`,
+  );
   const isOpen = state === 'free' || state === 'copy';
   if (!isOpen && !isWritten && (await differences(route, 'content')).length === 0) return false;
   if (state === 'undone') {
     const former = formerName(target);
     await run(to, `set ${target} aside`, sh`mv -T ${target} ${former}`);
     session.say(`Keeping Skep's earlier data as ${former} on ${to.name}`);
-  } else if (!isOpen) throw failedPrecondition(`${to.name} already has other files at ${target}`, { help: 'move them away' });
-  await run(to, `create ${target}`, sh`mkdir -p ${dirname(target)}; echo copy >${marker}; [ -e ${target} ] || ${isFile ? 'touch' : 'mkdir'} ${target}`);
+  } else if (!isOpen)
+    throw failedPrecondition(`${to.name} already has other files at ${target}`, { help: 'move them away' });
+  await run(
+    to,
+    `create ${target}`,
+    sh`mkdir -p ${dirname(target)}; echo copy >${marker}; [ -e ${target} ] || ${isFile ? 'touch' : 'mkdir'} ${target}`,
+  );
   return true;
 }
 
@@ -112,9 +148,15 @@ async function requireRoom({ from, to, source, target }: Route, name: string): P
   const [whole, copied] = await Promise.all([measurePaths(from, [source]), measurePaths(to, [target])]);
   const bytes = whole.get(source)?.bytes ?? 0;
   const neededBytes = bytes - (copied.get(target)?.bytes ?? 0) + RESERVE_BYTES;
-  const freeBytes = Number(await run(to, `examine ${target}`, sh`df --block-size=1 --output=avail ${target} | tail -n 1`));
+  const freeBytes = Number(
+    await run(to, `examine ${target}`, sh`df --block-size=1 --output=avail ${target} | tail -n 1`),
+  );
   if (neededBytes <= freeBytes) return bytes;
-  throw new SkepError('RESOURCE_EXHAUSTED', `the copy of ${name} needs ${formatByteSize(neededBytes)} on ${to.name}, which has ${formatByteSize(freeBytes)} free`, { help: 'make room, or choose another server with --node' });
+  throw new SkepError(
+    'RESOURCE_EXHAUSTED',
+    `the copy of ${name} needs ${formatByteSize(neededBytes)} on ${to.name}, which has ${formatByteSize(freeBytes)} free`,
+    { help: 'make room, or choose another server with --node' },
+  );
 }
 
 /** An empty mount point on any node would pass for the share. */
@@ -122,11 +164,17 @@ async function requireShares(session: Session, copies: Copies): Promise<void> {
   const shares = copies.data.filter(({ kind, isCopied }) => kind === 'share' && !isCopied);
   if (shares.length === 0) return;
   await forEach(session.skepServers, async ([id, server]) => {
-    const paths = await describePaths(server, shares.map(({ path }) => path));
+    const paths = await describePaths(
+      server,
+      shares.map(({ path }) => path),
+    );
     for (const share of shares) {
       const found = paths.get(share.path);
       if (found === undefined ? targetIdOf(copies, share) !== id : isShare(found)) continue;
-      throw failedPrecondition(`${share.path} is a share on ${hostnameOf(session, share.nodeId)}, but not on ${server.name}`, { help: 'mount it there too' });
+      throw failedPrecondition(
+        `${share.path} is a share on ${hostnameOf(session, share.nodeId)}, but not on ${server.name}`,
+        { help: 'mount it there too' },
+      );
     }
   });
 }
@@ -158,7 +206,11 @@ export function markPaths(session: Session, copies: Copies, state: 'used' | 'und
   const paths = copiedOf(copies).filter((data) => !isVolume(data) && (state === 'used' || data.isWritten));
   return forEach(paths, async (data) => {
     const marker = markerOf(data.name);
-    await run(skepServer(session, targetIdOf(copies, data)), `write ${marker}`, sh`if grep -qsx ${state === 'used' ? 'copy' : 'used'} ${marker}; then echo ${state} >${marker}; sync ${marker}; fi`);
+    await run(
+      skepServer(session, targetIdOf(copies, data)),
+      `write ${marker}`,
+      sh`if grep -qsx ${state === 'used' ? 'copy' : 'used'} ${marker}; then echo ${state} >${marker}; sync ${marker}; fi`,
+    );
   });
 }
 
@@ -170,15 +222,28 @@ export async function handOverCopies(session: Session, copies: Copies): Promise<
     const [data, other] = same.filter(({ isPerNode }) => !isPerNode);
     if (data === undefined || other !== undefined) continue;
     const spec = { name, labels: { [MIGRATION_LABEL]: session.swarm.ID }, scope: 'one-node' } as const;
-    await persistently(() => session.context.control().createClusterVolume({ spec, node: targetIdOf(copies, data) }));
+    await persistently(() =>
+      session.context.control().createClusterVolume({ spec, node: targetIdOf(copies, data) }),
+    );
   }
 }
 
-function awaitVolumes(session: Session, copies: Copies, isRight: (row: ClusterVolume) => boolean, fault: string): Promise<void> {
+function awaitVolumes(
+  session: Session,
+  copies: Copies,
+  isRight: (row: ClusterVolume) => boolean,
+  fault: string,
+): Promise<void> {
   return until(async () => {
     const rows = await rowsOf(session, copies);
     return copies.data
-      .filter((data) => isVolume(data) && !rows.some((row) => row.name === data.name && row.nodeId === targetIdOf(copies, data) && isRight(row)))
+      .filter(
+        (data) =>
+          isVolume(data) &&
+          !rows.some(
+            (row) => row.name === data.name && row.nodeId === targetIdOf(copies, data) && isRight(row),
+          ),
+      )
       .map(({ name, nodeId }) => `the copy of volume ${name} from ${hostnameOf(session, nodeId)} ${fault}`);
   }, REPORT_TIMEOUT_MS);
 }

@@ -3,8 +3,24 @@
 import { failedPrecondition, hasCode, ignoreNotFound } from '../../lib/errors.ts';
 import { isSameData } from '../../lib/same-data.ts';
 import { MINUTE_MS } from '../../lib/text/units.ts';
-import { isDockerJob, isMarked, longestStopMs, onlyOn, returnedSpec, stoppedSpec, withMark, withReplicas } from './core/docker-changes.ts';
-import type { DockerContainer, DockerNode, DockerService, DockerSpec, DockerTask, DockerVolume } from './core/docker-objects.ts';
+import {
+  isDockerJob,
+  isMarked,
+  longestStopMs,
+  onlyOn,
+  returnedSpec,
+  stoppedSpec,
+  withMark,
+  withReplicas,
+} from './core/docker-changes.ts';
+import type {
+  DockerContainer,
+  DockerNode,
+  DockerService,
+  DockerSpec,
+  DockerTask,
+  DockerVolume,
+} from './core/docker-objects.ts';
 import { hostnameOf, isAlive, MIGRATION_LABEL, runningTasks, SERVICE_ID_LABEL } from './core/facts.ts';
 import { containerName, dataUsedBy, isVolume } from './core/plan.ts';
 import type { Migration, Move, MovingService } from './core/record.ts';
@@ -28,7 +44,8 @@ function tasksOf({ manager }: Session, { docker }: MovingService): Promise<reado
 function update(session: Session, service: MovingService, spec: DockerSpec): Promise<void> {
   return persistently(async () => {
     const { ID, Version, Spec } = await currentOf(session, service);
-    if (!isSameData(Spec, spec)) await session.manager.engine.post(`/services/${ID}/update?version=${Version.Index}`, spec);
+    if (!isSameData(Spec, spec))
+      await session.manager.engine.post(`/services/${ID}/update?version=${Version.Index}`, spec);
   });
 }
 
@@ -36,9 +53,13 @@ function update(session: Session, service: MovingService, spec: DockerSpec): Pro
 async function requireAsPlanned(session: Session, service: MovingService): Promise<void> {
   const { Spec } = await currentOf(session, service);
   const alive = (await tasksOf(session, service)).filter(isAlive);
-  const isKnown = ({ Status }: DockerTask) => service.tasks.some(({ containerId }) => containerId === Status.ContainerStatus?.ContainerID);
-  const isSame = isMarked(Spec) ? alive.every(isKnown) : isSameData(Spec, service.docker.Spec) && (!service.hasLocalData || alive.every(isKnown));
-  if (!isSame) throw failedPrecondition(`service ${service.name} was changed or restarted in Docker meanwhile`);
+  const isKnown = ({ Status }: DockerTask) =>
+    service.tasks.some(({ containerId }) => containerId === Status.ContainerStatus?.ContainerID);
+  const isSame = isMarked(Spec)
+    ? alive.every(isKnown)
+    : isSameData(Spec, service.docker.Spec) && (!service.hasLocalData || alive.every(isKnown));
+  if (!isSame)
+    throw failedPrecondition(`service ${service.name} was changed or restarted in Docker meanwhile`);
 }
 
 export function requireUnchanged(session: Session, { services }: Move): Promise<void> {
@@ -57,19 +78,36 @@ async function holdVolumes(session: Session, migration: Migration): Promise<void
     for (const source of sources) await engine.get(`/volumes/${source}`);
     if (!(await engine.get(`/images/${name}/json`).catch(ignoreNotFound)))
       await run(server, 'create an empty image', sh`head -c 1024 /dev/zero | ${DOCKER} import - ${name}`);
-    const Mounts = sources.map((Source) => ({ Type: 'volume', Source, Target: `/${Source}`, ReadOnly: true, VolumeOptions: { NoCopy: true } }));
-    await engine.post(`/containers/create?name=${name}`, { Image: name, Cmd: ['none'], Labels: { [MIGRATION_LABEL]: 'holder' }, HostConfig: { Mounts, NetworkMode: 'none' } });
+    const Mounts = sources.map((Source) => ({
+      Type: 'volume',
+      Source,
+      Target: `/${Source}`,
+      ReadOnly: true,
+      VolumeOptions: { NoCopy: true },
+    }));
+    await engine.post(`/containers/create?name=${name}`, {
+      Image: name,
+      Cmd: ['none'],
+      Labels: { [MIGRATION_LABEL]: 'holder' },
+      HostConfig: { Mounts, NetworkMode: 'none' },
+    });
   });
 }
 
 /** Asks the engines, because the managers forget a task that was scaled away. */
-function awaitContainersGone(session: Session, services: readonly MovingService[], data: Move['data']): Promise<void> {
+function awaitContainersGone(
+  session: Session,
+  services: readonly MovingService[],
+  data: Move['data'],
+): Promise<void> {
   const ids = new Set(services.map(({ docker }) => docker.ID));
   const nodeIds = new Set([...services.flatMap(({ tasks }) => tasks), ...data].map(({ nodeId }) => nodeId));
   const timeoutMs = longestStopMs(services) + MINUTE_MS;
   return forEach(nodeIds, (nodeId) =>
     until(async () => {
-      const containers = await dockerMachine(session, nodeId).engine.get<DockerContainer[]>('/containers/json');
+      const containers = await dockerMachine(session, nodeId).engine.get<DockerContainer[]>(
+        '/containers/json',
+      );
       return containers
         .filter((one) => ids.has(one.Labels?.[SERVICE_ID_LABEL] ?? '') || dataUsedBy(one, nodeId, data))
         .map((one) => `${containerName(one)} still runs on ${hostnameOf(session, nodeId)}`);
@@ -83,23 +121,34 @@ export async function stopInDocker(session: Session, migration: Migration): Prom
   await requireUnchanged(session, migration);
   // Any update runs a job again.
   const stopping = services.filter(({ docker }) => !isDockerJob(docker.Spec));
-  await forEach(stopping, (service) => update(session, service, stoppedSpec(service.docker.Spec, service.isFinished)));
+  await forEach(stopping, (service) =>
+    update(session, service, stoppedSpec(service.docker.Spec, service.isFinished)),
+  );
   await awaitContainersGone(session, services, data);
 }
 
 /** Throws unless Docker still has the services and their data, on nodes that take tasks. */
 export async function requireWayBack(session: Session, { services, data }: Move): Promise<void> {
-  const gone = (what: string) => failedPrecondition(`there is no way back, because Docker no longer has ${what}`);
+  const gone = (what: string) =>
+    failedPrecondition(`there is no way back, because Docker no longer has ${what}`);
   for (const service of services) {
-    if (!service.isFinished && !(await currentOf(session, service).catch(ignoreNotFound))) throw gone(`service ${service.name}`);
+    if (!service.isFinished && !(await currentOf(session, service).catch(ignoreNotFound)))
+      throw gone(`service ${service.name}`);
     for (const { nodeId } of service.hasLocalData ? service.tasks : []) {
       const { Spec, Status } = await session.manager.engine.get<DockerNode>(`/nodes/${nodeId}`);
       if (Spec.Availability !== 'active' || Status.State !== 'ready')
-        throw failedPrecondition(`service ${service.name} could not return to its data, because Docker's node ${hostnameOf(session, nodeId)} takes no tasks`, { help: 'start that node, and make it active' });
+        throw failedPrecondition(
+          `service ${service.name} could not return to its data, because Docker's node ${hostnameOf(session, nodeId)} takes no tasks`,
+          { help: 'start that node, and make it active' },
+        );
     }
   }
   await forEach(data, async ({ nodeId, path, source }) => {
-    const found = await run(dockerMachine(session, nodeId).server, `examine ${path}`, sh`ls -d ${path} || true`);
+    const found = await run(
+      dockerMachine(session, nodeId).server,
+      `examine ${path}`,
+      sh`ls -d ${path} || true`,
+    );
     if (found === '') throw gone(`${source} on ${hostnameOf(session, nodeId)}`);
   });
 }
@@ -109,10 +158,13 @@ export function pauseAllBut({ manager: { engine } }: Session, nodeId: string | u
   return persistently(async () => {
     for (const { ID, Version, Spec } of await engine.get<DockerNode[]>('/nodes')) {
       const { [MIGRATION_LABEL]: mark, ...Labels } = Spec.Labels ?? {};
-      const set = (changes: object) => engine.post(`/nodes/${ID}/update?version=${Version.Index}`, { ...Spec, ...changes });
+      const set = (changes: object) =>
+        engine.post(`/nodes/${ID}/update?version=${Version.Index}`, { ...Spec, ...changes });
       if (nodeId !== undefined && ID !== nodeId) {
-        if (Spec.Availability === 'active') await set({ Availability: 'pause', Labels: { ...Labels, [MIGRATION_LABEL]: 'paused' } });
-      } else if (mark !== undefined) await set({ Labels, ...(Spec.Availability === 'pause' && { Availability: 'active' }) });
+        if (Spec.Availability === 'active')
+          await set({ Availability: 'pause', Labels: { ...Labels, [MIGRATION_LABEL]: 'paused' } });
+      } else if (mark !== undefined)
+        await set({ Labels, ...(Spec.Availability === 'pause' && { Availability: 'active' }) });
     }
   });
 }
@@ -126,7 +178,11 @@ async function placeSlots(session: Session, service: MovingService, spec: Docker
       await update(session, service, withReplicas(spec, index + 1));
       await until(async () => {
         const task = (await tasksOf(session, service)).find((one) => isAlive(one) && one.Slot === index + 1);
-        return task?.NodeID ? [] : [`${service.name}.${index + 1} gets no place on ${hostnameOf(session, nodeId)}: ${task?.Status.Err ?? 'it waits'}`];
+        return task?.NodeID
+          ? []
+          : [
+              `${service.name}.${index + 1} gets no place on ${hostnameOf(session, nodeId)}: ${task?.Status.Err ?? 'it waits'}`,
+            ];
       }, PLACEMENT_TIMEOUT_MS);
     }
   } catch (thrown) {
@@ -145,8 +201,12 @@ function nameAnonymousVolumes(session: Session, { anonymous }: MovingService): P
     const { server, engine } = dockerMachine(session, nodeId);
     const { Mountpoint } = await engine.post<DockerVolume>('/volumes/create', { Name: name });
     const part = `${Mountpoint}.part`;
-    await run(server, `fill volume ${name}`, sh`exec 9<${path}; flock 9; [ -z "$(ls -A ${Mountpoint})" ] || exit 0
-rm -rf ${part}; cp --archive --link ${path} ${part}; mv -T ${part} ${Mountpoint}; sync --file-system ${Mountpoint}`);
+    await run(
+      server,
+      `fill volume ${name}`,
+      sh`exec 9<${path}; flock 9; [ -z "$(ls -A ${Mountpoint})" ] || exit 0
+rm -rf ${part}; cp --archive --link ${path} ${part}; mv -T ${part} ${Mountpoint}; sync --file-system ${Mountpoint}`,
+    );
   });
 }
 
@@ -160,14 +220,19 @@ async function restart(session: Session, service: MovingService): Promise<void> 
   const spec = withMark(returnedSpec(service.docker, service.addedMounts));
   const [home, other] = homesOf(service);
   for (const { nodeId, containerId } of service.hasLocalData ? service.tasks : []) {
-    await until(async () => {
-      // A node that is lost gets its task when it returns.
-      const engine = session.dockerMachines.get(nodeId)?.engine;
-      const found = await engine?.get<DockerContainer[]>('/containers/json', { id: [containerId] }).catch((thrown) => {
-        if (!hasCode(thrown, 'UNAVAILABLE')) throw thrown;
-      });
-      return found?.length ? [`the old task of ${service.name} has not stopped`] : [];
-    }, longestStopMs([service]) + MINUTE_MS);
+    await until(
+      async () => {
+        // A node that is lost gets its task when it returns.
+        const engine = session.dockerMachines.get(nodeId)?.engine;
+        const found = await engine
+          ?.get<DockerContainer[]>('/containers/json', { id: [containerId] })
+          .catch((thrown) => {
+            if (!hasCode(thrown, 'UNAVAILABLE')) throw thrown;
+          });
+        return found?.length ? [`the old task of ${service.name} has not stopped`] : [];
+      },
+      longestStopMs([service]) + MINUTE_MS,
+    );
   }
   await nameAnonymousVolumes(session, service);
   if (other !== undefined) await placeSlots(session, service, spec);
@@ -178,21 +243,38 @@ async function whatIsMissing(session: Session, service: MovingService): Promise<
   const all = await tasksOf(session, service);
   const running = runningTasks(all);
   const isGlobal = service.docker.Spec.Mode.Global !== undefined;
-  const wanted = isGlobal ? Math.max(all.filter(isAlive).length, Math.min(service.tasks.length, 1)) : service.tasks.length;
+  const wanted = isGlobal
+    ? Math.max(all.filter(isAlive).length, Math.min(service.tasks.length, 1))
+    : service.tasks.length;
   const error = all.find((task) => task.Status.Err && task.DesiredState !== 'remove')?.Status.Err;
-  if (running.length < wanted) return [`${service.name} has ${running.length} of ${wanted} tasks in Docker${error ? ` (${error})` : ''}`];
-  if (homesOf(service).length < 2 || running.every(({ nodeId }, index) => nodeId === service.tasks[index]?.nodeId)) return [];
+  if (running.length < wanted)
+    return [
+      `${service.name} has ${running.length} of ${wanted} tasks in Docker${error ? ` (${error})` : ''}`,
+    ];
+  if (
+    homesOf(service).length < 2 ||
+    running.every(({ nodeId }, index) => nodeId === service.tasks[index]?.nodeId)
+  )
+    return [];
   await update(session, service, stoppedSpec(service.docker.Spec, false));
   await awaitContainersGone(session, [{ ...service, tasks: running }], []);
-  throw failedPrecondition(`Docker has moved a task of ${service.name} away from its data, so the service was stopped again`);
+  throw failedPrecondition(
+    `Docker has moved a task of ${service.name} away from its data, so the service was stopped again`,
+  );
 }
 
 /** Brings back as many services as it can, and then throws if one is missing. */
-export async function returnToDocker(session: Session, migration: Migration, timeoutMs: number): Promise<void> {
+export async function returnToDocker(
+  session: Session,
+  migration: Migration,
+  timeoutMs: number,
+): Promise<void> {
   let stopped: readonly MovingService[] = [];
   await persistently(async () => {
     const current = await session.manager.engine.get<DockerService[]>('/services');
-    stopped = migration.services.filter(({ docker }) => current.some(({ ID, Spec }) => ID === docker.ID && isMarked(Spec)));
+    stopped = migration.services.filter(({ docker }) =>
+      current.some(({ ID, Spec }) => ID === docker.ID && isMarked(Spec)),
+    );
   });
   const failures = new Map<MovingService, unknown>();
   // The others come later, because they would all go to the node that is not paused.
@@ -204,10 +286,14 @@ export async function returnToDocker(session: Session, migration: Migration, tim
     // Docker replaces no task for a constraint that is removed.
     await update(session, service, returnedSpec(service.docker, service.addedMounts));
     for (const { source, target } of service.addedMounts)
-      session.warn(`${service.name} now has the volume ${source} at ${target}; add that to its stack file, or the next docker stack deploy starts it without these files`);
+      session.warn(
+        `${service.name} now has the volume ${source} at ${target}; add that to its stack file, or the next docker stack deploy starts it without these files`,
+      );
   });
   await forEach(new Set(migration.data.filter(isVolume).map(({ nodeId }) => nodeId)), async (nodeId) => {
     for (const kind of ['containers', 'images'])
-      await dockerMachine(session, nodeId).engine.remove(`/${kind}/${holderOf(migration)}`).catch(ignoreNotFound);
+      await dockerMachine(session, nodeId)
+        .engine.remove(`/${kind}/${holderOf(migration)}`)
+        .catch(ignoreNotFound);
   });
 }

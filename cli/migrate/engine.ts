@@ -9,7 +9,12 @@ import { type Program, start } from './shell.ts';
 export const DOCKER = ['docker', '--host', 'unix:///var/run/docker.sock'];
 
 const TIMEOUT_MS = 60_000;
-const CODES: Readonly<Record<number, ErrorCode>> = { 404: 'NOT_FOUND', 409: 'ALREADY_EXISTS', 500: 'UNAVAILABLE', 503: 'UNAVAILABLE' };
+const CODES: Readonly<Record<number, ErrorCode>> = {
+  404: 'NOT_FOUND',
+  409: 'ALREADY_EXISTS',
+  500: 'UNAVAILABLE',
+  503: 'UNAVAILABLE',
+};
 
 /** The API of a Docker Engine, in its newest version, so that no field is missing from an answer. */
 export interface Engine {
@@ -33,19 +38,33 @@ export function openEngine(server: Server): Engine {
     keepSocketAlive: () => true,
   });
   async function call<Answer>(method: string, path: string, body?: object): Promise<Answer> {
-    const options = { agent, method, path, headers: { 'Content-Type': 'application/json' }, signal: AbortSignal.timeout(TIMEOUT_MS) };
+    const options = {
+      agent,
+      method,
+      path,
+      headers: { 'Content-Type': 'application/json' },
+      signal: AbortSignal.timeout(TIMEOUT_MS),
+    };
     const { status, content } = await new Promise<IncomingMessage>((resolve, reject) => {
-      request(options, resolve).on('error', reject).end(body && JSON.stringify(body));
+      request(options, resolve)
+        .on('error', reject)
+        .end(body && JSON.stringify(body));
     })
       .then(async (answer) => ({ status: answer.statusCode ?? 0, content: await text(answer) }))
       .catch(() => {
-        throw new SkepError('UNAVAILABLE', `Docker on ${server.name} does not answer`, { help: 'check that docker info works there' });
+        throw new SkepError('UNAVAILABLE', `Docker on ${server.name} does not answer`, {
+          help: 'check that docker info works there',
+        });
       });
     if (status < 300) return JSON.parse(content || '{}');
-    throw new SkepError(CODES[status] ?? 'FAILED_PRECONDITION', `Docker on ${server.name}: ${tryOr(() => JSON.parse(content).message, content)}`);
+    throw new SkepError(
+      CODES[status] ?? 'FAILED_PRECONDITION',
+      `Docker on ${server.name}: ${tryOr(() => JSON.parse(content).message, content)}`,
+    );
   }
   return {
-    get: (path, filters) => call('GET', filters ? `${path}?filters=${encodeURIComponent(JSON.stringify(filters))}` : path),
+    get: (path, filters) =>
+      call('GET', filters ? `${path}?filters=${encodeURIComponent(JSON.stringify(filters))}` : path),
     post: (path, body) => call('POST', path, body),
     remove: (path) => call('DELETE', path),
     close: () => program?.kill(),

@@ -5,7 +5,13 @@ import { requireOfManagers } from '../commands/earlier-releases/managers.ts';
 import type { Context } from '../context.ts';
 import { durationFlag, type Flags, wordFlag } from '../flag-values.ts';
 import { FAILURE_EXIT_CODE, type SkepCommand } from '../usage.ts';
-import { addAccessOptions, addChoiceOptions, readChoices, requireKnownNames, saveChoices } from './choices.ts';
+import {
+  addAccessOptions,
+  addChoiceOptions,
+  readChoices,
+  requireKnownNames,
+  saveChoices,
+} from './choices.ts';
 import { type Item, makePlan, obstaclesOf } from './core/plan.ts';
 import { type Move, titleOf } from './core/record.ts';
 import { formatReport, reportOf } from './core/report.ts';
@@ -42,7 +48,8 @@ function changing(context: Context, flags: Flags, work: Work): Promise<void> {
 
 function asker({ context: { terminal } }: Session, flags: Flags) {
   return async (question: string) =>
-    flags.yes === true || (terminal.inputIsTerminal && /^y(es)?$/i.test((await terminal.readLine(`${question} [y/N] `)).trim()));
+    flags.yes === true ||
+    (terminal.inputIsTerminal && /^y(es)?$/i.test((await terminal.readLine(`${question} [y/N] `)).trim()));
 }
 
 async function readPlan(session: Session, flags: Flags) {
@@ -62,13 +69,18 @@ async function readPlanForSkep(session: Session, flags: Flags) {
 type Named = Pick<Move, 'names'> & { readonly services: readonly { readonly name: string }[] };
 
 function findGroup<Kind extends Named>(groups: readonly Kind[], name: string): Kind | undefined {
-  return groups.find(({ names }) => names.includes(name)) ?? groups.find(({ services }) => services.some((one) => one.name === name));
+  return (
+    groups.find(({ names }) => names.includes(name)) ??
+    groups.find(({ services }) => services.some((one) => one.name === name))
+  );
 }
 
 function requireGroup<Kind extends Named>(groups: readonly Kind[], name: string): Kind {
   const group = findGroup(groups, name);
   if (group !== undefined) return group;
-  throw notFound(`Docker has no stack or service ${name} that is left to move`, { help: 'skep migrate plan lists the groups' });
+  throw notFound(`Docker has no stack or service ${name} that is left to move`, {
+    help: 'skep migrate plan lists the groups',
+  });
 }
 
 function showPlan(context: Context, flags: Flags): Promise<void> {
@@ -77,14 +89,17 @@ function showPlan(context: Context, flags: Flags): Promise<void> {
   return reading(context, flags, async (session) => {
     const { facts, plan, begun } = await readPlan(session, flags);
     const report = reportOf(facts, plan, begun, await measureAll(session, facts, plan));
-    terminal.writeOut(isJson ? `${JSON.stringify(report, undefined, 2)}\n` : formatReport(report, Date.now()));
+    terminal.writeOut(
+      isJson ? `${JSON.stringify(report, undefined, 2)}\n` : formatReport(report, Date.now()),
+    );
   });
 }
 
 async function prepare(session: Session, names: readonly string[], flags: Flags): Promise<void> {
   const preparation = await readPlanForSkep(session, flags);
   const { plan } = preparation;
-  const groups = names.length === 0 ? plan.groups : new Set(names.map((name) => requireGroup(plan.groups, name)));
+  const groups =
+    names.length === 0 ? plan.groups : new Set(names.map((name) => requireGroup(plan.groups, name)));
   await prepareNodes(preparation);
   for (const group of groups) {
     try {
@@ -110,21 +125,34 @@ async function switchGroup(session: Session, name: string, flags: Flags): Promis
     const group = requireGroup(preparation.plan.groups, name);
     const isMore = titleOf(group) !== name && obstaclesOf(group.items).length === 0;
     if (isMore && !(await preparation.confirm(`Stop and move all of ${titleOf(group)}?`)))
-      throw failedPrecondition(`${name} only moves with all of ${titleOf(group)}`, { help: 'add --yes to move them' });
+      throw failedPrecondition(`${name} only moves with all of ${titleOf(group)}`, {
+        help: 'add --yes to move them',
+      });
     await prepareNodes(preparation);
     const move = await prepareGroup(preparation, group);
     await requireUnchanged(session, move);
     await requireWayBack(session, move);
     migration = await beginMigration(session, move);
   }
-  await continueSwitch(session, flags.withRegistryAuth === true ? await withLogins(session, migration) : migration, timeoutMs);
+  await continueSwitch(
+    session,
+    flags.withRegistryAuth === true ? await withLogins(session, migration) : migration,
+    timeoutMs,
+  );
 }
 
 async function undoGroup(session: Session, name: string, flags: Flags): Promise<void> {
   const timeoutMs = durationFlag(flags, 'waitTimeout') ?? DEPLOY_TIMEOUT_MS;
   const migration = findGroup(await readMigrations(session), name);
-  if (migration === undefined) throw notFound(`no switch of ${name} is recorded`, { help: 'skep migrate plan shows where each group is' });
-  await undo(session, migration, { timeoutMs, isForced: flags.force === true, confirm: asker(session, flags) });
+  if (migration === undefined)
+    throw notFound(`no switch of ${name} is recorded`, {
+      help: 'skep migrate plan shows where each group is',
+    });
+  await undo(session, migration, {
+    timeoutMs,
+    isForced: flags.force === true,
+    confirm: asker(session, flags),
+  });
 }
 
 export function addMigrate(program: SkepCommand, context: Context): void {
@@ -138,22 +166,29 @@ export function addMigrate(program: SkepCommand, context: Context): void {
     .command('prepare')
     .description('Copy networks, secrets, images and data while Docker runs')
     .argument('[stack...]', 'only the groups of these stacks or services')
-    .action((names: string[], flags: Flags) => changing(context, flags, (session) => prepare(session, names, flags)));
+    .action((names: string[], flags: Flags) =>
+      changing(context, flags, (session) => prepare(session, names, flags)),
+    );
   const switching = parent
     .command('switch')
     .description('Stop the group of a stack or service in Docker, and start it in Skep')
     .argument('<stack>')
     .option('--wait-timeout <duration>', 'Return to Docker if the services need longer to start (default 3m)')
     .option('--with-registry-auth', 'Send registry authentication details to swarm agents')
-    .action((name: string, flags: Flags) => changing(context, flags, (session) => switchGroup(session, name, flags)));
+    .action((name: string, flags: Flags) =>
+      changing(context, flags, (session) => switchGroup(session, name, flags)),
+    );
   const undoing = parent
     .command('undo')
     .description('Return a group to Docker, with its data from before the switch')
     .argument('<stack>')
     .option('--wait-timeout <duration>', "Maximum duration to wait for Docker's tasks (default 10m)")
     .option('-f, --force', 'Return although Skep does not answer')
-    .action((name: string, flags: Flags) => changing(context, flags, (session) => undoGroup(session, name, flags)));
+    .action((name: string, flags: Flags) =>
+      changing(context, flags, (session) => undoGroup(session, name, flags)),
+    );
   for (const command of [planning, preparing, switching]) addChoiceOptions(command);
   addAccessOptions(undoing);
-  for (const command of [preparing, switching, undoing]) command.option('-y, --yes', 'Answer all questions with yes');
+  for (const command of [preparing, switching, undoing])
+    command.option('-y, --yes', 'Answer all questions with yes');
 }

@@ -1,16 +1,25 @@
 // Gives Skep all that a group needs besides its services, while they run in Docker.
 
-import { mainContainerOf } from '../../lib/services/sidecars.ts';
-import { filesOfSpec } from '../../lib/services/file-versions.ts';
 import { text } from 'node:stream/consumers';
-import { failedPrecondition, ignoreNotFound, SkepError, assert } from '../../lib/errors.ts';
+import { assert, failedPrecondition, ignoreNotFound, SkepError } from '../../lib/errors.ts';
 import { groupBy, shortList } from '../../lib/lists.ts';
 import { isSameData } from '../../lib/same-data.ts';
+import { filesOfSpec } from '../../lib/services/file-versions.ts';
+import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { STACK_LABEL, stackOf } from '../../lib/text/labels.ts';
 import { isSameName } from '../../lib/text/same-name.ts';
 import { makeFirstCopies } from './copies.ts';
 import { type Facts, hostnameOf, MIGRATION_LABEL } from './core/facts.ts';
-import { fileIdsOf, type Group, hasRoutes, isProxy, obstaclesOf, type PlannedFile, type PlannedNetwork, hasFixedContent } from './core/plan.ts';
+import {
+  fileIdsOf,
+  type Group,
+  hasFixedContent,
+  hasRoutes,
+  isProxy,
+  obstaclesOf,
+  type PlannedFile,
+  type PlannedNetwork,
+} from './core/plan.ts';
 import type { ImageSource } from './core/plan-service.ts';
 import { type Move, type MovingService, titleOf } from './core/record.ts';
 import { withImage } from './core/translate-service.ts';
@@ -33,7 +42,9 @@ function successorIdOf(facts: Facts, nodeId: string): string {
   const id = facts.successors.get(nodeId)?.node.id;
   if (id !== undefined) return id;
   const name = hostnameOf(facts, nodeId);
-  throw failedPrecondition(`no node of Skep takes over from ${name}`, { help: `add that server to Skep's swarm, or choose another with --node ${name}=NODE` });
+  throw failedPrecondition(`no node of Skep takes over from ${name}`, {
+    help: `add that server to Skep's swarm, or choose another with --node ${name}=NODE`,
+  });
 }
 
 /** Adds the labels that a node lacks. Its availability is only copied while that can move no task. */
@@ -43,7 +54,11 @@ export async function prepareNodes({ session, facts }: Preparation): Promise<voi
   for (const [reference, olds] of groupBy(facts.nodes, ({ ID }) => facts.successors.get(ID)?.node.id)) {
     if (reference === undefined) continue;
     const { version, spec, description } = await control.getNode({ reference });
-    const { [MIGRATION_LABEL]: _, ...labels } = Object.assign({}, ...olds.map(({ Spec }) => Spec.Labels), spec.labels);
+    const { [MIGRATION_LABEL]: _, ...labels } = Object.assign(
+      {},
+      ...olds.map(({ Spec }) => Spec.Labels),
+      spec.labels,
+    );
     const isDrained = isUnused && olds.every(({ Spec }) => Spec.Availability === 'drain');
     const next = { ...spec, labels, availability: isDrained ? 'drain' : spec.availability } as const;
     if (isSameData(next, spec)) continue;
@@ -52,18 +67,25 @@ export async function prepareNodes({ session, facts }: Preparation): Promise<voi
   }
 }
 
-export async function prepareNetworks({ session }: Preparation, wanted: readonly PlannedNetwork[]): Promise<void> {
+export async function prepareNetworks(
+  { session }: Preparation,
+  wanted: readonly PlannedNetwork[],
+): Promise<void> {
   const control = session.context.control();
   const { networks } = await control.listNetworks({});
   // Skep could give a subnet that the user has chosen to another network.
-  const specs = wanted.flatMap(({ spec }) => spec ?? []).sort((left, right) => Number(!left.subnet) - Number(!right.subnet));
+  const specs = wanted
+    .flatMap(({ spec }) => spec ?? [])
+    .sort((left, right) => Number(!left.subnet) - Number(!right.subnet));
   for (const spec of specs) {
     const found = networks.find((network) => isSameName(network.spec.name, spec.name))?.spec;
     if (found === undefined) {
       session.say(`Creating network ${spec.name}`);
       await control.createNetwork({ spec });
     } else if (!isSameData(found, spec))
-      throw failedPrecondition(`Skep already has another network ${found.name}`, { help: `remove it with skep network rm ${found.name}` });
+      throw failedPrecondition(`Skep already has another network ${found.name}`, {
+        help: `remove it with skep network rm ${found.name}`,
+      });
   }
 }
 
@@ -80,7 +102,9 @@ async function isNeeded({ session }: Preparation, file: PlannedFile): Promise<'c
   const { [MIGRATION_LABEL]: origin, [STACK_LABEL]: stack } = found.spec.labels;
   if (origin === docker.ID || origin === 'keep') return 'no';
   const { services } = await control.listServices({});
-  const isUsed = services.some((service) => filesOfSpec(mainContainerOf(service.spec.task), kind).some((one) => one.name === name));
+  const isUsed = services.some((service) =>
+    filesOfSpec(mainContainerOf(service.spec.task), kind).some((one) => one.name === name),
+  );
   if (found.spec.name === name && stack !== undefined && stack === spec.labels[STACK_LABEL])
     return isUsed || services.some((service) => stackOf(service) === stack) ? 'no' : 'update';
   if (found.spec.name === name && origin !== undefined && !isUsed) return 'update';
@@ -90,7 +114,10 @@ async function isNeeded({ session }: Preparation, file: PlannedFile): Promise<'c
 }
 
 /** Returns the secrets that could not be read. */
-export async function prepareFiles(preparation: Preparation, files: readonly PlannedFile[]): Promise<readonly PlannedFile[]> {
+export async function prepareFiles(
+  preparation: Preparation,
+  files: readonly PlannedFile[],
+): Promise<readonly PlannedFile[]> {
   const { session, facts, confirm } = preparation;
   const control = session.context.control();
   const missing = new Map<PlannedFile, 'create' | 'update'>();
@@ -100,7 +127,8 @@ export async function prepareFiles(preparation: Preparation, files: readonly Pla
     if (missing.get(file) === 'create') {
       session.say(`Creating ${kind} ${name}`);
       await control.createFile({ kind, spec: { ...spec, labels: labelsOf(file) }, data });
-    } else await control.updateFile({ kind, reference: name, data, addLabels: labelsOf(file), removeLabels: [] });
+    } else
+      await control.updateFile({ kind, reference: name, data, addLabels: labelsOf(file), removeLabels: [] });
     missing.delete(file);
   };
   for (const file of files) {
@@ -113,17 +141,26 @@ export async function prepareFiles(preparation: Preparation, files: readonly Pla
   const unread = [...missing.keys()].filter(({ docker }) => hasFixedContent(docker));
   const question = `No running task has the secrets ${shortList(unread.map(({ name }) => name))}. Start a service in Docker for a moment to read them?`;
   if (unread.length > 0 && (await confirm(question))) {
-    const contents = await readThroughService(session, unread.map(({ docker }) => docker));
+    const contents = await readThroughService(
+      session,
+      unread.map(({ docker }) => docker),
+    );
     for (const file of unread) await store(file, contents.get(file.docker));
   }
   return [...missing.keys()];
 }
 
 /** Returns the ID that the image has in Skep. With the image store of containerd, Docker's is another one. */
-async function copyImage({ session, facts }: Preparation, { id, localName }: ImageSource, nodeId: string, service: string): Promise<string> {
+async function copyImage(
+  { session, facts }: Preparation,
+  { id, localName }: ImageSource,
+  nodeId: string,
+  service: string,
+): Promise<string> {
   const targetId = successorIdOf(facts, nodeId);
   const [from, to] = [dockerMachine(session, nodeId).server, skepServer(session, targetId)];
-  const find = async (reference: string) => (await to.node.local().inspectImage({ reference }).catch(ignoreNotFound))?.id;
+  const find = async (reference: string) =>
+    (await to.node.local().inspectImage({ reference }).catch(ignoreNotFound))?.id;
   async function load(): Promise<string> {
     const purpose = `copy the image of ${service}`;
     const save = sh`${DOCKER} save ${id}`;
@@ -131,12 +168,16 @@ async function copyImage({ session, facts }: Preparation, { id, localName }: Ima
     if (session.neighbours.get(nodeId) === targetId) return run(to, purpose, `${save} | ${LOAD}`);
     const [sender, receiver] = [start(from, purpose, save), start(to, purpose, LOAD)];
     sender.output.pipe(receiver.input);
-    const [printed] = await Promise.all([text(receiver.output), sender.ended, receiver.ended]).finally(sender.kill);
+    const [printed] = await Promise.all([text(receiver.output), sender.ended, receiver.ended]).finally(
+      sender.kill,
+    );
     return printed;
   }
   const imageId = (await find(id)) ?? (await find((await load()).trim().split(' ').at(-1) ?? ''));
-  if (imageId === undefined) throw new SkepError('INTERNAL', `the image of ${service} has not arrived on ${to.name}`);
-  if (localName !== undefined && (await find(localName)) !== imageId) await to.node.images().tag({ source: imageId, target: localName });
+  if (imageId === undefined)
+    throw new SkepError('INTERNAL', `the image of ${service} has not arrived on ${to.name}`);
+  if (localName !== undefined && (await find(localName)) !== imageId)
+    await to.node.images().tag({ source: imageId, target: localName });
   return imageId;
 }
 
@@ -148,10 +189,18 @@ async function withImages(preparation: Preparation, { services }: Group): Promis
     if (image !== undefined) {
       const paired = image.nodeIds.filter((id) => preparation.facts.successors.has(id));
       await forEach(paired.length > 0 ? paired : image.nodeIds, async (nodeId) => {
-        complete = withImage(request, await copyImage(preparation, image, nodeId, service.name));
+        complete = withImage(
+          request,
+          await copyImage(preparation, image, nodeId, service.name),
+          image.repoDigests,
+        );
       });
     }
-    moving.push({ ...service, request: complete, anonymous: data.filter(({ kind }) => kind === 'anonymous') });
+    moving.push({
+      ...service,
+      request: complete,
+      anonymous: data.filter(({ kind }) => kind === 'anonymous'),
+    });
   }
   return moving;
 }
@@ -160,9 +209,12 @@ async function prepareStorages({ session, facts }: Preparation, { services }: Gr
   for (const { nodeId, name, options } of services.flatMap(({ storages }) => storages)) {
     const server = skepServer(session, successorIdOf(facts, nodeId));
     const found = await server.node.local().inspectVolume({ reference: name }).catch(ignoreNotFound);
-    if (found === undefined) await server.node.local().createVolume({ name, driver: '', labels: {}, options });
+    if (found === undefined)
+      await server.node.local().createVolume({ name, driver: '', labels: {}, options });
     else if (found.options.device !== options.device)
-      throw failedPrecondition(`Skep already has another volume ${name} on ${server.name}`, { help: `if you do not need it, remove it with skep volume rm ${name}` });
+      throw failedPrecondition(`Skep already has another volume ${name} on ${server.name}`, {
+        help: `if you do not need it, remove it with skep volume rm ${name}`,
+      });
   }
 }
 
@@ -171,10 +223,18 @@ async function requireRoomInSkep({ session }: Preparation, { services }: Group):
   await requireNoneInSkep(session, services);
   const { id, spec, labelOwner } = await session.context.control().getCluster({});
   const site = services.find(hasRoutes);
-  if (site === undefined || services.some(isProxy) || (spec.ingress?.traefikLabels ?? labelOwner) !== undefined) return id;
-  throw failedPrecondition(`service ${site.name} has Traefik's labels, but no Traefik moves with it, so Skep would serve its sites to everybody`, {
-    help: 'decide with skep swarm update --traefik-labels serve or ignore',
-  });
+  if (
+    site === undefined ||
+    services.some(isProxy) ||
+    (spec.ingress?.traefikLabels ?? labelOwner) !== undefined
+  )
+    return id;
+  throw failedPrecondition(
+    `service ${site.name} has Traefik's labels, but no Traefik moves with it, so Skep would serve its sites to everybody`,
+    {
+      help: 'decide with skep swarm update --traefik-labels serve or ignore',
+    },
+  );
 }
 
 /** Returns what a switch has to do. Throws if it would fail, as far as that can be known. */
@@ -182,7 +242,8 @@ export async function prepareGroup(preparation: Preparation, group: Group): Prom
   const { session, facts } = preparation;
   const { names, data } = group;
   const obstacles = obstaclesOf(group.items);
-  if (obstacles.length > 0) throw failedPrecondition(`${titleOf(group)} cannot move yet:\n  ${obstacles.join('\n  ')}`);
+  if (obstacles.length > 0)
+    throw failedPrecondition(`${titleOf(group)} cannot move yet:\n  ${obstacles.join('\n  ')}`);
   const successorIds = Object.fromEntries(data.map(({ nodeId }) => [nodeId, successorIdOf(facts, nodeId)]));
   const clusterId = await requireRoomInSkep(preparation, group);
   await prepareNetworks(preparation, group.networks);
@@ -190,7 +251,10 @@ export async function prepareGroup(preparation: Preparation, group: Group): Prom
   for (const { name, docker } of await prepareFiles(preparation, group.files)) {
     const create = `create it with skep secret create --label ${MIGRATION_LABEL}=keep ${name} FILE`;
     if (!usedIds.includes(docker.ID)) session.warn(`secret ${name}, which no service uses, was not copied`);
-    else throw failedPrecondition(`secret ${name} was not read`, { help: hasFixedContent(docker) ? `allow a temporary service with --yes, or ${create}` : create });
+    else
+      throw failedPrecondition(`secret ${name} was not read`, {
+        help: hasFixedContent(docker) ? `allow a temporary service with --yes, or ${create}` : create,
+      });
   }
   await prepareStorages(preparation, group);
   const move = { names, clusterId, successorIds, data, services: await withImages(preparation, group) };

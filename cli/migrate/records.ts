@@ -16,7 +16,9 @@ export async function readMigrations({ manager }: Session): Promise<readonly Mig
     const { format, move } = JSON.parse(gunzipSync(Buffer.from(Spec.Data ?? '', 'base64')).toString());
     const step = STEPS.find((known) => known === Spec.Labels?.[MIGRATION_LABEL]);
     if (format === FORMAT && step !== undefined) return { ...move, id: ID, step };
-    throw failedPrecondition(`a later version of skep wrote Docker's config ${Spec.Name}`, { help: 'continue with that version' });
+    throw failedPrecondition(`a later version of skep wrote Docker's config ${Spec.Name}`, {
+      help: 'continue with that version',
+    });
   });
 }
 
@@ -30,11 +32,18 @@ export async function beginMigration({ manager }: Session, move: Move): Promise<
   return { ...move, id: ID, step };
 }
 
-export async function advance({ manager: { engine } }: Session, migration: Migration, step: Step): Promise<Migration> {
+export async function advance(
+  { manager: { engine } }: Session,
+  migration: Migration,
+  step: Step,
+): Promise<Migration> {
   const path = `/configs/${migration.id}`;
   await persistently(async () => {
     const { Version, Spec } = await engine.get<DockerFile>(path);
-    await engine.post(`${path}/update?version=${Version.Index}`, { ...Spec, Labels: { [MIGRATION_LABEL]: step } });
+    await engine.post(`${path}/update?version=${Version.Index}`, {
+      ...Spec,
+      Labels: { [MIGRATION_LABEL]: step },
+    });
   });
   return { ...migration, step };
 }

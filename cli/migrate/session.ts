@@ -47,7 +47,9 @@ export interface Session {
 export function dockerMachine(session: Session, nodeId: string): DockerMachine {
   const machine = session.dockerMachines.get(nodeId);
   if (machine !== undefined) return machine;
-  throw failedPrecondition(`Docker's node ${hostnameOf(session, nodeId)}: ${session.failures.get(nodeId) ?? 'it was removed'}`);
+  throw failedPrecondition(
+    `Docker's node ${hostnameOf(session, nodeId)}: ${session.failures.get(nodeId) ?? 'it was removed'}`,
+  );
 }
 
 export function skepServer({ skepServers, skepNodes, failures }: Session, nodeId: string): Server {
@@ -71,7 +73,12 @@ function createFinder(context: Context, passwords: Passwords, engines: Engine[])
     const hasSkep = (await run(server, 'look for Skep', 'ls /run/skep/skep.sock || true')) !== '';
     const [info, node] = await Promise.all([
       engine.get<DockerInfo>('/info').catch(() => undefined),
-      hasSkep ? server.node.local().info({}).catch(() => undefined) : undefined,
+      hasSkep
+        ? server.node
+            .local()
+            .info({})
+            .catch(() => undefined)
+        : undefined,
     ]);
     if (node?.nodeId) found.skepServers.set(node.nodeId, server);
     // On a server without Docker, Skep answers at its socket.
@@ -89,8 +96,14 @@ function createFinder(context: Context, passwords: Passwords, engines: Engine[])
   async function find(id: string, isUp: boolean, address: string): Promise<void> {
     const isFound = () => found.dockerMachines.has(id) || found.skepServers.has(id);
     if (isFound()) return;
-    const why = isUp ? await visit(address).then(() => `it does not answer at ${address}`, describeError) : undefined;
-    if (!isFound()) found.failures.set(id, why === undefined ? 'it is down' : `${why}; name its server with --server USER@HOST`);
+    const why = isUp
+      ? await visit(address).then(() => `it does not answer at ${address}`, describeError)
+      : undefined;
+    if (!isFound())
+      found.failures.set(
+        id,
+        why === undefined ? 'it is down' : `${why}; name its server with --server USER@HOST`,
+      );
   }
   return { found, visit, find };
 }
@@ -102,7 +115,12 @@ function addressLike(model: string, host: string): string {
   return `${user}${host.includes(':') ? `[${host}]` : host}${port === undefined ? '' : `:${port}`}`;
 }
 
-export async function withSession(context: Context, choices: Choices, passwords: Passwords, work: (session: Session) => Promise<void>): Promise<void> {
+export async function withSession(
+  context: Context,
+  choices: Choices,
+  passwords: Passwords,
+  work: (session: Session) => Promise<void>,
+): Promise<void> {
   const { terminal } = context;
   const warn = (text: string) => terminal.writeError(`Warning: ${text}\n`);
   const engines: Engine[] = [];
@@ -110,21 +128,47 @@ export async function withSession(context: Context, choices: Choices, passwords:
     const { found, visit, find } = createFinder(context, passwords, engines);
     const manager = await visit(choices.from);
     if (manager?.info.Swarm.ControlAvailable !== true)
-      throw failedPrecondition(`no manager of a Docker swarm answers on ${choices.from}`, { help: 'name a server on which docker node ls works, with --from' });
+      throw failedPrecondition(`no manager of a Docker swarm answers on ${choices.from}`, {
+        help: 'name a server on which docker node ls works, with --from',
+      });
     const swarm = await manager.engine.get<DockerSwarm>('/swarm');
     const nodes = await manager.engine.get<DockerNode[]>('/nodes');
-    nodes.sort((left, right) => (left.Description.Hostname ?? '').localeCompare(right.Description.Hostname ?? ''));
-    const { nodes: skepNodes } = await context.control().listNodes({}).catch(() => ({ nodes: [] }));
-    const saved = Object.values(readSavedClusters(terminal.environment).clusters).flatMap(({ nodeIds = {} }) => Object.entries(nodeIds));
-    const known = saved.flatMap(([address, nodeId]) => (skepNodes.some(({ id }) => id === nodeId) ? address : []));
-    await forEach([...choices.servers, ...known], (address) => visit(address).catch((thrown) => warn(describeError(thrown))));
+    nodes.sort((left, right) =>
+      (left.Description.Hostname ?? '').localeCompare(right.Description.Hostname ?? ''),
+    );
+    const { nodes: skepNodes } = await context
+      .control()
+      .listNodes({})
+      .catch(() => ({ nodes: [] }));
+    const saved = Object.values(readSavedClusters(terminal.environment).clusters).flatMap(
+      ({ nodeIds = {} }) => Object.entries(nodeIds),
+    );
+    const known = saved.flatMap(([address, nodeId]) =>
+      skepNodes.some(({ id }) => id === nodeId) ? address : [],
+    );
+    await forEach([...choices.servers, ...known], (address) =>
+      visit(address).catch((thrown) => warn(describeError(thrown))),
+    );
     await forEach(nodes, ({ ID, Status, ManagerStatus }) => {
       const host = ManagerStatus?.Addr.replaceAll(/^\[|\]?:\d+$/g, '') ?? Status.Addr ?? '';
       return find(ID, Status.State !== 'down', addressLike(choices.from, host));
     });
-    await forEach(skepNodes, ({ id, status }) => find(id, status.state !== 'down', addressLike(choices.from, status.address)));
-    for (const id of found.dockerMachines.keys()) if (!nodes.some(({ ID }) => ID === id)) found.dockerMachines.delete(id);
-    await work({ ...found, context, choices, manager, swarm, nodes, skepNodes, warn, say: (text) => terminal.writeOut(`${text}\n`) });
+    await forEach(skepNodes, ({ id, status }) =>
+      find(id, status.state !== 'down', addressLike(choices.from, status.address)),
+    );
+    for (const id of found.dockerMachines.keys())
+      if (!nodes.some(({ ID }) => ID === id)) found.dockerMachines.delete(id);
+    await work({
+      ...found,
+      context,
+      choices,
+      manager,
+      swarm,
+      nodes,
+      skepNodes,
+      warn,
+      say: (text) => terminal.writeOut(`${text}\n`),
+    });
   } finally {
     for (const engine of engines) engine.close();
   }
@@ -133,7 +177,9 @@ export async function withSession(context: Context, choices: Choices, passwords:
 /** Keeps other commands out, whichever manager they use. Without the lock, this one can change nothing in Docker's swarm. */
 export async function withLock(session: Session, work: (session: Session) => Promise<void>): Promise<void> {
   const { manager, dockerMachines } = session;
-  const others = [...dockerMachines.values()].filter(({ info }) => info.Swarm.ControlAvailable && info.Swarm.NodeID !== manager.info.Swarm.NodeID);
+  const others = [...dockerMachines.values()].filter(
+    ({ info }) => info.Swarm.ControlAvailable && info.Swarm.NodeID !== manager.info.Swarm.NodeID,
+  );
   const locks = [manager, ...others].map(({ server }) => start(server, 'begin', HOLD_LOCK));
   let isHeld = true;
   const timer = setInterval(() => {
@@ -142,7 +188,8 @@ export async function withLock(session: Session, work: (session: Session) => Pro
   locks[0]?.output.once('end', () => {
     isHeld = false;
   });
-  const lost = () => Promise.reject(new SkepError('ABORTED', `the connection to ${manager.server.name} was interrupted`));
+  const lost = () =>
+    Promise.reject(new SkepError('CANCELLED', `the connection to ${manager.server.name} was interrupted`));
   const engine: Engine = {
     ...manager.engine,
     post: (path, body) => (isHeld ? manager.engine.post(path, body) : lost()),

@@ -18,7 +18,10 @@ export interface Program {
 }
 
 /** Returns a script in which each value is one word. */
-export function sh(parts: TemplateStringsArray, ...values: readonly (string | number | readonly string[])[]): string {
+export function sh(
+  parts: TemplateStringsArray,
+  ...values: readonly (string | number | readonly string[])[]
+): string {
   return String.raw(parts, ...values.map((value) => formatCommand([value].flat().map(String))));
 }
 
@@ -59,7 +62,11 @@ export async function run(...call: Parameters<typeof read>): Promise<string> {
 }
 
 /** Runs a script that prints one line for the path in `$path`, and returns the words for each path that has some. */
-export async function askPaths(server: Server, paths: Iterable<string>, script: string): Promise<readonly (readonly [path: string, words: readonly string[]])[]> {
+export async function askPaths(
+  server: Server,
+  paths: Iterable<string>,
+  script: string,
+): Promise<readonly (readonly [path: string, words: readonly string[]])[]> {
   const list = [...new Set(paths)];
   const loop = sh`xargs -0 sh -c ${`for path; do echo "$(${script})"; done`} sh`;
   const lines = (await read(server, 'examine folders', loop, list.join('\0'))).toString().split('\n');

@@ -16,13 +16,15 @@ import type { Move, MovingService } from './core/record.ts';
 import type { Session } from './session.ts';
 import { persistently, until } from './waiting.ts';
 
-
 /** No client has this address. Lifting a restriction restarts no task, while adding a port would. */
 const NOBODY = { addresses: [], clients: ['192.0.2.255'] };
 
 function withClosedPorts(service: MovingService): MovingService {
   const { spec } = service.request;
-  const endpoint = { ...spec.endpoint, ports: spec.endpoint.ports.map((port) => ({ ...port, access: NOBODY })) };
+  const endpoint = {
+    ...spec.endpoint,
+    ports: spec.endpoint.ports.map((port) => ({ ...port, access: NOBODY })),
+  };
   return { ...service, request: { ...service.request, spec: { ...spec, endpoint } } };
 }
 
@@ -34,7 +36,17 @@ function deploymentsOf(services: readonly MovingService[]): readonly Deployment[
   return [...groupBy(ordered, (service) => service.stack || service)].map(([key, members]): Deployment => {
     if (typeof key !== 'string') return { service: { ...key.request, noResolveImage: true } };
     const requests = members.map(({ request }) => request);
-    return { stack: { name: key, services: requests, networks: [], externalNetworks: [], files: [], prune: false, resolveImage: 'never' } };
+    return {
+      stack: {
+        name: key,
+        services: requests,
+        networks: [],
+        externalNetworks: [],
+        files: [],
+        prune: false,
+        resolveImage: 'never',
+      },
+    };
   });
 }
 
@@ -47,18 +59,30 @@ export async function requireAcceptance({ context }: Session, { services }: Move
   }
 }
 
-async function send({ context }: Session, one: Deployment): Promise<{ readonly deployId?: string | undefined; readonly warnings: readonly string[] }> {
+async function send(
+  { context }: Session,
+  one: Deployment,
+): Promise<{ readonly deployId?: string | undefined; readonly warnings: readonly string[] }> {
   const control = context.control();
   if ('stack' in one) return control.deployStack(one.stack, SERVICE_CALL);
-  const found = (await control.listServices({})).services.find(({ spec }) => spec.name === one.service.spec.name);
+  const found = (await control.listServices({})).services.find(
+    ({ spec }) => spec.name === one.service.spec.name,
+  );
   if (found === undefined) return control.createService(one.service, SERVICE_CALL);
-  const answer = await control.updateService({ ...one.service, reference: found.id, version: 0, rollback: false }, SERVICE_CALL);
+  const answer = await control.updateService(
+    { ...one.service, reference: found.id, version: 0, rollback: false },
+    SERVICE_CALL,
+  );
   const { deploys } = await control.listDeploys({ of: 'service', reference: found.id });
   return { deployId: deploys.toSorted((left, right) => right.number - left.number)[0]?.id, ...answer };
 }
 
 /** Sends all deploys at once, because their services need each other. Returns their warnings if all succeed. */
-async function deploy(session: Session, deployments: readonly Deployment[], timeoutMs: number): Promise<readonly string[]> {
+async function deploy(
+  session: Session,
+  deployments: readonly Deployment[],
+  timeoutMs: number,
+): Promise<readonly string[]> {
   const running = new Set<string>();
   const warnings: string[] = [];
   for (const one of deployments) {
@@ -73,7 +97,8 @@ async function deploy(session: Session, deployments: readonly Deployment[], time
     for (const reference of running) {
       const report = await session.context.control().getDeploy({ reference });
       const { state, message } = report.deploy;
-      if (state === 'running') waiting.push(`waiting for ${waitingServices(report).join(', ') || 'the result of the deploy'}`);
+      if (state === 'running')
+        waiting.push(`waiting for ${waitingServices(report).join(', ') || 'the result of the deploy'}`);
       else if (state !== 'succeeded') throw failedPrecondition(message);
       else {
         running.delete(reference);
@@ -87,7 +112,10 @@ async function deploy(session: Session, deployments: readonly Deployment[], time
 
 /** Returns the services with the user's logins, which Docker does not give back and the record must not have. */
 export async function withLogins<Kind extends Move>({ context }: Session, move: Kind): Promise<Kind> {
-  const logins = await loginsFor(context, move.services.flatMap(({ request }) => imagesOf(request.spec.task)));
+  const logins = await loginsFor(
+    context,
+    move.services.flatMap(({ request }) => imagesOf(request.spec.task)),
+  );
   const services = move.services.map((service) => {
     const registryLogin = loginOfService(context, service.request.spec, logins);
     return { ...service, request: { ...service.request, ...(registryLogin && { registryLogin }) } };
@@ -102,22 +130,31 @@ export async function startClosed(session: Session, { services }: Move, timeoutM
 }
 
 export async function openPorts(session: Session, { services }: Move, timeoutMs: number): Promise<void> {
-  const hasPorts = (one: Deployment) => ('stack' in one ? one.stack.services : [one.service]).some(({ spec }) => spec.endpoint.ports.length > 0);
+  const hasPorts = (one: Deployment) =>
+    ('stack' in one ? one.stack.services : [one.service]).some(({ spec }) => spec.endpoint.ports.length > 0);
   await deploy(session, deploymentsOf(services).filter(hasPorts), timeoutMs);
 }
 
 /** Returns Skep's services that have the name or the stack of one of the group. */
-export async function servicesInSkep({ context }: Session, members: readonly Pick<MovingService, 'name' | 'stack'>[]): Promise<readonly Service[]> {
+export async function servicesInSkep(
+  { context }: Session,
+  members: readonly Pick<MovingService, 'name' | 'stack'>[],
+): Promise<readonly Service[]> {
   return (await context.control().listServices({})).services.filter((service) =>
-    members.some(({ name, stack }) => isSameName(name, service.spec.name) || (stack !== '' && isSameName(stack, stackOf(service) ?? ''))),
+    members.some(
+      ({ name, stack }) =>
+        isSameName(name, service.spec.name) || (stack !== '' && isSameName(stack, stackOf(service) ?? '')),
+    ),
   );
 }
 
 export async function requireNoneInSkep(...call: Parameters<typeof servicesInSkep>): Promise<void> {
   await persistently(async () => {
-  const [existing] = await servicesInSkep(...call);
-  if (existing !== undefined)
-    throw failedPrecondition(`Skep already has the service ${existing.spec.name}`, { help: 'remove it, because a switch replaces nothing' });
+    const [existing] = await servicesInSkep(...call);
+    if (existing !== undefined)
+      throw failedPrecondition(`Skep already has the service ${existing.spec.name}`, {
+        help: 'remove it, because a switch replaces nothing',
+      });
   });
 }
 
@@ -127,17 +164,27 @@ export async function removeFromSkep(session: Session, { services }: Move): Prom
   const names = new Set(services.map(({ name }) => name));
   const isLast = (service: Service) => Number(isProxy({ request: service }));
   await persistently(async () => {
-    for (const { id, spec } of (await servicesInSkep(session, services)).toSorted((left, right) => isLast(left) - isLast(right))) {
+    for (const { id, spec } of (await servicesInSkep(session, services)).toSorted(
+      (left, right) => isLast(left) - isLast(right),
+    )) {
       names.add(spec.name);
       await control.removeService({ reference: id }).catch(ignoreNotFound);
     }
   });
-  await until(async () => {
-    const { nodes } = await control.listNodes({});
-    const { tasks } = await control.listTasks({ serviceReferences: [], nodeReferences: [], desiredRunning: false, progress: [] });
-    return tasks
-      .filter(({ serviceName, status }) => names.has(serviceName) && !isTerminal(status.state))
-      .filter(({ nodeId }) => nodes.some(({ id, status }) => id === nodeId && status.state !== 'down'))
-      .map(({ serviceName }) => `a task of ${serviceName} still runs in Skep`);
-  }, longestStopMs(services) + 2 * MINUTE_MS);
+  await until(
+    async () => {
+      const { nodes } = await control.listNodes({});
+      const { tasks } = await control.listTasks({
+        serviceReferences: [],
+        nodeReferences: [],
+        desiredRunning: false,
+        progress: [],
+      });
+      return tasks
+        .filter(({ serviceName, status }) => names.has(serviceName) && !isTerminal(status.state))
+        .filter(({ nodeId }) => nodes.some(({ id, status }) => id === nodeId && status.state !== 'down'))
+        .map(({ serviceName }) => `a task of ${serviceName} still runs in Skep`);
+    },
+    longestStopMs(services) + 2 * MINUTE_MS,
+  );
 }

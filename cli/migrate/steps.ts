@@ -8,7 +8,7 @@ import { requireUnchanged, requireWayBack, returnToDocker, stopInDocker } from '
 import { awaitReleasedPorts } from './ports.ts';
 import { advance, endMigration } from './records.ts';
 import type { Session } from './session.ts';
-import { openPorts, removeFromSkep, servicesInSkep, startClosed, requireNoneInSkep } from './skep-side.ts';
+import { openPorts, removeFromSkep, requireNoneInSkep, servicesInSkep, startClosed } from './skep-side.ts';
 import { forEach } from './waiting.ts';
 
 export interface UndoOptions {
@@ -23,30 +23,42 @@ const isInSkep = ({ step }: Migration) => step !== 'stopping' && step !== 'retur
 
 async function requireSameSkep({ context }: Session, migration: Migration): Promise<void> {
   if ((await context.control().getCluster({})).id === migration.clusterId) return;
-  throw failedPrecondition(`${titleOf(migration)} was switched to another swarm of Skep`, { help: 'choose that one with skep cluster use or --host' });
+  throw failedPrecondition(`${titleOf(migration)} was switched to another swarm of Skep`, {
+    help: 'choose that one with skep cluster use or --host',
+  });
 }
 
-async function goBack(session: Session, migration: Migration, timeoutMs: number, asksSkep: boolean): Promise<void> {
-try {  if (asksSkep) {
-    await advance(session, migration, 'leaving');
-    session.say(`Stopping ${titleOf(migration)} in Skep`);
-    await removeFromSkep(session, migration);
+async function goBack(
+  session: Session,
+  migration: Migration,
+  timeoutMs: number,
+  asksSkep: boolean,
+): Promise<void> {
+  try {
+    if (asksSkep) {
+      await advance(session, migration, 'leaving');
+      session.say(`Stopping ${titleOf(migration)} in Skep`);
+      await removeFromSkep(session, migration);
+    }
+    await advance(session, migration, 'returning');
+    session.say(`Starting ${titleOf(migration)} in Docker`);
+    await returnToDocker(session, migration, timeoutMs);
+    await markPaths(session, migration, 'undone').catch((thrown) => session.warn(describeError(thrown)));
+    await endMigration(session, migration);
+  } catch (thrown) {
+    throw failedPrecondition(`${titleOf(migration)} is not back in Docker yet: ${describeError(thrown)}`, {
+      help: `continue with ${command('undo', migration)}`,
+    });
   }
-  await advance(session, migration, 'returning');
-  session.say(`Starting ${titleOf(migration)} in Docker`);
-  await returnToDocker(session, migration, timeoutMs);
-  await markPaths(session, migration, 'undone').catch((thrown) => session.warn(describeError(thrown)));
-  await endMigration(session, migration);
-} catch (thrown) {
-throw failedPrecondition(`${titleOf(migration)} is not back in Docker yet: ${describeError(thrown)}`, { help: `continue with ${command('undo', migration)}` });
-}
 }
 
 /** Does the steps that are left. If one fails before clients were let in, Docker's services return. */
 export async function continueSwitch(session: Session, begun: Migration, timeoutMs: number): Promise<void> {
   const title = titleOf(begun);
   if (begun.step === 'leaving' || begun.step === 'returning')
-    throw failedPrecondition(`${title} is on its way back to Docker`, { help: `finish that with ${command('undo', begun)}` });
+    throw failedPrecondition(`${title} is on its way back to Docker`, {
+      help: `finish that with ${command('undo', begun)}`,
+    });
   await requireSameSkep(session, begun);
   if (begun.step === 'switched') return session.say(`${title} has already moved to Skep`);
   let migration = begun;
@@ -74,7 +86,9 @@ export async function continueSwitch(session: Session, begun: Migration, timeout
   } catch (thrown) {
     const failure = `the switch of ${title} has failed: ${describeError(thrown)}`;
     if (migration.step === 'opening')
-      throw failedPrecondition(failure, { help: `clients may already use Skep; run ${command('switch', begun)} again, or ${command('undo', begun)}` });
+      throw failedPrecondition(failure, {
+        help: `clients may already use Skep; run ${command('switch', begun)} again, or ${command('undo', begun)}`,
+      });
     session.warn(failure);
     await goBack(session, migration, DEPLOY_TIMEOUT_MS, isInSkep(migration));
     throw failedPrecondition(failure, { help: 'it runs in Docker again' });
@@ -85,18 +99,28 @@ export async function continueSwitch(session: Session, begun: Migration, timeout
 /** Says what an undo costs. Returns false if it has to do without Skep. */
 async function announceUndo(session: Session, migration: Migration, isForced: boolean): Promise<boolean> {
   const control = session.context.control();
-  const answers = await control.getCluster({}).then(() => true, (thrown) => {
-    if (isForced) return false;
-    throw failedPrecondition(`Skep does not answer: ${describeError(thrown)}`, { help: 'if none of its tasks can run any more, add --force' });
-  });
+  const answers = await control.getCluster({}).then(
+    () => true,
+    (thrown) => {
+      if (isForced) return false;
+      throw failedPrecondition(`Skep does not answer: ${describeError(thrown)}`, {
+        help: 'if none of its tasks can run any more, add --force',
+      });
+    },
+  );
   if (answers) {
     await requireSameSkep(session, migration);
     const { repositories } = await control.listRepositories({});
     const followed = repositories.find(({ spec }) => migration.names.includes(spec.name))?.spec.name;
     if (followed !== undefined)
-      throw failedPrecondition(`the repository of stack ${followed} would deploy it again`, { help: `first run skep gitops rm ${followed}` });
+      throw failedPrecondition(`the repository of stack ${followed} would deploy it again`, {
+        help: `first run skep gitops rm ${followed}`,
+      });
     const names = (await servicesInSkep(session, migration.services)).map(({ spec }) => spec.name);
-    if (names.length > 0) session.say(`This removes from Skep, with all later changes of their settings: ${names.sort().join(', ')}`);
+    if (names.length > 0)
+      session.say(
+        `This removes from Skep, with all later changes of their settings: ${names.sort().join(', ')}`,
+      );
   }
   const writes = await describeWrites(session, migration);
   session.say(
@@ -107,7 +131,11 @@ async function announceUndo(session: Session, migration: Migration, isForced: bo
   return answers;
 }
 
-export async function undo(session: Session, migration: Migration, { timeoutMs, isForced, confirm }: UndoOptions): Promise<void> {
+export async function undo(
+  session: Session,
+  migration: Migration,
+  { timeoutMs, isForced, confirm }: UndoOptions,
+): Promise<void> {
   const title = titleOf(migration);
   const isServing = migration.step === 'opening' || migration.step === 'switched';
   if (isServing) await requireWayBack(session, migration);

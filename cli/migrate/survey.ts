@@ -6,8 +6,27 @@ import { ownEntry } from '../../lib/same-data.ts';
 import { KIB, MS_PER_SECOND } from '../../lib/text/units.ts';
 import type { Server } from '../commands/cluster/servers.ts';
 import { isMarked } from './core/docker-changes.ts';
-import type { DockerContainer, DockerFile, DockerImage, DockerNetwork, DockerNode, DockerService, DockerTask, DockerVolume } from './core/docker-objects.ts';
-import { boundPathOf, dockerMounts, type Facts, type Host, isAlive, isStarted, MIGRATION_LABEL, type PathFacts, type Successor } from './core/facts.ts';
+import type {
+  DockerContainer,
+  DockerFile,
+  DockerImage,
+  DockerNetwork,
+  DockerNode,
+  DockerService,
+  DockerTask,
+  DockerVolume,
+} from './core/docker-objects.ts';
+import {
+  boundPathOf,
+  dockerMounts,
+  type Facts,
+  type Host,
+  isAlive,
+  isStarted,
+  MIGRATION_LABEL,
+  type PathFacts,
+  type Successor,
+} from './core/facts.ts';
 import type { Plan } from './core/plan.ts';
 import type { Size, Sizes } from './core/report.ts';
 import { cleanPath } from './core/service-data.ts';
@@ -23,14 +42,27 @@ echo $kind "$(findmnt --noheadings --output FSTYPE --target "$0" | tail -n 1)"`}
 const MEASURE_PATH = sh`[ -e "$path" ] && echo "$(du -skD "$path" | cut -f 1 | head -n 1)" "$(find -H "$path" -printf '%y %T@\n' |
 awk '$1 != "d" { files++ } $2 > last { last = $2 } END { printf "%.0f %.0f", files, last }')"`;
 
-export async function describePaths(server: Server, paths: readonly string[]): Promise<ReadonlyMap<string, PathFacts>> {
+export async function describePaths(
+  server: Server,
+  paths: readonly string[],
+): Promise<ReadonlyMap<string, PathFacts>> {
   const answers = await askPaths(server, paths, DESCRIBE_PATH);
-  return new Map(answers.map(([path, [kind, fileSystem = '']]) => [path, { kind: kind as PathFacts['kind'], fileSystem }]));
+  return new Map(
+    answers.map(([path, [kind, fileSystem = '']]) => [path, { kind: kind as PathFacts['kind'], fileSystem }]),
+  );
 }
 
-export async function measurePaths(server: Server, paths: readonly string[]): Promise<ReadonlyMap<string, Size>> {
+export async function measurePaths(
+  server: Server,
+  paths: readonly string[],
+): Promise<ReadonlyMap<string, Size>> {
   const answers = await askPaths(server, paths, MEASURE_PATH);
-  return new Map(answers.map(([path, [blocks, files, seconds]]) => [path, { bytes: Number(blocks) * KIB, files: Number(files), changedAtMs: Number(seconds) * MS_PER_SECOND }]));
+  return new Map(
+    answers.map(([path, [blocks, files, seconds]]) => [
+      path,
+      { bytes: Number(blocks) * KIB, files: Number(files), changedAtMs: Number(seconds) * MS_PER_SECOND },
+    ]),
+  );
 }
 
 export async function measureAll(session: Session, { hosts }: Facts, { groups }: Plan): Promise<Sizes> {
@@ -38,7 +70,9 @@ export async function measureAll(session: Session, { hosts }: Facts, { groups }:
   const copied = groups.flatMap(({ data }) => data.filter(({ isCopied }) => isCopied));
   await forEach(hosts, async ([id, { volumes }]) => {
     const paths = [
-      ...volumes.flatMap(({ Driver, Options, Mountpoint }) => (Driver === 'local' && Options?.device === undefined ? Mountpoint : [])),
+      ...volumes.flatMap(({ Driver, Options, Mountpoint }) =>
+        Driver === 'local' && Options?.device === undefined ? Mountpoint : [],
+      ),
       ...copied.flatMap(({ nodeId, path }) => (nodeId === id ? path : [])),
     ];
     sizes.set(id, await measurePaths(dockerMachine(session, id).server, paths));
@@ -46,43 +80,74 @@ export async function measureAll(session: Session, { hosts }: Facts, { groups }:
   return sizes;
 }
 
-async function readHost({ server, engine, info }: DockerMachine, idle: readonly DockerService[]): Promise<Host> {
+async function readHost(
+  { server, engine, info }: DockerMachine,
+  idle: readonly DockerService[],
+): Promise<Host> {
   const containers = (await engine.get<DockerContainer[]>('/containers/json')).filter(isStarted);
   const volumes = (await engine.get<{ Volumes: DockerVolume[] | null }>('/volumes')).Volumes ?? [];
-  const references = [...containers.map(({ ImageID }) => ImageID), ...idle.flatMap(({ Spec }) => Spec.TaskTemplate.ContainerSpec?.Image ?? [])];
+  const references = [
+    ...containers.map(({ ImageID }) => ImageID),
+    ...idle.flatMap(({ Spec }) => Spec.TaskTemplate.ContainerSpec?.Image ?? []),
+  ];
   const images = new Map<string, DockerImage>();
   for (const reference of new Set(references)) {
     const image = await engine.get<DockerImage>(`/images/${encodeURI(reference)}/json`).catch(ignoreNotFound);
     if (image !== undefined) images.set(reference, image);
   }
-  const mounts = [...containers.flatMap(({ Mounts }) => Mounts), ...idle.flatMap(({ Spec }) => dockerMounts(Spec))];
-  const sources = [...mounts.flatMap(({ Type, Source = '' }) => (Type === 'bind' ? Source : [])), ...volumes.flatMap((volume) => boundPathOf(volume) ?? [])];
+  const mounts = [
+    ...containers.flatMap(({ Mounts }) => Mounts),
+    ...idle.flatMap(({ Spec }) => dockerMounts(Spec)),
+  ];
+  const sources = [
+    ...mounts.flatMap(({ Type, Source = '' }) => (Type === 'bind' ? Source : [])),
+    ...volumes.flatMap((volume) => boundPathOf(volume) ?? []),
+  ];
   const paths = await describePaths(server, sources.map(cleanPath));
   const hasRsync = (await run(server, 'look for rsync', 'command -v rsync || true')) !== '';
   return { info, containers, volumes, images, paths, hasRsync };
 }
 
-function findSuccessor(session: Session, { ID, Description: { Hostname = '' } }: DockerNode): Successor | undefined {
+function findSuccessor(
+  session: Session,
+  { ID, Description: { Hostname = '' } }: DockerNode,
+): Successor | undefined {
   const { skepNodes, choices, neighbours, dockerMachines, skepServers } = session;
   const chosen = ownEntry(choices.nodes, Hostname);
   const named = (name: string | undefined) => {
-    const nodes = skepNodes.filter(({ id, description }) => name !== undefined && [id, description?.hostname].includes(name));
+    const nodes = skepNodes.filter(
+      ({ id, description }) => name !== undefined && [id, description?.hostname].includes(name),
+    );
     return nodes.find(({ status }) => status.state === 'ready') ?? nodes[0];
   };
   const node = chosen === undefined ? (named(neighbours.get(ID)) ?? named(Hostname)) : named(chosen);
   if (node === undefined) {
     if (chosen === undefined || skepNodes.length === 0) return undefined;
-    throw notFound(`Skep has no node ${chosen}`, { help: `choose one of skep node ls with --node ${Hostname}=NODE` });
+    throw notFound(`Skep has no node ${chosen}`, {
+      help: `choose one of skep node ls with --node ${Hostname}=NODE`,
+    });
   }
-  const processors = [dockerMachines.get(ID)?.server, skepServers.get(node.id)].flatMap((server) => server?.facts.architecture ?? []);
-  return { node, isSameServer: neighbours.get(ID) === node.id, hasSameProcessor: new Set(processors).size < 2 };
+  const processors = [dockerMachines.get(ID)?.server, skepServers.get(node.id)].flatMap(
+    (server) => server?.facts.architecture ?? [],
+  );
+  return {
+    node,
+    isSameServer: neighbours.get(ID) === node.id,
+    hasSameProcessor: new Set(processors).size < 2,
+  };
 }
 
 /** The list has the node's own networks `host` and `bridge` in place of those that services name. */
-async function readNetworks({ manager: { engine } }: Session, services: readonly DockerService[]): Promise<readonly DockerNetwork[]> {
+async function readNetworks(
+  { manager: { engine } }: Session,
+  services: readonly DockerService[],
+): Promise<readonly DockerNetwork[]> {
   const networks = (await engine.get<DockerNetwork[]>('/networks')).filter(({ Scope }) => Scope === 'swarm');
-  for (const { Target } of services.flatMap(({ Spec }) => Spec.TaskTemplate.Networks ?? Spec.Networks ?? [])) {
-    if (!networks.some(({ Id }) => Id === Target)) networks.push({ ...(await engine.get<DockerNetwork>(`/networks/${Target}`)), Id: Target });
+  for (const { Target } of services.flatMap(
+    ({ Spec }) => Spec.TaskTemplate.Networks ?? Spec.Networks ?? [],
+  )) {
+    if (!networks.some(({ Id }) => Id === Target))
+      networks.push({ ...(await engine.get<DockerNetwork>(`/networks/${Target}`)), Id: Target });
   }
   return networks.sort((left, right) => left.Name.localeCompare(right.Name));
 }
@@ -91,20 +156,30 @@ export async function survey(session: Session): Promise<Facts> {
   const { manager, choices, swarm, nodes } = session;
   const list = async <Kind extends DockerService | DockerFile>(path: string) =>
     (await manager.engine.get<Kind[]>(path))
-      .filter(({ Spec }) => Spec.Labels?.[MIGRATION_LABEL] === undefined || ('Mode' in Spec && isMarked(Spec)))
+      .filter(
+        ({ Spec }) => Spec.Labels?.[MIGRATION_LABEL] === undefined || ('Mode' in Spec && isMarked(Spec)),
+      )
       .sort((left, right) => left.Spec.Name.localeCompare(right.Spec.Name));
   const services = await list<DockerService>('/services');
   const tasks = groupBy(await manager.engine.get<DockerTask[]>('/tasks'), ({ ServiceID = '' }) => ServiceID);
   const idle = services.filter(({ ID }) => !tasks.get(ID)?.some(isAlive));
   const hosts = new Map<string, Host>();
-  await forEach(session.dockerMachines, async ([id, machine]) => hosts.set(id, await readHost(machine, idle)));
+  await forEach(session.dockerMachines, async ([id, machine]) =>
+    hosts.set(id, await readHost(machine, idle)),
+  );
   const byNode = <Value>(find: (node: DockerNode) => Value | undefined) =>
-    new Map(nodes.flatMap((node) => {
-      const value = find(node);
-      return value === undefined ? [] : [[node.ID, value] as const];
-    }));
+    new Map(
+      nodes.flatMap((node) => {
+        const value = find(node);
+        return value === undefined ? [] : [[node.ID, value] as const];
+      }),
+    );
   return {
-    choices, swarm, nodes, services, tasks,
+    choices,
+    swarm,
+    nodes,
+    services,
+    tasks,
     networks: await readNetworks(session, services),
     files: { secret: await list('/secrets'), config: await list('/configs') },
     hosts: byNode(({ ID }) => hosts.get(ID)),

@@ -35,12 +35,18 @@ async function serve({ from }: Route, source: string, receiver: Program): Promis
     bytes = Buffer.concat([bytes, next ?? Buffer.alloc(0)]);
   }
   const end = bytes.indexOf('\n');
-  const options = /^rsync --server --sender ((?:-\S+ )+)\. source\/?$/.exec(bytes.subarray(0, end).toString())?.[1];
+  const options = /^rsync --server --sender ((?:-\S+ )+)\. source\/?$/.exec(
+    bytes.subarray(0, end).toString(),
+  )?.[1];
   if (options === undefined) throw new SkepError('INTERNAL', 'rsync has asked for an unknown command');
   // The sender expands wildcards in its argument.
   const slash = source.lastIndexOf('/') + 1;
   const name = source.slice(slash).replaceAll(/[*?[\\]/g, '\\$&');
-  const sender = start(from, `read ${source}`, sh`cd ${source.slice(0, slash)}; rsync --server --sender ${options.trim().split(' ')} . ${`./${name}`} || [ $? = ${VANISHED} ]`);
+  const sender = start(
+    from,
+    `read ${source}`,
+    sh`cd ${source.slice(0, slash)}; rsync --server --sender ${options.trim().split(' ')} . ${`./${name}`} || [ $? = ${VANISHED} ]`,
+  );
   sender.input.write(bytes.subarray(end + 1));
   receiver.output.pipe(sender.input);
   sender.output.pipe(receiver.input);
@@ -53,7 +59,13 @@ async function rsync(route: Route, options: readonly string[], last: string): Pr
   const slash = isFile ? '' : '/';
   const source = route.source + slash;
   const origin = isSameServer ? [source] : ['--blocking-io', '--rsh', REMOTE_SHELL, `docker:source${slash}`];
-  const words = [...options, ...(isFile ? ['--copy-links'] : []), `--timeout=${SILENCE_TIMEOUT_S}`, ...origin, target + slash];
+  const words = [
+    ...options,
+    ...(isFile ? ['--copy-links'] : []),
+    `--timeout=${SILENCE_TIMEOUT_S}`,
+    ...origin,
+    target + slash,
+  ];
   // The copy of a command that was killed may still run.
   const script = sh`exec 3<&0 4>&1 9<${target} >&2; flock 9; code=0; rsync ${words} || code=$?`;
   const receiver = start(to, `copy ${route.source}`, `${script}\n${last}`);
@@ -76,8 +88,12 @@ async function rsync(route: Route, options: readonly string[], last: string): Pr
 export async function copyWhileRunning(route: Route): Promise<void> {
   const { from, source, target } = route;
   const since = Number(await run(from, `read ${source}`, sh`date +%s; sync --file-system ${source}`)) - 2;
-  await rsync(route, EXACT, sh`find -H ${target} -type f -newermt @${since} -exec touch --date=@0 {} +
-sync --file-system ${target}; [ $code = 0 ] || [ $code = ${VANISHED} ]`);
+  await rsync(
+    route,
+    EXACT,
+    sh`find -H ${target} -type f -newermt @${since} -exec touch --date=@0 {} +
+sync --file-system ${target}; [ $code = 0 ] || [ $code = ${VANISHED} ]`,
+  );
 }
 
 export async function copyAtRest(route: Route): Promise<void> {

@@ -9,7 +9,11 @@ const POLL_MS = 200;
 const AT_ONCE = 4;
 
 function mayPass(thrown: unknown): boolean {
-  return thrown instanceof UnreachableDaemon || hasCode(thrown, 'UNAVAILABLE') || hasCode(thrown, 'DEADLINE_EXCEEDED');
+  return (
+    thrown instanceof UnreachableDaemon ||
+    hasCode(thrown, 'UNAVAILABLE') ||
+    hasCode(thrown, 'DEADLINE_EXCEEDED')
+  );
 }
 
 /** Repeats `check` until it returns nothing to wait for, also while one of the swarms has no leader. */
@@ -22,7 +26,10 @@ export async function until(check: () => Promise<readonly string[]>, timeoutMs =
     });
     if (missing.length === 0) return;
     if (performance.now() > deadlineMs)
-      throw new SkepError('FAILED_PRECONDITION', `after ${formatDuration(timeoutMs)}: ${missing.slice(0, 3).join('; ')}`);
+      throw new SkepError(
+        'FAILED_PRECONDITION',
+        `after ${formatDuration(timeoutMs)}: ${missing.slice(0, 3).join('; ')}`,
+      );
     await pause(POLL_MS);
   }
 }
@@ -33,7 +40,10 @@ export function persistently(work: () => Promise<unknown>): Promise<void> {
 }
 
 /** Works on a few items at a time. The first failure is thrown only when all work has ended. */
-export async function forEach<Item>(items: Iterable<Item>, work: (item: Item) => Promise<unknown>): Promise<void> {
+export async function forEach<Item>(
+  items: Iterable<Item>,
+  work: (item: Item) => Promise<unknown>,
+): Promise<void> {
   const slots = createSlots(AT_ONCE, Number.POSITIVE_INFINITY);
   const results = await Promise.allSettled([...items].map((item) => slots.run(() => work(item))));
   for (const result of results) if (result.status === 'rejected') throw result.reason;

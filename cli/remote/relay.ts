@@ -1,8 +1,8 @@
-import { type Readable, type Writable } from 'node:stream';
 import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
+import type { Readable, Writable } from 'node:stream';
 
 /** Ends the output of the user's shell profile. */
 export const MARK = 'skep:relay\n';

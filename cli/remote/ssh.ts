@@ -1,4 +1,4 @@
-import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { describeError, SkepError } from '../../lib/errors.ts';
-import { withoutInput, formatCommand } from '../../lib/text/shell-script.ts';
+import { formatCommand, withoutInput } from '../../lib/text/shell-script.ts';
 import { type ProgramResult, runUntilExit } from '../../platform/run-program.ts';
 import { relayCommand, serveRelay } from './relay.ts';
 

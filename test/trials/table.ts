@@ -199,6 +199,21 @@ export const TRIALS: readonly Trial[] = [
     smallest: { kind: 'none', reason: 'it measures times; cluster/addresses/lan.test has the same faults' },
   },
   {
+    name: 'migration-kills',
+    purpose: 'a migration from Docker that is killed in each step, and undone',
+    minutes: 8,
+    program: 'cluster/migrate/kills-run.js',
+    smallest: { kind: 'test', file: 'cluster/migrate/same-servers.test.js' },
+  },
+  {
+    name: 'migration',
+    purpose: 'the example stacks, Traefik and a large database under load move from Docker and back',
+    minutes: 20,
+    program: 'cluster/migrate/applications-run.js',
+    needsConda: true,
+    smallest: { kind: 'test', file: 'cluster/migrate/new-servers.test.js' },
+  },
+  {
     name: 'any-server',
     purpose:
       'a site with a replicated database behind one address, whose three emulated servers lose power in turn',

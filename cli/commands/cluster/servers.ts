@@ -1,4 +1,4 @@
-import { type ChildProcessWithoutNullStreams } from 'node:child_process';
+import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import { describeError, SkepError } from '../../../lib/errors.ts';
 import type { ProgramResult } from '../../../platform/run-program.ts';
 import { createSerialQueue } from '../../../platform/slots.ts';

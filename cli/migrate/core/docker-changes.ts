@@ -18,7 +18,9 @@ export function isScheduled({ Labels }: DockerSpec): boolean {
 
 export function longestStopMs(services: readonly { readonly docker: DockerService }[]): number {
   const periods = services.map(({ docker }) => docker.Spec.TaskTemplate.ContainerSpec?.StopGracePeriod);
-  return Math.max(...periods.map((period) => (period === undefined ? DEFAULT_GRACE_MS : period / NANOSECONDS_PER_MS)));
+  return Math.max(
+    ...periods.map((period) => (period === undefined ? DEFAULT_GRACE_MS : period / NANOSECONDS_PER_MS)),
+  );
 }
 
 /** A service has the mark from its stop until it runs as before. */
@@ -27,7 +29,14 @@ export function isMarked({ Labels }: DockerSpec): boolean {
 }
 
 export function withMark(spec: DockerSpec): DockerSpec {
-  return { ...spec, Labels: { ...spec.Labels, [MIGRATION_LABEL]: 'stopped', ...(isScheduled(spec) && { [SCHEDULE_LABEL]: 'false' }) } };
+  return {
+    ...spec,
+    Labels: {
+      ...spec.Labels,
+      [MIGRATION_LABEL]: 'stopped',
+      ...(isScheduled(spec) && { [SCHEDULE_LABEL]: 'false' }),
+    },
+  };
 }
 
 export function withReplicas(spec: DockerSpec, Replicas: number): DockerSpec {
@@ -48,17 +57,31 @@ export function stoppedSpec(spec: DockerSpec, isFinished: boolean): DockerSpec {
 }
 
 /** Names what Docker would choose anew: the numbers of ports, and anonymous volumes. */
-export function returnedSpec({ Spec, Endpoint }: DockerService, addedMounts: readonly AddedMount[]): DockerSpec {
+export function returnedSpec(
+  { Spec, Endpoint }: DockerService,
+  addedMounts: readonly AddedMount[],
+): DockerSpec {
   const written = Spec.EndpointSpec?.Ports ?? [];
-  const chosen = (Endpoint?.Ports ?? []).filter((port) => !written.some(({ PublishedPort }) => PublishedPort === port.PublishedPort));
+  const chosen = (Endpoint?.Ports ?? []).filter(
+    (port) => !written.some(({ PublishedPort }) => PublishedPort === port.PublishedPort),
+  );
   const Ports = written.map((port) => {
-    const index = chosen.findIndex((one) => one.TargetPort === port.TargetPort && one.Protocol === port.Protocol && one.PublishMode === port.PublishMode);
+    const index = chosen.findIndex(
+      (one) =>
+        one.TargetPort === port.TargetPort &&
+        one.Protocol === port.Protocol &&
+        one.PublishMode === port.PublishMode,
+    );
     return port.PublishedPort || index < 0 ? port : (chosen.splice(index, 1)[0] ?? port);
   });
   const spec = Ports.length === 0 ? Spec : { ...Spec, EndpointSpec: { ...Spec.EndpointSpec, Ports } };
   const { ContainerSpec } = Spec.TaskTemplate;
   if (ContainerSpec === undefined || addedMounts.length === 0) return spec;
   const mounts = new Map(dockerMounts(Spec).map((mount) => [cleanPath(mount.Target), mount]));
-  for (const { source, target } of addedMounts) mounts.set(target, { ...mounts.get(target), Type: 'volume', Source: source, Target: target });
-  return { ...spec, TaskTemplate: { ...Spec.TaskTemplate, ContainerSpec: { ...ContainerSpec, Mounts: [...mounts.values()] } } };
+  for (const { source, target } of addedMounts)
+    mounts.set(target, { ...mounts.get(target), Type: 'volume', Source: source, Target: target });
+  return {
+    ...spec,
+    TaskTemplate: { ...Spec.TaskTemplate, ContainerSpec: { ...ContainerSpec, Mounts: [...mounts.values()] } },
+  };
 }

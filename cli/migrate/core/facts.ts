@@ -1,7 +1,21 @@
 // What a plan is made from.
 
 import type { Node } from '../../../lib/domain/objects.ts';
-import type { DockerContainer, DockerFile, DockerImage, DockerInfo, DockerMount, DockerNetwork, DockerNode, DockerService, DockerSpec, DockerSwarm, DockerTask, DockerVolume, TextMap } from './docker-objects.ts';
+import type {
+  DockerContainer,
+  DockerFile,
+  DockerImage,
+  DockerInfo,
+  DockerMount,
+  DockerNetwork,
+  DockerNode,
+  DockerService,
+  DockerSpec,
+  DockerSwarm,
+  DockerTask,
+  DockerVolume,
+  TextMap,
+} from './docker-objects.ts';
 
 /** Marks all that a migration creates or changes, in both swarms. */
 export const MIGRATION_LABEL = 'skep.migration';
@@ -67,7 +81,10 @@ export function hostnameOf({ nodes }: Pick<Facts, 'nodes'>, nodeId: string): str
 }
 
 /** Until Skep is set up, a plan assumes that it will run on the same servers. */
-export function successorOf(facts: Facts, nodeId: string): { readonly id: string; readonly hostname: string } {
+export function successorOf(
+  facts: Facts,
+  nodeId: string,
+): { readonly id: string; readonly hostname: string } {
   const node = facts.successors.get(nodeId)?.node;
   return { id: node?.id ?? nodeId, hostname: node?.description?.hostname ?? hostnameOf(facts, nodeId) };
 }
@@ -82,7 +99,9 @@ export function boundPathOf({ Options }: DockerVolume): string | undefined {
 }
 
 export function isShare({ fileSystem }: Pick<PathFacts, 'fileSystem'>): boolean {
-  return /^(nfs|cifs|smb|ceph|lustre|gfs2|ocfs2|beegfs|9p|virtiofs|fuse\.(glusterfs|ceph|sshfs|rclone|s3fs|juicefs|seaweedfs|mfs))/.test(fileSystem);
+  return /^(nfs|cifs|smb|ceph|lustre|gfs2|ocfs2|beegfs|9p|virtiofs|fuse\.(glusterfs|ceph|sshfs|rclone|s3fs|juicefs|seaweedfs|mfs))/.test(
+    fileSystem,
+  );
 }
 
 export function isInside(path: string, folder: string): boolean {
@@ -106,11 +125,18 @@ export interface RunningTask {
 export function runningTasks(tasks: readonly DockerTask[]): readonly RunningTask[] {
   return tasks
     .filter((task) => isAlive(task) && task.Status.State === 'running')
-    .map(({ Slot = 0, NodeID = '', Status }) => ({ slot: Slot, nodeId: NodeID, containerId: Status.ContainerStatus?.ContainerID ?? '' }))
+    .map(({ Slot = 0, NodeID = '', Status }) => ({
+      slot: Slot,
+      nodeId: NodeID,
+      containerId: Status.ContainerStatus?.ContainerID ?? '',
+    }))
     .sort((left, right) => left.slot - right.slot || left.nodeId.localeCompare(right.nodeId));
 }
 
-export function containerOf({ hosts }: Facts, { nodeId, containerId }: RunningTask): DockerContainer | undefined {
+export function containerOf(
+  { hosts }: Facts,
+  { nodeId, containerId }: RunningTask,
+): DockerContainer | undefined {
   return hosts.get(nodeId)?.containers.find(({ Id }) => Id === containerId);
 }
 

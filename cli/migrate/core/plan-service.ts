@@ -4,7 +4,15 @@ import { STACK_LABEL } from '../../../lib/text/labels.ts';
 import type { CreateServiceRequest } from '../../../proto/messages.ts';
 import { isDockerJob, isScheduled } from './docker-changes.ts';
 import type { DockerImage, DockerService } from './docker-objects.ts';
-import { containerOf, type Facts, hostnameOf, isAlive, type RunningTask, runningTasks, successorOf } from './facts.ts';
+import {
+  containerOf,
+  type Facts,
+  hostnameOf,
+  isAlive,
+  type RunningTask,
+  runningTasks,
+  successorOf,
+} from './facts.ts';
 import { changed, type Note, unsupported } from './notes.ts';
 import { type AddedMount, type Data, dataOfService, type Storage } from './service-data.ts';
 import { translateService } from './translate-service.ts';
@@ -13,6 +21,7 @@ export interface ImageSource {
   readonly id: string;
   /** Docker's nodes that have it. */
   readonly nodeIds: readonly string[];
+  readonly repoDigests: readonly string[];
   /** The name of an image that came from no registry. */
   readonly localName?: string;
 }
@@ -36,26 +45,41 @@ export interface PlannedService {
 }
 
 /** Only what is at rest in Docker can be expected to run in Skep, and to return. */
-function stateNotes(facts: Facts, service: DockerService, tasks: readonly RunningTask[], isFinished: boolean): readonly Note[] {
+function stateNotes(
+  facts: Facts,
+  service: DockerService,
+  tasks: readonly RunningTask[],
+  isFinished: boolean,
+): readonly Note[] {
   const { ID, Spec, UpdateStatus, Endpoint } = service;
   const alive = (facts.tasks.get(ID) ?? []).filter(isAlive).length;
   const wanted = Spec.Mode.Replicated?.Replicas ?? alive;
-  if (isFinished) return Endpoint?.Ports?.length ? [unsupported('it has ended, but holds ports; scale it to 0')] : [];
-  if (alive > 0 && (isDockerJob(Spec) || isScheduled(Spec))) return [unsupported('it is in the middle of a run; wait for its end')];
+  if (isFinished)
+    return Endpoint?.Ports?.length ? [unsupported('it has ended, but holds ports; scale it to 0')] : [];
+  if (alive > 0 && (isDockerJob(Spec) || isScheduled(Spec)))
+    return [unsupported('it is in the middle of a run; wait for its end')];
   if (!['completed', 'rollback_completed', undefined].includes(UpdateStatus?.State))
     return [unsupported(`its update is not complete (${UpdateStatus?.State}); finish it or roll it back`)];
   if (tasks.length !== wanted || alive !== wanted)
     return [unsupported(`${tasks.length} of ${wanted} tasks run in Docker; repair it, or scale it down`)];
   return tasks
     .filter((task) => containerOf(facts, task) === undefined)
-    .map(({ nodeId }) => unsupported(`its task on ${hostnameOf(facts, nodeId)} cannot be read: ${facts.failures.get(nodeId) ?? 'it has just ended'}`));
+    .map(({ nodeId }) =>
+      unsupported(
+        `its task on ${hostnameOf(facts, nodeId)} cannot be read: ${facts.failures.get(nodeId) ?? 'it has just ended'}`,
+      ),
+    );
 }
 
 function findImage(
   facts: Facts,
   { Spec }: DockerService,
   tasks: readonly RunningTask[],
-): { readonly config?: DockerImage['Config']; readonly image?: ImageSource; readonly notes: readonly Note[] } {
+): {
+  readonly config?: DockerImage['Config'];
+  readonly image?: ImageSource;
+  readonly notes: readonly Note[];
+} {
   const reference = Spec.TaskTemplate.ContainerSpec?.Image ?? '';
   const places =
     tasks.length > 0
@@ -66,23 +90,54 @@ function findImage(
     return image === undefined ? [] : { nodeId, ...image };
   });
   const [first] = found;
-  if (first === undefined) return { notes: [changed('no node has its image, so it comes from the registry')] };
+  if (first === undefined)
+    return { notes: [changed('no node has its image, so it comes from the registry')] };
   const config = first.Config;
-  if (found.some(({ nodeId, Architecture }) => Architecture !== first.Architecture || facts.successors.get(nodeId)?.hasSameProcessor === false))
-    return { config, notes: [changed('the processors differ, so its image comes from the registry; skep pull on the nodes saves time')] };
+  if (
+    found.some(
+      ({ nodeId, Architecture }) =>
+        Architecture !== first.Architecture || facts.successors.get(nodeId)?.hasSameProcessor === false,
+    )
+  )
+    return {
+      config,
+      notes: [
+        changed(
+          'the processors differ, so its image comes from the registry; skep pull on the nodes saves time',
+        ),
+      ],
+    };
   const same = found.filter(({ Id }) => Id === first.Id);
   const isLocal = !reference.includes('sha256:') && same.every(({ RepoDigests }) => !RepoDigests?.length);
   return {
     config,
-    image: { id: first.Id, nodeIds: [...new Set(same.map(({ nodeId }) => nodeId))], ...(isLocal && { localName: reference }) },
-    notes: same.length === found.length ? [] : [changed(`the nodes have different images for it; all tasks get that of ${hostnameOf(facts, first.nodeId)}`)],
+    image: {
+      id: first.Id,
+      repoDigests: same.flatMap(({ RepoDigests }) => RepoDigests ?? []),
+      nodeIds: [...new Set(same.map(({ nodeId }) => nodeId))],
+      ...(isLocal && { localName: reference }),
+    },
+    notes:
+      same.length === found.length
+        ? []
+        : [
+            changed(
+              `the nodes have different images for it; all tasks get that of ${hostnameOf(facts, first.nodeId)}`,
+            ),
+          ],
   };
 }
 
 /** Constraints have no "or", so several nodes can only be named by excluding the others. */
-function constraintsFor(facts: Facts, { Spec }: DockerService, neededNodeIds: ReadonlySet<string>): readonly string[] {
+function constraintsFor(
+  facts: Facts,
+  { Spec }: DockerService,
+  neededNodeIds: ReadonlySet<string>,
+): readonly string[] {
   const needed = new Set([...neededNodeIds].map((id) => successorOf(facts, id).hostname));
-  const isPinned = Spec.TaskTemplate.Placement?.Constraints?.some((text) => /^\s*node\.(id|hostname)\s*==/i.test(text));
+  const isPinned = Spec.TaskTemplate.Placement?.Constraints?.some((text) =>
+    /^\s*node\.(id|hostname)\s*==/i.test(text),
+  );
   if (needed.size === 0 || isPinned || (Spec.Mode.Global ?? Spec.Mode.GlobalJob)) return [];
   if (needed.size === 1) return [...needed].map((hostname) => `node.hostname==${hostname}`);
   const all = new Set(facts.nodes.map(({ ID }) => successorOf(facts, ID).hostname));
@@ -90,27 +145,42 @@ function constraintsFor(facts: Facts, { Spec }: DockerService, neededNodeIds: Re
 }
 
 function placementNotes(facts: Facts, { spec }: CreateServiceRequest, nodeId: string): readonly Note[] {
-    const node = facts.successors.get(nodeId)?.node;
-    if (node === undefined) return [];
-    const labels = { ...facts.nodes.find(({ ID }) => ID === nodeId)?.Spec.Labels, ...node.spec.labels };
-    const prepared = { ...node, spec: { ...node.spec, labels } };
-    return spec.task.placement.constraints
-      .filter((text) => !tryOr(() => nodeMatches(parseConstraints([text]), prepared), true))
-      .map((text) => unsupported(`Skep's node ${successorOf(facts, nodeId).hostname} does not satisfy ${text}; give it that role or label`));
+  const node = facts.successors.get(nodeId)?.node;
+  if (node === undefined) return [];
+  const labels = { ...facts.nodes.find(({ ID }) => ID === nodeId)?.Spec.Labels, ...node.spec.labels };
+  const prepared = { ...node, spec: { ...node.spec, labels } };
+  return spec.task.placement.constraints
+    .filter((text) => !tryOr(() => nodeMatches(parseConstraints([text]), prepared), true))
+    .map((text) =>
+      unsupported(
+        `Skep's node ${successorOf(facts, nodeId).hostname} does not satisfy ${text}; give it that role or label`,
+      ),
+    );
 }
 
 export function planService(facts: Facts, docker: DockerService): PlannedService {
   const { Spec } = docker;
   const all = facts.tasks.get(docker.ID) ?? [];
   const tasks = runningTasks(all);
-  const mayEnd = isDockerJob(Spec) || ((Spec.TaskTemplate.RestartPolicy?.Condition ?? 'any') !== 'any' && Spec.Mode.Replicated?.Replicas !== 0);
+  const mayEnd =
+    isDockerJob(Spec) ||
+    ((Spec.TaskTemplate.RestartPolicy?.Condition ?? 'any') !== 'any' && Spec.Mode.Replicated?.Replicas !== 0);
   const isFinished = mayEnd && !all.some(isAlive);
-  const { data, storages, addedMounts, neededNodeIds, notes: dataNotes } = dataOfService(facts, docker, tasks);
+  const {
+    data,
+    storages,
+    addedMounts,
+    neededNodeIds,
+    notes: dataNotes,
+  } = dataOfService(facts, docker, tasks);
   const { config, image, notes: imageNotes } = findImage(facts, docker, tasks);
   const addedConstraints = constraintsFor(facts, docker, neededNodeIds);
   const { request, notes: translationNotes } = translateService(docker, {
     networkNames: new Map(facts.networks.map(({ Id, Name }) => [Id, Name])),
-    nodes: facts.nodes.map(({ ID }) => ({ from: { id: ID, hostname: hostnameOf(facts, ID) }, to: successorOf(facts, ID) })),
+    nodes: facts.nodes.map(({ ID }) => ({
+      from: { id: ID, hostname: hostnameOf(facts, ID) },
+      to: successorOf(facts, ID),
+    })),
     addedMounts,
     addedConstraints,
     isFinished,
@@ -129,7 +199,15 @@ export function planService(facts: Facts, docker: DockerService): PlannedService
   return {
     name: Spec.Name,
     stack: Spec.Labels?.[STACK_LABEL] ?? '',
-    docker, tasks, isFinished, addedMounts, hasLocalData, request, image, data, storages,
+    docker,
+    tasks,
+    isFinished,
+    addedMounts,
+    hasLocalData,
+    request,
+    image,
+    data,
+    storages,
     notes: [...new Map(notes.map((note) => [note.text, note])).values()],
   };
 }

@@ -54,8 +54,10 @@ export interface Plan {
   readonly staying: readonly Item[];
 }
 
-export const isProxy = ({ request }: Pick<PlannedService, 'request'>) => request !== undefined && mayBeOwnProxy(request.spec);
-export const hasRoutes = ({ request }: PlannedService) => traefikLabelsOf(request?.spec.labels ?? {}) !== undefined;
+export const isProxy = ({ request }: Pick<PlannedService, 'request'>) =>
+  request !== undefined && mayBeOwnProxy(request.spec);
+export const hasRoutes = ({ request }: PlannedService) =>
+  traefikLabelsOf(request?.spec.labels ?? {}) !== undefined;
 export const isVolume = ({ kind }: Data) => kind === 'volume' || kind === 'anonymous';
 
 function networkIdsOf({ Spec }: DockerService): readonly string[] {
@@ -73,7 +75,10 @@ export function hasFixedContent({ Spec }: DockerFile): boolean {
 
 function planFile(kind: PlannedFile['kind'], docker: DockerFile): PlannedFile {
   const { spec, notes } = translateFile(kind, docker);
-  const own = kind === 'config' || hasFixedContent(docker) ? [] : [changed('its content comes from a driver or template, so you have to create it in Skep')];
+  const own =
+    kind === 'config' || hasFixedContent(docker)
+      ? []
+      : [changed('its content comes from a driver or template, so you have to create it in Skep')];
   return { kind, name: docker.Spec.Name, docker, spec, notes: [...notes, ...own] };
 }
 
@@ -86,18 +91,30 @@ function tiesOf(facts: Facts, service: PlannedService, written: readonly Data[])
   const networkIds = networkIdsOf(service.docker);
   return [
     service.stack === '' ? `service ${service.name}` : `stack ${service.stack}`,
-    ...facts.networks.flatMap(({ Id, Name, Driver }) => (networkIds.includes(Id) && Driver !== 'host' ? `network ${Name}` : [])),
+    ...facts.networks.flatMap(({ Id, Name, Driver }) =>
+      networkIds.includes(Id) && Driver !== 'host' ? `network ${Name}` : [],
+    ),
     ...service.data.filter(isVolume).map(({ name }) => `volume ${name}`),
-    ...written.flatMap(({ nodeId, path }) => (service.data.some((own) => own.nodeId === nodeId && overlaps(own.path, path)) ? path : [])),
+    ...written.flatMap(({ nodeId, path }) =>
+      service.data.some((own) => own.nodeId === nodeId && overlaps(own.path, path)) ? path : [],
+    ),
     ...(isProxy(service) || hasRoutes(service) ? ["Traefik's labels"] : []),
   ];
 }
 
-function connect(facts: Facts, services: readonly PlannedService[]): readonly Pick<Group, 'names' | 'ties' | 'services'>[] {
-  const written = services.flatMap(({ data }) => data.filter((one) => !isVolume(one) && one.isCopied && one.isWritten));
-  const links = services.flatMap((service) => tiesOf(facts, service, written).map((tie) => ({ service, tie })));
+function connect(
+  facts: Facts,
+  services: readonly PlannedService[],
+): readonly Pick<Group, 'names' | 'ties' | 'services'>[] {
+  const written = services.flatMap(({ data }) =>
+    data.filter((one) => !isVolume(one) && one.isCopied && one.isWritten),
+  );
+  const links = services.flatMap((service) =>
+    tiesOf(facts, service, written).map((tie) => ({ service, tie })),
+  );
   const [byService, byTie] = [groupBy(links, ({ service }) => service), groupBy(links, ({ tie }) => tie)];
-  const namesOf = (some: Iterable<PlannedService>) => [...new Set([...some].map(({ stack, name }) => stack || name))].sort();
+  const namesOf = (some: Iterable<PlannedService>) =>
+    [...new Set([...some].map(({ stack, name }) => stack || name))].sort();
   const left = new Set(services);
   return services.flatMap((first) => {
     if (!left.has(first)) return [];
@@ -120,29 +137,44 @@ function connect(facts: Facts, services: readonly PlannedService[]): readonly Pi
 function mergeData(all: readonly Data[]): readonly Data[] {
   const outerFirst = all.toSorted((left, right) => left.path.length - right.path.length);
   const contains = (outer: Data, inner: Data) =>
-    outer.nodeId === inner.nodeId && isInside(inner.path, outer.path) && isInside(inner.name, outer.name) && outer.isCopied === inner.isCopied;
-  return [...groupBy(all, (inner) => outerFirst.find((outer) => contains(outer, inner)) ?? inner)].map(([outer, uses]) => ({
-    ...outer,
-    isWritten: uses.some(({ isWritten }) => isWritten),
-    isInUse: uses.some(({ isInUse }) => isInUse),
-    isPerNode: uses.every(({ isPerNode }) => isPerNode),
-  }));
+    outer.nodeId === inner.nodeId &&
+    isInside(inner.path, outer.path) &&
+    isInside(inner.name, outer.name) &&
+    outer.isCopied === inner.isCopied;
+  return [...groupBy(all, (inner) => outerFirst.find((outer) => contains(outer, inner)) ?? inner)].map(
+    ([outer, uses]) => ({
+      ...outer,
+      isWritten: uses.some(({ isWritten }) => isWritten),
+      isInUse: uses.some(({ isInUse }) => isInUse),
+      isPerNode: uses.every(({ isPerNode }) => isPerNode),
+    }),
+  );
 }
 
 function dataConflicts(facts: Facts, data: readonly Data[]): readonly Item[] {
   const copies = data.filter(({ isCopied }) => isCopied);
   return [...groupBy(copies, ({ name }) => name)].flatMap(([name, same]) => {
     const where = `it has different data on ${same.map(({ nodeId }) => hostnameOf(facts, nodeId)).join(' and ')}`;
-    const conflict = (text: string): Item => ({ kind: 'volume', name, notes: [unsupported(`${where}, ${text}`)] });
+    const conflict = (text: string): Item => ({
+      kind: 'volume',
+      name,
+      notes: [unsupported(`${where}, ${text}`)],
+    });
     if (new Set(same.map(({ nodeId }) => successorOf(facts, nodeId).id)).size < same.length)
       return conflict('which would meet on one node; give each its own with --node');
     const bound = same.filter((one) => isVolume(one) && !one.isPerNode && one.isInUse);
-    return bound.length > 1 ? conflict('for services that would share one folder in Skep; give each its own volume') : [];
+    return bound.length > 1
+      ? conflict('for services that would share one folder in Skep; give each its own volume')
+      : [];
   });
 }
 
 /** Returns the data of which a container would go on using the old copy. */
-export function dataUsedBy(container: DockerContainer, nodeId: string, data: readonly Data[]): Data | undefined {
+export function dataUsedBy(
+  container: DockerContainer,
+  nodeId: string,
+  data: readonly Data[],
+): Data | undefined {
   const isMounted = ({ source, path }: Data) =>
     container.Mounts.some(({ Name, Source, RW }) => Name === source || (RW && isInside(Source, path)));
   return data.find((one) => isStarted(container) && one.nodeId === nodeId && one.isCopied && isMounted(one));
@@ -152,20 +184,33 @@ export function containerName({ Id, Names }: DockerContainer): string {
   return Names[0]?.slice(1) ?? Id;
 }
 
-function containersInTheWay(facts: Facts, { services, networks, data }: Pick<Group, 'services' | 'networks' | 'data'>): readonly Item[] {
+function containersInTheWay(
+  facts: Facts,
+  { services, networks, data }: Pick<Group, 'services' | 'networks' | 'data'>,
+): readonly Item[] {
   const memberIds = new Set(services.map(({ docker }) => docker.ID));
   return [...facts.hosts].flatMap(([nodeId, { containers }]) =>
     containers.filter(isStarted).flatMap((container) => {
       const serviceId = container.Labels?.[SERVICE_ID_LABEL];
       if (memberIds.has(serviceId ?? '')) return [];
-      const joined = Object.values(container.NetworkSettings?.Networks ?? {}).map(({ NetworkID }) => NetworkID);
+      const joined = Object.values(container.NetworkSettings?.Networks ?? {}).map(
+        ({ NetworkID }) => NetworkID,
+      );
       const network = networks.find(({ id }) => serviceId === undefined && joined.includes(id));
       const used = dataUsedBy(container, nodeId, data);
       const notes = [
-        ...(network ? [unsupported(`it would lose the services in network ${network.name}; stop or disconnect it`)] : []),
+        ...(network
+          ? [unsupported(`it would lose the services in network ${network.name}; stop or disconnect it`)]
+          : []),
         ...(used ? [unsupported(`it would go on using Docker's copy of ${used.source}; stop it`)] : []),
       ];
-      return notes.length === 0 ? [] : { kind: 'container' as const, name: `${containerName(container)} on ${hostnameOf(facts, nodeId)}`, notes };
+      return notes.length === 0
+        ? []
+        : {
+            kind: 'container' as const,
+            name: `${containerName(container)} on ${hostnameOf(facts, nodeId)}`,
+            notes,
+          };
     }),
   );
 }
@@ -175,15 +220,19 @@ function nodeItems(facts: Facts): readonly Item[] {
     const [failure, successor] = [facts.failures.get(ID), facts.successors.get(ID)];
     const driver = facts.hosts.get(ID)?.info.LoggingDriver ?? 'local';
     const notes: Note[] = failure === undefined ? [] : [unsupported(failure)];
-    if (successor?.isSameServer === false) notes.push(changed(`its tasks and data go to the server ${successorOf(facts, ID).hostname}`));
-    if (successor !== undefined && successor.node.spec.role !== Spec.Role) notes.push(changed(`it is a ${successor.node.spec.role} in Skep`));
-    if (!['json-file', 'local'].includes(driver)) notes.push(changed(`its engine sends logs to ${driver}; Skep keeps them on the node`));
+    if (successor?.isSameServer === false)
+      notes.push(changed(`its tasks and data go to the server ${successorOf(facts, ID).hostname}`));
+    if (successor !== undefined && successor.node.spec.role !== Spec.Role)
+      notes.push(changed(`it is a ${successor.node.spec.role} in Skep`));
+    if (!['json-file', 'local'].includes(driver))
+      notes.push(changed(`its engine sends logs to ${driver}; Skep keeps them on the node`));
     return { kind: 'node', name: hostnameOf(facts, ID), notes };
   });
 }
 
 function whyStaying({ choices }: Facts, { Spec }: DockerService): string | undefined {
-  if (choices.without.includes(Spec.Name)) return 'it is left out with --without, and reaches no service that has moved';
+  if (choices.without.includes(Spec.Name))
+    return 'it is left out with --without, and reaches no service that has moved';
   const isScheduler = /(^|\/)swarm-cronjob([:@]|$)/.test(Spec.TaskTemplate.ContainerSpec?.Image ?? '');
   return isScheduler ? 'Skep runs the schedules itself; remove this service from its stack file' : undefined;
 }
@@ -196,7 +245,13 @@ function stayingItems(facts: Facts): readonly Item[] {
   const containers = [...facts.hosts].flatMap(([nodeId, host]) =>
     host.containers
       .filter((one) => isStarted(one) && one.Labels?.[SERVICE_ID_LABEL] === undefined)
-      .map((one): Item => ({ kind: 'container', name: `${containerName(one)} on ${hostnameOf(facts, nodeId)}`, notes: [] })),
+      .map(
+        (one): Item => ({
+          kind: 'container',
+          name: `${containerName(one)} on ${hostnameOf(facts, nodeId)}`,
+          notes: [],
+        }),
+      ),
   );
   return [...services, ...containers];
 }
@@ -210,21 +265,33 @@ export function makePlan(facts: Facts, begun: readonly Migration[]): Plan {
     .map((service) => planService(facts, service));
   const tasks = [...facts.tasks.values()].flat();
   const networks = facts.networks
-    .map((one): PlannedNetwork => ({ kind: 'network', id: one.Id, name: one.Name, ...translateNetwork(one, tasks, facts.swarm) }))
+    .map(
+      (one): PlannedNetwork => ({
+        kind: 'network',
+        id: one.Id,
+        name: one.Name,
+        ...translateNetwork(one, tasks, facts.swarm),
+      }),
+    )
     .filter(({ spec, notes }) => spec !== undefined || notes.length > 0);
   const files = (['secret', 'config'] as const).flatMap((kind) =>
     facts.files[kind].map((docker) => planFile(kind, docker)),
   );
   const objectsOf = (members: readonly Pick<PlannedService, 'docker' | 'stack'>[]) => {
     const ids = new Set(members.flatMap(({ docker }) => [...networkIdsOf(docker), ...fileIdsOf(docker)]));
-    const isDeclared = (spec: NetworkSpec | FileSpec | undefined) => members.some(({ stack }) => stack === spec?.labels[STACK_LABEL]);
+    const isDeclared = (spec: NetworkSpec | FileSpec | undefined) =>
+      members.some(({ stack }) => stack === spec?.labels[STACK_LABEL]);
     return {
       networks: networks.filter(({ id, spec }) => ids.has(id) || isDeclared(spec)),
       files: files.filter(({ docker, spec }) => ids.has(docker.ID) || isDeclared(spec)),
     };
   };
   const groups = connect(facts, services).map((members): Group => {
-    const group = { ...members, ...objectsOf(members.services), data: mergeData(members.services.flatMap(({ data }) => data)) };
+    const group = {
+      ...members,
+      ...objectsOf(members.services),
+      data: mergeData(members.services.flatMap(({ data }) => data)),
+    };
     const items = [
       ...group.services.map(({ name, notes }): Item => ({ kind: 'service', name, notes })),
       ...group.networks,
@@ -245,5 +312,7 @@ export function makePlan(facts: Facts, begun: readonly Migration[]): Plan {
 }
 
 export function obstaclesOf(items: readonly Item[]): readonly string[] {
-  return items.flatMap(({ kind, name, notes }) => notes.flatMap(({ verdict, text }) => (verdict === 'unsupported' ? `${kind} ${name}: ${text}` : [])));
+  return items.flatMap(({ kind, name, notes }) =>
+    notes.flatMap(({ verdict, text }) => (verdict === 'unsupported' ? `${kind} ${name}: ${text}` : [])),
+  );
 }

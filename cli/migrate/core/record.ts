@@ -10,7 +10,11 @@ import type { Data } from './service-data.ts';
 export const STEPS = ['stopping', 'starting', 'opening', 'switched', 'leaving', 'returning'] as const;
 export type Step = (typeof STEPS)[number];
 
-export interface MovingService extends Pick<PlannedService, 'name' | 'stack' | 'docker' | 'tasks' | 'isFinished' | 'addedMounts' | 'hasLocalData'> {
+export interface MovingService
+  extends Pick<
+    PlannedService,
+    'name' | 'stack' | 'docker' | 'tasks' | 'isFinished' | 'addedMounts' | 'hasLocalData'
+  > {
   readonly request: CreateServiceRequest;
   readonly anonymous: readonly Data[];
 }

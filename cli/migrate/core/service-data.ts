@@ -4,7 +4,18 @@ import { tryOr } from '../../../lib/errors.ts';
 import { ownEntry } from '../../../lib/same-data.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
 import type { DockerMount, DockerService, DockerVolume, TextMap } from './docker-objects.ts';
-import { boundPathOf, containerOf, dockerMounts, type Facts, hostnameOf, isInside, isShare, type RunningTask, runningTasks, successorOf } from './facts.ts';
+import {
+  boundPathOf,
+  containerOf,
+  dockerMounts,
+  type Facts,
+  hostnameOf,
+  isInside,
+  isShare,
+  type RunningTask,
+  runningTasks,
+  successorOf,
+} from './facts.ts';
 import { changed, type Note, unsupported } from './notes.ts';
 
 /** A volume, folder or file on one of Docker's nodes. */
@@ -60,11 +71,26 @@ const SYSTEM_PATH =
   /^(\/(proc|sys|dev|run|var\/run|boot|s?bin|lib(64)?|usr\/(s?bin|lib|share\/(zoneinfo|ca-certificates))|var\/log\/journal)(\/.*)?|\/(etc|usr|var|tmp|var\/log|etc\/(localtime|timezone|hostname|hosts|machine-id|os-release|passwd|group|resolv\.conf|ssl\/certs(\/ca-certificates\.crt)?))?)$/;
 
 export function cleanPath(path: string): string {
-  return `/${path.split('/').filter((part) => part !== '' && part !== '.').join('/')}`;
+  return `/${path
+    .split('/')
+    .filter((part) => part !== '' && part !== '.')
+    .join('/')}`;
 }
 
-function expand(text: string, { ID, Spec }: DockerService, slot: number, node: { id: string; hostname: string }): string {
-  const task = { id: '', serviceId: ID, serviceName: Spec.Name, slot, nodeId: node.id, serviceLabels: { items: Spec.Labels ?? {} } };
+function expand(
+  text: string,
+  { ID, Spec }: DockerService,
+  slot: number,
+  node: { id: string; hostname: string },
+): string {
+  const task = {
+    id: '',
+    serviceId: ID,
+    serviceName: Spec.Name,
+    slot,
+    nodeId: node.id,
+    serviceLabels: { items: Spec.Labels ?? {} },
+  };
   return tryOr(() => expandTemplate(text, { task, nodeHostname: node.hostname }), text);
 }
 
@@ -93,7 +119,12 @@ function addPath(search: Search, use: Use, path: string, name = path): void {
     return;
   }
   if (found === undefined) {
-    if (use.isInUse) search.notes.push(unsupported(`${path} no longer exists on ${hostnameOf(search.facts, use.nodeId)}; save its files from the container`));
+    if (use.isInUse)
+      search.notes.push(
+        unsupported(
+          `${path} no longer exists on ${hostnameOf(search.facts, use.nodeId)}; save its files from the container`,
+        ),
+      );
     return;
   }
   const kind = isShare(found) ? 'share' : found.kind;
@@ -106,7 +137,13 @@ function isPlain({ Driver, Options }: DockerVolume): boolean {
   return Driver === 'local' && Options?.device === undefined;
 }
 
-function addVolume(search: Search, use: Use, volume: DockerVolume, name: string, kind: Data['kind'] = 'volume'): void {
+function addVolume(
+  search: Search,
+  use: Use,
+  volume: DockerVolume,
+  name: string,
+  kind: Data['kind'] = 'volume',
+): void {
   const { Name: source, Driver, Mountpoint: path } = volume;
   const options = volume.Options ?? {};
   const boundPath = boundPathOf(volume);
@@ -115,7 +152,11 @@ function addVolume(search: Search, use: Use, volume: DockerVolume, name: string,
     return;
   }
   if (Driver !== 'local') {
-    search.notes.push(unsupported(`volume ${source} needs Docker's plugin ${Driver}; move its files to a local volume or a share`));
+    search.notes.push(
+      unsupported(
+        `volume ${source} needs Docker's plugin ${Driver}; move its files to a local volume or a share`,
+      ),
+    );
     return;
   }
   search.storages.push({ nodeId: use.nodeId, name, options });
@@ -123,7 +164,9 @@ function addVolume(search: Search, use: Use, volume: DockerVolume, name: string,
   else if (options.type !== 'tmpfs' && !isShare({ fileSystem: options.type ?? '' })) {
     search.neededNodeIds.add(use.nodeId);
     if (!isOnSameServer(search, use.nodeId))
-      search.notes.push(unsupported(`volume ${source} is a disk of its server; move its files to a local volume`));
+      search.notes.push(
+        unsupported(`volume ${source} is a disk of its server; move its files to a local volume`),
+      );
   }
 }
 
@@ -134,7 +177,9 @@ function volumeOn({ facts }: Search, nodeId: string, name: string | undefined): 
 /** Returns the nodes whose folder counts, for a volume that the service does not use now. */
 function idleHolders(search: Search, source: string, holderIds: readonly string[]): readonly string[] {
   const { facts } = search;
-  const used = [...facts.tasks.values()].flatMap(runningTasks).filter((task) => containerOf(facts, task)?.Mounts.some(({ Name }) => Name === source));
+  const used = [...facts.tasks.values()]
+    .flatMap(runningTasks)
+    .filter((task) => containerOf(facts, task)?.Mounts.some(({ Name }) => Name === source));
   if (used.length > 0) return used.map(({ nodeId }) => nodeId);
   const choice = ownEntry(facts.choices.volumes, source);
   const chosen = holderIds.filter((id) => choice === undefined || hostnameOf(facts, id) === choice);
@@ -142,7 +187,11 @@ function idleHolders(search: Search, source: string, holderIds: readonly string[
   if (chosen.length === 1 && unread.length === 0) return chosen;
   const names = [...holderIds, ...unread].map((id) => hostnameOf(facts, id)).sort();
   if (names.length > 0)
-    search.notes.push(unsupported(`no task uses volume ${source}, and its data may be on ${names.join(' or ')}; choose with --volume ${source}=NODE`));
+    search.notes.push(
+      unsupported(
+        `no task uses volume ${source}, and its data may be on ${names.join(' or ')}; choose with --volume ${source}=NODE`,
+      ),
+    );
   return [];
 }
 
@@ -162,7 +211,8 @@ function addIdle(search: Search, { Type, Source = '', ReadOnly }: DockerMount, s
   const isStorage = holderIds.length === 0 && places.some(({ volume }) => volume !== undefined);
   const chosen = isPerNode || isStorage ? holderIds : idleHolders(search, places[0]?.old ?? '', holderIds);
   for (const { use, next, volume } of places)
-    if (volume !== undefined && (isStorage || chosen.includes(use.nodeId))) addVolume(search, use, volume, next);
+    if (volume !== undefined && (isStorage || chosen.includes(use.nodeId)))
+      addVolume(search, use, volume, next);
 }
 
 function isGlobal({ Spec: { Mode } }: DockerService): boolean {
@@ -178,17 +228,32 @@ function addMount(search: Search, mount: DockerMount, kind: Data['kind'] = 'volu
     const { nodeId, slot } = task;
     const use = { nodeId, isWritten: mount.ReadOnly !== true, isInUse: true, isPerNode };
     const { old, next } = namesOf(search, Source, slot, nodeId);
-    const mounted = containerOf(facts, task)?.Mounts.find(({ Destination }) => cleanPath(Destination) === cleanPath(Target));
+    const mounted = containerOf(facts, task)?.Mounts.find(
+      ({ Destination }) => cleanPath(Destination) === cleanPath(Target),
+    );
     const volume = volumeOn(search, nodeId, kind === 'anonymous' ? mounted?.Name : old);
     if (mount.Type === 'bind') addPath(search, use, cleanPath(old), cleanPath(next));
-    else if (volume !== undefined && !Source.includes('.Service.ID')) addVolume(search, use, volume, next, kind);
+    else if (volume !== undefined && !Source.includes('.Service.ID'))
+      addVolume(search, use, volume, next, kind);
     else if (mounted !== undefined)
-      notes.push(unsupported(`the name of the volume at ${Target} would change with the IDs; use {{.Service.Name}} and {{.Task.Slot}}`));
+      notes.push(
+        unsupported(
+          `the name of the volume at ${Target} would change with the IDs; use {{.Service.Name}} and {{.Task.Slot}}`,
+        ),
+      );
   }
   if (isOfSlot && tasks.some(({ slot }) => slot > tasks.length))
-    notes.push(unsupported(`its slots have gaps, so new tasks would get other data at ${Target}; scale it to ${tasks.at(-1)?.slot}`));
+    notes.push(
+      unsupported(
+        `its slots have gaps, so new tasks would get other data at ${Target}; scale it to ${tasks.at(-1)?.slot}`,
+      ),
+    );
   if (isOfSlot && mount.Type === 'bind' && search.neededNodeIds.size > 1)
-    notes.push(unsupported(`each slot has its own folder for ${Target}, and could start on another node; use a volume`));
+    notes.push(
+      unsupported(
+        `each slot has its own folder for ${Target}, and could start on another node; use a volume`,
+      ),
+    );
   if (kind === 'anonymous') return;
   if (isOfSlot && mount.Type !== 'bind') addIdleSlots(search, mount);
   else if (tasks.length === 0) addIdle(search, mount, isGlobal(service) ? 0 : 1);
@@ -199,7 +264,8 @@ function addIdleSlots(search: Search, mount: DockerMount): void {
   const hosts = [...search.facts.hosts];
   const lastSlot = hosts.reduce((count, [, { volumes }]) => count + volumes.length, 0);
   for (let slot = search.tasks.length + 1; slot <= lastSlot; slot++) {
-    if (!hosts.some(([id]) => volumeOn(search, id, namesOf(search, mount.Source ?? '', slot, id).old))) return;
+    if (!hosts.some(([id]) => volumeOn(search, id, namesOf(search, mount.Source ?? '', slot, id).old)))
+      return;
     addIdle(search, mount, slot);
   }
 }
@@ -221,15 +287,27 @@ function addAnonymous(search: Search): void {
     const source = `${Name}_${target.slice(1).replaceAll(/[^\w.]/g, '-')}${suffix}`;
     addedMounts.push({ source, target });
     addMount(search, { Source: source, Target: target }, 'anonymous');
-    notes.push(changed(`the anonymous volume at ${target} becomes the volume ${source}; if its files are of no value, add --temporary ${Name}`));
+    notes.push(
+      changed(
+        `the anonymous volume at ${target} becomes the volume ${source}; if its files are of no value, add --temporary ${Name}`,
+      ),
+    );
   }
   for (const { kind, nodeId, name } of search.data) {
     if (kind === 'anonymous' && volumeOn(search, nodeId, name) !== undefined)
-      notes.push(unsupported(`Docker already has a volume ${name} on ${hostnameOf(facts, nodeId)}; mount or remove it`));
+      notes.push(
+        unsupported(
+          `Docker already has a volume ${name} on ${hostnameOf(facts, nodeId)}; mount or remove it`,
+        ),
+      );
   }
 }
 
-export function dataOfService(facts: Facts, service: DockerService, tasks: readonly RunningTask[]): ServiceData {
+export function dataOfService(
+  facts: Facts,
+  service: DockerService,
+  tasks: readonly RunningTask[],
+): ServiceData {
   const found: ServiceData = { data: [], storages: [], addedMounts: [], neededNodeIds: new Set(), notes: [] };
   const search = { ...found, facts, service, tasks };
   for (const mount of dockerMounts(service.Spec)) if (mount.Source) addMount(search, mount);
@@ -237,9 +315,12 @@ export function dataOfService(facts: Facts, service: DockerService, tasks: reado
   for (const { nodeId, isCopied } of found.data) {
     const host = facts.hosts.get(nodeId);
     const hostname = hostnameOf(facts, nodeId);
-    if (isCopied && host?.hasRsync === false) found.notes.push(unsupported(`its data cannot be copied; install rsync on ${hostname}`));
+    if (isCopied && host?.hasRsync === false)
+      found.notes.push(unsupported(`its data cannot be copied; install rsync on ${hostname}`));
     if (host?.info.SecurityOptions?.includes('name=userns'))
-      found.notes.push(unsupported(`its files on ${hostname} have other owners, because of userns-remap; move it by hand`));
+      found.notes.push(
+        unsupported(`its files on ${hostname} have other owners, because of userns-remap; move it by hand`),
+      );
   }
   return found;
 }

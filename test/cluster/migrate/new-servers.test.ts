@@ -1,0 +1,3 @@
+import { describeSwitch } from './switch-cases.ts';
+
+describeSwitch('mignew', false);
