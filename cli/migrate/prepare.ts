@@ -8,6 +8,7 @@ import { filesOfSpec } from '../../lib/services/file-versions.ts';
 import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { STACK_LABEL, stackOf } from '../../lib/text/labels.ts';
 import { isSameName } from '../../lib/text/same-name.ts';
+import { awaitReported } from '../commands/stack/build-images.ts';
 import { makeFirstCopies } from './copies.ts';
 import { type Facts, hostnameOf, MIGRATION_LABEL } from './core/facts.ts';
 import {
@@ -178,6 +179,7 @@ async function copyImage(
     throw new SkepError('INTERNAL', `the image of ${service} has not arrived on ${to.name}`);
   if (localName !== undefined && (await find(localName)) !== imageId)
     await to.node.images().tag({ source: imageId, target: localName });
+  await awaitReported(session.context, [imageId]);
   return imageId;
 }
 

@@ -188,7 +188,7 @@ export async function localImageId(context: Context, reference: string): Promise
 }
 
 /** Waits until the managers know the images of this node, so that services can use them. */
-async function awaitReported(context: Context, imageIds: readonly string[]): Promise<void> {
+export async function awaitReported(context: Context, imageIds: readonly string[]): Promise<void> {
   const deadlineMs = systemClock.nowMs() + REPORT_TIMEOUT_MS;
   for (;;) {
     const { nodes } = await context.control().listNodes({});

@@ -173,8 +173,12 @@ const takeOverSchedule: Adaptation = (written) => {
   };
 };
 
+export function isCronTool({ task }: ServiceSpec): boolean {
+  return /(?:^|\/)swarm-cronjob[:@]/.test(mainContainerOf(task).image);
+}
+
 const stopCronTool: Adaptation = (spec) => {
-  if (!/(?:^|\/)swarm-cronjob[:@]/.test(mainContainerOf(spec.task).image)) return { spec };
+  if (!isCronTool(spec)) return { spec };
   const note =
     'it arrives stopped and can be removed, because Skep runs the schedules of swarm-cronjob itself';
   return { spec: stopped(spec), kept: ['replicas'], notes: [changed(note)] };

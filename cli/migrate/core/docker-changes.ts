@@ -1,5 +1,7 @@
 // The specifications with which Docker's services stop and return.
 
+import { mountPart } from '../../../lib/specification/kept-parts.ts';
+import { KEEP_PREFIX } from '../../../lib/text/labels.ts';
 import { NANOSECONDS_PER_MS, parseBoolean } from '../../../lib/text/units.ts';
 import type { DockerService, DockerSpec } from './docker-objects.ts';
 import { dockerMounts, MIGRATION_LABEL } from './facts.ts';
@@ -80,8 +82,11 @@ export function returnedSpec(
   const mounts = new Map(dockerMounts(Spec).map((mount) => [cleanPath(mount.Target), mount]));
   for (const { source, target } of addedMounts)
     mounts.set(target, { ...mounts.get(target), Type: 'volume', Source: source, Target: target });
+  // The stack file still lacks these mounts after the next switch.
+  const kept = addedMounts.map((mount) => [KEEP_PREFIX + mountPart(mount), 'none']);
   return {
     ...spec,
+    Labels: { ...Spec.Labels, ...Object.fromEntries(kept) },
     TaskTemplate: { ...Spec.TaskTemplate, ContainerSpec: { ...ContainerSpec, Mounts: [...mounts.values()] } },
   };
 }

@@ -44,6 +44,10 @@ export interface PlannedService {
   readonly notes: readonly Note[];
 }
 
+function alwaysRestarts({ TaskTemplate }: DockerService['Spec']): boolean {
+  return (TaskTemplate.RestartPolicy?.Condition ?? 'any') === 'any';
+}
+
 /** Only what is at rest in Docker can be expected to run in Skep, and to return. */
 function stateNotes(
   facts: Facts,
@@ -56,7 +60,7 @@ function stateNotes(
   const wanted = Spec.Mode.Replicated?.Replicas ?? alive;
   if (isFinished)
     return Endpoint?.Ports?.length ? [unsupported('it has ended, but holds ports; scale it to 0')] : [];
-  if (alive > 0 && (isDockerJob(Spec) || isScheduled(Spec)))
+  if (alive > 0 && (isDockerJob(Spec) || (isScheduled(Spec) && !alwaysRestarts(Spec))))
     return [unsupported('it is in the middle of a run; wait for its end')];
   if (!['completed', 'rollback_completed', undefined].includes(UpdateStatus?.State))
     return [unsupported(`its update is not complete (${UpdateStatus?.State}); finish it or roll it back`)];
@@ -162,9 +166,7 @@ export function planService(facts: Facts, docker: DockerService): PlannedService
   const { Spec } = docker;
   const all = facts.tasks.get(docker.ID) ?? [];
   const tasks = runningTasks(all);
-  const mayEnd =
-    isDockerJob(Spec) ||
-    ((Spec.TaskTemplate.RestartPolicy?.Condition ?? 'any') !== 'any' && Spec.Mode.Replicated?.Replicas !== 0);
+  const mayEnd = isDockerJob(Spec) || (!alwaysRestarts(Spec) && Spec.Mode.Replicated?.Replicas !== 0);
   const isFinished = mayEnd && !all.some(isAlive);
   const {
     data,

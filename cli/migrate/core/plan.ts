@@ -5,6 +5,8 @@ import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import { mayBeOwnProxy } from '../../../lib/services/own-proxies.ts';
 import { STACK_LABEL } from '../../../lib/text/labels.ts';
+import { isCronTool } from './adapt-service.ts';
+import { isScheduled } from './docker-changes.ts';
 import type { DockerContainer, DockerFile, DockerService } from './docker-objects.ts';
 import { type Facts, hostnameOf, isInside, isStarted, SERVICE_ID_LABEL, successorOf } from './facts.ts';
 import { changed, type Note, unsupported } from './notes.ts';
@@ -112,6 +114,9 @@ function connect(
   const links = services.flatMap((service) =>
     tiesOf(facts, service, written).map((tie) => ({ service, tie })),
   );
+  const schedulers = services.filter(({ request }) => request !== undefined && isCronTool(request.spec));
+  const scheduled = schedulers.length === 0 ? [] : services.filter(({ docker }) => isScheduled(docker.Spec));
+  for (const service of [...schedulers, ...scheduled]) links.push({ service, tie: 'swarm-cronjob' });
   const [byService, byTie] = [groupBy(links, ({ service }) => service), groupBy(links, ({ tie }) => tie)];
   const namesOf = (some: Iterable<PlannedService>) =>
     [...new Set([...some].map(({ stack, name }) => stack || name))].sort();
@@ -230,18 +235,9 @@ function nodeItems(facts: Facts): readonly Item[] {
   });
 }
 
-function whyStaying({ choices }: Facts, { Spec }: DockerService): string | undefined {
-  if (choices.without.includes(Spec.Name))
-    return 'it is left out with --without, and reaches no service that has moved';
-  const isScheduler = /(^|\/)swarm-cronjob([:@]|$)/.test(Spec.TaskTemplate.ContainerSpec?.Image ?? '');
-  return isScheduler ? 'Skep runs the schedules itself; remove this service from its stack file' : undefined;
-}
-
 function stayingItems(facts: Facts): readonly Item[] {
-  const services = facts.services.flatMap((service): Item | [] => {
-    const why = whyStaying(facts, service);
-    return why === undefined ? [] : { kind: 'service', name: service.Spec.Name, notes: [changed(why)] };
-  });
+  const notes = [changed('it is left out with --without, and reaches no service that has moved')];
+  const services = facts.choices.without.map((name): Item => ({ kind: 'service', name, notes }));
   const containers = [...facts.hosts].flatMap(([nodeId, host]) =>
     host.containers
       .filter((one) => isStarted(one) && one.Labels?.[SERVICE_ID_LABEL] === undefined)
@@ -261,7 +257,7 @@ export function makePlan(facts: Facts, begun: readonly Migration[]): Plan {
   const moved = begun.flatMap(({ services }) => services);
   const movedIds = new Set(moved.map(({ docker }) => docker.ID));
   const services = facts.services
-    .filter((service) => !movedIds.has(service.ID) && whyStaying(facts, service) === undefined)
+    .filter((service) => !movedIds.has(service.ID) && !facts.choices.without.includes(service.Spec.Name))
     .map((service) => planService(facts, service));
   const tasks = [...facts.tasks.values()].flat();
   const networks = facts.networks
