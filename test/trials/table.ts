@@ -72,6 +72,13 @@ export const TRIALS: readonly Trial[] = [
     smallest: { kind: 'test', file: 'manager/operations/certificates/renewals.test.js' },
   },
   {
+    name: 'beside-docker',
+    purpose: "`cluster up` and `machine add` on servers with a running swarm of Debian's Docker",
+    minutes: 4,
+    program: 'package/beside-docker-run.js',
+    smallest: { kind: 'test', file: 'cluster/migrate/beside.test.js' },
+  },
+  {
     name: 'drbd',
     purpose: "the cases of the simulation's DRBD, on the kernels of Debian 12 and 13",
     minutes: 4,
