@@ -122,7 +122,8 @@ export function createTaskSecrets({ folder, hostname, contentOf, log }: TaskSecr
 }
 
 const MOUNT_TIMEOUT_MS = 10_000;
-const OPTIONS = 'mode=0700,nosuid,nodev,noexec';
+/** As in Docker, a config whose mode allows it can be run. */
+const OPTIONS = 'mode=0700,nosuid,nodev';
 
 /**
  * Mounts an in-memory file system that is never swapped to disk, unless `path` is already mounted. Before Linux 6.4,
