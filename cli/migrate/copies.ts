@@ -5,8 +5,9 @@ import { describeError, failedPrecondition, ignoreNotFound, SkepError } from '..
 import { groupBy, shortList } from '../../lib/lists.ts';
 import { formatByteSize, KIB } from '../../lib/text/units.ts';
 import type { ClusterVolume } from '../../proto/messages.ts';
+import type { Server } from '../commands/cluster/servers.ts';
 import { NO_TIMEOUT } from '../context.ts';
-import { hostnameOf, isShare, MIGRATION_LABEL } from './core/facts.ts';
+import { hostnameOf, isInside, isShare, MIGRATION_LABEL } from './core/facts.ts';
 import { isVolume } from './core/plan.ts';
 import type { Move } from './core/record.ts';
 import type { Data } from './core/service-data.ts';
@@ -109,9 +110,25 @@ async function claimVolume(session: Session, copies: Copies, data: Data): Promis
     throw foreignVolume(name, `on ${server.name}`);
 }
 
+/** The copy of a share would go stale, and a copy onto one would change what others use. */
+async function requireNoShare(server: Server, path: string): Promise<void> {
+  const real = await run(server, `examine ${path}`, sh`realpath --canonicalize-missing ${path}`);
+  const listed = await run(server, 'list the mounts', 'findmnt --json --list --output TARGET,FSTYPE');
+  const mounts: { target: string; fstype: string }[] = JSON.parse(listed).filesystems;
+  const own = mounts.findLast(({ target }) => target === '/' || isInside(real, target));
+  const share = mounts.find(
+    (one) => (one === own || isInside(one.target, real)) && isShare({ fileSystem: one.fstype }),
+  );
+  if (share === undefined) return;
+  throw failedPrecondition(`${path} cannot be copied, because ${share.target} on ${server.name} is a share`, {
+    help: 'mount the share elsewhere, and give the service a separate mount for it',
+  });
+}
+
 /** Returns false if the server already has files that the services only read. */
 async function claimPath(session: Session, route: Route, { isWritten }: Data): Promise<boolean> {
   const { to, target, isFile } = route;
+  await Promise.all([requireNoShare(route.from, route.source), requireNoShare(to, target)]);
   const marker = markerOf(target);
   const state = await run(
     to,

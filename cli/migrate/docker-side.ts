@@ -1,11 +1,12 @@
 // Stops the services of a group in Docker, and starts them there again.
 
-import { failedPrecondition, hasCode, ignoreNotFound } from '../../lib/errors.ts';
+import { failedPrecondition, hasCode, ignoreNotFound, type SkepError } from '../../lib/errors.ts';
 import { isSameData } from '../../lib/same-data.ts';
 import { MINUTE_MS } from '../../lib/text/units.ts';
 import {
   isDockerJob,
   isMarked,
+  isScheduled,
   longestStopMs,
   onlyOn,
   returnedSpec,
@@ -41,29 +42,46 @@ function tasksOf({ manager }: Session, { docker }: MovingService): Promise<reado
   return manager.engine.get('/tasks', { service: [docker.ID] });
 }
 
-function update(session: Session, service: MovingService, spec: DockerSpec): Promise<void> {
+/** Replaces parts of the specification, unless the user has removed the service. */
+function update(session: Session, service: MovingService, parts: Partial<DockerSpec>): Promise<void> {
   return persistently(async () => {
-    const { ID, Version, Spec } = await currentOf(session, service);
-    if (!isSameData(Spec, spec))
-      await session.manager.engine.post(`/services/${ID}/update?version=${Version.Index}`, spec);
+    const current = await currentOf(session, service).catch(ignoreNotFound);
+    if (current === undefined) return;
+    const { ID, Version, Spec } = current;
+    const next = { ...Spec, ...parts };
+    if (!isSameData(Spec, next))
+      await session.manager.engine.post(`/services/${ID}/update?version=${Version.Index}`, next);
   });
 }
 
-/** Throws unless a service has either the tasks of the plan, whose data is copied, or has been stopped. */
-async function requireAsPlanned(session: Session, service: MovingService): Promise<void> {
-  const { Spec } = await currentOf(session, service);
-  const alive = (await tasksOf(session, service)).filter(isAlive);
-  const isKnown = ({ Status }: DockerTask) =>
-    service.tasks.some(({ containerId }) => containerId === Status.ContainerStatus?.ContainerID);
-  const isSame = isMarked(Spec)
-    ? alive.every(isKnown)
-    : isSameData(Spec, service.docker.Spec) && (!service.hasLocalData || alive.every(isKnown));
-  if (!isSame)
-    throw failedPrecondition(`service ${service.name} was changed or restarted in Docker meanwhile`);
+/** Reports whether a service has either the tasks of the plan, whose data is copied, or none. */
+async function isAsPlanned(
+  session: Session,
+  service: MovingService,
+  { ID, Spec }: DockerService,
+): Promise<boolean> {
+  if (ID !== service.docker.ID) return false;
+  // swarm-cronjob updates a service for each run.
+  if (service.isFinished && isScheduled(service.docker.Spec)) return true;
+  const areKnown = (await tasksOf(session, service))
+    .filter(isAlive)
+    .every(({ Status }) =>
+      service.tasks.some(({ containerId }) => containerId === Status.ContainerStatus?.ContainerID),
+    );
+  return isMarked(Spec)
+    ? areKnown
+    : isSameData(Spec, service.docker.Spec) && (areKnown || !service.hasLocalData);
 }
 
 export function requireUnchanged(session: Session, { services }: Move): Promise<void> {
-  return persistently(() => forEach(services, (service) => requireAsPlanned(session, service)));
+  return persistently(async () => {
+    const all = await session.manager.engine.get<DockerService[]>('/services');
+    for (const service of services) {
+      const current = all.find(({ Spec }) => Spec.Name === service.name);
+      if (current !== undefined && !(await isAsPlanned(session, service, current)))
+        throw failedPrecondition(`service ${service.name} was changed or restarted in Docker meanwhile`);
+    }
+  });
 }
 
 /** Docker deletes an anonymous volume with its task, unless another container has it. This one never starts. */
@@ -118,22 +136,48 @@ function awaitContainersGone(
 export async function stopInDocker(session: Session, migration: Migration): Promise<void> {
   const { services, data } = migration;
   await holdVolumes(session, migration);
+  // What has finished would run again after a change of its tasks, and a job after any update.
+  const scheduled = services.filter(
+    ({ isFinished, docker: { Spec } }) => isFinished && isScheduled(Spec) && !isDockerJob(Spec),
+  );
+  await forEach(scheduled, async (service) => {
+    await update(session, service, { Labels: { ...withMark(service.docker.Spec).Labels } });
+    await until(async () =>
+      (await tasksOf(session, service)).some(isAlive) ? [`a run of ${service.name} has not ended`] : [],
+    );
+  });
   await requireUnchanged(session, migration);
-  // Any update runs a job again.
-  const stopping = services.filter(({ docker }) => !isDockerJob(docker.Spec));
-  await forEach(stopping, (service) =>
-    update(session, service, stoppedSpec(service.docker.Spec, service.isFinished)),
+  await forEach(
+    services.filter(({ isFinished }) => !isFinished),
+    (service) => update(session, service, stoppedSpec(service.docker.Spec)),
   );
   await awaitContainersGone(session, services, data);
 }
 
-/** Throws unless Docker still has the services and their data, on nodes that take tasks. */
-export async function requireWayBack(session: Session, { services, data }: Move): Promise<void> {
-  const gone = (what: string) =>
-    failedPrecondition(`there is no way back, because Docker no longer has ${what}`);
+function gone(what: string): SkepError {
+  return failedPrecondition(`there is no way back, because Docker no longer has ${what}`);
+}
+
+export function requireServices(session: Session, { services }: Move): Promise<void> {
+  return persistently(async () => {
+    for (const service of services)
+      if (!service.isFinished && !(await currentOf(session, service).catch(ignoreNotFound)))
+        throw gone(`service ${service.name}`);
+  });
+}
+
+/** Throws unless Docker still has the services with their images and data, on nodes that take tasks. */
+export async function requireWayBack(session: Session, move: Move): Promise<void> {
+  const { services, data } = move;
+  await requireServices(session, move);
   for (const service of services) {
-    if (!service.isFinished && !(await currentOf(session, service).catch(ignoreNotFound)))
-      throw gone(`service ${service.name}`);
+    const { localName, nodeIds = [] } = service.image ?? {};
+    for (const [nodeId, { engine }] of localName === undefined ? [] : session.dockerMachines) {
+      if (nodeIds.includes(nodeId) && !(await engine.get(`/images/${localName}/json`).catch(ignoreNotFound)))
+        throw gone(
+          `the image ${localName} on ${hostnameOf(session, nodeId)}; skep save and docker load bring it back`,
+        );
+    }
     for (const { nodeId } of service.hasLocalData ? service.tasks : []) {
       const { Spec, Status } = await session.manager.engine.get<DockerNode>(`/nodes/${nodeId}`);
       if (Spec.Availability !== 'active' || Status.State !== 'ready')
@@ -256,7 +300,7 @@ async function whatIsMissing(session: Session, service: MovingService): Promise<
     running.every(({ nodeId }, index) => nodeId === service.tasks[index]?.nodeId)
   )
     return [];
-  await update(session, service, stoppedSpec(service.docker.Spec, false));
+  await update(session, service, stoppedSpec(service.docker.Spec));
   await awaitContainersGone(session, [{ ...service, tasks: running }], []);
   throw failedPrecondition(
     `Docker has moved a task of ${service.name} away from its data, so the service was stopped again`,
@@ -279,8 +323,9 @@ export async function returnToDocker(
   const failures = new Map<MovingService, unknown>();
   // The others come later, because they would all go to the node that is not paused.
   for (const service of stopped.toSorted((left, right) => homesOf(right).length - homesOf(left).length))
-    await restart(session, service).catch((thrown) => failures.set(service, thrown));
+    if (!service.isFinished) await restart(session, service).catch((thrown) => failures.set(service, thrown));
   await forEach(stopped, async (service) => {
+    if (service.isFinished) return update(session, service, { Labels: { ...service.docker.Spec.Labels } });
     if (failures.has(service)) throw failures.get(service);
     await until(() => whatIsMissing(session, service), timeoutMs);
     // Docker replaces no task for a constraint that is removed.

@@ -183,7 +183,7 @@ export function addMigrate(program: SkepCommand, context: Context): void {
     .description('Return a group to Docker, with its data from before the switch')
     .argument('<stack>')
     .option('--wait-timeout <duration>', "Maximum duration to wait for Docker's tasks (default 10m)")
-    .option('-f, --force', 'Return although Skep does not answer')
+    .option('-f, --force', 'Return although Skep or one of its nodes does not answer, or Docker lacks a part')
     .action((name: string, flags: Flags) =>
       changing(context, flags, (session) => undoGroup(session, name, flags)),
     );

@@ -185,7 +185,7 @@ async function copyImage(
 
 async function withImages(preparation: Preparation, { services }: Group): Promise<readonly MovingService[]> {
   const moving: MovingService[] = [];
-  for (const { request, image, data, storages: _storages, notes: _notes, ...service } of services) {
+  for (const { request, image, data, storages, notes: _notes, ...service } of services) {
     assert(request !== undefined, 'a service that is supported has a request');
     let complete = request;
     if (image !== undefined) {
@@ -201,6 +201,8 @@ async function withImages(preparation: Preparation, { services }: Group): Promis
     moving.push({
       ...service,
       request: complete,
+      image,
+      sharesFiles: storages.length > 0 || data.some(({ isCopied, isWritten }) => isWritten && !isCopied),
       anonymous: data.filter(({ kind }) => kind === 'anonymous'),
     });
   }
@@ -220,17 +222,19 @@ async function prepareStorages({ session, facts }: Preparation, { services }: Gr
   }
 }
 
-/** Returns the ID of Skep's swarm. */
-async function requireRoomInSkep({ session }: Preparation, { services }: Group): Promise<string> {
+async function examineSkep(
+  { session }: Preparation,
+  { services }: Group,
+): Promise<Pick<Move, 'clusterId' | 'hasOtherEntrance'>> {
   await requireNoneInSkep(session, services);
   const { id, spec, labelOwner } = await session.context.control().getCluster({});
+  const setting = spec.ingress?.traefikLabels;
   const site = services.find(hasRoutes);
-  if (
-    site === undefined ||
-    services.some(isProxy) ||
-    (spec.ingress?.traefikLabels ?? labelOwner) !== undefined
-  )
-    return id;
+  const hasOtherEntrance =
+    (site !== undefined && (setting === 'serve' || !services.some(isProxy))) ||
+    services.some(({ request }) => request?.spec.task.networks.some(({ target }) => target === 'host'));
+  if (site === undefined || services.some(isProxy) || (setting ?? labelOwner) !== undefined)
+    return { clusterId: id, hasOtherEntrance };
   throw failedPrecondition(
     `service ${site.name} has Traefik's labels, but no Traefik moves with it, so Skep would serve its sites to everybody`,
     {
@@ -247,7 +251,7 @@ export async function prepareGroup(preparation: Preparation, group: Group): Prom
   if (obstacles.length > 0)
     throw failedPrecondition(`${titleOf(group)} cannot move yet:\n  ${obstacles.join('\n  ')}`);
   const successorIds = Object.fromEntries(data.map(({ nodeId }) => [nodeId, successorIdOf(facts, nodeId)]));
-  const clusterId = await requireRoomInSkep(preparation, group);
+  const inSkep = await examineSkep(preparation, group);
   await prepareNetworks(preparation, group.networks);
   const usedIds = group.services.flatMap(({ docker }) => fileIdsOf(docker));
   for (const { name, docker } of await prepareFiles(preparation, group.files)) {
@@ -259,7 +263,7 @@ export async function prepareGroup(preparation: Preparation, group: Group): Prom
       });
   }
   await prepareStorages(preparation, group);
-  const move = { names, clusterId, successorIds, data, services: await withImages(preparation, group) };
+  const move = { names, ...inSkep, successorIds, data, services: await withImages(preparation, group) };
   await makeFirstCopies(session, move);
   await requireAcceptance(session, move);
   return move;

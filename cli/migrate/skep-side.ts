@@ -1,5 +1,6 @@
 // Starts the services of a group in Skep, and removes them again.
 
+import { nodeName } from '../../lib/cluster/nodes.ts';
 import { isTerminal, type Service } from '../../lib/domain/objects.ts';
 import { failedPrecondition, ignoreNotFound } from '../../lib/errors.ts';
 import { groupBy } from '../../lib/lists.ts';
@@ -11,6 +12,7 @@ import type { CreateServiceRequest, DeployStackRequest } from '../../proto/messa
 import { loginOfService, loginsFor, SERVICE_CALL } from '../commands/service/registry-flags.ts';
 import { waitingServices } from '../format/progress.ts';
 import { longestStopMs } from './core/docker-changes.ts';
+import { MIGRATION_LABEL } from './core/facts.ts';
 import { isProxy } from './core/plan.ts';
 import type { Move, MovingService } from './core/record.ts';
 import type { Session } from './session.ts';
@@ -26,6 +28,13 @@ function withClosedPorts(service: MovingService): MovingService {
     ports: spec.endpoint.ports.map((port) => ({ ...port, access: NOBODY })),
   };
   return { ...service, request: { ...service.request, spec: { ...spec, endpoint } } };
+}
+
+function withLabel(service: MovingService): MovingService {
+  const { spec } = service.request;
+  if (spec.endpoint.ports.length === 0) return service;
+  const labels = { ...spec.labels, [MIGRATION_LABEL]: 'opening' };
+  return { ...service, request: { ...service.request, spec: { ...spec, labels } } };
 }
 
 type Deployment = { readonly stack: DeployStackRequest } | { readonly service: CreateServiceRequest };
@@ -132,7 +141,9 @@ export async function startClosed(session: Session, { services }: Move, timeoutM
 export async function openPorts(session: Session, { services }: Move, timeoutMs: number): Promise<void> {
   const hasPorts = (one: Deployment) =>
     ('stack' in one ? one.stack.services : [one.service]).some(({ spec }) => spec.endpoint.ports.length > 0);
-  await deploy(session, deploymentsOf(services).filter(hasPorts), timeoutMs);
+  // The version with the label stays as the previous one, so that a rollback does not close the ports.
+  for (const version of [services.map(withLabel), services])
+    await deploy(session, deploymentsOf(version).filter(hasPorts), timeoutMs);
 }
 
 /** Returns Skep's services that have the name or the stack of one of the group. */
@@ -158,6 +169,33 @@ export async function requireNoneInSkep(...call: Parameters<typeof servicesInSke
   });
 }
 
+async function unendedTasks({ context }: Session, names: ReadonlySet<string>) {
+  const { nodes } = await context.control().listNodes({});
+  const { tasks } = await context
+    .control()
+    .listTasks({ serviceReferences: [], nodeReferences: [], desiredRunning: false, progress: [] });
+  return tasks.flatMap(({ serviceName, status, nodeId }) => {
+    const node = nodes.find(({ id }) => id === nodeId);
+    if (node === undefined || !names.has(serviceName) || isTerminal(status.state)) return [];
+    return {
+      isCutOff: node.status.state === 'down',
+      text: `a task of ${serviceName} may still run on Skep's node ${nodeName(node)}`,
+    };
+  });
+}
+
+/** The containers of a node outlive its daemon and its connection. */
+export function requireNoHiddenWriter(session: Session, { services }: Move): Promise<void> {
+  const names = new Set(services.flatMap(({ name, sharesFiles }) => (sharesFiles ? name : [])));
+  return persistently(async () => {
+    const task = (await unendedTasks(session, names)).find(({ isCutOff }) => isCutOff);
+    if (task !== undefined)
+      throw failedPrecondition(`${task.text}, which is down, and write to the files that Docker would use`, {
+        help: 'bring that node back, or switch it off and add --force',
+      });
+  });
+}
+
 /** Removes the services, and waits for their tasks. Volumes, networks and secrets stay for the next switch. */
 export async function removeFromSkep(session: Session, { services }: Move): Promise<void> {
   const control = session.context.control();
@@ -173,17 +211,11 @@ export async function removeFromSkep(session: Session, { services }: Move): Prom
   });
   await until(
     async () => {
-      const { nodes } = await control.listNodes({});
-      const { tasks } = await control.listTasks({
-        serviceReferences: [],
-        nodeReferences: [],
-        desiredRunning: false,
-        progress: [],
-      });
-      return tasks
-        .filter(({ serviceName, status }) => names.has(serviceName) && !isTerminal(status.state))
-        .filter(({ nodeId }) => nodes.some(({ id, status }) => id === nodeId && status.state !== 'down'))
-        .map(({ serviceName }) => `a task of ${serviceName} still runs in Skep`);
+      const tasks = await unendedTasks(session, names);
+      const awaited = tasks.flatMap(({ isCutOff, text }) => (isCutOff ? [] : text));
+      if (awaited.length === 0)
+        for (const { text } of tasks) session.warn(`${text}, until that node returns`);
+      return awaited;
     },
     longestStopMs(services) + 2 * MINUTE_MS,
   );

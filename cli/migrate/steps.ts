@@ -4,16 +4,29 @@ import { describeError, failedPrecondition } from '../../lib/errors.ts';
 import { DEPLOY_TIMEOUT_MS } from '../../lib/services/deploys.ts';
 import { describeWrites, handOverCopies, makeLastCopies, markPaths, requireCopiesInUse } from './copies.ts';
 import { type Migration, titleOf } from './core/record.ts';
-import { requireUnchanged, requireWayBack, returnToDocker, stopInDocker } from './docker-side.ts';
+import {
+  requireServices,
+  requireUnchanged,
+  requireWayBack,
+  returnToDocker,
+  stopInDocker,
+} from './docker-side.ts';
 import { awaitReleasedPorts } from './ports.ts';
 import { advance, endMigration } from './records.ts';
 import type { Session } from './session.ts';
-import { openPorts, removeFromSkep, requireNoneInSkep, servicesInSkep, startClosed } from './skep-side.ts';
+import {
+  openPorts,
+  removeFromSkep,
+  requireNoHiddenWriter,
+  requireNoneInSkep,
+  servicesInSkep,
+  startClosed,
+} from './skep-side.ts';
 import { forEach } from './waiting.ts';
 
 export interface UndoOptions {
   readonly timeoutMs: number;
-  /** The user vouches that Skep's tasks have stopped. */
+  /** Brings back what is left, and trusts that tasks of Skep that cannot be reached have stopped. */
   readonly isForced: boolean;
   readonly confirm: (question: string) => Promise<boolean>;
 }
@@ -28,17 +41,29 @@ async function requireSameSkep({ context }: Session, migration: Migration): Prom
   });
 }
 
+async function tellWrites(session: Session, migration: Migration): Promise<void> {
+  const writes = await describeWrites(session, migration);
+  session.say(
+    writes.length === 0
+      ? 'So far, no copied file has changed in Skep.'
+      : `Docker continues with its data from before the switch. It will lack the writes to:\n  ${writes.join('\n  ')}\nSkep keeps its copies.`,
+  );
+}
+
 async function goBack(
   session: Session,
   migration: Migration,
-  timeoutMs: number,
+  { timeoutMs, isForced }: Omit<UndoOptions, 'confirm'>,
   asksSkep: boolean,
 ): Promise<void> {
+  if (!isForced) await requireServices(session, migration);
   try {
     if (asksSkep) {
+      if (!isForced) await requireNoHiddenWriter(session, migration);
       await advance(session, migration, 'leaving');
       session.say(`Stopping ${titleOf(migration)} in Skep`);
       await removeFromSkep(session, migration);
+      if (!isForced) await requireNoHiddenWriter(session, migration);
     }
     await advance(session, migration, 'returning');
     session.say(`Starting ${titleOf(migration)} in Docker`);
@@ -85,12 +110,17 @@ export async function continueSwitch(session: Session, begun: Migration, timeout
     await advance(session, migration, 'switched');
   } catch (thrown) {
     const failure = `the switch of ${title} has failed: ${describeError(thrown)}`;
-    if (migration.step === 'opening')
+    // Workers and tunnels may have run for hours since a command was killed.
+    const mayHaveWrites =
+      (begun.hasOtherEntrance || begun.step === 'starting') &&
+      begun.data.some(({ isCopied, isWritten }) => isCopied && isWritten);
+    if (migration.step === 'opening' || (migration.step === 'starting' && mayHaveWrites))
       throw failedPrecondition(failure, {
         help: `clients may already use Skep; run ${command('switch', begun)} again, or ${command('undo', begun)}`,
       });
     session.warn(failure);
-    await goBack(session, migration, DEPLOY_TIMEOUT_MS, isInSkep(migration));
+    if (isInSkep(migration)) await tellWrites(session, migration);
+    await goBack(session, migration, { timeoutMs: DEPLOY_TIMEOUT_MS, isForced: false }, isInSkep(migration));
     throw failedPrecondition(failure, { help: 'it runs in Docker again' });
   }
   session.say(`${title} runs in Skep. Docker keeps its data, for ${command('undo', begun)}`);
@@ -122,12 +152,7 @@ async function announceUndo(session: Session, migration: Migration, isForced: bo
         `This removes from Skep, with all later changes of their settings: ${names.sort().join(', ')}`,
       );
   }
-  const writes = await describeWrites(session, migration);
-  session.say(
-    writes.length === 0
-      ? 'So far, no copied file has changed in Skep.'
-      : `Docker continues with its data from before the switch. It will lack the writes to:\n  ${writes.join('\n  ')}\nSkep keeps its copies.`,
-  );
+  await tellWrites(session, migration);
   return answers;
 }
 
@@ -138,10 +163,11 @@ export async function undo(
 ): Promise<void> {
   const title = titleOf(migration);
   const isServing = migration.step === 'opening' || migration.step === 'switched';
-  if (isServing) await requireWayBack(session, migration);
+  if (isServing && !isForced) await requireWayBack(session, migration);
   const asksSkep = isInSkep(migration) && (await announceUndo(session, migration, isForced));
   if (isInSkep(migration) && migration.step !== 'leaving' && !(await confirm(`Return ${title} to Docker?`)))
     throw failedPrecondition('nothing was changed', { help: 'answer y, or add --yes' });
-  await goBack(session, migration, timeoutMs, asksSkep);
+  await goBack(session, migration, { timeoutMs, isForced }, asksSkep);
+  await requireServices(session, migration);
   session.say(`${title} runs in Docker again`);
 }

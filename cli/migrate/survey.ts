@@ -104,7 +104,9 @@ async function readHost(
     ...volumes.flatMap((volume) => boundPathOf(volume) ?? []),
   ];
   const paths = await describePaths(server, sources.map(cleanPath));
-  const hasRsync = (await run(server, 'look for rsync', 'command -v rsync || true')) !== '';
+  const rsync =
+    /\d+\.\d+\.\d+/.exec(await run(server, 'look for rsync', 'rsync --version || true'))?.[0] ?? '0';
+  const hasRsync = rsync.localeCompare('3.1.3', 'en', { numeric: true }) >= 0;
   return { info, containers, volumes, images, paths, hasRsync };
 }
 

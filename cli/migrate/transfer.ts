@@ -12,7 +12,7 @@ const EXACT = [
 ];
 const SILENCE_TIMEOUT_S = 600;
 /** Prints the command for the other side as one line, and then connects rsync to the streams of the session. */
-const REMOTE_SHELL = `sh -c 'shift; echo "$*" >&4; exec 5<&0; cat <&3 2>&- 4>&- 5<&- 9<&- & cat <&5 >&4; kill $! 2>&- || :' sh`;
+const REMOTE_SHELL = `sh -c 'shift; echo "$*" >&4; exec 5<&0 2>&- 9<&-; cat <&5 >&4 & exec cat <&3 4>&-' sh`;
 /** The exit code of rsync if files were deleted while it ran. */
 const VANISHED = 24;
 
@@ -26,7 +26,7 @@ export interface Route {
 }
 
 /** Starts the sender that the receiver asks for. The receiver chooses options, but not what is read. */
-async function serve({ from }: Route, source: string, receiver: Program): Promise<Program | undefined> {
+async function serve({ from, source, isFile }: Route, receiver: Program): Promise<Program | undefined> {
   let bytes = Buffer.alloc(0);
   while (!bytes.includes('\n')) {
     await Promise.race([once(receiver.output, 'readable'), receiver.ended]);
@@ -39,13 +39,12 @@ async function serve({ from }: Route, source: string, receiver: Program): Promis
     bytes.subarray(0, end).toString(),
   )?.[1];
   if (options === undefined) throw new SkepError('INTERNAL', 'rsync has asked for an unknown command');
-  // The sender expands wildcards in its argument.
-  const slash = source.lastIndexOf('/') + 1;
-  const name = source.slice(slash).replaceAll(/[*?[\\]/g, '\\$&');
+  // The receiver only accepts the name that it has asked for, and the real one may have wildcards.
   const sender = start(
     from,
     `read ${source}`,
-    sh`cd ${source.slice(0, slash)}; rsync --server --sender ${options.trim().split(' ')} . ${`./${name}`} || [ $? = ${VANISHED} ]`,
+    sh`folder=$(mktemp -d); cd "$folder"; trap 'rm -f source; rmdir "$PWD"' EXIT; ln -s ${source} source
+rsync --server --sender ${options.trim().split(' ')} . ${isFile ? 'source' : 'source/'} || [ $? = ${VANISHED} ]`,
   );
   sender.input.write(bytes.subarray(end + 1));
   receiver.output.pipe(sender.input);
@@ -72,7 +71,7 @@ async function rsync(route: Route, options: readonly string[], last: string): Pr
   let sender: Program | undefined;
   try {
     if (isSameServer) receiver.output.resume();
-    else sender = await serve(route, source, receiver);
+    else sender = await serve(route, receiver);
     const [printed] = await Promise.all([receiver.ended, sender?.ended]);
     return printed;
   } finally {

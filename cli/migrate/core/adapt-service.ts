@@ -20,6 +20,7 @@ import {
 } from '../../../lib/specification/kept-parts.ts';
 import { normalizePath } from '../../../lib/text/normalize-path.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
+import { portsInEffect } from './docker-changes.ts';
 import type { DockerHealth, DockerService } from './docker-objects.ts';
 import { changed, type Note, unsupported } from './notes.ts';
 
@@ -108,17 +109,14 @@ const followNodes: Adaptation = (spec, { nodes, addedConstraints }) => {
   };
 };
 
-const keepPortNumbers: Adaptation = (spec, _around, { Endpoint }) => {
+const keepPortNumbers: Adaptation = (spec, _around, service) => {
   const written = spec.endpoint.ports;
-  const chosen = (Endpoint?.Ports ?? []).filter(
-    ({ Protocol, PublishedPort, PublishMode }) =>
-      PublishMode !== 'host' &&
-      !written.some((port) => port.protocol === Protocol && port.publishedPort === PublishedPort),
-  );
-  const ports = written.map((port) => {
-    if (port.publishedPort !== 0 || port.publishMode === 'host') return port;
-    const found = chosen.find((one) => one.Protocol === port.protocol && one.TargetPort === port.targetPort);
-    return found?.PublishedPort === undefined ? port : { ...port, publishedPort: found.PublishedPort };
+  const numbers = portsInEffect(service).map(({ PublishedPort }) => PublishedPort);
+  const ports = written.map((port, index) => {
+    const publishedPort = numbers[index] ?? 0;
+    return publishedPort === port.publishedPort || port.publishMode === 'host'
+      ? port
+      : { ...port, publishedPort };
   });
   return {
     spec: { ...spec, endpoint: { ...spec.endpoint, ports } },

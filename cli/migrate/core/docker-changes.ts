@@ -1,9 +1,10 @@
 // The specifications with which Docker's services stop and return.
 
+import { groupBy } from '../../../lib/lists.ts';
 import { mountPart } from '../../../lib/specification/kept-parts.ts';
 import { KEEP_PREFIX } from '../../../lib/text/labels.ts';
 import { NANOSECONDS_PER_MS, parseBoolean } from '../../../lib/text/units.ts';
-import type { DockerService, DockerSpec } from './docker-objects.ts';
+import type { DockerPort, DockerService, DockerSpec } from './docker-objects.ts';
 import { dockerMounts, MIGRATION_LABEL } from './facts.ts';
 import { type AddedMount, cleanPath } from './service-data.ts';
 
@@ -51,31 +52,34 @@ export function onlyOn(spec: DockerSpec, nodeId: string): DockerSpec {
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement: { ...Placement, Constraints } } };
 }
 
-/** Stops all tasks at once and frees the ports. What has finished keeps its tasks, because new ones would run. */
-export function stoppedSpec(spec: DockerSpec, isFinished: boolean): DockerSpec {
-  if (isFinished) return withMark(spec);
-  const closed = { ...withMark(spec), EndpointSpec: { ...spec.EndpointSpec, Ports: [] } };
+/** Stops all tasks at once and frees the ports. */
+export function stoppedSpec(spec: DockerSpec): DockerSpec {
+  const closed = {
+    ...withMark(spec),
+    ...(spec.EndpointSpec && { EndpointSpec: { ...spec.EndpointSpec, Ports: [] } }),
+  };
   return spec.Mode.Global === undefined ? withReplicas(closed, 0) : onlyOn(closed, 'moved-to-skep');
 }
 
-/** Names what Docker would choose anew: the numbers of ports, and anonymous volumes. */
-export function returnedSpec(
-  { Spec, Endpoint }: DockerService,
-  addedMounts: readonly AddedMount[],
-): DockerSpec {
+/** Returns the ports of the specification, with the numbers that Docker has chosen. */
+export function portsInEffect({ Spec, Endpoint }: DockerService): readonly DockerPort[] {
   const written = Spec.EndpointSpec?.Ports ?? [];
-  const chosen = (Endpoint?.Ports ?? []).filter(
-    (port) => !written.some(({ PublishedPort }) => PublishedPort === port.PublishedPort),
+  const kindOf = ({ Protocol = 'tcp', TargetPort, PublishMode = 'ingress' }: DockerPort) =>
+    [Protocol, TargetPort, PublishMode].join();
+  const isWritten = (port: DockerPort) =>
+    written.some((one) => kindOf(one) === kindOf(port) && one.PublishedPort === port.PublishedPort);
+  const chosen = groupBy(
+    (Endpoint?.Ports ?? []).filter((port) => !isWritten(port)),
+    kindOf,
   );
-  const Ports = written.map((port) => {
-    const index = chosen.findIndex(
-      (one) =>
-        one.TargetPort === port.TargetPort &&
-        one.Protocol === port.Protocol &&
-        one.PublishMode === port.PublishMode,
-    );
-    return port.PublishedPort || index < 0 ? port : (chosen.splice(index, 1)[0] ?? port);
-  });
+  return written.map((port) => (port.PublishedPort ? port : (chosen.get(kindOf(port))?.shift() ?? port)));
+}
+
+/** Names what Docker would choose anew: the numbers of ports, and anonymous volumes. */
+export function returnedSpec(service: DockerService, addedMounts: readonly AddedMount[]): DockerSpec {
+  // Managers of Docker crash if an update only removes the whole placement.
+  const Spec = { ...service.Spec, TaskTemplate: { Placement: {}, ...service.Spec.TaskTemplate } };
+  const Ports = portsInEffect(service);
   const spec = Ports.length === 0 ? Spec : { ...Spec, EndpointSpec: { ...Spec.EndpointSpec, Ports } };
   const { ContainerSpec } = Spec.TaskTemplate;
   if (ContainerSpec === undefined || addedMounts.length === 0) return spec;

@@ -98,10 +98,12 @@ export function boundPathOf({ Options }: DockerVolume): string | undefined {
   return /(^|,)r?bind(,|$)/.test(Options?.o ?? '') ? Options?.device : undefined;
 }
 
+const LOCAL_FILE_SYSTEM =
+  /^(ext[234]|xfs|btrfs|zfs|f2fs|bcachefs|jfs|reiserfs|overlay|(tmp|ram|root|squash|ecrypt)fs|(v|ex)fat|ntfs3?|fuseblk|fuse\.mergerfs|auto)$/;
+
+/** An unknown file system counts as a share, because a copy onto one would change the files that Docker uses. */
 export function isShare({ fileSystem }: Pick<PathFacts, 'fileSystem'>): boolean {
-  return /^(nfs|cifs|smb|ceph|lustre|gfs2|ocfs2|beegfs|9p|virtiofs|fuse\.(glusterfs|ceph|sshfs|rclone|s3fs|juicefs|seaweedfs|mfs))/.test(
-    fileSystem,
-  );
+  return !LOCAL_FILE_SYSTEM.test(fileSystem);
 }
 
 export function isInside(path: string, folder: string): boolean {

@@ -166,7 +166,9 @@ export function planService(facts: Facts, docker: DockerService): PlannedService
   const { Spec } = docker;
   const all = facts.tasks.get(docker.ID) ?? [];
   const tasks = runningTasks(all);
-  const mayEnd = isDockerJob(Spec) || (!alwaysRestarts(Spec) && Spec.Mode.Replicated?.Replicas !== 0);
+  const mayEnd =
+    isDockerJob(Spec) ||
+    (!alwaysRestarts(Spec) && (isScheduled(Spec) || Spec.Mode.Replicated?.Replicas !== 0));
   const isFinished = mayEnd && !all.some(isAlive);
   const {
     data,

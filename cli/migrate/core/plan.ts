@@ -12,7 +12,7 @@ import { type Facts, hostnameOf, isInside, isStarted, SERVICE_ID_LABEL, successo
 import { changed, type Note, unsupported } from './notes.ts';
 import { type PlannedService, planService } from './plan-service.ts';
 import type { Migration } from './record.ts';
-import type { Data } from './service-data.ts';
+import { cleanPath, type Data, SYSTEM_PATH } from './service-data.ts';
 import { translateNetwork } from './translate-network.ts';
 import { translateFile } from './translate-service.ts';
 
@@ -156,22 +156,32 @@ function mergeData(all: readonly Data[]): readonly Data[] {
   );
 }
 
-function dataConflicts(facts: Facts, data: readonly Data[]): readonly Item[] {
-  const copies = data.filter(({ isCopied }) => isCopied);
-  return [...groupBy(copies, ({ name }) => name)].flatMap(([name, same]) => {
-    const where = `it has different data on ${same.map(({ nodeId }) => hostnameOf(facts, nodeId)).join(' and ')}`;
-    const conflict = (text: string): Item => ({
-      kind: 'volume',
-      name,
-      notes: [unsupported(`${where}, ${text}`)],
+/** `all` is the data of all groups, also of those that have moved. */
+function dataConflicts(facts: Facts, data: readonly Data[], all: readonly Data[]): readonly Item[] {
+  const isBound = (one: Data) => isVolume(one) && !one.isPerNode && one.isInUse;
+  return data
+    .filter(({ isCopied }) => isCopied)
+    .flatMap((one) => {
+      const others = all.filter(({ nodeId, name }) => nodeId !== one.nodeId && overlaps(name, one.name));
+      const conflict = ({ nodeId }: Data, text: string): Item => ({
+        kind: 'volume',
+        name: one.name,
+        notes: [
+          unsupported(
+            `${hostnameOf(facts, one.nodeId)} and ${hostnameOf(facts, nodeId)} have different data, ${text}`,
+          ),
+        ],
+      });
+      const met = others.find(
+        ({ nodeId }) => successorOf(facts, nodeId).id === successorOf(facts, one.nodeId).id,
+      );
+      if (met !== undefined)
+        return conflict(met, 'which would meet on one node; give each its own with --node');
+      const rival = others.find((other) => isBound(one) && isBound(other));
+      return rival
+        ? conflict(rival, 'for services that would share one folder in Skep; give each its own volume')
+        : [];
     });
-    if (new Set(same.map(({ nodeId }) => successorOf(facts, nodeId).id)).size < same.length)
-      return conflict('which would meet on one node; give each its own with --node');
-    const bound = same.filter((one) => isVolume(one) && !one.isPerNode && one.isInUse);
-    return bound.length > 1
-      ? conflict('for services that would share one folder in Skep; give each its own volume')
-      : [];
-  });
 }
 
 /** Returns the data of which a container would go on using the old copy. */
@@ -180,8 +190,13 @@ export function dataUsedBy(
   nodeId: string,
   data: readonly Data[],
 ): Data | undefined {
-  const isMounted = ({ source, path }: Data) =>
-    container.Mounts.some(({ Name, Source, RW }) => Name === source || (RW && isInside(Source, path)));
+  // Tools that watch a server mount its root, or the folder of all volumes.
+  const reaches = (source: string, one: Data) =>
+    isInside(source, one.path) || (!isVolume(one) && !SYSTEM_PATH.test(source) && isInside(one.path, source));
+  const isMounted = (one: Data) =>
+    container.Mounts.some(
+      ({ Name, Source, RW }) => Name === one.source || (RW && reaches(cleanPath(Source), one)),
+    );
   return data.find((one) => isStarted(container) && one.nodeId === nodeId && one.isCopied && isMounted(one));
 }
 
@@ -282,6 +297,7 @@ export function makePlan(facts: Facts, begun: readonly Migration[]): Plan {
       files: files.filter(({ docker, spec }) => ids.has(docker.ID) || isDeclared(spec)),
     };
   };
+  const allData = [...services, ...begun].flatMap(({ data }) => data);
   const groups = connect(facts, services).map((members): Group => {
     const group = {
       ...members,
@@ -292,7 +308,7 @@ export function makePlan(facts: Facts, begun: readonly Migration[]): Plan {
       ...group.services.map(({ name, notes }): Item => ({ kind: 'service', name, notes })),
       ...group.networks,
       ...group.files,
-      ...dataConflicts(facts, group.data),
+      ...dataConflicts(facts, group.data, allData),
       ...containersInTheWay(facts, group),
     ];
     return { ...group, items };

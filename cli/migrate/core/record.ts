@@ -13,16 +13,20 @@ export type Step = (typeof STEPS)[number];
 export interface MovingService
   extends Pick<
     PlannedService,
-    'name' | 'stack' | 'docker' | 'tasks' | 'isFinished' | 'addedMounts' | 'hasLocalData'
+    'name' | 'stack' | 'docker' | 'tasks' | 'isFinished' | 'addedMounts' | 'hasLocalData' | 'image'
   > {
   readonly request: CreateServiceRequest;
   readonly anonymous: readonly Data[];
+  /** Its tasks in both swarms would write to the same files. */
+  readonly sharesFiles: boolean;
 }
 
 /** All that is needed to finish or undo the switch of a group. It has no content of secrets. */
 export interface Move {
   readonly names: readonly string[];
   readonly clusterId: string;
+  /** Clients reach it in Skep without a published port, and so before `opening`. */
+  readonly hasOtherEntrance: boolean;
   /** The IDs of Skep's nodes by those of Docker's. */
   readonly successorIds: TextMap;
   readonly services: readonly MovingService[];

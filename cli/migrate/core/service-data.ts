@@ -1,7 +1,7 @@
 // Where the data of one of Docker's services is, and what becomes of it.
 
 import { tryOr } from '../../../lib/errors.ts';
-import { ownEntry } from '../../../lib/same-data.ts';
+import { isSameData, ownEntry } from '../../../lib/same-data.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
 import type { DockerMount, DockerService, DockerVolume, TextMap } from './docker-objects.ts';
 import {
@@ -67,7 +67,7 @@ interface Search extends ServiceData {
 type Use = Pick<Data, 'nodeId' | 'isWritten' | 'isInUse' | 'isPerNode'>;
 
 /** Each server has its own, and a service that mounts one wants that of the server on which it runs. */
-const SYSTEM_PATH =
+export const SYSTEM_PATH =
   /^(\/(proc|sys|dev|run|var\/run|boot|s?bin|lib(64)?|usr\/(s?bin|lib|share\/(zoneinfo|ca-certificates))|var\/log\/journal)(\/.*)?|\/(etc|usr|var|tmp|var\/log|etc\/(localtime|timezone|hostname|hosts|machine-id|os-release|passwd|group|resolv\.conf|ssl\/certs(\/ca-certificates\.crt)?))?)$/;
 
 export function cleanPath(path: string): string {
@@ -159,9 +159,16 @@ function addVolume(
     );
     return;
   }
-  search.storages.push({ nodeId: use.nodeId, name, options });
+  const fileSystem =
+    boundPath === undefined
+      ? options.type
+      : search.facts.hosts.get(use.nodeId)?.paths.get(cleanPath(boundPath))?.fileSystem;
+  const isOfNode = options.type !== 'tmpfs' && !isShare({ fileSystem: fileSystem ?? 'auto' });
+  for (const nodeId of new Set([use.nodeId, ...(isOfNode ? [] : search.facts.successors.keys())]))
+    if (isSameData(volumeOn(search, nodeId, source)?.Options, options))
+      search.storages.push({ nodeId, name, options });
   if (boundPath !== undefined) addPath(search, use, cleanPath(boundPath));
-  else if (options.type !== 'tmpfs' && !isShare({ fileSystem: options.type ?? '' })) {
+  else if (isOfNode) {
     search.neededNodeIds.add(use.nodeId);
     if (!isOnSameServer(search, use.nodeId))
       search.notes.push(
@@ -316,7 +323,7 @@ export function dataOfService(
     const host = facts.hosts.get(nodeId);
     const hostname = hostnameOf(facts, nodeId);
     if (isCopied && host?.hasRsync === false)
-      found.notes.push(unsupported(`its data cannot be copied; install rsync on ${hostname}`));
+      found.notes.push(unsupported(`its data cannot be copied; install rsync 3.1.3 or later on ${hostname}`));
     if (host?.info.SecurityOptions?.includes('name=userns'))
       found.notes.push(
         unsupported(`its files on ${hostname} have other owners, because of userns-remap; move it by hand`),

@@ -8,16 +8,18 @@ import { addressOf, type Scene } from './scene.ts';
 
 export type Side = 'docker' | 'skep';
 
-const PROGRAM = `side=skep; ! grep -q /docker/containers/ /proc/self/mountinfo || side=docker
-[ ! -e /data/fail-in-$$side ] || exit 3
-trap 'echo $$TASK stops in $$side >>/data/log; exit' TERM
-echo $$TASK starts in $$side >>/data/log
+const PROGRAM = `#!/bin/sh
+side=skep; ! grep -q /docker/containers/ /proc/self/mountinfo || side=docker
+[ ! -e /data/fail-in-$side ] || exit 3
+trap 'echo $TASK stops in $side >>/data/log; exit' TERM
+echo $TASK starts in $side >>/data/log
 httpd -f -p 80 -h /data & wait`;
 
 function service(volume: string, more: object = {}, deploy: object = {}) {
   return {
     image: 'box:1',
-    command: ['sh', '-c', PROGRAM],
+    command: ['/program'],
+    configs: [{ source: 'program', mode: 0o555 }],
     environment: { TASK: '{{.Service.Name}}.{{.Task.Slot}}' },
     volumes: [volume],
     deploy: { endpoint_mode: 'dnsrr', restart_policy: { delay: '100ms' }, ...deploy },
@@ -31,7 +33,7 @@ const SHOP = {
     db: service('db:/data', {
       ports: [{ target: 80, published: 8070, mode: 'host' }],
       secrets: ['key'],
-      configs: ['settings'],
+      volumes: ['db:/data', '/srv/key:/settings:ro'],
     }),
     members: service('members:/data', {}, { replicas: 3 }),
     cache: service('/data'),
@@ -39,7 +41,7 @@ const SHOP = {
   },
   volumes: { db: {}, members: { name: 'member-{{.Task.Slot}}' } },
   secrets: { key: { file: 'key' } },
-  configs: { settings: { file: 'key' } },
+  configs: { program: { file: 'program' } },
 };
 
 const TASKS = [
@@ -97,7 +99,8 @@ export async function deployShop(scene: Scene): Promise<void> {
   const { sh, dockerHosts } = scene;
   for (const host of dockerHosts) await sh(host, `mkdir "/srv/it's [mine]"`);
   await writeOn(scene, ['h1', CLIENT_HOST], '/srv/shop.yml', JSON.stringify(SHOP));
-  for (const host of ['h1', CLIENT_HOST])
+  await writeOn(scene, ['h1', CLIENT_HOST], '/srv/program', PROGRAM);
+  for (const host of [...dockerHosts, CLIENT_HOST])
     await sh(host, String.raw`printf '\0\377\r\n secret\n\n' >/srv/key`);
   await sh('h1', 'docker stack deploy --resolve-image never -c /srv/shop.yml shop');
   await untilDockerRuns(scene);

@@ -44,7 +44,7 @@ export function describeSwitch(name: string, isBeside: boolean): void {
         plan,
         new RegExp(`volume +shop_db +copied from ${await dockerHostOf(scene, 'shop_db.1')}: `),
       );
-      assert.match(plan, /service +shop_db +same\n/);
+      assert.match(plan, /service +shop_members +same\n/);
       assert.match(plan, /Stays in Docker\n +volume +shop_db/);
       assert.doesNotMatch(plan, /not supported/);
     });
@@ -98,6 +98,11 @@ export function describeSwitch(name: string, isBeside: boolean): void {
 
     it('leaves nothing to do for the original file', async () => {
       assert.match(await skep('stack deploy -c /srv/shop.yml shop'), /No changes in shop/);
+    });
+
+    it('keeps the ports open in a rollback', async () => {
+      await skep('stack rollback shop');
+      assert.doesNotMatch(await skep("service inspect --format '{{json .Spec}}' shop_db"), /192\.0\.2/);
     });
 
     it('names the writes that an undo loses, and returns each task to its data', async () => {

@@ -1,0 +1,204 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { portsInEffect, returnedSpec } from '../../../cli/migrate/core/docker-changes.ts';
+import type {
+  DockerContainer,
+  DockerMount,
+  DockerService,
+  TextMap,
+} from '../../../cli/migrate/core/docker-objects.ts';
+import { type Choices, type Facts, SERVICE_ID_LABEL } from '../../../cli/migrate/core/facts.ts';
+import { makePlan, obstaclesOf } from '../../../cli/migrate/core/plan.ts';
+
+interface Sample {
+  readonly name: string;
+  /** The node of each slot; empty for a gap. */
+  readonly on: readonly string[];
+  readonly source?: string;
+  readonly image?: string;
+  readonly labels?: TextMap;
+}
+
+interface Setting extends Partial<Choices> {
+  readonly options?: TextMap;
+  readonly fileSystem?: string;
+  /** Skep's nodes for `a` and `b`. */
+  readonly to?: readonly string[];
+  /** A folder that a container on `a` mounts. */
+  readonly foreignPath?: string;
+}
+
+function mountsOf(source: string | undefined): DockerMount[] {
+  return source
+    ? [{ Type: source.startsWith('/') ? 'bind' : 'volume', Source: source, Target: '/data' }]
+    : [];
+}
+
+function serviceOf({ name, on, source, image = 'app:1', labels = {} }: Sample): DockerService {
+  const TaskTemplate = { ContainerSpec: { Image: image, Mounts: mountsOf(source) } };
+  const Mode = { Replicated: { Replicas: on.filter(Boolean).length } };
+  return { ID: name, Version: { Index: 1 }, Spec: { Name: name, Labels: labels, Mode, TaskTemplate } };
+}
+
+function containerOf(Id: string, source: string | undefined, Labels: TextMap): DockerContainer {
+  const Mounts = mountsOf(source).map(({ Type = '', Source = '' }) => ({
+    Type,
+    Source,
+    Name: Source,
+    Destination: '/data',
+    RW: true,
+  }));
+  return { Id, Names: [`/${Id}`], ImageID: 'image', State: 'running', Labels, Mounts };
+}
+
+/** Plans for the nodes `a` and `b`, which both have all volumes and folders. */
+function planOf(
+  samples: readonly Sample[],
+  { options, fileSystem = 'ext4', to = ['x', 'y'], foreignPath, ...choices }: Setting = {},
+) {
+  const ids = ['a', 'b'];
+  const tasksOf = ({ name, on }: Sample) =>
+    on.flatMap((NodeID, index) =>
+      NodeID
+        ? {
+            NodeID,
+            Slot: index + 1,
+            DesiredState: 'running',
+            Status: { State: 'running', ContainerStatus: { ContainerID: name } },
+          }
+        : [],
+    );
+  const hostOf = (id: string) => ({
+    info: { DockerRootDir: '/docker', LoggingDriver: 'local' },
+    volumes: ['data', 'data-1', 'data-2', 'data-3'].map((Name) => ({
+      Name,
+      Driver: 'local',
+      Mountpoint: `/docker/${Name}`,
+      Options: options,
+    })),
+    containers: [
+      ...samples.flatMap(({ name, on, source }) =>
+        on.includes(id) ? containerOf(name, source, { [SERVICE_ID_LABEL]: name }) : [],
+      ),
+      ...(id === 'a' ? [containerOf('sftp', foreignPath, {})] : []),
+    ],
+    images: new Map(),
+    paths: new Map(samples.map(({ source }) => [source, { kind: 'folder', fileSystem }])),
+    hasRsync: true,
+  });
+  const successorOf = (id = '') => ({
+    node: { id, spec: { labels: {} }, description: { hostname: id } },
+    isSameServer: false,
+  });
+  const facts = {
+    choices: { volumes: {}, without: [], temporary: [], ...choices },
+    swarm: { ID: 'swarm' },
+    nodes: ids.map((ID) => ({ ID, Spec: {}, Description: { Hostname: ID } })),
+    services: samples.map(serviceOf),
+    tasks: new Map(samples.map((sample) => [sample.name, tasksOf(sample)])),
+    networks: [],
+    files: { secret: [], config: [] },
+    hosts: new Map(ids.map((id) => [id, hostOf(id)])),
+    failures: new Map(),
+    successors: new Map(ids.map((id, index) => [id, successorOf(to[index])])),
+  };
+  const { groups } = makePlan(facts as unknown as Facts, []);
+  return {
+    groups,
+    names: groups.map(({ names }) => names.join()),
+    obstacles: obstaclesOf(groups.flatMap(({ items }) => items)).join('\n'),
+    copies: groups.flatMap(({ data }) =>
+      data.flatMap(({ name, nodeId, isCopied }) => (isCopied ? `${name}@${nodeId}` : [])),
+    ),
+  };
+}
+
+describe('the plan of a migration', () => {
+  const idle = { name: 'backup', on: [], source: 'data' };
+
+  it('asks for the folder of a volume that no task uses', () => {
+    assert.match(planOf([idle]).obstacles, /may be on a or b; choose with --volume data=NODE/);
+    assert.deepEqual(planOf([idle], { volumes: { data: 'b' } }).copies, ['data@b']);
+  });
+
+  it('takes the folder that another service uses, and moves both together', () => {
+    const { copies, names, obstacles } = planOf([idle, { name: 'db', on: ['b'], source: 'data' }]);
+    assert.deepEqual([copies, names, obstacles], [['data@b'], ['backup,db'], '']);
+  });
+
+  it('refuses slots with a gap', () => {
+    assert.match(
+      planOf([{ name: 'db', on: ['a', '', 'b'], source: 'data-{{.Task.Slot}}' }]).obstacles,
+      /gaps/,
+    );
+  });
+
+  it('refuses two databases with one name for their volumes', () => {
+    assert.match(
+      planOf(['a', 'b'].map((name) => ({ name, on: [name], source: 'data' }))).obstacles,
+      /share one folder/,
+    );
+  });
+
+  it('lets no copy contain that of another group', () => {
+    const samples = [
+      { name: 'all', on: ['a'], source: '/srv' },
+      { name: 'db', on: ['b'], source: '/srv/db' },
+    ];
+    assert.equal(planOf(samples).obstacles, '');
+    assert.match(planOf(samples, { to: ['x', 'x'] }).obstacles, /volume \/srv: .*would meet on one node/);
+  });
+
+  it('finds a container that writes through a folder above', () => {
+    const samples = [{ name: 'web', on: ['a'], source: '/srv/uploads' }];
+    assert.match(planOf(samples, { foreignPath: '/srv' }).obstacles, /container sftp on a/);
+    assert.equal(planOf(samples, { foreignPath: '/' }).obstacles, '');
+  });
+
+  it('copies nothing from an unknown file system', () => {
+    const samples = [{ name: 'web', on: ['a'], source: '/mnt' }];
+    assert.deepEqual(planOf(samples).copies, ['/mnt@a']);
+    assert.deepEqual(planOf(samples, { fileSystem: 'fuse.gcsfuse' }).copies, []);
+  });
+
+  it('gives a share to all nodes that had it', () => {
+    const { groups } = planOf([{ name: 'web', on: ['a'], source: 'data' }], {
+      options: { type: 'nfs', device: ':/export' },
+    });
+    assert.deepEqual(
+      groups[0]?.services[0]?.storages.map(({ nodeId }) => nodeId),
+      ['a', 'b'],
+    );
+  });
+
+  it('keeps swarm-cronjob with its jobs, unless it stays', () => {
+    const labels = { 'swarm.cronjob.enable': 'true', 'swarm.cronjob.schedule': '* * * * *' };
+    const samples = [
+      { name: 'cron', on: ['a'], image: 'swarm-cronjob:1' },
+      { name: 'one', on: [], labels },
+      { name: 'two', on: [], labels },
+    ];
+    assert.deepEqual(planOf(samples).names, ['cron,one,two']);
+    assert.deepEqual(planOf(samples, { without: ['cron'] }).names, ['one', 'two']);
+  });
+});
+
+describe('a service that returns to Docker', () => {
+  const service = serviceOf({ name: 'db', on: ['a'] });
+
+  it('has a placement', () => {
+    assert.deepEqual(returnedSpec(service, []).TaskTemplate.Placement, {});
+  });
+
+  it('keeps each number that Docker chose', () => {
+    const portsOf = (...numbers: number[]) => ({
+      Ports: numbers.map((PublishedPort) => ({ TargetPort: 80, PublishedPort })),
+    });
+    const chosen = {
+      ...service,
+      Spec: { ...service.Spec, EndpointSpec: portsOf(0, 80, 0) },
+      Endpoint: portsOf(80, 30000, 30001),
+    };
+    assert.deepEqual(portsInEffect(chosen), portsOf(30000, 80, 30001).Ports);
+  });
+});

@@ -1,0 +1,64 @@
+import assert from 'node:assert/strict';
+import { execFileSync, spawn } from 'node:child_process';
+import { join } from 'node:path';
+import { describe, it } from 'node:test';
+import type { Server } from '../../../cli/commands/cluster/servers.ts';
+import { copyAtRest, copyWhileRunning, differences } from '../../../cli/migrate/transfer.ts';
+import { makeFolder } from '../../harness/folder.ts';
+
+const ODD_NAME = "it's [a] *$HOME";
+const server = {
+  name: 'here',
+  start: (script: string) => spawn('sh', ['-c', `echo Welcome; ${script}`]),
+} as Server;
+
+for (const isSameServer of [true, false]) {
+  function prepare(script: string, isFile = false) {
+    const cwd = makeFolder();
+    const sh = (text: string) => execFileSync('sh', ['-ec', text, ODD_NAME], { cwd, encoding: 'utf8' });
+    sh(script);
+    return {
+      sh,
+      route: {
+        from: server,
+        to: server,
+        isSameServer,
+        isFile,
+        source: join(cwd, ODD_NAME),
+        target: join(cwd, 'copy'),
+      },
+    };
+  }
+
+  describe(`a copy ${isSameServer ? 'on one server' : 'between servers'}`, () => {
+    it('has a change that kept the size and the time, and lacks what was deleted', async () => {
+      const { sh, route } = prepare(
+        'mkdir -m 710 "$0"; mkdir copy; cd "$0"; head -c 3000000 /dev/urandom >large; ln large link; echo a >row; touch gone',
+      );
+      await copyWhileRunning(route);
+      sh('cd "$0"; touch -r row ../time; echo b >row; touch -r ../time row; rm gone');
+      await copyAtRest(route);
+      const list = "find . -printf '%p %m %n %T@\\n' | sort; md5sum *";
+      assert.equal(sh(`cd copy; ${list}`), sh(`cd "$0"; ${list}`));
+      assert.deepEqual(await differences(route, 'everything'), []);
+      sh('echo c >copy/row; touch copy/order');
+      assert.deepEqual(await differences(route, 'everything'), ['order', 'row']);
+    });
+
+    it('can be a single file', async () => {
+      const { sh, route } = prepare('echo key >"$0"; chmod 600 "$0"; touch copy', true);
+      await copyAtRest(route);
+      assert.equal(sh('stat -c %a copy; cat copy'), '600\nkey\n');
+    });
+
+    it('fails and keeps the earlier copy if the source is gone', async () => {
+      const { sh, route } = prepare('mkdir copy; touch copy/row');
+      await assert.rejects(copyAtRest(route), /cannot (copy|read)/);
+      assert.equal(sh('ls copy'), 'row\n');
+    });
+
+    it('fails if the target is gone', async () => {
+      await assert.rejects(copyAtRest(prepare('mkdir "$0"').route), /cannot copy/);
+    });
+  });
+}
