@@ -28,7 +28,7 @@ import type { Migration, Move, MovingService } from './core/record.ts';
 import { DOCKER } from './engine.ts';
 import { dockerMachine, type Session } from './session.ts';
 import { run, sh } from './shell.ts';
-import { forEach, persistently, until } from './waiting.ts';
+import { forEach, persistently, until, withProgress } from './waiting.ts';
 
 const PLACEMENT_TIMEOUT_MS = 15_000;
 
@@ -327,7 +327,10 @@ export async function returnToDocker(
   await forEach(stopped, async (service) => {
     if (service.isFinished) return update(session, service, { Labels: { ...service.docker.Spec.Labels } });
     if (failures.has(service)) throw failures.get(service);
-    await until(() => whatIsMissing(session, service), timeoutMs);
+    await until(
+      withProgress(session.say, () => whatIsMissing(session, service)),
+      timeoutMs,
+    );
     // Docker replaces no task for a constraint that is removed.
     await update(session, service, returnedSpec(service.docker, service.addedMounts));
     for (const { source, target } of service.addedMounts)

@@ -3,7 +3,7 @@
 import { text } from 'node:stream/consumers';
 import { assert, failedPrecondition, ignoreNotFound, SkepError } from '../../lib/errors.ts';
 import { groupBy, shortList } from '../../lib/lists.ts';
-import { isSameData } from '../../lib/same-data.ts';
+import { dataDifferences, isSameData } from '../../lib/same-data.ts';
 import { filesOfSpec } from '../../lib/services/file-versions.ts';
 import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { STACK_LABEL, stackOf } from '../../lib/text/labels.ts';
@@ -83,10 +83,17 @@ export async function prepareNetworks(
     if (found === undefined) {
       session.say(`Creating network ${spec.name}`);
       await control.createNetwork({ spec });
-    } else if (!isSameData(found, spec))
-      throw failedPrecondition(`Skep already has another network ${found.name}`, {
-        help: `remove it with skep network rm ${found.name}`,
-      });
+      continue;
+    }
+    const empty = { auxAddresses: {}, options: {} };
+    const paths = dataDifferences({ ...empty, ...found }, { ...empty, ...spec }).map(({ path }) => path);
+    if (paths.length > 0)
+      throw failedPrecondition(
+        `Skep already has a network ${found.name}, which differs in ${shortList(paths)}`,
+        {
+          help: `remove it with skep network rm ${found.name}`,
+        },
+      );
   }
 }
 

@@ -16,7 +16,7 @@ import { MIGRATION_LABEL } from './core/facts.ts';
 import { isProxy } from './core/plan.ts';
 import type { Move, MovingService } from './core/record.ts';
 import type { Session } from './session.ts';
-import { persistently, until } from './waiting.ts';
+import { persistently, until, withProgress } from './waiting.ts';
 
 /** No client has this address. Lifting a restriction restarts no task, while adding a port would. */
 const NOBODY = { addresses: [], clients: ['192.0.2.255'] };
@@ -101,21 +101,24 @@ async function deploy(
       warnings.push(...answer.warnings);
     });
   }
-  await until(async () => {
-    const waiting: string[] = [];
-    for (const reference of running) {
-      const report = await session.context.control().getDeploy({ reference });
-      const { state, message } = report.deploy;
-      if (state === 'running')
-        waiting.push(`waiting for ${waitingServices(report).join(', ') || 'the result of the deploy'}`);
-      else if (state !== 'succeeded') throw failedPrecondition(message);
-      else {
-        running.delete(reference);
-        for (const warning of report.deploy.warnings) session.warn(warning);
+  await until(
+    withProgress(session.say, async () => {
+      const waiting: string[] = [];
+      for (const reference of running) {
+        const report = await session.context.control().getDeploy({ reference });
+        const { state, message } = report.deploy;
+        if (state === 'running')
+          waiting.push(`waiting for ${waitingServices(report).join(', ') || 'the result of the deploy'}`);
+        else if (state !== 'succeeded') throw failedPrecondition(message);
+        else {
+          running.delete(reference);
+          for (const warning of report.deploy.warnings) session.warn(warning);
+        }
       }
-    }
-    return waiting;
-  }, timeoutMs);
+      return waiting;
+    }),
+    timeoutMs,
+  );
   return warnings;
 }
 

@@ -5,8 +5,11 @@ import { createSlots } from '../../platform/slots.ts';
 import { UnreachableDaemon } from '../../proto/local/local-call.ts';
 
 const POLL_MS = 200;
+const PROGRESS_PERIOD_MS = 10_000;
 /** sshd allows ten sessions on a connection, and ten logins at a time. */
 const AT_ONCE = 4;
+
+type Check = () => Promise<readonly string[]>;
 
 function mayPass(thrown: unknown): boolean {
   return (
@@ -17,7 +20,7 @@ function mayPass(thrown: unknown): boolean {
 }
 
 /** Repeats `check` until it returns nothing to wait for, also while one of the swarms has no leader. */
-export async function until(check: () => Promise<readonly string[]>, timeoutMs = MINUTE_MS): Promise<void> {
+export async function until(check: Check, timeoutMs = MINUTE_MS): Promise<void> {
   const deadlineMs = performance.now() + timeoutMs;
   for (;;) {
     const missing = await check().catch((thrown: unknown) => {
@@ -32,6 +35,18 @@ export async function until(check: () => Promise<readonly string[]>, timeoutMs =
       );
     await pause(POLL_MS);
   }
+}
+
+/** Makes a long wait say from time to time what it is for. */
+export function withProgress(say: (text: string) => void, check: Check): Check {
+  let saidAtMs = performance.now();
+  return async () => {
+    const missing = await check();
+    if (performance.now() - saidAtMs < PROGRESS_PERIOD_MS) return missing;
+    saidAtMs = performance.now();
+    for (const text of missing) say(`  ${text}`);
+    return missing;
+  };
 }
 
 /** For work that may be done twice. */

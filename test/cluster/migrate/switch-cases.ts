@@ -67,8 +67,8 @@ export function describeSwitch(name: string, isBeside: boolean): void {
       await inTask(scene, 'docker', 'shop_files.1', 'touch /data/fail-in-skep');
       const seen = await scene.sh(
         CLIENT_HOST,
-        `skep migrate switch shop 2>&1 &
-        while kill -0 $! 2>&-; do curl -s -m 1 --noproxy '*' ${url} | tail -n 1; sleep 0.1; done; ! wait $!`,
+        `skep migrate switch --wait-timeout 10s shop 2>&1 &
+        while kill -0 $! 2>&-; do curl -s -m 1 --noproxy '*' ${url} | tail -n 1; sleep 0.1; done >/srv/seen; uniq /srv/seen; ! wait $!`,
       );
       assert.match(seen, /Error: the switch of shop has failed: .*shop_files.*it runs in Docker again/);
       assert.doesNotMatch(seen, /starts in skep/);
