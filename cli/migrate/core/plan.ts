@@ -240,6 +240,8 @@ function nodeItems(facts: Facts): readonly Item[] {
     const [failure, successor] = [facts.failures.get(ID), facts.successors.get(ID)];
     const driver = facts.hosts.get(ID)?.info.LoggingDriver ?? 'local';
     const notes: Note[] = failure === undefined ? [] : [unsupported(failure)];
+    if (successor === undefined && failure === undefined)
+      notes.push(changed(`it has no Skep yet, and this plan assumes that it gets one; for another server, add --node ${hostnameOf(facts, ID)}=NODE`));
     if (successor?.isSameServer === false)
       notes.push(changed(`its tasks and data go to the server ${successorOf(facts, ID).hostname}`));
     if (successor !== undefined && successor.node.spec.role !== Spec.Role)

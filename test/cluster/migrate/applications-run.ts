@@ -122,7 +122,7 @@ async function deployAll(scene: Scene): Promise<ReadonlyMap<string, string>> {
   await sh(
     'h1',
     `mkdir /srv/traefik; cd /srv/traefik; cp ${traefikProgram()} .
-    for library in $(ldd traefik | grep -o '/[^ ]*'); do cp --parents $library .; done
+    for library in $(ldd traefik /bin/true | grep -v :$ | grep -o '/[^ ]*'); do cp --parents $library .; done
     head -c 4096 /dev/urandom >/srv/binary; docker secret create binary /srv/binary; docker network create -d overlay web
     echo secret >${folderOf('voting-app')}/password.txt`,
   );
@@ -148,7 +148,7 @@ async function deployAll(scene: Scene): Promise<ReadonlyMap<string, string>> {
   return files;
 }
 
-/** Returns a line for each value of each service, with names in place of IDs. */
+/** Returns a line for each value of each service, with names in place of IDs. `Isolation` is for Windows. */
 async function specificationsOn({ sh }: Scene, host: string, socket: string): Promise<ReadonlySet<string>> {
   const get = async (path: string) =>
     JSON.parse(await sh(host, `curl -sS --unix-socket ${socket} http://docker${path}`));
@@ -158,7 +158,7 @@ async function specificationsOn({ sh }: Scene, host: string, socket: string): Pr
   const lines = (value: unknown, path: string): string[] =>
     typeof value === 'object'
       ? Object.entries(value ?? {}).flatMap(([key, inner]) =>
-          /^(Secret|Config)ID$/.test(key) ? [] : lines(inner, Array.isArray(value) ? path : `${path}.${key}`),
+          /^(SecretID|ConfigID|Isolation)$/.test(key) ? [] : lines(inner, Array.isArray(value) ? path : `${path}.${key}`),
         )
       : [`${path}=${networks.get(value) ?? value}`];
   return new Set(
