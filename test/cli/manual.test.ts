@@ -11,7 +11,7 @@ import { runSkep } from './daemon-double.ts';
 import { type CommandSurface, commandSurfaces } from './released/command-surface.ts';
 
 /** Commands that have an effect or fail before they send a request. The test does not run them. */
-const NOT_RUN = /^skep (?:playground|cluster|machine|build|login|stack (?:deploy|diff)) /;
+const NOT_RUN = /^skep (?:playground|cluster|machine|migrate|build|login|stack (?:deploy|diff)) /;
 
 /**
  * Returns the Skep command lines of a page without pipes and redirections. Excludes lines with
