@@ -272,6 +272,7 @@ function workerBasics({ options, engine, clock, log }: AgentDependencies) {
     holdImage: images.hold,
     networkFor: (task: Task) => networkFor(engine.network, task),
     folder: workerFolder(options.dataRoot),
+    stopsFolder: join(options.runRoot, 'stops'),
   };
 }
 

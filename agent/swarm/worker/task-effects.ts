@@ -39,19 +39,19 @@ import {
 /** How soon a task looks again for the data of its volume. */
 const LOOK_AGAIN_MS = 2_000;
 
-function save(context: WorkerContext, record: TaskRecord): Promise<void> {
+function save(context: WorkerContext, record: TaskRecord, files = context.files): Promise<void> {
   const startedBy = record.startTried ? context.keeperInstance : '';
   const { task, status, imageId, fileVersions } = record;
-  return context.files.save({ task, status, startedBy, imageId, fileVersions });
+  return files.save({ task, status, startedBy, imageId, fileVersions });
 }
 
 /** How long the end of a task waits for a disk that hangs. Its replacement waits too. */
 const SAVE_PATIENCE_MS = 10_000;
 
-function saveOrGoOn(context: WorkerContext, record: TaskRecord): Promise<void> {
+function saveOrGoOn(context: WorkerContext, record: TaskRecord, files = context.files): Promise<void> {
   return new Promise((resolve, reject) => {
     const cancel = context.clock.schedule(SAVE_PATIENCE_MS, resolve);
-    void save(context, record).finally(cancel).then(resolve, reject);
+    void save(context, record, files).finally(cancel).then(resolve, reject);
   });
 }
 
@@ -214,6 +214,7 @@ async function forget(context: WorkerContext, record: TaskRecord): Promise<void>
   const { task, status } = record.sidecar?.main ?? record;
   if (!isSidecar(task)) await context.keepLog?.(task, status, logFolder, record.sidecar?.name);
   await rm(logFolder, { recursive: true, force: true });
+  await context.stops?.remove(id);
   await context.files.remove(id);
   context.records.delete(id);
 }
@@ -252,12 +253,14 @@ async function checkPorts({ clock }: WorkerContext, record: TaskRecord): Promise
  */
 async function saveBeforeStop(context: WorkerContext, record: TaskRecord): Promise<void> {
   if (record.stop?.signalledAtMs !== null || record.stop.killedAtMs !== null) return;
-  await saveOrGoOn(context, record).catch((thrown: unknown) =>
+  const places = context.stops === undefined ? [context.files] : [context.stops, context.files];
+  for (const result of await Promise.allSettled(places.map((files) => saveOrGoOn(context, record, files)))) {
+    if (result.status === 'fulfilled') continue;
     context.log('warn', 'A task is stopped although its state cannot be saved.', {
       taskId: record.task.id,
-      error: describeError(thrown),
-    }),
-  );
+      error: describeError(result.reason),
+    });
+  }
 }
 
 export type PerformedStep = Exclude<SidecarStep, { kind: 'wait' }>;

@@ -34,6 +34,8 @@ export interface WorkerDependencies {
   readonly facts: Omit<NodeFacts, 'logPath' | 'volumeFolders' | 'secretFiles'>;
   /** The folder of `tasks/` and `logs/`. */
   readonly folder: string;
+  /** A folder in memory, which records the stop of a task even if the disk is full or hangs. */
+  readonly stopsFolder?: string;
   /** May move the folder of a task's log away before it is removed. Must not reject. */
   readonly keepLog?: (task: Task, status: TaskStatus, logFolder: string, sidecar?: string) => Promise<void>;
   readonly clock: Clock;
@@ -43,6 +45,7 @@ export interface WorkerDependencies {
 
 export interface WorkerContext extends WorkerDependencies {
   readonly files: TaskFiles;
+  readonly stops: TaskFiles | undefined;
   readonly records: Map<string, TaskRecord>;
   readonly supervisor: Supervisor<TaskRecord>;
   hasAssignments: boolean;

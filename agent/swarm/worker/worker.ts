@@ -166,8 +166,10 @@ async function loadTasks(
   context: WorkerContext,
   containers: ReadonlyMap<string, ContainerState>,
 ): Promise<void> {
+  const stopped = new Map((await context.stops?.loadAll())?.map(({ task }) => [task.id, task]));
   for (const stored of await context.files.loadAll()) {
-    const { task, status, startedBy, imageId = '', fileVersions } = stored;
+    const task = stopped.get(stored.task.id) ?? stored.task;
+    const { status, startedBy, imageId = '', fileVersions } = stored;
     const container = containers.get(task.id);
     // If the same keeper still runs and has no such container, the start request never reached it. With a new keeper,
     // the container may have been started.
@@ -262,6 +264,7 @@ export async function createWorker(dependencies: WorkerDependencies): Promise<Wo
   const context: WorkerContext = {
     ...dependencies,
     files: createTaskFiles(join(dependencies.folder, 'tasks'), dependencies.log),
+    stops: dependencies.stopsFolder ? createTaskFiles(dependencies.stopsFolder, dependencies.log) : undefined,
     records,
     supervisor,
     hasAssignments: false,

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type {
   ContainerRequest,
@@ -84,6 +85,7 @@ export function createNode(folder: string) {
         remove: async (id: string) => void containers.delete(id),
       } as Partial<Executor> as Executor,
       keeperInstance: 'keeper',
+      stopsFolder: join(folder, 'stops'),
       images: {
         inspect: find,
         resolve: (reference: string) => ({ image: find(reference), layerFolders: ['/layer'] }),

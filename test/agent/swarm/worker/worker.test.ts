@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { rm } from 'node:fs/promises';
+import { rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -65,6 +65,20 @@ describe('a task while its files cannot be saved', () => {
 });
 
 describe('a task whose agent ends right after the stop signal', () => {
+  it('does not count as complete if the disk was full', async (test) => {
+    const { node, worker, task, stop } = await runTask(test, 'SIGTERM');
+    const files = join(node.folder, 'tasks');
+    await rename(files, `${files}.away`);
+    await stop();
+    worker.close();
+    await rename(`${files}.away`, files);
+    const exit = { exitCode: 0, signal: null, oomKilled: false, finishedAtMs: 1 };
+    const next = await node.open([{ id: task.id, pid: 7, startedAtMs: 0, exit }]);
+    test.after(() => next.close());
+    await until(() => node.last().state !== 'RUNNING');
+    assert.equal(node.last().state, 'SHUTDOWN');
+  });
+
   for (const [stopSignal, exitCode] of [
     ['SIGTERM', 0],
     ['SIGKILL', 137],
