@@ -3,8 +3,10 @@ import { describe, it } from 'node:test';
 import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
 import { blankServiceSpec } from '../../../../lib/services/blank-service.ts';
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
+import { rollBackStackRule } from '../../../../manager/rules/deploys/history.ts';
 import { findService } from '../../../../manager/rules/find.ts';
 import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
+import { deployStackSteps } from '../../../../manager/rules/stacks/stack-rules.ts';
 import { createSwarm } from '../../volume-swarm.ts';
 
 const MEMBERS = ['a', 'b', 'c'];
@@ -39,6 +41,22 @@ function openGroup(settings: Settings = () => GROUP) {
     status: (name: string) => findService(plane.view, name).updateStatus,
     update(version: string, more: Partial<ServiceSpec> = {}, names = MEMBERS): void {
       for (const name of names) swarm.update(name, { ...specOf(name, version), ...more });
+    },
+    deploy(version: string, more: Partial<ServiceSpec> = {}): void {
+      const services = MEMBERS.map((name) => ({ spec: { ...specOf(name, version), ...more } }));
+      const request = {
+        name: 'shop',
+        services,
+        networks: [],
+        externalNetworks: [],
+        files: [],
+        prune: false,
+        resolveImage: 'never',
+      } as const;
+      const steps = deployStackSteps(plane.view, swarm.context(), request, new Map());
+      let step = steps.next();
+      while (!step.done) step = steps.next();
+      plane.apply(step.value.changes);
     },
     /** Returns the different versions of the members during half a minute. */
     watch(): readonly string[] {
@@ -114,6 +132,16 @@ describe('the services of an update group', () => {
     assert.deepEqual(watch(), ['1 2 2', '1 1 2', '1 1 1']);
     update('3');
     assert.deepEqual(watch(), ['3 3 3']);
+  });
+
+  it('take turns when the deploy that brought their group is taken back', () => {
+    const { swarm, deploy, watch } = openGroup(() => ({ labels: { part: 'db', [STACK_LABEL]: 'shop' } }));
+    deploy('2');
+    watch();
+    deploy('3', GROUP);
+    assert.equal(watch().at(-1), '3 3 3');
+    swarm.plane.apply(rollBackStackRule(swarm.plane.view, swarm.context(), { name: 'shop' }).changes);
+    assert.deepEqual(watch(), ['2 3 3', '2 2 3', '2 2 2']);
   });
 
   it('do not wait for other stacks', () => {
