@@ -23,13 +23,18 @@ export interface LocalImage {
   readonly holders: readonly Node[];
 }
 
-/** Returns the local images of each service that has tasks, or starts them by itself. */
-export function localImagesInUse(view: StoreView): readonly LocalImage[] {
+function holdersByImage(view: StoreView): Multimap<string, Node> {
   const holders: Multimap<string, Node> = new Map();
   for (const node of view.nodes.values()) {
     if (node.status.state === 'down') continue;
     for (const { imageId } of node.description?.images ?? []) addValue(holders, imageId, node);
   }
+  return holders;
+}
+
+/** Returns the local images of each service that has tasks, or starts them by itself. */
+export function localImagesInUse(view: StoreView): readonly LocalImage[] {
+  const holders = holdersByImage(view);
   return [...view.services.values()].flatMap((service) => {
     const tasks = view.tasksOfService(service.id).filter(isWanted);
     const specs = new Set(tasks.map(({ spec }) => spec));
@@ -79,7 +84,7 @@ function keepersOf(
 
 /**
  * Returns the images that each node keeps, by its ID: two nodes have each local image, and the second node of a
- * replicated volume has all images of its tasks.
+ * replicated volume has all images of its tasks. Those of stopped services and previous versions stay where they are.
  */
 export function standbyImages(view: StoreView): ReadonlyMap<string, readonly StandbyImage[]> {
   const byNode: Multimap<string, StandbyImage> = new Map();
@@ -87,8 +92,17 @@ export function standbyImages(view: StoreView): ReadonlyMap<string, readonly Sta
     addValue(byNode, nodeId, { image, ...(imageId && { imageId }) });
   const takers = [...view.nodes.values()].filter(takesCopies);
   const placement = createPlacementCheck();
-  for (const local of localImagesInUse(view).filter(({ holders }) => holders.length > 0))
+  const inUse = localImagesInUse(view);
+  for (const local of inUse.filter(({ holders }) => holders.length > 0))
     for (const { id } of keepersOf(local, takers, placement)) keep(id, local);
+  const holders = holdersByImage(view);
+  for (const { imageId } of inUse) holders.delete(imageId);
+  for (const { spec, previousSpec = spec } of view.services.values()) {
+    for (const { image, imageId = '' } of [...containersOf(spec.task), ...containersOf(previousSpec.task)]) {
+      for (const { id } of holders.get(imageId)?.slice(0, COPIES) ?? []) keep(id, { image, imageId });
+      holders.delete(imageId);
+    }
+  }
   const tasksOf = createTaskLookup(view);
   for (const { id, mirror } of view.volumes.values()) {
     const secondary = mirror?.plan.secondary;

@@ -31,6 +31,12 @@ describe('standby images', () => {
     assert.equal(keepers(spec, host('a', HOLDING), host('c', HOLDING), host('d', HOLDING)), 'c,d');
   });
 
+  it('stay where they are for a stopped service and for a rollback', () => {
+    const stopped = service('web', { task: LOCAL });
+    for (const user of [stopped, { ...service('web'), previousSpec: stopped.spec }])
+      assert.deepEqual([...standbyImages(viewOf(user, host('a'), host('b', HOLDING))).keys()], ['b']);
+  });
+
   it('avoid earlier releases and full disks', () => {
     const unable = [host('b', { logFormat: 8 }), host('c', { fullDisk: { percent: 80, sinceMs: 0 } })];
     assert.equal(keepers(LOCAL, host('a', HOLDING), ...unable, host('d')), 'a,d');
