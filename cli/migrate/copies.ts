@@ -68,8 +68,13 @@ async function clearVolumes(session: Session, copies: Copies): Promise<void> {
     const server = skepServer(session, nodeId);
     const local = server.node.local();
     const found = await local.inspectVolume({ reference: name }).catch(ignoreNotFound);
-    if (found !== undefined && found.labels[MIGRATION_LABEL] !== session.swarm.ID)
+    if (found !== undefined && found.labels[MIGRATION_LABEL] !== session.swarm.ID) {
+      const own = copies.data.filter((data) => data.name === name);
+      // A global service of an earlier switch has also started on the nodes without a copy.
+      if (volume === undefined && own.every((data) => data.isPerNode && targetIdOf(copies, data) !== nodeId))
+        continue;
       throw foreignVolume(name, `on ${nodeName}`);
+    }
     if (found?.users.length) throw foreignVolume(name, `for ${shortList(found.users)}`);
     const wasUsed = (volume ?? nodeVolume) !== undefined;
     if (!wasUsed && copies.data.some((data) => data.name === name && targetIdOf(copies, data) === nodeId))

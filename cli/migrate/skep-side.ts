@@ -1,10 +1,12 @@
 // Starts the services of a group in Skep, and removes them again.
 
 import { nodeName } from '../../lib/cluster/nodes.ts';
-import { isTerminal, type Service } from '../../lib/domain/objects.ts';
+import { isTerminal, isWanted, type Service } from '../../lib/domain/objects.ts';
 import { failedPrecondition, ignoreNotFound } from '../../lib/errors.ts';
 import { groupBy } from '../../lib/lists.ts';
+import { ON_NO_NODE } from '../../lib/placement/placement.ts';
 import { imagesOf } from '../../lib/services/sidecars.ts';
+import { withConstraints } from '../../lib/specification/kept-parts.ts';
 import { stackOf } from '../../lib/text/labels.ts';
 import { isSameName } from '../../lib/text/same-name.ts';
 import { MINUTE_MS } from '../../lib/text/units.ts';
@@ -14,6 +16,7 @@ import { waitingServices } from '../format/progress.ts';
 import { longestStopMs } from './core/docker-changes.ts';
 import { MIGRATION_LABEL } from './core/facts.ts';
 import { isProxy } from './core/plan.ts';
+import { onOneOf } from './core/plan-service.ts';
 import type { Move, MovingService } from './core/record.ts';
 import type { Session } from './session.ts';
 import { persistently, until, withProgress } from './waiting.ts';
@@ -32,9 +35,21 @@ function withClosedPorts(service: MovingService): MovingService {
 
 function withLabel(service: MovingService): MovingService {
   const { spec } = service.request;
-  if (spec.endpoint.ports.length === 0) return service;
   const labels = { ...spec.labels, [MIGRATION_LABEL]: 'opening' };
   return { ...service, request: { ...service.request, spec: { ...spec, labels } } };
+}
+
+/** Leaves a service its first slots, on their nodes. Without a count, all its tasks wait. */
+function withSlots(service: MovingService, count: number | undefined): MovingService {
+  const { slotHosts, request } = service;
+  if (slotHosts.length === 0) return service;
+  const hosts = slotHosts.slice(0, count);
+  const constraints = [...request.spec.task.placement.constraints, count ? onOneOf(hosts) : ON_NO_NODE];
+  const spec = withConstraints(
+    { ...request.spec, mode: { kind: 'replicated', replicas: hosts.length } },
+    constraints,
+  );
+  return { ...service, request: { ...request, spec } };
 }
 
 type Deployment = { readonly stack: DeployStackRequest } | { readonly service: CreateServiceRequest };
@@ -135,18 +150,51 @@ export async function withLogins<Kind extends Move>({ context }: Session, move: 
   return { ...move, services };
 }
 
+/**
+ * Starts one slot after the other, because the managers cannot know whose the folders are. A service is first created
+ * with all replicas, which makes its volumes separate on each node.
+ */
+async function placeSlots(session: Session, services: readonly MovingService[]): Promise<void> {
+  const spread = services.filter(({ slotHosts }) => slotHosts.length > 0);
+  if (spread.length === 0) return;
+  const most = Math.max(...spread.map(({ slotHosts }) => slotHosts.length));
+  const serviceReferences = spread.map(({ name }) => name);
+  for (const count of [undefined, ...Array(most + 1).keys()]) {
+    const staged = services
+      .filter((one) => isProxy(one) || spread.includes(one))
+      .map((one) => withSlots(one, count));
+    for (const one of deploymentsOf(staged)) await persistently(() => send(session, one));
+    if (count === undefined) continue;
+    await until(async () => {
+      const { tasks } = await session.context
+        .control()
+        .listTasks({ serviceReferences, nodeReferences: [], desiredRunning: false, progress: [] });
+      return spread.flatMap(({ name, slotHosts }) => {
+        const own = tasks.filter((task) => task.serviceName === name && isWanted(task));
+        const waiting = own.find(({ nodeId }) => nodeId === '');
+        if (
+          waiting === undefined &&
+          new Set(own.map(({ slot }) => slot)).size === Math.min(count, slotHosts.length)
+        )
+          return [];
+        return `${name}.${count} gets no place with its data: ${waiting?.status.error ?? 'it has no task'}`;
+      });
+    });
+  }
+}
+
 /** Until all services run, no client gets in. Otherwise the return after a failure would lose its writes. */
 export async function startClosed(session: Session, { services }: Move, timeoutMs: number): Promise<void> {
-  const warnings = await deploy(session, deploymentsOf(services.map(withClosedPorts)), timeoutMs);
+  const closed = services.map(withClosedPorts);
+  await placeSlots(session, closed);
+  const warnings = await deploy(session, deploymentsOf(closed), timeoutMs);
   for (const warning of new Set(warnings)) session.warn(warning);
 }
 
 export async function openPorts(session: Session, { services }: Move, timeoutMs: number): Promise<void> {
-  const hasPorts = (one: Deployment) =>
-    ('stack' in one ? one.stack.services : [one.service]).some(({ spec }) => spec.endpoint.ports.length > 0);
-  // The version with the label stays as the previous one, so that a rollback does not close the ports.
+  // The version with the label stays as the previous one, so that a rollback returns to none of the stages before.
   for (const version of [services.map(withLabel), services])
-    await deploy(session, deploymentsOf(version).filter(hasPorts), timeoutMs);
+    await deploy(session, deploymentsOf(version), timeoutMs);
 }
 
 /** Returns Skep's services that have the name or the stack of one of the group. */

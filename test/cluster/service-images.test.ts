@@ -209,8 +209,10 @@ describe('images of services', { skip: skip || reasonToSkip() }, () => {
     await must(MANAGER, 'image', 'prune', '-f');
     await must(MANAGER, 'image', 'inspect', first);
     await must(MANAGER, 'service', 'rm', 'idle');
-    await must(MANAGER, 'image', 'prune', '-f');
-    assert.equal((await run(MANAGER, 'image', 'inspect', first)).exitCode, 1);
+    await eventually('a prune removes the image', async () => {
+      await must(MANAGER, 'image', 'prune', '-f');
+      return (await run(MANAGER, 'image', 'inspect', first)).exitCode === 1 ? '' : 'it stays';
+    });
   });
 });
 

@@ -36,6 +36,8 @@ export interface PlannedService {
   readonly addedMounts: readonly AddedMount[];
   /** Its tasks find their data only on the nodes on which they run. */
   readonly hasLocalData: boolean;
+  /** The host name in Skep for each slot, if the replicas have their own folders under one name; otherwise empty. */
+  readonly slotHosts: readonly string[];
   readonly request: CreateServiceRequest | undefined;
   /** Undefined if the nodes have to pull it. */
   readonly image: ImageSource | undefined;
@@ -132,7 +134,11 @@ function findImage(
   };
 }
 
-/** Constraints have no "or", so several nodes can only be named by excluding the others. */
+export function onOneOf(hostnames: Iterable<string>): string {
+  const names = [...new Set(hostnames)];
+  return names.length === 1 ? `node.hostname==${names[0]}` : `node.hostname in (${names.join(',')})`;
+}
+
 function constraintsFor(
   facts: Facts,
   { Spec }: DockerService,
@@ -143,9 +149,7 @@ function constraintsFor(
     /^\s*node\.(id|hostname)\s*==/i.test(text),
   );
   if (needed.size === 0 || isPinned || (Spec.Mode.Global ?? Spec.Mode.GlobalJob)) return [];
-  if (needed.size === 1) return [...needed].map((hostname) => `node.hostname==${hostname}`);
-  const all = new Set(facts.nodes.map(({ ID }) => successorOf(facts, ID).hostname));
-  return [...all].filter((hostname) => !needed.has(hostname)).map((hostname) => `node.hostname!=${hostname}`);
+  return [onOneOf(needed)];
 }
 
 function placementNotes(facts: Facts, { spec }: CreateServiceRequest, nodeId: string): readonly Note[] {
@@ -191,6 +195,8 @@ export function planService(facts: Facts, docker: DockerService): PlannedService
     imageHealth: config?.Healthcheck ?? undefined,
   });
   const hasLocalData = neededNodeIds.size > 0 || data.some(({ kind }) => kind !== 'share');
+  const isSpread =
+    Spec.Mode.Replicated !== undefined && data.some(({ kind, isPerNode }) => isPerNode && kind !== 'share');
   const misfits = tasks.map(({ nodeId }) => (request ? placementNotes(facts, request, nodeId) : []));
   const notes = [
     ...stateNotes(facts, docker, tasks, isFinished),
@@ -208,6 +214,7 @@ export function planService(facts: Facts, docker: DockerService): PlannedService
     isFinished,
     addedMounts,
     hasLocalData,
+    slotHosts: isSpread ? tasks.map(({ nodeId }) => successorOf(facts, nodeId).hostname) : [],
     request,
     image,
     data,

@@ -13,7 +13,15 @@ export type Step = (typeof STEPS)[number];
 export interface MovingService
   extends Pick<
     PlannedService,
-    'name' | 'stack' | 'docker' | 'tasks' | 'isFinished' | 'addedMounts' | 'hasLocalData' | 'image'
+    | 'name'
+    | 'stack'
+    | 'docker'
+    | 'tasks'
+    | 'isFinished'
+    | 'addedMounts'
+    | 'hasLocalData'
+    | 'slotHosts'
+    | 'image'
   > {
   readonly request: CreateServiceRequest;
   readonly anonymous: readonly Data[];

@@ -36,10 +36,11 @@ const SHOP = {
       volumes: ['db:/data', '/srv/key:/settings:ro'],
     }),
     members: service('members:/data', {}, { replicas: 3 }),
+    peers: service('peers:/data', {}, { replicas: 2 }),
     cache: service('/data'),
     files: service("/srv/it's [mine]:/data"),
   },
-  volumes: { db: {}, members: { name: 'member-{{.Task.Slot}}' } },
+  volumes: { db: {}, peers: {}, members: { name: 'member-{{.Task.Slot}}' } },
   secrets: { key: { file: 'key' } },
   configs: { program: { file: 'program' } },
 };
@@ -51,6 +52,8 @@ const TASKS = [
   'shop_members.1',
   'shop_members.2',
   'shop_members.3',
+  'shop_peers.1',
+  'shop_peers.2',
 ];
 
 export async function writeOn(
