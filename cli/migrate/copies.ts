@@ -1,7 +1,7 @@
 // The copies of Docker's data. Only a copy that a migration made, and that no task has had, is ever overwritten.
 
 import { dirname } from 'node:path';
-import { describeError, failedPrecondition, ignoreNotFound, SkepError } from '../../lib/errors.ts';
+import { describeError, failedPrecondition, hasCode, ignoreNotFound, SkepError } from '../../lib/errors.ts';
 import { groupBy, shortList } from '../../lib/lists.ts';
 import { formatByteSize, KIB } from '../../lib/text/units.ts';
 import type { ClusterVolume } from '../../proto/messages.ts';
@@ -285,7 +285,8 @@ export async function describeWrites(session: Session, copies: Copies): Promise<
       const names = await differences(await routeOf(session, copies, data), 'everything');
       if (names.length > 0) lines.push(`${subject}: ${shortList(names)}`);
     } catch (thrown) {
-      lines.push(`${subject}: all writes since the switch (${describeError(thrown)})`);
+      const why = hasCode(thrown, 'NOT_FOUND') ? 'it was moved or removed in Skep' : describeError(thrown);
+      lines.push(`${subject}: any since the switch; it cannot be compared (${why})`);
     }
   });
   return lines.sort();

@@ -101,6 +101,7 @@ async function prepare(session: Session, names: readonly string[], flags: Flags)
   const groups =
     names.length === 0 ? plan.groups : new Set(names.map((name) => requireGroup(plan.groups, name)));
   await prepareNodes(preparation);
+  if (plan.groups.length === 0) session.say('No group is left to move');
   for (const group of groups) {
     try {
       await prepareGroup(preparation, group);

@@ -8,7 +8,15 @@ import { STACK_LABEL } from '../../../lib/text/labels.ts';
 import { isCronTool } from './adapt-service.ts';
 import { isScheduled } from './docker-changes.ts';
 import type { DockerContainer, DockerFile, DockerService } from './docker-objects.ts';
-import { type Facts, hostnameOf, isInside, isStarted, SERVICE_ID_LABEL, successorOf } from './facts.ts';
+import {
+  type Facts,
+  hostnameOf,
+  isInside,
+  isStarted,
+  MIGRATION_LABEL,
+  SERVICE_ID_LABEL,
+  successorOf,
+} from './facts.ts';
 import { changed, type Note, unsupported } from './notes.ts';
 import { type PlannedService, planService } from './plan-service.ts';
 import type { Migration } from './record.ts';
@@ -241,7 +249,13 @@ function nodeItems(facts: Facts): readonly Item[] {
     const driver = facts.hosts.get(ID)?.info.LoggingDriver ?? 'local';
     const notes: Note[] = failure === undefined ? [] : [unsupported(failure)];
     if (successor === undefined && failure === undefined)
-      notes.push(changed(`it has no Skep yet, and this plan assumes that it gets one; for another server, add --node ${hostnameOf(facts, ID)}=NODE`));
+      notes.push(
+        changed(
+          `it has no Skep yet, and this plan assumes that it gets one; for another server, add --node ${hostnameOf(facts, ID)}=NODE`,
+        ),
+      );
+    if (Spec.Labels?.[MIGRATION_LABEL] !== undefined)
+      notes.push(changed('it is paused in Docker until the undo continues'));
     if (successor?.isSameServer === false)
       notes.push(changed(`its tasks and data go to the server ${successorOf(facts, ID).hostname}`));
     if (successor !== undefined && successor.node.spec.role !== Spec.Role)
