@@ -282,6 +282,7 @@ function openTransfer(dependencies: AgentDependencies, moves: VolumeMoves): Prom
     ...dependencies,
     images: engine.images,
     sendVolume: moves.send,
+    isMember: (nodeId) => engine.network.networkState().peers.some(({ id }) => id === nodeId),
     encryption: engine.network.encryption(),
   });
 }

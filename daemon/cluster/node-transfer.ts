@@ -28,7 +28,7 @@ import type { NodeState } from './node-state.ts';
 /** The compression of layers between nodes; see docs/decisions/0012-images-between-nodes.md. */
 const COMPRESSION = 'zstd';
 
-export interface NodeTransferOptions extends Seams, Pick<TransferServerOptions, 'sendVolume'> {
+export interface NodeTransferOptions extends Seams, Pick<TransferServerOptions, 'sendVolume' | 'isMember'> {
   readonly options: DaemonOptions;
   readonly state: NodeState;
   readonly images: ImageStore & ImageExchange;
@@ -57,7 +57,7 @@ function listenHost({ listenAddress, dataPathAddress }: NodeState): string {
 
 /** Starts the transfer server. Returns null if it is disabled or fails to start, because a node can run without it. */
 async function startServer(dependencies: NodeTransferOptions): Promise<TransferServer | null> {
-  const { options, state, images, identities, sendVolume, clock, log } = dependencies;
+  const { options, state, images, identities, sendVolume, isMember, clock, log } = dependencies;
   if (options.transferPort === 0) return null;
   const { clusterId } = identities.current();
   try {
@@ -65,6 +65,7 @@ async function startServer(dependencies: NodeTransferOptions): Promise<TransferS
       exchange: images,
       images,
       sendVolume,
+      isMember,
       tls: identities.current,
       onTlsChange: identities.watch,
       authenticate: (certificate) =>

@@ -39,6 +39,9 @@ const WRITE_BYTES = 512 * 1024;
 const LIMITED_WRITE_BYTES = 256 * 1024;
 /** The certificate of a connection is checked again after this time. */
 const AUTHENTICATED_MS = 1_000;
+/** A new node may ask before this one has heard of it. Clients wait twice as long for an answer. */
+const MEMBER_WAIT_MS = 5_000;
+const MEMBER_POLL_MS = 100;
 /** Unused buffers are kept, because V8 runs a full garbage collection after every few megabytes of new buffers. */
 const MAX_FREE_BUFFERS = 12;
 
@@ -54,8 +57,10 @@ export interface TransferServerOptions {
   readonly images: Pick<ImageStore, 'inspect'>;
   readonly tls: () => TransferTls;
   readonly onTlsChange: (listener: () => void) => () => void;
-  /** Returns the owner of a certificate (DER). Throws UNAUTHENTICATED unless it is a current node of this cluster. */
+  /** Returns the owner of a certificate (DER). Throws UNAUTHENTICATED unless it is valid in this cluster. */
   readonly authenticate: (certificate: Uint8Array | null) => { readonly nodeId: string };
+  /** Reports whether the managers list a node. The certificate of a removed one stays valid. */
+  readonly isMember: (nodeId: string) => boolean;
   /** Sends a volume that was offered to a node. Throws when no volume is offered at the path. */
   readonly sendVolume: (path: string, nodeId: string, socket: Duplex) => Promise<void>;
   /** Port 0 chooses any free port. */
@@ -198,10 +203,22 @@ function callerOf({ authenticate, callers, clock }: ServerState, socket: Socket)
   return nodeId;
 }
 
+async function requireMember({ isMember, clock }: ServerState, nodeId: string): Promise<void> {
+  for (let waitedMs = 0; !isMember(nodeId); waitedMs += MEMBER_POLL_MS) {
+    if (waitedMs >= MEMBER_WAIT_MS)
+      throw new SkepError(
+        'UNAUTHENTICATED',
+        `node ${nodeId} was removed, or this node has not heard of it yet`,
+      );
+    await pause(clock, MEMBER_POLL_MS);
+  }
+}
+
 async function answer(state: ServerState, message: IncomingMessage, response: ServerResponse): Promise<void> {
   const nodeId = callerOf(state, message.socket);
   if (message.method !== 'GET') throw new SkepError('INVALID_ARGUMENT', 'only GET is supported');
   const request = parsePath(message.url ?? '');
+  if (request.kind === 'image' || request.kind === 'part') await requireMember(state, nodeId);
   switch (request.kind) {
     case 'image':
       return sendImage(state, request.reference, response);

@@ -52,6 +52,7 @@ export async function startMovingNodes(folder: string, toFolder = join(folder, '
       ...{ exchange, images: exchange.images, tls: () => identity, onTlsChange: () => () => undefined },
       authenticate: (certificate) =>
         authenticatePeer(certificate, identity.rootCertificatePem, Date.now(), CLUSTER_ID),
+      isMember: () => true,
       sendVolume: moves.send,
       listen: { host: '127.0.0.1', port: 0 },
       rateBytesPerSecond: 0,

@@ -327,6 +327,25 @@ describe('the transfer server', () => {
     assert.equal(await statusOf(source.source, path, await identityFor('n1')), 200);
   });
 
+  it('waits to hear of a new node, and refuses a removed one', async () => {
+    const members = new Set<string>();
+    let onWait = (): unknown => members.add('new');
+    const clock: Clock = {
+      ...systemClock,
+      schedule(_delayMs, callback) {
+        onWait();
+        return systemClock.schedule(0, callback);
+      },
+    };
+    const holder = await cluster.addNode('holder', { clock, isMember: (nodeId) => members.has(nodeId) });
+    holder.exchange.add(image);
+    const [path, tls] = [`/v1/images/${image.documents.id}`, await identityFor('new')];
+    assert.equal(await statusOf(holder.source, path, tls), 200);
+    onWait = () => undefined;
+    members.clear();
+    assert.equal(await statusOf(holder.source, path, tls), 401);
+  });
+
   it('requires TLS 1.3', async () => {
     const tls = { ...(await identityFor('n1')), maxVersion: 'TLSv1.2' };
     await assert.rejects(statusOf(source.source, '/v1/images/x', tls), /protocol version/);

@@ -34,6 +34,7 @@ export interface TransferNode {
 
 export interface NodeOptions {
   readonly rateBytesPerSecond?: number;
+  readonly isMember?: (nodeId: string) => boolean;
   /** The clock of the server. */
   readonly clock?: Clock;
   /** A real store instead of `exchange`. */
@@ -73,6 +74,7 @@ export async function startTransferCluster(): Promise<TransferCluster> {
         ...tls,
         authenticate: (certificate) =>
           authenticatePeer(certificate, identities.current().rootCertificatePem, Date.now(), CLUSTER_ID),
+        isMember: options.isMember ?? (() => true),
         listen: { host: '127.0.0.1', port: 0 },
         rateBytesPerSecond: options.rateBytesPerSecond ?? 0,
         clock: options.clock ?? systemClock,
