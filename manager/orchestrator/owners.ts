@@ -4,8 +4,9 @@ import { specsInUse } from '../../lib/services/references.ts';
 import { namedMounts } from '../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../lib/text/labels.ts';
 import { deployedImages, firstOwnerOfImage, localRepositories } from '../rules/owners/image-owners.ts';
+import { isSameStack } from '../rules/owners/places.ts';
 import { newOwner, recordedOwner } from '../rules/owners/records.ts';
-import { firstOwnerOfVolume } from '../rules/owners/volume-owners.ts';
+import { firstOwnerOfVolume, isAdminsCopy, writesVolume } from '../rules/owners/volume-owners.ts';
 import { isRestoring } from '../rules/swarm/recovery.ts';
 import { createMountLookup } from '../rules/volumes/volume-users.ts';
 import { managersHave } from '../store/core/manager-formats.ts';
@@ -56,6 +57,17 @@ function claimCopies(pass: Pass, view: StoreView): void {
   }
 }
 
+/** A copy that an admin has let its stack write to is an ordinary volume, also after that service is removed. */
+function releaseCopies(pass: Pass, view: StoreView): void {
+  const servicesOf = createMountLookup(view);
+  for (const owner of view.owners.values()) {
+    if (!isAdminsCopy(owner) || isFull(pass)) continue;
+    const { copyOf: _copyOf, ...ordinary } = owner;
+    const own = servicesOf(owner.name).filter((service) => isSameStack(owner.stack, stackOf(service)));
+    if (own.some((service) => writesVolume(view, service, owner.name))) put(pass, ordinary);
+  }
+}
+
 function claimedImages(view: StoreView, services: readonly Service[]): Iterable<Owner> {
   const claimed = new Map<string, Owner>();
   for (const service of services) {
@@ -82,6 +94,7 @@ export const decideOwners: Decide = (view, { nowMs }, focus) => {
     followExistence(pass, view, names, nowMs);
     recordNew(pass, view, names, nowMs);
     if (pass.budget.changes.length === 0) claimCopies(pass, view);
+    if (pass.budget.changes.length === 0) releaseCopies(pass, view);
   }
   // Each change of an owner leads to another pass over all services.
   if (pass.budget.changes.length > 0) return toDecision(pass);

@@ -14,6 +14,7 @@ import {
   ownerOfVolume,
   stackOfVolume,
   volumeExists,
+  writesVolume,
 } from '../../rules/owners/volume-owners.ts';
 import { serviceWayToHost } from '../../rules/services/ordinary-fields.ts';
 import { recoveryOf } from '../../rules/swarm/recovery.ts';
@@ -64,13 +65,13 @@ export function requireOwnUsers(
   }
 }
 
-/** An admin's copy on which a service runs is an ordinary volume. */
+/** An admin's copy to which a service writes is an ordinary volume. */
 export function requireReplaceable(view: StoreView, caller: Holder, reference: string): void {
   requireOwnUsers(view, caller, reference, 'change the data of');
   const { name } = splitVolume(reference);
   const { copyOf, maker } = ownerOfVolume(view, name) ?? {};
   if (!isLimited(caller) || copyOf === undefined || maker === 'deployer') return;
-  if (createMountLookup(view)(name).length > 0) return;
+  if (createMountLookup(view)(name).some((service) => writesVolume(view, service, name))) return;
   const help = 'restore into a new volume with --to NAME';
   throw denied(caller, `overwrite ${name}, an admin's copy of ${copyOf}`, SWARM_OPERATOR, help);
 }

@@ -21,7 +21,7 @@ import { stackOf } from '../../../lib/text/labels.ts';
 import { swarmPortLookup } from '../../rules/networks/swarm-ports.ts';
 import { isSameStack, isShared, placeOfService, stackOfName } from '../../rules/owners/places.ts';
 import { recordedOwner } from '../../rules/owners/records.ts';
-import { ownerOfVolume, volumeExists } from '../../rules/owners/volume-owners.ts';
+import { isAdminsCopy, ownerOfVolume, volumeExists, writesVolume } from '../../rules/owners/volume-owners.ts';
 import { holdersOf, isOnStorage } from '../../rules/volumes/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
 
@@ -175,6 +175,7 @@ function requireOwnVolumes(candidate: Candidate): void {
 export function requireOwnVolumesOfReplicas(candidate: Candidate, before: Service): void {
   const { view, service } = candidate;
   if (!namedMounts(service.spec.task).some(({ source }) => source.includes('{{'))) return;
+  requireUnchangedCopies(candidate);
   const stack = stackOf(service);
   const namesOf = (one: Service) => new Set(volumesOfSlots(view, one).map(({ name }) => name));
   const had = namesOf(before);
@@ -183,6 +184,19 @@ export function requireOwnVolumesOfReplicas(candidate: Candidate, before: Servic
     const owner = ownerOfVolume(view, name)?.stack;
     if (owner !== undefined && !isSameStack(owner, stack) && !isShared(view, stack, 'volume', name))
       throw needsShare(candidate, 'volume', name, OF_OTHERS);
+  }
+}
+
+/** An admin's snapshot has to outlast the mistakes of a deployer. */
+function requireUnchangedCopies(candidate: Candidate): void {
+  const { view, service, before } = candidate;
+  const stack = stackOf(service);
+  for (const owner of view.owners.values()) {
+    const { name, copyOf } = owner;
+    if (!isAdminsCopy(owner) || !isSameStack(owner.stack, stack) || !writesVolume(view, service, name))
+      continue;
+    if (isShared(view, stack, 'volume', name) || (before && writesVolume(view, before, name))) continue;
+    throw needsShare(candidate, 'volume', name, `an admin's copy of ${copyOf}, other than read-only`);
   }
 }
 
@@ -291,6 +305,7 @@ function requireOwnNeighbours(candidate: Candidate): void {
 /** Throws PERMISSION_DENIED. */
 export function requireOwnReferences(candidate: Candidate): void {
   requireOwnVolumes(candidate);
+  requireUnchangedCopies(candidate);
   requireOwnObjects(candidate);
   requireOwnAliases(candidate);
   requireOrdinaryPorts(candidate);

@@ -1,6 +1,8 @@
 import { splitVolume } from '../../../lib/backups/volume-reference.ts';
 import type { Change, Service, Volume } from '../../../lib/domain/objects.ts';
-import { slotsMounting } from '../../../lib/services/task-volumes.ts';
+import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
+import { slotsMounting, slotsOf, taskVolumesAt } from '../../../lib/services/task-volumes.ts';
+import { mayWrite } from '../../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -24,6 +26,22 @@ export function hasVolume(view: StoreView, service: Service, name: string): bool
     slotsMounting(service, name).length > 0 ||
     view.tasksOfService(service.id).some((task) => volumesOfTask(view, task).some((one) => one.name === name))
   );
+}
+
+/** Reports whether one of the service's replicas would write to the volume, on any node. */
+export function writesVolume({ nodes }: StoreView, service: Service, name: string): boolean {
+  if (!mayWrite(service.spec, name)) return false;
+  const named = slotsMounting(service, name).filter(({ slot }) => slot <= maxReplicasOf(service.spec));
+  const slots = [...named, ...slotsOf(service)];
+  return [...nodes.values()].some(({ id: nodeId, description }) =>
+    slots
+      .flatMap((slot) => taskVolumesAt(slot, { nodeId, hostname: description?.hostname ?? '' }))
+      .some((volume) => volume.name === name && !volume.mount.readOnly),
+  );
+}
+
+export function isAdminsCopy({ copyOf, maker }: Ownership): boolean {
+  return copyOf !== undefined && maker !== 'deployer';
 }
 
 /** A node names the folder that a move or a replacement leaves, possibly long after the request. */

@@ -127,6 +127,31 @@ describe('the data of a deployer', () => {
       assert.doesNotMatch((await skep(DEPLOYER, `volume restore ${name} shop_data`)).output, /may not/);
   });
 
+  it("is not written to an admin's snapshot by a service", async () => {
+    const { store, report, refuses, admin, must, settle, deploy, fileWith } = await openWithBackup();
+    const names = ['shop_kept2', 'shop_used', 'shop_shared', 'shop_mine'];
+    for (const name of names)
+      await store.update((view) =>
+        copyOwnerRule(view, Date.now(), { copyOf: 'shop_data', name, isOfDeployer: name === 'shop_mine' }),
+      );
+    await report({ volumes: ['shop_data', ...names] });
+    const mounting = (source: string) => `service update -d --mount-add dst=/x,src=${source} shop_web`;
+    await refuses(DEPLOYER, mounting('shop_kept2'), /an admin's copy of shop_data/);
+    await must(DEPLOYER, mounting('shop_kept2,readonly'));
+    await refuses(DEPLOYER, mounting('shop_kept2'), /an admin's copy/);
+    await refuses(DEPLOYER, 'volume restore shop_kept2 shop_data', /may not overwrite/);
+    await must(DEPLOYER, mounting('shop_kept{{.Task.Slot}}'));
+    await refuses(DEPLOYER, 'service scale -d shop_web=2', /an admin's copy/);
+    await must(DEPLOYER, mounting('shop_mine'));
+    await admin('share add volume shop_shared --stack shop');
+    await must(DEPLOYER, mounting('shop_shared'));
+    await admin(mounting('shop_used'));
+    await must(DEPLOYER, 'service update -d --env-add A=b shop_web');
+    await settle();
+    await must(DEPLOYER, mounting('shop_mine'));
+    await deploy(DEPLOYER, 'shop', fileWith('used'));
+  });
+
   it('goes nowhere else, and comes from nobody else', async () => {
     const { refuses, admin, control } = await openWithBackup();
     for (const [line, reason] of [
