@@ -22,6 +22,7 @@ const COMPARE_TIMEOUT_MS = 2 * 60_000;
 /** A deploy may build images. */
 const DEPLOY_TIMEOUT_MS = 60 * 60_000;
 const MAX_OUTPUT_CHARACTERS = 4 * 1_024 * 1_024;
+const MAX_TRIED_ADDRESSES = 4;
 /** `git ls-remote` found no such branch. */
 const NO_REF_CODE = 2;
 
@@ -119,18 +120,46 @@ function localAddresses(): BlockList {
   return list;
 }
 
-/** Throws PERMISSION_DENIED if the address of a repository leads to the inside of this manager. */
-async function requireOtherMachine(url: string): Promise<void> {
+function hasProxy(url: string): boolean {
+  const { http_proxy, https_proxy, HTTPS_PROXY, all_proxy, ALL_PROXY } = process.env;
+  const own = url.startsWith('https:') ? https_proxy || HTTPS_PROXY : http_proxy;
+  return /^https?:/.test(url) && Boolean(own || all_proxy || ALL_PROXY);
+}
+
+/** Returns no address for a name that only a proxy may know. */
+function lookUpServer(host: string, url: string) {
+  return lookup(host, { all: true }).catch((cause: unknown) => {
+    // curl itself takes these names for loopback.
+    if (hasProxy(url) && !/(^|\.)localhost\.?$/i.test(host)) return [];
+    throw new SkepError('UNAVAILABLE', `cannot read the repository: cannot resolve ${host}`, { cause });
+  });
+}
+
+/** Returns the IP addresses of a repository. Throws PERMISSION_DENIED if one leads to the inside of this manager. */
+async function requireOtherMachine(url: string): Promise<readonly string[]> {
   const host = serverOfRepository(url);
-  // A name that is unknown here may be known to a proxy. Otherwise git reports it.
-  const found = host === undefined ? undefined : await lookup(host, { all: true }).catch(() => []);
+  const found = host === undefined ? undefined : await lookUpServer(host, url);
   const local = localAddresses();
-  if (found?.every(({ address, family }) => !local.check(address, family === 6 ? 'ipv6' : 'ipv4'))) return;
+  if (found?.every(({ address, family }) => !local.check(address, family === 6 ? 'ipv6' : 'ipv4')))
+    return found.map(({ address }) => address);
   throw new SkepError(
     'PERMISSION_DENIED',
     `a repository with the role deployer may not be at a local address of the manager: that needs ${SWARM_OPERATOR}`,
     { help: 'use an address that other machines reach too' },
   );
+}
+
+/** Tries one address after the other, as git does for a name. Throws the error of the first. */
+async function atAnyAddress(
+  [address, ...others]: readonly string[],
+  attempt: (address: string | undefined) => Promise<string>,
+): Promise<string> {
+  try {
+    return await attempt(address);
+  } catch (thrown) {
+    if (others.length === 0 || !(thrown instanceof SkepError) || thrown.code !== 'UNAVAILABLE') throw thrown;
+    return atAnyAddress(others, attempt).catch(() => Promise.reject(thrown));
+  }
 }
 
 interface CopyPaths {
@@ -226,15 +255,17 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
       await mkdir(join(folder, id), { recursive: true, mode: 0o700 });
       await writeFile(paths.knownHosts, source.knownHosts);
       const isLimited = isLimitedRepository(spec);
-      if (isLimited) await requireOtherMachine(spec.url);
-      const access = gitAccess(spec.url, secret, paths, isLimited ? paths.home : undefined);
+      const addresses = isLimited ? await requireOtherMachine(spec.url) : [];
       let commit: string;
       try {
         if (isSshKey(secret)) {
           await mkdir(keyFolder, { recursive: true, mode: 0o700 });
           await replaceFile(paths.key, `${secret.trim()}\n`, { durably: false });
         }
-        commit = await checkOut(source, paths, access, signal);
+        commit = await atAnyAddress(addresses.slice(0, MAX_TRIED_ADDRESSES), (address) => {
+          const limits = isLimited ? { emptyHome: paths.home, address } : undefined;
+          return checkOut(source, paths, gitAccess(spec.url, secret, paths, limits), signal);
+        });
       } finally {
         await rm(paths.key, { force: true });
       }

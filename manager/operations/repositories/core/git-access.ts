@@ -1,3 +1,5 @@
+import { serverOfRepository } from '../../../../lib/access/repositories.ts';
+
 /** The settings with which git reads a repository without asking for credentials. */
 export interface GitAccess {
   /** Flags before the command. */
@@ -9,6 +11,36 @@ export interface AccessFiles {
   readonly knownHosts: string;
   /** Contains the SSH key if the secret is one. */
   readonly key: string;
+}
+
+export interface AccessLimits {
+  readonly emptyHome: string;
+  /** The IP address of the server; undefined if a proxy looks it up. */
+  readonly address: string | undefined;
+}
+
+const DEFAULT_PORTS: Readonly<Record<string, number>> = { http: 80, https: 443, ssh: 22, git: 9418 };
+
+interface Pin extends Partial<GitAccess> {
+  readonly sshOptions?: readonly string[];
+}
+
+/** Returns the settings with which git does not look up the server again, but still knows it by its name. */
+function pinTo(address: string, url: string): Pin {
+  const host = serverOfRepository(url)?.toLowerCase() ?? '';
+  if (host === address || host.includes(':')) return {};
+  const [, scheme = 'ssh', server = ''] = /^(\w+):\/\/([^/]+)/.exec(url) ?? [];
+  const port = Number(server.split(':')[1]) || DEFAULT_PORTS[scheme];
+  if (scheme === 'ssh') {
+    const alias = port === DEFAULT_PORTS.ssh ? host : `[${host}]:${port}`;
+    return { sshOptions: [`HostName=${address}`, `HostKeyAlias=${alias}`] };
+  }
+  const literal = address.includes(':') ? `[${address}]` : address;
+  if (scheme !== 'git') return { flags: ['-c', `http.curloptResolve=${host}:${port}:${literal}`] };
+  return {
+    flags: ['-c', `url.git://${literal}:${port}/.insteadOf=git://${server}/`],
+    environment: { GIT_OVERRIDE_VIRTUAL_HOST: server },
+  };
 }
 
 /** These options make ssh and git fail instead of prompting, or of waiting forever for a server. */
@@ -28,13 +60,14 @@ const quoted = (path: string): string => `'${path.replaceAll("'", "'\\''")}'`;
 
 /**
  * Returns the settings for git. `secret` is an SSH key, `TOKEN` or `USER:TOKEN` for HTTP, or empty for no login. With
- * `emptyHome`, git uses neither the files, nor the settings, keys and passwords of the manager.
+ * `limits`, git uses neither the files, nor the settings, keys and passwords of the manager.
  */
-export function gitAccess(url: string, secret: string, files: AccessFiles, emptyHome?: string): GitAccess {
-  const isLimited = emptyHome !== undefined;
+export function gitAccess(url: string, secret: string, files: AccessFiles, limits?: AccessLimits): GitAccess {
+  const isLimited = limits !== undefined;
+  const pin = limits?.address === undefined ? {} : pinTo(limits.address, url);
   // A redirect could lead to the manager's own ports.
-  const flags = isLimited ? [...FLAGS, '-c', 'http.followRedirects=false'] : FLAGS;
-  const sshArgs = [...SSH_OPTIONS, `UserKnownHostsFile=${files.knownHosts}`].map(
+  const flags = isLimited ? [...FLAGS, '-c', 'http.followRedirects=false', ...(pin.flags ?? [])] : FLAGS;
+  const sshArgs = [...SSH_OPTIONS, ...(pin.sshOptions ?? []), `UserKnownHostsFile=${files.knownHosts}`].map(
     (option) => `-o ${quoted(option)}`,
   );
   const isKey = isSshKey(secret);
@@ -42,7 +75,7 @@ export function gitAccess(url: string, secret: string, files: AccessFiles, empty
   // ssh finds the home folder without HOME.
   if (isLimited) sshArgs.push('-F /dev/null', `-o PubkeyAuthentication=${isKey ? 'yes' : 'no'}`);
   const environment = {
-    ...(isLimited ? { HOME: emptyHome, GIT_CONFIG_NOSYSTEM: '1' } : {}),
+    ...(isLimited ? { HOME: limits.emptyHome, GIT_CONFIG_NOSYSTEM: '1', ...pin.environment } : {}),
     GIT_TERMINAL_PROMPT: '0',
     GIT_ASKPASS: 'true',
     GIT_ALLOW_PROTOCOL: `https:http:ssh:git${isLimited ? '' : ':file'}`,

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
 import { describe, it } from 'node:test';
 import { gitAccess } from '../../../../manager/operations/repositories/core/git-access.ts';
+import { tryGit } from '../../../../platform/git.ts';
 
 const FILES = { knownHosts: '/data/known_hosts', key: "/run/it's/key" };
 const KEY = '-----BEGIN OPENSSH PRIVATE KEY-----\nabc\n-----END OPENSSH PRIVATE KEY-----\n';
@@ -46,6 +49,27 @@ describe('the access of git to a repository', () => {
     const answer = credentialsFor('https://example.com/shop.git', 'token1', 'https://other.example/shop.git');
     assert.doesNotMatch(answer, /token1/);
   });
+
+  for (const scheme of ['http', 'https', 'ssh', 'git']) {
+    it(`connects to the checked address, whatever the name means now: ${scheme}`, async (test) => {
+      const reached = new Set<string>();
+      let port = 0;
+      for (const address of ['127.0.0.1', '127.0.0.2']) {
+        const server = createServer((socket) => {
+          reached.add(address);
+          socket.destroy();
+        });
+        test.after(() => server.close());
+        await once(server.listen(port, address), 'listening');
+        ({ port } = server.address() as AddressInfo);
+      }
+      const url = `${scheme}://LocalHost:${port}/shop.git`;
+      const limits = { emptyHome: '/nonexistent', address: '127.0.0.2' };
+      const { flags, environment } = gitAccess(url, '', FILES, limits);
+      await tryGit([...flags, 'ls-remote', url], { env: { PATH: process.env.PATH, ...environment } });
+      assert.deepEqual([...reached], ['127.0.0.2']);
+    });
+  }
 
   it('uses a key only with SSH, and never prompts', () => {
     const { environment, flags } = gitAccess('git@example.com:shop.git', KEY, FILES);
