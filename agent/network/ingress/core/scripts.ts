@@ -3,6 +3,7 @@
 import { LIMIT_SCRIPT } from './access-steps.ts';
 import { CUT_REQUEST_SCRIPT } from './cut-requests.ts';
 import { GRPC_STATUS_SCRIPT } from './grpc-status.ts';
+import { CASE_SCRIPT } from './letter-case.ts';
 import { LOGIN_SCRIPT } from './login-step.ts';
 import { PATH_SCRIPT } from './paths.ts';
 
@@ -112,6 +113,7 @@ export const SCRIPTS: ReadonlyMap<string, string> = new Map([
   ['passwords.lua', PASSWORD_SCRIPT],
   ['waiting.lua', WAITING_SCRIPT],
   ['paths.lua', PATH_SCRIPT],
+  ['letter-case.lua', CASE_SCRIPT],
   ['limits.lua', LIMIT_SCRIPT],
   ['login.lua', LOGIN_SCRIPT],
   ['cut-requests.lua', CUT_REQUEST_SCRIPT],

@@ -6,6 +6,7 @@ import type { WebCondition, WebMatch, WebStep } from '../../../../lib/domain/obj
 import { groupBy } from '../../../../lib/lists.ts';
 import { isSameData } from '../../../../lib/same-data.ts';
 import { patternTest, type Test, testOf } from './conditions.ts';
+import { foldCase, foldCaseLines } from './letter-case.ts';
 import { decodedPath, normalPath, TO_READABLE } from './paths.ts';
 import { decisionOf } from './patterns.ts';
 import {
@@ -30,7 +31,7 @@ const PAIRS = '/stricter/';
 type Kind = 'open' | 'plain' | 'protected';
 
 function foldedPath(path: string): string {
-  return decodedPath(normalPath(path)).toLowerCase();
+  return foldCase(decodedPath(normalPath(path)));
 }
 
 function isExclusion({ subject, isNegated }: WebCondition): boolean {
@@ -239,7 +240,7 @@ function rankedLines(ruled: readonly Claim[]): readonly string[] {
 const LOOKUP_LINES = [
   'http-request set-var(txn.lenient) var(txn.normal)',
   'http-request set-var(txn.lenient) var(txn.decoded)',
-  'http-request set-var(txn.folded) var(txn.lenient),lower',
+  ...foldCaseLines('txn.folded', 'var(txn.lenient)'),
   ...SITE_SAMPLES.flatMap((site) => [
     `http-request set-var(txn.site) '${site}' unless ${isSet('txn.second')}`,
     `http-request set-var(txn.second) 'str(${KEYS}),concat(,txn.site),concat(,txn.folded,#),map_beg(${ROUTES_MAP})' unless ${isSet('txn.second')}`,

@@ -75,6 +75,17 @@ describe('a protected path', { skip }, () => {
     });
   }
 
+  it('holds for the other case of letters beyond ASCII', async () => {
+    const paths = ['/büro', '/Админ', '/λόγος', '/việc', '/𐐨', '/ⱥ', '/kiosk'].map(encodeURI);
+    const routes = paths.map((path) => closed({ path }));
+    const ruled = closed({ conditions: [condition('path', 'prefix', '/été')] });
+    await apply(routedState({ shop: [{}, ...routes, ruled] }));
+    const cased = ['/BÜRO', '/аДмин/x', '/ΛΌΓΟΣ', '/VIỆC', '/𐐀', '/Ⱥ', '/\u212Aıosk', '/Été'].map(encodeURI);
+    const others = [...['/buro', '/BÖRO', '/日本'].map(encodeURI), '/%C3', '/%FF%C3%28'];
+    assert.deepEqual(await served([...paths, ...cased, '/b%25C3%259Cro', ...others]), others);
+    assert.deepEqual(await served(cased, '127.0.0.7'), cased);
+  });
+
   it('is not opened by a parameter that fits an open pattern', async () => {
     await apply(routedState({ shop: [closed({ priority: 1 }), open({ conditions: [pattern('\\.css$')] })] }));
     assert.deepEqual(await served(['/admin;.css', '/A.css']), ['/A.css']);
