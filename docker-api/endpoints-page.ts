@@ -61,7 +61,7 @@ Managers accept remote clients over TLS if \`skepd\` runs with \`--docker-tcp 0.
 
 - The file gives the [rights of root](../operate/security.md#who-is-root) on all nodes. Protect it like a private key.
 - It contains the address of the manager that created it, or the one from \`--address HOST[:PORT]\`, for example a DNS name or a load balancer. All managers accept the client.
-- It is valid for a year, or for the time from \`--cert-expiry\`. \`skep context ls\` lists the clients with access. \`skep context rm\` revokes it and closes open connections, immediately on all managers that can reach the leader. A manager without a leader hears of no revocation, so it refuses all contexts: those with \`--role\` at once, the others after a minute or a restart. Its socket keeps working, also over SSH.
+- It is valid for a year, or for the time from \`--cert-expiry\`. \`skep context ls\` lists the clients with access. \`skep context rm\` revokes it and closes open connections, immediately on all managers that can reach the leader. A manager without a leader hears of no revocation, so it refuses all contexts. Those without \`--role\` can read and keep their connections for another minute. Its socket keeps working, also over SSH.
 - For programs without support for contexts, extract the certificates: \`tar -xf hive.dockercontext --strip-components 2 tls/docker\`, and set \`DOCKER_HOST=tcp://HOST:2376 DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=.\`.
 - Connections without TLS are refused. Clients cannot use certificates of nodes, and nodes cannot use those of clients ([0022](../decisions/0022-docker-clients-elsewhere.md)).`;
 

@@ -93,9 +93,9 @@ function startLease({ currentManager, clock }: DockerTcpOptions) {
   const stopRenewing = runPeriodically(clock, RENEW_PERIOD_MS, () => renew().catch(() => undefined));
   return {
     isValid: () => isValid,
-    /** Throws UNAVAILABLE if the lease has ended and there is no leader. */
-    async requireFor({ name }: DockerContext): Promise<void> {
-      if (isValid) return;
+    /** Throws UNAVAILABLE if there is no leader. The lease only covers reading. */
+    async requireFor({ name }: DockerContext, onlyReads: boolean): Promise<void> {
+      if (isValid && onlyReads) return;
       await renew().catch((cause: unknown) => {
         throw new SkepError(
           'UNAVAILABLE',
@@ -126,9 +126,9 @@ export async function openDockerTcp(options: DockerTcpOptions): Promise<{ close(
     store()?.view().cluster?.dockerAccess?.contexts.includes(context) === true;
   /** The open connections, and whether they began without a role. They are closed when their client loses access. */
   const admitted = new Map<TLSSocket, boolean>();
-  const server = createSecureDockerServer(options, async (socket) => {
+  const server = createSecureDockerServer(options, async (socket, onlyReads) => {
     const claimed = contextOf(socket);
-    if (!(claimed instanceof SkepError) && hasNoRole(claimed)) await lease.requireFor(claimed);
+    if (!(claimed instanceof SkepError) && hasNoRole(claimed)) await lease.requireFor(claimed, onlyReads);
     // The renewal of the lease may have brought a revocation.
     const context = contextOf(socket);
     if (context instanceof SkepError) throw context;

@@ -47,7 +47,10 @@ export interface DockerServerOptions {
 }
 
 /** Returns who is at the other end of a connection. Throws the reason why a client may not use the API. */
-type IdentifyClient<Connection = Socket> = (socket: Connection) => Caller | Promise<Caller>;
+type IdentifyClient<Connection = Socket> = (
+  socket: Connection,
+  onlyReads: boolean,
+) => Caller | Promise<Caller>;
 
 const findRoute = createRouter(ROUTES, MISSING_ROUTES);
 
@@ -57,12 +60,12 @@ function callOf(caller: Caller, socket: Socket, signal: AbortSignal): Call {
 }
 
 async function identifyOrRecord(
-  identify: IdentifyClient,
+  identify: () => ReturnType<IdentifyClient>,
   socket: Socket,
   { recorder }: NodeCalls,
 ): Promise<Caller> {
   try {
-    return await identify(socket);
+    return await identify();
   } catch (error) {
     const caller: Caller = {
       kind: 'stranger',
@@ -122,7 +125,8 @@ async function serve(
   let statuses: Route['statuses'];
   try {
     if (ready !== undefined) await ready;
-    const caller = await identifyOrRecord(identify, socket, node);
+    const onlyReads = (request.method === 'GET' || request.method === 'HEAD') && !recipient.isUpgrade;
+    const caller = await identifyOrRecord(() => identify(socket, onlyReads), socket, node);
     const { route, version, parameters } = findRoute(request.method ?? 'GET', path);
     permitOrRecord(caller, route, node);
     statuses = route.statuses;
@@ -271,7 +275,7 @@ export function createSecureDockerServer(
     allowHalfOpen: true,
   });
   server.maxConnections = MAX_TCP_CONNECTIONS;
-  handleRequests(server, options, (socket) => identify(socket as TLSSocket));
+  handleRequests(server, options, (socket, onlyReads) => identify(socket as TLSSocket, onlyReads));
   return server;
 }
 

@@ -6,7 +6,7 @@ import { bringUp, eventually } from '../cluster/test-cluster.ts';
 import { runLine, whyNoDocker } from './docker-cli.ts';
 
 describe('a context without a role on a manager that is cut off', { skip: whyNoDocker() }, () => {
-  it('works for a limited time, which a restart does not renew', async (test) => {
+  it('only reads, for a limited time, which a restart does not renew', async (test) => {
     const daemonOptions = ['--docker-tcp', '0.0.0.0:2376'];
     const cluster = await bringUp('cut-context', { managers: 3, workers: 0, daemonOptions });
     test.after(cluster.close);
@@ -28,9 +28,9 @@ describe('a context without a role on a manager that is cut off', { skip: whyNoD
     const following = run('docker --context stolen logs -f quiet; echo ended');
 
     await cutHost(cluster.name, 'h3');
-    assert.equal(await answerFor('kept'), 'inside');
+    assert.match(await run('docker --context kept ps'), /quiet/);
     assert.match(await run('skep context rm stolen', 'h1'), /^stolen$/m);
-    await awaitAnswer('stolen', /cannot tell whether the context "stolen" was revoked/);
+    assert.match(await answerFor('stolen'), /cannot tell whether the context "stolen" was revoked/);
     assert.match(await following, /^ended$/m);
     await killHost(cluster.name, 'h3');
     await startHost(cluster.name, 'h3');

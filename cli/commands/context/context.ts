@@ -113,10 +113,10 @@ async function remove({ control, terminal }: Context, reference: string): Promis
   const away = nodes.filter(({ manager }) => manager !== undefined && manager.reachability !== 'reachable');
   if (away.length === 0) return;
   const end = away.every((node) => nodeHas(node, 'contextLeases'))
-    ? `for up to ${CONTEXT_LEASE_MS / 1_000} more seconds`
-    : 'until that manager returns or is stopped';
+    ? `can read and keep its connections there for up to ${CONTEXT_LEASE_MS / 1_000} more seconds`
+    : 'controls the containers there until that manager returns or is stopped';
   terminal.writeError(
-    `Warning: cannot reach ${shortList(away.map(nodeName))}: a context without --role controls the containers there ${end}\n`,
+    `Warning: cannot reach ${shortList(away.map(nodeName))}: a context without --role ${end}\n`,
   );
 }
 
