@@ -5,6 +5,7 @@ import { createSlots } from '../../platform/slots.ts';
 import { UnreachableDaemon } from '../../proto/local/local-call.ts';
 
 const POLL_MS = 200;
+const MAX_POLL_MS = 5_000;
 const PROGRESS_PERIOD_MS = 10_000;
 /** sshd allows ten sessions on a connection, and ten logins at a time. */
 const AT_ONCE = 4;
@@ -23,6 +24,7 @@ function mayPass(thrown: unknown): boolean {
 export async function until(check: Check, timeoutMs = MINUTE_MS): Promise<void> {
   const deadlineMs = performance.now() + timeoutMs;
   for (;;) {
+    const askedAtMs = performance.now();
     const missing = await check().catch((thrown: unknown) => {
       if (mayPass(thrown)) return [describeError(thrown)];
       throw thrown;
@@ -33,7 +35,8 @@ export async function until(check: Check, timeoutMs = MINUTE_MS): Promise<void> 
         'FAILED_PRECONDITION',
         `after ${formatDuration(timeoutMs)}: ${missing.slice(0, 3).join('; ')}`,
       );
-    await pause(POLL_MS);
+    // A server that answers slowly needs its time for the work that is awaited.
+    await pause(Math.min(MAX_POLL_MS, Math.max(POLL_MS, 4 * (performance.now() - askedAtMs))));
   }
 }
 
