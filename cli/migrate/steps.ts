@@ -11,7 +11,7 @@ import {
   returnToDocker,
   stopInDocker,
 } from './docker-side.ts';
-import { awaitReleasedPorts } from './ports.ts';
+import { awaitReleasedPorts, returnUdpClients } from './ports.ts';
 import { advance, endMigration } from './records.ts';
 import type { Session } from './session.ts';
 import {
@@ -68,6 +68,7 @@ async function goBack(
     await advance(session, migration, 'returning');
     session.say(`Starting ${titleOf(migration)} in Docker`);
     await returnToDocker(session, migration, timeoutMs);
+    await returnUdpClients(session, migration);
     await markPaths(session, migration, 'undone').catch((thrown) => session.warn(describeError(thrown)));
     await endMigration(session, migration);
   } catch (thrown) {
