@@ -132,6 +132,14 @@ export const TRIALS: readonly Trial[] = [
     smallest: { kind: 'test', file: 'package/servers.test.js' },
   },
   {
+    name: 'migrate-mesh',
+    purpose: "TCP and UDP ports of the routing mesh of Debian 13's Docker go to Skep and back",
+    minutes: 10,
+    program: 'vm/migrate/mesh-run.js',
+    environment: { SKEP_TEST_PATIENCE: '3' },
+    smallest: { kind: 'none', reason: 'a swarm in the emulator needs minutes to start' },
+  },
+  {
     name: 'stack-kills',
     purpose: 'a manager is killed during each of 50 changes of stacks',
     minutes: 10,

@@ -24,9 +24,14 @@ export interface SystemRequest {
   readonly release?: string | undefined;
   /** The images of a node, which the system gets with Skep. Absent = it has no Skep. */
   readonly imageFolder?: string;
+  /** More programs: their paths on this machine, and in the system. */
+  readonly files?: Readonly<Record<string, string>>;
 }
 
-export function buildSystem(parent: string, { release, imageFolder }: SystemRequest = {}): GuestSystem {
+export function buildSystem(
+  parent: string,
+  { release, imageFolder, files }: SystemRequest = {},
+): GuestSystem {
   const project = projectRoot();
   const cache = join(project, 'build/vm');
   const [kernel, tools] = [obtainKernel(cache, release), obtainPackage(cache, 'drbd-utils')];
@@ -40,6 +45,7 @@ export function buildSystem(parent: string, { release, imageFolder }: SystemRequ
     ...(imageFolder && { project, folders: { [imageFolder]: '/var/lib/skep/image' } }),
     initPath: join(project, 'test/vm/guest-init.sh'),
     files: {
+      ...files,
       ...Object.fromEntries(programs.map((path) => [join(tools, path), path])),
       [join(project, 'test/vm/mirrors/serve-scripts.sh')]: '/usr/sbin/serve-scripts',
     },
