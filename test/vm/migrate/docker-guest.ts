@@ -22,9 +22,9 @@ const PROGRAMS = ['runc', 'iptables', 'iptables-save', 'ip6tables', 'sshd', 'ss'
 const EXTENSIONS = '/usr/lib/x86_64-linux-gnu/xtables';
 
 const START_SCRIPT = `
-mkdir -p /root/.ssh /run/sshd
+mkdir -p ~root/.ssh /run/sshd
 echo sshd:x:100:65534::/run/sshd:/bin/false >>/etc/passwd
-cp /etc/key.pub /root/.ssh/authorized_keys
+cp /etc/key.pub ~root/.ssh/authorized_keys
 chmod 600 /etc/key
 ln -s ${SKEP} /usr/bin/skep
 /usr/sbin/sshd -f /dev/null -h /etc/key
