@@ -22,7 +22,14 @@ import type {
   DockerTask,
   DockerVolume,
 } from './core/docker-objects.ts';
-import { hostnameOf, isAlive, MIGRATION_LABEL, runningTasks, SERVICE_ID_LABEL } from './core/facts.ts';
+import {
+  dockerMounts,
+  hostnameOf,
+  isAlive,
+  MIGRATION_LABEL,
+  runningTasks,
+  SERVICE_ID_LABEL,
+} from './core/facts.ts';
 import { containerName, dataUsedBy, isVolume } from './core/plan.ts';
 import type { Migration, Move, MovingService } from './core/record.ts';
 import { DOCKER } from './engine.ts';
@@ -283,6 +290,25 @@ async function restart(session: Session, service: MovingService): Promise<void> 
   else await update(session, service, home === undefined ? spec : onlyOn(spec, home));
 }
 
+/** Stops a service whose tasks do not have its data, and reports whether it had to. */
+async function stopIfAstray(session: Session, service: MovingService): Promise<boolean> {
+  const current = await currentOf(session, service).catch(ignoreNotFound);
+  if (current === undefined || homesOf(service).length === 0) return false;
+  const tasks = runningTasks(await tasksOf(session, service));
+  const hasMounts = service.addedMounts.every(({ source }) =>
+    dockerMounts(current.Spec).some(({ Source }) => Source === source),
+  );
+  if (tasks.every(({ nodeId }, index) => hasMounts && nodeId === service.tasks[index]?.nodeId)) return false;
+  await update(session, service, stoppedSpec(service.docker.Spec));
+  await awaitContainersGone(session, [{ ...service, tasks }], []);
+  return true;
+}
+
+/** Someone may have started services in Docker since the switch, on any nodes. */
+export function stopStrays(session: Session, { services }: Move): Promise<void> {
+  return forEach(services, (service) => stopIfAstray(session, service));
+}
+
 async function whatIsMissing(session: Session, service: MovingService): Promise<readonly string[]> {
   const all = await tasksOf(session, service);
   const running = runningTasks(all);
@@ -295,13 +321,7 @@ async function whatIsMissing(session: Session, service: MovingService): Promise<
     return [
       `${service.name} has ${running.length} of ${wanted} tasks in Docker${error ? ` (${error})` : ''}`,
     ];
-  if (
-    homesOf(service).length < 2 ||
-    running.every(({ nodeId }, index) => nodeId === service.tasks[index]?.nodeId)
-  )
-    return [];
-  await update(session, service, stoppedSpec(service.docker.Spec));
-  await awaitContainersGone(session, [{ ...service, tasks: running }], []);
+  if (homesOf(service).length < 2 || !(await stopIfAstray(session, service))) return [];
   throw failedPrecondition(
     `Docker has moved a task of ${service.name} away from its data, so the service was stopped again`,
   );

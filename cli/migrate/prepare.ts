@@ -1,6 +1,5 @@
 // Gives Skep all that a group needs besides its services, while they run in Docker.
 
-import { text } from 'node:stream/consumers';
 import { assert, failedPrecondition, ignoreNotFound, SkepError } from '../../lib/errors.ts';
 import { groupBy, shortList } from '../../lib/lists.ts';
 import { dataDifferences, isSameData } from '../../lib/same-data.ts';
@@ -27,7 +26,7 @@ import { withImage } from './core/translate-service.ts';
 import { DOCKER } from './engine.ts';
 import { readFromTask, readThroughService } from './secrets.ts';
 import { dockerMachine, type Session, skepServer } from './session.ts';
-import { run, sh, start } from './shell.ts';
+import { pipe, run, sh, start } from './shell.ts';
 import { requireAcceptance, requireNoneInSkep } from './skep-side.ts';
 import { forEach } from './waiting.ts';
 
@@ -174,14 +173,9 @@ async function copyImage(
     const save = sh`${DOCKER} save ${id}`;
     session.say(`Copying the image of ${service} from ${hostnameOf(facts, nodeId)}`);
     if (session.neighbours.get(nodeId) === targetId) return run(to, purpose, `${save} | ${LOAD}`);
-    const [sender, receiver] = [start(from, purpose, save), start(to, purpose, LOAD)];
-    sender.output.pipe(receiver.input);
-    const [printed] = await Promise.all([text(receiver.output), sender.ended, receiver.ended]).finally(
-      sender.kill,
-    );
-    return printed;
+    return pipe(start(from, purpose, save), start(to, purpose, LOAD));
   }
-  const imageId = (await find(id)) ?? (await find((await load()).trim().split(' ').at(-1) ?? ''));
+  const imageId = (await find(id)) ?? (await find((await load()).split(' ').at(-1) ?? ''));
   if (imageId === undefined)
     throw new SkepError('INTERNAL', `the image of ${service} has not arrived on ${to.name}`);
   if (localName !== undefined && (await find(localName)) !== imageId)

@@ -61,6 +61,15 @@ export async function run(...call: Parameters<typeof read>): Promise<string> {
   return (await read(...call)).toString().trim();
 }
 
+/** Gives the output of one program to another, and returns what that prints. */
+export async function pipe(sender: Program, receiver: Program): Promise<string> {
+  sender.output.pipe(receiver.input);
+  const [printed] = await Promise.all([buffer(receiver.output), sender.ended, receiver.ended]).finally(
+    sender.kill,
+  );
+  return printed.toString().trim();
+}
+
 /** Runs a script that prints one line for the path in `$path`, and returns the words for each path that has some. */
 export async function askPaths(
   server: Server,

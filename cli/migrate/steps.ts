@@ -10,6 +10,7 @@ import {
   requireWayBack,
   returnToDocker,
   stopInDocker,
+  stopStrays,
 } from './docker-side.ts';
 import { awaitReleasedPorts, returnUdpClients } from './ports.ts';
 import { advance, endMigration } from './records.ts';
@@ -65,6 +66,7 @@ async function goBack(
       await removeFromSkep(session, migration);
       if (!isForced) await requireNoHiddenWriter(session, migration);
     }
+    if (isInSkep(migration)) await stopStrays(session, migration);
     await advance(session, migration, 'returning');
     session.say(`Starting ${titleOf(migration)} in Docker`);
     await returnToDocker(session, migration, timeoutMs);
@@ -86,7 +88,10 @@ export async function continueSwitch(session: Session, begun: Migration, timeout
       help: `finish that with ${command('undo', begun)}`,
     });
   await requireSameSkep(session, begun);
-  if (begun.step === 'switched') return session.say(`${title} has already moved to Skep`);
+  if (begun.step === 'switched') {
+    session.say(`${title} has already moved to Skep`);
+    return requireUnchanged(session, begun);
+  }
   let migration = begun;
   try {
     if (migration.step === 'stopping') {
@@ -153,6 +158,9 @@ async function announceUndo(session: Session, migration: Migration, isForced: bo
         `This removes from Skep, with all later changes of their settings: ${names.sort().join(', ')}`,
       );
   }
+  await requireUnchanged(session, migration).catch((thrown) =>
+    session.warn(`${describeError(thrown)}; tasks that lack the earlier data are replaced`),
+  );
   await tellWrites(session, migration);
   return answers;
 }

@@ -3,13 +3,15 @@
 import { once } from 'node:events';
 import { SkepError } from '../../lib/errors.ts';
 import type { Server } from '../commands/cluster/servers.ts';
-import { type Program, run, sh, start } from './shell.ts';
+import { type Program, pipe, run, sh, start } from './shell.ts';
 
 const EXACT = [
   ...'--archive --hard-links --acls --xattrs --numeric-ids --delete'.split(' '),
   // Times are compared with their nanoseconds, and only the changed blocks of a file are written.
   ...'--modify-window=-1 --sparse --inplace --no-whole-file'.split(' '),
 ];
+/** Reproducible builds give their files the dates 0 and 1. */
+const MARK_STALE = ['touch', '--no-create', '--date=@12345'];
 const SILENCE_TIMEOUT_S = 600;
 /** Prints the command for the other side as one line, and then connects rsync to the streams of the session. */
 const REMOTE_SHELL = `sh -c 'shift; echo "$*" >&4; exec 5<&0 2>&- 9<&-; cat <&5 >&4 & exec cat <&3 4>&-' sh`;
@@ -80,23 +82,39 @@ async function rsync(route: Route, options: readonly string[], last: string): Pr
   }
 }
 
+const listOf = ({ target }: Route) => `${target}.skep-files`;
+
 /**
- * Copies files that are being written. Those that changed lately are marked for the next copy, because they may change
- * again within one tick of the clock. The first sync makes later writes to mapped memory change the time too.
+ * rsync trusts the size and date of a file, which programs can set. So this gives another date to each copied file,
+ * unless its source has the inode and the time of change that it had before the last copy. The list of these leaves
+ * out files of the last seconds, which may change again within one tick of the clock.
  */
+async function markChangedFiles(route: Route): Promise<void> {
+  const { from, to, source, target, isFile, isSameServer } = route;
+  const purpose = `compare ${source}`;
+  if (isFile) return void (await run(to, purpose, sh`flock ${target} ${MARK_STALE} ${target}`));
+  const list = sh`{ find -H ${source} -type f ! -newerct '2 seconds ago' -printf '%D:%i:%C@ %P\0' || true; }`;
+  const mark = sh`{ exec 9<${target}; flock 9; cd ${target}; old=${listOf(route)}; umask 077
+touch "$old"; sort -z >"$old.new"
+comm -z12 "$old" "$old.new" | cut -zd ' ' -f 2- | sort -z >"$old.same"
+find . -type f -printf '%P\0' | sort -z -o "$old.all"
+comm -z23 "$old.all" "$old.same" | sed -z 's|^|./|' | xargs -0r ${MARK_STALE}
+sync --file-system .; mv "$old.new" "$old"; rm "$old.same" "$old.all"; }`;
+  if (isSameServer) await run(to, purpose, `${list} | ${mark}`);
+  else await pipe(start(from, purpose, list), start(to, purpose, mark));
+}
+
+/** Copies files that are being written. After a sync, the next write to mapped memory changes the time of its file. */
 export async function copyWhileRunning(route: Route): Promise<void> {
   const { from, source, target } = route;
-  const since = Number(await run(from, `read ${source}`, sh`date +%s; sync --file-system ${source}`)) - 2;
-  await rsync(
-    route,
-    EXACT,
-    sh`find -H ${target} -type f -newermt @${since} -exec touch --date=@0 {} +
-sync --file-system ${target}; [ $code = 0 ] || [ $code = ${VANISHED} ]`,
-  );
+  await markChangedFiles(route);
+  await run(from, `read ${source}`, sh`sync --file-system ${source}`);
+  await rsync(route, EXACT, sh`sync --file-system ${target}; [ $code = 0 ] || [ $code = ${VANISHED} ]`);
 }
 
 export async function copyAtRest(route: Route): Promise<void> {
-  await rsync(route, EXACT, sh`sync --file-system ${route.target}; exit $code`);
+  await markChangedFiles(route);
+  await rsync(route, EXACT, sh`rm -f ${listOf(route)}; sync --file-system ${route.target}; exit $code`);
 }
 
 /** Returns the names of files that differ, or of the last thousands. `content` ignores times and additional files. */

@@ -86,7 +86,7 @@ export async function openServer(context: Context, target: SshTarget, passwords:
   if (access === undefined) {
     throw new SkepError(
       'UNAVAILABLE',
-      `cannot run commands on ${name}: ${stderr.trim().split('\n').at(-1) ?? ''}`,
+      `cannot run commands on ${name}: ${stderr.trim().split('\n').at(-1) || 'no answer'}`,
     );
   }
   if (access === 'none') {

@@ -9,7 +9,7 @@ import {
 } from '../../../lib/text/units.ts';
 import { formatTable } from '../../format/table.ts';
 import { longestStopMs } from './docker-changes.ts';
-import { type Facts, hostnameOf } from './facts.ts';
+import { type Facts, hostnameOf, isAlive } from './facts.ts';
 import { verdictOf } from './notes.ts';
 import { type Item, isVolume, obstaclesOf, type Plan } from './plan.ts';
 import { type Migration, titleOf } from './record.ts';
@@ -61,7 +61,13 @@ export function reportOf(facts: Facts, plan: Plan, begun: readonly Migration[], 
         interruption,
       };
     }),
-    begun: begun.map(({ names, step }) => ({ names, step })),
+    begun: begun.map(({ names, step, services }) => ({
+      names,
+      step,
+      runningInDocker: services.flatMap(({ name, docker }) =>
+        facts.tasks.get(docker.ID)?.some(isAlive) ? name : [],
+      ),
+    })),
     unused: [...plan.networks, ...plan.files].map(row),
     staying: plan.staying.map(row),
     stayingVolumes: [...facts.hosts].flatMap(([nodeId, { volumes }]) =>
@@ -108,8 +114,12 @@ export function formatReport(report: ReturnType<typeof reportOf>, nowMs: number)
       : 'It cannot move yet. --without SERVICE leaves a service in Docker.';
     return `${section(title, [...group.objects.flatMap(lines), ...data])}  ${result}\n`;
   });
-  const begun = report.begun.map(({ names, step }) => {
-    if (step === 'switched') return `Group ${titleOf({ names })} has moved to Skep.\n`;
+  const begun = report.begun.map(({ names, step, runningInDocker }) => {
+    const twice =
+      runningInDocker.length === 0
+        ? ''
+        : `, but Docker runs ${runningInDocker.join(', ')} again; stop that, and whatever deploys there`;
+    if (step === 'switched') return `Group ${titleOf({ names })} has moved to Skep${twice}.\n`;
     const commands = step === 'leaving' || step === 'returning' ? ['undo'] : ['switch', 'undo'];
     return `Group ${titleOf({ names })} is at the step "${step}": run ${commands.map((name) => `skep migrate ${name} ${names[0]}`).join(' or ')}\n`;
   });

@@ -45,6 +45,17 @@ for (const isSameServer of [true, false]) {
       assert.deepEqual(await differences(route, 'everything'), ['order', 'row']);
     });
 
+    it('follows files with fixed dates that are rewritten or exchanged, and leaves the others alone', async () => {
+      const { sh, route } = prepare(
+        'mkdir "$0" copy; cd "$0"; for name in a b c d; do mkdir $name; echo $name >$name/f; done; touch -d @0 */f; sleep 3',
+      );
+      await copyWhileRunning(route);
+      const untouched = sh('stat -c %z copy/d/f');
+      sh('cd "$0"; mv a t; mv b a; mv t b; echo x >c/f; touch -d @0 c/f');
+      await copyAtRest(route);
+      assert.equal(sh('cat copy/*/f; stat -c %z copy/d/f; ls -d copy*'), `b\na\nx\nd\n${untouched}copy\n`);
+    });
+
     it('can be a single file', async () => {
       const { sh, route } = prepare('echo key >"$0"; chmod 600 "$0"; touch copy', true);
       await copyAtRest(route);
@@ -58,7 +69,7 @@ for (const isSameServer of [true, false]) {
     });
 
     it('fails if the target is gone', async () => {
-      await assert.rejects(copyAtRest(prepare('mkdir "$0"').route), /cannot copy/);
+      await assert.rejects(copyAtRest(prepare('mkdir "$0"').route), /cannot compare/);
     });
   });
 }

@@ -105,6 +105,16 @@ export function describeSwitch(name: string, isBeside: boolean): void {
       assert.doesNotMatch(await skep("service inspect --format '{{json .Spec}}' shop_db"), /192\.0\.2/);
     });
 
+    it('notices a service that someone has started in Docker again', async () => {
+      await scene.sh(
+        'h1',
+        'docker service update -d --replicas 1 --args "sleep 999" --stop-signal KILL shop_cache',
+      );
+      await untilDockerRuns(scene);
+      assert.match(await skep('migrate plan'), /but Docker runs shop_cache again/);
+      await assert.rejects(skep('migrate switch shop'), /shop_cache was changed or restarted in Docker/);
+    });
+
     it('names the writes that an undo loses, and returns each task to its data', async () => {
       await inTask(scene, 'skep', 'shop_db.1', 'touch /data/order');
       await assert.rejects(
