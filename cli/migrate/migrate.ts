@@ -119,7 +119,7 @@ async function prepare(session: Session, names: readonly string[], flags: Flags)
 }
 
 async function switchGroup(session: Session, name: string, flags: Flags): Promise<void> {
-  const timeoutMs = durationFlag(flags, 'waitTimeout') ?? START_TIMEOUT_MS;
+  const timeoutMs = durationFlag(flags, 'waitTimeout') || START_TIMEOUT_MS;
   let migration = findGroup(await readMigrations(session), name);
   if (migration === undefined) {
     const preparation = await readPlanForSkep(session, flags);
@@ -143,7 +143,7 @@ async function switchGroup(session: Session, name: string, flags: Flags): Promis
 }
 
 async function undoGroup(session: Session, name: string, flags: Flags): Promise<void> {
-  const timeoutMs = durationFlag(flags, 'waitTimeout') ?? DEPLOY_TIMEOUT_MS;
+  const timeoutMs = durationFlag(flags, 'waitTimeout') || DEPLOY_TIMEOUT_MS;
   const migration = findGroup(await readMigrations(session), name);
   if (migration === undefined)
     throw notFound(`no switch of ${name} is recorded`, {

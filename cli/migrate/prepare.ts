@@ -62,7 +62,9 @@ export async function prepareNodes({ session, facts }: Preparation): Promise<voi
     const isDrained = isUnused && olds.every(({ Spec }) => Spec.Availability === 'drain');
     const next = { ...spec, labels, availability: isDrained ? 'drain' : spec.availability } as const;
     if (isSameData(next, spec)) continue;
-    session.say(`Updating node ${description?.hostname}`);
+    session.say(
+      `${next.availability === spec.availability ? 'Labelling' : 'Draining'} node ${description?.hostname} as in Docker`,
+    );
     await control.updateNode({ reference, version, spec: next });
   }
 }

@@ -5,6 +5,7 @@ import { isTerminal, isWanted, type Service } from '../../lib/domain/objects.ts'
 import { failedPrecondition, ignoreNotFound } from '../../lib/errors.ts';
 import { groupBy } from '../../lib/lists.ts';
 import { ON_NO_NODE } from '../../lib/placement/placement.ts';
+import { isPortLabel } from '../../lib/services/port-restrictions.ts';
 import { imagesOf } from '../../lib/services/sidecars.ts';
 import { withConstraints } from '../../lib/specification/kept-parts.ts';
 import { stackOf } from '../../lib/text/labels.ts';
@@ -30,7 +31,8 @@ function withClosedPorts(service: MovingService): MovingService {
     ...spec.endpoint,
     ports: spec.endpoint.ports.map((port) => ({ ...port, access: NOBODY })),
   };
-  return { ...service, request: { ...service.request, spec: { ...spec, endpoint } } };
+  const labels = Object.fromEntries(Object.entries(spec.labels).filter(([name]) => !isPortLabel(name)));
+  return { ...service, request: { ...service.request, spec: { ...spec, labels, endpoint } } };
 }
 
 function withLabel(service: MovingService): MovingService {
@@ -77,7 +79,7 @@ function deploymentsOf(services: readonly MovingService[]): readonly Deployment[
 /** Throws what the managers would answer to the deploys. */
 export async function requireAcceptance({ context }: Session, { services }: Move): Promise<void> {
   const control = context.control();
-  for (const one of deploymentsOf(services.map(withClosedPorts))) {
+  for (const one of [services.map(withClosedPorts), services].flatMap(deploymentsOf)) {
     if ('stack' in one) await control.planStack(one.stack, SERVICE_CALL);
     else await control.planChange({ createService: one.service }, SERVICE_CALL);
   }

@@ -21,10 +21,10 @@ import {
   dockerMounts,
   type Facts,
   type Host,
-  isAlive,
   isStarted,
   MIGRATION_LABEL,
   type PathFacts,
+  runningTasks,
   type Successor,
 } from './core/facts.ts';
 import type { Plan } from './core/plan.ts';
@@ -107,7 +107,13 @@ async function readHost(
   const rsync =
     /\d+\.\d+\.\d+/.exec(await run(server, 'look for rsync', 'rsync --version || true'))?.[0] ?? '0';
   const hasRsync = rsync.localeCompare('3.1.3', 'en', { numeric: true }) >= 0;
-  return { info, containers, volumes, images, paths, hasRsync };
+  const rules = await run(
+    server,
+    'read the firewall',
+    'for tables in iptables ip6tables; do $tables --wait --list-rules DOCKER-USER || true; done',
+  );
+  const filtersPorts = / -[jg] (?!RETURN|ACCEPT|LOG\b)/.test(rules);
+  return { info, containers, volumes, images, paths, hasRsync, filtersPorts };
 }
 
 function findSuccessor(
@@ -164,7 +170,9 @@ export async function survey(session: Session): Promise<Facts> {
       .sort((left, right) => left.Spec.Name.localeCompare(right.Spec.Name));
   const services = await list<DockerService>('/services');
   const tasks = groupBy(await manager.engine.get<DockerTask[]>('/tasks'), ({ ServiceID = '' }) => ServiceID);
-  const idle = services.filter(({ ID }) => !tasks.get(ID)?.some(isAlive));
+  const idle = services.filter(
+    ({ ID, Spec }) => Spec.Mode.Global !== undefined || runningTasks(tasks.get(ID) ?? []).length === 0,
+  );
   const hosts = new Map<string, Host>();
   await forEach(session.dockerMachines, async ([id, machine]) =>
     hosts.set(id, await readHost(machine, idle)),

@@ -37,6 +37,8 @@ export interface Host {
   /** The sources of bind mounts that exist. */
   readonly paths: ReadonlyMap<string, PathFacts>;
   readonly hasRsync: boolean;
+  /** The user has rules that may keep clients from published ports, in the chain that Docker has for this. */
+  readonly filtersPorts: boolean;
 }
 
 /** The node of Skep that takes over from a node of Docker. */

@@ -202,10 +202,15 @@ function idleHolders(search: Search, source: string, holderIds: readonly string[
   return [];
 }
 
-/** Adds what a slot without a running task has left on the nodes. */
+/** Adds what a slot without a running task has left on the nodes, or a global service on drained ones. */
 function addIdle(search: Search, { Type, Source = '', ReadOnly }: DockerMount, slot: number): void {
   const isPerNode = slot === 0 || /\.Node\./.test(Source);
-  const places = [...search.facts.hosts.keys()].map((nodeId) => {
+  // A folder on an active node without a task is someone else's.
+  const isIdle = (id: string) =>
+    slot > 0 ||
+    search.tasks.length === 0 ||
+    search.facts.nodes.some(({ ID, Spec }) => ID === id && Spec.Availability !== 'active');
+  const places = [...search.facts.hosts.keys()].filter(isIdle).map((nodeId) => {
     const { old, next } = namesOf(search, Source, slot, nodeId);
     const use = { nodeId, isWritten: ReadOnly !== true, isInUse: false, isPerNode };
     return { old, next, use, volume: volumeOn(search, nodeId, old) };
@@ -263,7 +268,7 @@ function addMount(search: Search, mount: DockerMount, kind: Data['kind'] = 'volu
     );
   if (kind === 'anonymous') return;
   if (isOfSlot && mount.Type !== 'bind') addIdleSlots(search, mount);
-  else if (tasks.length === 0) addIdle(search, mount, isGlobal(service) ? 0 : 1);
+  else if (tasks.length === 0 || isGlobal(service)) addIdle(search, mount, isGlobal(service) ? 0 : 1);
 }
 
 /** A service that was larger has left the volumes of higher slots. */

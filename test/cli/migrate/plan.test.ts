@@ -17,6 +17,7 @@ interface Sample {
   readonly source?: string;
   readonly image?: string;
   readonly labels?: TextMap;
+  readonly more?: Partial<DockerService['Spec']>;
 }
 
 interface Setting extends Partial<Choices> {
@@ -34,10 +35,14 @@ function mountsOf(source: string | undefined): DockerMount[] {
     : [];
 }
 
-function serviceOf({ name, on, source, image = 'app:1', labels = {} }: Sample): DockerService {
+function serviceOf({ name, on, source, image = 'app:1', labels = {}, more }: Sample): DockerService {
   const TaskTemplate = { ContainerSpec: { Image: image, Mounts: mountsOf(source) } };
   const Mode = { Replicated: { Replicas: on.filter(Boolean).length } };
-  return { ID: name, Version: { Index: 1 }, Spec: { Name: name, Labels: labels, Mode, TaskTemplate } };
+  return {
+    ID: name,
+    Version: { Index: 1 },
+    Spec: { Name: name, Labels: labels, Mode, TaskTemplate, ...more },
+  };
 }
 
 function containerOf(Id: string, source: string | undefined, Labels: TextMap): DockerContainer {
@@ -85,6 +90,7 @@ function planOf(
     images: new Map(),
     paths: new Map(samples.map(({ source }) => [source, { kind: 'folder', fileSystem }])),
     hasRsync: true,
+    filtersPorts: id === 'b',
   });
   const successorOf = (id = '') => ({
     node: { id, spec: { labels: {} }, description: { hostname: id } },
@@ -93,7 +99,11 @@ function planOf(
   const facts = {
     choices: { volumes: {}, without: [], temporary: [], ...choices },
     swarm: { ID: 'swarm' },
-    nodes: ids.map((ID) => ({ ID, Spec: {}, Description: { Hostname: ID } })),
+    nodes: ids.map((ID) => ({
+      ID,
+      Spec: { Availability: ID === 'a' ? 'active' : 'drain' },
+      Description: { Hostname: ID },
+    })),
     services: samples.map(serviceOf),
     tasks: new Map(samples.map((sample) => [sample.name, tasksOf(sample)])),
     networks: [],
@@ -124,6 +134,21 @@ describe('the plan of a migration', () => {
   it('takes the folder that another service uses, and moves both together', () => {
     const { copies, names, obstacles } = planOf([idle, { name: 'db', on: ['b'], source: 'data' }]);
     assert.deepEqual([copies, names, obstacles], [['data@b'], ['backup,db'], '']);
+  });
+
+  it('copies the volume of a global service from a drained node', () => {
+    const { copies } = planOf([{ name: 'agent', on: ['a'], source: 'data', more: { Mode: { Global: {} } } }]);
+    assert.deepEqual(copies, ['data@a', 'data@b']);
+  });
+
+  it("asks who may reach a port that Docker's firewall may guard", () => {
+    const db = {
+      name: 'db',
+      on: ['a'],
+      more: { EndpointSpec: { Ports: [{ TargetPort: 5432, PublishedPort: 5432 }] } },
+    };
+    assert.match(planOf([db]).obstacles, /DOCKER-USER on b.*skep.port.5432=/);
+    assert.equal(planOf([{ ...db, labels: { 'skep.port.5432': 'allow=10.0.0.0/8' } }]).obstacles, '');
   });
 
   it('refuses slots with a gap', () => {

@@ -30,11 +30,15 @@ function service(volume: string, more: object = {}, deploy: object = {}) {
 const SHOP = {
   version: '3.8',
   services: {
-    db: service('db:/data', {
-      ports: [{ target: 80, published: 8070, mode: 'host' }],
-      secrets: ['key'],
-      volumes: ['db:/data', '/srv/key:/settings:ro'],
-    }),
+    db: service(
+      'db:/data',
+      {
+        ports: [{ target: 80, published: 8070, mode: 'host' }],
+        secrets: ['key'],
+        volumes: ['db:/data', '/srv/key:/settings:ro'],
+      },
+      { labels: { 'skep.port.8070': 'allow=0.0.0.0/1,allow=128.0.0.0/1' } },
+    ),
     members: service('members:/data', {}, { replicas: 3 }),
     peers: service('peers:/data', {}, { replicas: 2 }),
     cache: service('/data'),

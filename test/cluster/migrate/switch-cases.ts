@@ -30,7 +30,8 @@ export function describeSwitch(name: string, isBeside: boolean): void {
       await deployShop(scene);
       await scene.sh(
         'h1',
-        `docker node update --label-add disk=fast h2; docker secret create token /srv/key
+        `iptables -I DOCKER-USER -p tcp --dport 9 -j DROP
+        docker node update --label-add disk=fast h2; docker secret create token /srv/key
         docker service create -d --no-resolve-image --name job --mode replicated-job --secret token box:1 true`,
       );
       await untilDockerRuns(scene);
@@ -102,7 +103,7 @@ export function describeSwitch(name: string, isBeside: boolean): void {
 
     it('keeps the ports open in a rollback', async () => {
       await skep('stack rollback shop');
-      assert.doesNotMatch(await skep("service inspect --format '{{json .Spec}}' shop_db"), /192\.0\.2/);
+      assert.match(await skep('service ls'), /8070.*from 0\.0\.0\.0\/1 128/);
     });
 
     it('notices a service that someone has started in Docker again', async () => {
