@@ -77,7 +77,7 @@ async function isAsPlanned(
     );
   return isMarked(Spec)
     ? areKnown
-    : isSameData(Spec, service.docker.Spec) && (areKnown || !service.hasLocalData);
+    : isSameData(Spec, service.docker.Spec) && (areKnown || !service.keepsNodes);
 }
 
 export function requireUnchanged(session: Session, { services }: Move): Promise<void> {
@@ -185,7 +185,7 @@ export async function requireWayBack(session: Session, move: Move): Promise<void
           `the image ${localName} on ${hostnameOf(session, nodeId)}; skep save and docker load bring it back`,
         );
     }
-    for (const { nodeId } of service.hasLocalData ? service.tasks : []) {
+    for (const { nodeId } of service.keepsNodes ? service.tasks : []) {
       const { Spec, Status } = await session.manager.engine.get<DockerNode>(`/nodes/${nodeId}`);
       if (Spec.Availability !== 'active' || Status.State !== 'ready')
         throw failedPrecondition(
@@ -262,15 +262,15 @@ rm -rf ${part}; cp --archive --link ${path} ${part}; mv -T ${part} ${Mountpoint}
 }
 
 /** Returns the nodes to which the replicas of a service have to return. */
-function homesOf({ docker, tasks, hasLocalData }: MovingService): readonly string[] {
-  return hasLocalData && docker.Spec.Mode.Replicated ? [...new Set(tasks.map(({ nodeId }) => nodeId))] : [];
+function homesOf({ docker, tasks, keepsNodes }: MovingService): readonly string[] {
+  return keepsNodes && docker.Spec.Mode.Replicated ? [...new Set(tasks.map(({ nodeId }) => nodeId))] : [];
 }
 
 /** Docker would start a task on any node, with the empty or stale volume that it finds there. */
 async function restart(session: Session, service: MovingService): Promise<void> {
   const spec = withMark(returnedSpec(service.docker, service.addedMounts));
   const [home, other] = homesOf(service);
-  for (const { nodeId, containerId } of service.hasLocalData ? service.tasks : []) {
+  for (const { nodeId, containerId } of service.keepsNodes ? service.tasks : []) {
     await until(
       async () => {
         // A node that is lost gets its task when it returns.

@@ -37,13 +37,20 @@ async function reading(context: Context, flags: Flags, work: Work): Promise<void
 function changing(context: Context, flags: Flags, work: Work): Promise<void> {
   // A closed terminal or pipe must not end a switch half-way.
   context.terminal.onOutputLost(() => undefined);
+  const stopListening = context.terminal.onSignals(['SIGINT'], (signal) => {
+    context.terminal.writeError(
+      '\nInterrupted. Services may be down: run this again, or see skep migrate plan\n',
+    );
+    stopListening();
+    process.kill(process.pid, signal);
+  });
   return reading(context, flags, (unlocked) =>
     withLock(unlocked, async (session) => {
       await pauseAllBut(session, undefined);
       await removeReader(session);
       await work(session);
     }),
-  );
+  ).finally(stopListening);
 }
 
 function asker({ context: { terminal } }: Session, flags: Flags) {
@@ -184,7 +191,10 @@ export function addMigrate(program: SkepCommand, context: Context): void {
     .description('Return a group to Docker, with its data from before the switch')
     .argument('<stack>')
     .option('--wait-timeout <duration>', "Maximum duration to wait for Docker's tasks (default 10m)")
-    .option('-f, --force', 'Return although Skep or one of its nodes does not answer, or Docker lacks a part')
+    .option(
+      '-f, --force',
+      'Return although Skep does not answer or keeps a port or files, or Docker lacks a part',
+    )
     .action((name: string, flags: Flags) =>
       changing(context, flags, (session) => undoGroup(session, name, flags)),
     );

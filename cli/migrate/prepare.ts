@@ -20,7 +20,7 @@ import {
   type PlannedFile,
   type PlannedNetwork,
 } from './core/plan.ts';
-import type { ImageSource } from './core/plan-service.ts';
+import { type ImageSource, isOnHostNetwork } from './core/plan-service.ts';
 import { type Move, type MovingService, titleOf } from './core/record.ts';
 import { withImage } from './core/translate-service.ts';
 import { DOCKER } from './engine.ts';
@@ -235,7 +235,7 @@ async function examineSkep(
   const site = services.find(hasRoutes);
   const hasOtherEntrance =
     (site !== undefined && (setting === 'serve' || !services.some(isProxy))) ||
-    services.some(({ request }) => request?.spec.task.networks.some(({ target }) => target === 'host'));
+    services.some(({ request }) => request !== undefined && isOnHostNetwork(request.spec));
   if (site === undefined || services.some(isProxy) || (setting ?? labelOwner) !== undefined)
     return { clusterId: id, hasOtherEntrance };
   throw failedPrecondition(
@@ -253,7 +253,10 @@ export async function prepareGroup(preparation: Preparation, group: Group): Prom
   const obstacles = obstaclesOf(group.items);
   if (obstacles.length > 0)
     throw failedPrecondition(`${titleOf(group)} cannot move yet:\n  ${obstacles.join('\n  ')}`);
-  const successorIds = Object.fromEntries(data.map(({ nodeId }) => [nodeId, successorIdOf(facts, nodeId)]));
+  const placed = group.services.flatMap(({ slotHosts, tasks }) => (slotHosts.length > 0 ? tasks : []));
+  const successorIds = Object.fromEntries(
+    [...data, ...placed].map(({ nodeId }) => [nodeId, successorIdOf(facts, nodeId)]),
+  );
   const inSkep = await examineSkep(preparation, group);
   await prepareNetworks(preparation, group.networks);
   const usedIds = group.services.flatMap(({ docker }) => fileIdsOf(docker));

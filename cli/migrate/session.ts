@@ -97,7 +97,11 @@ function createFinder(context: Context, passwords: Passwords, engines: Engine[])
     const isFound = () => found.dockerMachines.has(id) || found.skepServers.has(id);
     if (isFound()) return;
     const why = isUp
-      ? await visit(address).then(() => `it does not answer at ${address}`, describeError)
+      ? await visit(address).then(
+          () =>
+            `its daemon does not answer at ${address}, where only root and the group skep may use that of Skep`,
+          describeError,
+        )
       : undefined;
     if (!isFound())
       found.failures.set(

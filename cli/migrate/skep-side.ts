@@ -16,9 +16,10 @@ import { loginOfService, loginsFor, SERVICE_CALL } from '../commands/service/reg
 import { waitingServices } from '../format/progress.ts';
 import { longestStopMs } from './core/docker-changes.ts';
 import { MIGRATION_LABEL } from './core/facts.ts';
-import { isProxy } from './core/plan.ts';
+import { contestedBy, isProxy } from './core/plan.ts';
 import { onOneOf } from './core/plan-service.ts';
 import type { Move, MovingService } from './core/record.ts';
+import { readMigrations } from './records.ts';
 import type { Session } from './session.ts';
 import { persistently, until, withProgress } from './waiting.ts';
 
@@ -179,7 +180,7 @@ async function placeSlots(session: Session, services: readonly MovingService[]):
           new Set(own.map(({ slot }) => slot)).size === Math.min(count, slotHosts.length)
         )
           return [];
-        return `${name}.${count} gets no place with its data: ${waiting?.status.error ?? 'it has no task'}`;
+        return `${name}.${count} gets no place on its node: ${waiting?.status.error ?? 'it has no task'}`;
       });
     });
   }
@@ -220,6 +221,21 @@ export async function requireNoneInSkep(...call: Parameters<typeof servicesInSke
         help: 'remove it, because a switch replaces nothing',
       });
   });
+}
+
+/** Services that came from Docker themselves have shared their files there too. */
+export async function requireNoRival(session: Session, move: Move): Promise<void> {
+  const isBeside = session.nodes.some(({ ID }) => session.neighbours.has(ID));
+  const leaving = new Set((await servicesInSkep(session, move.services)).map(({ id }) => id));
+  const moved = (await readMigrations(session)).flatMap(({ services }) => services);
+  for (const { id, spec } of (await session.context.control().listServices({})).services) {
+    const contested = leaving.has(id) ? undefined : contestedBy(spec, move, isBeside);
+    const earlier = moved.find(({ name }) => name === spec.name)?.request.spec;
+    if (contested === undefined || (earlier && contestedBy(earlier, move, isBeside) === contested)) continue;
+    throw failedPrecondition(`Skep's service ${spec.name} also has ${contested}`, {
+      help: 'take that from it, or add --force if both may have it',
+    });
+  }
 }
 
 async function unendedTasks({ context }: Session, names: ReadonlySet<string>) {

@@ -20,6 +20,7 @@ import {
   removeFromSkep,
   requireNoHiddenWriter,
   requireNoneInSkep,
+  requireNoRival,
   servicesInSkep,
   startClosed,
 } from './skep-side.ts';
@@ -146,6 +147,7 @@ async function announceUndo(session: Session, migration: Migration, isForced: bo
   );
   if (answers) {
     await requireSameSkep(session, migration);
+    if (!isForced) await requireNoRival(session, migration);
     const { repositories } = await control.listRepositories({});
     const followed = repositories.find(({ spec }) => migration.names.includes(spec.name))?.spec.name;
     if (followed !== undefined)

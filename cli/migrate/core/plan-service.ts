@@ -1,3 +1,4 @@
+import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { tryOr } from '../../../lib/errors.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { isPortLabel } from '../../../lib/services/port-restrictions.ts';
@@ -35,9 +36,9 @@ export interface PlannedService {
   readonly tasks: readonly RunningTask[];
   readonly isFinished: boolean;
   readonly addedMounts: readonly AddedMount[];
-  /** Its tasks find their data only on the nodes on which they run. */
-  readonly hasLocalData: boolean;
-  /** The host name in Skep for each slot, if the replicas have their own folders under one name; otherwise empty. */
+  /** Its tasks find their data, or their clients, only on the nodes on which they run. */
+  readonly keepsNodes: boolean;
+  /** The host name in Skep for each slot, unless any node will do or volumes lead there. */
   readonly slotHosts: readonly string[];
   readonly request: CreateServiceRequest | undefined;
   /** Undefined if the nodes have to pull it. */
@@ -180,6 +181,10 @@ function firewallNotes(facts: Facts, service: DockerService): readonly Note[] {
   ];
 }
 
+export function isOnHostNetwork({ task }: ServiceSpec): boolean {
+  return task.networks.some(({ target }) => target === 'host');
+}
+
 export function planService(facts: Facts, docker: DockerService): PlannedService {
   const { Spec } = docker;
   const all = facts.tasks.get(docker.ID) ?? [];
@@ -209,8 +214,13 @@ export function planService(facts: Facts, docker: DockerService): PlannedService
     imageHealth: config?.Healthcheck ?? undefined,
   });
   const hasLocalData = neededNodeIds.size > 0 || data.some(({ kind }) => kind !== 'share');
-  const isSpread =
-    Spec.Mode.Replicated !== undefined && data.some(({ kind, isPerNode }) => isPerNode && kind !== 'share');
+  const hasOwnPort =
+    request !== undefined &&
+    (isOnHostNetwork(request.spec) ||
+      request.spec.endpoint.ports.some(({ publishMode }) => publishMode === 'host'));
+  const needsPlaces =
+    Spec.Mode.Replicated !== undefined &&
+    (hasLocalData ? data.some(({ kind, isPerNode }) => isPerNode && kind !== 'share') : hasOwnPort);
   const misfits = tasks.map(({ nodeId }) => (request ? placementNotes(facts, request, nodeId) : []));
   const notes = [
     ...stateNotes(facts, docker, tasks, isFinished),
@@ -219,7 +229,7 @@ export function planService(facts: Facts, docker: DockerService): PlannedService
     ...firewallNotes(facts, docker),
     ...addedConstraints.map((text) => changed(`it stays with its files, through the constraint ${text}`)),
     ...imageNotes,
-    ...(hasLocalData || misfits.every((found) => found.length > 0) ? misfits.flat() : []),
+    ...(hasLocalData || hasOwnPort || misfits.every((found) => found.length > 0) ? misfits.flat() : []),
   ];
   return {
     name: Spec.Name,
@@ -228,8 +238,8 @@ export function planService(facts: Facts, docker: DockerService): PlannedService
     tasks,
     isFinished,
     addedMounts,
-    hasLocalData,
-    slotHosts: isSpread ? tasks.map(({ nodeId }) => successorOf(facts, nodeId).hostname) : [],
+    keepsNodes: hasLocalData || hasOwnPort,
+    slotHosts: needsPlaces ? tasks.map(({ nodeId }) => successorOf(facts, nodeId).hostname) : [],
     request,
     image,
     data,

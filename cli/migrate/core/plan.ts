@@ -1,9 +1,11 @@
 // Which services move together, and with what.
 
-import type { FileSpec, NetworkSpec } from '../../../lib/domain/objects.ts';
+import type { FileSpec, NetworkSpec, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { WEB_PORTS } from '../../../lib/ingress/ingress.ts';
 import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import { mayBeOwnProxy } from '../../../lib/services/own-proxies.ts';
+import { mountsOf } from '../../../lib/services/sidecars.ts';
 import { STACK_LABEL } from '../../../lib/text/labels.ts';
 import { isCronTool } from './adapt-service.ts';
 import { isScheduled } from './docker-changes.ts';
@@ -19,7 +21,7 @@ import {
 } from './facts.ts';
 import { changed, type Note, unsupported } from './notes.ts';
 import { type PlannedService, planService } from './plan-service.ts';
-import type { Migration } from './record.ts';
+import type { Migration, Move } from './record.ts';
 import { cleanPath, type Data, SYSTEM_PATH } from './service-data.ts';
 import { translateNetwork } from './translate-network.ts';
 import { translateFile } from './translate-service.ts';
@@ -96,6 +98,41 @@ function overlaps(one: string, other: string): boolean {
   return isInside(one, other) || isInside(other, one);
 }
 
+function portsOf({ endpoint }: ServiceSpec): readonly string[] {
+  return endpoint.ports.flatMap(({ publishedPort, protocol }) =>
+    publishedPort === 0 ? [] : `port ${publishedPort}/${protocol}`,
+  );
+}
+
+/** Returns the port or data that a group could not take back to Docker while this service of Skep has it. */
+export function contestedBy(
+  other: ServiceSpec,
+  { services, data }: Move,
+  isBeside: boolean,
+): string | undefined {
+  const specs = services.map(({ request }) => request.spec);
+  const ports = [
+    ...portsOf(other),
+    ...(other.ingress === undefined ? [] : WEB_PORTS.map((port) => `port ${port}/tcp`)),
+  ];
+  const writtenBy = ({ task }: ServiceSpec) =>
+    mountsOf(task)
+      .flatMap((mount) =>
+        mount.kind === 'tmpfs' || mount.readOnly
+          ? []
+          : [mount.source, mount.kind === 'volume' ? (mount.driver?.options.device ?? '') : ''],
+      )
+      .filter((source) => source !== '' && !SYSTEM_PATH.test(source));
+  const own = [
+    ...specs.flatMap(writtenBy),
+    ...data.flatMap(({ name, isWritten }) => (isWritten ? name : [])),
+  ];
+  return (
+    specs.flatMap(portsOf).find((port) => isBeside && ports.includes(port)) ??
+    writtenBy(other).find((source) => own.some((one) => overlaps(one, source)))
+  );
+}
+
 /** Returns what a service cannot share across the two swarms. `written` are the folders that get a copy. */
 function tiesOf(facts: Facts, service: PlannedService, written: readonly Data[]): readonly string[] {
   const networkIds = networkIdsOf(service.docker);
@@ -108,6 +145,7 @@ function tiesOf(facts: Facts, service: PlannedService, written: readonly Data[])
     ...written.flatMap(({ nodeId, path }) =>
       service.data.some((own) => own.nodeId === nodeId && overlaps(own.path, path)) ? path : [],
     ),
+    ...(service.request ? portsOf(service.request.spec) : []),
     ...(isProxy(service) || hasRoutes(service) ? ["Traefik's labels"] : []),
   ];
 }

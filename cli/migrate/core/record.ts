@@ -19,7 +19,7 @@ export interface MovingService
     | 'tasks'
     | 'isFinished'
     | 'addedMounts'
-    | 'hasLocalData'
+    | 'keepsNodes'
     | 'slotHosts'
     | 'image'
   > {

@@ -151,6 +151,16 @@ describe('the plan of a migration', () => {
     assert.equal(planOf([{ ...db, labels: { 'skep.port.5432': 'allow=10.0.0.0/8' } }]).obstacles, '');
   });
 
+  it('keeps tasks with a port of their node there, and moves all with that port together', () => {
+    const more = { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }] } };
+    const { names, groups } = planOf(['a', 'b'].map((name) => ({ name, on: [name], more })));
+    assert.deepEqual(names, ['a,b']);
+    assert.deepEqual(
+      groups[0]?.services.map(({ slotHosts }) => slotHosts),
+      [['x'], ['y']],
+    );
+  });
+
   it('refuses slots with a gap', () => {
     assert.match(
       planOf([{ name: 'db', on: ['a', '', 'b'], source: 'data-{{.Task.Slot}}' }]).obstacles,

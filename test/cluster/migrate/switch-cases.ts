@@ -106,6 +106,14 @@ export function describeSwitch(name: string, isBeside: boolean): void {
       assert.match(await skep('service ls'), /8070.*from 0\.0\.0\.0\/1 128/);
     });
 
+    it('does not return beside another service of Skep with its files', async () => {
+      await skep(
+        'service create -d --name renamed --replicas 0 --mount type=bind,source=/srv,target=/srv box:1',
+      );
+      await assert.rejects(skep('migrate undo --yes shop'), /Skep's service renamed also has \/srv/);
+      await skep('service rm renamed');
+    });
+
     it('notices a service that someone has started in Docker again', async () => {
       await scene.sh(
         'h1',
