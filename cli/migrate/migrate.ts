@@ -156,6 +156,7 @@ async function undoGroup(session: Session, name: string, flags: Flags): Promise<
     throw notFound(`no switch of ${name} is recorded`, {
       help: 'skep migrate plan shows where each group is',
     });
+  await saveChoices(session.context.terminal.environment, session.choices);
   await undo(session, migration, {
     timeoutMs,
     isForced: flags.force === true,

@@ -252,7 +252,7 @@ export async function prepareGroup(preparation: Preparation, group: Group): Prom
   const { names, data } = group;
   const obstacles = obstaclesOf(group.items);
   if (obstacles.length > 0)
-    throw failedPrecondition(`${titleOf(group)} cannot move yet:\n  ${obstacles.join('\n  ')}`);
+    throw failedPrecondition(`${titleOf(group)} cannot move yet: ${obstacles.join('. Also ')}`);
   const placed = group.services.flatMap(({ slotHosts, tasks }) => (slotHosts.length > 0 ? tasks : []));
   const successorIds = Object.fromEntries(
     [...data, ...placed].map(({ nodeId }) => [nodeId, successorIdOf(facts, nodeId)]),

@@ -193,7 +193,7 @@ export async function survey(session: Session): Promise<Facts> {
     networks: await readNetworks(session, services),
     files: { secret: await list('/secrets'), config: await list('/configs') },
     hosts: byNode(({ ID }) => hosts.get(ID)),
-    failures: byNode(({ ID }) => session.failures.get(ID)),
+    failures: byNode(({ ID }) => (hosts.has(ID) ? undefined : session.failures.get(ID))),
     successors: byNode((node) => findSuccessor(session, node)),
   };
 }
