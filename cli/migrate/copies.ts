@@ -273,7 +273,12 @@ function awaitVolumes(
 /** Throws if a task has started with an empty volume in place of a copy. */
 export function requireCopiesInUse(session: Session, copies: Copies): Promise<void> {
   const data = copies.data.filter(({ isInUse }) => isInUse);
-  return awaitVolumes(session, { ...copies, data }, ({ users }) => users.length > 0, 'is used by no task');
+  return awaitVolumes(
+    session,
+    { ...copies, data },
+    ({ users, nodeState }) => users.length > 0 && nodeState === 'ready',
+    'is used by no task',
+  );
 }
 
 /** Returns a line for each copy that no longer equals Docker's data, or may not. */

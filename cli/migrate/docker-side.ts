@@ -27,6 +27,7 @@ import {
   hostnameOf,
   isAlive,
   MIGRATION_LABEL,
+  type RunningTask,
   runningTasks,
   SERVICE_ID_LABEL,
 } from './core/facts.ts';
@@ -162,7 +163,9 @@ export async function stopInDocker(session: Session, migration: Migration): Prom
 }
 
 function gone(what: string): SkepError {
-  return failedPrecondition(`there is no way back, because Docker no longer has ${what}`);
+  return failedPrecondition(`there is no way back, because Docker no longer has ${what}`, {
+    help: 'undo with --force brings back the rest',
+  });
 }
 
 export function requireServices(session: Session, { services }: Move): Promise<void> {
@@ -177,6 +180,8 @@ export function requireServices(session: Session, { services }: Move): Promise<v
 export async function requireWayBack(session: Session, move: Move): Promise<void> {
   const { services, data } = move;
   await requireServices(session, move);
+  const nodes = await session.manager.engine.get<DockerNode[]>('/nodes');
+  const open = nodes.filter(({ Spec, Status }) => Spec.Availability === 'active' && Status.State === 'ready');
   for (const service of services) {
     const { localName, nodeIds = [] } = service.image ?? {};
     for (const [nodeId, { engine }] of localName === undefined ? [] : session.dockerMachines) {
@@ -185,14 +190,17 @@ export async function requireWayBack(session: Session, move: Move): Promise<void
           `the image ${localName} on ${hostnameOf(session, nodeId)}; skep save and docker load bring it back`,
         );
     }
-    for (const { nodeId } of service.keepsNodes ? service.tasks : []) {
-      const { Spec, Status } = await session.manager.engine.get<DockerNode>(`/nodes/${nodeId}`);
-      if (Spec.Availability !== 'active' || Status.State !== 'ready')
-        throw failedPrecondition(
-          `service ${service.name} could not return to its data, because Docker's node ${hostnameOf(session, nodeId)} takes no tasks`,
-          { help: 'start that node, and make it active' },
-        );
-    }
+    const closed = service.tasks.filter(({ nodeId }) => !open.some(({ ID }) => ID === nodeId));
+    const mayGoAnywhere = open.length > 0 && !service.docker.Spec.TaskTemplate.Placement?.Constraints?.length;
+    const [first] = closed;
+    if (
+      first !== undefined &&
+      (service.keepsNodes || (closed.length === service.tasks.length && !mayGoAnywhere))
+    )
+      throw failedPrecondition(
+        `service ${service.name} could not return, because Docker's node ${hostnameOf(session, first.nodeId)} takes no tasks`,
+        { help: 'start that node, and make it active' },
+      );
   }
   await forEach(data, async ({ nodeId, path, source }) => {
     const found = await run(
@@ -255,7 +263,7 @@ function nameAnonymousVolumes(session: Session, { anonymous }: MovingService): P
     await run(
       server,
       `fill volume ${name}`,
-      sh`exec 9<${path}; flock 9; [ -z "$(ls -A ${Mountpoint})" ] || exit 0
+      sh`[ -d ${path} ] || exit 0; exec 9<${path}; flock 9; [ -z "$(ls -A ${Mountpoint})" ] || exit 0
 rm -rf ${part}; cp --archive --link ${path} ${part}; mv -T ${part} ${Mountpoint}; sync --file-system ${Mountpoint}`,
     );
   });
@@ -290,23 +298,48 @@ async function restart(session: Session, service: MovingService): Promise<void> 
   else await update(session, service, home === undefined ? spec : onlyOn(spec, home));
 }
 
-/** Stops a service whose tasks do not have its data, and reports whether it had to. */
-async function stopIfAstray(session: Session, service: MovingService): Promise<boolean> {
-  const current = await currentOf(session, service).catch(ignoreNotFound);
-  if (current === undefined || homesOf(service).length === 0) return false;
-  const tasks = runningTasks(await tasksOf(session, service));
+/** Reports whether tasks of a service have other data than before the switch, or may get that. */
+async function isAstray(session: Session, service: MovingService): Promise<boolean> {
+  const spec = (await currentOf(session, service).catch(ignoreNotFound))?.Spec;
+  if (spec === undefined || !service.keepsNodes || service.tasks.length === 0) return false;
+  const alive = (await tasksOf(session, service)).filter(isAlive);
+  if (isMarked(spec) && alive.length === 0) return false;
+  const tasks = runningTasks(alive);
+  if (isSameData(tasks, service.tasks)) return false;
   const hasMounts = service.addedMounts.every(({ source }) =>
-    dockerMounts(current.Spec).some(({ Source }) => Source === source),
+    dockerMounts(spec).some(({ Source }) => Source === source),
   );
-  if (tasks.every(({ nodeId }, index) => hasMounts && nodeId === service.tasks[index]?.nodeId)) return false;
-  await update(session, service, stoppedSpec(service.docker.Spec));
-  await awaitContainersGone(session, [{ ...service, tasks }], []);
-  return true;
+  return !hasMounts || !isAtHome(service, tasks);
 }
 
-/** Someone may have started services in Docker since the switch, on any nodes. */
+function isAtHome(service: MovingService, tasks: readonly RunningTask[]): boolean {
+  return (
+    tasks.length === service.tasks.length &&
+    tasks.every(({ nodeId }, index) => nodeId === service.tasks[index]?.nodeId)
+  );
+}
+
+async function stopAgain(session: Session, service: MovingService): Promise<void> {
+  const tasks = runningTasks(await tasksOf(session, service));
+  await update(session, service, stoppedSpec(service.docker.Spec));
+  await awaitContainersGone(session, [{ ...service, tasks }], []);
+}
+
+/** Someone may have started services in Docker since their stop, on any nodes. */
 export function stopStrays(session: Session, { services }: Move): Promise<void> {
-  return forEach(services, (service) => stopIfAstray(session, service));
+  return forEach(
+    services,
+    async (service) => (await isAstray(session, service)) && stopAgain(session, service),
+  );
+}
+
+export function requireNoStrays(session: Session, { services }: Move): Promise<void> {
+  return forEach(services, async (service) => {
+    if (!(await isAstray(session, service))) return;
+    throw failedPrecondition(`${service.name} was started in Docker without its earlier data`, {
+      help: 'undo with --force starts it as it was before the switch',
+    });
+  });
 }
 
 async function whatIsMissing(session: Session, service: MovingService): Promise<readonly string[]> {
@@ -321,7 +354,8 @@ async function whatIsMissing(session: Session, service: MovingService): Promise<
     return [
       `${service.name} has ${running.length} of ${wanted} tasks in Docker${error ? ` (${error})` : ''}`,
     ];
-  if (homesOf(service).length < 2 || !(await stopIfAstray(session, service))) return [];
+  if (homesOf(service).length < 2 || isAtHome(service, running)) return [];
+  await stopAgain(session, service);
   throw failedPrecondition(
     `Docker has moved a task of ${service.name} away from its data, so the service was stopped again`,
   );

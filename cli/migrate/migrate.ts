@@ -12,7 +12,7 @@ import {
   requireKnownNames,
   saveChoices,
 } from './choices.ts';
-import { type Item, makePlan, obstaclesOf } from './core/plan.ts';
+import { type Item, leftBehind, makePlan, obstaclesOf } from './core/plan.ts';
 import { type Move, titleOf } from './core/record.ts';
 import { formatReport, reportOf } from './core/report.ts';
 import { pauseAllBut, requireUnchanged, requireWayBack } from './docker-side.ts';
@@ -131,6 +131,8 @@ async function switchGroup(session: Session, name: string, flags: Flags): Promis
   if (migration === undefined) {
     const preparation = await readPlanForSkep(session, flags);
     const group = requireGroup(preparation.plan.groups, name);
+    for (const left of leftBehind(preparation.facts, group.networks))
+      session.warn(`service ${left.name}: ${left.notes[0]?.text}`);
     const isMore = titleOf(group) !== name && obstaclesOf(group.items).length === 0;
     if (isMore && !(await preparation.confirm(`Stop and move all of ${titleOf(group)}?`)))
       throw failedPrecondition(`${name} only moves with all of ${titleOf(group)}`, {

@@ -5,6 +5,7 @@ import { DEPLOY_TIMEOUT_MS } from '../../lib/services/deploys.ts';
 import { describeWrites, handOverCopies, makeLastCopies, markPaths, requireCopiesInUse } from './copies.ts';
 import { type Migration, titleOf } from './core/record.ts';
 import {
+  requireNoStrays,
   requireServices,
   requireUnchanged,
   requireWayBack,
@@ -58,7 +59,7 @@ async function goBack(
   { timeoutMs, isForced }: Omit<UndoOptions, 'confirm'>,
   asksSkep: boolean,
 ): Promise<void> {
-  if (!isForced) await requireServices(session, migration);
+  if (asksSkep && !isForced) await requireServices(session, migration);
   try {
     if (asksSkep) {
       if (!isForced) await requireNoHiddenWriter(session, migration);
@@ -67,11 +68,12 @@ async function goBack(
       await removeFromSkep(session, migration);
       if (!isForced) await requireNoHiddenWriter(session, migration);
     }
-    if (isInSkep(migration)) await stopStrays(session, migration);
+    if (isInSkep(migration) || isForced) await stopStrays(session, migration);
     await advance(session, migration, 'returning');
     session.say(`Starting ${titleOf(migration)} in Docker`);
     await returnToDocker(session, migration, timeoutMs);
     await returnUdpClients(session, migration);
+    if (!isInSkep(migration) && !isForced) await requireNoStrays(session, migration);
     await markPaths(session, migration, 'undone').catch((thrown) => session.warn(describeError(thrown)));
     await endMigration(session, migration);
   } catch (thrown) {
@@ -79,6 +81,7 @@ async function goBack(
       help: `continue with ${command('undo', migration)}`,
     });
   }
+  await requireServices(session, migration);
 }
 
 /** Does the steps that are left. If one fails before clients were let in, Docker's services return. */
@@ -173,12 +176,11 @@ export async function undo(
   { timeoutMs, isForced, confirm }: UndoOptions,
 ): Promise<void> {
   const title = titleOf(migration);
-  const isServing = migration.step === 'opening' || migration.step === 'switched';
+  const isServing = isInSkep(migration) && migration.step !== 'leaving';
   if (isServing && !isForced) await requireWayBack(session, migration);
   const asksSkep = isInSkep(migration) && (await announceUndo(session, migration, isForced));
-  if (isInSkep(migration) && migration.step !== 'leaving' && !(await confirm(`Return ${title} to Docker?`)))
+  if (isServing && !(await confirm(`Return ${title} to Docker?`)))
     throw failedPrecondition('nothing was changed', { help: 'answer y, or add --yes' });
   await goBack(session, migration, { timeoutMs, isForced }, asksSkep);
-  await requireServices(session, migration);
   session.say(`${title} runs in Docker again`);
 }

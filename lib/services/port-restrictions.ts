@@ -13,6 +13,18 @@ export function isPortLabel(name: string): boolean {
   return /^skep\.ports?\./i.test(name);
 }
 
+/** Returns a test for the ports that a label names; undefined if it has another form. */
+export function portsOfLabel(name: string): ((port: PortConfig) => boolean) | undefined {
+  const [, first, last = first, protocol] =
+    /^skep\.port\.(\d+)(?:-(\d+))?(?:\/(tcp|udp|sctp))?$/i.exec(name) ?? [];
+  if (first === undefined) return undefined;
+  return (port) => {
+    const number = port.publishedPort || port.targetPort;
+    const hasProtocol = protocol === undefined || protocol.toLowerCase() === port.protocol;
+    return hasProtocol && number >= Number(first) && number <= Number(last);
+  };
+}
+
 /** Reports whether a label asks for a restriction, so that it must be refused where it has no effect. */
 export function isRestrictingLabel(name: string, value: string): boolean {
   return isPortLabel(name) && /host.?ip|allow|\d\.\d|::/i.test(value);

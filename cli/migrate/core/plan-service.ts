@@ -1,10 +1,10 @@
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { tryOr } from '../../../lib/errors.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
-import { isPortLabel } from '../../../lib/services/port-restrictions.ts';
+import { portsOfLabel } from '../../../lib/services/port-restrictions.ts';
 import { STACK_LABEL } from '../../../lib/text/labels.ts';
 import type { CreateServiceRequest } from '../../../proto/messages.ts';
-import { isDockerJob, isScheduled, portsInEffect } from './docker-changes.ts';
+import { isDockerJob, isScheduled } from './docker-changes.ts';
 import type { DockerImage, DockerService } from './docker-objects.ts';
 import {
   containerOf,
@@ -168,12 +168,11 @@ function placementNotes(facts: Facts, { spec }: CreateServiceRequest, nodeId: st
     );
 }
 
-function firewallNotes(facts: Facts, service: DockerService): readonly Note[] {
-  const [port] = portsInEffect(service);
+function firewallNotes(facts: Facts, { labels, endpoint }: ServiceSpec): readonly Note[] {
+  const port = endpoint.ports.find((one) => !Object.keys(labels).some((name) => portsOfLabel(name)?.(one)));
   const [nodeId] = [...facts.hosts].find(([, { filtersPorts }]) => filtersPorts) ?? [];
-  if (port === undefined || nodeId === undefined || Object.keys(service.Spec.Labels ?? {}).some(isPortLabel))
-    return [];
-  const label = `skep.port.${port.PublishedPort || port.TargetPort}${(port.Protocol ?? 'tcp') === 'tcp' ? '' : `/${port.Protocol}`}`;
+  if (port === undefined || nodeId === undefined) return [];
+  const label = `skep.port.${port.publishedPort || port.targetPort}`;
   return [
     unsupported(
       `the rules in DOCKER-USER on ${hostnameOf(facts, nodeId)} end with Docker; say for each port who may connect, with a label such as ${label}=allow=10.0.0.0/8 or ${label}=public, also in the stack file`,
@@ -226,7 +225,7 @@ export function planService(facts: Facts, docker: DockerService): PlannedService
     ...stateNotes(facts, docker, tasks, isFinished),
     ...translationNotes,
     ...dataNotes,
-    ...firewallNotes(facts, docker),
+    ...(request ? firewallNotes(facts, request.spec) : []),
     ...addedConstraints.map((text) => changed(`it stays with its files, through the constraint ${text}`)),
     ...imageNotes,
     ...(hasLocalData || hasOwnPort || misfits.every((found) => found.length > 0) ? misfits.flat() : []),

@@ -281,6 +281,24 @@ function containersInTheWay(
   );
 }
 
+export function leftBehind(
+  { services, choices }: Facts,
+  networks: readonly PlannedNetwork[],
+): readonly Item[] {
+  return services.flatMap((service): Item | [] => {
+    const name = service.Spec.Name;
+    const network =
+      choices.without.includes(name) && networks.find(({ id }) => networkIdsOf(service).includes(id));
+    return network
+      ? {
+          kind: 'service',
+          name,
+          notes: [changed(`it stays in Docker, cut off from the others in ${network.name}`)],
+        }
+      : [];
+  });
+}
+
 function nodeItems(facts: Facts): readonly Item[] {
   return facts.nodes.map(({ ID, Spec }) => {
     const [failure, successor] = [facts.failures.get(ID), facts.successors.get(ID)];
@@ -362,6 +380,7 @@ export function makePlan(facts: Facts, begun: readonly Migration[]): Plan {
       ...group.services.map(({ name, notes }): Item => ({ kind: 'service', name, notes })),
       ...group.networks,
       ...group.files,
+      ...leftBehind(facts, group.networks),
       ...dataConflicts(facts, group.data, allData),
       ...containersInTheWay(facts, group),
     ];

@@ -2,7 +2,7 @@ import type { PortAccess, PortConfig, ServiceSpec } from '../../../lib/domain/ob
 import { invalidArgument, SkepError } from '../../../lib/errors.ts';
 import { describeAccess } from '../../../lib/network/port-access.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { counterparts, isPortLabel } from '../../../lib/services/port-restrictions.ts';
+import { counterparts, isPortLabel, portsOfLabel } from '../../../lib/services/port-restrictions.ts';
 import { containersOf } from '../../../lib/services/sidecars.ts';
 import { parseAccess } from '../../../lib/specification/service-port.ts';
 import { quote } from '../../../lib/text/requirements.ts';
@@ -20,14 +20,8 @@ interface PortLabel {
 function readLabel(spec: ServiceSpec, name: string, value: string): PortLabel {
   const refuse = (why: string, help = EXAMPLE) =>
     invalidArgument(`service "${spec.name}": the label ${quote(name)} ${why}`, { help });
-  const [, first, last = first, protocol] =
-    /^skep\.port\.(\d+)(?:-(\d+))?(?:\/(tcp|udp|sctp))?$/i.exec(name) ?? [];
-  if (first === undefined) throw refuse('does not have the form skep.port.NUMBER');
-  const matches = (port: PortConfig) => {
-    const number = port.publishedPort || port.targetPort;
-    const hasProtocol = protocol === undefined || protocol.toLowerCase() === port.protocol;
-    return hasProtocol && number >= Number(first) && number <= Number(last);
-  };
+  const matches = portsOfLabel(name);
+  if (matches === undefined) throw refuse('does not have the form skep.port.NUMBER');
   if (!spec.endpoint.ports.some(matches))
     throw refuse('names no published port', 'use the number on the nodes, or remove the label');
   try {

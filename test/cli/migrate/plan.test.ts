@@ -147,6 +147,7 @@ describe('the plan of a migration', () => {
       on: ['a'],
       more: { EndpointSpec: { Ports: [{ TargetPort: 5432, PublishedPort: 5432 }] } },
     };
+    assert.match(planOf([{ ...db, labels: { 'skep.port.5432/udp': 'public' } }]).obstacles, /DOCKER-USER/);
     assert.match(planOf([db]).obstacles, /DOCKER-USER on b.*skep.port.5432=/);
     assert.equal(planOf([{ ...db, labels: { 'skep.port.5432': 'allow=10.0.0.0/8' } }]).obstacles, '');
   });

@@ -117,9 +117,8 @@ export function describeSwitch(name: string, isBeside: boolean): void {
     it('notices a service that someone has started in Docker again', async () => {
       await scene.sh(
         'h1',
-        'docker service update -d --replicas 1 --args "sleep 999" --stop-signal KILL shop_cache',
+        'docker service update -d --replicas 1 --label-rm skep.migration --constraint-add node.id==later shop_cache',
       );
-      await untilDockerRuns(scene);
       assert.match(await skep('migrate plan'), /but Docker runs shop_cache again/);
       await assert.rejects(skep('migrate switch shop'), /shop_cache was changed or restarted in Docker/);
     });
