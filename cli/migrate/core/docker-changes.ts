@@ -54,10 +54,9 @@ export function onlyOn(spec: DockerSpec, nodeId: string): DockerSpec {
 
 /** Stops all tasks at once and frees the ports. */
 export function stoppedSpec(spec: DockerSpec): DockerSpec {
-  const closed = {
-    ...withMark(spec),
-    ...(spec.EndpointSpec && { EndpointSpec: { ...spec.EndpointSpec, Ports: [] } }),
-  };
+  // Docker returns no empty list, so one would make a repeated stop an update, which signals the tasks again.
+  const { Ports: _, ...EndpointSpec } = spec.EndpointSpec ?? {};
+  const closed = { ...withMark(spec), ...(spec.EndpointSpec && { EndpointSpec }) };
   return spec.Mode.Global === undefined ? withReplicas(closed, 0) : onlyOn(closed, 'moved-to-skep');
 }
 

@@ -158,7 +158,9 @@ async function specificationsOn({ sh }: Scene, host: string, socket: string): Pr
   const lines = (value: unknown, path: string): string[] =>
     typeof value === 'object'
       ? Object.entries(value ?? {}).flatMap(([key, inner]) =>
-          /^(SecretID|ConfigID|Isolation)$/.test(key) ? [] : lines(inner, Array.isArray(value) ? path : `${path}.${key}`),
+          /^(SecretID|ConfigID|Isolation)$/.test(key)
+            ? []
+            : lines(inner, Array.isArray(value) ? path : `${path}.${key}`),
         )
       : [`${path}=${networks.get(value) ?? value}`];
   return new Set(

@@ -84,6 +84,9 @@ export function describeSwitch(name: string, isBeside: boolean): void {
         await killAfter(scene, 'switch shop', line);
       await skep('migrate switch shop');
       assert.equal(await requireOwnData(scene, 'skep'), 2);
+      const replicasBefore =
+        "docker service inspect --format '{{.PreviousSpec.Mode.Replicated.Replicas}}' shop_db";
+      assert.equal(await scene.sh('h1', replicasBefore), '1\n', 'it was stopped with one update');
       assert.match(await scene.sh(CLIENT_HOST, `curl -sS --noproxy '*' ${url}`), /starts in skep/);
       assert.equal(
         await inTask(scene, 'skep', 'shop_db.1', 'cat /run/secrets/key /settings | md5sum'),
