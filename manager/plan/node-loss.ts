@@ -6,7 +6,7 @@ import { HEARTBEATS_BEFORE_SILENT } from '../../lib/defaults.ts';
 import { isWanted, type Node, type Service, type Task, type Volume } from '../../lib/domain/objects.ts';
 import { hasFilesInMirror } from '../../lib/services/replicated-volumes.ts';
 import type { Controller } from '../control-loop.ts';
-import { heartbeatPeriodMs } from '../dispatcher/core/liveness.ts';
+import { heartbeatPeriodMs, LEADER_START_GRACE_MS } from '../dispatcher/core/liveness.ts';
 import { isRunning, slotKeyOf } from '../orchestrator/slots.ts';
 import { isMirrored, isServed } from '../rules/mirrors/mirror-state.ts';
 import { oneNodeVolumes } from '../rules/volumes/volume-places.ts';
@@ -98,7 +98,8 @@ export function* loseNode(
 
   const missedAtMs = context.nowMs + (node.manager?.leader === true ? ELECTION_MS : 0);
   const silentAtMs = missedAtMs + HEARTBEATS_BEFORE_SILENT * heartbeatPeriodMs(view);
-  const downAtMs = Math.max(silentAtMs, missedAtMs + replaceAfterMs(view.cluster?.spec));
+  const graceMs = node.manager?.leader === true ? LEADER_START_GRACE_MS : 0;
+  const downAtMs = Math.max(silentAtMs + graceMs, missedAtMs + replaceAfterMs(view.cluster?.spec));
   const lastAtMs = downAtMs + longestWaitMs(view, node) + PATIENCE_MS;
   const setState = (state: 'disconnected' | 'down'): void => {
     const current = view.nodes.get(node.id) ?? node;
