@@ -27,9 +27,9 @@ const PERIOD_JITTER = 0.1;
 const SLACK_FACTOR = 3;
 const MAX_SLACK_MS = 10_000;
 /** So many nodes are rarely late for reasons of their own, and the leader doubts itself. */
-const MANY_NODES = 4;
+export const MANY_NODES = 4;
 /** The last nodes return long after the first, so a doubt goes on for twice as long as its cause, up to this time. */
-const MAX_AFTERMATH_MS = 60_000;
+export const MAX_AFTERMATH_MS = 60_000;
 /** How long a doubt spares a node whose machine answers. */
 const MAX_SPARED_MS = 180_000;
 const PERIODS_BETWEEN_PROBES_IN_DOUBT = 5;

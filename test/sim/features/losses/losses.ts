@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { notFound } from '../../../../lib/errors.ts';
+import { MANY_NODES, MAX_AFTERMATH_MS } from '../../../../manager/dispatcher/core/liveness.ts';
 import { standbyImages } from '../../../../manager/images/standby-images.ts';
 import { pause } from '../../../../platform/system-clock.ts';
 import { leader } from '../../cluster/cluster.ts';
@@ -99,6 +100,8 @@ async function loseServer(world: World, counts: Record<string, number>): Promise
 
 /** A second loss meets a swarm with less room, fewer managers and unprotected volumes. */
 async function loseServers(world: World, counts: Record<string, number>): Promise<void> {
+  // An earlier command may have cut off the leader, which then is slow to give up a node.
+  if (running(world).length > MANY_NODES) await pause(world.inputs.clock, MAX_AFTERMATH_MS);
   const ends = [await loseServer(world, counts)];
   if (leader(world) !== undefined && world.inputs.chance.happens(0.5))
     ends.push(await loseServer(world, counts));
