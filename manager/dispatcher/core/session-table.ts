@@ -64,7 +64,7 @@ export function openSession(
 ): Session | undefined {
   const previous = table.sessions.get(session.nodeId);
   table.sessions.set(session.nodeId, session);
-  table.heartbeats.set(session.nodeId, heartbeat);
+  recordContact(table, session.nodeId, heartbeat);
   // The leader's probes do not reach such a node, although it is alive.
   if (session.isRelayed === true) table.probes.delete(session.nodeId);
   return previous;
