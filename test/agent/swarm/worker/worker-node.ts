@@ -32,7 +32,10 @@ export interface ImageRequest {
 }
 
 /** Creates a node with real files, and simulated clock, images and containers. */
-export function createNode(folder: string) {
+export function createNode(
+  folder: string,
+  real?: { readonly volumes: VolumeStore; readonly layerFolders: readonly string[] },
+) {
   const waiting: ImageRequest[] = [];
   const reports: TaskStatus[] = [];
   const started: ContainerRequest[] = [];
@@ -88,7 +91,10 @@ export function createNode(folder: string) {
       stopsFolder: join(folder, 'stops'),
       images: {
         inspect: find,
-        resolve: (reference: string) => ({ image: find(reference), layerFolders: ['/layer'] }),
+        resolve: (reference: string) => ({
+          image: find(reference),
+          layerFolders: real?.layerFolders ?? ['/layer'],
+        }),
       } as Partial<ImageStore> as ImageStore,
       supply,
       holdImage: (imageId) => {
@@ -97,12 +103,14 @@ export function createNode(folder: string) {
           if (heldImages.includes(imageId)) heldImages.splice(heldImages.indexOf(imageId), 1);
         };
       },
-      volumes: {
-        hold: async () => new Map(),
-        adopt: () => undefined,
-        releaseAndPrune: async () => undefined,
-        dropOrphans: async () => undefined,
-      } as Partial<VolumeStore> as VolumeStore,
+      volumes:
+        real?.volumes ??
+        ({
+          hold: async () => new Map(),
+          adopt: () => undefined,
+          releaseAndPrune: async () => undefined,
+          dropOrphans: async () => undefined,
+        } as Partial<VolumeStore> as VolumeStore),
       secrets: {
         lend: async (_task, use) => use([]),
         read: async (_task: Task, name: string) => `content of ${name}`,
