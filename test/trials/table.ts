@@ -125,6 +125,21 @@ export const TRIALS: readonly Trial[] = [
     smallest: { kind: 'test', file: 'package/servers.test.js' },
   },
   {
+    name: 'packages',
+    purpose: 'the published packages are reproducible, install, upgrade, and run on both processors',
+    minutes: 7,
+    program: 'package/packages-run.js',
+    smallest: { kind: 'test', file: 'package/servers.test.js' },
+  },
+  {
+    name: 'planted-bugs',
+    purpose: 'the simulation finds each bug that is planted in the sources',
+    minutes: 8,
+    program: 'sim/planted/planted.test.js',
+    environment: { SKEP_ALL_BUGS: '1' },
+    smallest: { kind: 'test', file: 'sim/planted/planted.test.js' },
+  },
+  {
     name: 'machine-upgrade',
     purpose: '`machine upgrade` of four servers with edited settings, and back',
     minutes: 10,
