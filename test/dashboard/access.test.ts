@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { skipReason } from '../agent/containers/executor/test-node.ts';
-import { until } from '../daemon/local-node.ts';
 import { duringSuite } from '../harness/during-suite.ts';
-import { type Browser, openBrowser } from './browser.ts';
+import { type Browser, openBrowser, openWhenServed } from './browser.ts';
 import { asRoot, deployTwoStacks, PASSWORD, runningTask, startTeamNode, TEAM } from './two-stacks-node.ts';
 
 const PATIENCE_MS = 60_000;
@@ -43,12 +42,7 @@ describe('roles in a browser', { skip: skipReason }, () => {
   it('show a deployer its stack, with its actions and the reasons for refusals', async () => {
     const { page } = browser;
     const task = await runningTask(node, 'shop_web');
-    await until('a certificate', () =>
-      page.goto(TEAM).then(
-        () => true,
-        () => false,
-      ),
-    );
+    await openWhenServed(page, TEAM);
     await field('Name').fill('linus');
     await field('Password').fill(PASSWORD);
     await button('Log in').click();

@@ -3,10 +3,12 @@ import { chmod, chown, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type BrowserContext, chromium, type Page } from 'playwright-core';
+import { until } from '../daemon/local-node.ts';
 import { closeInAnyCase } from '../harness/ended-early.ts';
 
 /** The user ID of Chromium, which does not run as root with its sandbox. */
 const NOBODY = 65_534;
+const RETRY_MS = 2_000;
 const FLAGS = [
   ...['--headless', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking'],
   ...['--disable-component-update', '--disable-sync'],
@@ -78,4 +80,15 @@ export async function requireFit(page: Page, name: string): Promise<void> {
     );
     assert.equal(hidden, 0, `${name} on a ${device}`);
   }
+}
+
+/** Opens an address that may not answer yet. */
+export function openWhenServed(page: Page, url: string): Promise<void> {
+  return until(`a visit of ${url}`, () =>
+    page.goto(url).then(
+      () => true,
+      // Chromium's error page would interrupt the next visit, and that one the following.
+      () => page.waitForTimeout(RETRY_MS).then(() => false),
+    ),
+  );
 }

@@ -7,7 +7,7 @@ import { after, before, describe, it } from 'node:test';
 import { skipReason } from '../agent/containers/executor/test-node.ts';
 import { NODE_ADDRESS, until } from '../daemon/local-node.ts';
 import { duringSuite } from '../harness/during-suite.ts';
-import { type Browser, openBrowser, requireFit } from './browser.ts';
+import { type Browser, openBrowser, openWhenServed, requireFit } from './browser.ts';
 import { asRoot, PASSWORD, startTeamNode, TEAM } from './two-stacks-node.ts';
 
 const PATIENCE_MS = 120_000;
@@ -231,12 +231,7 @@ describe('a stack in a browser', { skip: skipReason }, () => {
 
   it('lets a deployer do the same with its own rights, and under its name', async () => {
     await asRoot(node, 'stack limit shop --tasks 5');
-    await until('a certificate', () =>
-      browser.page.goto(TEAM).then(
-        () => true,
-        () => false,
-      ),
-    );
+    await openWhenServed(browser.page, TEAM);
     await field('Name').fill('linus');
     await field('Password').fill(PASSWORD);
     await click('Log in');

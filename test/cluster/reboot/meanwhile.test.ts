@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { CLIENT_HOST, spareAddress } from '../../../playground/core/names.ts';
+import { CLIENT_HOST } from '../../../playground/core/names.ts';
 import { execInHost, stopHost } from '../../../playground/playground.ts';
 import { bringUp, eventually, nodeOf, requireSkep, skip } from '../test-cluster.ts';
-import { REBOOT, reboot, saveAsCluster, shell } from './servers.ts';
+import { addAddressOn, REBOOT, reboot, saveAsCluster, shell } from './servers.ts';
 
 it('a reboot leads visitors away first, admits no second one, and gives up when another node dies', {
   skip,
@@ -22,7 +22,7 @@ it('a reboot leads visitors away first, admits no second one, and gives up when 
     shell(cluster, CLIENT_HOST, 'curl -s --noproxy "*" h2:8099/.well-known/skep/health || true');
   const holder = () => run('address', 'ls', '--format={{.Node}}');
   const availability = async () => (await nodeOf(cluster, 'h2')).spec.availability;
-  await run('address', 'add', '--constraint=node.hostname!=h3', spareAddress(cluster.state.subnet));
+  await addAddressOn(cluster, 'h2', '--constraint=node.hostname!=h3');
   await run(
     'service',
     'create',

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { CLIENT_HOST, spareAddress } from '../../../playground/core/names.ts';
+import { CLIENT_HOST } from '../../../playground/core/names.ts';
 import { execInHost, killHost, startHost } from '../../../playground/playground.ts';
 import {
   bringUp,
@@ -12,7 +12,7 @@ import {
   type TestCluster,
   tasksOf,
 } from '../test-cluster.ts';
-import { REBOOT, reboot, saveAsCluster, shell } from './servers.ts';
+import { addAddressOn, REBOOT, reboot, saveAsCluster, shell } from './servers.ts';
 
 describe('skep machine reboot, with one manager and a worker', { skip }, () => {
   let cluster: TestCluster;
@@ -59,7 +59,7 @@ describe('skep machine reboot, with one manager and a worker', { skip }, () => {
     await eventually('the hint', async () =>
       (await run('alert', 'ls')).includes('h2 needs a reboot') ? '' : 'none',
     );
-    await run('address', 'add', spareAddress(cluster.state.subnet));
+    await addAddressOn(cluster, 'h2');
     assert.equal(await holder(), 'h2');
     const earlier = new Set((await tasksOf(cluster)).map(({ id }) => id));
     const { exitCode, text, booted } = await reboot(cluster, '--if-required');

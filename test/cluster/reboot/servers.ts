@@ -6,9 +6,9 @@ import { mkdir, readlink, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hostPath } from '../../../playground/boot.ts';
 import { requireCommand } from '../../../playground/command.ts';
-import { CLIENT_HOST } from '../../../playground/core/names.ts';
+import { CLIENT_HOST, spareAddress } from '../../../playground/core/names.ts';
 import { execInHost, startHost, stopHost } from '../../../playground/playground.ts';
-import { nodeOf, pause, type TestCluster } from '../test-cluster.ts';
+import { nodeOf, pause, requireSkep, type TestCluster } from '../test-cluster.ts';
 
 /** Does what the unit does in a shutdown. Nothing inside a PID namespace can kill its first process, so the test does. */
 const SYSTEMCTL = `#!/bin/sh
@@ -99,4 +99,11 @@ export async function reboot(cluster: TestCluster, ...words: string[]) {
   });
   const [{ exitCode, stdout, stderr }] = await Promise.all([command.finally(() => (isOver = true)), power()]);
   return { exitCode, text: stdout + stderr, booted };
+}
+
+/** A new address goes to the node that reports first, and stays there when its constraints change. */
+export async function addAddressOn(cluster: TestCluster, host: string, ...flags: string[]): Promise<void> {
+  const add = ['address', 'add', spareAddress(cluster.state.subnet)];
+  await requireSkep(cluster, 'h1', ...add, `--constraint=node.hostname==${host}`);
+  await requireSkep(cluster, 'h1', ...add, ...flags);
 }
