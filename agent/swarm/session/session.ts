@@ -202,19 +202,22 @@ function stepAside({ worker, onRejected }: SessionDependencies, thrown: unknown)
   throw thrown;
 }
 
-function describeInSessions(dependencies: SessionDependencies, current: () => OpenSession | null): Describer {
+function describeInSessions(dependencies: SessionDependencies, state: SessionState): Describer {
   const { clock, random, log } = dependencies;
   const retry = createDelayedRun(clock, () => describer.describe());
   let pauseMs = 0;
   const describer: Describer = createDescriber(clock, async () => {
-    const open = current();
-    if (open === null) return;
+    const { open } = state;
+    if (open === null) {
+      state.hasUnsentDescription = true;
+      return;
+    }
     try {
       await open.client.describe({ sessionId: open.sessionId, description: dependencies.describeNode() });
       pauseMs = 0;
     } catch (thrown) {
       // The next session begins with a description.
-      if (current() !== open) return;
+      if (state.open !== open) return;
       if (pauseMs === 0)
         log('warn', 'Cannot send the new description of this node; retrying.', {
           error: describeError(thrown),
@@ -229,6 +232,8 @@ function describeInSessions(dependencies: SessionDependencies, current: () => Op
 interface SessionState {
   open: OpenSession | null;
   openedAtMs: number;
+  /** The description has changed since the last request for a session, before that was open. */
+  hasUnsentDescription: boolean;
   node: Node | null;
   /** The manager to ask first. */
   likelyLeader: string | undefined;
@@ -239,6 +244,7 @@ interface SessionState {
 interface SessionContext extends SessionDependencies {
   readonly search: LeaderSearch;
   readonly state: SessionState;
+  readonly describer: Describer;
 }
 
 /** Runs one session, until it fails, `abort` ends it, or there is a better route. */
@@ -261,6 +267,7 @@ async function runSession(context: SessionContext, route: Route, abort: AbortCon
   let stopListening = (): void => undefined;
   try {
     const request = { ...sessionRequest(context), ...(isRelayed && { isRelayed }) };
+    state.hasUnsentDescription = false;
     const messages = client.session(request, { signal })[Symbol.asyncIterator]();
     const cancelTimeout = clock.schedule(PATIENCE_MS, () => abort.abort());
     const first = await awaitLeader(messages.next(), MACHINE_TIMEOUT_MS)
@@ -272,6 +279,7 @@ async function runSession(context: SessionContext, route: Route, abort: AbortCon
     state.open = { client, sessionId };
     state.openedAtMs = clock.nowMs();
     state.lastErrors.clear();
+    if (state.hasUnsentDescription) context.describer.describe();
     log('info', 'The session with a manager is open.', { address, ...(isRelayed && { via }) });
     const needed = createNeededServices();
     stopListening = context.ingress.onNeeded(needed.add);
@@ -304,10 +312,12 @@ export function openSession(dependencies: SessionDependencies): Session {
   const state: SessionState = {
     open: null,
     openedAtMs: Number.POSITIVE_INFINITY,
+    hasUnsentDescription: false,
     node: null,
     likelyLeader: undefined,
     lastErrors: new Map(),
   };
+  const describer = describeInSessions(dependencies, state);
   const links = createManagerLinks(dependencies.connectTo, clock);
   const managers = () => {
     const known = dependencies.managers().map(({ address }) => address);
@@ -329,7 +339,7 @@ export function openSession(dependencies: SessionDependencies): Session {
     try {
       route = await findRoute(search, noteFailure, attempt.signal);
       state.likelyLeader = route.leader;
-      await runSession({ ...dependencies, search, state }, route, attempt);
+      await runSession({ ...dependencies, search, state, describer }, route, attempt);
     } catch (thrown) {
       if (attempt.signal.aborted) return;
       // On a relayed route, the leader may have refused the follower.
@@ -359,7 +369,7 @@ export function openSession(dependencies: SessionDependencies): Session {
 
   const running = runForever();
   return {
-    ...describeInSessions(dependencies, () => state.open),
+    ...describer,
     node: () => state.node,
     reopen,
     async close() {

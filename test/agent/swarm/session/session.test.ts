@@ -8,8 +8,37 @@ import {
 import { createStatusReporter } from '../../../../agent/swarm/session/status-reporter.ts';
 import { SkepError } from '../../../../lib/errors.ts';
 import { systemRandom, untilAborted } from '../../../../platform/system-clock.ts';
+import { eventually } from '../../../harness/eventually.ts';
 import { fastClock } from './fast-clock.ts';
 import { connectionWith } from './managers.ts';
+
+/** `opening` runs when the leader has the request for the session, and has not answered yet. */
+function openWithLeader(leader: { opening(): void; describe(): Promise<void> }): Session {
+  const never = () => new Promise<never>(() => undefined);
+  const call = {
+    leader: async () => ({ isSelf: true, address: '' }),
+    async *session() {
+      leader.opening();
+      yield { sessionId: 's', heartbeatPeriodMs: 1_000 };
+      await never();
+    },
+    assignments: () => ({ [Symbol.asyncIterator]: () => ({ next: never }) }),
+    heartbeat: async () => ({ periodMs: 1_000 }),
+    describe: leader.describe,
+  };
+  return openSession({
+    managers: () => [{ nodeId: 'a', address: 'a' }],
+    connectTo: () => connectionWith(call),
+    clock: fastClock(),
+    random: systemRandom,
+    log: () => undefined,
+    describeNode: () => undefined,
+    onSession: () => undefined,
+    reporter: createStatusReporter(),
+    ingress: { onNeeded: () => () => undefined, onChange: () => () => undefined },
+    whileOpen: (_address: string, _sessionId: string, signal: AbortSignal) => untilAborted(signal),
+  } as unknown as SessionDependencies);
+}
 
 describe('the session with a manager', () => {
   it('reports that the node was removed from the swarm', async () => {
@@ -73,41 +102,23 @@ describe('the session with a manager', () => {
     });
   }
 
-  it('sends a description again that the leader could not store', async () => {
-    const never = () => new Promise<never>(() => undefined);
+  it('sends a description again that the leader could not store', async (test) => {
     let calls = 0;
-    const call = {
-      leader: async () => ({ isSelf: true, address: '' }),
-      async *session() {
-        yield { sessionId: 's', heartbeatPeriodMs: 1_000 };
-        await never();
-      },
-      assignments: () => ({ [Symbol.asyncIterator]: () => ({ next: never }) }),
-      heartbeat: async () => ({ periodMs: 1_000 }),
+    const session = openWithLeader({
+      opening: () => void setImmediate(() => session.describe()),
       async describe() {
         if (++calls === 1) throw new SkepError('UNAVAILABLE', 'the disk hangs');
       },
-    };
-    let session: Session | undefined;
-    await new Promise<void>((onOpen) => {
-      session = openSession({
-        managers: () => [{ nodeId: 'a', address: 'a' }],
-        connectTo: () => connectionWith(call),
-        clock: fastClock(),
-        random: systemRandom,
-        log: () => undefined,
-        describeNode: () => undefined,
-        onSession: onOpen,
-        reporter: createStatusReporter(),
-        ingress: { onNeeded: () => () => undefined, onChange: () => () => undefined },
-        whileOpen: (_address: string, _sessionId: string, signal: AbortSignal) => untilAborted(signal),
-      } as unknown as SessionDependencies);
     });
-    session?.describe();
-    for (let polls = 0; calls < 2 && polls < 1_000; polls++)
-      await new Promise((resume) => setTimeout(resume, 10));
-    await session?.close();
-    assert.equal(calls, 2);
+    test.after(session.close);
+    await eventually('a second description', () => calls === 2);
+  });
+
+  it('sends a description that has changed while the session opened', async (test) => {
+    let calls = 0;
+    const session = openWithLeader({ opening: () => session.describe(), describe: async () => void calls++ });
+    test.after(session.close);
+    await eventually('the description', () => calls === 1);
   });
 
   it('allows many abort listeners without a warning about leaks', async () => {
