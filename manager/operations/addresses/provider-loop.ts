@@ -21,9 +21,11 @@ interface Pace {
   readonly dueAtMs: number;
   readonly notBeforeMs: number;
   readonly failures: number;
+  /** The latest time that the others were counted from. If the clock goes back before it, they mean nothing. */
+  readonly readAtMs: number;
 }
 
-const AT_ONCE: Pace = { generation: 0, dueAtMs: 0, notBeforeMs: 0, failures: 0 };
+const AT_ONCE: Pace = { generation: 0, dueAtMs: 0, notBeforeMs: 0, failures: 0, readAtMs: 0 };
 
 /** Keeps what the providers do equal to the choices in the store, until the returned function is called. */
 export function startProviderLoop(
@@ -34,11 +36,12 @@ export function startProviderLoop(
 
   async function call(address: SwarmAddress, signal: AbortSignal): Promise<void> {
     const { name } = address.spec;
-    const request = nextRequest(store.view(), address, clock.nowMs());
+    const startedAtMs = clock.nowMs();
+    const request = nextRequest(store.view(), address, startedAtMs);
     const { operation } = request;
-    const notBeforeMs = clock.nowMs() + (operation === 'assign' ? MOVE_INTERVAL_MS : 0);
+    const notBeforeMs = startedAtMs + (operation === 'assign' ? MOVE_INTERVAL_MS : 0);
     const before = paces.get(name) ?? AT_ONCE;
-    paces.set(name, { ...before, notBeforeMs });
+    paces.set(name, { ...before, notBeforeMs, readAtMs: startedAtMs });
     const answer = await runProvider(request, signal);
     signal.throwIfAborted();
     const nowMs = clock.nowMs();
@@ -65,6 +68,7 @@ export function startProviderLoop(
       dueAtMs: nowMs + (failure === undefined ? STATUS_PERIOD_MS : pauseAfterMs(RETRIES, failures)),
       notBeforeMs: Math.max(notBeforeMs, nowMs + Math.min(requestedMs, MAX_REQUESTED_PAUSE_MS)),
       failures,
+      readAtMs: Math.max(startedAtMs, nowMs),
     });
   }
 
@@ -74,9 +78,8 @@ export function startProviderLoop(
     periodMs: STATUS_PERIOD_MS,
     retryMs: MOVE_INTERVAL_MS,
     *pending(view, nowMs) {
-      for (const [name, { dueAtMs }] of paces) {
-        const hasClockGoneBack = dueAtMs > nowMs + STATUS_PERIOD_MS;
-        if (hasClockGoneBack || addressNamed(view, name) === undefined) paces.delete(name);
+      for (const [name, { readAtMs }] of paces) {
+        if (nowMs < readAtMs || addressNamed(view, name) === undefined) paces.delete(name);
       }
       for (const address of addressesOf(view).filter(({ spec }) => spec.way !== 'lan')) {
         const { name } = address.spec;

@@ -54,6 +54,7 @@ async function open(name = IP) {
   const cloud = {
     assigned: [] as readonly string[],
     calls: 0,
+    clockOffsetMs: 0,
     answer: (_: ProviderRequest): ProviderAnswer | undefined => undefined,
   };
   const runProvider: RunProvider = async (request) => {
@@ -62,7 +63,8 @@ async function open(name = IP) {
     if (answer === undefined && request.operation === 'assign') cloud.assigned = request.wanted;
     return answer ?? { kind: 'state', assigned: cloud.assigned, foreign: [], unusable: {} };
   };
-  startProviderLoop({ store, clock, runProvider, log: () => undefined });
+  const nowMs = () => clock.nowMs() + cloud.clockOffsetMs;
+  startProviderLoop({ store, clock: { ...clock, nowMs }, runProvider, log: () => undefined });
   await store.update((view) =>
     storeAddress(view, requestedAddress(view, { ...REQUEST, name }, clock.nowMs())),
   );
@@ -105,6 +107,18 @@ describe('an address with a provider', () => {
     assert.equal(await after(10), 'a');
     await swarm.setNode('a', 'disconnected');
     assert.equal(await after(5), 'b');
+  });
+
+  it('still moves after the clock was set back during a call', async () => {
+    const { swarm, cloud, after } = await open();
+    cloud.answer = ({ operation }) => {
+      if (operation === 'assign') cloud.clockOffsetMs = -3_600_000;
+      return undefined;
+    };
+    await swarm.setNode('a', 'down');
+    assert.equal(await after(10), 'b');
+    await swarm.setNode('b', 'down');
+    assert.equal(await after(10), 'c');
   });
 
   it('undoes a late call, and writes nothing while all is well', async () => {
