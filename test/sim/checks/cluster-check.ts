@@ -23,6 +23,8 @@ export interface ClusterCheck {
   noteUpdates(changes: readonly Change[]): void;
   /** Called when an agent starts the container of a task. */
   noteStarted(taskId: string, nodeId: string): void;
+  /** Called when a node begins to leave the swarm. */
+  noteLeaving(nodeId: string): void;
   /** Called when all machines lose power. */
   noteAllDown(): void;
   /** Called when an agent stops a task, although the managers have not confirmed that no node sends it connections. */
@@ -154,6 +156,7 @@ export function createClusterCheck(nowMs: () => number, fail: (error: Error) => 
       containers.set(taskId, nodeId);
     },
     noteWrongClock: runCheck.noteWrongClock,
+    noteLeaving: (nodeId) => freshStart.noteLeaving(present, nodeId),
     noteAllDown: () => freshStart.noteAllDown(present),
     noteUnconfirmedStop: () => {
       if (hasNoProblems) fail(new Error('a task is stopped before all nodes stopped sending it connections'));

@@ -4,6 +4,8 @@ import type { Moment } from './present.ts';
 
 /** Checks the order in which containers start after all machines lost power. */
 export interface FreshStart {
+  /** A node that leaves forgets its tasks. If that is interrupted, it learns of them only after it counts as ready. */
+  noteLeaving(moment: Moment, nodeId: string): void;
   /** Called when all machines have lost power. */
   noteAllDown(moment: Moment): void;
   /** Called for each written object. The entry can be from before the power failure, but committed after it. */
@@ -20,12 +22,18 @@ export function createFreshStart(): FreshStart {
   const released = new Set<string>();
   /** Whether a new leader works after the power failure. It first sets the state of all nodes to unknown. */
   let hasLeader = true;
+  const forgotten = new Set<string>();
   return {
+    noteLeaving({ tasks }, nodeId) {
+      for (const task of tasks.values()) if (task.nodeId === nodeId) forgotten.add(task.id);
+    },
     noteAllDown({ services, tasks }) {
       before.clear();
       begun.clear();
       released.clear();
       hasLeader = false;
+      for (const { id, serviceId, status } of tasks.values())
+        if (forgotten.has(id) && status.state === 'RUNNING') begun.add(serviceId);
       for (const { id, desiredState } of tasks.values()) if (desiredState === 'RUNNING') released.add(id);
       for (const service of services.values()) before.set(service.id, dependenciesOf(service));
     },

@@ -97,6 +97,7 @@ export async function leave(
   machine: NodeMachine,
   { session, worker, mirrors, addresses }: DaemonParts,
 ): Promise<void> {
+  world.inputs.clusterCheck.noteLeaving(machine.nodeId);
   await session.close();
   addresses?.close();
   await addresses?.leave();
