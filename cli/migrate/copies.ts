@@ -12,7 +12,7 @@ import { isVolume } from './core/plan.ts';
 import type { Move } from './core/record.ts';
 import type { Data } from './core/service-data.ts';
 import { dockerMachine, type Session, skepServer } from './session.ts';
-import { run, sh } from './shell.ts';
+import { run, SYNC, sh } from './shell.ts';
 import { describePaths, measurePaths } from './survey.ts';
 import { copyAtRest, copyWhileRunning, differences, type Route } from './transfer.ts';
 import { forEach, persistently, until } from './waiting.ts';
@@ -231,7 +231,7 @@ export function markPaths(session: Session, copies: Copies, state: 'used' | 'und
     await run(
       skepServer(session, targetIdOf(copies, data)),
       `write ${marker}`,
-      sh`if grep -qsx ${state === 'used' ? 'copy' : 'used'} ${marker}; then echo ${state} >${marker}; sync ${marker}; fi`,
+      sh`if grep -qsx ${state === 'used' ? 'copy' : 'used'} ${marker}; then echo ${state} >${marker}; ${SYNC} ${marker}; fi`,
     );
   });
 }

@@ -35,7 +35,7 @@ import { containerName, dataUsedBy, isVolume } from './core/plan.ts';
 import type { Migration, Move, MovingService } from './core/record.ts';
 import { DOCKER } from './engine.ts';
 import { dockerMachine, type Session } from './session.ts';
-import { run, sh } from './shell.ts';
+import { FLOCK, run, SYNC, sh } from './shell.ts';
 import { forEach, persistently, until, withProgress } from './waiting.ts';
 
 const PLACEMENT_TIMEOUT_MS = 15_000;
@@ -263,8 +263,8 @@ function nameAnonymousVolumes(session: Session, { anonymous }: MovingService): P
     await run(
       server,
       `fill volume ${name}`,
-      sh`[ -d ${path} ] || exit 0; exec 9<${path}; flock 9; [ -z "$(ls -A ${Mountpoint})" ] || exit 0
-rm -rf ${part}; cp --archive --link ${path} ${part}; mv -T ${part} ${Mountpoint}; sync --file-system ${Mountpoint}`,
+      sh`[ -d ${path} ] || exit 0; exec 9<${path}; ${FLOCK} 9; [ -z "$(ls -A ${Mountpoint})" ] || exit 0
+rm -rf ${part}; cp --archive --link ${path} ${part}; mv -T ${part} ${Mountpoint}; ${SYNC} --file-system ${Mountpoint}`,
     );
   });
 }

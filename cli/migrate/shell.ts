@@ -9,6 +9,10 @@ import { MARK, pipeAfterMark } from '../remote/relay.ts';
 
 const MAX_MESSAGE_CHARACTERS = 200_000;
 
+/** Longer than rsync waits for a command that was killed. */
+export const FLOCK = ['timeout', '--verbose', '15m', 'flock'];
+export const SYNC = ['timeout', '--verbose', '15m', 'sync'];
+
 export interface Program {
   readonly input: Writable;
   readonly output: Readable;

@@ -16,7 +16,7 @@ import { loginOfService, loginsFor, SERVICE_CALL } from '../commands/service/reg
 import { waitingServices } from '../format/progress.ts';
 import { longestStopMs } from './core/docker-changes.ts';
 import { MIGRATION_LABEL } from './core/facts.ts';
-import { contestedBy, isProxy } from './core/plan.ts';
+import { contestedBy, holdingsOfContainer, holdingsOfService, isProxy } from './core/plan.ts';
 import { onOneOf } from './core/plan-service.ts';
 import type { Move, MovingService } from './core/record.ts';
 import { readMigrations } from './records.ts';
@@ -229,12 +229,32 @@ export async function requireNoRival(session: Session, move: Move): Promise<void
   const leaving = new Set((await servicesInSkep(session, move.services)).map(({ id }) => id));
   const moved = (await readMigrations(session)).flatMap(({ services }) => services);
   for (const { id, spec } of (await session.context.control().listServices({})).services) {
-    const contested = leaving.has(id) ? undefined : contestedBy(spec, move, isBeside);
+    const contested = leaving.has(id) ? undefined : contestedBy(holdingsOfService(spec), move, isBeside);
     const earlier = moved.find(({ name }) => name === spec.name)?.request.spec;
-    if (contested === undefined || (earlier && contestedBy(earlier, move, isBeside) === contested)) continue;
+    if (
+      contested === undefined ||
+      (earlier && contestedBy(holdingsOfService(earlier), move, isBeside) === contested)
+    )
+      continue;
     throw failedPrecondition(`Skep's service ${spec.name} also has ${contested}`, {
       help: 'take that from it, or add --force if both may have it',
     });
+  }
+  await requireNoRivalContainer(session, move);
+}
+
+async function requireNoRivalContainer({ skepServers, neighbours }: Session, move: Move): Promise<void> {
+  const besideIds = new Set(neighbours.values());
+  for (const [nodeId, server] of skepServers) {
+    const { containers } = await server.node.containers().list({ all: false, size: false });
+    for (const container of containers.filter(({ taskId }) => taskId === '')) {
+      const contested = contestedBy(holdingsOfContainer(container), move, besideIds.has(nodeId));
+      if (contested !== undefined)
+        throw failedPrecondition(
+          `Skep's container ${container.name} on ${server.name} also has ${contested}`,
+          { help: 'stop it, or add --force if both may have it' },
+        );
+    }
   }
 }
 

@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { SkepError } from '../../lib/errors.ts';
 import type { Server } from '../commands/cluster/servers.ts';
-import { type Program, pipe, run, sh, start } from './shell.ts';
+import { FLOCK, type Program, pipe, run, SYNC, sh, start } from './shell.ts';
 
 const EXACT = [
   ...'--archive --hard-links --acls --xattrs --numeric-ids --delete'.split(' '),
@@ -68,7 +68,7 @@ async function rsync(route: Route, options: readonly string[], last: string): Pr
     target + slash,
   ];
   // The copy of a command that was killed may still run.
-  const script = sh`exec 3<&0 4>&1 9<${target} >&2; flock 9; code=0; rsync ${words} || code=$?`;
+  const script = sh`exec 3<&0 4>&1 9<${target} >&2; ${FLOCK} 9; code=0; rsync ${words} || code=$?`;
   const receiver = start(to, `copy ${route.source}`, `${script}\n${last}`);
   let sender: Program | undefined;
   try {
@@ -92,14 +92,14 @@ const listOf = ({ target }: Route) => `${target}.skep-files`;
 async function markChangedFiles(route: Route): Promise<void> {
   const { from, to, source, target, isFile, isSameServer } = route;
   const purpose = `compare ${source}`;
-  if (isFile) return void (await run(to, purpose, sh`flock ${target} ${MARK_STALE} ${target}`));
+  if (isFile) return void (await run(to, purpose, sh`${FLOCK} ${target} ${MARK_STALE} ${target}`));
   const list = sh`{ find -H ${source} -type f ! -newerct '2 seconds ago' -printf '%D:%i:%C@ %P\0' || true; }`;
-  const mark = sh`{ exec 9<${target}; flock 9; cd ${target}; old=${listOf(route)}; umask 077
+  const mark = sh`{ exec 9<${target}; ${FLOCK} 9; cd ${target}; old=${listOf(route)}; umask 077
 touch "$old"; sort -z >"$old.new"
 comm -z12 "$old" "$old.new" | cut -zd ' ' -f 2- | sort -z >"$old.same"
 find . -type f -printf '%P\0' | sort -z -o "$old.all"
 comm -z23 "$old.all" "$old.same" | sed -z 's|^|./|' | xargs -0r ${MARK_STALE}
-sync --file-system .; mv "$old.new" "$old"; rm "$old.same" "$old.all"; }`;
+${SYNC} --file-system .; mv "$old.new" "$old"; rm "$old.same" "$old.all"; }`;
   if (isSameServer) await run(to, purpose, `${list} | ${mark}`);
   else await pipe(start(from, purpose, list), start(to, purpose, mark));
 }
@@ -108,13 +108,13 @@ sync --file-system .; mv "$old.new" "$old"; rm "$old.same" "$old.all"; }`;
 export async function copyWhileRunning(route: Route): Promise<void> {
   const { from, source, target } = route;
   await markChangedFiles(route);
-  await run(from, `read ${source}`, sh`sync --file-system ${source}`);
-  await rsync(route, EXACT, sh`sync --file-system ${target}; [ $code = 0 ] || [ $code = ${VANISHED} ]`);
+  await run(from, `read ${source}`, sh`${SYNC} --file-system ${source}`);
+  await rsync(route, EXACT, sh`${SYNC} --file-system ${target}; [ $code = 0 ] || [ $code = ${VANISHED} ]`);
 }
 
 export async function copyAtRest(route: Route): Promise<void> {
   await markChangedFiles(route);
-  await rsync(route, EXACT, sh`rm -f ${listOf(route)}; sync --file-system ${route.target}; exit $code`);
+  await rsync(route, EXACT, sh`rm -f ${listOf(route)}; ${SYNC} --file-system ${route.target}; exit $code`);
 }
 
 /** Returns the names of files that differ, or of the last thousands. `content` ignores times and additional files. */

@@ -7,6 +7,7 @@ import { ON_NO_NODE } from '../placement/placement.ts';
 import { ownEntry } from '../same-data.ts';
 import { hasCronLabels, scheduleOf } from '../schedules/schedule.ts';
 import { completeHealth } from '../services/health-check.ts';
+import { noWiderThan, portsOfLabel } from '../services/port-restrictions.ts';
 import { mainContainerOf } from '../services/sidecars.ts';
 import { isRecord } from '../text/json-fields.ts';
 import { FINISHED_LABEL, KEEP_PREFIX } from '../text/labels.ts';
@@ -93,6 +94,28 @@ const PORT: Part = {
   },
 };
 
+/** A file decides for each port by itself, so nothing that it says ends this part. */
+const ACCESS: Part = {
+  read: () => undefined,
+  copy(stored, spec) {
+    const written = spec.endpoint.ports;
+    const isUndecided = (port: PortConfig) =>
+      port.access === undefined && !Object.keys(spec.labels).some((name) => portsOfLabel(name)?.(port));
+    const labels = Object.entries(stored.labels).filter(([name]) => {
+      const named = written.filter((port) => portsOfLabel(name)?.(port));
+      return named.length > 0 && named.every(isUndecided);
+    });
+    const ports = written.flatMap((port) =>
+      isUndecided(port) ? noWiderThan(stored.endpoint.ports, [port]) : port,
+    );
+    return {
+      ...spec,
+      labels: { ...spec.labels, ...Object.fromEntries(labels) },
+      endpoint: { ...spec.endpoint, ports },
+    };
+  },
+};
+
 function constraintsNamed({ task }: ServiceSpec, name: string): readonly string[] {
   return task.placement.constraints.filter((constraint) => constraintPart(constraint) === name);
 }
@@ -140,6 +163,7 @@ const FINISHED: Part = {
 const PARTS: Readonly<Record<string, Part>> = {
   mount: MOUNT,
   port: PORT,
+  access: ACCESS,
   constraint: CONSTRAINT,
   health: HEALTH,
   replicas: REPLICAS,

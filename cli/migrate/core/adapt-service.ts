@@ -7,6 +7,7 @@ import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { ON_NO_NODE } from '../../../lib/placement/placement.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { hasCronLabels, scheduleOf, scheduleWarnings } from '../../../lib/schedules/schedule.ts';
+import { restrictsPorts } from '../../../lib/services/port-restrictions.ts';
 import { wantsNoTasks } from '../../../lib/services/service-mode.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import {
@@ -191,11 +192,15 @@ const stopFinished: Adaptation = (spec, { isFinished }) => {
   return { spec: stopped(spec), kept: [FINISHED_PART], notes: [changed(note)] };
 };
 
+/** The labels may have been added for the move, and be missing in the file. */
+const keepRestrictions: Adaptation = (spec) => ({ spec, kept: restrictsPorts(spec) ? ['access'] : [] });
+
 const ADAPTATIONS = [
   redirectSocket,
   nameVolumes,
   followNodes,
   keepPortNumbers,
+  keepRestrictions,
   mergeHealth,
   takeOverSchedule,
   stopCronTool,

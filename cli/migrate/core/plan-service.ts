@@ -175,7 +175,7 @@ function firewallNotes(facts: Facts, { labels, endpoint }: ServiceSpec): readonl
   const label = `skep.port.${port.publishedPort || port.targetPort}`;
   return [
     unsupported(
-      `the rules in DOCKER-USER on ${hostnameOf(facts, nodeId)} end with Docker; say for each port who may connect, with a label such as ${label}=allow=10.0.0.0/8 or ${label}=public, also in the stack file`,
+      `the rules in DOCKER-USER on ${hostnameOf(facts, nodeId)} end with Docker; say for each port who may connect, with a label such as ${label}=allow=10.0.0.0/8 or ${label}=public`,
     ),
   ];
 }

@@ -1,5 +1,6 @@
 // Which services move together, and with what.
 
+import type { Mount } from '../../../lib/domain/container-spec.ts';
 import type { FileSpec, NetworkSpec, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { WEB_PORTS } from '../../../lib/ingress/ingress.ts';
 import { traefikLabelsOf } from '../../../lib/ingress/traefik-labels.ts';
@@ -7,6 +8,7 @@ import { groupBy } from '../../../lib/lists.ts';
 import { mayBeOwnProxy } from '../../../lib/services/own-proxies.ts';
 import { mountsOf } from '../../../lib/services/sidecars.ts';
 import { STACK_LABEL } from '../../../lib/text/labels.ts';
+import type { LocalContainer } from '../../../proto/messages.ts';
 import { isCronTool } from './adapt-service.ts';
 import { isScheduled } from './docker-changes.ts';
 import type { DockerContainer, DockerFile, DockerService } from './docker-objects.ts';
@@ -104,32 +106,48 @@ function portsOf({ endpoint }: ServiceSpec): readonly string[] {
   );
 }
 
-/** Returns the port or data that a group could not take back to Docker while this service of Skep has it. */
+/** The ports that a service or container has, and the volumes and paths that it writes to. */
+export interface Holdings {
+  readonly ports: readonly string[];
+  readonly written: readonly string[];
+}
+
+function writtenSources(mounts: readonly Mount[]): readonly string[] {
+  return mounts
+    .flatMap((mount) =>
+      mount.kind === 'tmpfs' || mount.readOnly
+        ? []
+        : [mount.source, mount.kind === 'volume' ? (mount.driver?.options.device ?? '') : ''],
+    )
+    .filter((source) => source !== '' && !SYSTEM_PATH.test(source));
+}
+
+export function holdingsOfService(spec: ServiceSpec): Holdings {
+  const webPorts = spec.ingress === undefined ? [] : WEB_PORTS.map((port) => `port ${port}/tcp`);
+  return { ports: [...portsOf(spec), ...webPorts], written: writtenSources(mountsOf(spec.task)) };
+}
+
+export function holdingsOfContainer({ ports, spec }: LocalContainer): Holdings {
+  return {
+    ports: ports.map(({ hostPort, protocol }) => `port ${hostPort}/${protocol}`),
+    written: writtenSources(spec.container.mounts),
+  };
+}
+
+/** Returns the port or data that a group could not take back to Docker while something else in Skep has it. */
 export function contestedBy(
-  other: ServiceSpec,
+  { ports, written }: Holdings,
   { services, data }: Move,
   isBeside: boolean,
 ): string | undefined {
   const specs = services.map(({ request }) => request.spec);
-  const ports = [
-    ...portsOf(other),
-    ...(other.ingress === undefined ? [] : WEB_PORTS.map((port) => `port ${port}/tcp`)),
-  ];
-  const writtenBy = ({ task }: ServiceSpec) =>
-    mountsOf(task)
-      .flatMap((mount) =>
-        mount.kind === 'tmpfs' || mount.readOnly
-          ? []
-          : [mount.source, mount.kind === 'volume' ? (mount.driver?.options.device ?? '') : ''],
-      )
-      .filter((source) => source !== '' && !SYSTEM_PATH.test(source));
   const own = [
-    ...specs.flatMap(writtenBy),
+    ...specs.flatMap((spec) => holdingsOfService(spec).written),
     ...data.flatMap(({ name, isWritten }) => (isWritten ? name : [])),
   ];
   return (
     specs.flatMap(portsOf).find((port) => isBeside && ports.includes(port)) ??
-    writtenBy(other).find((source) => own.some((one) => overlaps(one, source)))
+    written.find((source) => own.some((one) => overlaps(one, source)))
   );
 }
 

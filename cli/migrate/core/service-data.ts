@@ -227,6 +227,22 @@ function addIdle(search: Search, { Type, Source = '', ReadOnly }: DockerMount, s
       addVolume(search, use, volume, next);
 }
 
+/** No running task shows whether a node that does not answer has data of the mount. */
+function refuseUnread(
+  { facts, tasks, notes }: Search,
+  { Type, Source = '', Target, ReadOnly }: DockerMount,
+  inUse: readonly Data[],
+): void {
+  if (tasks.length > 0 && inUse.every(({ kind }) => kind === 'share')) return;
+  if (Type === 'bind' && (ReadOnly === true || SYSTEM_PATH.test(cleanPath(Source)))) return;
+  for (const nodeId of facts.failures.keys())
+    notes.push(
+      unsupported(
+        `${hostnameOf(facts, nodeId)} cannot be read, and may have data for ${Target}; bring it back, or give it up with docker node rm`,
+      ),
+    );
+}
+
 function isGlobal({ Spec: { Mode } }: DockerService): boolean {
   return (Mode.Global ?? Mode.GlobalJob) !== undefined;
 }
@@ -236,6 +252,7 @@ function addMount(search: Search, mount: DockerMount, kind: Data['kind'] = 'volu
   const { Source = '', Target } = mount;
   const isOfSlot = Source.includes('.Task.Slot') && !isGlobal(service);
   const isPerNode = isGlobal(service) || (!isOfSlot && new Set(tasks.map(({ nodeId }) => nodeId)).size > 1);
+  const known = search.data.length;
   for (const task of tasks) {
     const { nodeId, slot } = task;
     const use = { nodeId, isWritten: mount.ReadOnly !== true, isInUse: true, isPerNode };
@@ -267,6 +284,10 @@ function addMount(search: Search, mount: DockerMount, kind: Data['kind'] = 'volu
       ),
     );
   if (kind === 'anonymous') return;
+  // For a single volume, the user can choose a node.
+  const isSingleVolume = mount.Type !== 'bind' && !Source.includes('.Node.');
+  if (isOfSlot || isGlobal(service) || (tasks.length === 0 && !isSingleVolume))
+    refuseUnread(search, mount, search.data.slice(known));
   if (isOfSlot && mount.Type !== 'bind') addIdleSlots(search, mount);
   else if (tasks.length === 0 || isGlobal(service)) addIdle(search, mount, isGlobal(service) ? 0 : 1);
 }

@@ -27,6 +27,8 @@ interface Setting extends Partial<Choices> {
   readonly to?: readonly string[];
   /** A folder that a container on `a` mounts. */
   readonly foreignPath?: string;
+  /** A third node, which does not answer. */
+  readonly unread?: string;
 }
 
 function mountsOf(source: string | undefined): DockerMount[] {
@@ -59,7 +61,7 @@ function containerOf(Id: string, source: string | undefined, Labels: TextMap): D
 /** Plans for the nodes `a` and `b`, which both have all volumes and folders. */
 function planOf(
   samples: readonly Sample[],
-  { options, fileSystem = 'ext4', to = ['x', 'y'], foreignPath, ...choices }: Setting = {},
+  { options, fileSystem = 'ext4', to = ['x', 'y'], foreignPath, unread, ...choices }: Setting = {},
 ) {
   const ids = ['a', 'b'];
   const tasksOf = ({ name, on }: Sample) =>
@@ -109,7 +111,7 @@ function planOf(
     networks: [],
     files: { secret: [], config: [] },
     hosts: new Map(ids.map((id) => [id, hostOf(id)])),
-    failures: new Map(),
+    failures: new Map(unread ? [[unread, 'it is down']] : []),
     successors: new Map(ids.map((id, index) => [id, successorOf(to[index])])),
   };
   const { groups } = makePlan(facts as unknown as Facts, []);
@@ -139,6 +141,27 @@ describe('the plan of a migration', () => {
   it('copies the volume of a global service from a drained node', () => {
     const { copies } = planOf([{ name: 'agent', on: ['a'], source: 'data', more: { Mode: { Global: {} } } }]);
     assert.deepEqual(copies, ['data@a', 'data@b']);
+  });
+
+  it('does not go on without the data that an unread node may have', () => {
+    const more = { Mode: { Global: {} } };
+    const obstaclesFor = (sample: Partial<Sample>, setting: Setting = {}) =>
+      planOf([{ name: 'app', on: ['a'], ...sample }], { unread: 'c', ...setting }).obstacles;
+    for (const sample of [
+      { source: 'data', more },
+      { source: '/srv', more },
+      { source: '/srv', on: [] },
+      { source: 'other', on: [], more },
+      { source: 'data-{{.Task.Slot}}', on: ['a', 'a', 'b'] },
+    ])
+      assert.match(
+        obstaclesFor(sample),
+        /c cannot be read, and may have data for \/data/,
+        JSON.stringify(sample),
+      );
+    assert.equal(obstaclesFor({ source: 'data' }), '');
+    assert.equal(obstaclesFor({ source: '/proc', more }), '');
+    assert.equal(obstaclesFor({ source: '/srv', more }, { fileSystem: 'nfs' }), '');
   });
 
   it("asks who may reach a port that Docker's firewall may guard", () => {

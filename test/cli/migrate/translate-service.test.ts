@@ -162,6 +162,23 @@ describe('an adapted service', () => {
     assert.match(summaryOf(skep), /^s_data node/);
   });
 
+  it('keeps a port private that its file does not restrict', async () => {
+    const spec = { EndpointSpec: { Ports: [{ TargetPort: 5432, PublishedPort: 5432 }] } };
+    const labels = { 'skep.port.5432': 'allow=10.0.0.0/8' };
+    const skep = await move({ spec, labels });
+    const clientsAfter = async (keys: object) => {
+      await skep.deploy(fileWith(keys));
+      return skep.spec().endpoint.ports[0]?.access?.clients;
+    };
+    assert.deepEqual(await skep.deploy(fileWith({ ports: ['5432:5432'], deploy: { labels } })), []);
+    await skep.assertUnchangedBy({ ports: ['5432:5432'] });
+    assert.deepEqual(await clientsAfter({ ports: ['5433:5432'] }), ['10.0.0.0/8']);
+    assert.equal(
+      await clientsAfter({ ports: ['5433:5432'], deploy: { labels: { 'skep.port.5433': 'public' } } }),
+      undefined,
+    );
+  });
+
   it('gets the test of its image for its own intervals', async () => {
     const skep = await move({ container: { Healthcheck: { Retries: 2 } } }, AROUND);
     await skep.assertUnchangedBy({ healthcheck: { retries: 2 } });

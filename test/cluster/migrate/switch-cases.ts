@@ -117,6 +117,13 @@ export function describeSwitch(name: string, isBeside: boolean): void {
       await skep('service rm renamed');
     });
 
+    it('does not return beside a single container of Skep with its files', async () => {
+      const host = skepHostFor(scene, await dockerHostOf(scene, 'shop_files.1'));
+      await scene.sh(host, 'skep run -d --name repair --network none -v /srv:/srv box:1 sleep 600');
+      await assert.rejects(skep('migrate undo --yes shop'), /Skep's container repair on .* also has \/srv/);
+      await scene.sh(host, 'skep rm -f repair');
+    });
+
     it('notices a service that someone has started in Docker again', async () => {
       await scene.sh(
         'h1',
