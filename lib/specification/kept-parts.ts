@@ -206,7 +206,7 @@ export function withKeptParts(stored: ServiceSpec, requested: ServiceSpec): Serv
     const name = key.slice(KEEP_PREFIX.length);
     const part = partNamed(name);
     if (part === undefined || checksumOf(requested, name) !== checksum) continue;
-    spec = { ...part.copy(stored, spec, name), labels: { ...spec.labels, [key]: checksum } };
+    spec = part.copy(stored, { ...spec, labels: { ...spec.labels, [key]: checksum } }, name);
   }
   return spec;
 }
