@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import type { Server } from 'node:https';
 import { usersOf } from '../../lib/access/accounts.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
+import { DASHBOARD_SERVER_NAME } from '../../lib/ingress/swarm-settings.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
 import type { Seams } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
@@ -100,6 +101,24 @@ function certificateOf(server: Server, options: TlsServerOptions) {
   return { check, knows: (name: string) => hostNames.includes(name) };
 }
 
+/** Like {@link certificateOf}, and adds the certificate by which the nodes verify this manager. */
+function certificatesOf(server: Server, options: TlsServerOptions) {
+  const forBrowsers = certificateOf(server, options);
+  const certifyForNodes = createCertifier(
+    { setSecureContext: (context) => server.addContext(DASHBOARD_SERVER_NAME, context) },
+    options,
+  );
+  return {
+    knows: forBrowsers.knows,
+    async check(): Promise<void> {
+      const manager = options.currentManager() ?? options.stoppedManager();
+      const authority = manager?.store?.view().cluster?.dashboardAccess?.authority;
+      if (authority !== undefined) await certifyForNodes(authority, [DASHBOARD_SERVER_NAME]);
+      await forBrowsers.check();
+    },
+  };
+}
+
 /** Creates the ways in for browsers and for `skep`. They share the limits for wrong passwords. */
 function createEntrances(options: TlsServerOptions) {
   const { currentManager, clock } = options;
@@ -175,7 +194,7 @@ export async function openTlsServer(options: TlsServerOptions): Promise<{ close(
     signOns,
     commandLines,
   });
-  const certificate = certificateOf(server, options);
+  const certificate = certificatesOf(server, options);
   await certificate.check().catch((cause: unknown) => {
     throw new SkepError('FAILED_PRECONDITION', 'cannot load the certificate of the dashboard', {
       help: 'check the files of --dashboard-cert and --dashboard-key',

@@ -64,6 +64,7 @@ export const ABILITIES = {
   stackAlerts: 9,
   stackLimits: 9,
   standbyImages: 9,
+  verifiedDashboards: 9,
   versionPorts: 9,
   volumesOfSlots: 9,
 } as const;

@@ -112,6 +112,8 @@ export interface DashboardSite {
   readonly port: number;
   /** Proves to the dashboard that a node reports the address of the client. */
   readonly proxyKey: string;
+  /** The root of the manager's certificate. Absent = nobody can log in yet, or the manager has release 0.4.0. */
+  readonly rootPem?: string;
 }
 
 /** The settings of the swarm that nodes apply to web requests. */

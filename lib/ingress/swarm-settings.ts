@@ -41,6 +41,9 @@ export function withoutMiddlewares(middlewares: Labels, names: readonly string[]
   );
 }
 
+/** The name for which a manager shows the nodes a certificate of the dashboard's root, even if browsers get another. */
+export const DASHBOARD_SERVER_NAME = 'dashboard.skep.invalid';
+
 /** The request header with `DashboardSite.proxyKey`, in lowercase. */
 export const PROXY_KEY_HEADER = 'skep-proxy-key';
 
@@ -48,7 +51,7 @@ export const PROXY_KEY_HEADER = 'skep-proxy-key';
  * Returns where all nodes reach the dashboard; undefined if no manager serves it to them. All nodes use the oldest
  * manager that answers, because a session is only valid on one.
  */
-export function dashboardServer(nodes: Iterable<Node>): HostPort | undefined {
+export function dashboardServer(nodes: Iterable<Node>): (HostPort & { readonly node: Node }) | undefined {
   return [...nodes]
     .filter(({ spec }) => spec.role === 'manager')
     .sort(
@@ -57,9 +60,9 @@ export function dashboardServer(nodes: Iterable<Node>): HostPort | undefined {
         left.createdAtMs - right.createdAtMs ||
         left.id.localeCompare(right.id),
     )
-    .map(({ description }) => {
-      const [, host = '', port] = /^(.*):(\d{1,5})$/.exec(description?.dashboardAddress ?? '') ?? [];
-      return { host, port: Number(port) };
+    .map((node) => {
+      const [, host = '', port] = /^(.*):(\d{1,5})$/.exec(node.description?.dashboardAddress ?? '') ?? [];
+      return { host, port: Number(port), node };
     })
     .find(({ host }) => parseAddress(host) !== undefined && !/^(?:127|0)\./.test(host));
 }

@@ -12,7 +12,7 @@ const RENEW_BEFORE_MS = 30 * 24 * 3_600_000;
  * the certificate is about to expire. Without a root, handshakes fail.
  */
 export function createCertifier(
-  server: Server,
+  server: Pick<Server, 'setSecureContext'>,
   { clock, random }: { readonly clock: Clock; readonly random: Random },
 ): (authority: RootAuthority | undefined, names: readonly string[]) => Promise<void> {
   let loaded = { key: '', renewAtMs: 0 };

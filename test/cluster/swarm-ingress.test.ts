@@ -1,10 +1,14 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
+import { DASHBOARD_SERVER_NAME } from '../../lib/ingress/swarm-settings.ts';
 import { findInit } from '../../playground/boot.ts';
 import { readHierarchies } from '../../playground/cgroup.ts';
 import { CLIENT_HOST, hostPaths } from '../../playground/core/names.ts';
 import { execInHost } from '../../playground/playground.ts';
 import { type Browser, startBrowser, type Visit } from '../dashboard/server/visits.ts';
+import { makeFolder } from '../harness/folder.ts';
 import { ask, awaitUp, bringUp, eventually, requireSkep, skip, type TestCluster } from './test-cluster.ts';
 
 const DOMAIN = 'skep.test';
@@ -32,7 +36,12 @@ describe('a swarm behind a proxy', { skip }, () => {
   });
 
   before(async () => {
-    const daemonOptions = ['--dashboard', '0.0.0.0:8443'];
+    // Nodes cannot verify this certificate, whose key also has another type than that of the swarm.
+    const folder = makeFolder();
+    const [cert, key] = [join(folder, 'cert.pem'), join(folder, 'key.pem')];
+    const request = 'req -x509 -newkey rsa:2048 -nodes -subj /CN=own.test'.split(' ');
+    execFileSync('openssl', [...request, '-out', cert, '-keyout', key], { stdio: 'ignore' });
+    const daemonOptions = ['--dashboard', '0.0.0.0:8443', '--dashboard-cert', cert, '--dashboard-key', key];
     cluster = await bringUp('proxied', { managers: 2, workers: 1, daemonOptions });
     const init = await findInit(await readHierarchies(), hostPaths(cluster.name, CLIENT_HOST).cgroup);
     proxy = startBrowser([`--net=/proc/${init}/ns/net`]);
@@ -114,5 +123,12 @@ describe('a swarm behind a proxy', { skip }, () => {
       ]);
     });
     assert.deepEqual(new Set((await Promise.all(logins)).map(({ stdout }) => stdout)), new Set(['303']));
+  });
+
+  it('follows a new root of the dashboard', async () => {
+    const direct = { url: `https://${addressOf('h1')}:8443/`, headers: { host: DASHBOARD_SERVER_NAME } };
+    await skep('dashboard', 'ca', '--rotate');
+    await awaitStatus(403, { ...direct, ca: await skep('dashboard', 'ca') });
+    for (const node of cluster.hosts) await awaitStatus(401, secure(node, '/'));
   });
 });

@@ -9,7 +9,12 @@ import {
   NODE_CERTIFICATE_FILE,
 } from './core/configuration.ts';
 import { errorFile } from './core/cut-requests.ts';
-import { CERTIFICATE_FOLDER, type IngressPlan, MAP_FILES } from './core/ingress-plan.ts';
+import {
+  CERTIFICATE_FOLDER,
+  type IngressPlan,
+  MAP_FILES,
+  type PlannedCertificate,
+} from './core/ingress-plan.ts';
 import { SCRIPTS } from './core/scripts.ts';
 import { MAINTENANCE_FILE, NOT_FOUND_FILE } from './core/step-lines.ts';
 import { CONFIGURATION_FILE } from './haproxy-process.ts';
@@ -42,13 +47,13 @@ export async function writeIngressFiles(
     ...[...FIXED_FILES, ...tables, [CERTIFICATE_LIST_FILE, list.join('')] as const].map((entry) =>
       write(...entry),
     ),
-    writeCertificates(folder, plan),
+    writeCertificates(folder, [...plan.certificates, ...plan.roots]),
   ]);
   await write(CONFIGURATION_FILE, configurationText(frame, plan, mark));
 }
 
 /** A certificate's file name contains a digest of its content, so an existing file is already correct. */
-async function writeCertificates(folder: string, { certificates }: IngressPlan): Promise<void> {
+async function writeCertificates(folder: string, certificates: readonly PlannedCertificate[]): Promise<void> {
   for (const { file, pem } of certificates) {
     const path = join(folder, file);
     if (!(await pathExists(path))) await replaceFile(path, pem, { durably: false });

@@ -273,7 +273,9 @@ function ingressItem({ cluster, nodes }: StoreView): IngressItem | undefined {
   const server = dashboardServer(nodes.values());
   const addresses = server === undefined ? [] : [server.host];
   const dashboard = { host, addresses, port: server?.port ?? 443, proxyKey: cluster.dashboardProxyKey ?? '' };
-  return { ...INGRESS_KEY, trustedProxies, dashboard };
+  const rootPem =
+    nodeHas(server?.node, 'verifiedDashboards') && cluster.dashboardAccess?.authority.certificatePem;
+  return { ...INGRESS_KEY, trustedProxies, dashboard: { ...dashboard, ...(rootPem && { rootPem }) } };
 }
 
 /** Returns the certificate, and the answers to the ACME challenges that nodes must serve while it is being ordered. */

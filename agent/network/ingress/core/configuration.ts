@@ -1,4 +1,5 @@
 import { MAX_ADDED_HEADER_BYTES } from '../../../../lib/ingress/ingress.ts';
+import { DASHBOARD_SERVER_NAME } from '../../../../lib/ingress/swarm-settings.ts';
 import { addressAcls } from './access-steps.ts';
 import {
   BODY_WAIT_LINES,
@@ -419,9 +420,11 @@ export function sharedSections(facts: WebServerFacts, plan: PlannedFrontends): s
   ].join('\n');
 }
 
-function protocolWords(backend: string, { protocol }: PlannedServer): string {
+function protocolWords(backend: string, { protocol, rootFile }: PlannedServer): string {
   const isGrpc = backend.endsWith(GRPC_SUFFIX);
-  if (protocol === 'https') return ` ssl verify none${isGrpc ? ' alpn h2 proto h2' : ''}`;
+  const verify =
+    rootFile === undefined ? 'none' : `required ca-file ${rootFile} sni str(${DASHBOARD_SERVER_NAME})`;
+  if (protocol === 'https') return ` ssl verify ${verify}${isGrpc ? ' alpn h2 proto h2' : ''}`;
   if (isGrpc) return ' proto h2';
   return protocol === 'h2c' ? ' proto h2 ws h1' : '';
 }

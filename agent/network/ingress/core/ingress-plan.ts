@@ -2,6 +2,7 @@ import type {
   BackendItem,
   BalancerItem,
   CertificateItem,
+  DashboardSite,
   IngressState,
   TrafficSplit,
 } from '../../../../lib/domain/assignment.ts';
@@ -44,6 +45,8 @@ export interface PlannedServer {
   readonly isSticky?: true;
   /** Absent = `http`. */
   readonly protocol?: WebTarget['protocol'];
+  /** For a manager: the root of its certificate. Absent = any certificate is accepted. */
+  readonly rootFile?: string;
 }
 
 /** The servers of a backend, by the name of their task. */
@@ -72,10 +75,12 @@ export interface IngressPlan extends PlannedFrontends {
   readonly sections: ReadonlyMap<string, string>;
   /** By the result of `poolOf` for the name of the backend. */
   readonly servers: ReadonlyMap<string, PlannedServers>;
-  /** The names of all ready tasks, also of services without routes. */
+  /** The names of all ready tasks, also of services without routes, and of the dashboard's manager. */
   readonly readyTasks: ReadonlySet<string>;
   readonly maps: Readonly<Record<MapFile, MapContent>>;
   readonly certificates: readonly PlannedCertificate[];
+  /** Those that servers name as their `rootFile`. They have no key. */
+  readonly roots: readonly PlannedCertificate[];
 }
 
 export interface PlannedCertificate {
@@ -115,12 +120,7 @@ export function planIngress(state: IngressState, refusals: Refusals = new Map())
   );
   for (const [head, text] of judged.flatMap((balancer) => serviceSections(balancer).sections))
     if (head.endsWith(GRPC_SUFFIX)) plan.sections.set(head, section(text.trimEnd(), GRPC_STATUS_LINES));
-  if (state.dashboard !== undefined) {
-    const managers = state.dashboard.addresses
-      .filter(isAddressBlock)
-      .map((address) => ({ name: address, address, weight: FULL_WEIGHT, isNew: false }));
-    planService(plan, dashboardBalancer(state.dashboard), managers);
-  }
+  const roots = state.dashboard === undefined ? [] : planDashboard(plan, state.dashboard);
   const steps = state.balancers.flatMap(routesOfBalancer).flatMap((route) => route.steps);
   const logins = steps.flatMap(({ login, errorPage }) => login ?? errorPage ?? []);
   for (const login of logins.filter(({ target }) => isUsableTarget(target))) {
@@ -139,9 +139,12 @@ export function planIngress(state: IngressState, refusals: Refusals = new Map())
   for (const { id, answer } of state.challenges) maps.challenges.set(id, answer);
   maps.health.set(HEALTH_KEY, state.health ?? 'ok');
   return {
-    ...{ sections: plan.sections, servers: plan.servers, maps, rules },
+    ...{ sections: plan.sections, servers: plan.servers, maps, rules, roots },
     hasSplits: state.balancers.some(({ split }) => split !== undefined),
-    readyTasks: new Set([...tasks.values()].flat().map(({ name }) => name)),
+    readyTasks: new Set([
+      ...[...tasks.values()].flat().map(({ name }) => name),
+      ...(state.dashboard?.addresses ?? []),
+    ]),
     hasRates: steps.some(({ rate }) => rate !== undefined),
     hasLogins: logins.length > 0,
     trustedProxies: state.trustedProxies ?? [],
@@ -151,10 +154,27 @@ export function planIngress(state: IngressState, refusals: Refusals = new Map())
   };
 }
 
+/** Returns the roots that its servers need. */
+function planDashboard(plan: MutablePlan, site: DashboardSite): readonly PlannedCertificate[] {
+  const roots =
+    site.rootPem === undefined ? [] : [plannedCertificate({ id: 'dashboard-root', pem: site.rootPem })];
+  const managers = site.addresses
+    .filter(isAddressBlock)
+    .map((address) => ({
+      name: address,
+      address,
+      weight: FULL_WEIGHT,
+      isNew: false,
+      rootFile: roots[0]?.file,
+    }));
+  planService(plan, dashboardBalancer(site), managers);
+  return roots;
+}
+
 /** The length of the digest that identifies a certificate in names. */
 const DIGEST_CHARACTERS = 16;
 
-function plannedCertificate({ id, pem }: CertificateItem): PlannedCertificate {
+function plannedCertificate({ id, pem }: Pick<CertificateItem, 'id' | 'pem'>): PlannedCertificate {
   const lines = pem.split(/[\r\n]+/).filter((line) => line.trim() !== '');
   const text = `${lines.join('\n')}\n`;
   const digest = digestOf(new TextEncoder().encode(text)).slice(-DIGEST_CHARACTERS);
@@ -185,6 +205,7 @@ interface ReadyTask {
   readonly isNew: boolean;
   readonly isStickyOnly?: boolean;
   readonly ownTargets?: BackendItem['ownTargets'];
+  readonly rootFile?: string | undefined;
 }
 
 function tasksByService({
@@ -216,7 +237,7 @@ function readyTask(
 function serversFor(tasks: readonly ReadyTask[], target: WebTarget): PlannedServers {
   const largest = tasks.reduce((max, { weight }) => Math.max(max, weight), FULL_WEIGHT);
   return new Map(
-    tasks.map(({ name, address, weight, isStickyOnly, ownTargets }) => {
+    tasks.map(({ name, address, weight, isStickyOnly, ownTargets, rootFile }) => {
       const { port, protocol, stickyCookie } = targetForTask(target, ownTargets);
       const server: PlannedServer = {
         address,
@@ -224,6 +245,7 @@ function serversFor(tasks: readonly ReadyTask[], target: WebTarget): PlannedServ
         weight: isStickyOnly ? 0 : Math.max(1, Math.round((weight / largest) * 100)),
         ...(stickyCookie !== undefined && { isSticky: true }),
         ...(protocol !== 'http' && { protocol }),
+        ...(rootFile !== undefined && { rootFile }),
       };
       return [name, server];
     }),

@@ -93,7 +93,7 @@ function verify(address: string, { url, headers }: IncomingMessage, response: Se
 }
 
 /** Responds with the request, after it has read its body. */
-async function serve(address: string, port: number, protocol: TaskProtocol): Promise<void> {
+async function serve(address: string, port: number, protocol: TaskProtocol, ownPem?: string): Promise<void> {
   const answer = (request: IncomingMessage, response: ServerResponse): void => {
     const { url, headers, httpVersion } = request;
     if (url === '/held') onHeldRequest();
@@ -103,7 +103,7 @@ async function serve(address: string, port: number, protocol: TaskProtocol): Pro
     else
       request.resume().on('end', () => response.end(JSON.stringify({ address, url, headers, httpVersion })));
   };
-  const pem = protocol === 'https' ? await createCertificate() : '';
+  const pem = protocol === 'https' ? (ownPem ?? (await createCertificate())) : '';
   const plain = protocol === 'h2c' ? createH2cServer() : createServer();
   const server = protocol === 'https' ? createHttpsServer({ key: pem, cert: pem }) : plain;
   server.on('request', answer);
@@ -226,6 +226,7 @@ async function execute(request: HostRequest): Promise<HostAnswer> {
         request.address,
         request.port,
         request.protocol,
+        request.pem,
       );
       return {};
     case 'grpc':

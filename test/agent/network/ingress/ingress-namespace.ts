@@ -36,6 +36,8 @@ export type HostRequest =
       readonly address: string;
       readonly port: number;
       readonly protocol: TaskProtocol;
+      /** The key and certificate for `https`; absent = new ones. */
+      readonly pem?: string | undefined;
     }
   | {
       readonly kind: 'grpc';
@@ -65,7 +67,7 @@ export interface HostAnswer {
 export interface IngressHost {
   readonly pid: number;
   /** Starts the web server of a task. */
-  serve(address: string, port: number, protocol?: TaskProtocol): Promise<void>;
+  serve(address: string, port: number, protocol?: TaskProtocol, pem?: string): Promise<void>;
   /** Sends messages to a gRPC service over HTTPS, and resolves with the responses and the status. */
   callGrpc(host: string, certificatePem: string, messages: readonly string[]): Promise<readonly string[]>;
   /** Resolves with the logged errors after HAProxy has applied the state. */
@@ -106,8 +108,8 @@ export function startIngressHost(folder: string, ...options: readonly 'proxy-pro
   };
   return {
     pid: child.pid ?? 0,
-    serve: async (address, port, protocol = 'http') =>
-      void (await sendRequest({ kind: 'serve', address, port, protocol })),
+    serve: async (address, port, protocol = 'http', pem) =>
+      void (await sendRequest({ kind: 'serve', address, port, protocol, pem })),
     callGrpc: async (name, certificatePem, messages) =>
       (await sendRequest({ kind: 'grpc', host: name, certificatePem, messages })).messages ?? [],
     apply: async (state) => (await sendRequest({ kind: 'apply', state })).messages ?? [],

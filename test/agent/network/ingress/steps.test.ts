@@ -4,6 +4,10 @@ import { once } from 'node:events';
 import { after, before, describe, it } from 'node:test';
 import type { IngressState } from '../../../../lib/domain/assignment.ts';
 import type { LoginStep, WebStep } from '../../../../lib/domain/objects.ts';
+import { DASHBOARD_SERVER_NAME } from '../../../../lib/ingress/swarm-settings.ts';
+import { certifyDockerServer } from '../../../../manager/ca/docker-access.ts';
+import { createRootAuthority } from '../../../../manager/ca/root-authority.ts';
+import { systemRandom } from '../../../../platform/system-clock.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 import { type IngressHost, startIngressHost, type WebRequest } from './ingress-namespace.ts';
 import { match, outcomeOf, PORT, receivedIn, routedState, skip, task } from './sites.ts';
@@ -322,6 +326,36 @@ describe('the steps and targets of a route', { skip }, () => {
     await apply({ ...routedState({ shop: [{ matches }] }), dashboard });
     assert.equal(await redirectOf('/a', { host: 'ui.example' }), '308 https://ui.example/a');
     assert.equal(outcomeOf(await ask('/a', { scheme: 'https', host: 'ui.example' })), '');
+  });
+
+  it("reach the dashboard only at a manager with a certificate of the dashboard's root", async () => {
+    const now = { nowMs: Date.now(), random: systemRandom };
+    const newRoot = () => createRootAuthority({ ...now, commonName: 'dashboard' });
+    const [first, second] = [await newRoot(), await newRoot()];
+    const servers = [
+      ['127.0.0.4', first, DASHBOARD_SERVER_NAME],
+      ['127.0.0.5', second, DASHBOARD_SERVER_NAME],
+      ['127.0.0.6', first, 'other.example'],
+    ] as const;
+    for (const [address, authority, name] of servers) {
+      const { keyPem, certificatePem } = await certifyDockerServer({ authority }, { ...now, hosts: [name] });
+      await host.serve(address, HTTPS_PORT, 'https', `${keyPem.trim()}\n${certificatePem}`);
+    }
+    const statuses = [];
+    for (const { certificatePem: rootPem } of [first, second]) {
+      for (const [address] of servers) {
+        const dashboard = {
+          host: 'ui.example',
+          addresses: [address],
+          port: HTTPS_PORT,
+          proxyKey: 'key',
+          rootPem,
+        };
+        await apply({ ...routedState({}), dashboard });
+        statuses.push((await ask('/', { scheme: 'https', host: 'ui.example' })).status);
+      }
+    }
+    assert.deepEqual(statuses, [200, 503, 503, 503, 200, 503]);
   });
 
   it("see the client behind the swarm's trusted proxies, and only their X-Forwarded-User", async () => {

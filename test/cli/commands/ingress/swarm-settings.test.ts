@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { DEFAULT_CLUSTER_SPEC } from '../../../../lib/defaults.ts';
+import { createRootAuthority } from '../../../../manager/ca/root-authority.ts';
 import { itemsForNode, networkItems } from '../../../../manager/dispatcher/core/assignment-set.ts';
 import { createNetworkStates } from '../../../../manager/dispatcher/core/network-state.ts';
 import { decideCertificates } from '../../../../manager/orchestrator/certificates.ts';
 import { showCluster } from '../../../../manager/rules/swarm/cluster-rules.ts';
+import { requireCluster } from '../../../../manager/store/store.ts';
+import { systemRandom } from '../../../../platform/system-clock.ts';
 import { THIRD_FORMAT } from '../../../../proto/log-format.ts';
 import { openApi } from '../../../manager/api/api-store.ts';
 import { cluster, counter, NOW_MS, node } from '../../../manager/api/cluster-samples.ts';
@@ -133,6 +136,29 @@ describe('the domain of the dashboard', () => {
       });
       await skep(...UPDATE, '--dashboard-domain', 'none');
       assert.equal(store.view().cluster?.dashboardProxyKey, undefined);
+    }));
+
+  it('comes with the root by which nodes verify the manager, unless that has an earlier release', () =>
+    withWebSwarm(DASHBOARD, async ({ skep, store }) => {
+      await skep(...SET);
+      const authority = await createRootAuthority({
+        nowMs: NOW_MS,
+        random: systemRandom,
+        commonName: 'root',
+      });
+      await store.update((view) => [
+        { kind: 'put', object: { ...requireCluster(view), dashboardAccess: { authority, users: [] } } },
+      ]);
+      const sentRoot = () => {
+        const item = networkItems(store.view()).get('ingress/swarm');
+        return item?.kind === 'ingress' && item.dashboard?.rootPem;
+      };
+      assert.equal(sentRoot(), authority.certificatePem);
+      const node = store.view().nodes.get('m1');
+      assert.ok(node?.description);
+      const object = { ...node, description: { ...node.description, logFormat: 8 } };
+      await store.update(() => [{ kind: 'put', object }]);
+      assert.equal(sentRoot(), undefined);
     }));
 
   it('is never shared with a service', () =>
