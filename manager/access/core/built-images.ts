@@ -24,6 +24,32 @@ import { createImageRule, isPinnedToRegistry, isPulled, isPulledOnAnyNode } from
 
 type Names = Pick<NodeImage, 'references' | 'digests' | 'localReferences'>;
 
+/**
+ * A name without a slash means one of Docker's official images. These are the ones that look like the image of a stack.
+ * The leader also asks the registry, but a swarm must be able to build while that is silent.
+ */
+const OFFICIAL_IMAGES: ReadonlySet<string> = new Set([
+  'api-firewall',
+  'buildpack-deps',
+  'docker-dev',
+  'eclipse-mosquitto',
+  'eclipse-temurin',
+  'express-gateway',
+  'hello-seattle',
+  'hello-world',
+  'hola-mundo',
+  'ibm-semeru-runtimes',
+  'mongo-express',
+  'nats-streaming',
+  'open-liberty',
+  'php-zendserver',
+  'r-base',
+  'rakudo-star',
+  'ubuntu-debootstrap',
+  'ubuntu-upstart',
+  'websphere-liberty',
+]);
+
 /** Stands for all stacks; no stack can have this name. */
 export const ALL_STACKS = '*';
 
@@ -94,6 +120,8 @@ export function requireOwnImageName(
     const help = `choose another name, or an admin can run: skep share add image ${repository} --stack ${stack}`;
     throw denied(caller, `${asked}, which an operator has made`, 'a share', help);
   }
+  if (OFFICIAL_IMAGES.has(repository) && ownerOfImage(view, repository) === undefined)
+    throw refusalOfPulledName(caller, name);
   // Those who pull the name later do not take it from the stack.
   const isOwned = owner?.maker === 'deployer';
   if (

@@ -228,6 +228,14 @@ describe('the owner of an image', () => {
     }
   });
 
+  it('is no deployer for the name of an official image, whatever the registry answers', async () => {
+    const { store } = await openOwnedSwarm();
+    const stackOf = (name: string) => requireOwnImageName(store.view(), deployerOf('mongo'), name, []);
+    for (const name of ['mongo-express', 'docker.io/library/mongo-express:1'])
+      assert.throws(() => stackOf(name), /comes from a registry/);
+    assert.equal(stackOf('mongo-web'), 'mongo');
+  });
+
   it('is stored before a build, unless a registry has the name, and ends if no image follows', async () => {
     const { control, report, refuses, settle, store } = await openOwnedSwarm();
     const claim = async (reference: string) => control.claimImage({ reference }, callBy(DEPLOYER));
