@@ -2,11 +2,14 @@
 
 import { stat } from 'node:fs/promises';
 import { REBOOT_REQUIRED_PATH } from '../../lib/cluster/reboot-mark.ts';
+import type { ListeningPorts } from '../../lib/domain/objects.ts';
 import { createListeners } from '../../lib/listeners.ts';
+import { lastingPorts } from '../../lib/network/listening-ports.ts';
 import { isSameData } from '../../lib/same-data.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { readHostRoutes } from '../../platform/host-facts/host-routes.ts';
+import { readListeningSockets } from '../../platform/host-facts/port-holders.ts';
 
 /** The facts change rarely, and no operation waits for a change. */
 const CHECK_PERIOD_MS = 60_000;
@@ -14,13 +17,15 @@ const CHECK_PERIOD_MS = 60_000;
 export interface MachineFacts {
   /** The subnets that this node reaches without Skep. */
   readonly hostRoutes: readonly string[];
+  readonly listeningPorts: ListeningPorts;
   readonly rebootRequiredSinceMs?: number;
 }
 
-async function readMachine(): Promise<MachineFacts> {
+async function readMachine(listeningPorts: ListeningPorts): Promise<MachineFacts> {
   const request = await stat(REBOOT_REQUIRED_PATH).catch(() => undefined);
   return {
     hostRoutes: await readHostRoutes(),
+    listeningPorts,
     ...(request && { rebootRequiredSinceMs: Math.floor(request.mtimeMs) }),
   };
 }
@@ -28,9 +33,12 @@ async function readMachine(): Promise<MachineFacts> {
 /** Resolves once the facts have been read for the first time. */
 export async function followMachine(clock: Clock) {
   const listeners = createListeners<[]>();
-  let current = await readMachine();
+  let sockets = await readListeningSockets();
+  let current = await readMachine(lastingPorts(sockets, sockets));
   const stop = runPeriodically(clock, CHECK_PERIOD_MS, async () => {
-    const next = await readMachine();
+    const previous = sockets;
+    sockets = await readListeningSockets();
+    const next = await readMachine(lastingPorts(sockets, previous));
     if (isSameData(next, current)) return;
     current = next;
     listeners.call();

@@ -23,6 +23,7 @@ import {
   type UsableAddresses,
   usableOfNetwork,
 } from '../../lib/network/ip-address.ts';
+import { hasListener } from '../../lib/network/listening-ports.ts';
 import type { DecisionContext, StoreView } from '../store/store.ts';
 import {
   type AddressSpace,
@@ -103,7 +104,7 @@ export function beginPass(view: StoreView, context: DecisionContext, cluster: Cl
       return names;
     },
     ports: () => {
-      ports ??= portTable(view.services.values());
+      ports ??= portTable(view.services.values(), view.nodes);
       return ports;
     },
     subnets: () => {
@@ -139,7 +140,7 @@ export function finishPass(pass: AllocationPass): void {
 interface PortTable {
   /** Returns another service that prevents the service from publishing this port; undefined when it is free. */
   conflict(serviceId: string, port: PortConfig): PortHolder | undefined;
-  /** Returns the first port of the range for automatic ports that no service uses or requests. */
+  /** Returns the first port of the range for automatic ports that no service or program uses or requests. */
   firstFree(serviceId: string, protocol: PortProtocol, otherPorts: readonly PortConfig[]): number | undefined;
   /** Replaces the published ports of a service. */
   grant(service: Service, ports: readonly PortConfig[]): void;
@@ -156,7 +157,7 @@ function portKey(port: Pick<PortConfig, 'publishedPort' | 'protocol'>): string {
 }
 
 /** Creates the table from the endpoints of the services, and the port numbers in their specifications. */
-function portTable(services: Iterable<Service>): PortTable {
+function portTable(services: Iterable<Service>, nodes: StoreView['nodes']): PortTable {
   /** The services that publish each port, by `portKey`. */
   const holders = new Map<string, PortHolder[]>();
   /** The IDs of the services whose specification names each port, by `portKey`. */
@@ -194,8 +195,8 @@ function portTable(services: Iterable<Service>): PortTable {
       for (let publishedPort = INGRESS_PORT_FIRST; publishedPort <= INGRESS_PORT_LAST; publishedPort++) {
         const key = portKey({ publishedPort, protocol });
         const isHeld = holders.get(key)?.some((holder) => holder.serviceId !== serviceId) ?? false;
-        if (!isHeld && !requested.has(key) && !otherPorts.some((port) => portKey(port) === key))
-          return publishedPort;
+        if (isHeld || requested.has(key) || otherPorts.some((port) => portKey(port) === key)) continue;
+        if (!hasListener(nodes.values(), { publishedPort, protocol })) return publishedPort;
       }
       return undefined;
     },

@@ -50,9 +50,11 @@ async function describeHolder(
   return { protocol, port, address, pid, program, isSkep: words.some((word) => SKEPD.test(word)) };
 }
 
-async function readHolders(
-  select: (table: string, protocol: PortHolder['protocol']) => readonly ListeningSocket[],
-): Promise<readonly PortHolder[]> {
+type SelectSockets = (table: string, protocol: PortHolder['protocol']) => readonly ListeningSocket[];
+
+export async function readListeningSockets(
+  select: SelectSockets = allListeningSockets,
+): Promise<readonly ListeningSocket[]> {
   const tables = await Promise.all(
     (['tcp', 'udp'] as const).flatMap((protocol) =>
       ['', '6'].map(async (family) =>
@@ -60,7 +62,11 @@ async function readHolders(
       ),
     ),
   );
-  const sockets = tables.flat();
+  return tables.flat();
+}
+
+async function readHolders(select: SelectSockets): Promise<readonly PortHolder[]> {
+  const sockets = await readListeningSockets(select);
   const owners = await findOwners(new Set(sockets.map(({ inode }) => inode)));
   return Promise.all(sockets.map((socket) => describeHolder(socket, owners)));
 }

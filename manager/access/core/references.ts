@@ -11,6 +11,7 @@ import type {
   TaskSpec,
 } from '../../../lib/domain/objects.ts';
 import type { SkepError } from '../../../lib/errors.ts';
+import { hasListener } from '../../../lib/network/listening-ports.ts';
 import { affinitiesOf, nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { fileIdOf, filesOfSpec } from '../../../lib/services/file-versions.ts';
@@ -270,9 +271,10 @@ function requireOrdinaryPorts(candidate: Candidate): void {
       port >= FIRST_UNPRIVILEGED_PORT &&
       !PORTS_OF_DAEMONS.includes(port) &&
       !dashboards.includes(port);
-    if (port === 0 || isOrdinary || had.has(keyOf(published)) || isShared(view, stack, 'port', String(port)))
-      continue;
-    throw needsShare(candidate, 'port', String(port), 'which programs of the nodes may use');
+    if (port === 0 || had.has(keyOf(published)) || isShared(view, stack, 'port', String(port))) continue;
+    if (!isOrdinary) throw needsShare(candidate, 'port', String(port), 'which programs of the nodes may use');
+    if (hasListener(view.nodes.values(), published))
+      throw needsShare(candidate, 'port', String(port), 'on which a program of a node listens');
   }
 }
 

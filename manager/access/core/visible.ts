@@ -106,6 +106,7 @@ function nodeFor(
   const {
     volumeDetails: _,
     symptoms: _symptoms,
+    listeningPorts: _listeningPorts,
     unreached: _unreached,
     webProblems,
     fullDisk,

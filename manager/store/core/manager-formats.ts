@@ -151,6 +151,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['description', 'symptoms'],
     ['description', 'rebootRequiredSinceMs'],
     ['description', 'diskFault'],
+    ['description', 'listeningPorts'],
     ['description', 'mirrorSupport'],
     ['description', 'publicAddress'],
     ['description', 'fullDisk', 'largestVolume'],
