@@ -1,5 +1,5 @@
 import { lookup, TIMEOUT } from 'node:dns';
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir, readFile, stat } from 'node:fs/promises';
 import { isIP, type LookupFunction } from 'node:net';
 import { join } from 'node:path';
 import { createSecureContext, rootCertificates, type SecureContext } from 'node:tls';
@@ -156,8 +156,9 @@ export function createTransport(settings: RegistrySettings, stallTimeoutMs: numb
     void closed.then(() => closing.delete(closed));
   }
 
-  function dispatcherOf(url: URL, trust: Trust): Promise<Dispatcher> {
-    const key = `${trust} ${url.host}`;
+  async function dispatcherOf(url: URL, trust: Trust): Promise<Dispatcher> {
+    const files = trust === 'plain' ? '' : await certificatesVersion(url.host, settings.certificateFolders);
+    const key = `${trust} ${url.host} ${files}`;
     const cached = dispatchers.get(key) ?? makeDispatcher(url, trust, settings, stallTimeoutMs);
     // Reinsert the entry, so that the map stays ordered from least to most recently used.
     dispatchers.delete(key);
@@ -271,18 +272,29 @@ async function readFolder(folder: string): Promise<HostCertificates> {
   return { authorities, certificate: await readIfExists(join(folder, client)), key };
 }
 
+function readFolders(host: string, folders: readonly string[]): Promise<readonly HostCertificates[]> {
+  // The folder's name may include the default port.
+  const names = /:[0-9]+$/.test(host) ? [host] : [host, `${host}:443`];
+  return Promise.all(names.flatMap((name) => folders.map((folder) => readFolder(join(folder, name)))));
+}
+
+function bundlePaths(): readonly string[] {
+  return process.env.SSL_CERT_FILE === undefined ? SYSTEM_BUNDLES : [process.env.SSL_CERT_FILE];
+}
+
+/** Returns a text that changes with the files of {@link secureContextOf}, which is too slow for each request. */
+async function certificatesVersion(host: string, folders: readonly string[]): Promise<string> {
+  const bundles = await Promise.all(bundlePaths().map((path) => stat(path).catch(() => undefined)));
+  return JSON.stringify([bundles.map((bundle) => bundle?.ctimeMs), await readFolders(host, folders)]);
+}
+
 /**
  * Returns the TLS settings for a host: the system's roots and those in `<folder>/<host[:port]>/`. The client
  * certificate of the last folder is used. Throws FAILED_PRECONDITION with the name of an invalid file.
  */
 export async function secureContextOf(host: string, folders: readonly string[]): Promise<SecureContext> {
-  // The folder's name may include the default port.
-  const names = /:[0-9]+$/.test(host) ? [host] : [host, `${host}:443`];
-  const places = names.flatMap((name) => folders.map((folder) => join(folder, name)));
-  const found = await Promise.all(places.map(readFolder));
-  const bundle = await firstBundle(
-    process.env.SSL_CERT_FILE === undefined ? SYSTEM_BUNDLES : [process.env.SSL_CERT_FILE],
-  );
+  const found = await readFolders(host, folders);
+  const bundle = await firstBundle(bundlePaths());
   const client = found.findLast(({ certificate }) => certificate !== null);
   const authorities = [
     ...(bundle === null ? rootCertificates : [bundle]),

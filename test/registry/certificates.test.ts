@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { connect } from 'node:tls';
 import { parseReference } from '../../lib/images/image-reference.ts';
-import { firstBundle, secureContextOf } from '../../registry/transport.ts';
+import { createTransport, firstBundle, secureContextOf } from '../../registry/transport.ts';
 import { makeFolder } from '../harness/folder.ts';
 import { clientFor, forever } from './quick-client.ts';
 
@@ -42,7 +42,7 @@ describe('the certificates of a registry', { skip: reasonToSkip() }, () => {
       '-days',
       '2',
     ];
-    const name = ['-addext', 'subjectAltName=DNS:registry.example'];
+    const name = ['-addext', 'subjectAltName=DNS:registry.example,IP:127.0.0.1'];
     execFileSync('openssl', [...words, ...name, '-keyout', keyPath, '-out', certificatePath], {
       stdio: 'ignore',
     });
@@ -125,6 +125,33 @@ describe('the certificates of a registry', { skip: reasonToSkip() }, () => {
       code: 'FAILED_PRECONDITION',
       message: /certificate or key/,
     });
+  });
+
+  it('apply to the next request after they are added or removed', async (test) => {
+    const url = new URL(`https://127.0.0.1:${port}/`);
+    const transport = createTransport({ insecure: [], mirrors: [], certificateFolders: [folder] }, 30_000);
+    test.after(() => transport.close());
+    const ask = async () => {
+      const answer = await transport.send({
+        method: 'GET',
+        url,
+        trust: 'checked',
+        headers: {},
+        signal: forever(),
+      });
+      return String(await answer.collect(100));
+    };
+    const add = (name: string, source: string) =>
+      writeFileSync(join(folder, url.host, name), readFileSync(join(folder, source)));
+    await assert.rejects(ask(), /self-signed/);
+    mkdirSync(join(folder, url.host));
+    add('ca.crt', 'certificate.pem');
+    assert.equal(await ask(), 'unknown');
+    add('client.cert', 'certificate.pem');
+    add('client.key', 'key.pem');
+    assert.equal(await ask(), 'known');
+    rmSync(join(folder, url.host), { recursive: true });
+    await assert.rejects(ask(), /self-signed/);
   });
 
   it('of registries on this machine are not verified, as with Docker', async (test) => {
