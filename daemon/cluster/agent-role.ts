@@ -47,6 +47,7 @@ import { nodePorts } from '../../lib/network/ports.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { createImageResolver } from '../../manager/operations/images/registry-answers.ts';
+import { readAnchorSubnet } from '../../platform/host-facts/read-anchor-subnet.ts';
 import { pause, untilAborted } from '../../platform/system-clock.ts';
 import { guard } from '../../proto/gate.ts';
 import type { ManagerAddress, SessionMessage } from '../../proto/messages.ts';
@@ -296,6 +297,7 @@ async function joinNetwork(dependencies: AgentDependencies): Promise<void> {
     tcpPorts: tcpPortsOf(dependencies),
     transferPort: transferPortOf(options, state),
     dashboardPort: portOnAllAddresses(options.dashboard),
+    anchorSubnet: await readAnchorSubnet(state.dataPathAddress),
   });
   // Load the existing encryption keys first. If the session reported no keys, other nodes would discard them.
   await engine.network.encryption()?.applied();

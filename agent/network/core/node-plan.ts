@@ -57,6 +57,8 @@ export interface NodeFacts {
   readonly transferPort?: number;
   /** The port to which other nodes pass the requests for the dashboard's domain; absent or 0 = none. */
   readonly dashboardPort?: number;
+  /** The private subnet in which the node gets packets from the internet; absent = none. */
+  readonly anchorSubnet?: string | undefined;
   /** The port on which the name server listens; absent = 53. */
   readonly nameServerPort?: number;
 }

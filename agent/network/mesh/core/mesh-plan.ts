@@ -15,6 +15,7 @@ import type {
 import { shortId } from '../../../../lib/identifiers.ts';
 import { isCutOff } from '../../../../lib/ingress/cut-off.ts';
 import { groupBy } from '../../../../lib/lists.ts';
+import { withoutAnchor } from '../../../../lib/network/anchor-subnet.ts';
 import { parseAddress } from '../../../../lib/network/ip-address.ts';
 import { rangesIn } from '../../../../lib/network/port-access.ts';
 import { type LocalPort, overlayMac } from '../../core/address.ts';
@@ -82,7 +83,7 @@ export interface FamilyPlan {
 /** The rulesets of one node. */
 export type MeshPlan = Readonly<Record<MeshFamily, FamilyPlan>>;
 
-type MeshFacts = Pick<NodeFacts, 'nodeId' | 'dataPathPort' | 'nameServerPort'>;
+type MeshFacts = Pick<NodeFacts, 'nodeId' | 'dataPathPort' | 'nameServerPort' | 'anchorSubnet'>;
 
 type Elements = Record<ElementName, Map<string, string>>;
 
@@ -141,7 +142,7 @@ function planFamily(
     addPorts(view, balancer, tasks, ingress);
   }
   if (ingress !== null) addIngressTasks(view, networkState, ingress);
-  addRestrictions(view);
+  addRestrictions(view, facts);
   addLocalPorts(view, localPorts);
   const router = routerAddress(networkState, facts.nodeId);
   return {
@@ -353,11 +354,11 @@ function addIngressTasks(
   }
 }
 
-function addRestrictions({ family, elements, access }: FamilyView): void {
+function addRestrictions({ family, elements, access }: FamilyView, { anchorSubnet }: MeshFacts): void {
   for (const [published, restriction] of access) {
     if (restriction === undefined) continue;
     const lists = [
-      [restriction.addresses, elements.bound_ports, elements.port_addresses],
+      [withoutAnchor(restriction.addresses, anchorSubnet), elements.bound_ports, elements.port_addresses],
       [restriction.clients, elements.screened_ports, elements.port_clients],
     ] as const;
     for (const [list, restricted, allowed] of lists) {

@@ -21,6 +21,7 @@ import {
 import { attemptsIn, tableSize } from '../../../../agent/network/mesh/core/mesh-shares.ts';
 import type { NetworkState } from '../../../../lib/domain/assignment.ts';
 import type { PortConfig } from '../../../../lib/domain/objects.ts';
+import { rangeContains } from '../../../../lib/network/port-access.ts';
 import { networkStateArbitrary } from '../network-state-arbitrary.ts';
 
 const INGRESS = { id: 'ingress', name: 'ingress', subnet: '10.1.0.0/24', internal: false, ingress: true };
@@ -243,6 +244,28 @@ describe('the mesh plan', () => {
       script.filter((line) => line.startsWith('add counter')),
       ['add counter ip skep service_web { packets 7 bytes 0 }', 'add counter ip skep service_new'],
     );
+  });
+
+  it('opens a private port at the anchor address of a Droplet only if it names that', () => {
+    const [below, anchor, above] = ['10.18.255.255', '10.19.0.5', '10.20.0.0'];
+    const openAt = (...addresses: readonly string[]) => {
+      const port = { protocol: 'tcp', publishedPort: 80, targetPort: 80, publishMode: 'ingress' } as const;
+      const privatePorts = [{ ...port, access: { addresses, clients: [] } }];
+      const networkState: NetworkState = {
+        ...{ peers: [], backends: [], networks: [{ ...INGRESS, kind: 'network' }] },
+        balancers: [
+          { kind: 'balancer', id: 'db', name: 'db', mode: 'vip', vips: [], ports: [], privatePorts },
+        ],
+      };
+      const { elements } = planMesh(networkState, { ...FACTS, anchorSubnet: '10.19.0.0/16' }).ip;
+      const ranges = [...elements.port_addresses.keys()].map((key) => key.replace('6 . 80 . ', ''));
+      return [below, anchor, above].filter((address) =>
+        ranges.some((range) => rangeContains(range, address)),
+      );
+    };
+    assert.deepEqual(openAt('10.0.0.0/8'), [below, above]);
+    assert.deepEqual(openAt('10.0.0.0/8', anchor), [below, anchor, above]);
+    assert.deepEqual(openAt('10.19.0.0/16'), [anchor]);
   });
 
   it('does not change packets to the data path port without a swarm', () => {
