@@ -13,6 +13,7 @@ import { streamOverWebSocket } from '../../platform/websocket-stream.ts';
 import type { LoginAnswer } from '../../proto/local/over-tls.ts';
 import type { Caller, CreatedToken } from '../../proto/messages.ts';
 import type { Recorder } from '../../proto/recorder.ts';
+import { countOwn, hasRoom } from './core/connection-room.ts';
 import type { LoginTokens } from './login-tokens.ts';
 import type { CheckPassword } from './passwords.ts';
 import type { SignOns } from './sign-on.ts';
@@ -105,7 +106,7 @@ async function logIn(options: CommandLinesOptions, body: string, address: string
 interface Connection {
   readonly socket: WebSocket;
   readonly stream: Duplex;
-  readonly holder: string;
+  readonly caller: Caller;
   readonly identify: () => Caller;
   validAtMs: number;
   pingedAtMs: number;
@@ -136,12 +137,18 @@ export function createCommandLines(options: CommandLinesOptions) {
     accept(authorization: string | undefined, address: string): (socket: WebSocket) => void {
       requireManager();
       const { caller, identify } = checkToken(authorization, address);
-      const holder = `${caller.kind} ${caller.name}`;
-      if ([...connections].filter((other) => other.holder === holder).length >= MAX_CONNECTIONS)
-        throw new SkepError('RESOURCE_EXHAUSTED', `${holder} already has ${MAX_CONNECTIONS} open calls`);
+      const open = [...connections].map((connection) => connection.caller);
+      const own = countOwn(open, caller);
+      if (own >= MAX_CONNECTIONS || !hasRoom('calls', open, caller)) {
+        throw new SkepError(
+          'RESOURCE_EXHAUSTED',
+          `${caller.kind} ${caller.name} already has ${own} open calls, and there is no room for more`,
+          { help: 'end some, or call another manager' },
+        );
+      }
       return (socket) => {
         const [stream, nowMs] = [streamOverWebSocket(socket), clock.nowMs()];
-        const connection = { socket, stream, holder, identify, validAtMs: nowMs, pingedAtMs: nowMs };
+        const connection = { socket, stream, caller, identify, validAtMs: nowMs, pingedAtMs: nowMs };
         connections.add(connection);
         socket.once('close', () => {
           connections.delete(connection);

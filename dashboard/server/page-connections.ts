@@ -9,6 +9,7 @@ import { mayAffect, type Store, type StoreView } from '../../manager/store/store
 import { hasPermission } from '../../proto/gate.ts';
 import type { Caller } from '../../proto/messages.ts';
 import { SESSION_ENDED, type ServerMessage } from '../protocol.ts';
+import { hasRoom } from './core/connection-room.ts';
 import {
   countDirtyRows,
   emptyTables,
@@ -95,10 +96,11 @@ export function createPageConnections(options: {
       const manager = currentManager();
       if (visitor === undefined) return socket.close(SESSION_ENDED, 'the session is over');
       if (manager === undefined) return socket.close(RESTARTING, 'there is no manager');
-      if (pageConnections.size >= MAX_PAGES)
-        return socket.close(TOO_MANY_PAGES, `${MAX_PAGES} pages are open`);
       const { nodeId, store } = manager;
       const caller: Caller = { ...callerOnPage(visitor, peerAddress), nodeId };
+      const open = [...pageConnections].map((other) => other.caller);
+      if (open.length >= MAX_PAGES || !hasRoom('pages', open, caller))
+        return socket.close(TOO_MANY_PAGES, `${open.length} pages are open`);
       // The live tables come from the store and not from a handler.
       if (!hasPermission(caller, 'view')) return socket.close(SESSION_ENDED, 'you may not view this swarm');
       const [hub, feed] = [hubOf(store, caller), feedOf(store, caller)];
