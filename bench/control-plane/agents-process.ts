@@ -94,6 +94,7 @@ function startAgent(
     }
   };
   openSession({
+    nodeId: identity.nodeId,
     managers: () => managers,
     connectTo: (address) => countReports(connectToManager(address, identities)),
     random: systemRandom,

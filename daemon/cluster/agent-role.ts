@@ -179,6 +179,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     standbyImages,
   };
   const session: Session = openSession({
+    nodeId: dependencies.state.nodeId,
     witness,
     random: dependencies.random,
     managers: dependencies.managers,

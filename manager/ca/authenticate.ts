@@ -121,11 +121,12 @@ function isForClients(certificate: X509Certificate): boolean {
   return certificate.keyUsage?.includes(CLIENT_AUTHENTICATION) ?? false;
 }
 
-/** Throws PERMISSION_DENIED when the caller was removed from the cluster. */
+/** Throws PERMISSION_DENIED when the caller is no node of the cluster, with its ID as the subject if a user removed it. */
 export function requireNode(view: StoreView, peer: AuthenticatedPeer): void {
   if (view.nodes.has(peer.nodeId)) return;
   throw new SkepError('PERMISSION_DENIED', `node ${peer.nodeId} was removed from the cluster`, {
     help: JOIN_AGAIN,
+    subject: view.cluster?.removedNodeIds?.find((id) => id === peer.nodeId),
   });
 }
 

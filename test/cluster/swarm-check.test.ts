@@ -94,6 +94,12 @@ describe('a service whose image was made on one worker', { skip }, () => {
     await awaitHolders('h1,h3');
   });
 
+  it('stops on a node that is removed', async () => {
+    assert.notEqual(await run('ps --quiet', 'h3'), '');
+    await run('node rm --force h3');
+    await eventually('the end of the task on h3', () => run('ps --quiet', 'h3'));
+  });
+
   it('releases the copies when it is removed', async () => {
     await run('service rm web');
     await eventually('a prune that removes the image', () => afterPrune('h1'));

@@ -113,7 +113,8 @@ export async function findRoute(
         },
         onFailure(thrown) {
           states.set(via, 'fails');
-          if (isNodeRefusal(thrown))
+          if (isRemoval(thrown)) reject(thrown);
+          else if (isNodeRefusal(thrown))
             cleanUps.push(clock.schedule(OTHER_ANSWERS_TIMEOUT_MS, () => isAccepted() || reject(thrown)));
           else onFailure(via, thrown);
         },
@@ -211,4 +212,9 @@ export function createLeaderWatch(
 /** A manager refuses a node whose certificate is invalid, or that was removed from the cluster. */
 export function isNodeRefusal(thrown: unknown): thrown is SkepError {
   return thrown instanceof SkepError && ['UNAUTHENTICATED', 'PERMISSION_DENIED'].includes(thrown.code);
+}
+
+/** A user has removed the node in the subject. Other refusals may come from a manager that is behind. */
+export function isRemoval(thrown: unknown): thrown is SkepError {
+  return isNodeRefusal(thrown) && thrown.subject !== undefined;
 }

@@ -27,6 +27,7 @@ import {
   createLeaderWatch,
   findRoute,
   isNodeRefusal,
+  isRemoval,
   jittered,
   type LeaderSearch,
   PAUSES,
@@ -57,7 +58,10 @@ export interface AssignedTasks {
   readonly webPorts: ReadonlyMap<string, readonly number[]>;
 }
 
+const NO_TASKS: AssignedTasks = { tasks: new Map(), withdrawn: new Set(), webPorts: new Map() };
+
 export interface SessionDependencies {
+  readonly nodeId: string;
   /** Returns the known manager addresses. The list changes as the managers report others. */
   readonly managers: () => readonly ManagerAddress[];
   /** The address at which a manager on this node would listen. */
@@ -196,7 +200,7 @@ function sessionRequest({ describeNode, reporter, witness }: SessionDependencies
 /** Stops the tasks of this machine if another one has the node's session, and throws the error again. */
 function stepAside({ worker, onRejected }: SessionDependencies, thrown: unknown): never {
   if (thrown instanceof SkepError && thrown.code === 'ALREADY_EXISTS') {
-    worker.assign({ tasks: new Map(), withdrawn: new Set(), webPorts: new Map() });
+    worker.assign(NO_TASKS);
     onRejected(thrown);
   }
   throw thrown;
@@ -342,6 +346,8 @@ export function openSession(dependencies: SessionDependencies): Session {
       await runSession({ ...dependencies, search, state, describer }, route, attempt);
     } catch (thrown) {
       if (attempt.signal.aborted) return;
+      // Their replacements run elsewhere.
+      if (isRemoval(thrown) && thrown.subject === dependencies.nodeId) dependencies.worker.assign(NO_TASKS);
       // On a relayed route, the leader may have refused the follower.
       if (isNodeRefusal(thrown) && route?.via === route?.leader) dependencies.onRejected(thrown);
       noteFailure(state.likelyLeader ?? '', thrown);

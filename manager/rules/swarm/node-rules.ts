@@ -11,6 +11,8 @@ import { holdersOf } from '../volumes/volume-places.ts';
 import { onlyCopies } from '../volumes/volume-rules.ts';
 import { managerLossError } from './node-checks.ts';
 
+const MAX_REMOVALS_KEPT = 200;
+
 /** Applies the specification. A changed drain deadline starts counting now; an unchanged one keeps its end time. */
 function withSpec(node: Node, spec: NodeSpec, nowMs: number): Node {
   const { drainUntilMs, ...rest } = node;
@@ -65,10 +67,21 @@ export function removeNodeRule(
       }),
     );
   return {
-    changes: [{ kind: 'remove', objectKind: 'node', id: node.id }, ...abandoned],
+    changes: [
+      { kind: 'remove', objectKind: 'node', id: node.id },
+      ...abandoned,
+      ...recordRemoval(view, node),
+    ],
     // The other copy of a replicated volume takes over, or waits for a user.
     result: { node, lostVolumes: lostVolumes.filter((name) => !hasCopyElsewhere(view, name, node)) },
   };
+}
+
+/** A node that is only unknown keeps its tasks, because the managers may have gone back to an older state. */
+function recordRemoval({ cluster }: StoreView, { id }: Node): readonly Change[] {
+  if (cluster === undefined) return [];
+  const removedNodeIds = [...(cluster.removedNodeIds ?? []), id].slice(-MAX_REMOVALS_KEPT);
+  return [{ kind: 'put', object: { ...cluster, removedNodeIds } }];
 }
 
 function hasCopyElsewhere({ volumes, nodes }: StoreView, name: string, node: Node): boolean {

@@ -133,6 +133,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['ownProxies'],
     ['limitedStacks'],
     ['wentBackAtMs'],
+    ['removedNodeIds'],
     ['alerting', 'channels', 'filter'],
     ['alerting', 'silences', 'stack'],
     ['closedPaths'],

@@ -36,7 +36,7 @@ it('a reboot leads visitors away first, admits no second one, and gives up when 
   await until('ok', health);
 
   const first = reboot(cluster, '--timeout=25s', 'h2');
-  await until('rebooting', health);
+  await Promise.race([until('rebooting', health), first.then(({ text }) => assert.fail(text))]);
   await until('h1', holder);
   assert.equal(await availability(), 'active');
   const second = execInHost(cluster.name, CLIENT_HOST, [...REBOOT, '--if-required']);

@@ -233,6 +233,7 @@ async function boot(world: World, machine: NodeMachine, process: SimProcess): Pr
   const mirrors = world.parts.flatMap((part) => part.startMirrors?.(machine, volumes) ?? []);
   const [addresses] = world.parts.flatMap((part) => part.startAddresses?.(machine) ?? []);
   const session: Session = openSession({
+    nodeId: machine.nodeId,
     managers: () => managerNames().map((manager) => ({ nodeId: manager, address: manager })),
     random: world.inputs.random,
     connectTo: (address) => connectionTo(caller, address, world),

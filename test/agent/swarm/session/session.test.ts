@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
+  type AssignedTasks,
   openSession,
   type Session,
   type SessionDependencies,
@@ -99,6 +100,38 @@ describe('the session with a manager', () => {
       });
       await session?.close();
       assert.equal(sessions, expectedSessions);
+    });
+  }
+
+  for (const [subject, expected] of [
+    ['own', true],
+    ['other', false],
+    [undefined, false],
+  ] as const) {
+    it(`${expected ? 'stops' : 'keeps'} the tasks after a refusal that names ${subject ?? 'no'} node as removed`, async () => {
+      let hasStopped = false;
+      let session: Session | undefined;
+      await new Promise((onRejected) => {
+        session = openSession({
+          nodeId: 'own',
+          managers: () => [{ nodeId: 'a', address: 'a' }],
+          connectTo: () =>
+            connectionWith({
+              leader: () => Promise.reject(new SkepError('PERMISSION_DENIED', 'refused', { subject })),
+            }),
+          clock: fastClock(),
+          random: systemRandom,
+          log: () => undefined,
+          worker: {
+            assign: ({ tasks }: AssignedTasks) => {
+              hasStopped = tasks.size === 0;
+            },
+          },
+          onRejected,
+        } as unknown as SessionDependencies);
+      });
+      await session?.close();
+      assert.equal(hasStopped, expected);
     });
   }
 
