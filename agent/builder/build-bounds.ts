@@ -2,6 +2,7 @@
 
 import { hasCode } from '../../lib/errors.ts';
 import { formatPlatform, normalArchitecture, parsePlatform } from '../../lib/images/platform.ts';
+import type { Slots } from '../../platform/slots.ts';
 import type { BuildAction } from '../images/dockerfile/build-plan.ts';
 import { machinePlatform } from '../images/pull/machine-platform.ts';
 import type { Image } from '../images/store/image-store.ts';
@@ -16,11 +17,16 @@ export function requireOrdinaryAction(bounds: BuildBounds, action: BuildAction):
     throw bounds.refusal('make the node itself fetch a URL', 'fetch it in a RUN step, with curl or git');
 }
 
-export function scopedTools(tools: BuilderTools, { scope }: BuildBounds): BuilderTools {
-  const { cache, cacheMounts } = tools;
+export function scopedTools(tools: BuilderTools, { scope, memoryBytes }: BuildBounds): BuilderTools {
+  const { cache, cacheMounts, runSlots, stepLocks } = tools;
   const scoped = (name: string) => `\0${JSON.stringify([scope, name])}`;
+  // Each step may use the whole limit, so they take turns.
+  const inTurn: Slots = {
+    run: (work, signal) => stepLocks(scoped('run'), () => runSlots.run(work, signal), signal),
+  };
   return {
     ...tools,
+    runSlots: memoryBytes === undefined ? runSlots : inTurn,
     cache: {
       ...cache,
       note: (subject) => cache.note(scoped(subject)),

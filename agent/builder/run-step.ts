@@ -5,6 +5,7 @@ import { blankTaskSpec } from '../../lib/services/blank-service.ts';
 import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { hostAddress } from '../../lib/specification/container-fields.ts';
 import { ignorePatterns } from '../../lib/text/path-pattern.ts';
+import { formatMemory } from '../../lib/text/units.ts';
 import { writePrivate } from '../../platform/files.ts';
 import { BUILD_ID_BYTES, buildContainerId } from '../containers/core/container-ids.ts';
 import type {
@@ -17,6 +18,7 @@ import type {
 import type { BuildAction, RunMount, FileSource as SourceName } from '../images/dockerfile/build-plan.ts';
 import { DEFAULT_PATH, EMPTY_IMAGE_CONFIG } from '../images/store/image-config.ts';
 import { containerRequest, mergeEnv } from '../launch/request/container-request.ts';
+import { HIGHEST_SCORE } from '../launch/request/kill-order.ts';
 import type { BuildSession } from './build-session.ts';
 import { clearContainer } from './clear-container.ts';
 import { gatherList, isFolderMatch, planCopy } from './core/copy-plan.ts';
@@ -55,7 +57,8 @@ function requestFor(
   const blank = blankTaskSpec('');
   const { reservations } = blank;
   const container = mainContainerOf(blank);
-  const { memoryBytes, shmSizeBytes, controlGroup, ulimits = [] } = session.header.limits ?? {};
+  const memoryBytes = memoryLimitOf(session);
+  const { shmSizeBytes, controlGroup, ulimits = [] } = session.header.limits ?? {};
   const spec = {
     ...container,
     command: action.argv,
@@ -67,6 +70,7 @@ function requestFor(
     ...(shmSizeBytes === undefined ? {} : { shmSizeBytes }),
     ...(controlGroup === undefined ? {} : { controlGroup }),
     ...(action.isPrivileged ? { privileged: true } : {}),
+    ...(session.bounds === undefined ? {} : { oomScoreAdj: HIGHEST_SCORE }),
   };
   const limits = memoryBytes === undefined ? {} : { memoryBytes };
   const subject = {
@@ -105,6 +109,19 @@ async function withNetwork<Result>(
   } finally {
     session.network.release(id);
   }
+}
+
+function memoryLimitOf({ header, bounds }: RunStep['session']): number | undefined {
+  const [asked, allowed] = [header.limits?.memoryBytes, bounds?.memoryBytes];
+  if (allowed === undefined) return asked;
+  return asked !== undefined && asked > 0 ? Math.min(asked, allowed) : allowed;
+}
+
+const KILLED_EXIT_CODE = 137;
+
+function describeExit(exitCode: number, { bounds }: RunStep['session']): string {
+  if (exitCode !== KILLED_EXIT_CODE || bounds?.memoryBytes === undefined) return `exit code ${exitCode}`;
+  return `exit code ${exitCode}; the memory of its stack is limited to ${formatMemory(bounds.memoryBytes)}`;
 }
 
 /** Forwards the program's output and returns its exit code. */
@@ -146,7 +163,7 @@ async function runContainer(run: RunStep, request: ContainerRequest): Promise<vo
   const lines = tail.lines();
   throw new SkepError(
     'FAILED_PRECONDITION',
-    exitCode === null ? 'the container of this instruction was lost' : `exit code ${exitCode}`,
+    exitCode === null ? 'the container of this instruction was lost' : describeExit(exitCode, session),
     {
       help:
         lines.length === 0

@@ -144,6 +144,17 @@ describe('the builds and commits of a deployer', { skip: whyNoDocker() }, () => 
     ]);
   });
 
+  it('has no more memory than its stack, and the highest score for the OOM killer', () => {
+    const hungry = `'${BASE}RUN dd if=/dev/zero of=/dev/null bs=200M count=1'`;
+    return expect('h2', [
+      ['skep stack limit shop --memory 64m', /./],
+      [`build ci ${hungry} -t shop-x`, /exit code 137.*limited to 64/s, 1],
+      [`build ci ${hungry}`, /exit code 137/, 1],
+      [`skep stack limit shop --rm && build ci ${hungry} -q`, /sha256/],
+      [`build ci '${BASE}RUN echo score-$(cat /proc/self/oom_score_adj)'`, /score-1000/],
+    ]);
+  });
+
   const withDocker = (start: string): readonly Line[] => [
     [`${start} build dev '${BASE}COPY file /' -q -t shop-docker`, /sha256/],
     [`${start} build dev '${BASE}' -t blog-web`, /not one of its stacks/, 1],

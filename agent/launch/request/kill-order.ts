@@ -4,7 +4,7 @@ import type { TaskSpec } from '../../../lib/domain/objects.ts';
 import { mainContainerOf, mainReservations } from '../../../lib/services/sidecars.ts';
 
 /** A score counts like so many thousandths of the node's memory (proc_pid_oom_score_adj(5)). */
-const HIGHEST_SCORE = 1_000;
+export const HIGHEST_SCORE = 1_000;
 /** Leaves room above it for the containers that users want to go first. */
 const UNRESERVED_SCORE = 700;
 const RESERVED_SCORE = 500;

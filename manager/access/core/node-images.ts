@@ -6,6 +6,7 @@ import { formatReference, parseReferenceOrNull } from '../../../lib/images/image
 import { blankTaskSpec } from '../../../lib/services/blank-service.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import type { BuildHeader, Caller } from '../../../proto/messages.ts';
+import { findLimitedStack } from '../../rules/limits/limited-stacks.ts';
 import { wayToHost } from '../../rules/services/ordinary-fields.ts';
 import type { StoreView } from '../../store/store.ts';
 import { createNameFilter, deployedStacks, requireOwnImageName } from './built-images.ts';
@@ -62,6 +63,12 @@ function specialSettingOfBuild(view: StoreView, { network, limits }: BuildHeader
   return wayToHost(view, { ...task, container: { ...mainContainerOf(task), ...settings } });
 }
 
+/** Returns the highest limit, because the caller could build for that stack alone. */
+function memoryOfBuild(view: StoreView, stacks: readonly string[]): number | undefined {
+  const limits = stacks.flatMap((stack) => findLimitedStack(view, stack)?.limits.memoryBytes ?? []);
+  return limits.length < stacks.length ? undefined : Math.max(...limits);
+}
+
 /** Returns what a build of the caller may use. Throws PERMISSION_DENIED. */
 export function buildBoundsOf(
   images: readonly NamedImage[],
@@ -78,6 +85,7 @@ export function buildBoundsOf(
   if (special !== undefined) throw refusal(`build with ${special}`);
   return {
     scope: stacks.join(),
+    memoryBytes: memoryOfBuild(view(), stacks),
     refusal,
     requireImage(reference: string, image?: NamedImage): void {
       if (image === undefined) requireUsableImage(view(), caller, reference);
