@@ -59,9 +59,18 @@ export function boundedSupply(
     )
       throw bounds.refusal(`use an image for ${options.platform} on a node with ${formatPlatform(own)}`);
     const stored = imageOnNode(dependencies, reference);
-    bounds.requireImage(reference, stored);
-    if (stored !== undefined && stored.localReferences.length > 0) return stored;
-    const image = await dependencies.supplyImage(reference, { ...options, platform: formatPlatform(own) });
+    const needsPull = bounds.needsOwnPull(reference, stored);
+    if (!needsPull) {
+      bounds.requireImage(reference, stored);
+      if (stored !== undefined && stored.localReferences.length > 0) return stored;
+    }
+    const pull = options.pull || needsPull;
+    const image = await dependencies.supplyImage(reference, {
+      ...options,
+      pull,
+      platform: formatPlatform(own),
+    });
+    if (needsPull || (image.isPrivate && (pull || image.id !== stored?.id))) bounds.allowPulled(image.id);
     bounds.requireImage(reference, image);
     return image;
   };

@@ -64,6 +64,10 @@ export interface BuildBounds {
   refusal(asked: string, help?: string): SkepError;
   /** Throws PERMISSION_DENIED unless the build may read the image. Without `image`, this node does not have it. */
   requireImage(reference: string, image?: Image): void;
+  /** Reports whether the image is private, and the build may only read it if the registry accepts its login. */
+  needsOwnPull(reference: string, image?: Image): boolean;
+  /** Records that the registry has given a private image to this build. */
+  allowPulled(imageId: string): void;
 }
 
 export interface BuildSession extends BuildDependencies, BuilderTools {

@@ -52,7 +52,10 @@ async function getBaseImage(
     return localImage;
   const { domain } = parseReference(reference);
   const login = (await findLogin(domain)) ?? null;
-  const pulled = await engine.puller.pull({ reference, login, platform }, { onProgress, signal });
+  const pulled = await engine.puller.pull(
+    { reference, login, platform, isForBuild: true },
+    { onProgress, signal },
+  );
   return pulled.image;
 }
 

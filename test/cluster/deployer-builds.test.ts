@@ -5,6 +5,7 @@ import { after, before, describe, it } from 'node:test';
 import { pathExists } from '../../platform/files.ts';
 import { CLIENT_HOST } from '../../playground/core/names.ts';
 import { currentClients, runLine, whyNoCurrentClients, whyNoDocker } from '../docker-clients/docker-cli.ts';
+import { PASSWORD, reasonToSkip, startRegistry, USERNAME } from '../registry/programs.ts';
 import { serveSsh } from './ssh-host.ts';
 import { awaitUp, bringUp, type TestCluster } from './test-cluster.ts';
 
@@ -48,7 +49,7 @@ describe('the builds and commits of a deployer', { skip: whyNoDocker() }, () => 
   };
 
   before(async () => {
-    const daemonOptions = ['--docker-tcp', '0.0.0.0:2376'];
+    const daemonOptions = ['--docker-tcp', '0.0.0.0:2376', '--insecure-registry', '172.30.0.0/16'];
     cluster = await bringUp('deployer', { managers: 2, workers: 1, daemonOptions });
     url = `root@${(await serveSsh(cluster, CLIENT_HOST)).address}:${cluster.folder}/shop`;
     for (const stack of ['shop', 'blog']) {
@@ -105,6 +106,33 @@ describe('the builds and commits of a deployer', { skip: whyNoDocker() }, () => 
       ].map((text): Line => [`build ci '${text}'`, OF_OTHERS, 1]),
       [`ci tag ${id} shop-copy`, OF_OTHERS, 1],
       [`build other 'FROM ${id}' -q`, /sha256/],
+    ]);
+  });
+
+  it('needs a login of its own for a private base image that another build has pulled', {
+    skip: reasonToSkip(),
+  }, async (test) => {
+    const registry = await startRegistry('password', cluster.state);
+    test.after(() => registry.close());
+    const image = `${registry.host}/base:1`;
+    const logIn = `printf '${PASSWORD}' | skep login -u ${USERNAME} --password-stdin ${registry.host}`;
+    await expect('h2', [
+      [
+        `${logIn} && build skep '${BASE}LABEL private=1' -q -t blog-private && skep save -o private.tar blog-private && skep rmi blog-private`,
+        /./,
+      ],
+      [
+        `skopeo --insecure-policy copy -q --dest-tls-verify=false --dest-creds '${USERNAME}:${PASSWORD}' docker-archive:private.tar docker://${image}`,
+        /^$/,
+      ],
+      [`build other 'FROM ${image}' -q && skep logout ${registry.host}`, /sha256/],
+      [`build ci 'FROM ${image}'`, /login/, 1],
+      [`ci tag ${image} shop-copy`, OF_OTHERS, 1],
+      [`ci service create -d --name shop_copy --replicas 0 ${image}`, /share add image/, 1],
+      [`build other 'FROM ${image}' -q`, /sha256/],
+      [`${logIn} && build ci 'FROM ${image}' -q`, /sha256/],
+      [`ci service create -d --with-registry-auth --name shop_copy --replicas 0 ${image}`, /./],
+      [`skep service rm shop_copy && skep logout ${registry.host}`, /./],
     ]);
   });
 

@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises';
 import { imageMessage, type LayerPhase, type Platform } from '../../../lib/domain/image.ts';
 import { hasCode, ignoreNotFound, invalidArgument, SkepError } from '../../../lib/errors.ts';
 import { digestOf } from '../../../lib/images/digest.ts';
-import { formatReference, type ImageReference } from '../../../lib/images/image-reference.ts';
+import { formatReference, type ImageReference, repositoryOf } from '../../../lib/images/image-reference.ts';
 import { basePlatform, platformRank } from '../../../lib/images/platform.ts';
 import { createSlots } from '../../../platform/slots.ts';
 import { throwIfCancelled } from '../../../registry/cancellation.ts';
@@ -230,6 +230,21 @@ interface Pull {
   readonly options: TransferOptions;
 }
 
+/** Many users also log in for public images. Docker's official ones, without a slash, are always public. */
+async function needsLogin(
+  { client }: PullDependencies,
+  { reference, request, options }: Pull,
+): Promise<boolean> {
+  if (request.login === null || !repositoryOf(reference).includes('/')) return false;
+  try {
+    await client.resolve(reference, { login: null, signal: options.signal });
+    return false;
+  } catch {
+    throwIfCancelled(options.signal);
+    return true;
+  }
+}
+
 /** Adds the missing parts of an image to the store, and names it. */
 async function addImage(
   dependencies: PullDependencies,
@@ -264,6 +279,7 @@ async function addImage(
     manifests: resolved.manifests.map(({ bytes }) => bytes),
     origin: 'registry',
     canBeFetchedAgain: true,
+    ...(request.isForBuild && { isPrivate: await needsLogin(dependencies, pull) }),
   });
   return { image, digest: resolved.digest, isNew: previous?.id !== image.id || missing.length > 0 };
 }

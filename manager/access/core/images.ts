@@ -37,6 +37,17 @@ function servicesNaming({ services }: StoreView, repository: string): readonly S
   );
 }
 
+/** Reports whether a build has needed a login to pull an image with this name. */
+export function isPrivateBase(view: StoreView, repository: string): boolean {
+  const isMarked = ({ isPrivate, digests }: NodeImage) =>
+    isPrivate === true && digests.some((name) => name.startsWith(`${repository}@`));
+  return (
+    repository.includes('/') &&
+    imagesOfNodes(view).some(isMarked) &&
+    ownerOfImage(view, repository) === undefined
+  );
+}
+
 /** A pulled image has no owner, but nodes must not hand it to those who lack its login. */
 function needsLoginOfOthers(
   view: StoreView,
@@ -45,6 +56,7 @@ function needsLoginOfOthers(
 ): boolean {
   const users = servicesNaming(view, repository);
   if (isShared(view, stack, 'image', repository) || users.some(isOwnService)) return false;
+  if (isPrivateBase(view, repository)) return true;
   return users.some((service) => service.registryLogin !== undefined && !runsLocalImage(service, repository));
 }
 
@@ -182,6 +194,7 @@ export function needsProof(view: StoreView, caller: Holder, container: Container
   const repository = repositoryOfImage(container.image);
   if (repository === undefined || container.imageId !== undefined) return false;
   if (localRepositories(view).has(repository)) return false;
+  if (isPrivateBase(view, repository)) return true;
   const hasLogin = (service: Service) =>
     service.registryLogin !== undefined &&
     !may(caller, 'deploy', placeOfService(view, service)) &&

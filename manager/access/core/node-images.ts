@@ -7,10 +7,11 @@ import { blankTaskSpec } from '../../../lib/services/blank-service.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import type { BuildHeader, Caller } from '../../../proto/messages.ts';
 import { findLimitedStack } from '../../rules/limits/limited-stacks.ts';
+import { repositoryOfImage } from '../../rules/owners/image-owners.ts';
 import { wayToHost } from '../../rules/services/ordinary-fields.ts';
 import type { StoreView } from '../../store/store.ts';
 import { createNameFilter, deployedStacks, requireOwnImageName } from './built-images.ts';
-import { refusalOfImage, requireUsableImage } from './images.ts';
+import { createImageRule, isPrivateBase, refusalOfImage, requireUsableImage } from './images.ts';
 
 /** Clients use an image without a name only right after its build. */
 const MAX_REMEMBERED_BUILDS = 1_000;
@@ -22,7 +23,7 @@ type NamedImage = Pick<NodeImage, 'references' | 'digests' | 'localReferences' |
 
 type ImageReader = ReturnType<typeof createImageReader>;
 
-/** Decides which images a caller may read: those with a name that it could run, and those that it has just built. */
+/** Decides which images a caller may read: those with a name that it could run, or that it has just built or pulled. */
 export function createImageReader() {
   const built = new Set<string>();
   const keyOf = (caller: Caller, imageId: string) => [imageId, ...deployedStacks(caller)].join();
@@ -87,6 +88,12 @@ export function buildBoundsOf(
     scope: stacks.join(),
     memoryBytes: memoryOfBuild(view(), stacks),
     refusal,
+    needsOwnPull(reference: string, image?: NamedImage): boolean {
+      if (!isPrivateBase(view(), repositoryOfImage(reference) ?? '')) return false;
+      if (image === undefined) return !createImageRule(view(), caller)(reference);
+      return image.digests.length > 0 && reader.filter(view(), caller)(image) === undefined;
+    },
+    allowPulled: (imageId: string) => reader.remember(caller, imageId),
     requireImage(reference: string, image?: NamedImage): void {
       if (image === undefined) requireUsableImage(view(), caller, reference);
       else reader.require(view(), caller, reference, image);

@@ -161,6 +161,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['description', 'unreached'],
     ['description', 'runId'],
     ['description', 'images', 'runsTraefik'],
+    ['description', 'images', 'isPrivate'],
     ['description', 'emulatedPlatforms'],
     ['description', 'volumeDetails', 'absent'],
     ['description', 'volumeDetails', 'ages'],

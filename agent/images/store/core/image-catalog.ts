@@ -89,6 +89,7 @@ export function showImage(catalog: ImageCatalog, id: string): Image {
     localReferences: localNames.map(([name]) => name),
     localNamedAtMs: localNames.map(([, { namedAtMs }]) => namedAtMs),
     digests: record?.digests ?? [],
+    ...(record?.isPrivate && { isPrivate: true }),
     lastUsedAtMs: record?.lastUsedAtMs ?? image.lastUsedAtMs,
   };
 }
@@ -113,6 +114,8 @@ export interface AddedImage {
   readonly digests: readonly string[];
   readonly manifests: readonly string[];
   readonly isIntermediate: boolean;
+  /** Absent = as before. */
+  readonly isPrivate?: boolean | undefined;
 }
 
 function appendUnique(before: readonly string[], added: readonly string[], limit: number): readonly string[] {
@@ -128,6 +131,7 @@ export function addImage(catalog: ImageCatalog, added: AddedImage, nowMs: number
     digests: appendUnique(before?.digests ?? [], added.digests, MAX_DIGESTS),
     manifests: appendUnique(before?.manifests ?? [], added.manifests, MAX_MANIFESTS),
     isIntermediate: added.isIntermediate && before?.isIntermediate !== false,
+    ...((added.isPrivate ?? before?.isPrivate) && { isPrivate: true }),
   };
   const names = added.references.map((name) => [name, { imageId: image.id, origin, namedAtMs }] as const);
   return {

@@ -20,6 +20,8 @@ export interface ImageRecord {
   readonly manifests: readonly string[];
   /** True for a step of a build, which users do not see. */
   readonly isIntermediate: boolean;
+  /** As in `Image`. */
+  readonly isPrivate?: true;
 }
 
 export interface NamedImage {
@@ -66,6 +68,7 @@ function readRecord(value: unknown): ImageRecord {
     digests: textsOrEmpty(record.digests, 'digests'),
     manifests: textsOrEmpty(record.manifests, 'manifests').map(readDigest),
     isIntermediate: record.isIntermediate === true,
+    ...(record.isPrivate === true && { isPrivate: true }),
   };
 }
 
