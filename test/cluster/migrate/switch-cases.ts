@@ -118,7 +118,7 @@ export function describeSwitch(name: string, isBeside: boolean): void {
     });
 
     it('does not return beside a single container of Skep with its files', async () => {
-      const host = skepHostFor(scene, await dockerHostOf(scene, 'shop_files.1'));
+      const host = (await skep('service ps -f desired-state=running --format {{.Node}} shop_files')).trim();
       await scene.sh(host, 'skep run -d --name repair --network none -v /srv:/srv box:1 sleep 600');
       await assert.rejects(skep('migrate undo --yes shop'), /Skep's container repair on .* also has \/srv/);
       await scene.sh(host, 'skep rm -f repair');
