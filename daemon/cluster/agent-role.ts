@@ -23,7 +23,7 @@ import { createNetworkBrokerClient } from '../../agent/network/local/network-bro
 import type { NodeNetwork } from '../../agent/network/node-network.ts';
 import type { StoredContainer } from '../../agent/standalone/core/container-record.ts';
 import { openWitness } from '../../agent/swarm/session/seen-state.ts';
-import { openSession, type Session } from '../../agent/swarm/session/session.ts';
+import { NO_TASKS, openSession, type Session } from '../../agent/swarm/session/session.ts';
 import { createStatusReporter } from '../../agent/swarm/session/status-reporter.ts';
 import { serveTunnels } from '../../agent/swarm/tunnel/serve-tunnels.ts';
 import { createWorker, type Worker } from '../../agent/swarm/worker/worker.ts';
@@ -179,11 +179,9 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     standbyImages,
   };
   const session: Session = openSession({
+    ...dependencies,
     nodeId: dependencies.state.nodeId,
     witness,
-    random: dependencies.random,
-    managers: dependencies.managers,
-    ownManager: dependencies.ownManager,
     connectTo: (address) => connectToManager(address, identities),
     describeNode: () =>
       describeNode(dependencies, {
@@ -196,8 +194,6 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
         addressReports: addresses.reports(),
       }),
     reporter,
-    clock,
-    log,
     worker,
     network: engine.network,
     ingress: engine.ingress,
@@ -207,7 +203,6 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
       dependencies.onSession(message);
     },
     onServing: addresses.noteServing,
-    onRejected: dependencies.onRejected,
     whileOpen: (...open) => serveSession(dependencies, { ...parts, moves, copies }, ...open),
   });
   const cleanups = [
@@ -248,7 +243,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
       await addresses.handOver();
       await disconnect();
       await addresses.leave();
-      worker.assign({ tasks: new Map(), withdrawn: new Set(), webPorts: new Map() });
+      worker.assign(NO_TASKS);
       await untilTasksEnded(worker, clock);
       await mirrors.leave();
       await closeWorker();

@@ -58,7 +58,7 @@ export interface AssignedTasks {
   readonly webPorts: ReadonlyMap<string, readonly number[]>;
 }
 
-const NO_TASKS: AssignedTasks = { tasks: new Map(), withdrawn: new Set(), webPorts: new Map() };
+export const NO_TASKS: AssignedTasks = { tasks: new Map(), withdrawn: new Set(), webPorts: new Map() };
 
 export interface SessionDependencies {
   readonly nodeId: string;
