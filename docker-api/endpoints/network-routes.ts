@@ -18,6 +18,7 @@ import {
   type ShownNetwork,
 } from '../swarm/object-filters.ts';
 import { callManagers } from './managers.ts';
+import { noteNetworkListing } from './stack-calls.ts';
 
 /** Errors that mean that no manager is available. The response then lists only the node's networks. */
 const NO_MANAGER: ReadonlySet<string> = new Set(['FAILED_PRECONDITION', 'UNAVAILABLE', 'NOT_LEADER']);
@@ -59,8 +60,11 @@ function isListed({ network, scope }: ShownNetwork): boolean {
   return scope === 'local' || network.spec.driver === 'overlay';
 }
 
-async function list({ query, call }: DockerRequest, node: NodeCalls): Promise<Answer> {
-  const isWanted = networkFilter(filtersOf(query.text('filters'), NETWORK_FILTERS));
+async function list(request: DockerRequest, node: NodeCalls): Promise<Answer> {
+  const { query, call } = request;
+  const filters = filtersOf(query.text('filters'), NETWORK_FILTERS);
+  const isWanted = networkFilter(filters);
+  noteNetworkListing(request, filters);
   const all = await allNetworks(node, call);
   const wanted = all.filter((shown) => isListed(shown) && isWanted(shown));
   return { kind: 'json', value: wanted.map(({ network, scope }) => networkJson(network, scope)) };

@@ -19,7 +19,7 @@ import { listedTask, shownTask, taskJson } from '../swarm/task-json.ts';
 import { previousForm, withPreviousForm } from '../swarm/written-form.ts';
 import { logOptionsOf, outputsOf } from './log-options.ts';
 import { managerRoutes, networksById } from './managers.ts';
-import { noteCall, noteListing, noteRemoval } from './stack-calls.ts';
+import { mayBeDeploy, noteCall, noteInspection, noteListing, noteRemoval } from './stack-calls.ts';
 
 const serviceInClientForm = (service: Service, networks: NetworksById) =>
   serviceJson(service, networks, false);
@@ -65,11 +65,13 @@ async function list(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   return { kind: 'json', value };
 }
 
-async function inspect({ parameters, query, call }: DockerRequest, node: NodeCalls): Promise<Answer> {
+async function inspect(request: DockerRequest, node: NodeCalls): Promise<Answer> {
+  const { parameters, query, call } = request;
   const [service, networks] = await Promise.all([
     node.control.getService({ reference: parameters.id ?? '' }, call),
     networksById(node, call),
   ]);
+  noteInspection(request, service.id);
   return { kind: 'json', value: serviceJson(service, networks, query.flag('insertDefaults')) };
 }
 
@@ -148,6 +150,7 @@ async function update(request: DockerRequest, node: NodeCalls): Promise<Answer> 
       noResolveImage: request.version >= CLIENT_RESOLVES_DIGESTS_SINCE,
       ...written,
       ...noteCall(request, current.id),
+      takesHeldFiles: mayBeDeploy(request, current.id),
       rollback: false,
       ...(registryLogin === undefined ? {} : { registryLogin }),
     },

@@ -1,8 +1,8 @@
 // `docker stack deploy` lists the services of its stack, and then sends each of them over the same connection. With
-// `--prune`, another listing and the removals come first.
+// `--prune`, another listing and the removals come first. Its secrets and configs follow a listing of its networks.
 
 import { randomUUID } from 'node:crypto';
-import type { StackCalls } from '../../lib/domain/objects.ts';
+import type { FileSpec, StackCalls } from '../../lib/domain/objects.ts';
 import { STACK_LABEL } from '../../lib/text/labels.ts';
 import type { DockerRequest } from '../endpoint.ts';
 import type { Filters } from '../filters.ts';
@@ -16,8 +16,30 @@ interface Run {
 }
 
 const runs = new WeakMap<Caller['connection'], Run>();
+/** The label filters of the last listing of networks. */
+const networkLabels = new WeakMap<Caller['connection'], readonly string[]>();
+const inspectedIds = new WeakMap<Caller['connection'], string>();
+
+export function noteNetworkListing({ connection }: Caller, filters: Filters): void {
+  networkLabels.set(connection, filters.values('label'));
+}
+
+export function isFileOfDeploy({ connection }: Caller, { labels }: FileSpec): boolean {
+  return networkLabels.get(connection)?.includes(`${STACK_LABEL}=${labels[STACK_LABEL]}`) === true;
+}
+
+export function noteInspection({ connection }: Caller, id: string): void {
+  inspectedIds.set(connection, id);
+}
+
+/** Other commands inspect a service before they change it. This also finds a deploy whose connection has changed. */
+export function mayBeDeploy({ connection }: Caller, id: string): boolean {
+  return inspectedIds.get(connection) !== id;
+}
 
 export function noteListing({ connection }: Caller, filters: Filters, pendingIds: readonly string[]): void {
+  networkLabels.delete(connection);
+  inspectedIds.delete(connection);
   const run = runs.get(connection);
   if (filters.values('label').some((label) => label.startsWith(`${STACK_LABEL}=`))) {
     const runId = run?.lastStep === 'removal' ? run.runId : randomUUID();

@@ -231,3 +231,21 @@ const FOLDERS: Readonly<Record<FileKind, string>> = { secret: '/run/secrets', co
 export function pathInContainer(kind: FileKind, { target }: Pick<FileReference, 'target'>): string {
   return normalizePath(target.startsWith('/') ? target : `${FOLDERS[kind]}/${target}`);
 }
+
+/** Points the container's references at this version of the file, except references that are fixed to a version. */
+function withNewest(container: ContainerSpec, file: Secret | Config): ContainerSpec {
+  const fileId = fileIdOf(file.id);
+  const follow = (reference: FileReference): FileReference =>
+    reference.fixed !== true && reference.id !== file.restoredId && fileIdOf(reference.id ?? '') === fileId
+      ? { ...reference, id: file.id, version: versionOf(file) }
+      : reference;
+  const references = filesOfSpec(container, file.kind);
+  const items = references.map(follow);
+  if (items.every((reference, index) => reference.id === references[index]?.id)) return container;
+  return file.kind === 'secret' ? { ...container, secrets: { items } } : { ...container, configs: { items } };
+}
+
+export function withFile(spec: ServiceSpec, file: Secret | Config): ServiceSpec {
+  const container = withNewest(mainContainerOf(spec.task), file);
+  return container === mainContainerOf(spec.task) ? spec : { ...spec, task: { ...spec.task, container } };
+}

@@ -1,4 +1,3 @@
-import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import {
   type Config,
   type FileKind,
@@ -18,6 +17,7 @@ import {
   filesOfTask,
   isSameTaskSpec,
   versionOf,
+  withFile,
 } from '../../../lib/services/file-versions.ts';
 import {
   previousAfterChange,
@@ -27,6 +27,7 @@ import {
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { withHistory } from '../../../lib/services/version-history.ts';
 import { hasVersions, isNamedBy, isVersionNeeded, newestFiles } from '../../rules/files/file-users.ts';
+import { awaitsOwnUpdate, holdOf } from '../../rules/files/held-files.ts';
 import { areObjectsArriving } from '../../rules/swarm/recovery.ts';
 import { differsBeyondConstraints } from '../../rules/versions/outdated.ts';
 import { phaseOf } from '../../rules/versions/phase.ts';
@@ -52,7 +53,10 @@ export const decideFiles: Decide = (view, { nowMs }, focus) => {
     if (!hasVersions(files) || areObjectsArriving(view)) continue;
     const newest = newestFiles(files);
     for (const file of newest.values()) {
-      if (file.spreading === true && !isFull(pass)) applyVersion(pass, view, nowMs, file);
+      const hold = holdOf(view, file);
+      if (isFull(pass) || hold === 'untaken') continue;
+      if (file.spreading === true) applyVersion(pass, view, nowMs, file);
+      else if (hold === 'taken') clearFlag(pass, file, 'isHeld');
     }
     if (newest.size < files.size) removeOldVersions(pass, view, files, newest);
   }
@@ -61,24 +65,6 @@ export const decideFiles: Decide = (view, { nowMs }, focus) => {
   }
   return toDecision(pass);
 };
-
-/** Points the container's references at this version of the file, except references that are fixed to a version. */
-function withNewest(container: ContainerSpec, file: Secret | Config): ContainerSpec {
-  const fileId = fileIdOf(file.id);
-  const follow = (reference: FileReference): FileReference =>
-    reference.fixed !== true && reference.id !== file.restoredId && fileIdOf(reference.id ?? '') === fileId
-      ? { ...reference, id: file.id, version: versionOf(file) }
-      : reference;
-  const references = filesOfSpec(container, file.kind);
-  const items = references.map(follow);
-  if (items.every((reference, index) => reference.id === references[index]?.id)) return container;
-  return file.kind === 'secret' ? { ...container, secrets: { items } } : { ...container, configs: { items } };
-}
-
-function withFile(spec: ServiceSpec, file: Secret | Config): ServiceSpec {
-  const container = withNewest(mainContainerOf(spec.task), file);
-  return container === mainContainerOf(spec.task) ? spec : { ...spec, task: { ...spec.task, container } };
-}
 
 /** Returns the service with the version of the file; the same object if it has it. */
 function withVersion(view: StoreView, service: Service, file: Secret | Config): Service {
@@ -118,17 +104,19 @@ function applyVersion(pass: Pass, view: StoreView, nowMs: number, file: Secret |
   let isDone = true;
   for (const service of view.services.values()) {
     const next = withVersion(view, service, file);
-    if (next === service) continue;
+    if (next === service || awaitsOwnUpdate(service, file)) continue;
     isDone = false;
     if (isFull(pass)) break;
     put(pass, next);
     addChanges(pass, revisionChanges(view, service, next, { nowMs, author }));
   }
-  // Once all services have this version, clear the file's `spreading` flag. That write needs a pass without other
-  // changes, because a large file fills a whole log entry.
-  if (!isDone || pass.budget.changes.length > 0) return;
-  const { spreading: _done, ...rest } = file;
-  put(pass, rest);
+  if (isDone) clearFlag(pass, file, 'spreading');
+}
+
+/** This needs a pass without other changes, because a large file fills a whole log entry. */
+function clearFlag(pass: Pass, file: Secret | Config, flag: 'spreading' | 'isHeld'): void {
+  const { [flag]: _cleared, ...rest } = file;
+  if (pass.budget.changes.length === 0) put(pass, rest);
 }
 
 function removeOldVersions(pass: Pass, view: StoreView, files: Files, newest: Files): void {

@@ -162,13 +162,18 @@ function changeFile(
   { spec, data }: { readonly spec: FileSpec; readonly data: Uint8Array },
 ): Outcome<Secret | Config> {
   const { kind } = current;
-  const isSameContent = hasContent(current, data) && current.spec.templateDriver === spec.templateDriver;
+  const isLike = (file: Secret | Config) =>
+    hasContent(file, data) && file.spec.templateDriver === spec.templateDriver;
+  const isSameContent = isLike(current);
   if (isSameContent && isSameData(current.spec, spec)) return { changes: [], result: current };
   if (isSameContent) {
     const object = { ...current, spec };
     return { changes: checkedChanges(view, [{ kind: 'put', object }]), result: object };
   }
   const number = versionOf(current) + 1;
+  // Services that never got the held content need no restart to return from it.
+  const restored =
+    current.isHeld === true ? versionsOf(filesOf(view, kind), current.id).findLast(isLike) : undefined;
   const object: Secret | Config = {
     kind,
     id: versionId(fileIdOf(current.id), number),
@@ -180,6 +185,7 @@ function changeFile(
     number,
     firstCreatedAtMs: current.firstCreatedAtMs ?? current.createdAtMs,
     spreading: true,
+    ...(restored && { restoredId: restored.id }),
   };
   return { changes: checkedChanges(view, [{ kind: 'put', object }]), result: object };
 }
@@ -223,7 +229,7 @@ function followersOf(view: StoreView, { kind, id }: Secret | Config): readonly F
 export function updateFileRule(
   view: StoreView,
   context: RuleContext,
-  { kind, reference, version, data, addLabels, removeLabels }: UpdateFileRequest,
+  { kind, reference, version, data, addLabels, removeLabels, isHeld }: UpdateFileRequest,
 ): Outcome<UpdateFileResponse> {
   const current = findFile(filesOf(view, kind), kind, reference);
   if (version !== undefined) requireVersion(`${kind} "${current.spec.name}"`, version, current.version);
@@ -232,14 +238,15 @@ export function updateFileRule(
   const { changes, result } = changeFile(view, context, current, { spec, data: data ?? current.data });
   const isNewContent = result.id !== current.id;
   const file = showFile(result);
-  if (isNewContent) return { changes, result: { file, isNewContent, followers: followersOf(view, result) } };
   // The same content again reaches the services that were rolled back from it.
-  const behind =
-    data === undefined ? [] : followersOf(view, result).filter(({ action }) => action !== 'fixed');
-  return {
-    changes: behind.length === 0 ? changes : [{ kind: 'put', object: { ...result, spreading: true } }],
-    result: { file, isNewContent, followers: behind },
-  };
+  const followers = (data === undefined ? [] : followersOf(view, result)).filter(
+    ({ action }) => isNewContent || action !== 'fixed',
+  );
+  const response = { file, isNewContent, followers };
+  if (followers.length === 0) return { changes, result: response };
+  const { isHeld: _earlier, ...stored } = result;
+  const object = { ...stored, spreading: true, ...(isHeld === true && { isHeld }) };
+  return { changes: [{ kind: 'put', object }], result: response };
 }
 
 /** Creates or updates a secret or config of a stack. */

@@ -27,6 +27,7 @@ import type { ServiceResponse, UpdateServiceRequest } from '../../../proto/messa
 import type { StoreView } from '../../store/store.ts';
 import { checkWrite, warningsOf } from '../check/check-write.ts';
 import { resolveFiles } from '../files/file-rules.ts';
+import { withHeldFiles } from '../files/held-files.ts';
 import { findService, requireServiceVersion } from '../find.ts';
 import {
   pinContainer,
@@ -249,7 +250,7 @@ function changeService(
   const requested = withCurrentContents(request.spec, readSpec, service.spec);
   const resolved = resolveSpec(view, context, requested, answers, service);
   const chosen = chosenReplicas(service, resolved.spec, request);
-  const { spec } = chosen;
+  const spec = request.takesHeldFiles === true ? withHeldFiles(view, chosen.spec) : chosen.spec;
   const warnings = [...resolved.warnings, ...chosen.warnings];
   if (writtenForm !== undefined)
     warnings.push(...lostFileWarnings(service.spec, spec), ...lostConfinementWarnings(service.spec, spec));

@@ -184,8 +184,8 @@ const FIFTH_FIELDS: FieldPaths = {
   task: [['status', 'container', 'wasNodeFull']],
   // Not those of replicated volumes, which earlier managers prevent. Without them, a volume would have one copy.
   volume: [['bindsSlots'], ['keptFor']],
-  secret: [['restoredId']],
-  config: [['restoredId']],
+  secret: [['restoredId'], ['isHeld']],
+  config: [['restoredId'], ['isHeld']],
   alert: [['cover']],
   backup: [
     ['template'],

@@ -90,13 +90,27 @@ export function deployWithDocker(
     const known = (await control.listNetworks({})).networks.map(({ spec }) => spec.name);
     for (const spec of networks) if (!known.includes(spec.name)) await control.createNetwork({ spec });
     for (const { kind, spec, data } of files)
-      await control.updateFile({ kind, reference: spec.name, data, addLabels: {}, removeLabels: [] });
+      await control.updateFile({
+        kind,
+        reference: spec.name,
+        data,
+        addLabels: {},
+        removeLabels: [],
+        isHeld: true,
+      });
     const current = (await control.listServices({})).services;
     for (const { spec } of chance.happens(0.5) ? services : services.toReversed()) {
       await pause(clock, chance.below(200));
       const found = current.find((service) => service.spec.name === spec.name);
       if (found === undefined) await control.createService({ spec });
-      else await control.updateService({ reference: found.id, version: 0, spec, rollback: false });
+      else
+        await control.updateService({
+          reference: found.id,
+          version: 0,
+          spec,
+          rollback: false,
+          takesHeldFiles: true,
+        });
     }
   };
   return runClient(world, `docker stack deploy --prune=${prune}`, run, ownerIn(world).caller);
