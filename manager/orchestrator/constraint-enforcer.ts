@@ -10,10 +10,11 @@ import { createPlacementCheck, type PlacementCheck } from '../../lib/placement/p
 import { type StopBudget, stopBudget } from '../../lib/services/disruption-budget.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
+import { earlierRunOf } from '../rules/versions/earlier-run.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
 import { mayKeepGlobalTask } from './global.ts';
 import { brokenConstraint, constraintReason, stoppedByManagers } from './leaving.ts';
-import { createPass, nodesToCheck, type Pass, put, toDecision } from './pass.ts';
+import { createPass, nodesToCheck, type Pass, put, toDecision, waitsUntil } from './pass.ts';
 
 /**
  * Stops tasks whose active node no longer satisfies their constraints or reservations, so that they are replaced
@@ -21,7 +22,7 @@ import { createPass, nodesToCheck, type Pass, put, toDecision } from './pass.ts'
  * decideRestart, which moves them as in a drain. A task whose reservation no longer fits keeps running until the
  * disruption budget of its service allows a stop.
  */
-export const decideConstraints: Decide = (view, _context, focus) => {
+export const decideConstraints: Decide = (view, context, focus) => {
   const pass = createPass();
   const scope: ConstraintPass = {
     pass,
@@ -32,6 +33,8 @@ export const decideConstraints: Decide = (view, _context, focus) => {
   };
   for (const nodeId of nodesToCheck(pass, view, withOvercommittedNodes(view, focus))) {
     const node = view.nodes.get(nodeId);
+    if (node?.drainUntilMs !== undefined && !waitsUntil({ pass, context }, node.drainUntilMs))
+      stopEarlierRuns(scope, node);
     if (node?.spec.availability !== 'active' || node.status.state === 'down') continue;
     enforceOnNode(scope, node);
   }
@@ -46,6 +49,15 @@ interface ConstraintPass {
   readonly budgets: Map<string, StopBudget>;
   /** True when a task must stop but its budget does not allow it yet. */
   isWaitingForBudget: boolean;
+}
+
+/** The other controllers leave the services of these tasks alone. */
+function stopEarlierRuns({ pass, view }: ConstraintPass, node: Node): void {
+  for (const task of view.tasksOfNode(node.id).filter(isPlaced)) {
+    const service = view.services.get(task.serviceId);
+    if (service !== undefined && earlierRunOf(view, service).some(({ id }) => id === task.id))
+      put(pass, stoppedByManagers(task, 'the deadline of the drain has passed'));
+  }
 }
 
 interface Capacity {

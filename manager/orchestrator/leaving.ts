@@ -15,6 +15,7 @@ import { budgetReason, type StopBudget, stopBudget } from '../../lib/services/di
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { slotsOf } from '../../lib/services/task-volumes.ts';
+import { endsInPlace } from '../rules/versions/earlier-run.ts';
 import { differsBeyondConstraints } from '../rules/versions/outdated.ts';
 import { arrivingVolume, volumeElsewhere, volumeHere } from '../rules/volumes/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
@@ -42,7 +43,7 @@ const VOLUME: Departure = { cause: 'volume' };
 export function departuresOf(view: StoreView, service: Service, placement: PlacementCheck): DepartureOf {
   if (isPerNode(service.spec.mode)) return () => undefined;
   const moving = service.rebalancing?.taskIds ?? [];
-  return (task) => {
+  const causeOf: DepartureOf = (task) => {
     if (!isWanted(task) || task.status.state !== 'RUNNING') return undefined;
     const node = view.nodes.get(task.nodeId);
     if (node === undefined || node.status.state === 'down') return undefined;
@@ -51,6 +52,11 @@ export function departuresOf(view: StoreView, service: Service, placement: Place
     const constraint = brokenConstraint(service, task, node, placement);
     if (constraint !== undefined) return { cause: 'constraint', constraint };
     return moving.includes(task.id) ? REBALANCE : undefined;
+  };
+  return (task) => {
+    const departure = causeOf(task);
+    const canWait = departure?.cause === 'drain' || departure?.cause === 'constraint';
+    return canWait && endsInPlace(view, service, task) ? undefined : departure;
   };
 }
 

@@ -12,7 +12,7 @@ import { awaitsRun } from '../../lib/services/dependencies.ts';
 import { mayRestart } from '../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
-import { isLastOfEarlierRun } from '../rules/versions/earlier-run.ts';
+import { holdsUpDrain, isLastOfEarlierRun } from '../rules/versions/earlier-run.ts';
 import {
   createOutdatedCheck,
   differsBeyondConstraints,
@@ -121,7 +121,7 @@ function isLost(scope: RestartPass, task: Task): boolean {
   if (node.spec.availability !== 'drain' || moves.departureOf(task) !== undefined) return false;
   // A task that has started stays with its volume, until that moves or the deadline of the drain has passed.
   const staysWithVolume = hasReached(task.status.state, 'STARTING') && volumeHere(view, task) !== undefined;
-  return !staysWithVolume || isOverdue(scope, task);
+  return !(staysWithVolume || holdsUpDrain(view, task)) || isOverdue(scope, task);
 }
 
 /** Reports whether the task's preparation failed before its restart delay ended. */

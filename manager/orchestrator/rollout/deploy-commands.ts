@@ -24,6 +24,7 @@ import { isLeftBehind } from '../../../lib/services/service-mode.ts';
 import { mainContainerOf, mapContainers } from '../../../lib/services/sidecars.ts';
 import { formatDuration } from '../../../lib/text/units.ts';
 import { commandTaskOf } from '../../rules/versions/deploy-course.ts';
+import { holdsUpDrain } from '../../rules/versions/earlier-run.ts';
 import { createOutdatedCheck } from '../../rules/versions/outdated.ts';
 import { heldServices } from '../../rules/volumes/volume-holds.ts';
 import { volumesOfService } from '../../rules/volumes/volume-places.ts';
@@ -31,6 +32,7 @@ import type { Decide, StoreView } from '../../store/store.ts';
 import { mayReportLate } from '../absent-nodes.ts';
 import { withDependents } from '../dependents.ts';
 import { needsGlobalTask } from '../global.ts';
+import { isOverdue } from '../leaving.ts';
 import {
   createPass,
   type Pass,
@@ -263,7 +265,7 @@ function outcomeOf(
   if (task === undefined) return undefined;
   const { state, message, error, container } = task.status;
   if (state === 'COMPLETE') return {};
-  const problem = whyInterrupted(view, task);
+  const problem = whyInterrupted(scope, task);
   if (problem !== undefined) {
     const exitCode = container?.exitCode;
     if (exitCode === undefined) return { problem: error ?? problem };
@@ -279,13 +281,14 @@ function outcomeOf(
   return undefined;
 }
 
-function whyInterrupted({ nodes }: StoreView, task: Task): string | undefined {
+function whyInterrupted(scope: ServicePass, task: Task): string | undefined {
   if (isTerminal(task.status.state)) return task.status.message;
   if (!isWanted(task)) return 'its task was stopped';
   if (!hasReached(task.status.state, 'ASSIGNED')) return undefined;
-  const node = nodes.get(task.nodeId);
+  const node = scope.view.nodes.get(task.nodeId);
   if (node === undefined) return 'its node was removed';
   if (node.status.state === 'down') return `its node ${nodeName(node)} is down`;
+  if (holdsUpDrain(scope.view, task) && !isOverdue(scope, task)) return undefined;
   return node.spec.availability === 'drain' ? `its node ${nodeName(node)} is drained` : undefined;
 }
 

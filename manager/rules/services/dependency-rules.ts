@@ -1,5 +1,6 @@
 import type { ServiceSpec, Task } from '../../../lib/domain/objects.ts';
 import { invalidArgument } from '../../../lib/errors.ts';
+import { taskPlace } from '../../../lib/identifiers.ts';
 import {
   cachedUnmetDependency,
   dependencyCycle,
@@ -7,6 +8,7 @@ import {
 } from '../../../lib/services/dependencies.ts';
 import { findOneNamed } from '../../../lib/text/same-name.ts';
 import type { StoreView } from '../../store/store.ts';
+import { holdsUpDrain } from '../versions/earlier-run.ts';
 import { volumeWaitReason } from '../volumes/mount-rules.ts';
 
 /** Throws INVALID_ARGUMENT for a circular dependency. */
@@ -39,6 +41,10 @@ export function dependencyWarnings(view: StoreView, { dependsOn }: ServiceSpec):
 export function withWaitingReason(view: StoreView): (task: Task) => Task {
   const reasonOf = cachedUnmetDependency(view);
   return (task) => {
+    if (holdsUpDrain(view, task)) {
+      const message = `runs to its end first; skep kill ${taskPlace(task)} ends it`;
+      return { ...task, status: { ...task.status, message, waitsFor: 'end' } };
+    }
     const volumeProblem = volumeWaitReason(view, task);
     if (volumeProblem !== undefined) return { ...task, status: { ...task.status, error: volumeProblem } };
     if (task.desiredState !== 'READY' || task.status.error !== undefined) return task;

@@ -1,9 +1,10 @@
-// A migration must not stop halfway, so a change of its service waits for the run that has begun.
+// A migration must not stop halfway, so a change of its service or its node waits for the run that has begun.
 
 import { DEFAULT_UPDATE_DEADLINE_MS } from '../../../lib/defaults.ts';
 import type { Service, Task } from '../../../lib/domain/objects.ts';
 import { taskPlace } from '../../../lib/identifiers.ts';
 import { awaitsCompletion } from '../../../lib/services/dependencies.ts';
+import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { runsOnce } from '../../../lib/services/version-history.ts';
@@ -18,12 +19,29 @@ function isAwaited({ services }: StoreView, name: string): boolean {
   );
 }
 
-function isAtWork({ nodes }: StoreView, { desiredState, status, nodeId, standsInFor }: Task): boolean {
+function isAtWork({ nodes }: StoreView, { desiredState, status, nodeId, slot, standsInFor }: Task): boolean {
   // A stand-in counts once it has taken over its slot, which the wait would prevent.
   if (standsInFor !== undefined) return false;
   if (desiredState !== 'RUNNING' || (status.state !== 'STARTING' && status.state !== 'RUNNING')) return false;
   const node = nodes.get(nodeId);
-  return node !== undefined && node.status.state !== 'down' && node.spec.availability !== 'drain';
+  if (node === undefined || node.status.state === 'down') return false;
+  // The run of a global service is about its node, and nothing awaits it on a drained one.
+  return slot > 0 || node.spec.availability !== 'drain';
+}
+
+/** Reports whether the task runs to its end where it is, because a move would begin its work again. */
+export function endsInPlace(view: StoreView, service: Service, task: Task): boolean {
+  if (!isAtWork(view, task)) return false;
+  if (isCommandJob(service)) return true;
+  const { spec, runs } = service;
+  const canEnd = isJob(spec.mode) || task.spec.restart.condition !== 'any';
+  return canEnd && runsOnce(spec) && runs === undefined && isAwaited(view, spec.name);
+}
+
+export function holdsUpDrain(view: StoreView, task: Task): boolean {
+  if (view.nodes.get(task.nodeId)?.spec.availability !== 'drain') return false;
+  const service = view.services.get(task.serviceId);
+  return service !== undefined && endsInPlace(view, service, task);
 }
 
 /** Returns the tasks of earlier versions that have to end before controllers go on with the service. */

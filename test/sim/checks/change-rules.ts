@@ -9,7 +9,9 @@ import {
   type Task,
 } from '../../../lib/domain/objects.ts';
 import { createPlacementCheck } from '../../../lib/placement/placement-check.ts';
+import { awaitsCompletion } from '../../../lib/services/dependencies.ts';
 import { getsTraffic } from '../../../lib/services/release.ts';
+import { runsOnce } from '../../../lib/services/version-history.ts';
 import { mayKeepGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { isPaced } from '../../../manager/orchestrator/leaving.ts';
 import { isRunning } from '../../../manager/orchestrator/slots.ts';
@@ -30,7 +32,13 @@ type ChangeRule = (
 ) => void;
 
 /** Add a rule here for each guarantee about the actions of managers on a task that depends on other tasks. */
-export const CHANGE_RULES: readonly ChangeRule[] = [checkBudget, checkPace, checkPriority, checkOrder];
+export const CHANGE_RULES: readonly ChangeRule[] = [
+  checkBudget,
+  checkPace,
+  checkPriority,
+  checkOrder,
+  checkAwaitedRun,
+];
 
 /** Returns whether the managers stop a running task. They also stop tasks that ended by themselves. */
 function isStopped(before: Task, task: Task): boolean {
@@ -108,6 +116,29 @@ function checkPace(
     gaps.size <= parallelism,
     `${gaps.size} slots of ${service.spec.name} change at a time, but only ${parallelism} may: ${task.status.message}`,
   );
+}
+
+/** A drain without a deadline does not begin a run again that others await. */
+function checkAwaitedRun(
+  { services, nodes, tasksOfService }: Moment,
+  before: Task | undefined,
+  task: Task,
+): void {
+  const service = services.get(task.serviceId);
+  if (before !== undefined || service === undefined || task.slot === 0 || task.standsInFor !== undefined)
+    return;
+  const { name } = service.spec;
+  if (!runsOnce(service.spec) || service.runs !== undefined || volumesOf(task.spec, task.slot).length > 0)
+    return;
+  if (![...services.values()].some(({ spec }) => awaitsCompletion(spec, name))) return;
+  for (const run of tasksOfService(service.id).filter(isRunning)) {
+    const node = nodes.get(run.nodeId);
+    if (node?.spec.availability !== 'drain' || isSilent(node) || node.drainUntilMs !== undefined) continue;
+    assert.ok(
+      run.slot !== task.slot || run.specVersion !== task.specVersion,
+      `task ${task.id} repeats the run ${run.id} of ${name}, whose node is drained`,
+    );
+  }
 }
 
 function minimumOf({ minAvailable = '0' }: ServiceSpec, total: number): number {

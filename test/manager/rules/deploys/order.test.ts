@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import type { Node, Task } from '../../../../lib/domain/objects.ts';
 import { versionsText } from '../../../../lib/services/deploy-results.ts';
 import { filesOfTask } from '../../../../lib/services/file-versions.ts';
 import { createLoadRecorder } from '../../../../manager/dispatcher/core/load-recorder.ts';
 import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
 import { decideDeploys } from '../../../../manager/orchestrator/deploys.ts';
 import { reportDeploy } from '../../../../manager/rules/deploys/history.ts';
+import { withWaitingReason } from '../../../../manager/rules/services/dependency-rules.ts';
 import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
 import { progressOfServices } from '../../../../manager/rules/versions/service-progress.ts';
 import { routesOf } from '../../../../manager/rules/web/web-routes.ts';
@@ -16,6 +18,24 @@ const MIGRATIONS = {
   'a job': { deploy: { mode: 'replicated-job', restart_policy: { condition: 'none' } } },
   'a service that runs once': { restart: 'no' },
 };
+
+type Application = ReturnType<typeof openApplication>;
+
+const runsOf = ({ starts }: Application) => starts.filter((start) => start.startsWith('migrate'));
+const drained = (node: Node): Node => ({ ...node, spec: { ...node.spec, availability: 'drain' } });
+
+/** Changes the node of the slow migration, and returns a function that reads its task. */
+function changeNodeOfRun(app: Application, change: (node: Node, nowMs: number) => Node): () => Task {
+  const isRun = ({ spec, status }: Task) =>
+    spec.container.image.endsWith(':slow') && status.state === 'RUNNING';
+  const { id, nodeId } = [...app.view.tasks.values()].find(isRun) ?? assert.fail();
+  const node = app.view.nodes.get(nodeId) ?? assert.fail();
+  app.ask((_view, { nowMs }) => ({
+    changes: [{ kind: 'put', object: change(node, nowMs) }],
+    result: undefined,
+  }));
+  return () => app.view.tasks.get(id) ?? assert.fail();
+}
 
 for (const [form, settings] of Object.entries(MIGRATIONS)) {
   const fileOf = (tag: string, apiTag = tag) => ({
@@ -130,23 +150,39 @@ for (const [form, settings] of Object.entries(MIGRATIONS)) {
       });
     }
 
-    for (const loss of ['down', 'drained']) {
-      it(`neither awaits nor repeats an earlier run whose node is ${loss}`, async () => {
+    it('neither awaits nor repeats an earlier run whose node is down', async () => {
+      const app = await deployed();
+      await app.deploy(fileOf('slow'));
+      const { id } = await app.deploy(fileOf('3'));
+      changeNodeOfRun(app, (node) => ({ ...node, status: { ...node.status, state: 'down' } }));
+      assert.deepEqual([app.stateOf(id), runsOf(app)], ['succeeded', ['migrate db:slow', 'migrate db:3']]);
+    });
+
+    for (const tags of [['slow'], ['slow', '3']]) {
+      it(`lets it end on a drained node, after the deploys ${tags}`, async () => {
         const app = await deployed();
-        await app.deploy(fileOf('slow'));
-        const { id } = await app.deploy(fileOf('3'));
-        const { nodeId } = app.view.tasksOfService(app.service('migrate').id).at(-1) ?? assert.fail();
-        const node = app.view.nodes.get(nodeId) ?? assert.fail();
-        const object: typeof node =
-          loss === 'down'
-            ? { ...node, status: { ...node.status, state: 'down' } }
-            : { ...node, spec: { ...node.spec, availability: 'drain' } };
-        app.ask(() => ({ changes: [{ kind: 'put', object }], result: undefined }));
-        assert.equal(app.stateOf(id), 'succeeded');
+        for (const tag of tags) await app.deploy(fileOf(tag));
+        const task = changeNodeOfRun(app, drained);
+        assert.deepEqual([task().desiredState, runsOf(app)], ['RUNNING', ['migrate db:slow']]);
+        assert.match(withWaitingReason(app.view)(task()).status.message, /skep kill app_migrate\.1/);
+        app.endTask('migrate', 'COMPLETE');
         assert.deepEqual(
-          app.starts.filter((start) => start.startsWith('migrate')),
-          ['migrate db:slow', 'migrate db:3'],
+          runsOf(app),
+          tags.map((tag) => `migrate db:${tag}`),
         );
+      });
+
+      it(`stops it at the deadline of a drain, after the deploys ${tags}`, async () => {
+        const app = await deployed();
+        for (const tag of tags) await app.deploy(fileOf(tag));
+        const task = changeNodeOfRun(app, (node, nowMs) => ({
+          ...drained(node),
+          drainUntilMs: nowMs + 3_600_000,
+        }));
+        assert.equal(task().desiredState, 'RUNNING');
+        app.moveClock(3_600_000);
+        app.wait();
+        assert.equal(task().desiredState, 'SHUTDOWN');
       });
     }
 
@@ -161,6 +197,14 @@ for (const [form, settings] of Object.entries(MIGRATIONS)) {
 
 describe('a deploy', () => {
   const api = (tag: string) => ({ image: `api:${tag}`, 'x-before-deploy': 'migrate' });
+
+  it('lets its command end on a drained node', async () => {
+    const app = openApplication();
+    await app.deploy({ services: { api: api('1') } });
+    const { id } = await app.deploy({ services: { api: api('slow') } });
+    const task = changeNodeOfRun(app, drained);
+    assert.deepEqual([task().desiredState, app.stateOf(id)], ['RUNNING', 'running']);
+  });
 
   it('starts neither changed nor new services after a failed command of their dependency', async () => {
     const app = openApplication();
