@@ -168,6 +168,8 @@ export interface BackendItem {
 export interface OwnTarget extends Pick<WebTarget, 'port' | 'protocol'> {
   readonly ownPort: number;
   readonly ownProtocol: WebTarget['protocol'];
+  /** The name of the only route that is meant; absent = all with this target. */
+  readonly route?: string;
 }
 
 export interface TaskItem {

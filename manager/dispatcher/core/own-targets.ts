@@ -47,7 +47,7 @@ function retargetedPorts(service: Service, own: ServiceSpec): readonly PortConfi
 }
 
 function targetsOfVersion(service: Service, own: ServiceSpec): Targets {
-  const [{ ownTargets }, ownPorts] = [portChanges(service.spec, own), retargetedPorts(service, own)];
+  const [ownTargets, ownPorts] = [portChanges(service.spec, own), retargetedPorts(service, own)];
   return { ...(ownTargets.length > 0 && { ownTargets }), ...(ownPorts.length > 0 && { ownPorts }) };
 }
 

@@ -14,7 +14,6 @@ import {
   webPortsOf,
 } from '../../../lib/ingress/ingress.ts';
 import { unusedProtections } from '../../../lib/ingress/protection.ts';
-import { portChanges } from '../../../lib/ingress/version-ports.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { mayBeOwnProxy } from '../../../lib/services/own-proxies.ts';
@@ -118,7 +117,7 @@ export function requireEffectiveBarriers(
   });
 }
 
-/** Warns about the routes that cannot reach the running version at its own port. */
+/** Warns about the routes that nodes of earlier releases send to a port of the wrong version. */
 function portWarnings(
   view: StoreView,
   spec: ServiceSpec,
@@ -130,7 +129,7 @@ function portWarnings(
   const hasEarlierNode = [...view.nodes.values()].some(
     (node) => node.description?.webServer !== undefined && !nodeHas(node, 'versionPorts'),
   );
-  return (hasEarlierNode ? targetsOf(spec) : portChanges(spec, before).unclear).flatMap(({ name, port }) => {
+  return (hasEarlierNode ? targetsOf(spec) : []).flatMap(({ name, port }) => {
     const old = ports.get(name) ?? port;
     return old === port
       ? []

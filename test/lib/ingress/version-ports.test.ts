@@ -20,16 +20,27 @@ const CASES: Readonly<Record<string, readonly [before: Ports, after: Ports, ownP
   'a domain gets a port of its own': [{ a: 80, b: 80 }, { a: 80, b: 81 }, { 81: 80 }],
   'the only domain is renamed too': [{ a: 80 }, { b: 90 }, { 90: 80 }],
   'a domain with a new port is added': [{ a: 80 }, { a: 80, b: 81 }, {}],
-  'two ports become one': [{ a: 80, admin: 81 }, { a: 90, admin: 90 }, {}],
-  'two ports are swapped': [{ a: 80, admin: 81 }, { a: 81, admin: 80 }, {}],
-  'a new domain shares a changed port': [{ a: 80, admin: 81 }, { a: 80, admin: 91, b: 91 }, {}],
+  'two ports become one': [
+    { a: 80, admin: 81 },
+    { a: 90, admin: 90 },
+    { a: 80, admin: 81 },
+  ],
+  'two ports are swapped': [
+    { a: 80, admin: 81 },
+    { a: 81, admin: 80 },
+    { a: 80, admin: 81 },
+  ],
+  'a new domain shares a changed port': [{ a: 80, admin: 81 }, { a: 80, admin: 91, b: 91 }, { admin: 81 }],
 };
 
 describe('the ports of a task of the earlier version', () => {
   for (const [name, [before, after, expected]] of Object.entries(CASES)) {
     it(`when ${name}`, () => {
-      const { ownTargets } = portChanges(withDomains(after), withDomains(before));
-      assert.deepEqual(Object.fromEntries(ownTargets.map(({ port, ownPort }) => [port, ownPort])), expected);
+      const ownTargets = portChanges(withDomains(after), withDomains(before));
+      assert.deepEqual(
+        Object.fromEntries(ownTargets.map(({ route, port, ownPort }) => [route ?? port, ownPort])),
+        expected,
+      );
     });
   }
 
@@ -43,7 +54,7 @@ describe('the ports of a task of the earlier version', () => {
         'traefik.http.services.r.loadbalancer.server.scheme': scheme,
       },
     });
-    assert.deepEqual(portChanges(labelled('443', 'https'), labelled('80', 'http')).ownTargets, [
+    assert.deepEqual(portChanges(labelled('443', 'https'), labelled('80', 'http')), [
       { port: 443, protocol: 'https', ownPort: 80, ownProtocol: 'http' },
     ]);
   });

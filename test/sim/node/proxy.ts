@@ -6,6 +6,7 @@ import { startFailure } from '../../../agent/network/ingress/refused-parts.ts';
 import type { SessionDependencies } from '../../../agent/swarm/session/session.ts';
 import type { IngressState } from '../../../lib/domain/assignment.ts';
 import type { WebStep } from '../../../lib/domain/objects.ts';
+import { separateRoutesOf } from '../../../lib/ingress/version-ports.ts';
 import { createListeners } from '../../../lib/listeners.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type { IngressOutcome } from '../../../proto/messages.ts';
@@ -112,7 +113,8 @@ export function visit({ proxy: { served } }: NodeMachine, request: WebRequest): 
       ?.replace(/^\d+\|/, '')
       .split('~') ?? [];
   for (const balancer of served.balancers) {
-    const backend = serviceSections(balancer).backends.find((one) => one.name === name);
+    const { backends } = serviceSections(balancer, separateRoutesOf(served.backends).get(balancer.id));
+    const backend = backends.find((one) => one.name === name);
     if (backend === undefined) continue;
     const pools = (release === undefined ? [''] : ['', NEW_SUFFIX]).map(
       (suffix) => poolOf(backend.name) + suffix,

@@ -10,7 +10,7 @@ import type { WebMatch, WebStep, WebTarget } from '../../../../lib/domain/object
 import { digestOf } from '../../../../lib/images/digest.ts';
 import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
 import { SAFE_CONDITIONS } from '../../../../lib/ingress/matches.ts';
-import { targetForTask } from '../../../../lib/ingress/version-ports.ts';
+import { separateRoutesOf, targetForTask } from '../../../../lib/ingress/version-ports.ts';
 import { namedSection } from './access-steps.ts';
 import { isAddressBlock, needsPattern } from './conditions.ts';
 import { dashboardBalancer } from './dashboard-route.ts';
@@ -110,15 +110,16 @@ export type Refusals = ReadonlyMap<BalancerItem | CertificateItem, Refusal>;
 export function planIngress(state: IngressState, refusals: Refusals = new Map()): IngressPlan {
   const plan: MutablePlan = { sections: new Map(), servers: new Map(), claims: [] };
   const tasks = tasksByService(state);
+  const separate = separateRoutesOf(state.backends);
   for (const balancer of state.balancers) {
     const refusal = refusals.get(balancer);
     if (refusal !== undefined) planLeftOut(plan, balancer, refusal);
-    else planService(plan, balancer, tasks.get(balancer.id) ?? []);
+    else planService(plan, balancer, tasks.get(balancer.id) ?? [], separate.get(balancer.id));
   }
   const judged = state.balancers.filter(
     (one) => state.judgedGrpcServices?.includes(one.name) && !refusals.has(one),
   );
-  for (const [head, text] of judged.flatMap((balancer) => serviceSections(balancer).sections))
+  for (const [head, text] of judged.flatMap((one) => serviceSections(one, separate.get(one.id)).sections))
     if (head.endsWith(GRPC_SUFFIX)) plan.sections.set(head, section(text.trimEnd(), GRPC_STATUS_LINES));
   const roots = state.dashboard === undefined ? [] : planDashboard(plan, state.dashboard);
   const steps = state.balancers.flatMap(routesOfBalancer).flatMap((route) => route.steps);
@@ -234,11 +235,11 @@ function readyTask(
   return { name: taskName, address: attachment.address, weight, isNew, isStickyOnly, ownTargets };
 }
 
-function serversFor(tasks: readonly ReadyTask[], target: WebTarget): PlannedServers {
+function serversFor(tasks: readonly ReadyTask[], target: WebTarget, route?: string): PlannedServers {
   const largest = tasks.reduce((max, { weight }) => Math.max(max, weight), FULL_WEIGHT);
   return new Map(
     tasks.map(({ name, address, weight, isStickyOnly, ownTargets, rootFile }) => {
-      const { port, protocol, stickyCookie } = targetForTask(target, ownTargets);
+      const { port, protocol, stickyCookie } = targetForTask(target, ownTargets, route);
       const server: PlannedServer = {
         address,
         port,
@@ -256,17 +257,22 @@ function mayKeepOut({ allow, password, login, redirect, rewrite }: WebStep): boo
   return (allow ?? password ?? login ?? redirect ?? rewrite) !== undefined;
 }
 
-function planService(plan: MutablePlan, balancer: BalancerItem, tasks: readonly ReadyTask[]): void {
+function planService(
+  plan: MutablePlan,
+  balancer: BalancerItem,
+  tasks: readonly ReadyTask[],
+  separateRoutes?: ReadonlySet<string>,
+): void {
   const { id, name: service, split, web } = balancer;
   const newTasks = tasks.filter(({ isNew }) => isNew);
   const oldTasks = tasks.filter(({ isNew }) => !isNew);
   // Requests are split only while both versions have ready tasks.
   const isSplit = split !== undefined && split.release !== '' && newTasks.length > 0 && oldTasks.length > 0;
-  const { backends, sections } = serviceSections(balancer);
+  const { backends, sections } = serviceSections(balancer, separateRoutes);
   for (const [head, text] of sections) plan.sections.set(head, text);
   const isOpen =
     web?.routes.every(({ target, steps }) => target !== undefined && !steps.some(mayKeepOut)) === true;
-  for (const { name: backend, matches, target, isProtected, guards } of backends) {
+  for (const { name: backend, matches, target, isProtected, guards, sharedPool, separateRoute } of backends) {
     for (const match of matches) {
       const value = isSplit && target !== undefined ? splitRoute(backend, split, match) : backend;
       plan.claims.push({
@@ -277,17 +283,18 @@ function planService(plan: MutablePlan, balancer: BalancerItem, tasks: readonly 
         value,
         isOpen,
         isProtected,
-        ...(target === undefined ? {} : { passage: { pool: poolOf(backend), guards } }),
+        ...(target === undefined ? {} : { passage: { pool: sharedPool, guards } }),
       });
     }
     if (target === undefined) continue;
     // The second name is that of 0.3.0, whose workers still run during an upgrade.
-    const pools = [poolOf(backend), ...(target.protocol === 'http' ? [`${service}:${target.port}`] : [])];
+    const hasEarlierName = target.protocol === 'http' && separateRoute === undefined;
+    const pools = [poolOf(backend), ...(hasEarlierName ? [`${service}:${target.port}`] : [])];
     // Without a split, both backends get all tasks, so no request fails while servers and routes are being updated.
-    planServers(plan, pools, serversFor(isSplit ? oldTasks : tasks, target));
+    planServers(plan, pools, serversFor(isSplit ? oldTasks : tasks, target, separateRoute));
     if (split === undefined) continue;
     const newPools = pools.map((pool) => `${pool}${NEW_SUFFIX}`);
-    planServers(plan, newPools, serversFor(isSplit ? newTasks : tasks, target));
+    planServers(plan, newPools, serversFor(isSplit ? newTasks : tasks, target, separateRoute));
   }
 }
 

@@ -1,4 +1,4 @@
-// The backends of a service. Their names are `SERVICE:PORT:PROTOCOL-ID:steps-DIGEST[:new][:grpc|:upload]`.
+// The backends of a service. Their names are `SERVICE:PORT:PROTOCOL-ID[-ROUTE]:steps-DIGEST[:new][:grpc|:upload]`.
 
 import type { BalancerItem } from '../../../../lib/domain/assignment.ts';
 import type { WebMatch, WebRoute, WebStep, WebTarget } from '../../../../lib/domain/objects.ts';
@@ -32,6 +32,10 @@ export interface RouteBackend {
   readonly name: string;
   readonly matches: readonly WebMatch[];
   readonly target: WebTarget | undefined;
+  /** The same for all routes with this target. */
+  readonly sharedPool: string;
+  /** The name of the route, if it has servers of its own. */
+  readonly separateRoute: string | undefined;
   readonly isProtected: boolean;
   readonly guards: readonly WebStep[];
 }
@@ -66,25 +70,33 @@ export function claimsAllSpellings(route: WebRoute): boolean {
 /** The item of an unchanged service is the same object in every state. */
 const CACHE = new WeakMap<BalancerItem, ServiceSections>();
 
-export function serviceSections(balancer: BalancerItem): ServiceSections {
+export function serviceSections(
+  balancer: BalancerItem,
+  separateRoutes?: ReadonlySet<string>,
+): ServiceSections {
   const cached = CACHE.get(balancer);
-  if (cached !== undefined) return cached;
+  if (cached !== undefined && separateRoutes === undefined) return cached;
   const routes = routesOfBalancer(balancer);
   const sharesHost = routes.some(({ matches }) =>
     matches.some(
       ({ path, pathKind, conditions }) => path.length > 1 || pathKind === 'exact' || conditions.length > 0,
     ),
   );
-  const parts = routes.map((route) => routeSections(balancer, route, sharesHost));
+  const parts = routes.map((route) => routeSections(balancer, route, sharesHost, separateRoutes));
   const result = {
     backends: parts.map(({ backend }) => backend),
     sections: [...new Map(parts.flatMap(({ sections }) => sections))],
   };
-  CACHE.set(balancer, result);
+  if (separateRoutes === undefined) CACHE.set(balancer, result);
   return result;
 }
 
-function routeSections({ id, name, split, sleeps }: BalancerItem, route: WebRoute, sharesHost: boolean) {
+function routeSections(
+  { id, name, split, sleeps }: BalancerItem,
+  route: WebRoute,
+  sharesHost: boolean,
+  separateRoutes: ReadonlySet<string> | undefined,
+) {
   const isRefused = route.refusal !== undefined;
   const target =
     !isRefused && route.target !== undefined && isUsableTarget(route.target) ? route.target : undefined;
@@ -96,7 +108,9 @@ function routeSections({ id, name, split, sleeps }: BalancerItem, route: WebRout
   const timeoutMs =
     target?.responseTimeoutMs ?? (target?.waitsForClient === true ? NO_RESPONSE_TIMEOUT_MS : undefined);
   const waits = target !== undefined && sleeps === true;
-  const pool = target === undefined ? name : `${name}:${target.port}:${target.protocol}-${id}`;
+  const sharedPool = target === undefined ? name : `${name}:${target.port}:${target.protocol}-${id}`;
+  const separateRoute = target !== undefined && separateRoutes?.has(route.name) ? route.name : undefined;
+  const pool = separateRoute === undefined ? sharedPool : `${sharedPool}-${nameFor([separateRoute])}`;
   const backend = `${pool}:steps-${nameFor([lines, timeoutMs, ...(waits ? ['waits'] : [])])}`;
   const resuming = `${pool}:steps-done${nameFor([timeoutMs])}`;
   const versions =
@@ -121,6 +135,8 @@ function routeSections({ id, name, split, sleeps }: BalancerItem, route: WebRout
       name: backend,
       matches: route.matches.flatMap(usableMatch),
       target,
+      sharedPool,
+      separateRoute,
       isProtected: claimsAllSpellings(route),
       guards: route.steps.filter(isCheck),
     },

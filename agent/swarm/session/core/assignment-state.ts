@@ -72,8 +72,10 @@ export function webPortsOf(
     if (balancer === undefined) continue;
     const backend = state.network.get(keyOf({ kind: 'backend', id }));
     const ownTargets = backend?.kind === 'backend' ? backend.ownTargets : undefined;
-    const targets = routesOfBalancer(balancer).flatMap(({ target }) => target ?? []);
-    ports.set(id, [...new Set(targets.map((target) => targetForTask(target, ownTargets).port))]);
+    const own = routesOfBalancer(balancer).flatMap(({ name, target }) =>
+      target === undefined ? [] : targetForTask(target, ownTargets, name).port,
+    );
+    ports.set(id, [...new Set(own)]);
   }
   return ports;
 }

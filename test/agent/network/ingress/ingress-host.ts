@@ -97,6 +97,7 @@ async function serve(address: string, port: number, protocol: TaskProtocol, ownP
   const answer = (request: IncomingMessage, response: ServerResponse): void => {
     const { url, headers, httpVersion } = request;
     if (url === '/held') onHeldRequest();
+    else if (url === '/port') response.end(String(port));
     else if (url === '/large') response.setHeader('Content-Type', 'text/plain').end('x'.repeat(200_000));
     else if (url === '/cookies') response.setHeader('Set-Cookie', Array(150).fill('a=1')).end();
     else if (url?.startsWith('/verify')) verify(address, request, response);

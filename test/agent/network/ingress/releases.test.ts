@@ -2,8 +2,12 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { after, before, describe, it } from 'node:test';
 import type { IngressState, TrafficSplit } from '../../../../lib/domain/assignment.ts';
+import { BLANK_INGRESS } from '../../../../lib/ingress/ingress.ts';
+import { portChanges } from '../../../../lib/ingress/version-ports.ts';
 import { makeFolder } from '../../../harness/folder.ts';
+import { sampleService } from '../../../manager/store/store-samples.ts';
 import { type IngressHost, startIngressHost } from './ingress-namespace.ts';
+import { stateOf as sitesOf } from './sites.ts';
 
 const skip = process.getuid?.() === 0 && existsSync('/usr/sbin/haproxy') ? false : 'needs root and HAProxy';
 const PORT = 8080;
@@ -55,6 +59,26 @@ describe('web requests for two versions of a service', { skip }, () => {
     return answers;
   };
   const cookieOf = (set: string) => set.split(';', 1)[0] ?? '';
+
+  it('reach an old task at its own ports, when domains swap or merge theirs', async () => {
+    const routesOf = (ports: readonly number[]) =>
+      ports.map((port, at) => ({ host: `${at}.example`, path: '', port }));
+    const specOf = (ports: readonly number[]) => ({
+      ...sampleService('web', 'web').spec,
+      ingress: { ...BLANK_INGRESS, routes: routesOf(ports) },
+    });
+    await host.serve(OLD, 9000);
+    const before = [PORT, 9000];
+    for (const ports of [before, [9000, PORT], [9000, 9000], [PORT, PORT], [7000, 7000], before]) {
+      const state = sitesOf({ web: { routes: routesOf(ports), tasks: [OLD] } });
+      const ownTargets = portChanges(specOf(ports), specOf(before));
+      await apply({ ...state, backends: state.backends.map((one) => ({ ...one, ownTargets })) });
+      for (const route of routesOf(before)) {
+        const { body } = await host.ask({ scheme: 'http', host: route.host, path: '/port' });
+        assert.equal(body, String(route.port), ports.join());
+      }
+    }
+  });
 
   it('reach the new version in exactly the configured share, and one version per visitor', async () => {
     await apply(stateOf({ release: '', share: 0 }));

@@ -31,11 +31,11 @@ describe('a site that stops answering', () => {
       );
     }));
 
-  it('is named by an update that gives it the port of another domain', () =>
+  it('is not one that gets the port of another domain', () =>
     withWebSwarm({}, async (swarm) => {
       await swarm.create('web', '--domain', 'a.test:8080', '--domain', 'b.test:9000');
       const warnings = await update(swarm, '--domain-add', 'a.test:9000', '--env-add', 'PORT=9000');
-      assert.match(warnings, /a\.test uses port 9000 at once: .* on 8080, .* until the new one runs/);
+      assert.doesNotMatch(warnings, /at once/);
     }));
 });
 
