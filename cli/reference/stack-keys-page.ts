@@ -127,7 +127,7 @@ function flagsWithoutKeys(): string {
         flag !== undefined && key === undefined && !['name', 'task.forceUpdate'].includes(path),
     )
     .map(flagCell);
-  return `These settings have only a flag: ${flags.join(', ')}.\n\nA deploy resets them, except for those that [stacks.md](../run/stacks.md) names.\n`;
+  return `These settings have only a flag: ${flags.join(', ')}.\n\nA deploy keeps them, except for the permission to take a domain.\n`;
 }
 
 /** Returns the page docs/reference/stack-keys.md. Throws for a key of the schema that it would not explain. */

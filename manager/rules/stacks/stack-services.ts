@@ -48,6 +48,7 @@ import { storeService } from '../services/store-service.ts';
 import { differsBeyondConstraints } from '../versions/outdated.ts';
 import { progressOfServices } from '../versions/service-progress.ts';
 import { replaceSpec } from '../versions/service-revisions.ts';
+import { withKeylessSettings } from './keyless-settings.ts';
 import { changesWithOrigin } from './repository-deploy.ts';
 import { withStackMoves } from './stack-domains.ts';
 
@@ -87,8 +88,6 @@ function hasSameImageName({ spec }: Service, requested: ServiceSpec, sidecar: st
   );
 }
 
-const WITHOUT_KEYS = ['onPartition', 'minAvailable', 'priority', 'rebalance'] as const;
-
 /**
  * Keeps what a file does not specify: the pinned images, the number of forced restarts, the maintenance page, the
  * replicas of a service that scales itself, settings for which files have no key, and the parts that labels name.
@@ -115,8 +114,10 @@ export function keepUnspecified(
   const task = mapContainers(requested.task, (container, sidecar) => withKeptImage(container, sidecar?.name));
   const scaled = withReplicasOf(before.spec, requested);
   const next = requested.ingress?.maintenance === undefined ? withMaintenanceOf(before.spec, scaled) : scaled;
-  const kept = WITHOUT_KEYS.filter((key) => key in before.spec).map((key) => [key, before.spec[key]]);
-  return withKeptParts(before.spec, { ...Object.fromEntries(kept), ...next, task: { ...task, forceUpdate } });
+  return withKeptParts(
+    before.spec,
+    withKeylessSettings(before.spec, { ...next, task: { ...task, forceUpdate } }),
+  );
 }
 
 /** A tag to look up in a registry before a stack is deployed. */

@@ -2,6 +2,9 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
 import { filesOfSpec } from '../../../../lib/services/file-versions.ts';
+import { NO_HEALTH_CHECK } from '../../../../lib/services/health-check.ts';
+import { controlGroupFields } from '../../../../lib/specification/container-fields.ts';
+import { withContainer } from '../../../../lib/specification/kept-parts.ts';
 import { failureOfOrigin } from '../../../../manager/rules/stacks/repository-deploy.ts';
 import { deployStackSteps } from '../../../../manager/rules/stacks/stack-rules.ts';
 import { abortServiceRule } from '../../../../manager/rules/versions/release-rules.ts';
@@ -144,5 +147,28 @@ describe('a setting without a key in stack files', () => {
       ['unchanged'],
     );
     assert.deepEqual(shop.service().spec.onPartition, { action: 'keep' });
+  });
+
+  it('also stays in the mode, the placement and the container', () => {
+    const shop = openShop();
+    const job = { ...shopSpec({}), mode: { kind: 'replicated-job', replicas: 3 } } as const;
+    const health = { ...NO_HEALTH_CHECK, test: ['CMD', 'true'] };
+    const services = [{ spec: withContainer(job, { health }) }];
+    deployStack(shop, { services });
+    shop.change((spec) => ({
+      ...spec,
+      mode: { ...job.mode, maxConcurrent: 1 },
+      task: {
+        ...spec.task,
+        placement: { ...spec.task.placement, strategy: 'binpack' },
+        container: controlGroupFields.cpusetMems.set(
+          { ...spec.task.container, health: { ...health, onUnhealthy: 'drop' } },
+          '0',
+        ),
+      },
+    }));
+    const { spec } = shop.service();
+    deployStack(shop, { services });
+    assert.deepEqual(shop.service().spec, spec);
   });
 });
