@@ -16,13 +16,13 @@ import type { StoreView } from '../../manager/store/store.ts';
 import type { BuildHeader } from '../../proto/messages.ts';
 import type { Call, Handlers } from '../../proto/method.ts';
 import type { controlMethods, imageMethods, localMethods } from '../../proto/services.ts';
-import { type ReportDependencies, untilReported } from './report-images.ts';
+import type { ImageReporting } from './report-images.ts';
 
 export interface ImageLimitsOptions {
   readonly images: Pick<ImageStore, 'inspect' | 'list'>;
   readonly builder: Builder;
   readonly control: Pick<Handlers<typeof controlMethods>, 'claimImage'>;
-  readonly reporting: ReportDependencies;
+  readonly reporting: ImageReporting;
 }
 
 /** Returns the limits of the two services that have methods for images. */
@@ -36,6 +36,7 @@ export function createImageLimits(options: ImageLimitsOptions) {
   const images: Limits<typeof imageMethods> = (all, view) => ({
     async *build(inputs, call) {
       const { caller, signal } = call;
+      const untilReported = options.reporting();
       const bounds = async (header: BuildHeader) => {
         const allowed = buildBoundsOf(options.images.list(), reader, view, caller, header);
         await claim(view(), header.references, call, header.stack);
@@ -58,7 +59,7 @@ export function createImageLimits(options: ImageLimitsOptions) {
           result: { ...result, references: result.references.filter((name) => references.includes(name)) },
         };
       }
-      await untilReported(options.reporting);
+      await untilReported();
     },
     tag: async ({ source, target }, call) => {
       requireOwnImageName(view(), call.caller, target, options.images.list());

@@ -47,7 +47,7 @@ import { createImageLimits } from './image-limits.ts';
 import { localHandlers } from './local-handlers.ts';
 import { auditHandlers } from './read-audit.ts';
 import { type ReadHistoryOptions, readHistory } from './read-history.ts';
-import { reportImagesAfter } from './report-images.ts';
+import { createImageReporting, type ImageReporting, reportImagesAfter } from './report-images.ts';
 
 export interface NodeHandlersOptions {
   readonly options: DaemonOptions;
@@ -83,12 +83,22 @@ function holdingsOfSwarm(
   return { ...routeHoldings(parts), serviceHistory: (request, call) => readHistory(options, request, call) };
 }
 
+function imageReportingOf({ engine, membership, clock }: NodeHandlersOptions): ImageReporting {
+  const report = async () => {
+    const agent = membership.active()?.agent;
+    // No swarm deploys the images of such a node.
+    if (agent === undefined || membership.rejection() !== '') return true;
+    return agent.receipts.confirm(agent.session);
+  };
+  return createImageReporting({ images: () => engine.images.list(), report, clock });
+}
+
 /** Connects all handlers of the node, and puts them behind the gate. */
 export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
   const { options, engine, membership, networks, containers, clock } = parts;
   const { context } = containers;
   const described = async () => membership.active()?.agent.session.described();
-  const reporting = { described, clock };
+  const reporting = imageReportingOf(parts);
   const control = refuseLocalNetworkNames(controlOnNode(membership.requireManager, described), networks);
   const events = followNode({
     engine,

@@ -24,7 +24,7 @@ import type { NodeNetwork } from '../../agent/network/node-network.ts';
 import type { StoredContainer } from '../../agent/standalone/core/container-record.ts';
 import { openWitness } from '../../agent/swarm/session/seen-state.ts';
 import { NO_TASKS, openSession, type Session } from '../../agent/swarm/session/session.ts';
-import { createStatusReporter } from '../../agent/swarm/session/status-reporter.ts';
+import { createStatusReporter, type StatusReporter } from '../../agent/swarm/session/status-reporter.ts';
 import { serveTunnels } from '../../agent/swarm/tunnel/serve-tunnels.ts';
 import { createWorker, type Worker } from '../../agent/swarm/worker/worker.ts';
 import {
@@ -38,12 +38,9 @@ import { type Mirrors, startMirrors } from '../../agent/volumes/mirrors/mirrors.
 import { createVolumeClaims } from '../../agent/volumes/volume-claims.ts';
 import { createVolumeMoves, type VolumeMoves } from '../../agent/volumes/volume-moves.ts';
 import { portOnAllAddresses } from '../../dashboard/server/tls-server.ts';
-import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { type DiskFault, isTerminal, type Task } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { platformsOfMachine } from '../../lib/images/platform.ts';
-import { splitHostPort } from '../../lib/network/host-port.ts';
-import { nodePorts } from '../../lib/network/ports.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { createImageResolver } from '../../manager/operations/images/registry-answers.ts';
@@ -70,7 +67,8 @@ import { channelCredentials, PATIENT } from '../identity/channel-credentials.ts'
 import { connectToManager } from '../identity/manager-connection.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
 import { describeNode } from './describe-node.ts';
-import { transferPortOf } from './entry-ports.ts';
+import { createDescriptionReceipts, type DescriptionReceipts } from './description-receipts.ts';
+import { tcpPortsOf, transferPortOf } from './entry-ports.ts';
 import { followDisk } from './follow-disk.ts';
 import { followMachine } from './follow-machine.ts';
 import type { NodeState } from './node-state.ts';
@@ -102,6 +100,7 @@ export interface AgentDependencies extends NodeSeams {
 
 export interface AgentRole extends SwarmAgent {
   readonly session: Session;
+  readonly receipts: DescriptionReceipts;
   readonly transfer: NodeTransfer;
   diskFault(): DiskFault | undefined;
   /** Closes the session. Containers keep running. */
@@ -121,11 +120,11 @@ function networkFor(network: NodeNetwork, task: Task): ContainerNetwork {
   return network.linkFor(task);
 }
 
-/** Returns the TCP ports that other nodes connect to. Includes the manager ports, because the node may be promoted. */
-function tcpPortsOf({ options, state }: AgentDependencies): readonly number[] {
-  const { port: api } = splitHostPort(state.advertiseAddress, DEFAULT_API_PORT);
-  const chosen = { api, dataPath: state.dataPathPort, transfer: transferPortOf(options, state) };
-  return nodePorts(chosen).flatMap(({ protocol, port }) => (protocol === 'tcp' ? [port] : []));
+/** Tells the managers and the resolvers of the tasks that the worker has found. */
+function announceTasks({ engine }: AgentDependencies, worker: Worker, reporter: StatusReporter): void {
+  const statuses = worker.statuses();
+  for (const [taskId, status] of statuses) reporter.add(taskId, status);
+  engine.network.resolvers.setTasks(worker.tasks().filter(({ id }) => statuses.has(id) && worker.isLive(id)));
 }
 
 /** Starts what every node in a cluster runs: tasks, network, DNS, logs, and the session. */
@@ -161,9 +160,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     await transfer.close();
     throw thrown;
   });
-  const statuses = worker.statuses();
-  for (const [taskId, status] of statuses) reporter.add(taskId, status);
-  engine.network.resolvers.setTasks(worker.tasks().filter(({ id }) => statuses.has(id) && worker.isLive(id)));
+  announceTasks(dependencies, worker, reporter);
   const disk = await followDisk(options.dataRoot, engine.volumes, dependencies);
   const history = openHistory(dependencies, worker);
   const symptoms = watchFailures(dependencies, worker);
@@ -177,12 +174,13 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     mirrors,
     addresses,
     standbyImages,
+    receipts: createDescriptionReceipts(),
   };
   const session: Session = openSession({
     ...dependencies,
     nodeId: dependencies.state.nodeId,
     witness,
-    connectTo: (address) => connectToManager(address, identities),
+    connectTo: (address) => parts.receipts.watch(connectToManager(address, identities)),
     describeNode: () =>
       describeNode(dependencies, {
         transferPort: transfer.port,

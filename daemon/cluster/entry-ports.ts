@@ -1,9 +1,10 @@
 import { networkInterfaces } from 'node:os';
 import { OVERLAY_LINK } from '../../agent/network/core/names.ts';
+import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { failedPrecondition } from '../../lib/errors.ts';
 import { defaultPorts, overlayConflict } from '../../lib/network/beside-docker.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
-import { type ChosenPorts, DEFAULT_PORTS } from '../../lib/network/ports.ts';
+import { type ChosenPorts, DEFAULT_PORTS, nodePorts } from '../../lib/network/ports.ts';
 import { isInDockerSwarm, readPortHolders } from '../../platform/host-facts/port-holders.ts';
 import type { DaemonOptions } from '../options/options.ts';
 import { type NodeAddresses, resolveNodeAddresses } from './addresses.ts';
@@ -62,4 +63,17 @@ export async function planEntry(options: DaemonOptions, request: NodeAddresses, 
     report: (dataPath: number): { readonly otherPorts?: ChosenPorts } =>
       isMoved ? { otherPorts: { api, dataPath, transfer: transferPort } } : {},
   };
+}
+
+/** Returns the TCP ports that other nodes connect to. Includes the manager ports, because the node may be promoted. */
+export function tcpPortsOf({
+  options,
+  state,
+}: {
+  readonly options: DaemonOptions;
+  readonly state: NodeState;
+}): readonly number[] {
+  const { port: api } = splitHostPort(state.advertiseAddress, DEFAULT_API_PORT);
+  const chosen = { api, dataPath: state.dataPathPort, transfer: transferPortOf(options, state) };
+  return nodePorts(chosen).flatMap(({ protocol, port }) => (protocol === 'tcp' ? [port] : []));
 }

@@ -178,11 +178,14 @@ async function build(tools: SolveTools, request: SolveRequest): Promise<string> 
     if (upload !== null) yield* transfer(tools, 'upload', '', uploaded(tools, upload));
     yield* answersTo(questions.read(), tools, contextLister(tools, request, ignored));
   }
+  let imageId: string | undefined;
+  // The call ends only when the managers know the names.
   for await (const message of tools.images.build(inputs(), call)) {
-    if (message.result !== undefined) return message.result.imageId;
-    if (message.question === undefined) await report(progress.translate(message));
+    if (message.result !== undefined) imageId = message.result.imageId;
+    else if (message.question === undefined) await report(progress.translate(message));
     else await questions.push(message.question);
   }
+  if (imageId !== undefined) return imageId;
   throw new SkepError('INTERNAL', 'the build finished without a result');
 }
 

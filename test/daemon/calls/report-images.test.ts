@@ -1,8 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { REPORT_TIMEOUT_MS, reportImagesAfter } from '../../../daemon/calls/report-images.ts';
+import {
+  createImageReporting,
+  NAMING_TIMEOUT_MS,
+  REPORT_TIMEOUT_MS,
+  reportImagesAfter,
+} from '../../../daemon/calls/report-images.ts';
 import { imageMethods } from '../../../proto/services.ts';
+import { fastClock } from '../../agent/swarm/session/fast-clock.ts';
 
 const TAG = { source: 'web:1', target: 'web:2' };
 
@@ -17,7 +23,11 @@ function setUp() {
     },
   };
   const handlers = reportImagesAfter(
-    { described: () => new Promise<void>((resolve) => reports.push(resolve)), clock },
+    createImageReporting({
+      images: () => [],
+      report: () => new Promise((resolve) => reports.push(() => resolve(true))),
+      clock,
+    }),
     { tag: imageMethods.tag, history: imageMethods.history, pull: imageMethods.pull },
     {
       tag: async () => ({}),
@@ -68,4 +78,35 @@ describe('a call that changes the name of an image', () => {
     assert.deepEqual(await handlers.history({ reference: 'web:1' }, {}), { entries: [] });
     assert.equal(reports.length, 0);
   });
+});
+
+describe('a name that is given while the managers are away', () => {
+  function namerUntil(backAtMs: number) {
+    const clock = fastClock();
+    const imageOf = (id: string, name: string) => ({
+      id,
+      references: [name],
+      localReferences: [name],
+      localNamedAtMs: [clock.nowMs()],
+    });
+    let image = imageOf('old', 'web:1');
+    const reporting = createImageReporting({
+      images: () => [image],
+      report: async () => clock.nowMs() >= backAtMs,
+      clock,
+    });
+    return (id: string, name: string) => {
+      const untilReported = reporting();
+      image = imageOf(id, name);
+      return untilReported();
+    };
+  }
+
+  it('fails until they are back, if they know another image by it', async () => {
+    const name = namerUntil(2.5 * NAMING_TIMEOUT_MS);
+    for (const _attempt of [1, 2]) await assert.rejects(name('new', 'web:1'), /could get the old one/);
+    await name('new', 'web:1');
+  });
+
+  it('succeeds if it is new', () => namerUntil(Number.POSITIVE_INFINITY)('new', 'web:2'));
 });
