@@ -35,6 +35,7 @@ const RETRY_MS = 2_000;
 const SLOW_RETRY_MS = 30_000;
 /** The time for writing what programs have not flushed, which a frozen device never does. */
 const UNMOUNT_MS = 30_000;
+const HANGING_MS = 20_000;
 const EXPORT_RETRY_MS = 3_600_000;
 
 type Step = keyof typeof STEPS;
@@ -57,6 +58,8 @@ interface Tended extends CopyState {
   isSettled: boolean;
   saveProblem?: string | undefined;
   agedAtMs?: number;
+  /** The write that began at `agedAtMs` has not ended. */
+  isAging?: boolean;
   /** The steps that have just run, and are not repeated before `untilMs`. */
   readonly pauses: Map<Step, Pause>;
 }
@@ -104,8 +107,8 @@ async function look({ drbd, wake, log }: Tending, copy: Tended): Promise<CopySig
 }
 
 function reportOf(
-  { volumes }: Tending,
-  { record, mounted, pauses, saveProblem }: Tended,
+  { volumes, clock }: Tending,
+  { record, mounted, pauses, saveProblem, isAging, agedAtMs = 0 }: Tended,
   sight: CopySight,
 ): MirrorReport {
   const { id, plan, fileBytes, doneStageId, ageMinutes } = record;
@@ -119,6 +122,7 @@ function reportOf(
     ...(container !== undefined && { container }),
     isStageDone: doneStageId === plan.stageId,
     ...(device && { device }),
+    ...(isAging === true && clock.nowMs() - agedAtMs > HANGING_MS && { isHanging: true }),
     ...(usedPercent !== undefined && { usedPercent }),
     ...(grownBytes !== undefined && { grownBytes }),
     ...(problem !== undefined && { problem }),
@@ -237,12 +241,23 @@ async function obey(tending: Tending, order: MirrorOrder, sight: CopySight | und
   }
   if (sight === undefined) return;
   beginSteps(tending, copy, order, sight);
-  const nowMs = tending.clock.nowMs();
+  if (action === 'follow' && sight.device !== undefined) countMinute(tending, copy);
+}
+
+/** Nothing waits for the write, so that the node can report a disk that hangs. */
+function countMinute({ folders, clock, log }: Tending, copy: Tended): void {
+  const nowMs = clock.nowMs();
   copy.agedAtMs ??= nowMs;
-  if (action !== 'follow' || sight.device === undefined || Math.abs(nowMs - copy.agedAtMs) < MINUTE_MS)
-    return;
+  if (copy.isAging === true || Math.abs(nowMs - copy.agedAtMs) < MINUTE_MS) return;
   copy.agedAtMs = nowMs;
-  await save(tending.folders, copy, { ageMinutes: copy.record.ageMinutes + 1 });
+  copy.isAging = true;
+  void save(folders, copy, { ageMinutes: copy.record.ageMinutes + 1 })
+    .catch((thrown: unknown) =>
+      log('warn', 'Cannot write to a copy of a replicated volume.', { error: describeError(thrown) }),
+    )
+    .finally(() => {
+      copy.isAging = false;
+    });
 }
 
 async function tendOnce(

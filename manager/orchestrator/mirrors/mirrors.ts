@@ -42,7 +42,7 @@ function withObservations(scope: MirrorPass, volume: Volume, group: readonly Vol
     ...rest,
     ...(standbyRefusal !== undefined && { standbyRefusal }),
     ...(rest.plan.phase !== 'in-sync' && { degradedSinceMs }),
-    ...(isPrimaryStalled(view, rest) && { stalledSinceMs }),
+    ...(isPrimaryStalled(view, volume.mirror) && { stalledSinceMs }),
     ...(state !== 'protected' && state !== 'changing' && { troubledSinceMs }),
     ...(state === 'stalled' && { unservedSinceMs }),
   };

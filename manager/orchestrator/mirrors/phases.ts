@@ -12,6 +12,7 @@ import {
 import {
   currentReport,
   isGone,
+  isHanging,
   isInDoubt,
   isMirrored,
   isSound,
@@ -44,7 +45,9 @@ export function isPrimaryStalled(view: StoreView, mirror: Mirror): boolean {
   const report = lastReportOf(mirror, primary);
   // Its node may be connected, and yet unable to store a plan or to run a command.
   const isDeaf = report?.generation !== generation && !hasPeer(lastReportOf(mirror, secondary)?.device);
-  return hasStandby(view, mirror) && (!isSound(report) || isDeaf);
+  const isBetterThere = mirror.standbyRefusal === undefined && !isHanging(view, mirror, secondary);
+  const isStuck = isHanging(view, mirror, primary) && isBetterThere;
+  return hasStandby(view, mirror) && (!isSound(report) || isDeaf || isStuck);
 }
 
 function needsTakeover(scope: MirrorPass, { mirror }: MirroredVolume): boolean {

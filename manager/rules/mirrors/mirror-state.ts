@@ -78,6 +78,12 @@ export function isReverted({ revertedIds = [] }: Mirror, copy: MirrorCopy | unde
   return revertedIds.includes(copy?.id ?? '');
 }
 
+/** DRBD waits for its own disk without end. The copies may have another disk than the data root. */
+export function isHanging({ nodes }: Nodes, mirror: Mirror, copy: MirrorCopy | undefined): boolean {
+  const fault = nodes.get(copy?.nodeId ?? '')?.description?.diskFault;
+  return fault?.kind === 'hanging' || lastReportOf(mirror, copy)?.isHanging === true;
+}
+
 export function isGone({ nodes }: Nodes, { nodeId }: MirrorCopy): boolean {
   return (nodes.get(nodeId)?.status.state ?? 'down') === 'down';
 }
@@ -152,6 +158,7 @@ export function faultOf(
   if (node === undefined) return 'the node of a copy was removed';
   if (node.status.state !== 'ready') return `${nodeName(node)} is ${node.status.state}`;
   if (isReverted(mirror, copy)) return `${nodeName(node)} has returned with an older disk`;
+  if (isHanging(view, mirror, copy)) return `the disk of ${nodeName(node)} hangs`;
   const { problem, fileBytes, device } = lastReportOf(mirror, copy) ?? {};
   const obstacle = hasPeer(device) ? undefined : mirrorObstacle(view, node);
   const isMissing = fileBytes === 0 && mirror.plan.phase !== 'new';

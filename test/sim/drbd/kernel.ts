@@ -48,6 +48,7 @@ export interface Kernel {
   /** The files that Skep has in /run. */
   readonly notes: Map<string, { isTrusted?: boolean; link?: string }>;
   isPaused: boolean;
+  isDiskHanging?: boolean;
   readonly isCutFrom: (other: Kernel) => boolean;
 }
 
@@ -102,7 +103,7 @@ function store(device: Device, row: number): boolean {
 
 /** Ends the writes that need not wait any longer. */
 export function flush(device: Device): void {
-  if (device.isFrozen) return;
+  if (device.isFrozen || device.kernel.isDiskHanging === true) return;
   const peer = livePeer(device);
   for (const write of device.waiting) write.isOnOwnDisk ||= store(device, write.row);
   if (device.peer !== peer && device.peerDisk !== 'diskless') return;

@@ -269,6 +269,34 @@ describe('a replicated volume', () => {
     assert.equal(volume().nodeId, 'a');
   });
 
+  it('fails over from a disk that hangs, without waiting for the task that is stuck on it', async () => {
+    const { setNode, tell, decide, volume, plan, store } = await openProtected('stop_grace_period: 10m');
+    const taskOn = (id: string) =>
+      [...store.view().tasks.values()].find(({ nodeId }) => nodeId === id) ?? assert.fail(id);
+    const reach = (id: string, state: 'READY' | 'RUNNING') =>
+      store.update(() => [
+        { kind: 'put', object: { ...taskOn(id), status: { ...taskOn(id).status, state } } },
+      ]);
+    await reach('a', 'RUNNING');
+    await setNode('a', { diskFault: { kind: 'hanging', sinceMs: 0 } });
+    for (const laterMs of [0, 15_000]) await decide(laterMs);
+    for (let round = 0; round < 2; round++) await tell('b', { ...APART, connection: 'standalone' });
+    assert.equal(volume().nodeId, 'b');
+    await setNode('b', { volumeDetails: { identities: { [NAME]: plan().id }, onStorage: [] } });
+    await decide(5_000);
+    await reach('b', 'READY');
+    await decide(5_000);
+    assert.equal(taskOn('b').desiredState, 'RUNNING');
+  });
+
+  it('stays if the disks of both nodes hang', async () => {
+    const { setNode, decide, plan } = await openProtected();
+    const before = plan();
+    for (const id of ['a', 'b']) await setNode(id, { diskFault: { kind: 'hanging', sinceMs: 0 } });
+    for (const laterMs of [0, 60_000]) await decide(laterMs);
+    assert.deepEqual(plan(), before);
+  });
+
   it('is not called protected before its size is known', async () => {
     const { tell, status, admin } = await openProtected();
     assert.match(

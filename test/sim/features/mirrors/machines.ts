@@ -39,7 +39,11 @@ function foldersOf(
   return {
     ids: async () => [...records.keys()],
     read: async (id) => JSON.parse(records.get(id) ?? ''),
-    save: (record) => work(10).then(() => void records.set(record.id, JSON.stringify(record))),
+    async save(record) {
+      await work(10);
+      while (kernel.isDiskHanging === true) await pause(clock, TICK_MS);
+      records.set(record.id, JSON.stringify(record));
+    },
     async remove(id) {
       kernel.backings.delete(id);
       await work(10);

@@ -15,6 +15,7 @@ import { killDaemon, startDaemon } from '../../node/node.ts';
 import { readAll } from '../volumes/orders.ts';
 import { cutBetween, mirrorFaults } from './faults.ts';
 import { createMachines, type Machines } from './machines.ts';
+import { hangThePrimary } from './single-faults.ts';
 
 const SERVICE = 'bank';
 const GIBIBYTE = 1024 ** 3;
@@ -275,7 +276,7 @@ export const MIRRORS: Feature = {
       },
       repair: () => repair(bank),
       unfinished: (view) => unfinished(bank, view),
-      calmCommands: chance.happens(0.3) ? [() => loseThePrimary(bank)] : [],
+      calmCommands: chance.happens(0.6) ? [() => chance.pick([loseThePrimary, hangThePrimary])(bank)] : [],
       counts: () => counts,
     };
   },

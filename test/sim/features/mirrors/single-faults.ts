@@ -1,0 +1,38 @@
+// What the manual promises for one fault of a disk, in a swarm without others.
+
+import assert from 'node:assert/strict';
+import { pause } from '../../../../platform/system-clock.ts';
+import { members, type World } from '../../cluster/world.ts';
+import type { NodeMachine } from '../../node/machine.ts';
+import type { Machines } from './machines.ts';
+
+const HANG_LIMIT_MS = 120_000;
+
+interface Scene {
+  readonly world: World;
+  readonly machines: Machines;
+  lastWriter: string;
+}
+
+function machineWith({ world, machines }: Scene, role: string): NodeMachine | undefined {
+  return members(world).find((machine) =>
+    [...machines.kernelOf(machine).devices.values()].some((device) => device.role === role),
+  );
+}
+
+/** The disk of the copies need not be that of the data root, so the node reports no fault. */
+export async function hangThePrimary(scene: Scene): Promise<void> {
+  const { clock } = scene.world.inputs;
+  const machine = machineWith(scene, 'primary');
+  if (machine === undefined) return;
+  const kernel = scene.machines.kernelOf(machine);
+  kernel.isDiskHanging = true;
+  scene.lastWriter = machine.nodeId;
+  for (
+    const untilMs = clock.nowMs() + HANG_LIMIT_MS;
+    scene.lastWriter === machine.nodeId;
+    await pause(clock, 500)
+  )
+    assert.ok(clock.nowMs() < untilMs, 'mirrors: no other node takes over from a disk that hangs');
+  kernel.isDiskHanging = false;
+}
