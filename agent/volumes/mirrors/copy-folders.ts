@@ -14,6 +14,8 @@ export interface CopyRecord extends Copy {
   /** The last stage whose work this node has done. */
   readonly doneStageId: string;
   readonly ageMinutes: number;
+  /** A copy that is found `open` without its device has lost power, or is an image of its disk. Absent = `open`. */
+  readonly mark?: 'closed' | 'open' | 'unverified';
 }
 
 /** The second round copies what changed during the first, so that little is left for the stop. */

@@ -80,10 +80,13 @@ async function noteMount({ volumes, copy, clock, order }: Work): Promise<void> {
 
 async function evict(work: Work): Promise<void> {
   const { drbd, volumes, copy } = work;
+  const { isTrusted } = await drbd.look(copy.record);
   await drbd.evict(
     copy.record,
     linksOf(volumes, copy.record.id).flatMap(({ name }) => volumes.userIds(name)),
   );
+  // Without the mark, the copy is only verified once more.
+  if (isTrusted) await save(work.folders, copy, { mark: 'closed' }).catch(() => undefined);
   await noteMount(work);
 }
 
@@ -167,7 +170,14 @@ async function allocate(work: Work, how: 'create' | 'enlarge'): Promise<void> {
 export const STEPS: Readonly<Record<DeviceStep | FilesStep, (work: Work) => Promise<void>>> = {
   create: (work) => allocate(work, 'create'),
   enlarge: (work) => allocate(work, 'enlarge'),
-  attach: ({ drbd, copy }) => drbd.attach(copy.record),
+  async attach({ drbd, folders, copy }) {
+    await save(folders, copy, { mark: copy.record.mark === 'closed' ? 'open' : 'unverified' });
+    await drbd.attach(copy.record);
+  },
+  async verify({ drbd, folders, copy }) {
+    await drbd.verify(copy.record);
+    await save(folders, copy, { mark: 'open' });
+  },
   async connect({ drbd, copy, order: { copyId, plan, details } }) {
     const isBehind = plan.phase === 'catching-up' && plan.primary.id !== copyId;
     if (details?.link !== undefined) await drbd.connect(copy.record, details.link, isBehind);

@@ -38,6 +38,7 @@ export interface Copy {
 const RUN_FOLDER = '/run/skep-mirrors';
 const DEVICE_TIMEOUT_MS = 60_000;
 const FILES_TIMEOUT_MS = HOUR_MS;
+const VERIFY_TIMEOUT_MS = 7 * 24 * HOUR_MS;
 const DRBD_MAJOR = 147;
 const MEBIBYTE = 1024 ** 2;
 
@@ -112,7 +113,7 @@ table inet $table {
 }
 END
 drbdsetup connect "$resource" $link --protocol=C --cram-hmac-alg=sha256 --shared-secret="$secret" \\
-  --ping-int=2 --ping-timeout=20 --connect-int=3 --ko-count=3 --max-buffers=8000 $discard`;
+  --ping-int=2 --ping-timeout=20 --connect-int=3 --ko-count=3 --max-buffers=8000 --verify-alg=crc32c $discard`;
 
 const DISCONNECT = `has 'cs:(StandAlone|Unconfigured)' || drbdsetup disconnect $(cat "$run/link") --force
 until has 'cs:(StandAlone|Unconfigured)'; do sleep 0.1; done`;
@@ -164,6 +165,20 @@ until [ $(($(cat "/sys/block/drbd$minor/size") * 512)) -ge "$size" ]; do
   [ $((tries += 1)) -lt 100 ] || { echo 'the other copy has not grown' >&2; exit 1; }; sleep 0.1
 done
 output=$(resize2fs "/dev/drbd$minor" 2>&1) || { echo "$output" | grep -m 1 '^resize2fs:' >&2; exit 1; }`;
+
+/**
+ * DRBD does not tell whether a comparison was cut short, but counts the KiB that it has read since it connected. The
+ * counter wraps at 2 TiB. If blocks differ, the whole copy is fetched again, which DRBD also resumes after a crash.
+ */
+const VERIFY = `count() { sed -nE "/^ *$minor: cs:/{n;s/.* $1:([0-9]+).*/\\1/p}" /proc/drbd; }
+while has cs:Verify; do sleep 1; done
+before=$(count dr)
+drbdsetup verify "$minor" --start=0
+while has cs:Verify; do sleep 1; done
+unread=$((($(cat "/sys/block/drbd$minor/size") / 2 + before - $(count dr)) % ${2 ** 31}))
+different=$(count oos)
+[ $unread = 0 ] && has 'cs:Connected ro:Secondary/.* ds:UpToDate/UpToDate' || { echo 'it was interrupted' >&2; exit 1; }
+[ "$different" = 0 ] || drbdsetup invalidate "$minor"`;
 
 const FUNCTIONS = `has() { grep -Eq "^ *$minor:.* $1" /proc/drbd 2>/dev/null; }
 is_mounted() { grep -q " ${DRBD_MAJOR}:$minor / " /proc/self/mountinfo; }
@@ -241,6 +256,8 @@ export function createDrbd(host: DrbdHost, root: string) {
     disconnect: (copy: Copy) => change(copy, DISCONNECT),
     /** Makes two new, connected copies current without copying their zeros. */
     declareEmpty: (copy: Copy) => change(copy, 'drbdsetup new-current-uuid "$minor" --clear-bitmap'),
+    /** Compares all blocks of a connected secondary with its peer. If any differ, it becomes inconsistent and catches up. */
+    verify: async (copy: Copy): Promise<void> => void (await run(copy, VERIFY, {}, VERIFY_TIMEOUT_MS)),
     trust: (copy: Copy) => change(copy, ': >"$run/trusted"'),
     promote: (copy: Copy) => change(copy, 'drbdsetup primary "$minor"'),
     promoteAlone: (copy: Copy, isForced: boolean) =>

@@ -135,6 +135,7 @@ function factsOf({ volumes, clock }: Tending, { record, mounted }: Tended, sight
   return {
     ...sight,
     fileBytes: record.fileBytes,
+    isUnverified: record.mark === 'unverified',
     isLinked: links.some(({ name }) => name === record.plan.volume),
     isInUse: links.some(({ users }) => users.length > 0),
     isStageDone: record.doneStageId === record.plan.stageId,
@@ -198,7 +199,15 @@ async function addCopy({ copies, folders, wake }: Tending, { copyId, plan }: Mir
   const taken = new Set([...copies.values()].map(({ record }) => record.minor));
   let minor = FIRST_MINOR;
   while (taken.has(minor)) minor += 1;
-  const record = { id: copyId, minor, fileBytes: 0, plan, doneStageId: '', ageMinutes: 0 };
+  const record = {
+    id: copyId,
+    minor,
+    fileBytes: 0,
+    plan,
+    doneStageId: '',
+    ageMinutes: 0,
+    mark: 'closed',
+  } as const;
   await folders.save(record);
   copies.set(copyId, tended(record));
   wake();

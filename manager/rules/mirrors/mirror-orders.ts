@@ -7,6 +7,7 @@ import {
   COPIES,
   copiesOf,
   hasFilesInMirror,
+  hasPeer,
   isValidPlan,
   lastReportOf,
 } from '../../../lib/services/replicated-volumes.ts';
@@ -22,6 +23,7 @@ import {
   isSound,
   type MirroredVolume,
   mirrorAddressOf,
+  whyBound,
   withPlan,
 } from './mirror-state.ts';
 
@@ -102,6 +104,17 @@ export function reportCopiesRule(
   });
 }
 
+/** DRBD takes a primary that has crashed for the newer copy, also if it is an image. A peer that has stayed is certain. */
+function yieldsToPeer(view: StoreView, volume: MirroredVolume): boolean {
+  const { mirror } = volume;
+  const { phase, primary, secondary = primary } = mirror.plan;
+  const { isTrusted, device } = lastReportOf(mirror, primary) ?? {};
+  if (phase !== 'in-sync' || !hasFilesInMirror(mirror.plan) || isTrusted === true || hasPeer(device))
+    return false;
+  const hasStayed = isSound(lastReportOf(mirror, secondary)) && !isGone(view, secondary);
+  return hasStayed && whyBound(view, volume) === undefined;
+}
+
 function detailsOf(view: StoreView, volume: MirroredVolume, copy: MirrorCopy, secret: string): MirrorDetails {
   const { id, spec, mirror, identity, hold } = volume;
   const { plan } = mirror;
@@ -113,11 +126,12 @@ function detailsOf(view: StoreView, volume: MirroredVolume, copy: MirrorCopy, se
   const { sizeBytes = 0 } = mirror;
   // A copy that is made again begins with the present size, so that a growth without room does not prevent it.
   const isMadeAgain = sizeBytes > 0 && sizes[0] === 0;
+  const mayConnect = copy !== plan.primary || !yieldsToPeer(view, volume);
   return {
     labels: spec.labels,
     sizeBytes: isMadeAgain ? sizeBytes : Math.max(spec.replicas?.sizeBytes ?? 0, sizeBytes),
     commonBytes: Math.min(...sizes),
-    ...(address && peerAddress && { link: { address, peerAddress, port: plan.port, secret } }),
+    ...(mayConnect && address && peerAddress && { link: { address, peerAddress, port: plan.port, secret } }),
     ...(identity !== undefined && !hasFilesInMirror(plan) && { sourceIdentity: identity }),
     hasTasks: plan.stage === 'active' || serviceUsingVolume(view, id) !== undefined,
     isHeld: hold !== undefined,

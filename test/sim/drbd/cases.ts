@@ -20,6 +20,8 @@ export interface Side {
   has(row: number): Promise<boolean>;
   setDiskFailed(hasFailed: boolean): Promise<unknown>;
   cyclePower(): Promise<void>;
+  /** Returns a function that puts the image back, while the copy is not attached. */
+  takeImage(): Promise<() => unknown>;
   setPaused(isPaused: boolean): void;
 }
 
@@ -126,6 +128,24 @@ const CASES: Readonly<Record<string, (bench: Bench) => Promise<void>>> = {
     assert.equal(await bench.secondary.isAcknowledged(2), false);
     await swap(bench, 'in-sync');
     assert.deepEqual([await bench.primary.has(2), await bench.primary.has(3)], [false, true]);
+  },
+  async 'a copy from an image of its disk counts as up to date, until it is verified'(bench) {
+    const { secondary } = bench;
+    const putBack = await secondary.takeImage();
+    await commit(bench, 15);
+    await secondary.drbd.evict(COPY, []);
+    await putBack();
+    await goOnAlone(bench);
+    await connect(bench);
+    await swap(bench, 'in-sync');
+    assert.equal(await secondary.has(15), false);
+    await swap(bench, 'in-sync');
+    await secondary.drbd.verify(COPY);
+    await shows(bench, secondary, { connection: 'connected', disk: 'up-to-date' });
+    await Promise.all([secondary.drbd.verify(COPY), commit(bench, 16)]);
+    assert.equal((await secondary.drbd.look(COPY)).device?.disk, 'up-to-date');
+    await swap(bench, 'in-sync');
+    assert.ok(await secondary.has(15));
   },
   async 'a program that survives the eviction gets a false acknowledgement'(bench) {
     await cutDuringWrite(bench, 4);

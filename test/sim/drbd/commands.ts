@@ -103,6 +103,16 @@ function declareEmpty(device: Device): void {
   finishSync(device, peer);
 }
 
+function verify(device: Device): void {
+  const peer = livePeer(device);
+  refuseUnless(peer?.disk === 'up-to-date' && device.disk === 'up-to-date', 'it was interrupted');
+  if (!device.backing.lostRows?.length) return;
+  Object.assign(device.backing, { lostRows: [], state: 'inconsistent' });
+  device.disk = 'inconsistent';
+  for (const side of [device, peer]) side.isSyncing = true;
+  exchangeStates(device);
+}
+
 function demote(device: Device): void {
   refuseUnless(!device.isFrozen, 'the device cannot be written');
   Object.assign(device, { role: 'secondary', isMounted: false, waiting: [] });
@@ -146,6 +156,7 @@ export function modelDrbd(options: ModelOptions): Drbd {
       }),
     disconnect: (copy) => onDevice(copy, disconnect),
     declareEmpty: (copy) => onDevice(copy, declareEmpty),
+    verify: (copy) => onDevice(copy, verify),
     trust: (copy) => later(() => note(copy, { isTrusted: true })),
     promote: (copy) => onDevice(copy, (device) => promote(device, false)),
     promoteAlone: (copy) => onDevice(copy, (device) => promote(device, true)),

@@ -14,6 +14,8 @@ export interface Backing {
   /** It has a generation that the peer has not begun to copy. */
   isAhead: boolean;
   hasFailed: boolean;
+  /** What an image of the disk lacks. DRBD has noted these rows as written, and does not send them again. */
+  lostRows?: readonly number[];
 }
 
 interface Write {
@@ -60,6 +62,17 @@ export function reboot({ devices, notes }: Kernel): void {
   for (const device of devices.values()) device.peer = undefined;
   devices.clear();
   notes.clear();
+}
+
+/** Returns a function that takes the rows of the disks back to this moment. */
+export function takeImage({ backings }: Kernel): () => void {
+  const saved = [...backings.values()].map((backing) => ({ backing, rows: new Set(backing.content.rows) }));
+  return () => {
+    for (const { backing, rows } of saved) {
+      backing.lostRows = [...backing.content.rows].filter((row) => !rows.has(row));
+      backing.content.rows = rows;
+    }
+  };
 }
 
 function reach({ kernel: one }: Device, { kernel: other }: Device): boolean {
@@ -180,6 +193,7 @@ function meet(one: Device, other: Device): void {
 
 export function finishSync(source: Device, target: Device): void {
   target.backing.content.rows = new Set(source.backing.content.rows);
+  for (const row of target.backing.lostRows ?? []) target.backing.content.rows.delete(row);
   for (const device of [source, target]) {
     Object.assign(device, { disk: 'up-to-date', isSyncing: false });
     const { history } = source.backing;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { before, describe } from 'node:test';
 import { addCases, type Bench, COPY, type Side, setUp } from './cases.ts';
 import { modelDrbd } from './commands.ts';
-import { createKernel, type Kernel, reboot, rowsOn, tick, writeRow } from './kernel.ts';
+import { createKernel, type Kernel, reboot, rowsOn, takeImage, tick, writeRow } from './kernel.ts';
 
 function sideOf(kernel: Kernel): Side {
   const acknowledged = new Set<number>();
@@ -24,6 +24,7 @@ function sideOf(kernel: Kernel): Side {
     has: async (row) => rowsOn(device())?.has(row) === true,
     setDiskFailed: async (hasFailed) => Object.assign(kernel.backings.get(COPY.id) ?? {}, { hasFailed }),
     cyclePower: async () => reboot(kernel),
+    takeImage: async () => takeImage(kernel),
     setPaused: (isPaused) => Object.assign(kernel, { isPaused }),
   };
 }

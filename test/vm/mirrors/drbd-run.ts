@@ -35,6 +35,10 @@ function sideOf(guest: Guest): Side {
       await guest.boot();
       await drbd.obstacle();
     },
+    async takeImage() {
+      await guest.sh(`mkdir -p /image; cp --sparse=always ${FOLDER}/*.img /image; sync`);
+      return () => guest.sh(`cp --sparse=never /image/* ${FOLDER}; rm -r /image; sync`);
+    },
     setPaused: (isPaused) => (isPaused ? guest.freeze() : guest.wake()),
   };
 }

@@ -19,6 +19,8 @@ export interface CopyFacts extends CopySight {
   readonly fileBytes: number;
   /** The node's volume with this name leads into the copy. */
   readonly isLinked: boolean;
+  /** The copy was not closed in order, and may lack blocks of which DRBD knows nothing. */
+  readonly isUnverified: boolean;
   readonly isInUse: boolean;
   readonly isStageDone: boolean;
   readonly grownBytes: number;
@@ -47,6 +49,7 @@ export type FilesStep =
   | 'link'
   | 'grow'
   | 'measure'
+  | 'verify'
   | 'demote'
   | 'copy-out';
 
@@ -67,6 +70,14 @@ function hasMetPeer(device: MirrorDevice): boolean {
     device.disk === 'up-to-date' &&
     (device.peerDisk === 'up-to-date' || isSource || isRead)
   );
+}
+
+function awaitsVerify(
+  plan: MirrorPlan,
+  copyId: string,
+  { isUnverified, isTrusted, device }: CopyFacts,
+): boolean {
+  return isUnverified && !isTrusted && plan.primary.id !== copyId && device?.peerDisk === 'up-to-date';
 }
 
 function stepAlone(plan: MirrorPlan, device: MirrorDevice, isTrusted: boolean): DeviceStep | undefined {
@@ -106,7 +117,7 @@ function stepOfPlan({ copyId, plan, details }: MirrorOrder, facts: CopyFacts): D
     return 'disconnect';
   if (plan.phase === 'alone') return isPrimary ? stepAlone(plan, device, isTrusted) : undefined;
   if (device.connection === 'standalone') return link && 'connect';
-  if (!isTrusted && hasMetPeer(device)) return 'trust';
+  if (!isTrusted && hasMetPeer(device) && !awaitsVerify(plan, copyId, facts)) return 'trust';
   return isPrimary ? stepOfPrimary(plan, device) : undefined;
 }
 
@@ -162,6 +173,11 @@ export function dueFilesSteps(
     needsLink ? 'link' : undefined,
     isWritable && plan.primary.id === copyId ? stepOfOwner(plan, details, facts) : undefined,
     facts.fileBytes < details.sizeBytes ? 'enlarge' : undefined,
+    facts.device?.connection === 'connected' &&
+    facts.device.disk === 'up-to-date' &&
+    awaitsVerify(plan, copyId, facts)
+      ? 'verify'
+      : undefined,
   ];
   return steps.filter((step) => step !== undefined);
 }

@@ -8,6 +8,8 @@ const CONNECTIONS: Readonly<Record<string, MirrorDevice['connection']>> = {
   SyncTarget: 'syncing',
   PausedSyncS: 'syncing',
   PausedSyncT: 'syncing',
+  VerifyS: 'syncing',
+  VerifyT: 'syncing',
   Connected: 'connected',
 };
 

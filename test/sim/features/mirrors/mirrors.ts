@@ -15,7 +15,7 @@ import { killDaemon, startDaemon } from '../../node/node.ts';
 import { readAll } from '../volumes/orders.ts';
 import { cutBetween, mirrorFaults } from './faults.ts';
 import { createMachines, type Machines } from './machines.ts';
-import { hangThePrimary } from './single-faults.ts';
+import { hangThePrimary, returnFromImage } from './single-faults.ts';
 
 const SERVICE = 'bank';
 const GIBIBYTE = 1024 ** 3;
@@ -219,6 +219,8 @@ function unfinished({ world, ledgers, machines }: Bank, view: StoreView): string
   }
   const kernels = members(world).map(machines.kernelOf);
   const copies = kernels.flatMap(({ backings }) => [...backings.keys()]);
+  if (kernels.some(({ backings }) => [...backings.values()].some(({ lostRows }) => lostRows?.length)))
+    return 'mirrors: a copy from an image counts as current';
   if (kernels.some(({ isPaused }) => isPaused)) return 'a machine is frozen';
   return copies.length === 2 * ledgers.size ? undefined : `mirrors: the nodes have ${copies.length} copies`;
 }
@@ -276,7 +278,9 @@ export const MIRRORS: Feature = {
       },
       repair: () => repair(bank),
       unfinished: (view) => unfinished(bank, view),
-      calmCommands: chance.happens(0.6) ? [() => chance.pick([loseThePrimary, hangThePrimary])(bank)] : [],
+      calmCommands: chance.happens(0.6)
+        ? [() => chance.pick([loseThePrimary, hangThePrimary, returnFromImage])(bank)]
+        : [],
       counts: () => counts,
     };
   },

@@ -3,10 +3,13 @@
 import assert from 'node:assert/strict';
 import { pause } from '../../../../platform/system-clock.ts';
 import { members, type World } from '../../cluster/world.ts';
+import { takeImage } from '../../drbd/kernel.ts';
 import type { NodeMachine } from '../../node/machine.ts';
+import { killDaemon, startDaemon } from '../../node/node.ts';
 import type { Machines } from './machines.ts';
 
 const HANG_LIMIT_MS = 120_000;
+const IMAGE_AGE_MS = 5_000;
 
 interface Scene {
   readonly world: World;
@@ -35,4 +38,17 @@ export async function hangThePrimary(scene: Scene): Promise<void> {
   )
     assert.ok(clock.nowMs() < untilMs, 'mirrors: no other node takes over from a disk that hangs');
   kernel.isDiskHanging = false;
+}
+
+/** The image is too young for the count of minutes, and the machine is back before anything fails over. */
+export async function returnFromImage(scene: Scene): Promise<void> {
+  const { world, machines } = scene;
+  const { chance, clock } = world.inputs;
+  const machine = machineWith(scene, chance.pick(['primary', 'secondary']));
+  if (machine === undefined) return;
+  const putBack = takeImage(machines.kernelOf(machine));
+  await pause(clock, IMAGE_AGE_MS);
+  killDaemon(world, machine, true);
+  putBack();
+  startDaemon(world, machine);
 }
