@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { ANONYMOUS_VOLUME_LABEL, passesLabelTest } from '../../lib/text/labels.ts';
+import { ANONYMOUS_VOLUME_LABEL, passesLabelTest, SNAPSHOT_LABEL } from '../../lib/text/labels.ts';
 import { LOCAL_DRIVER } from '../../lib/validation/volume-driver.ts';
 import type { VolumeMessage } from '../../proto/messages.ts';
 import type { Cancellable } from '../../proto/method.ts';
@@ -65,7 +65,8 @@ export function volumeHandlers(engine: Engine, membership: SwarmLink) {
     pruneVolumes: async ({ all, labels }) => {
       await requireUsageKnown(engine, membership, 'volume');
       const matches = (volume: Volume) => labels.every((test) => passesLabelTest(volume.labels, test));
-      return pruneVolumes(ofNode(), { all, matches });
+      const includesCopies = labels.some((test) => test.split('=')[0] === SNAPSHOT_LABEL);
+      return pruneVolumes(ofNode(), { all, matches, includesCopies });
     },
   } satisfies Partial<Handlers<typeof localMethods, Cancellable>>;
 }

@@ -4,6 +4,7 @@ import type { NodeDescription } from '../../lib/domain/objects.ts';
 import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { isDiskType } from '../../lib/services/volume-mounts.ts';
+import { SNAPSHOT_LABEL } from '../../lib/text/labels.ts';
 import { pause } from '../../platform/system-clock.ts';
 import type { PruneVolumesResponse } from '../../proto/messages.ts';
 import type { RpcClient } from '../../proto/rpc.ts';
@@ -180,24 +181,39 @@ export async function removeNamedVolume(
   if (volume !== undefined && canBeMounted(volume)) await claims?.release(volume, true);
 }
 
+/** What a move leaves is also on the new node, but these have files that may be nowhere else. */
+function isSavedCopy({ name, labels }: Volume): boolean {
+  return SNAPSHOT_LABEL in labels || /_former_\d{8}-\d{6}$/.test(name);
+}
+
 /**
- * Removes unused volumes, except those that services mount. Outside of a swarm, it keeps all that a service has used,
+ * Removes unused volumes, except snapshots, former data and those that services mount.
+ * Outside of a swarm, it keeps all that a service has used,
  * because the swarm that the node has left may wait for them.
  */
 export async function pruneVolumes(
   { volumes, claims }: NodeVolumes,
-  selection: { readonly all: boolean; readonly matches: (volume: Volume) => boolean },
+  selection: {
+    readonly all: boolean;
+    readonly matches: (volume: Volume) => boolean;
+    readonly includesCopies?: boolean;
+  },
 ): Promise<PruneVolumesResponse> {
   const kept: string[] = [];
+  const keptCopies: string[] = [];
   const isKept = async (volume: Volume): Promise<boolean> => {
     if (!canBeMounted(volume)) return false;
+    if (isSavedCopy(volume) && selection.includesCopies !== true) {
+      keptCopies.push(volume.name);
+      return true;
+    }
     const isNeeded = (await claims?.isMounted(volume.name)) ?? volume.isOfService === true;
     if (isNeeded) kept.push(volume.name);
     return isNeeded;
   };
   const before = volumes.list().filter(({ isOfService }) => isOfService === true);
   try {
-    return { ...(await volumes.prune({ ...selection, isKept })), kept };
+    return { ...(await volumes.prune({ ...selection, isKept })), kept, keptCopies };
   } finally {
     const left = new Set(volumes.list().map(({ identity }) => identity));
     for (const volume of before) if (!left.has(volume.identity)) await claims?.release(volume, false);

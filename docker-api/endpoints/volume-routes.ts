@@ -1,5 +1,5 @@
 import type { Labels } from '../../lib/domain/objects.ts';
-import { notFound } from '../../lib/errors.ts';
+import { failedPrecondition, notFound } from '../../lib/errors.ts';
 import { ANONYMOUS_VOLUME_LABEL, matchesLabel } from '../../lib/text/labels.ts';
 import { canBeDriver, LOCAL_DRIVER } from '../../lib/validation/volume-driver.ts';
 import type { VolumeMessage } from '../../proto/messages.ts';
@@ -54,8 +54,25 @@ async function inspect({ parameters, call }: DockerRequest, { local }: NodeCalls
   return { kind: 'json', value: volumeJson(volume) };
 }
 
-async function remove({ query, parameters, call }: DockerRequest, { local }: NodeCalls): Promise<Answer> {
-  await local.removeVolume({ reference: parameters.name ?? '', force: query.flag('force') }, call);
+/** `compose down -v` always forces, and takes a conflict as "still in use". Its older versions do not name themselves. */
+function isOfCompose(request: DockerRequest, { labels }: VolumeMessage): boolean {
+  return 'com.docker.compose.project' in labels || /compose/i.test(request.header('user-agent') ?? '');
+}
+
+async function remove(request: DockerRequest, { local }: NodeCalls): Promise<Answer> {
+  const { query, parameters, call } = request;
+  const [reference, force] = [parameters.name ?? '', query.flag('force')];
+  const { volumes = [] } = force ? await local.listVolumes({}, call) : {};
+  if (
+    volumes.some(
+      (volume) => volume.name === reference && volume.isNeeded === true && isOfCompose(request, volume),
+    )
+  ) {
+    throw failedPrecondition(`remove ${reference}: volume is in use by a service without tasks`, {
+      help: `to delete its data: skep volume rm ${reference}`,
+    });
+  }
+  await local.removeVolume({ reference, force }, call);
   return { kind: 'empty', status: 204 };
 }
 

@@ -193,11 +193,16 @@ function requireFormatOfLeader(nodes: readonly Node[], flag: string, ability: Ab
 }
 
 /** Tells the user which unused volumes a prune has kept. */
-export function printKept({ terminal }: Context, { kept = [] }: PruneVolumesResponse): void {
-  if (kept.length === 0) return;
-  terminal.writeError(
-    `Kept for services: ${kept.join(', ')}. To remove one, name it: skep volume rm VOLUME\n`,
-  );
+export function printKept({ terminal }: Context, { kept = [], keptCopies = [] }: PruneVolumesResponse): void {
+  for (const [why, names] of [
+    ['for services', kept],
+    ['as snapshots or former data', keptCopies],
+  ] as const) {
+    if (names.length > 0)
+      terminal.writeError(
+        `Kept ${why}: ${names.join(', ')}. To remove one, name it: skep volume rm VOLUME\n`,
+      );
+  }
 }
 
 export function prunedVolumes({ deleted, reclaimedBytes }: PruneVolumesResponse): Pruned {

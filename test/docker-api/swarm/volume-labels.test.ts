@@ -49,4 +49,29 @@ describe('the volumes of a service after skep stack deploy', { skip }, () => {
       assert.equal(PreviousSpec, undefined);
     }
   });
+
+  it('outlast the request of compose down -v, but not that of volume rm', async () => {
+    skep('volume', 'create', '--label', 'com.docker.compose.project=shop', 'theirs');
+    const remove = async (query: string) =>
+      (await ask(node.dockerSocket, 'DELETE', `/volumes/theirs${query}`)).status;
+    assert.deepEqual([await remove('?force=1'), await remove('')], [409, 204]);
+  });
+
+  it('keep their snapshots and former data in a prune, unless a filter asks for snapshots', async () => {
+    const [former, moved] = ['shop_data_former_20270101-000000', 'shop_data_moved_20270101-000000'];
+    await node
+      .local()
+      .createVolume({
+        name: 'shop_data_monday',
+        driver: '',
+        labels: { 'skep.snapshot.of': 'shop_data' },
+        options: {},
+      });
+    for (const name of [former, moved])
+      await node.local().createVolume({ name, driver: '', labels: {}, options: {} });
+    const prune = (...labels: string[]) => node.local().pruneVolumes({ all: true, labels });
+    const { deleted, keptCopies } = await prune();
+    assert.deepEqual([deleted, keptCopies], [[moved], ['shop_data_monday', former]]);
+    assert.deepEqual((await prune('skep.snapshot.of=shop_data')).deleted, ['shop_data_monday']);
+  });
 });
