@@ -180,16 +180,22 @@ async function receive(
   const ended = endOf(child, program);
   // A program that did not start has no process ID. Its error must be handled before anything else is awaited.
   if (child.pid === undefined) return ended;
+  // The processes that rsync has started only end with their connection, and a socket that is destroyed ends no pipe.
+  const hangUp = (): void => {
+    input.end();
+    output?.unpipe().resume();
+  };
+  for (const stream of [input, output]) stream?.on('error', () => undefined);
   const stop = (): void => {
     child.kill('SIGKILL');
+    hangUp();
   };
   signal.addEventListener('abort', stop, { once: true });
   let socket: Duplex | undefined;
   try {
     socket = await openCopy(source, `${path}&kind=${kind}`, signal);
     socket.on('error', stop).on('data', (piece: Uint8Array) => onBytes(piece.byteLength));
-    for (const stream of [input, output]) stream?.on('error', () => undefined);
-    socket.pipe(input);
+    socket.once('close', hangUp).pipe(input);
     output?.pipe(socket);
     return await ended;
   } catch (thrown) {

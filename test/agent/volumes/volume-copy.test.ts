@@ -1,11 +1,15 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
+import { createServer as createTlsServer } from 'node:https';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import { copyChanges, copyEverything, requireCopyPrograms } from '../../../agent/volumes/volume-copy.ts';
+import { createRootAuthority } from '../../../manager/ca/root-authority.ts';
+import { systemRandom } from '../../../platform/system-clock.ts';
 import { makeFolder } from '../../harness/folder.ts';
+import { identityOf } from '../images/transfer/transfer-cluster.ts';
 
 /** Lets the process find only these programs until the test ends. */
 function installOnly(test: TestContext, ...programs: readonly string[]): void {
@@ -56,4 +60,28 @@ describe('a node without the programs that copy volumes', () => {
       await assert.rejects(copying, { code: 'FAILED_PRECONDITION', message: `cannot start ${program}` });
     });
   }
+});
+
+it('an interrupted copy ends with all its processes', { timeout: 60_000 }, async (test) => {
+  const authority = await createRootAuthority({ nowMs: Date.now(), random: systemRandom });
+  const tls = await identityOf(authority, 'h1', 'cluster');
+  const end = new AbortController();
+  const server = createTlsServer({ cert: tls.certificatePem, key: tls.keyPem }).listen(0, '127.0.0.1');
+  test.after(() => server.close());
+  server.on('upgrade', (_request, socket) => {
+    test.after(() => socket.destroy());
+    socket.write('HTTP/1.1 101 Switching Protocols\r\nconnection: Upgrade\r\nupgrade: skep-volume\r\n\r\n');
+    socket.on('error', () => undefined).once('data', () => end.abort());
+  });
+  await once(server, 'listening');
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  // It only settles when no process has the outputs of rsync any more.
+  const copying = copyChanges({
+    source: { nodeId: 'h1', address, clusterId: 'cluster', tls },
+    path: '/v1/volumes/data?move=1',
+    folder: makeFolder(test),
+    signal: end.signal,
+    onBytes: () => undefined,
+  });
+  await assert.rejects(copying, /interrupted/);
 });
