@@ -58,10 +58,11 @@ export async function whileReading<Result>(
   }
 }
 
-/** Returns the folders of Skep that may lie in a folder of the host, and are no part of it in a backup of the swarm. */
+/** Returns the folders of Skep that may lie in a volume, and are no part of its backup. */
 export function foldersOfSkep({ dataRoot }: CopyContext, storage: Storage | undefined): readonly string[] {
-  if (storage?.path === undefined) return [];
-  const { to } = storage;
+  if (storage === undefined) return [];
+  const { to, volume } = storage;
+  if (storage.path === undefined) return to.startsWith('/') ? [`${to}/${volume}`] : [];
   const stored = to.startsWith('/') ? SWARM_PATHS.map((path) => `${to}/${path}`) : [];
   return [...(dataRoot === undefined ? [] : [dataRoot]), ...stored];
 }

@@ -141,9 +141,9 @@ function withOpenBackup(
       if (storage.path === undefined) requireOwnRepository(snapshots, storage, order.tags);
       const current = currentVolumeOf(storage, folder);
       const lineage = current.lineage ?? folder.identity;
-      const { backups: notes = NO_NOTES, options, seen } = context.volumes.inspect(volume);
-      const excluded =
-        options && seen ? await context.programs.pathsBelow(seen.path, foldersOfSkep(context, storage)) : [];
+      const { backups: notes = NO_NOTES, seen } = context.volumes.inspect(volume);
+      const realFolder = seen?.path ?? folder.mountpoint;
+      const excluded = await context.programs.pathsBelow(realFolder, foldersOfSkep(context, storage));
       const facts = { storage, snapshots, current, identity: folder.identity, notes };
       const storageFolders =
         storage.path === undefined || storage.to.startsWith('/')

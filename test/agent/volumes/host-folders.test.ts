@@ -134,4 +134,11 @@ describe('a volume in a folder of the host', { skip: reasonToSkip() }, () => {
     });
     assert.deepEqual([fileCount, source?.device], [1 + others.length, device]);
   });
+
+  it('is backed up into itself without its own repository', async (test) => {
+    const { place, storage, backUp } = await openNode(test);
+    place.write(place.data('data', 'kept/notes'), 'mine');
+    const { fileCount } = await backUp({ storage: { ...storage, to: place.data('data', 'kept') } });
+    assert.equal(fileCount, 2);
+  });
 });
