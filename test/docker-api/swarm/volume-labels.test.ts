@@ -59,14 +59,12 @@ describe('the volumes of a service after skep stack deploy', { skip }, () => {
 
   it('keep their snapshots and former data in a prune, unless a filter asks for snapshots', async () => {
     const [former, moved] = ['shop_data_former_20270101-000000', 'shop_data_moved_20270101-000000'];
-    await node
-      .local()
-      .createVolume({
-        name: 'shop_data_monday',
-        driver: '',
-        labels: { 'skep.snapshot.of': 'shop_data' },
-        options: {},
-      });
+    await node.local().createVolume({
+      name: 'shop_data_monday',
+      driver: '',
+      labels: { 'skep.snapshot.of': 'shop_data' },
+      options: {},
+    });
     for (const name of [former, moved])
       await node.local().createVolume({ name, driver: '', labels: {}, options: {} });
     const prune = (...labels: string[]) => node.local().pruneVolumes({ all: true, labels });
