@@ -1,6 +1,6 @@
 // The facts about its machine that a node polls for its description.
 
-import { stat } from 'node:fs/promises';
+import { readFile, stat } from 'node:fs/promises';
 import { REBOOT_REQUIRED_PATH } from '../../lib/cluster/reboot-mark.ts';
 import type { ListeningPorts } from '../../lib/domain/objects.ts';
 import { createListeners } from '../../lib/listeners.ts';
@@ -10,20 +10,25 @@ import type { Clock } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { readHostRoutes } from '../../platform/host-facts/host-routes.ts';
 import { readListeningSockets } from '../../platform/host-facts/port-holders.ts';
+import { sharePathsIn } from '../../platform/remote-storage.ts';
 
 /** The facts change rarely, and no operation waits for a change. */
 const CHECK_PERIOD_MS = 60_000;
+const MAX_SHARES = 64;
 
 export interface MachineFacts {
   /** The subnets that this node reaches without Skep. */
   readonly hostRoutes: readonly string[];
   readonly listeningPorts: ListeningPorts;
   readonly rebootRequiredSinceMs?: number;
+  readonly sharePaths?: { readonly items: readonly string[] };
 }
 
 async function readMachine(listeningPorts: ListeningPorts): Promise<MachineFacts> {
   const request = await stat(REBOOT_REQUIRED_PATH).catch(() => undefined);
+  const items = sharePathsIn(await readFile('/proc/self/mounts', 'utf8')).slice(0, MAX_SHARES);
   return {
+    ...(items.length > 0 && { sharePaths: { items } }),
     hostRoutes: await readHostRoutes(),
     listeningPorts,
     ...(request && { rebootRequiredSinceMs: Math.floor(request.mtimeMs) }),

@@ -154,6 +154,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['description', 'diskFault'],
     ['description', 'listeningPorts'],
     ['description', 'mirrorSupport'],
+    ['description', 'sharePaths'],
     ['description', 'publicAddress'],
     ['description', 'fullDisk', 'largestVolume'],
     ['status', 'isRelayed'],

@@ -1,5 +1,6 @@
 // Where the volumes and images of a backup go, and what becomes of the volumes whose data it lacks.
 
+import { isWithin } from '../../../../lib/backups/host-paths.ts';
 import { newNode } from '../../../../lib/cluster/new-node.ts';
 import { nodeName } from '../../../../lib/cluster/nodes.ts';
 import {
@@ -345,16 +346,21 @@ function planVolume(
 function requireNoSharedWrites({ view, saved, restore }: Restoring, services: readonly Service[]): void {
   const { takesOver, allowsShares } = restore.choices;
   if (takesOver || allowsShares || view.cluster?.id === saved.cluster?.id) return;
+  const shares = [...view.nodes.values()].flatMap(({ description }) => description?.sharePaths?.items ?? []);
+  const isShared = (path = '') =>
+    path.startsWith('/') && shares.some((share) => isWithin(path, share) || isWithin(share, path));
   const names = services
     .flatMap(({ spec }) => mountsOf(spec.task))
     .flatMap((mount) => {
-      if (mount.kind !== 'volume' || mount.readOnly || mount.driver === undefined) return [];
-      const { name = 'local', options } = mount.driver;
-      return isOnMachine(mount) || (name === 'local' && options.type === 'tmpfs') ? [] : mount.source;
+      if (mount.kind === 'tmpfs' || mount.readOnly) return [];
+      if (mount.kind === 'bind') return isShared(mount.source) ? mount.source : [];
+      const { name = 'local', options } = mount.driver ?? {};
+      const isLocal = isOnMachine(mount) || (name === 'local' && options?.type === 'tmpfs');
+      return isLocal && !isShared(options?.device) ? [] : `volume ${mount.source}`;
     });
   if (names.length === 0) return;
   throw failedPrecondition(
-    `services would write to volume ${shortList([...new Set(names)])} on other storage, which the old swarm may still use`,
+    `services would write to ${shortList([...new Set(names)])} on other storage, which the old swarm may still use`,
     {
       help: 'if the old swarm is gone, add --take-over; to write there in a rehearsal too, add --allow-shares',
     },

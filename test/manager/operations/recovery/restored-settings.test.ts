@@ -13,6 +13,7 @@ import { decideBackups } from '../../../../manager/orchestrator/volume-backups.t
 import { newStatus } from '../../../../manager/rules/stacks/repository-rules.ts';
 import { recoveryOf, requireOwnStorage } from '../../../../manager/rules/swarm/recovery.ts';
 import { planBackup } from '../../../../manager/rules/volumes/backup-rules.ts';
+import { sharePathsIn } from '../../../../platform/remote-storage.ts';
 import { cluster, NOW_MS, settle, viewOf } from '../../api/cluster-samples.ts';
 import {
   after,
@@ -230,6 +231,25 @@ describe('a rehearsal', () => {
       assert.match(notes(plan(mounting('nfs'), ONE_NEW, choice)), /mount as before/);
     for (const harmless of [mounting('nfs', true), mounting('tmpfs')])
       assert.equal(restored(plan(harmless, ONE_NEW), 'service').length, 1);
+  });
+
+  it('writes to no share that a new node has mounted at a path', () => {
+    const swarm = [
+      cluster({ id: 'new' }),
+      host('x', [], {
+        description: {
+          sharePaths: {
+            items: sharePathsIn('nas:/all /mnt/nfs nfs4 rw 0 0\n/dev/sdb /mnt/nfs2 ext4 rw 0 0\n'),
+          },
+        },
+      }),
+    ];
+    const planFor = (source: string, readOnly = false) =>
+      plan(oldWith({}, app('db', [{ kind: 'bind', source, target: '/files', readOnly }])), swarm);
+    for (const source of ['/mnt/nfs/db', '/mnt/'])
+      assert.throws(() => planFor(source), /would write to \/mnt/);
+    for (const harmless of [planFor('/mnt/nfs', true), planFor('/mnt/nfs2')])
+      assert.equal(restored(harmless, 'service').length, 1);
   });
 
   it('orders no certificate', () => {
