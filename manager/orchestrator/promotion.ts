@@ -1,5 +1,7 @@
 import { isWanted, type PortConfig, type Task } from '../../lib/domain/objects.ts';
 import { stopGraceMsOf } from '../../lib/services/sidecars.ts';
+import { isHanging } from '../rules/mirrors/mirror-state.ts';
+import { oneNodeVolumes } from '../rules/volumes/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
 import { isStopAwaited } from './absent-nodes.ts';
 import { createdAtMsOf, hasStopped, type Slot } from './slots.ts';
@@ -8,10 +10,23 @@ import { isStuck } from './stuck-tasks.ts';
 /** How long a new task waits for its predecessor beyond the drain and grace periods (swarmkit `restart.go`). */
 export const MAX_STOP_WAIT_MS = 60_000;
 
+/** Such a task cannot end, and can acknowledge no write. */
+function hangsOnFormerCopy(view: StoreView, task: Task): boolean {
+  return oneNodeVolumes(view, task).some(
+    ({ mirror }) =>
+      mirror?.plan.secondary?.nodeId === task.nodeId && isHanging(view, mirror, mirror.plan.secondary),
+  );
+}
+
 /** Returns the tasks that a successor waits for: stopping, and on a node that can still report the end. */
 export function stoppingTasks(view: StoreView, tasks: readonly Task[]): readonly Task[] {
   return tasks.filter(
-    (task) => !isWanted(task) && !hasStopped(task) && isStopAwaited(view, task) && !isStuck(view, task),
+    (task) =>
+      !isWanted(task) &&
+      !hasStopped(task) &&
+      isStopAwaited(view, task) &&
+      !isStuck(view, task) &&
+      !hangsOnFormerCopy(view, task),
   );
 }
 

@@ -6,6 +6,7 @@ import { changesForOnlyManager } from '../../../../manager/backup/core/only-mana
 import { CONTROLLERS } from '../../../../manager/control-loop.ts';
 import { standbyImages } from '../../../../manager/images/standby-images.ts';
 import { findProblems } from '../../../../manager/operations/alerts/core/problems.ts';
+import { stoppingTasks } from '../../../../manager/orchestrator/promotion.ts';
 import { ordersFor, reportCopiesRule } from '../../../../manager/rules/mirrors/mirror-orders.ts';
 import { adoptCopyRule } from '../../../../manager/rules/mirrors/mirror-rules.ts';
 import { replicationOf } from '../../../../manager/rules/mirrors/replication-status.ts';
@@ -272,7 +273,9 @@ describe('a replicated volume', () => {
   it('fails over from a disk that hangs, without waiting for the task that is stuck on it', async () => {
     const { setNode, tell, decide, volume, plan, store } = await openProtected('stop_grace_period: 10m');
     const taskOn = (id: string) =>
-      [...store.view().tasks.values()].find(({ nodeId }) => nodeId === id) ?? assert.fail(id);
+      [...store.view().tasks.values()].find(
+        ({ nodeId, serviceName }) => nodeId === id && serviceName === 'shop_db',
+      ) ?? assert.fail(id);
     const reach = (id: string, state: 'READY' | 'RUNNING') =>
       store.update(() => [
         { kind: 'put', object: { ...taskOn(id), status: { ...taskOn(id).status, state } } },
@@ -286,6 +289,7 @@ describe('a replicated volume', () => {
     await decide(5_000);
     await reach('b', 'READY');
     await decide(5_000);
+    assert.deepEqual(stoppingTasks(store.view(), [taskOn('a')]), []);
     assert.equal(taskOn('b').desiredState, 'RUNNING');
   });
 
