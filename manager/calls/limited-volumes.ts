@@ -3,7 +3,7 @@
 import { isLimited } from '../../lib/access/rights.ts';
 import { snapshotName } from '../../lib/backups/volume-reference.ts';
 import { notFound } from '../../lib/errors.ts';
-import type { BackupReference, BackupState, RestoreBackupRequest } from '../../proto/backup-messages.ts';
+import type { BackupReference, BackupState } from '../../proto/backup-messages.ts';
 import type { Caller } from '../../proto/messages.ts';
 import type { Call, Handlers } from '../../proto/method.ts';
 import type { controlMethods } from '../../proto/services.ts';
@@ -18,7 +18,8 @@ import {
   requireStoredSettings,
   shownSettings,
 } from '../access/core/own-volumes.ts';
-import { fromNewest } from '../operations/volumes/restore-control.ts';
+import { newerBackupWarning } from '../operations/recovery/core/coverage.ts';
+import { NO_PROGRESS } from '../operations/volumes/restore-control.ts';
 import type { StoreView } from '../store/store.ts';
 
 type Control = Handlers<typeof controlMethods>;
@@ -72,20 +73,6 @@ function limitedBackups(limited: VolumeCall) {
       return backups.filter(({ origin }) => origin === 'current');
     return [];
   };
-  async function* restoreFrom(to: string, request: RestoreBackupRequest, call: Call) {
-    const { backup = { volume: '', to: '' }, id, into, verify } = request;
-    const own = ownBackupReference(view(), caller, { ...backup, to, access: request });
-    if (!verify || into !== '') requireTarget(limited, own.volume, into);
-    const found = (await listOwn(own, call)).filter((one) => one.id.startsWith(id));
-    const chosen = found.find(({ isEmpty }) => isEmpty !== true) ?? found[0];
-    if (chosen === undefined || (id !== '' && found.length > 1)) {
-      const problem = chosen === undefined ? 'no backup' : 'several backups that begin with';
-      throw notFound(`volume ${own.volume} has ${problem} ${id}`.trim(), {
-        help: `skep volume backup ls ${own.volume} lists them; an admin can restore those of an earlier volume`,
-      });
-    }
-    yield* checked().restoreBackup({ ...request, ...own.access, backup: own, id: chosen.id }, call);
-  }
   return {
     listBackups: async (request, call) => {
       const { backups } = await checked().listBackups(request, call);
@@ -99,8 +86,22 @@ function limitedBackups(limited: VolumeCall) {
       yield { backups: await listOwn(ownBackupReference(view(), caller, reference), call), volumes: [] };
     },
     async *restoreBackup(request, call) {
-      requireOwnVolume(view(), caller, request.backup?.volume ?? '', 'read the backups of');
-      yield* fromNewest(view(), request, (to) => restoreFrom(to, request, call));
+      const { backup = { volume: '', to: '' }, id, into, verify } = request;
+      const own = ownBackupReference(view(), caller, { ...backup, access: request });
+      if (!verify || into !== '') requireTarget(limited, own.volume, into);
+      const found = (await listOwn(own, call)).filter((one) => one.id.startsWith(id));
+      const chosen = found.find(({ isEmpty }) => isEmpty !== true) ?? found[0];
+      if (chosen === undefined || (id !== '' && found.length > 1)) {
+        const problem = chosen === undefined ? 'no backup' : 'several backups that begin with';
+        throw notFound(`volume ${own.volume} has ${problem} ${id}`.trim(), {
+          help: `skep volume backup ls ${own.volume} lists them; an admin can restore those of an earlier volume`,
+        });
+      }
+      // The handler gets an ID, and would take it for the user's choice.
+      const isDefault = own.to === '' && id === '' && !verify;
+      const warning = isDefault ? newerBackupWarning(view(), own.volume, Date.now()) : undefined;
+      if (warning !== undefined) yield { ...NO_PROGRESS, volume: own.volume, warning };
+      yield* checked().restoreBackup({ ...request, ...own.access, backup: own, id: chosen.id }, call);
     },
   } satisfies Partial<Control>;
 }

@@ -3,7 +3,7 @@ import { nodeVolumeId, snapshotName, splitVolume } from '../../../lib/backups/vo
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
 import type { Node, Volume } from '../../../lib/domain/objects.ts';
-import { hasCode, SkepError } from '../../../lib/errors.ts';
+import { SkepError } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { requireVolumeName } from '../../../lib/text/names.ts';
 import { until } from '../../../platform/until.ts';
@@ -34,7 +34,7 @@ import { absenceOn, holdersOf, isOnStorage } from '../../rules/volumes/volume-pl
 import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, callNode } from '../call-node.ts';
-import { newerPlaceOf } from '../recovery/core/coverage.ts';
+import { newerBackupWarning } from '../recovery/core/coverage.ts';
 import type { Stopping } from './holds.ts';
 import { fromOwnOrSwarm, withStoredResult } from './reading-backups.ts';
 import { adoptAfterRestore, withNodeAccess } from './repository-keys.ts';
@@ -326,6 +326,9 @@ async function* restoreBackup(
   const storage = storageOf(view, place, { secret, environment });
   const node = readerOf(view, volume, storage.to, requestedNode, into !== '' || !verify);
   if (requestedNode === '' && into === '' && !verify) requireChosenNode(view, volume, node);
+  const isDefault = place.to === '' && id === '' && !verify;
+  const warning = isDefault ? newerBackupWarning(view, volume, clock.nowMs()) : undefined;
+  if (warning !== undefined) yield { ...NO_PROGRESS, volume, warning };
   const order = { volume, into, verify, backupId: id, snapshot: '' };
   const sharesKey = backup?.sharesKey === true;
   const isRestored = into === '' && !verify;
@@ -337,37 +340,6 @@ async function* restoreBackup(
     // Clients end the call after this step.
     if (step.doing === 'done' && isRestored) await adoptAfterRestore(opening, clock);
     yield step;
-  }
-}
-
-/** Unless the user has chosen, restores from the backup of the swarm if that is newer than the volume's own. */
-export async function* fromNewest(
-  view: StoreView,
-  { backup, id, verify }: RestoreBackupRequest,
-  restoreFrom: (to: string) => AsyncIterable<VolumeProgress>,
-): AsyncGenerator<VolumeProgress> {
-  const { volume = '', to = '' } = backup ?? {};
-  const newer = to === '' && id === '' && !verify ? newerPlaceOf(view, volume) : undefined;
-  if (newer === undefined) return yield* restoreFrom(to);
-  let hasBegun = false;
-  yield {
-    ...NO_PROGRESS,
-    volume,
-    warning: `the newest backup of volume ${volume} is that of the swarm; --from chooses another`,
-  };
-  try {
-    for await (const step of restoreFrom(newer)) {
-      hasBegun = true;
-      yield step;
-    }
-  } catch (thrown) {
-    if (hasBegun && !hasCode(thrown, 'NOT_FOUND')) throw thrown;
-    yield {
-      ...NO_PROGRESS,
-      volume,
-      warning: 'that one could not be restored, so its own, older backup is tried',
-    };
-    yield* restoreFrom(to);
   }
 }
 
@@ -396,10 +368,8 @@ export function restoreControl(options: VolumeControlOptions) {
   return {
     restoreBackup(request, { signal, caller }) {
       const place = { volume: request.backup?.volume ?? '', to: request.backup?.to ?? '' };
-      const steps = fromNewest(store.view(), request, (newest) =>
-        fromOwnOrSwarm(store.view(), { ...place, to: newest }, (to) =>
-          restoreBackup(options, request, { ...place, to }, signal),
-        ),
+      const steps = fromOwnOrSwarm(store.view(), place, (to) =>
+        restoreBackup(options, request, { ...place, to }, signal),
       );
       return withOwnedCopies(options, { ...place, into: request.into, caller }, steps);
     },

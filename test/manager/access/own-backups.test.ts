@@ -81,7 +81,7 @@ describe('the data of a deployer', () => {
     );
   });
 
-  it('is restored from the backup of the swarm if that is newer', async () => {
+  it('is restored with a warning if the backup of the swarm is newer', async () => {
     const { store, backups } = await openWithBackup();
     const last = { startedAtMs: 1, endedAtMs: 3, nodeId: 'm1', backupId: 'b', totalBytes: 1, fileCount: 1 };
     const ofSwarm = { spec: SPEC, environment: {}, last: { ...last, startedAtMs: 2 } };
@@ -93,21 +93,21 @@ describe('the data of a deployer', () => {
     ]);
     const handlers = {
       listStoredBackups: () => [{ backups: [{ id: 'b', origin: 'current' }] }],
-      restoreBackup: ({ backup }: { backup: { to: string } }) => [{ doing: 'done', volume: backup.to }],
+      restoreBackup: () => [],
     };
     const { restoreBackup } = limitedVolumes({
       caller: DEPLOYER,
       view: () => store.view(),
       checked: () => handlers as never,
     });
-    const storageFor = async (id: string) => {
+    const warningFor = async (id: string) => {
       const request = { backup: { volume: 'shop_data', to: '' }, id, into: '', stop: true, verify: false };
       const steps = restoreBackup?.({ ...request, node: '', secret: '', environment: {} }, callBy(DEPLOYER));
-      for await (const { doing, volume } of steps ?? []) if (doing === 'done') return volume;
-      return undefined;
+      for await (const { warning } of steps ?? []) return warning ?? '';
+      return '';
     };
-    assert.equal(await storageFor(''), `${SPEC.to}/_swarm/volumes`);
-    assert.equal(await storageFor('b'), '');
+    assert.match(await warningFor(''), /that of the swarm is newer/);
+    assert.equal(await warningFor('b'), '');
   });
 
   it("does not replace an admin's snapshot, unless a service runs on that", async () => {

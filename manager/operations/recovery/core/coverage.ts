@@ -1,6 +1,5 @@
 // What a backup of the swarm contains, and what it lacks.
 
-import { addressBelow } from '../../../../lib/backups/destination.ts';
 import { volumePath } from '../../../../lib/backups/snapshots.ts';
 import { nodeName } from '../../../../lib/cluster/nodes.ts';
 import { temporaryTargets } from '../../../../lib/containers/anonymous-volumes.ts';
@@ -37,6 +36,7 @@ import {
   volumeMounts,
 } from '../../../../lib/services/volume-mounts.ts';
 import { SNAPSHOT_LABEL } from '../../../../lib/text/labels.ts';
+import { formatAgo } from '../../../../lib/text/units.ts';
 import type { Omission, SwarmCoverage } from '../../../../proto/backup-messages.ts';
 import { hasUsedKeyOfSwarm, lastGoodOf, recoveryOf } from '../../../rules/swarm/recovery.ts';
 import { isOnStorage, mayBeShared } from '../../../rules/volumes/volume-places.ts';
@@ -374,8 +374,8 @@ export function coverageOf(tables: ObjectTables, spec: SwarmBackupSpec): SwarmCo
   };
 }
 
-/** Returns the place of the volume in a backup of the swarm that is newer than its own. */
-export function newerPlaceOf(view: StoreView, volume: string): string | undefined {
+/** Names a backup of the swarm that is newer than the volume's own, which a restore takes unless it is told otherwise. */
+export function newerBackupWarning(view: StoreView, volume: string, nowMs: number): string | undefined {
   const own = [...view.backups.values()].find(({ spec }) => spec.volume === volume);
   const ownAtMs = own && lastGoodOf(own)?.startedAtMs;
   if (ownAtMs === undefined) return undefined;
@@ -386,5 +386,5 @@ export function newerPlaceOf(view: StoreView, volume: string): string | undefine
     .map((backup) => ({ to: backup.spec.to, atMs: lastGoodOf(backup)?.startedAtMs ?? 0 }))
     .sort((left, right) => right.atMs - left.atMs);
   if (newest === undefined || newest.atMs <= ownAtMs) return undefined;
-  return addressBelow(newest.to, '_swarm/volumes');
+  return `volume ${volume} had its own last backup ${formatAgo(ownAtMs, nowMs)}, but that of the swarm is newer; to use it, add --from ${newest.to}/_swarm/volumes`;
 }
