@@ -4,6 +4,7 @@ import { dirname } from 'node:path';
 import { describeError, failedPrecondition, hasCode, ignoreNotFound, SkepError } from '../../lib/errors.ts';
 import { groupBy, shortList } from '../../lib/lists.ts';
 import { formatByteSize, KIB } from '../../lib/text/units.ts';
+import { timeStamp } from '../../lib/time/stamp.ts';
 import type { ClusterVolume } from '../../proto/messages.ts';
 import type { Server } from '../commands/cluster/servers.ts';
 import { NO_TIMEOUT } from '../context.ts';
@@ -25,8 +26,7 @@ type Copies = Pick<Move, 'data' | 'successorIds'>;
 
 const targetIdOf = ({ successorIds }: Copies, { nodeId }: Data) => successorIds[nodeId] ?? '';
 const copiedOf = ({ data }: Copies) => data.filter(({ isCopied }) => isCopied);
-const formerName = (name: string) =>
-  `${name}_former_${new Date().toISOString().replaceAll(/[-:]|\..*/g, '')}`;
+const formerName = (name: string) => `${name}_former_${timeStamp(Date.now())}`;
 
 /** This file lies beside a copied folder, and says `copy` until Skep's services start, then `used`, and `undone` after them. */
 const markerOf = (path: string) => `${path}.skep-migration`;
