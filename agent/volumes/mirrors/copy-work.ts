@@ -35,6 +35,7 @@ interface Work extends CopyTools {
 
 /** The managers learn of the end of a task a moment before its volumes are free. */
 const RELEASE_MS = 5_000;
+const MARK_TIMEOUT_MS = 2_000;
 const RELEASE_POLL_MS = 100;
 
 /** The record in memory changes only when it is on disk. */
@@ -85,9 +86,11 @@ async function evict(work: Work): Promise<void> {
     copy.record,
     linksOf(volumes, copy.record.id).flatMap(({ name }) => volumes.userIds(name)),
   );
-  // Without the mark, the copy is only verified once more.
-  if (isTrusted) await save(work.folders, copy, { mark: 'closed' }).catch(() => undefined);
   await noteMount(work);
+  if (!isTrusted) return;
+  // The disk may hang. Without the mark, the copy is only verified once more.
+  const marked = save(work.folders, copy, { mark: 'closed' }).catch(() => undefined);
+  await Promise.race([marked, pause(work.clock, MARK_TIMEOUT_MS)]);
 }
 
 async function deleteCopy({ drbd, volumes, folders, copy }: Work): Promise<void> {
