@@ -10,7 +10,7 @@ import { createPlacementCheck, type PlacementCheck } from '../../lib/placement/p
 import { type StopBudget, stopBudget } from '../../lib/services/disruption-budget.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
-import { earlierRunOf } from '../rules/versions/earlier-run.ts';
+import { earlierRunOf, endsInPlace } from '../rules/versions/earlier-run.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
 import { mayKeepGlobalTask } from './global.ts';
 import { brokenConstraint, constraintReason, stoppedByManagers } from './leaving.ts';
@@ -99,6 +99,7 @@ function enforceOnNode(scope: ConstraintPass, node: Node): void {
     if (service === undefined || !isPlaced(task)) continue;
     const violated = brokenConstraint(service, task, node, placement);
     if (violated !== undefined) {
+      if (endsInPlace(view, service, task)) continue;
       // A running task continues until its replacement runs elsewhere.
       const isMoved = !isPerNode(service.spec.mode);
       // The update replaces a task whose service has dropped the constraint, within the disruption budget.

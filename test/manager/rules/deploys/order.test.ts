@@ -186,6 +186,26 @@ for (const [form, settings] of Object.entries(MIGRATIONS)) {
       });
     }
 
+    it('lets a run that is still starting end on a node that no longer suits it', async () => {
+      const app = await deployed();
+      await app.deploy(fileOf('slow'));
+      const task = changeNodeOfRun(app, (node) => node);
+      const { spec, status } = task();
+      const placement = { ...spec.placement, constraints: ['node.labels.gone!=yes'] };
+      const object: Task = {
+        ...task(),
+        spec: { ...spec, placement },
+        status: { ...status, state: 'STARTING' },
+      };
+      const node = app.view.nodes.get(object.nodeId) ?? assert.fail();
+      const labelled = { ...node, spec: { ...node.spec, labels: { gone: 'yes' } } };
+      const service = app.service('migrate');
+      const constrained = { ...service, spec: { ...service.spec, task: object.spec } };
+      const changes = [object, labelled, constrained].map((one) => ({ kind: 'put', object: one }) as const);
+      app.ask(() => ({ changes, result: undefined }));
+      assert.equal(task().desiredState, 'RUNNING');
+    });
+
     it('stops an earlier run at once if nothing awaits it', async () => {
       const app = openApplication();
       for (const tag of ['slow', '2'])
