@@ -15,7 +15,6 @@ import {
   type VolumeRecord,
 } from './core/volume-record.ts';
 import type { VolumeUser, WantedVolume } from './core/wanted-volume.ts';
-import { type InnerFolders, innerFolders } from './inner-folders.ts';
 import { finishRestores, type VolumeContent, volumeContent } from './volume-content.ts';
 import { openVolumeFolder, type VolumeFolder } from './volume-folder.ts';
 import { recheck, recheckAll, requireData, requireDiskOfVolumes } from './volume-presence.ts';
@@ -53,7 +52,7 @@ interface Prune {
   readonly isKept?: (volume: Volume) => Promise<boolean>;
 }
 
-export interface VolumeStore extends VolumeContent, InnerFolders {
+export interface VolumeStore extends VolumeContent {
   /** Creates a volume. If the name exists, returns that volume, as in Docker. */
   create(request: {
     readonly name: string;
@@ -289,7 +288,6 @@ function methods(context: StoreContext): VolumeStore {
     },
     adopt: (user, wanted) => {
       for (const { name } of wanted) addUser(context, name, user);
-      for (const { coverName } of user.innerFolders ?? []) addUser(context, coverName, user);
     },
     releaseAndPrune: (taskId, kept = []) => releaseAndPrune(context, taskId, kept),
     release: (taskId) => release(context, taskId),
@@ -303,7 +301,6 @@ function methods(context: StoreContext): VolumeStore {
     stoppingUsers: (name) => usersOf(context, name).filter(({ isStopping }) => isStopping?.() === true),
     userIds: (name) => usersOf(context, name).map(({ taskId }) => taskId),
     ...volumeContent(context),
-    ...innerFolders(context),
     onChange: context.listeners.add,
   };
 }

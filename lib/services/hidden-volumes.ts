@@ -1,11 +1,29 @@
-import { imageVolumeTargets, temporaryTargets } from '../containers/anonymous-volumes.ts';
-import type { ContainerSpec } from '../domain/container-spec.ts';
-import type { Node, NodeImage, ServiceSpec, TaskSpec } from '../domain/objects.ts';
+import { imageVolumeTargets } from '../containers/anonymous-volumes.ts';
+import type { ContainerSpec, Mount } from '../domain/container-spec.ts';
+import type { Node, NodeImage, Service, ServiceSpec, TaskSpec } from '../domain/objects.ts';
 import { tryOr } from '../errors.ts';
 import { formatReference, parseReference } from '../images/image-reference.ts';
-import { normalizePath } from '../text/normalize-path.ts';
+import { lastName, normalizePath } from '../text/normalize-path.ts';
 import { isJob } from './service-mode.ts';
 import { containersOf } from './sidecars.ts';
+import { slotsMounting, taskVolumes } from './task-volumes.ts';
+
+/** A path below a named volume that the image covers with an anonymous volume. */
+interface HiddenPath {
+  readonly path: string;
+  readonly volume: string;
+}
+
+/** Returns the declared volumes of an image whose innermost surrounding mount is a named volume. */
+function hiddenPaths(mounts: readonly Mount[], volumes: readonly string[]): readonly HiddenPath[] {
+  const innermostFirst = mounts
+    .map((mount) => ({ mount, prefix: `${normalizePath(mount.target)}/` }))
+    .sort((left, right) => right.prefix.length - left.prefix.length);
+  return imageVolumeTargets(mounts, { volumes }).flatMap((path) => {
+    const mount = innermostFirst.find(({ prefix }) => path.startsWith(prefix))?.mount;
+    return mount?.kind === 'volume' && mount.source !== '' ? [{ path, volume: mount.source }] : [];
+  });
+}
 
 /** Returns a test for the image that a container runs: by its pinned ID or digest, or else by its name. */
 export function imageTest({ image, imageId }: ContainerSpec): (candidate: NodeImage) => boolean {
@@ -30,23 +48,72 @@ export function hasWritableMount(node: Node, task: TaskSpec): boolean {
   );
 }
 
-/** Returns a warning for each VOLUME of an image that no mount keeps. A mount at the path itself is a choice. */
+function hasNamedVolume({ mounts }: ContainerSpec, name?: string): boolean {
+  return mounts.some(
+    (mount) =>
+      mount.kind === 'volume' && mount.source !== '' && (name === undefined || mount.source === name),
+  );
+}
+
+/**
+ * Returns a warning for each VOLUME of an image that is below a named volume, or only below `volumeName`. The files
+ * there seem to be in the named volume, but are lost with the task. Images that no node has yet cause no warnings.
+ */
+export function hiddenVolumeWarnings(
+  nodes: Iterable<Node>,
+  task: TaskSpec,
+  volumeName?: string,
+): readonly string[] {
+  const containers = containersOf(task).filter((container) => hasNamedVolume(container, volumeName));
+  if (containers.length === 0) return [];
+  const allNodes = [...nodes];
+  return containers
+    .flatMap((container) => hiddenPaths(container.mounts, declaredVolumes(allNodes, container)))
+    .filter(({ volume }) => volumeName === undefined || volume === volumeName)
+    .map(
+      ({ path, volume }) =>
+        `the files in ${path} are not in volume ${volume}, because the image has VOLUME ${path}: they are not backed up or moved, and are deleted with the task. Save them with skep cp, then mount a volume there: source=${volume}_${lastName(path).replaceAll(/[^\w.-]/g, '_')},target=${path}`,
+    );
+}
+
+/** Returns a warning for each VOLUME of an image that is in no named volume at all. A mount at the path itself is a choice. */
 function unkeptWarnings(nodes: readonly Node[], container: ContainerSpec): readonly string[] {
   const { mounts } = container;
   const volumes = declaredVolumes(nodes, container);
-  return temporaryTargets(mounts, { volumes }).map((path) => {
-    const inner = mounts.find(
-      ({ kind, target, readOnly }) =>
-        kind !== 'tmpfs' && !readOnly && normalizePath(target).startsWith(`${path}/`),
-    );
-    const files = inner === undefined ? 'its files' : `its files outside of ${inner.target}`;
-    return `the image has VOLUME ${path}, and ${files} are deleted with each task; to keep them, mount a named volume there, or say that they are temporary with a volume without a name: target=${path}`;
-  });
+  const hidden = hiddenPaths(mounts, volumes).map(({ path }) => path);
+  return imageVolumeTargets(mounts, { volumes })
+    .filter((path) => !hidden.includes(path))
+    .map((path) => {
+      const inner = mounts.find(
+        ({ kind, target, readOnly }) =>
+          kind !== 'tmpfs' && !readOnly && normalizePath(target).startsWith(`${path}/`),
+      );
+      const files = inner === undefined ? 'its files' : `its files outside of ${inner.target}`;
+      return `the image has VOLUME ${path}, and ${files} are deleted with each task; to keep them, mount a named volume there, or say that they are temporary with a volume without a name: target=${path}`;
+    });
 }
 
 /** Returns the warnings about all data of a service that lies outside of its named volumes. */
 export function imageVolumeWarnings(nodes: readonly Node[], spec: ServiceSpec): readonly string[] {
   // A job that uses the image of a database as its client keeps nothing.
   const lasting = isJob(spec.mode) ? [] : containersOf(spec.task);
-  return [...new Set(lasting.flatMap((container) => unkeptWarnings(nodes, container)))];
+  return [
+    ...hiddenVolumeWarnings(nodes, spec.task),
+    ...new Set(lasting.flatMap((container) => unkeptWarnings(nodes, container))),
+  ];
+}
+
+/** Returns the warnings about the files that a backup of this volume lacks. */
+export function hiddenInVolume(
+  cluster: { readonly nodes: ReadonlyMap<string, Node>; readonly services: ReadonlyMap<string, Service> },
+  volumeName: string,
+): readonly string[] {
+  const warnings = [...cluster.services.values()].flatMap((service) =>
+    slotsMounting(service, volumeName)
+      .slice(0, 1)
+      .flatMap(taskVolumes)
+      .filter(({ name }) => name === volumeName)
+      .flatMap(({ mount }) => hiddenVolumeWarnings(cluster.nodes.values(), service.spec.task, mount.source)),
+  );
+  return [...new Set(warnings)];
 }

@@ -1,35 +1,66 @@
 import assert from 'node:assert/strict';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { execInHost } from '../../playground/playground.ts';
-import { bringUp, requireSkep, skip, type TestCluster } from './test-cluster.ts';
+import { bringUp, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
 
 /** A folder on the disk of the test host. */
 const KEPT = '/var/lib/skep/kept';
+const STACK = `services:
+  db: {image: "nested:1", volumes: ["nest:/data"], stop_grace_period: 0s}
+volumes: {nest: {}}
+`;
 
-describe("an image's VOLUME below a mount", { skip }, () => {
+describe("an image's VOLUME below a named volume", { skip }, () => {
   let cluster: TestCluster;
   before(async () => {
-    cluster = await bringUp('hidden', { managers: 1, workers: 0 });
-    const command = 'CMD ["sh", "-c", "echo row >>/data/db/rows"]';
-    const changes = ['VOLUME /data/db', command].flatMap((line) => ['--change', line]);
+    cluster = await bringUp('hidden', { managers: 1, workers: 1 });
+    const changes = ['VOLUME /data/db', 'CMD ["sleep", "100000"]'].flatMap((line) => ['--change', line]);
     const archive = join(cluster.folder, 'hello-web-1.tar');
     await requireSkep(cluster, 'h1', 'image', 'import', archive, 'nested:1', ...changes);
     await execInHost(cluster.name, 'h1', ['mkdir', '-p', KEPT]);
   });
   after(() => cluster?.close());
 
-  for (const [type, source, folder] of [
-    ['volume', 'nest', '/var/lib/skep/volumes/nest/data'],
-    ['bind', KEPT, KEPT],
-  ]) {
-    it(`keeps its files in a ${type} mount from task to task`, async () => {
-      const run = (line: string) => requireSkep(cluster, 'h1', ...line.split(' '));
-      const mount = `type=${type},source=${source},target=/data`;
-      await run(`service create --name ${type} --mode replicated-job --mount ${mount} nested:1`);
-      await run(`service update --force ${type}`);
-      const { stdout } = await execInHost(cluster.name, 'h1', ['cat', `${folder}/db/rows`]);
-      assert.equal(stdout, 'row\nrow\n');
-    });
+  async function assertOneWarning(line: string): Promise<void> {
+    const { exitCode, stderr } = await skep(cluster, 'h1', ...line.split(' '));
+    assert.equal(exitCode, 0, stderr);
+    assert.equal(
+      stderr.match(/^Warning: .*the files in \/data\/db are not in volume/gm)?.length,
+      1,
+      `${line}: ${stderr}`,
+    );
   }
+
+  it('causes a warning when the service is created, updated, backed up and moved', async () => {
+    const options = '--stop-grace-period 0s --mount source=nest,target=/data --constraint node.hostname==h1';
+    await assertOneWarning(`service create --name db ${options} nested:1`);
+    await assertOneWarning(`volume backup nest --to ${KEPT}`);
+    await assertOneWarning('service update --detach --constraint-rm node.hostname==h1 db');
+    await assertOneWarning('service move db --to h2');
+  });
+
+  it('causes a warning when a stack is deployed', async () => {
+    const file = join(cluster.folder, 'nested.yml');
+    writeFileSync(file, STACK);
+    await assertOneWarning(`stack deploy -c ${file} shop`);
+  });
+
+  it('has the files of the new image after an update', async () => {
+    const run = (line: string) => requireSkep(cluster, 'h1', ...line.split(' '));
+    for (const version of [1, 2]) {
+      const folder = join(cluster.folder, `app-${version}`);
+      const steps = 'COPY version /app/vendor/\nVOLUME /app/vendor\nCMD cat /app/vendor/version >>/app/seen';
+      mkdirSync(folder);
+      writeFileSync(join(folder, 'version'), `${version}\n`);
+      writeFileSync(join(folder, 'Dockerfile'), `FROM nested:1\n${steps}\n`);
+      await run(`build -t app:${version} ${folder}`);
+    }
+    const options = '--mode replicated-job --mount source=app,target=/app --constraint node.hostname==h1';
+    await run(`service create --name app ${options} app:1`);
+    await run('service update --image app:2 app');
+    const { stdout } = await execInHost(cluster.name, 'h1', ['cat', '/var/lib/skep/volumes/app/data/seen']);
+    assert.equal(stdout, '1\n2\n');
+  });
 });

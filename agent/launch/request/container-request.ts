@@ -1,8 +1,4 @@
-import {
-  type ImageVolumes,
-  imageVolumeTargets,
-  temporaryTargets,
-} from '../../../lib/containers/anonymous-volumes.ts';
+import { type ImageVolumes, imageVolumeTargets } from '../../../lib/containers/anonymous-volumes.ts';
 import type { ContainerSpec, LogDriver, Mount } from '../../../lib/domain/container-spec.ts';
 import type { GenericResources, Resources, Task } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
@@ -132,10 +128,9 @@ function bindsOf(
       },
     ];
   });
-  const targetsOf = task.kind === 'task' ? temporaryTargets : imageVolumeTargets;
   return [
     ...requested,
-    ...targetsOf(mainContainerOf(task.spec).mounts, image).map((target) => volumeAt(target, false)),
+    ...imageVolumeTargets(mainContainerOf(task.spec).mounts, image).map((target) => volumeAt(target, false)),
   ];
 }
 
@@ -269,10 +264,6 @@ export function containerRequest(
   };
 }
 
-export function imageVolumeName(id: string, index: number): string {
-  return `${id}-image-${index}`;
-}
-
 /**
  * Returns the volumes of the container's mounts, then an anonymous volume for each one that the image declares.
  * Anonymous names are derived from the container ID, so that a restarted daemon finds the volumes again.
@@ -297,7 +288,7 @@ export function containerVolumes(
     };
   });
   const declared = imageVolumeTargets(mounts, image).map((target, index) => ({
-    name: imageVolumeName(id, index),
+    name: `${id}-image-${index}`,
     target,
     copiesImage: true,
     anonymous: true,

@@ -26,7 +26,6 @@ import {
   volumesOf,
   volumeUser,
 } from './core/task-record.ts';
-import { prepareInnerFolders, uncoverFolders } from './inner-folders.ts';
 import { readListeningPorts, readOpenSockets } from './open-connections.ts';
 import { networkOf, startAgain } from './sidecars.ts';
 import {
@@ -67,8 +66,6 @@ function assignedTask({ task, sidecar }: TaskRecord): Task {
 }
 
 async function setStatus(context: WorkerContext, record: TaskRecord, status: TaskStatus): Promise<void> {
-  // The managers may copy the volumes as soon as they know of the end.
-  if (isTerminal(status.state) && record.adoptedFolders.length > 0) await uncoverFolders(context, record);
   record.status = status;
   context.log('debug', 'A task changed its state.', {
     taskId: record.task.id,
@@ -157,7 +154,6 @@ async function startContainer(
   const { task } = record;
   const image = context.images.resolve(imageOf(record));
   const volumeFolders = await holdVolumes(context, record, image);
-  await prepareInnerFolders(context, record, image);
   const logPath = taskLogPath(context.folder, task.id);
   const facts = { ...context.facts, logPath, volumeFolders, secretFiles };
   // This can fail while the network is not ready yet, so it comes before `startTried`.
@@ -212,7 +208,6 @@ async function replaceFiles(context: WorkerContext, record: TaskRecord): Promise
 
 async function forget(context: WorkerContext, record: TaskRecord): Promise<void> {
   const { id } = record.task;
-  await uncoverFolders(context, record);
   record.releaseImage();
   await context.volumes.releaseAndPrune(id);
   const logFolder = taskLogFolder(context.folder, id);
@@ -306,7 +301,6 @@ export async function perform(
       if (record.stop !== null) record.stop = { ...record.stop, killedAtMs: context.clock.nowMs() };
       return context.executor.kill(id).catch(ignoreNotFound);
     case 'removeContainer':
-      await uncoverFolders(context, record);
       await context.executor.remove(id);
       record.container = undefined;
       record.releaseImage();

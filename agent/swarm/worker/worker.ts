@@ -12,7 +12,6 @@ import { createSupervisor, type Supervisor } from '../../launch/supervisor/super
 import type { AssignedTasks } from '../session/session.ts';
 import {
   imageOf,
-  innerFoldersOf,
   isWanted,
   newRecord,
   nextSidecarStep,
@@ -196,9 +195,7 @@ async function loadTasks(
 function adoptVolumes({ volumes, images, facts, log }: WorkerContext, record: TaskRecord): void {
   const { task } = record;
   try {
-    const image = configOf(images, imageOf(record));
-    if (record.startTried) record.adoptedFolders = innerFoldersOf(task, facts.hostname, image);
-    volumes.adopt(volumeUser(record), volumesOf(task, facts.hostname, image));
+    volumes.adopt(volumeUser(record), volumesOf(task, facts.hostname, configOf(images, imageOf(record))));
   } catch (thrown) {
     // The name of a volume is an invalid template, so the task never had volumes.
     log('debug', 'Cannot determine the volume names of a stored task.', {

@@ -49,13 +49,6 @@ function skippedFoldersWarning(folders: readonly string[]): string | undefined {
   return `the backup lacks the files in ${names}, which are on other file systems; give each a volume of its own`;
 }
 
-function coveredWarning([path]: readonly string[]): string | undefined {
-  return (
-    path &&
-    `the backup lacks the files in ${path}, which a task from before the upgrade has outside of the volume; skep service update --force moves them in`
-  );
-}
-
 /** A backup whose volume is readable and whose storage is open. */
 interface OpenBackup extends CopyCall {
   readonly context: CopyContext;
@@ -367,7 +360,6 @@ function tryBackup(context: CopyContext, order: CopyOrder, call: CopyCall): Prom
       missing,
       missesFiles ? MISSED_FILES : undefined,
       skippedFoldersWarning(skippedFolders),
-      coveredWarning(context.volumes.coveredPaths(order.volume)),
     ]
       .filter((text) => text !== undefined)
       .join('; ');

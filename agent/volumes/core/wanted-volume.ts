@@ -9,22 +9,6 @@ export interface VolumeUser {
   readonly name: string;
   /** Reports whether the container was told to stop and has not ended yet; absent = never. */
   readonly isStopping?: () => boolean;
-  /** Only for a task that an earlier daemon has started. */
-  readonly innerFolders?: readonly InnerFolder[];
-}
-
-/** A folder in a mount of a task, which its image declares as a VOLUME. */
-export interface InnerFolder {
-  readonly kind: 'volume' | 'bind';
-  readonly source: string;
-  readonly createsSource: boolean;
-  readonly subpath: string;
-  /** The path from the mount to the folder. */
-  readonly below: string;
-  /** The path in the container. */
-  readonly target: string;
-  /** The anonymous volume with which releases up to 0.4.0 covered the folder. */
-  readonly coverName: string;
 }
 
 export interface WantedVolume {

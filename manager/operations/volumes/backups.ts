@@ -1,5 +1,6 @@
 import type { Backup, BackupResult, BackupRun } from '../../../lib/domain/objects.ts';
 import { describeError, hasCode } from '../../../lib/errors.ts';
+import { hiddenInVolume } from '../../../lib/services/hidden-volumes.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import { until } from '../../../platform/until.ts';
 import type { CopyOrder, NodeProgress, Storage } from '../../../proto/backup-messages.ts';
@@ -159,7 +160,7 @@ async function settleKeys(
 
 async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun): Promise<BackupOutcome> {
   const { store, signal, progress } = context;
-  const { keep, timeZone } = backup.spec;
+  const { volume, keep, timeZone } = backup.spec;
   const plan = planBackup(store.view(), backup, run);
   const { nodeId, order } = plan;
   const saving = { ...context, onProgress: (latest: BackupProgress) => void progress.set(run.id, latest) };
@@ -185,7 +186,8 @@ async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun
       () => undefined,
       (thrown: unknown) => `old backups were not removed: ${describeError(thrown)}`,
     );
-    const warnings = [...plan.warnings, warning, ofKeys, problem]
+    const hidden = hiddenInVolume(store.view(), volume);
+    const warnings = [...plan.warnings, warning, ofKeys, ...hidden, problem]
       .filter((text) => text !== undefined)
       .join('; ');
     return {

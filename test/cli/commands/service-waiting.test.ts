@@ -96,15 +96,15 @@ describe('waiting for a service', () => {
 });
 
 describe('waiting for a service whose image a node has to pull', () => {
-  it('ends with a warning if a VOLUME of the image is in no mounted volume', async () => {
-    const mounts = [{ kind: 'volume' as const, source: 'nest', target: '/db', readOnly: false }];
+  it('ends with a warning if a VOLUME of the image hides a part of a mounted volume', async () => {
+    const mounts = [{ kind: 'volume' as const, source: 'nest', target: '/data', readOnly: false }];
     const container = { ...ONCE.spec.task.container, imageId: 'sha256:1', mounts };
     const service = { ...ONCE, spec: { ...ONCE.spec, task: { ...ONCE.spec.task, container } } };
     const images = [{ ...nodeImage('sha256:1'), volumes: ['/data/db'] }];
     const listNodes = async () => ({ nodes: [node('h1', { description: { images } })] });
     await withDaemon({ control: { ...clusterOf(service, DONE), listNodes } }, async ({ run }) => {
       const { stderr } = await run(['service', 'create', 'web:1']);
-      assert.match(stderr, /^Warning: web: the image has VOLUME \/data\/db/);
+      assert.match(stderr, /^Warning: web: the files in \/data\/db are not in volume nest/);
     });
   });
 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ContainerSpec, Mount } from '../../../lib/domain/container-spec.ts';
-import { imageVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
+import { hiddenVolumeWarnings, imageVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
 import { node, nodeImage, serviceSpec, taskSpec } from '../../manager/api/cluster-samples.ts';
 
 const DIGEST = `sha256:${'d'.repeat(64)}`;
@@ -15,13 +15,20 @@ const volume = (source: string, target: string): Mount => ({
   readOnly: false,
 });
 
-function warningsOf(changes: Partial<ContainerSpec>): readonly string[] {
+function warningsOf(changes: Partial<ContainerSpec>, volumeName?: string): readonly string[] {
   const { imageId: _, ...unpinned } = taskSpec().container;
-  const container = { ...unpinned, image: 'db', ...changes };
-  return imageVolumeWarnings(NODES, serviceSpec({ task: taskSpec({ container }) }));
+  const container = { ...unpinned, image: 'db', mounts: [volume('nest', '/data')], ...changes };
+  return hiddenVolumeWarnings(NODES, taskSpec({ container }), volumeName);
 }
 
-describe('the warning about a VOLUME', () => {
+describe('hiddenVolumeWarnings', () => {
+  it('names the path, the volume and the mount that keeps the files', () => {
+    assert.match(
+      warningsOf({}).join('\n'),
+      /^the files in \/data\/db are not in volume nest,.*: source=nest_db,target=\/data\/db$/,
+    );
+  });
+
   const rows: readonly (readonly [string, Partial<ContainerSpec>, number])[] = [
     ['an image that is pinned by its ID', { image: 'other', imageId: 'sha256:1' }, 1],
     ['an image that is pinned by its digest', { image: `db:2@${DIGEST}` }, 1],
@@ -32,14 +39,18 @@ describe('the warning about a VOLUME', () => {
       { mounts: [volume('nest', '/data'), volume('', '/data/db')] },
       0,
     ],
-    ['a volume whose target only starts alike', { mounts: [volume('nest', '/data/d')] }, 1],
-    ['a path below an anonymous volume', { mounts: [volume('', '/data')] }, 1],
-    ['a path below a read-only volume', { mounts: [{ ...volume('nest', '/data'), readOnly: true }] }, 1],
+    ['a volume whose target only starts alike', { mounts: [volume('nest', '/data/d')] }, 0],
+    ['a path below an anonymous volume', { mounts: [volume('', '/data')] }, 0],
   ];
   for (const [subject, changes, count] of rows) {
     it(`${count === 0 ? 'accepts' : 'warns for'} ${subject}`, () =>
       assert.equal(warningsOf(changes).length, count));
   }
+
+  it('can be limited to one volume', () => {
+    const mounts = [volume('nest', '/data'), volume('logs', '/logs')];
+    assert.deepEqual([warningsOf({ mounts }, 'nest').length, warningsOf({ mounts }, 'logs').length], [1, 0]);
+  });
 });
 
 describe('imageVolumeWarnings', () => {
@@ -47,7 +58,7 @@ describe('imageVolumeWarnings', () => {
     ['no mount', [], /^the image has VOLUME \/data\/db, and its files are deleted with each task/],
     ['a mount beside it', [volume('db', '/db')], /^the image has VOLUME \/data\/db, and its files are/],
     ['a mount below it', [volume('db', '/data/db/old')], /its files outside of \/data\/db\/old are deleted/],
-    ['a mount above it', [volume('db', '/data')], /^$/],
+    ['a mount above it', [volume('db', '/data')], /^the files in \/data\/db are not in volume db.*$/],
     ['a volume without a name', [volume('', '/data/db')], /^$/],
   ];
   for (const [what, mounts, expected] of rows) {

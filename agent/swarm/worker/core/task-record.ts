@@ -1,8 +1,4 @@
-import {
-  type ImageVolumes,
-  imageVolumeTargets,
-  mountKeeping,
-} from '../../../../lib/containers/anonymous-volumes.ts';
+import type { ImageVolumes } from '../../../../lib/containers/anonymous-volumes.ts';
 import {
   hasReached,
   isTerminal,
@@ -13,17 +9,11 @@ import {
 import { taskName } from '../../../../lib/identifiers.ts';
 import { mainContainerOf } from '../../../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../../../lib/services/task-template.ts';
-import { normalizePath } from '../../../../lib/text/normalize-path.ts';
-import { containerVolumes, imageVolumeName } from '../../../launch/request/container-request.ts';
+import { containerVolumes } from '../../../launch/request/container-request.ts';
 import { changedFiles, versionsWanted } from '../../../launch/secrets/wanted-files.ts';
 import { taskHealthOf } from '../../../launch/supervisor/core/health.ts';
 import { type SupervisedRecord, supervisionOf } from '../../../launch/supervisor/core/supervised-record.ts';
-import type {
-  InnerFolder,
-  VolumeUser,
-  VolumeWait,
-  WantedVolume,
-} from '../../../volumes/core/wanted-volume.ts';
+import type { VolumeUser, VolumeWait, WantedVolume } from '../../../volumes/core/wanted-volume.ts';
 import type { StopProgress } from './drain-step.ts';
 import type { PortsCheck } from './listen-step.ts';
 import {
@@ -51,8 +41,6 @@ export interface TaskRecord extends SupervisedRecord {
   releaseImage: () => void;
   /** Folders of the prepared volumes by target. */
   volumeFolders: ReadonlyMap<string, string> | null;
-  /** The inner folders of a task that an earlier daemon has started. */
-  adoptedFolders: readonly InnerFolder[];
   /** Null when the task may start with its volumes. */
   volumeWait: VolumeWait | null;
   /** True once the managers have accepted the folders of the volumes. */
@@ -122,7 +110,6 @@ export function newRecord(
     cancelImage: null,
     releaseImage: () => undefined,
     volumeFolders: null,
-    adoptedFolders: [],
     volumeWait: firstVolumeWait(task),
     isClaimed: false,
     fileVersions: versionsWanted({ spec: task.spec }),
@@ -186,33 +173,7 @@ export function isWanted({
 /** Returns the volumes of a task, whose names may be templates. Throws INVALID_ARGUMENT for an invalid template. */
 export function volumesOf(task: Task, nodeHostname: string, image: ImageVolumes): readonly WantedVolume[] {
   const nameOf = (source: string) => expandTemplate(source, { task, nodeHostname });
-  const inner = innerFoldersOf(task, nodeHostname, image);
-  return containerVolumes(task.id, mainContainerOf(task.spec).mounts, image, nameOf).filter(({ target }) =>
-    inner.every((folder) => folder.target !== target),
-  );
-}
-
-/** Returns the volumes of the image that are folders of the task's mounts, the outer ones first. */
-export function innerFoldersOf(
-  task: Task,
-  nodeHostname: string,
-  image: ImageVolumes,
-): readonly InnerFolder[] {
-  const { mounts } = mainContainerOf(task.spec);
-  const folders = imageVolumeTargets(mounts, image).flatMap((target, index) => {
-    const mount = mountKeeping(mounts, target);
-    if (mount === undefined) return [];
-    return {
-      kind: mount.kind,
-      source: expandTemplate(mount.source, { task, nodeHostname }),
-      createsSource: mount.kind === 'bind' && mount.createMountpoint === true,
-      subpath: mount.kind === 'volume' ? (mount.subpath ?? '') : '',
-      below: target.slice(normalizePath(mount.target).length + 1),
-      target,
-      coverName: imageVolumeName(task.id, index),
-    };
-  });
-  return folders.sort((left, right) => left.target.length - right.target.length);
+  return containerVolumes(task.id, mainContainerOf(task.spec).mounts, image, nameOf);
 }
 
 export function volumeUser(record: TaskRecord): VolumeUser {
@@ -222,12 +183,7 @@ export function volumeUser(record: TaskRecord): VolumeUser {
     const isRunning = container === undefined ? status.state === 'STARTING' : container.exit === null;
     return isRunning && !isWanted(sidecar?.main ?? record);
   };
-  return {
-    taskId: record.task.id,
-    name: taskName(record.task),
-    isStopping,
-    innerFolders: record.adoptedFolders,
-  };
+  return { taskId: record.task.id, name: taskName(record.task), isStopping };
 }
 
 /**

@@ -2,7 +2,7 @@
 
 import { volumePath } from '../../../../lib/backups/snapshots.ts';
 import { nodeName } from '../../../../lib/cluster/nodes.ts';
-import { temporaryTargets } from '../../../../lib/containers/anonymous-volumes.ts';
+import { imageVolumeTargets } from '../../../../lib/containers/anonymous-volumes.ts';
 import { MAX_REPORTED_VOLUMES } from '../../../../lib/defaults.ts';
 import { nodeHas } from '../../../../lib/domain/abilities.ts';
 import type { ContainerSpec } from '../../../../lib/domain/container-spec.ts';
@@ -315,7 +315,7 @@ export function serviceOmissions(tables: ObjectTables, services: readonly Servic
         ...container.mounts.flatMap((mount) =>
           mount.kind === 'volume' && mount.source === '' ? [mount.target] : [],
         ),
-        ...temporaryTargets(container.mounts, { volumes: held?.image.volumes ?? [] }),
+        ...imageVolumeTargets(container.mounts, { volumes: held?.image.volumes ?? [] }),
       ].map((path) => ({
         what: `${path} in service ${name}`,
         reason: 'it is an anonymous volume, which ends with its task',

@@ -40,13 +40,6 @@ describe('the volumes of a task', () => {
     );
   });
 
-  it('include the packages of the image below a mount, but no other folder', () => {
-    const task = taskWith({ kind: 'bind', source: '/srv', target: '/app/', readOnly: false });
-    assert.deepEqual(volumesOf(task, 'h1', { volumes: ['/app/uploads', '/app/node_modules'] }), [
-      { name: 'task1-image-1', target: '/app/node_modules', copiesImage: true, anonymous: true },
-    ]);
-  });
-
   it('include those of the image, unless another mount has the same target', () => {
     const task = taskWith(
       { kind: 'volume', source: 'db', target: '/var/lib/db/', readOnly: false },

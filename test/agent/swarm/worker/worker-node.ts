@@ -32,10 +32,7 @@ export interface ImageRequest {
 }
 
 /** Creates a node with real files, and simulated clock, images and containers. */
-export function createNode(
-  folder: string,
-  real?: { readonly volumes: VolumeStore; readonly layerFolders: readonly string[] },
-) {
+export function createNode(folder: string) {
   const waiting: ImageRequest[] = [];
   const reports: TaskStatus[] = [];
   const started: ContainerRequest[] = [];
@@ -91,10 +88,7 @@ export function createNode(
       stopsFolder: join(folder, 'stops'),
       images: {
         inspect: find,
-        resolve: (reference: string) => ({
-          image: find(reference),
-          layerFolders: real?.layerFolders ?? ['/layer'],
-        }),
+        resolve: (reference: string) => ({ image: find(reference), layerFolders: ['/layer'] }),
       } as Partial<ImageStore> as ImageStore,
       supply,
       holdImage: (imageId) => {
@@ -103,14 +97,12 @@ export function createNode(
           if (heldImages.includes(imageId)) heldImages.splice(heldImages.indexOf(imageId), 1);
         };
       },
-      volumes:
-        real?.volumes ??
-        ({
-          hold: async () => new Map(),
-          adopt: () => undefined,
-          releaseAndPrune: async () => undefined,
-          dropOrphans: async () => undefined,
-        } as Partial<VolumeStore> as VolumeStore),
+      volumes: {
+        hold: async () => new Map(),
+        adopt: () => undefined,
+        releaseAndPrune: async () => undefined,
+        dropOrphans: async () => undefined,
+      } as Partial<VolumeStore> as VolumeStore,
       secrets: {
         lend: async (_task, use) => use([]),
         read: async (_task: Task, name: string) => `content of ${name}`,
