@@ -70,7 +70,8 @@ export function boundedSupply(
       pull,
       platform: formatPlatform(own),
     });
-    if (needsPull || (image.isPrivate && (pull || image.id !== stored?.id))) bounds.allowPulled(image.id);
+    if (needsPull || (image.privateRepositories && (pull || image.id !== stored?.id)))
+      bounds.allowPulled(image.id);
     bounds.requireImage(reference, image);
     return image;
   };

@@ -53,7 +53,7 @@ async function getBaseImage(
   const { domain } = parseReference(reference);
   const login = (await findLogin(domain)) ?? null;
   const pulled = await engine.puller.pull(
-    { reference, login, platform, isForBuild: true },
+    { reference, login, platform, checksPrivacy: true },
     { onProgress, signal },
   );
   return pulled.image;

@@ -30,7 +30,12 @@ function pull(
   signal: AbortSignal,
 ): AsyncIterable<PullImageMessage> {
   const login = request.login ?? null;
-  const wanted = { reference: request.reference, login, platform: request.platform ?? null };
+  const wanted = {
+    reference: request.reference,
+    login,
+    platform: request.platform ?? null,
+    checksPrivacy: true,
+  };
   const work = async (options: TransferOptions) => {
     const reference = formatReference(parseReference(request.reference));
     if (!request.allTags) return [resultOf(reference, await puller.pull(wanted, options))];

@@ -54,7 +54,7 @@ function describeImage(image: Image, programPlatform: string | undefined): NodeD
     localReferences,
     localNamedAtMs,
     sizeBytes,
-    ...(image.isPrivate && { isPrivate: true }),
+    ...(image.privateRepositories && { privateRepositories: { items: image.privateRepositories } }),
     ...(isTraefikImage(config) ? { runsTraefik: true } : {}),
     ...(config.volumes.length === 0 ? {} : { volumes: config.volumes.slice(0, MAX_IMAGE_VOLUMES) }),
     exposedPorts: { items: reportedPorts(config.exposedPorts) },

@@ -109,7 +109,7 @@ describe('the builds and commits of a deployer', { skip: whyNoDocker() }, () => 
     ]);
   });
 
-  it('needs a login of its own for a private base image that another build has pulled', {
+  it('needs a login of its own for a private base image that an admin or another build has pulled', {
     skip: reasonToSkip(),
   }, async (test) => {
     const registry = await startRegistry('password', cluster.state);
@@ -125,6 +125,9 @@ describe('the builds and commits of a deployer', { skip: whyNoDocker() }, () => 
         `skopeo --insecure-policy copy -q --dest-tls-verify=false --dest-creds '${USERNAME}:${PASSWORD}' docker-archive:private.tar docker://${image}`,
         /^$/,
       ],
+      [`skep pull ${image}`, /./],
+      [`ci tag ${image} shop-copy`, OF_OTHERS, 1],
+      [`skep rmi ${image}`, /./],
       [`build other 'FROM ${image}' -q && skep logout ${registry.host}`, /sha256/],
       [`build ci 'FROM ${image}'`, /login/, 1],
       [`ci tag ${image} shop-copy`, OF_OTHERS, 1],

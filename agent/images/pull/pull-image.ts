@@ -230,18 +230,29 @@ interface Pull {
   readonly options: TransferOptions;
 }
 
-/** Many users also log in for public images. Docker's official ones, without a slash, are always public. */
+/** Some registries deny that a private repository exists. */
+const REFUSALS = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'NOT_FOUND'] as const;
+
+/**
+ * Many users also log in for public images. Docker's official ones, without a slash, are always public. Returns
+ * undefined if the registry fails to answer.
+ */
 async function needsLogin(
   { client }: PullDependencies,
   { reference, request, options }: Pull,
-): Promise<boolean> {
+): Promise<boolean | undefined> {
   if (request.login === null || !repositoryOf(reference).includes('/')) return false;
   try {
-    await client.resolve(reference, { login: null, signal: options.signal });
+    const call = { login: null, signal: options.signal };
+    // Resolving a digest sends no request.
+    await (reference.digest === null ? client.resolve(reference, call) : client.manifest(reference, call));
     return false;
-  } catch {
+  } catch (thrown) {
     throwIfCancelled(options.signal);
-    return true;
+    if (REFUSALS.some((code) => hasCode(thrown, code))) return true;
+    const message = `the registry did not say whether ${repositoryOf(reference)} is private; if it is, pull it again to keep it from deployers without a login`;
+    options.onProgress(imageMessage(message));
+    return undefined;
   }
 }
 
@@ -279,7 +290,7 @@ async function addImage(
     manifests: resolved.manifests.map(({ bytes }) => bytes),
     origin: 'registry',
     canBeFetchedAgain: true,
-    ...(request.isForBuild && { isPrivate: await needsLogin(dependencies, pull) }),
+    ...(request.checksPrivacy && { isPrivate: await needsLogin(dependencies, pull) }),
   });
   return { image, digest: resolved.digest, isNew: previous?.id !== image.id || missing.length > 0 };
 }

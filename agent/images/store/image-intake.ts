@@ -32,8 +32,8 @@ export interface ReceivedImage {
   readonly origin: ImageOrigin;
   /** When a user tagged the image on another node; absent = now. */
   readonly namedAtMs?: number;
-  /** As in `Image`; absent = as before. */
-  readonly isPrivate?: boolean;
+  /** Whether the repositories of `digests` need a login; absent = as before. */
+  readonly isPrivate?: boolean | undefined;
   /** True if the image can be fetched again. Its layers are then synced to disk later, and a crash may lose them. */
   readonly canBeFetchedAgain?: boolean;
   /**

@@ -46,8 +46,8 @@ export interface Image extends Omit<ImageDocument, 'createdAtMs'> {
   readonly localReferences: readonly string[];
   /** When each of `localReferences` was created, in the same order; 0 = unknown. */
   readonly localNamedAtMs: readonly number[];
-  /** A build has pulled it with a login, without which its registry did not show it. */
-  readonly isPrivate?: true;
+  /** The repositories from which a user or a build could pull it only with a login. */
+  readonly privateRepositories?: readonly string[];
   /** When a task, a container or a build last used the image, or when it was added. */
   readonly lastUsedAtMs: number;
 }

@@ -37,10 +37,11 @@ function servicesNaming({ services }: StoreView, repository: string): readonly S
   );
 }
 
-/** Reports whether a build has needed a login to pull an image with this name. */
+/** Reports whether a user or a build has needed a login to pull an image with this name. */
 export function isPrivateBase(view: StoreView, repository: string): boolean {
-  const isMarked = ({ isPrivate, digests }: NodeImage) =>
-    isPrivate === true && digests.some((name) => name.startsWith(`${repository}@`));
+  const isMarked = ({ privateRepositories, digests }: NodeImage) =>
+    privateRepositories?.items.includes(repository) === true &&
+    digests.some((name) => name.startsWith(`${repository}@`));
   return (
     repository.includes('/') &&
     imagesOfNodes(view).some(isMarked) &&

@@ -162,7 +162,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['description', 'unreached'],
     ['description', 'runId'],
     ['description', 'images', 'runsTraefik'],
-    ['description', 'images', 'isPrivate'],
+    ['description', 'images', 'privateRepositories'],
     ['description', 'emulatedPlatforms'],
     ['description', 'volumeDetails', 'absent'],
     ['description', 'volumeDetails', 'ages'],

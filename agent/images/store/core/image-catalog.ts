@@ -89,7 +89,7 @@ export function showImage(catalog: ImageCatalog, id: string): Image {
     localReferences: localNames.map(([name]) => name),
     localNamedAtMs: localNames.map(([, { namedAtMs }]) => namedAtMs),
     digests: record?.digests ?? [],
-    ...(record?.isPrivate && { isPrivate: true }),
+    ...(record?.privateRepositories && { privateRepositories: record.privateRepositories }),
     lastUsedAtMs: record?.lastUsedAtMs ?? image.lastUsedAtMs,
   };
 }
@@ -114,7 +114,7 @@ export interface AddedImage {
   readonly digests: readonly string[];
   readonly manifests: readonly string[];
   readonly isIntermediate: boolean;
-  /** Absent = as before. */
+  /** Whether the repositories of `digests` need a login; absent = as before. */
   readonly isPrivate?: boolean | undefined;
 }
 
@@ -122,16 +122,25 @@ function appendUnique(before: readonly string[], added: readonly string[], limit
   return [...before.filter((text) => !added.includes(text)), ...new Set(added)].slice(-limit);
 }
 
+function privateAfter(before: readonly string[], { digests, isPrivate }: AddedImage): readonly string[] {
+  if (isPrivate === undefined) return before;
+  const checked = digests.map(repositoryOfName);
+  return isPrivate
+    ? appendUnique(before, checked, MAX_DIGESTS)
+    : before.filter((name) => !checked.includes(name));
+}
+
 export function addImage(catalog: ImageCatalog, added: AddedImage, nowMs: number): ImageCatalog {
   const { image, origin, namedAtMs = nowMs } = added;
   const before = catalog.records.get(image.id);
+  const privateRepositories = privateAfter(before?.privateRepositories ?? [], added);
   const record: ImageRecord = {
     addedAtMs: before?.addedAtMs ?? nowMs,
     lastUsedAtMs: Math.max(before?.lastUsedAtMs ?? 0, nowMs),
     digests: appendUnique(before?.digests ?? [], added.digests, MAX_DIGESTS),
     manifests: appendUnique(before?.manifests ?? [], added.manifests, MAX_MANIFESTS),
     isIntermediate: added.isIntermediate && before?.isIntermediate !== false,
-    ...((added.isPrivate ?? before?.isPrivate) && { isPrivate: true }),
+    ...(privateRepositories.length > 0 && { privateRepositories }),
   };
   const names = added.references.map((name) => [name, { imageId: image.id, origin, namedAtMs }] as const);
   return {

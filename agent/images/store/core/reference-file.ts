@@ -21,7 +21,7 @@ export interface ImageRecord {
   /** True for a step of a build, which users do not see. */
   readonly isIntermediate: boolean;
   /** As in `Image`. */
-  readonly isPrivate?: true;
+  readonly privateRepositories?: readonly string[];
 }
 
 export interface NamedImage {
@@ -68,7 +68,9 @@ function readRecord(value: unknown): ImageRecord {
     digests: textsOrEmpty(record.digests, 'digests'),
     manifests: textsOrEmpty(record.manifests, 'manifests').map(readDigest),
     isIntermediate: record.isIntermediate === true,
-    ...(record.isPrivate === true && { isPrivate: true }),
+    ...(record.privateRepositories !== undefined && {
+      privateRepositories: textsOrEmpty(record.privateRepositories, 'privateRepositories'),
+    }),
   };
 }
 
