@@ -159,15 +159,13 @@ export function planIngress(state: IngressState, refusals: Refusals = new Map())
 function planDashboard(plan: MutablePlan, site: DashboardSite): readonly PlannedCertificate[] {
   const roots =
     site.rootPem === undefined ? [] : [plannedCertificate({ id: 'dashboard-root', pem: site.rootPem })];
-  const managers = site.addresses
-    .filter(isAddressBlock)
-    .map((address) => ({
-      name: address,
-      address,
-      weight: FULL_WEIGHT,
-      isNew: false,
-      rootFile: roots[0]?.file,
-    }));
+  const managers = site.addresses.filter(isAddressBlock).map((address) => ({
+    name: address,
+    address,
+    weight: FULL_WEIGHT,
+    isNew: false,
+    rootFile: roots[0]?.file,
+  }));
   planService(plan, dashboardBalancer(site), managers);
   return roots;
 }
