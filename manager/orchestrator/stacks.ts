@@ -1,7 +1,8 @@
 import type { Stack } from '../../lib/domain/objects.ts';
-import { declaringStackOf } from '../../lib/text/labels.ts';
+import { stackOf } from '../../lib/text/labels.ts';
 import { usersOfObject } from '../rules/check/users.ts';
-import { newestFiles, versionsOf } from '../rules/files/file-users.ts';
+import { versionsOf } from '../rules/files/file-users.ts';
+import { filesOfStack } from '../rules/stacks/stack-services.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { createPass, isFull, type Pass, put, remove, toDecision } from './pass.ts';
 
@@ -11,10 +12,20 @@ export const decideStacks: Decide = (view) => {
   for (const stack of view.stacks.values()) {
     if (!stack.removing && stack.leavingNetworks.length === 0) continue;
     if (isFull(pass)) pass.unfinished.push(stack.id);
+    else if (stack.removing && hasNewParts(view, stack))
+      put(pass, { ...stack, removing: false, leavingServices: [], leavingNetworks: [] });
     else removeUnused(pass, view, stack);
   }
   return toDecision(pass);
 };
+
+/** Docker's client deploys a stack part by part. A removal only means the parts that were there when it was ordered. */
+function hasNewParts(view: StoreView, { name, version, updatedAtMs }: Stack): boolean {
+  return (
+    [...view.services.values()].some((service) => stackOf(service) === name) ||
+    filesOfStack(view, name).some((file) => file.version > version && file.createdAtMs >= updatedAtMs)
+  );
+}
 
 function removeUnused(pass: Pass, view: StoreView, stack: Stack): void {
   const usedNetworks: string[] = [];
@@ -38,13 +49,11 @@ function removeUnused(pass: Pass, view: StoreView, stack: Stack): void {
 function removeFiles(pass: Pass, view: StoreView, { name, removing }: Stack): boolean {
   if (!removing) return false;
   let isComplete = true;
-  for (const files of [view.secrets, view.configs]) {
-    const stackFiles = [...newestFiles(files).values()].filter((file) => declaringStackOf(file) === name);
-    for (const file of stackFiles) {
-      const users = usersOfObject(view, file);
-      if (users.some((user) => 'service' in user)) isComplete = false;
-      if (users.length === 0) for (const version of versionsOf(files, file.id)) remove(pass, version);
-    }
+  for (const file of filesOfStack(view, name)) {
+    const users = usersOfObject(view, file);
+    if (users.some((user) => 'service' in user)) isComplete = false;
+    const files = file.kind === 'secret' ? view.secrets : view.configs;
+    if (users.length === 0) for (const version of versionsOf(files, file.id)) remove(pass, version);
   }
   return isComplete;
 }

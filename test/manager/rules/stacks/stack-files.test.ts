@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
+import { STACK_LABEL } from '../../../../lib/text/labels.ts';
 import { decideStacks } from '../../../../manager/orchestrator/stacks.ts';
 import type { CreateFileRequest, DeployStackRequest } from '../../../../proto/messages.ts';
 import { assertRefused, completeUpdates, openApi, PRESENT_CLUSTER } from '../../api/api-store.ts';
@@ -95,6 +96,38 @@ describe('the secrets and configs of a stack', () => {
       'secret shop_key left',
       'secret shop_unused removed',
     ]);
+  });
+
+  for (const kind of ['service', 'secret']) {
+    it(`stay if the stack gets a ${kind} from another client during its removal`, async () => {
+      const { api, store, deploy } = await openShop();
+      await deploy(shop([withSecret('shop_web', 'shop_key')], [secret('shop_key', 'sesame')]));
+      await api.removeStack({ reference: 'shop' });
+      const labels = { [STACK_LABEL]: 'shop' };
+      if (kind === 'service') await api.createService({ ...withSecret('shop_web'), labels });
+      else await api.createFile({ ...secret('', 'precious'), spec: { name: 'shop_later', labels } });
+      const count = store.view().secrets.size;
+      await store.update((view) => decideStacks(view, { nowMs: NOW_MS, newId: counter('new') }).changes);
+      assert.equal(store.view().secrets.size, count);
+      assert.deepEqual(
+        [...store.view().stacks.values()].map(({ removing }) => removing),
+        [false],
+      );
+    });
+  }
+
+  it('are removed with the stack although a controller has written them since', async () => {
+    const { api, store, deploy } = await openShop();
+    await deploy(shop([], [secret('shop_key', 'sesame')]));
+    await api.removeStack({ reference: 'shop' });
+    const [file = assert.fail()] = store.view().secrets.values();
+    const object = { ...file, version: store.view().index + 1, createdAtMs: file.createdAtMs - 1_000 };
+    const view = Object.create(store.view(), { secrets: { value: new Map([[file.id, object]]) } });
+    const { changes } = decideStacks(view, { nowMs: NOW_MS, newId: counter('new') });
+    assert.deepEqual(
+      changes.map(({ kind }) => kind),
+      ['remove', 'remove'],
+    );
   });
 
   it('are removed with the stack, which waits for those that other services use', async () => {
