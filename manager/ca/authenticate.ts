@@ -126,7 +126,7 @@ export function requireNode(view: StoreView, peer: AuthenticatedPeer): void {
   if (view.nodes.has(peer.nodeId)) return;
   throw new SkepError('PERMISSION_DENIED', `node ${peer.nodeId} was removed from the cluster`, {
     help: JOIN_AGAIN,
-    subject: view.cluster?.removedNodeIds?.find((id) => id === peer.nodeId),
+    subject: view.cluster?.removedNodes?.ids.find((id) => id === peer.nodeId),
   });
 }
 

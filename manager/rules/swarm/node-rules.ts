@@ -80,8 +80,8 @@ export function removeNodeRule(
 /** A node that is only unknown keeps its tasks, because the managers may have gone back to an older state. */
 function recordRemoval({ cluster }: StoreView, { id }: Node): readonly Change[] {
   if (cluster === undefined) return [];
-  const removedNodeIds = [...(cluster.removedNodeIds ?? []), id].slice(-MAX_REMOVALS_KEPT);
-  return [{ kind: 'put', object: { ...cluster, removedNodeIds } }];
+  const ids = [...(cluster.removedNodes?.ids ?? []), id].slice(-MAX_REMOVALS_KEPT);
+  return [{ kind: 'put', object: { ...cluster, removedNodes: { ids } } }];
 }
 
 function hasCopyElsewhere({ volumes, nodes }: StoreView, name: string, node: Node): boolean {

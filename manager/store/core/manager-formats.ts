@@ -133,7 +133,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['ownProxies'],
     ['limitedStacks'],
     ['wentBackAtMs'],
-    ['removedNodeIds'],
+    ['removedNodes'],
     ['alerting', 'channels', 'filter'],
     ['alerting', 'silences', 'stack'],
     ['closedPaths'],
