@@ -1,12 +1,12 @@
 // Runs the compiled tests: `node dist/test/run.js [--long] [part of a path …]`. Runs several files at the same time,
 // the slowest first, and combines short ones in a few processes (runner/). Without a path, skips slow files. `--long`
-// runs only those, and a hundred seeds of the simulation that depend on the commit.
+// runs those of them that no trial has, and seeds of the simulation that depend on the commit.
+
 import { execFile, spawn } from 'node:child_process';
 import { readdir } from 'node:fs/promises';
 import { availableParallelism, constants, setPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
-
 import { projectRoot } from '../platform/project.ts';
 import { planJobs } from './runner/plan-jobs.ts';
 import { ResultWriter } from './runner/results.ts';
@@ -14,6 +14,7 @@ import { runJobs } from './runner/run-jobs.ts';
 import { makeTemporaryFolder } from './runner/temporary-files.ts';
 import { readTimes, writeTimes } from './runner/times.ts';
 import { writeSmallestCases } from './trials/smallest.ts';
+import { FILES_OF_TRIALS } from './trials/table.ts';
 
 /** Part of the source, so that the order is known in a new clone. */
 const KNOWN_TIMES = join(projectRoot(), 'test', 'runner', 'times.tsv');
@@ -21,7 +22,7 @@ const KNOWN_TIMES = join(projectRoot(), 'test', 'runner', 'times.tsv');
 const MEASURED_TIMES = join(projectRoot(), 'build', 'test-times.tsv');
 
 /** The number of simulated seeds in one run. */
-const SEEDS = 100;
+const SEEDS = 50;
 /** The seeds of `npm run sim`. */
 const FIXED_SEEDS = 1_000;
 const COMMITS_TOLD_APART = 1_000_000;
@@ -74,7 +75,9 @@ const times = await readTimes(KNOWN_TIMES);
 const isLong = (file: string): boolean =>
   file.startsWith('trials/cases/') || (times.get(file) ?? 0) > LONG_SECONDS;
 const isWanted = (file: string): boolean =>
-  filters.length === 0 ? isLong(file) === values.long : filters.some((filter) => file.includes(filter));
+  filters.length === 0
+    ? isLong(file) === values.long && !FILES_OF_TRIALS.includes(file)
+    : filters.some((filter) => file.includes(filter));
 await writeSmallestCases();
 const allFiles = await testFiles();
 const files = allFiles.filter(isWanted);

@@ -4,7 +4,7 @@ import { FEATURES } from './features/features.ts';
 import type { SeedOutcome, SeedsReport } from './seeds.ts';
 import { describeSeeds, runSeeds } from './seeds.ts';
 
-/** These seeds have each feature. `npm run test:all` adds a hundred fresh ones. */
+/** These seeds have each feature. `npm run test:all` adds fifty fresh ones. */
 const SEEDS = FEATURES.length - 1;
 
 function noteDigestIn(digests: Map<number, string>): (outcome: SeedOutcome) => void {

@@ -8,6 +8,8 @@ export type SmallestCase =
   | { readonly kind: 'pattern'; readonly pattern: string }
   /** A test file that runs the code of the trial. */
   | { readonly kind: 'test'; readonly file: string }
+  /** The smallest case of another trial with the same code. */
+  | { readonly kind: 'trial'; readonly name: string }
   | { readonly kind: 'none'; readonly reason: string };
 
 export interface Trial {
@@ -18,11 +20,17 @@ export interface Trial {
   /** Below `dist/test/`. */
   readonly program: string;
   readonly args?: readonly string[];
+  /** Test files that only this trial runs. */
+  readonly ownFiles?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
   /** A command that installs what `scripts/setup.sh test` does not. */
   readonly setup?: readonly string[];
   readonly needsConda?: boolean;
   readonly smallest: SmallestCase;
+}
+
+function testFiles(...files: readonly string[]) {
+  return { program: 'run.js', args: files, ownFiles: files };
 }
 
 /** The short ones first, so that a run that is cut off has tried the most. */
@@ -97,6 +105,72 @@ export const TRIALS: readonly Trial[] = [
     smallest: { kind: 'test', file: 'docker-clients/command-lines.test.js' },
   },
   {
+    name: 'alerts',
+    purpose: 'each kind of problem reaches a webhook and a mail server, with the leader lost',
+    minutes: 5,
+    ...testFiles('cluster/alerts.test.js'),
+    smallest: { kind: 'test', file: 'manager/operations/alerts/alert-loop.test.js' },
+  },
+  {
+    name: 'examples',
+    purpose: 'nginx, Redis, PostgreSQL, Prometheus and the example stacks',
+    minutes: 4,
+    ...testFiles('cluster/examples.test.js'),
+    smallest: { kind: 'test', file: 'cluster/tutorial.test.js' },
+  },
+  {
+    name: 'gitops',
+    purpose: 'a stack follows a Git repository',
+    minutes: 3,
+    ...testFiles('cluster/gitops.test.js'),
+    smallest: { kind: 'test', file: 'cluster/git-push.test.js' },
+  },
+  {
+    name: 'browser',
+    purpose: 'the editor of stacks and the charts in Chromium',
+    minutes: 3,
+    ...testFiles('dashboard/stack-page.test.js', 'cluster/charts.test.js'),
+    smallest: { kind: 'test', file: 'cluster/dashboard-deploys.test.js' },
+  },
+  {
+    name: 'reboots',
+    purpose: 'reboots behind a load balancer, and the health path of broken nodes',
+    minutes: 4,
+    ...testFiles(
+      'cluster/reboot/balancer.test.js',
+      'cluster/reboot/obstacles.test.js',
+      'cluster/health-path-faults.test.js',
+    ),
+    smallest: { kind: 'test', file: 'cluster/reboot/meanwhile.test.js' },
+  },
+  {
+    name: 'backups',
+    purpose: 'backups of volumes with faults and after an upgrade, and the page about recovery',
+    minutes: 8,
+    ...testFiles(
+      'cluster/volume-backups.test.js',
+      'cluster/upgrade/backup-keys.test.js',
+      'cluster/recovery.test.js',
+      'agent/volumes/good-backups.test.js',
+    ),
+    smallest: { kind: 'test', file: 'cluster/scheduled-backups.test.js' },
+  },
+  {
+    name: 'migration-apart',
+    purpose: 'a stack moves from Docker to other servers, and back',
+    minutes: 4,
+    ...testFiles('cluster/migrate/new-servers.test.js'),
+    smallest: { kind: 'test', file: 'cluster/migrate/same-servers.test.js' },
+  },
+  {
+    name: 'servers',
+    purpose: '`cluster up` and `machine` on four servers with firewalls, NAT and interruptions',
+    minutes: 8,
+    program: 'package/servers.test.js',
+    ownFiles: ['package/servers.test.js'],
+    smallest: { kind: 'pattern', pattern: 'completes an interrupted run|creates a cluster that runs' },
+  },
+  {
     name: 'gaps',
     purpose: 'gaps of up to 10 s on a worker, a follower and the leader restart no container',
     minutes: 6,
@@ -122,14 +196,14 @@ export const TRIALS: readonly Trial[] = [
     purpose: "the README's commands on three empty servers, from a clone and from a published client",
     minutes: 6,
     program: 'package/first-steps-run.js',
-    smallest: { kind: 'test', file: 'package/servers.test.js' },
+    smallest: { kind: 'trial', name: 'servers' },
   },
   {
     name: 'packages',
     purpose: 'the published packages are reproducible, install, upgrade, and run on both processors',
     minutes: 7,
     program: 'package/packages-run.js',
-    smallest: { kind: 'test', file: 'package/servers.test.js' },
+    smallest: { kind: 'trial', name: 'servers' },
   },
   {
     name: 'planted-bugs',
@@ -144,7 +218,7 @@ export const TRIALS: readonly Trial[] = [
     purpose: '`machine upgrade` of four servers with edited settings, and back',
     minutes: 10,
     program: 'package/upgrade-run.js',
-    smallest: { kind: 'test', file: 'package/servers.test.js' },
+    smallest: { kind: 'trial', name: 'servers' },
   },
   {
     name: 'migrate-mesh',
@@ -241,7 +315,7 @@ export const TRIALS: readonly Trial[] = [
     minutes: 20,
     program: 'cluster/migrate/applications-run.js',
     needsConda: true,
-    smallest: { kind: 'test', file: 'cluster/migrate/new-servers.test.js' },
+    smallest: { kind: 'test', file: 'cluster/migrate/same-servers.test.js' },
   },
   {
     name: 'any-server',
@@ -276,3 +350,5 @@ export const TRIALS: readonly Trial[] = [
     smallest: { kind: 'none', reason: 'the emulator needs minutes to boot' },
   },
 ];
+
+export const FILES_OF_TRIALS: readonly string[] = TRIALS.flatMap(({ ownFiles = [] }) => ownFiles);

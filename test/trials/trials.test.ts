@@ -6,7 +6,7 @@ import { projectRoot } from '../../platform/project.ts';
 import { makeFolder } from '../harness/folder.ts';
 import { attempt } from './attempt.ts';
 import { addRecord, hasPassedOn, readRecords } from './records.ts';
-import { TRIALS, type Trial } from './table.ts';
+import { FILES_OF_TRIALS, TRIALS, type Trial } from './table.ts';
 
 describe('the table of trials', () => {
   const folder = join(projectRoot(), 'test');
@@ -14,8 +14,17 @@ describe('the table of trials', () => {
 
   it('names files that exist', () => {
     const tests = TRIALS.flatMap(({ smallest }) => (smallest.kind === 'test' ? smallest.file : []));
-    for (const file of [...TRIALS.map(({ program }) => program), ...tests])
+    for (const file of [...TRIALS.map(({ program }) => program), ...tests, ...FILES_OF_TRIALS])
       assert.ok(existsSync(join(folder, sourceOf(file))), file);
+  });
+
+  it('has smallest cases that run with the tests', () => {
+    for (const { name, smallest } of TRIALS) {
+      if (smallest.kind === 'test') assert.ok(!FILES_OF_TRIALS.includes(smallest.file), name);
+      if (smallest.kind !== 'trial') continue;
+      const other = TRIALS.find((one) => one.name === smallest.name);
+      assert.match(other?.smallest.kind ?? '', /^(arguments|pattern)$/, name);
+    }
   });
 
   it('has every program whose name ends in -run', () => {
