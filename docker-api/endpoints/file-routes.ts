@@ -9,7 +9,7 @@ import { versionOf } from '../swarm/no-manager.ts';
 import { CONFIG_FILTERS, fileFilter, SECRET_FILTERS } from '../swarm/object-filters.ts';
 import { type Json, metaJson } from '../swarm/object-json.ts';
 import { managerRoutes } from './managers.ts';
-import { isFileOfDeploy } from './stack-calls.ts';
+import { noteFile } from './stack-calls.ts';
 
 function referenceOf({ parameters }: DockerRequest): string {
   return parameters.id ?? '';
@@ -41,7 +41,7 @@ function endpointsOf(
       const version = versionOf(request.query.text('version'), kind);
       const input = parseFile(await request.body());
       const { spec } = await control.getFile({ kind, reference: referenceOf(request) }, request.call);
-      const change = { ...fileChange(kind, spec, input), isHeld: isFileOfDeploy(request, input.spec) };
+      const change = { ...fileChange(kind, spec, input), isHeld: noteFile(request, input.spec) };
       await control.updateFile({ kind, reference: referenceOf(request), version, ...change }, request.call);
       return { kind: 'empty', status: 200 };
     },

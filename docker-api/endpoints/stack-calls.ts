@@ -18,23 +18,32 @@ interface Run {
 const runs = new WeakMap<Caller['connection'], Run>();
 /** The label filters of the last listing of networks. */
 const networkLabels = new WeakMap<Caller['connection'], readonly string[]>();
+const fileSenders = new WeakSet<Caller['connection']>();
 const inspectedIds = new WeakMap<Caller['connection'], string>();
 
 export function noteNetworkListing({ connection }: Caller, filters: Filters): void {
   networkLabels.set(connection, filters.values('label'));
 }
 
-export function isFileOfDeploy({ connection }: Caller, { labels }: FileSpec): boolean {
-  return networkLabels.get(connection)?.includes(`${STACK_LABEL}=${labels[STACK_LABEL]}`) === true;
+/** Reports whether the file is part of a deploy. */
+export function noteFile({ connection }: Caller, { labels }: FileSpec): boolean {
+  const isOfDeploy =
+    networkLabels.get(connection)?.includes(`${STACK_LABEL}=${labels[STACK_LABEL]}`) === true;
+  if (isOfDeploy) fileSenders.add(connection);
+  return isOfDeploy;
 }
 
 export function noteInspection({ connection }: Caller, id: string): void {
   inspectedIds.set(connection, id);
 }
 
-/** Other commands inspect a service before they change it. This also finds a deploy whose connection has changed. */
-export function mayBeDeploy({ connection }: Caller, id: string): boolean {
-  return inspectedIds.get(connection) !== id;
+/**
+ * Docker's other commands inspect a service before they change it, so its deploy is also found on a new connection.
+ * Another program has to have sent the files on this one.
+ */
+export function mayBeDeploy({ connection, header }: DockerRequest, id: string): boolean {
+  const isDocker = header('user-agent')?.startsWith('Docker-Client/') === true;
+  return inspectedIds.get(connection) !== id && (isDocker || fileSenders.has(connection));
 }
 
 export function noteListing({ connection }: Caller, filters: Filters, pendingIds: readonly string[]): void {

@@ -43,6 +43,13 @@ describe('new content of a secret in docker stack deploy', { skip: whyNoDocker()
     assert.equal(versions(), '1,1');
   });
 
+  it('stays away from a service that another program sends again', () => {
+    const [{ Spec, Version }] = JSON.parse(docker('service inspect shop_web'));
+    const url = `http://localhost/services/shop_web/update?version=${Version.Index}`;
+    execFileSync('curl', ['-fsS', '--unix-socket', node.dockerSocket, '--json', JSON.stringify(Spec), url]);
+    assert.equal(versions(), '1,1');
+  });
+
   it('changes nothing when the file has its old content again', () => {
     deploy('one');
     assert.equal(versions(), '1,1');
