@@ -176,4 +176,16 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...LIMIT_BUGS,
   ...MIRROR_BUGS,
   ...LOSS_BUGS,
+  {
+    name: 'goes on removing a stack that is deployed again',
+    features: ['edits'],
+    rule: 'removal: ',
+    replacements: [
+      {
+        module: 'manager/orchestrator/stacks',
+        from: 'stack.removing && hasNewParts(',
+        to: '!isPlanted && stack.removing && hasNewParts(',
+      },
+    ],
+  },
 ];
