@@ -53,6 +53,7 @@ export const ABILITIES = {
   deploys: 9,
   hostFolders: 9,
   imagePlatforms: 9,
+  knownAddresses: 9,
   lateNodes: 9,
   nodeCopies: 9,
   owners: 9,

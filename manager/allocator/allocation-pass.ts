@@ -25,10 +25,13 @@ import {
 } from '../../lib/network/ip-address.ts';
 import { hasListener } from '../../lib/network/listening-ports.ts';
 import type { DecisionContext, StoreView } from '../store/store.ts';
+import { isAway, knownSpans } from './known-addresses.ts';
 import {
   type AddressSpace,
   type AssignedNumber,
   addressSpace,
+  avoidSpans,
+  type Span,
   type SubnetTable,
   skipAddresses,
   subnetTable,
@@ -75,6 +78,7 @@ export function beginPass(view: StoreView, context: DecisionContext, cluster: Cl
   const holders = new Map<string, ReadonlyMap<string, string>>();
   let ports: PortTable | undefined;
   let subnets: SubnetTable | undefined;
+  let known: readonly Span[] | undefined;
   return {
     view,
     context,
@@ -94,7 +98,11 @@ export function beginPass(view: StoreView, context: DecisionContext, cluster: Cl
       const usable = usableOfNetwork(network);
       if (usable.length === 0) return undefined;
       const created = createSpaces(usable, addressesOf(view, network.id));
-      if (hasAbsentNode(view)) for (const space of created) skipAddresses(space, view.index);
+      known ??= knownSpans(view.nodes.values());
+      for (const space of created) avoidSpans(space, known);
+      // No node has a record under earlier managers, nor of tasks that were removed before it was missed.
+      if ([...view.nodes.values()].some(isAway))
+        for (const space of created) skipAddresses(space, view.index);
       spaces.set(network.id, created);
       return created;
     },
@@ -211,14 +219,16 @@ function portTable(services: Iterable<Service>, nodes: StoreView['nodes']): Port
   };
 }
 
-/** The kernel of such a node may still send a service's traffic to the addresses of tasks that no longer exist. */
-function hasAbsentNode({ nodes }: StoreView): boolean {
-  return [...nodes.values()].some(({ status }) => status.state === 'down' || status.state === 'disconnected');
-}
-
 interface NetworkAddresses {
   readonly assigned: AssignedNumber[];
   readonly requested: Set<number>;
+}
+
+/** Returns the addresses of all networks that stored objects have, also tasks that have ended. */
+export function assignedAddresses(view: StoreView): readonly number[] {
+  return [...view.networks.keys()].flatMap((id) =>
+    addressesOf(view, id).assigned.map(({ address }) => address),
+  );
 }
 
 function addressesOf(view: StoreView, networkId: string): NetworkAddresses {

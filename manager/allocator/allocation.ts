@@ -29,9 +29,11 @@ import {
   nonOverlappingSiblings,
 } from '../../lib/services/sibling-tasks.ts';
 import { keptPortsOf } from '../rules/versions/served-ports.ts';
+import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import {
   type AllocationPass,
+  assignedAddresses,
   beginPass,
   finishPass,
   isPassFull,
@@ -50,6 +52,7 @@ import {
   releaseGrant,
 } from './grant.ts';
 import { ingressAdvice, keepIngressClear } from './ingress-range.ts';
+import { withKnownAddresses } from './known-addresses.ts';
 import {
   addressSpace,
   chooseSubnet,
@@ -82,6 +85,7 @@ export const decideAllocation: Decide = (view, context, focus) => {
 /** Returns when the allocator must run again even if nothing changes; undefined for never. */
 function allocateForAll(pass: AllocationPass): number | undefined {
   allocateRouterAddresses(pass);
+  recordKnownAddresses(pass);
   const wakeAtMs = removeIdleSubnets(pass);
   keepIngressClear(pass, parseBlocks(externalBlocks(pass.view).map(({ text }) => text)));
   allocateSubnets(pass);
@@ -123,6 +127,13 @@ function allocateRouterAddresses(pass: AllocationPass): void {
     const message = `all ${usable.count} router addresses of ${formatBlock(block)} are in use`;
     if (node.status.message !== message) put(pass, { ...node, status: { ...node.status, message } });
   }
+}
+
+function recordKnownAddresses(pass: AllocationPass): void {
+  const { view } = pass;
+  if (!managersHave(view, 'knownAddresses')) return;
+  for (const node of withKnownAddresses(view.nodes.values(), () => assignedAddresses(view)))
+    if (!isPassFull(pass)) put(pass, node);
 }
 
 /** How long an unused additional subnet is kept after the last change of its network or of a task that used it. */

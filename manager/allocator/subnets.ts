@@ -271,6 +271,13 @@ export function addressSpace(
   return space;
 }
 
+export function avoidSpans({ usable, avoided }: AddressSpace, spans: readonly Span[]): void {
+  for (const { first, last } of spans) {
+    for (let address = Math.max(first, usable.first); address <= Math.min(last, usable.last); address++)
+      avoided.add(address);
+  }
+}
+
 /** A prime near 2^32 divided by the golden ratio, whose multiples spread evenly. */
 const SPREAD = 2_654_435_761;
 

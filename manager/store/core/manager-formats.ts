@@ -159,6 +159,7 @@ const FIFTH_FIELDS: FieldPaths = {
     ['description', 'fullDisk', 'largestVolume'],
     ['status', 'isRelayed'],
     ['reconnectedAtMs'],
+    ['knownAddresses'],
     ['description', 'unreached'],
     ['description', 'runId'],
     ['description', 'images', 'runsTraefik'],
