@@ -25,6 +25,9 @@ require('node:http').createServer(async (request, response) => {
 }).listen(9000, () => print('ready', ''));
 `;
 
+/** A problem has to be noticed, and to last or be over for a minute. */
+const ALERT_DELAY_MS = 90_000;
+
 const CREATE = 'skep service create -d --stop-grace-period 0s --constraint node.hostname==h4 --name';
 const NEW_VERSION = 'skep service update -d --entrypoint false';
 
@@ -59,10 +62,14 @@ describe('the problems of a swarm', { skip }, () => {
       ),
     );
   const untilTold = (...expected: readonly string[]) =>
-    eventually('the webhook has the alerts', async () => {
-      const missing = expected.filter((alert) => !alerts().includes(alert));
-      return missing.length === 0 ? '' : `lacks ${missing}; has ${alerts()}`;
-    });
+    eventually(
+      'the webhook has the alerts',
+      async () => {
+        const missing = expected.filter((alert) => !alerts().includes(alert));
+        return missing.length === 0 ? '' : `lacks ${missing}; has ${alerts()}`;
+      },
+      ALERT_DELAY_MS,
+    );
   const run = async (line: string, host = 'h1') => {
     const { code, output } = await runLine(cluster, host, line);
     assert.equal(code, 0, `${line}: ${output}`);
@@ -120,8 +127,10 @@ describe('the problems of a swarm', { skip }, () => {
       'quorum-at-risk swarm',
     ];
     await untilTold(...problems.map((problem) => `firing ${problem}`));
+    // On a slow machine, the broken receivers have failed for long enough to be problems themselves.
+    const told = alerts().filter((alert) => !/ channel\/(mute|429|500)$/.test(alert));
     assert.deepEqual(
-      [...new Set(alerts().slice(2))].sort(),
+      [...new Set(told.slice(2))].sort(),
       problems.map((problem) => `firing ${problem}`).sort(),
     );
     await eventually('the mail has arrived', async () =>

@@ -211,15 +211,19 @@ export function pause(durationMs: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, durationMs));
 }
 
-/** Polls until `problem` returns an empty string. After a timeout, throws an error with the last problem. */
-export async function eventually(what: string, problem: () => Promise<string>): Promise<void> {
-  const deadlineMs = Date.now() + WAIT_TIMEOUT_MS;
+/**
+ * Polls until `problem` returns an empty string. After a timeout, throws an error with the last problem.
+ * `delayMs` is a time that Skep waits on purpose, and which is added to the timeout.
+ */
+export async function eventually(what: string, problem: () => Promise<string>, delayMs = 0): Promise<void> {
+  const timeoutMs = delayMs + WAIT_TIMEOUT_MS;
+  const deadlineMs = Date.now() + timeoutMs;
   for (;;) {
     const polledAtMs = Date.now();
     const text = await problem().catch((thrown: unknown) => String(thrown));
     if (text === '') return;
     if (Date.now() > deadlineMs) {
-      throw new Error(`timeout: ${what}, after ${WAIT_TIMEOUT_MS / 1_000} s: ${text}`);
+      throw new Error(`timeout: ${what}, after ${timeoutMs / 1_000} s: ${text}`);
     }
     // Polls less often if `problem` is slow, because it competes for the processors with what the test waits for.
     await pause(Math.min(MAX_WAIT_POLL_MS, Math.max(WAIT_POLL_MS, Date.now() - polledAtMs)));
