@@ -48,7 +48,7 @@ function requireIdentity({ name, identity }: VolumeRecord, expected: string | un
 }
 
 /** Stores another record for a volume, which may get another name. */
-async function replace(table: VolumeTable, name: string, record: VolumeRecord): Promise<void> {
+export async function replaceRecord(table: VolumeTable, name: string, record: VolumeRecord): Promise<void> {
   await table.disk.replace(name, record);
   table.records.delete(name);
   if (name !== record.name) table.absences.delete(name);
@@ -62,7 +62,7 @@ async function identify(table: VolumeTable, name: string, isForService: boolean)
   const record = find(table, name);
   const identity = record.identity ?? table.newIdentity();
   if (record.identity === undefined || (isForService && record.isOfService !== true)) {
-    await replace(table, name, { ...record, identity, ...(isForService ? { isOfService: true } : {}) });
+    await replaceRecord(table, name, { ...record, identity, ...(isForService ? { isOfService: true } : {}) });
   }
   return { ...show(table, find(table, name)), identity };
 }
@@ -218,7 +218,7 @@ export function volumeContent(table: VolumeTable) {
       }),
     /** Lets a volume count as created now, so that no older backup without a lineage counts as one of its own. */
     renew: (name: string) =>
-      serially(name, () => replace(table, name, { ...find(table, name), createdAtMs: table.nowMs() })),
+      serially(name, () => replaceRecord(table, name, { ...find(table, name), createdAtMs: table.nowMs() })),
     /**
      * Makes the files that containers see readable at `mountpoint`, and protects the volume from removal, until `end`
      * is called. Throws if the folder is not the expected volume, or its storage cannot be mounted.
@@ -248,7 +248,7 @@ export function volumeContent(table: VolumeTable) {
     complete: (name: string, moveId: string) =>
       serially(name, async () => {
         const record = find(table, name);
-        if (record.moveId === moveId) await replace(table, name, { ...record, isComplete: true });
+        if (record.moveId === moveId) await replaceRecord(table, name, { ...record, isComplete: true });
       }),
     /** Removes the volume that a failed move has left. */
     drop: (name: string, moveId: string) =>
@@ -292,7 +292,7 @@ async function setAside(table: VolumeTable, name: string, newName: string, ident
   requireFree(table, newName);
   // What is left of a snapshot that has moved is no second snapshot.
   const { [SNAPSHOT_LABEL]: _, ...labels } = record.labels;
-  await replace(table, name, { ...asCopy(record), labels, name: newName });
+  await replaceRecord(table, name, { ...asCopy(record), labels, name: newName });
 }
 
 async function makeWay(table: VolumeTable, name: string, newName: string): Promise<void> {

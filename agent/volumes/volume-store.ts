@@ -15,7 +15,8 @@ import {
   type VolumeRecord,
 } from './core/volume-record.ts';
 import type { VolumeUser, WantedVolume } from './core/wanted-volume.ts';
-import { finishRestores, type VolumeContent, volumeContent } from './volume-content.ts';
+import { adoptCover, endCover, noteSeed, pathsOutside } from './covers.ts';
+import { finishRestores, replaceRecord, type VolumeContent, volumeContent } from './volume-content.ts';
 import { openVolumeFolder, type VolumeFolder } from './volume-folder.ts';
 import { recheck, recheckAll, requireData, requireDiskOfVolumes } from './volume-presence.ts';
 import {
@@ -84,6 +85,8 @@ export interface VolumeStore extends VolumeContent {
   release(taskId: string): void;
   /** Removes anonymous volumes of unknown tasks, and unmounts storage without users. */
   dropOrphans(isKnown: (taskId: string) => boolean): Promise<void>;
+  /** Returns the paths below a volume at which its tasks have written to a VOLUME of their image instead. */
+  pathsOutside(name: string): Promise<readonly string[]>;
   /** Notices the volumes and data that have vanished from the disks, or have come back. */
   recheck(): Promise<void>;
   /** Returns the users of a volume whose containers were told to stop, and have not ended yet. */
@@ -124,7 +127,7 @@ async function holdVolume(
   wanted: WantedVolume,
   layerFolders: readonly string[],
 ): Promise<string> {
-  const { name, target, anonymous } = wanted;
+  const { name, target, anonymous, cover } = wanted;
   const lockReason = [...context.locks].find((lock) => lock.name === name)?.reason;
   if (lockReason !== undefined) {
     throw new SkepError('FAILED_PRECONDITION', `volume ${name} ${lockReason}`, {
@@ -137,7 +140,7 @@ async function holdVolume(
   const taskId = anonymous ? user.taskId : '';
   const record = await createMissing(
     context,
-    { name, labels: {}, taskId, ...driverOf(wanted) },
+    { name, labels: {}, taskId, ...driverOf(wanted), ...(cover && { cover }) },
     { secretOf: user.secretOf },
   );
   if (record.taskId !== taskId && wanted.mayBelongToAnother !== true) {
@@ -161,7 +164,11 @@ async function holdVolume(
         const message = `cannot copy ${target} of the image into volume ${name}`;
         throw new SkepError('FAILED_PRECONDITION', message, { cause });
       });
+    if (cover !== undefined) await noteSeed(context, name, cover);
   }
+  // Former data that somebody mounts is never surplus.
+  const { cover: former, ...ordinary } = find(context, name);
+  if (former?.endedAtMs !== undefined) await replaceRecord(context, name, ordinary);
   addUser(context, name, user);
   return context.disk.dataFolder(name);
 }
@@ -201,11 +208,13 @@ async function removeAnonymous(
   context: StoreContext,
   isSelected: (record: VolumeRecord) => boolean,
 ): Promise<void> {
-  for (const { name, taskId, driver } of [...context.records.values()].filter(isSelected)) {
+  for (const { name, taskId, driver, cover } of [...context.records.values()].filter(isSelected)) {
     if (taskId === '') continue;
     await runSerially(context, name, async () => {
       // Another container may use it through --volumes-from.
       if (!context.records.has(name) || isUsed(context, name)) return;
+      if (cover !== undefined)
+        return endCover(context, name, cover).catch((thrown: unknown) => logLeftover(context, name, thrown));
       await removeVolume(context, name).catch((thrown: unknown) => {
         // A driver that fails must not hold up the end of the task.
         if (driver === undefined) throw thrown;
@@ -224,6 +233,7 @@ async function prune(context: StoreContext, { all, matches, isKept }: Prune): Pr
     await runSerially(context, name, async () => {
       const record = context.records.get(name);
       if (record === undefined || record.mirrorCopyId !== undefined || !isUnused(record)) return;
+      if (record.cover !== undefined && record.taskId !== '') return;
       const volume = show(context, record);
       if ((!all && !isAnonymous(record)) || !matches(volume) || (await isKept?.(volume))) return;
       try {
@@ -287,7 +297,10 @@ function methods(context: StoreContext): VolumeStore {
       return folders;
     },
     adopt: (user, wanted) => {
-      for (const { name } of wanted) addUser(context, name, user);
+      for (const { name, cover } of wanted) {
+        addUser(context, name, user);
+        if (cover !== undefined) adoptCover(context, name, cover);
+      }
     },
     releaseAndPrune: (taskId, kept = []) => releaseAndPrune(context, taskId, kept),
     release: (taskId) => release(context, taskId),
@@ -297,6 +310,7 @@ function methods(context: StoreContext): VolumeStore {
         void runSerially(context, name, () => unmountUnused(context, name));
       await removeAnonymous(context, ({ taskId, name }) => !isKnown(taskId) && !isUsed(context, name));
     },
+    pathsOutside: (name) => pathsOutside(context, name),
     recheck: () => recheckAll(context),
     stoppingUsers: (name) => usersOf(context, name).filter(({ isStopping }) => isStopping?.() === true),
     userIds: (name) => usersOf(context, name).map(({ taskId }) => taskId),

@@ -12,6 +12,24 @@ export function imageVolumeTargets(mounts: readonly Mount[], { volumes }: ImageV
   return [...new Set(volumes.map(normalizePath))].filter((path) => path !== '/' && !mounted.has(path));
 }
 
+/** A path that the image covers with an anonymous volume, although the mount around it is meant to keep files. */
+interface HiddenPath {
+  readonly path: string;
+  /** The source of that mount; empty for a bind mount. */
+  readonly volume: string;
+}
+
+export function hiddenPaths(mounts: readonly Mount[], image: ImageVolumes): readonly HiddenPath[] {
+  const innermostFirst = mounts
+    .map((mount) => ({ mount, prefix: `${normalizePath(mount.target)}/` }))
+    .sort((left, right) => right.prefix.length - left.prefix.length);
+  return imageVolumeTargets(mounts, image).flatMap((path) => {
+    const mount = innermostFirst.find(({ prefix }) => path.startsWith(prefix))?.mount;
+    if (mount === undefined || mount.kind === 'tmpfs' || mount.source === '' || mount.readOnly) return [];
+    return { path, volume: mount.kind === 'volume' ? mount.source : '' };
+  });
+}
+
 /**
  * Reports whether this is the name of an anonymous volume of a standalone container. Such names start with the ID of
  * the container that created the volume, and the IDs of tasks are shorter.

@@ -1,5 +1,5 @@
-import { imageVolumeTargets } from '../containers/anonymous-volumes.ts';
-import type { ContainerSpec, Mount } from '../domain/container-spec.ts';
+import { hiddenPaths, imageVolumeTargets } from '../containers/anonymous-volumes.ts';
+import type { ContainerSpec } from '../domain/container-spec.ts';
 import type { Node, NodeImage, Service, ServiceSpec, TaskSpec } from '../domain/objects.ts';
 import { tryOr } from '../errors.ts';
 import { formatReference, parseReference } from '../images/image-reference.ts';
@@ -7,23 +7,6 @@ import { lastName, normalizePath } from '../text/normalize-path.ts';
 import { isJob } from './service-mode.ts';
 import { containersOf } from './sidecars.ts';
 import { slotsMounting, taskVolumes } from './task-volumes.ts';
-
-/** A path below a named volume that the image covers with an anonymous volume. */
-interface HiddenPath {
-  readonly path: string;
-  readonly volume: string;
-}
-
-/** Returns the declared volumes of an image whose innermost surrounding mount is a named volume. */
-function hiddenPaths(mounts: readonly Mount[], volumes: readonly string[]): readonly HiddenPath[] {
-  const innermostFirst = mounts
-    .map((mount) => ({ mount, prefix: `${normalizePath(mount.target)}/` }))
-    .sort((left, right) => right.prefix.length - left.prefix.length);
-  return imageVolumeTargets(mounts, { volumes }).flatMap((path) => {
-    const mount = innermostFirst.find(({ prefix }) => path.startsWith(prefix))?.mount;
-    return mount?.kind === 'volume' && mount.source !== '' ? [{ path, volume: mount.source }] : [];
-  });
-}
 
 /** Returns a test for the image that a container runs: by its pinned ID or digest, or else by its name. */
 export function imageTest({ image, imageId }: ContainerSpec): (candidate: NodeImage) => boolean {
@@ -48,39 +31,35 @@ export function hasWritableMount(node: Node, task: TaskSpec): boolean {
   );
 }
 
-function hasNamedVolume({ mounts }: ContainerSpec, name?: string): boolean {
-  return mounts.some(
-    (mount) =>
-      mount.kind === 'volume' && mount.source !== '' && (name === undefined || mount.source === name),
-  );
-}
-
 /**
- * Returns a warning for each VOLUME of an image that is below a named volume, or only below `volumeName`. The files
- * there seem to be in the named volume, but are lost with the task. Images that no node has yet cause no warnings.
+ * Returns a warning for each VOLUME of an image that is below a named volume or a bind mount, or only below
+ * `volumeName`. Images that no node has yet cause no warnings.
  */
 export function hiddenVolumeWarnings(
   nodes: Iterable<Node>,
   task: TaskSpec,
   volumeName?: string,
 ): readonly string[] {
-  const containers = containersOf(task).filter((container) => hasNamedVolume(container, volumeName));
-  if (containers.length === 0) return [];
   const allNodes = [...nodes];
-  return containers
-    .flatMap((container) => hiddenPaths(container.mounts, declaredVolumes(allNodes, container)))
+  return containersOf(task)
+    .filter(({ mounts }) => mounts.length > 0)
+    .flatMap((container) => hiddenPaths(container.mounts, { volumes: declaredVolumes(allNodes, container) }))
     .filter(({ volume }) => volumeName === undefined || volume === volumeName)
-    .map(
-      ({ path, volume }) =>
-        `the files in ${path} are not in volume ${volume}, because the image has VOLUME ${path}: they are not backed up or moved, and are deleted with the task. Save them with skep cp, then mount a volume there: source=${volume}_${lastName(path).replaceAll(/[^\w.-]/g, '_')},target=${path}`,
-    );
+    .map(({ path, volume }) => {
+      const source = `${volume && `${volume}_`}${lastName(path).replaceAll(/[^\w.-]/g, '_')}`;
+      return `the files in ${path} are not in ${volume ? `volume ${volume}` : 'the bind mount'}, because the image has VOLUME ${path}: they are not backed up or moved, and each task starts without them. Save them with skep cp, then mount a volume there: source=${source},target=${path}`;
+    });
 }
+
+/** Continues a sentence about the files that a task has written to such paths. */
+export const WHY_OUTSIDE =
+  'the image has a VOLUME there; mount a named volume at that path, or one without a name if the files are temporary';
 
 /** Returns a warning for each VOLUME of an image that is in no named volume at all. A mount at the path itself is a choice. */
 function unkeptWarnings(nodes: readonly Node[], container: ContainerSpec): readonly string[] {
   const { mounts } = container;
   const volumes = declaredVolumes(nodes, container);
-  const hidden = hiddenPaths(mounts, volumes).map(({ path }) => path);
+  const hidden = hiddenPaths(mounts, { volumes }).map(({ path }) => path);
   return imageVolumeTargets(mounts, { volumes })
     .filter((path) => !hidden.includes(path))
     .map((path) => {

@@ -3,6 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { execInHost } from '../../playground/playground.ts';
+import { eventually } from '../harness/eventually.ts';
 import { bringUp, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
 
 /** A folder on the disk of the test host. */
@@ -39,6 +40,25 @@ describe("an image's VOLUME below a named volume", { skip }, () => {
     await assertOneWarning(`volume backup nest --to ${KEPT}`);
     await assertOneWarning('service update --detach --constraint-rm node.hostname==h1 db');
     await assertOneWarning('service move db --to h2');
+  });
+
+  it('fails backups once a task has written there, and keeps the files for the right mount', async () => {
+    const run = (line: string) => requireSkep(cluster, 'h1', ...line.split(' '));
+    const options = '--stop-grace-period 0s --mount source=pg,target=/data --constraint node.hostname==h1';
+    await run('service rm db');
+    await run(`service create --name pg ${options} nested:1`);
+    await requireSkep(cluster, 'h1', 'exec', 'pg.1', 'sh', '-c', 'echo mine >/data/db/row');
+    for (const backup of ['swarm backup', 'volume backup pg', 'volume backup pg --stop'])
+      await assert.rejects(run(`${backup} --to ${KEPT}`), /the files in \/data\/db/);
+    assert.match(await run('exec pg.1 cat /data/db/row'), /mine/);
+    await run('service scale pg=0');
+    const former = await eventually(
+      'the former data',
+      async () => /pg_former_\S+/.exec(await run('volume ls'))?.[0],
+    );
+    await run(`volume restore pg ${former} --to pg_db`);
+    await run('service update --mount-add source=pg_db,target=/data/db --replicas 1 pg');
+    assert.match(await run('exec pg.1 cat /data/db/row'), /mine/);
   });
 
   it('causes a warning when a stack is deployed', async () => {

@@ -2,6 +2,7 @@ import type { Snapshot } from '../../../lib/backups/snapshots.ts';
 import type { Labels } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
+import { WHY_OUTSIDE } from '../../../lib/services/hidden-volumes.ts';
 import type {
   CopyOrder,
   RemoveBackupsOrder,
@@ -228,7 +229,12 @@ export async function prepareBackup(
   return withOpenBackup(context, order, call, async (backup) => {
     // Fails before the services are stopped.
     await requireIntactStorage(backup);
-    if (during === 'stop') await users.requireReleasable(volume);
+    if (during === 'stop') {
+      await users.requireReleasable(volume);
+      const [path] = await context.volumes.pathsOutside(volume);
+      if (path !== undefined)
+        throw failedPrecondition(`after a stop, its service would lack the files in ${path}: ${WHY_OUTSIDE}`);
+    }
     if (before !== '') {
       call.reportProgress({ isInCommand: true });
       await users.run(order, call.signal);
@@ -363,8 +369,10 @@ function tryBackup(context: CopyContext, order: CopyOrder, call: CopyCall): Prom
     ]
       .filter((text) => text !== undefined)
       .join('; ');
+    const [outsidePath] = await context.volumes.pathsOutside(order.volume);
     return {
       ...sourceOf(backup),
+      ...(outsidePath && { outsidePath }),
       backupId,
       totalBytes,
       fileCount,

@@ -2,6 +2,7 @@ import type { Labels } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { ANONYMOUS_VOLUME_LABEL } from '../../../lib/text/labels.ts';
 import { type BackupNotes, isBackupNotes } from './backup-notes.ts';
+import { type Cover, isCover } from './cover.ts';
 import { isSeenFolder, type SeenFolder } from './data-proof.ts';
 
 const EXCHANGE_STEPS = ['staging', 'clearing', 'filling'] as const;
@@ -41,6 +42,7 @@ export interface VolumeRecord {
   /** Set during a restore: the volume's original name, which it gets back after a crash if that name is free. */
   readonly returnsTo?: string;
   readonly exchange?: Exchange;
+  readonly cover?: Cover;
   /** The folder in which the node last found the data. */
   readonly seen?: SeenFolder;
   readonly backups?: BackupNotes;
@@ -113,6 +115,7 @@ export function parseVolumeRecord(name: string, text: string): VolumeRecord {
     ...(begun === undefined ? {} : { begun }),
     ...(typeof moveId === 'string' ? { moveId, isComplete: isComplete === true } : {}),
     ...(isExchange(value.exchange) ? { exchange: value.exchange } : {}),
+    ...(isCover(value.cover) && { cover: value.cover }),
     ...(isSeenFolder(value.seen) ? { seen: value.seen } : {}),
     ...(isBackupNotes(value.backups) ? { backups: value.backups } : {}),
     ...(typeof value.mirrorCopyId === 'string' && { mirrorCopyId: value.mirrorCopyId }),

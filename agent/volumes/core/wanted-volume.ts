@@ -1,5 +1,6 @@
 import type { Labels } from '../../../lib/domain/objects.ts';
 import type { SecretOf } from '../volume-storage.ts';
+import type { Cover } from './cover.ts';
 
 export interface VolumeUser {
   readonly taskId: string;
@@ -19,6 +20,7 @@ export interface WantedVolume {
   readonly copiesImage: boolean;
   /** True for a volume that is removed with its task. */
   readonly anonymous: boolean;
+  readonly cover?: Cover;
   /** True when the volume may belong to another container, as with --volumes-from. */
   readonly mayBelongToAnother?: boolean;
   /** True to accept a volume that is still being copied from another node, because the container starts later. */

@@ -2,6 +2,7 @@
 
 import { describeError, failedPrecondition, hasCode, toCancellation } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
+import { WHY_OUTSIDE } from '../../../lib/services/hidden-volumes.ts';
 import { HOUR_MS } from '../../../lib/text/units.ts';
 import { until } from '../../../platform/until.ts';
 import type { CopyOrder, NodeProgress, RecoveryProgress, Storage } from '../../../proto/backup-messages.ts';
@@ -234,6 +235,11 @@ export async function copyVolumes(
     const { backupId: snapshotId, labels = {}, totalBytes, lineage, stamp, warning, source, momentId } = copy;
     if (stamp !== undefined) attempt.stamps.push(stamp);
     if (warning !== undefined) attempt.warnings.push(`volume ${part.name}: ${warning}`);
+    if (copy.outsidePath !== undefined)
+      attempt.missing.push({
+        what: `the files in ${copy.outsidePath} below volume ${part.name}`,
+        reason: WHY_OUTSIDE,
+      });
     if (copy.isLeftOut === true) {
       const { name, nodeId, isBound } = part;
       const reason = `the backup storage keeps its data in it, and would be copied into itself; move other data out of it, and use --exclude ${name}`;

@@ -1,6 +1,6 @@
 import type { Backup, BackupResult, BackupRun } from '../../../lib/domain/objects.ts';
-import { describeError, hasCode } from '../../../lib/errors.ts';
-import { hiddenInVolume } from '../../../lib/services/hidden-volumes.ts';
+import { describeError, failedPrecondition, hasCode } from '../../../lib/errors.ts';
+import { hiddenInVolume, WHY_OUTSIDE } from '../../../lib/services/hidden-volumes.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import { until } from '../../../platform/until.ts';
 import type { CopyOrder, NodeProgress, Storage } from '../../../proto/backup-messages.ts';
@@ -181,7 +181,11 @@ async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun
       access,
       opensWithKeyOfSwarm(backup, run, nodeId),
     );
-    const { backupId, totalBytes, fileCount, warning, lineage, stamp } = access.result;
+    const { backupId, totalBytes, fileCount, warning, lineage, stamp, outsidePath } = access.result;
+    if (outsidePath !== undefined)
+      throw failedPrecondition(
+        `backup ${backupId.slice(0, 8)} lacks the files in ${outsidePath}: ${WHY_OUTSIDE}`,
+      );
     const problem = await remove(access.storage, 'removing old backups').then(
       () => undefined,
       (thrown: unknown) => `old backups were not removed: ${describeError(thrown)}`,

@@ -17,7 +17,7 @@ export interface VolumePlace {
   /** Contains the executables of drivers. */
   readonly drivers: string;
   /** Opens the volumes like a start of the daemon. */
-  open(): Promise<VolumeStore>;
+  open(nowMs?: () => number): Promise<VolumeStore>;
   /** Unpacks a layer like that of an image. */
   layer(name: string, entries: readonly TarEntry[]): Promise<string>;
   /** Returns the data folder of a volume. */
@@ -33,13 +33,13 @@ export function volumePlace(_test: TestContext, folder = makeFolder()): VolumePl
     folder,
     volumes,
     drivers,
-    open: () =>
+    open: (nowMs = () => NOW_MS) =>
       createVolumeStore({
         folder: volumes,
         copyBinaryPath: UNPACK_BINARY,
         driverFolder: drivers,
         fstabPath: join(folder, 'fstab'),
-        nowMs: () => NOW_MS,
+        nowMs,
         log: () => undefined,
       }),
     layer: async (name, entries) => {

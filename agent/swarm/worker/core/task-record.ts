@@ -1,4 +1,4 @@
-import type { ImageVolumes } from '../../../../lib/containers/anonymous-volumes.ts';
+import { hiddenPaths, type ImageVolumes } from '../../../../lib/containers/anonymous-volumes.ts';
 import {
   hasReached,
   isTerminal,
@@ -173,7 +173,16 @@ export function isWanted({
 /** Returns the volumes of a task, whose names may be templates. Throws INVALID_ARGUMENT for an invalid template. */
 export function volumesOf(task: Task, nodeHostname: string, image: ImageVolumes): readonly WantedVolume[] {
   const nameOf = (source: string) => expandTemplate(source, { task, nodeHostname });
-  return containerVolumes(task.id, mainContainerOf(task.spec).mounts, image, nameOf);
+  const { mounts } = mainContainerOf(task.spec);
+  const hidden = hiddenPaths(mounts, image);
+  return containerVolumes(task.id, mounts, image, nameOf).map((wanted) => {
+    const found = hidden.find(({ path }) => path === wanted.target);
+    if (found === undefined) return wanted;
+    return {
+      ...wanted,
+      cover: { path: found.path, volume: nameOf(found.volume), service: task.serviceName, slot: task.slot },
+    };
+  });
 }
 
 export function volumeUser(record: TaskRecord): VolumeUser {

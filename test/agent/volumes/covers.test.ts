@@ -1,0 +1,88 @@
+import assert from 'node:assert/strict';
+import { readFileSync, utimesSync } from 'node:fs';
+import { describe, it, type TestContext } from 'node:test';
+import { volumesOf } from '../../../agent/swarm/worker/core/task-record.ts';
+import type { VolumeStore } from '../../../agent/volumes/volume-store.ts';
+import type { Mount } from '../../../lib/domain/container-spec.ts';
+import { MINUTE_MS } from '../../../lib/text/units.ts';
+import { task, taskSpec } from '../../manager/api/cluster-samples.ts';
+import { reasonToSkip } from '../images/store/workspace.ts';
+import { NOW_MS, user, volumePlace, wanted } from './volume-place.ts';
+
+const NEST: Mount = { kind: 'volume', source: 'nest', target: '/data', readOnly: false };
+
+function volumesOfTask(id: string, mounts: readonly Mount[] = [NEST]) {
+  const spec = taskSpec({ container: { ...taskSpec().container, mounts } });
+  return volumesOf(task(id, 'db', 'RUNNING', { spec }), 'h1', { volumes: ['/data/db'] });
+}
+
+async function openNode(test: TestContext) {
+  const place = volumePlace(test);
+  const layers = [await place.layer('l', [{ name: 'data/db/row', data: 'seed' }])];
+  const time = { nowMs: NOW_MS };
+  const store = await place.open(() => time.nowMs);
+  const start = async (id: string, volumes = volumesOfTask(id)) =>
+    `${(await store.hold(user(id), volumes, layers)).get('/data/db')}/row`;
+  const keptRows = (of: VolumeStore = store) =>
+    of
+      .list()
+      .filter(({ name, taskId }) => /_former_\d{8}-\d{6}$/.test(name) && taskId === '')
+      .map(({ name }) => readFileSync(place.data(name, 'row'), 'utf8'));
+  return { place, store, time, start, keptRows };
+}
+
+describe("an image's VOLUME below a mount of a task", { skip: reasonToSkip() }, () => {
+  const rows: readonly (readonly [string, readonly Mount[], boolean])[] = [
+    ['below a named volume', [NEST], true],
+    ['below a bind mount', [{ kind: 'bind', source: '/srv', target: '/data', readOnly: false }], true],
+    ['below a read-only volume', [{ ...NEST, readOnly: true }], false],
+    ['that is declared temporary', [NEST, { ...NEST, source: '', target: '/data/db' }], false],
+  ];
+  for (const [what, mounts, isKept] of rows) {
+    it(`${isKept ? 'keeps' : 'deletes'} what was written to a path ${what}`, async (test) => {
+      const { place, store, start, keptRows } = await openNode(test);
+      place.write(await start('t1', volumesOfTask('t1', mounts)), 'mine');
+      await store.releaseAndPrune('t1');
+      assert.deepEqual(keptRows(await place.open()), isKept ? ['mine'] : []);
+    });
+  }
+
+  it('does not count the files of the image', async (test) => {
+    const { store, start } = await openNode(test);
+    await start('t1');
+    assert.deepEqual(await store.pathsOutside('nest'), []);
+    await store.releaseAndPrune('t1');
+    assert.equal(store.list().length, 1);
+  });
+
+  it('keeps the files of a task from an earlier release, also through a crash and a prune', async (test) => {
+    const { place, start, keptRows } = await openNode(test);
+    const row = await start(
+      't1',
+      volumesOfTask('t1').map(({ cover: _, ...volume }) => volume),
+    );
+    const upgraded = await place.open();
+    upgraded.adopt(user('t1'), volumesOfTask('t1'));
+    assert.deepEqual(await upgraded.pathsOutside('nest'), []);
+    place.write(row, 'mine');
+    utimesSync(row, 0, new Date(NOW_MS + MINUTE_MS));
+    assert.deepEqual(await upgraded.pathsOutside('nest'), ['/data/db']);
+    const restarted = await place.open();
+    await restarted.prune({ all: false, matches: () => true });
+    await restarted.dropOrphans(() => false);
+    assert.deepEqual(keptRows(restarted), ['mine']);
+  });
+
+  it('is thinned out in a crash loop, except for long runs and what was mounted since', async (test) => {
+    const { place, store, time, start, keptRows } = await openNode(test);
+    for (const [index, minutes] of [0, 60, 30, 0, 0, 2, 1, 0, 0, 0].entries()) {
+      place.write(await start(`t${index}`), `${index}`);
+      time.nowMs += minutes * MINUTE_MS + 1;
+      await store.releaseAndPrune(`t${index}`);
+      if (index > 0) continue;
+      await start('reader', [wanted(store.list().at(-1)?.name ?? '')]);
+      await store.releaseAndPrune('reader');
+    }
+    assert.equal(keptRows().sort().join(''), '0125689');
+  });
+});
