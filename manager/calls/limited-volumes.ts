@@ -18,7 +18,7 @@ import {
   requireStoredSettings,
   shownSettings,
 } from '../access/core/own-volumes.ts';
-import { newerBackupWarning } from '../operations/recovery/core/coverage.ts';
+import { chooseNewest } from '../operations/volumes/newest-backup.ts';
 import { NO_PROGRESS } from '../operations/volumes/restore-control.ts';
 import type { StoreView } from '../store/store.ts';
 
@@ -89,6 +89,11 @@ function limitedBackups(limited: VolumeCall) {
       const { backup = { volume: '', to: '' }, id, into, verify } = request;
       const own = ownBackupReference(view(), caller, { ...backup, access: request });
       if (!verify || into !== '') requireTarget(limited, own.volume, into);
+      const newest = await chooseNewest(view(), { ...request, ...own.access, backup: own }, (one) =>
+        listOwn({ ...own, ...one.backup }, call),
+      );
+      for (const warning of newest.warnings) yield { ...NO_PROGRESS, volume: own.volume, warning };
+      if (newest.request.id !== id) return yield* checked().restoreBackup(newest.request, call);
       const found = (await listOwn(own, call)).filter((one) => one.id.startsWith(id));
       const chosen = found.find(({ isEmpty }) => isEmpty !== true) ?? found[0];
       if (chosen === undefined || (id !== '' && found.length > 1)) {
@@ -97,10 +102,6 @@ function limitedBackups(limited: VolumeCall) {
           help: `skep volume backup ls ${own.volume} lists them; an admin can restore those of an earlier volume`,
         });
       }
-      // The handler gets an ID, and would take it for the user's choice.
-      const isDefault = own.to === '' && id === '' && !verify;
-      const warning = isDefault ? newerBackupWarning(view(), own.volume, Date.now()) : undefined;
-      if (warning !== undefined) yield { ...NO_PROGRESS, volume: own.volume, warning };
       yield* checked().restoreBackup({ ...request, ...own.access, backup: own, id: chosen.id }, call);
     },
   } satisfies Partial<Control>;

@@ -11,6 +11,7 @@ import type {
   NodeProgress,
   RestoreBackupRequest,
   RestoreOrder,
+  StoredBackup,
   VolumeProgress,
 } from '../../../proto/backup-messages.ts';
 import type { Caller, ReplaceVolumeRequest } from '../../../proto/messages.ts';
@@ -34,8 +35,8 @@ import { absenceOn, holdersOf, isOnStorage } from '../../rules/volumes/volume-pl
 import { requireAbility } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, callNode } from '../call-node.ts';
-import { newerBackupWarning } from '../recovery/core/coverage.ts';
 import type { Stopping } from './holds.ts';
+import { chooseNewest } from './newest-backup.ts';
 import { fromOwnOrSwarm, withStoredResult } from './reading-backups.ts';
 import { adoptAfterRestore, withNodeAccess } from './repository-keys.ts';
 import { identifyFolder } from './volume-broker.ts';
@@ -314,6 +315,24 @@ async function* replaceVolume(
   });
 }
 
+/** Lists the backups on the node that would restore them. */
+async function listFor(
+  { store, leading }: VolumeControlOptions,
+  { backup, environment, secret, node }: RestoreBackupRequest,
+  signal: AbortSignal,
+): Promise<readonly StoredBackup[]> {
+  const { volume = '', to = '', sharesKey = false } = backup ?? {};
+  const view = store.view();
+  const storage = storageOf(view, { volume, to }, { secret, environment });
+  const nodeId = readerOf(view, volume, storage.to, node, true).id;
+  const opening = { ...leading(), nodeId, signal, view, storage, sharesKey };
+  const lists = withNodeAccess(opening, (access) =>
+    callNode(opening, volumeCopiesMethods.findBackups, access),
+  );
+  for await (const { backups } of lists) return backups;
+  return [];
+}
+
 async function* restoreBackup(
   options: VolumeControlOptions,
   { backup, id, into, stop, verify, environment, secret, node: requestedNode }: RestoreBackupRequest,
@@ -326,9 +345,6 @@ async function* restoreBackup(
   const storage = storageOf(view, place, { secret, environment });
   const node = readerOf(view, volume, storage.to, requestedNode, into !== '' || !verify);
   if (requestedNode === '' && into === '' && !verify) requireChosenNode(view, volume, node);
-  const isDefault = place.to === '' && id === '' && !verify;
-  const warning = isDefault ? newerBackupWarning(view, volume, clock.nowMs()) : undefined;
-  if (warning !== undefined) yield { ...NO_PROGRESS, volume, warning };
   const order = { volume, into, verify, backupId: id, snapshot: '' };
   const sharesKey = backup?.sharesKey === true;
   const isRestored = into === '' && !verify;
@@ -366,12 +382,16 @@ async function* withOwnedCopies(
 export function restoreControl(options: VolumeControlOptions) {
   const { store, leading, clock } = options;
   return {
-    restoreBackup(request, { signal, caller }) {
+    async *restoreBackup(asked, { signal, caller }) {
+      const { request, warnings } = await chooseNewest(store.view(), asked, (one) =>
+        listFor(options, one, signal),
+      );
       const place = { volume: request.backup?.volume ?? '', to: request.backup?.to ?? '' };
+      for (const warning of warnings) yield { ...NO_PROGRESS, volume: place.volume, warning };
       const steps = fromOwnOrSwarm(store.view(), place, (to) =>
         restoreBackup(options, request, { ...place, to }, signal),
       );
-      return withOwnedCopies(options, { ...place, into: request.into, caller }, steps);
+      yield* withOwnedCopies(options, { ...place, into: request.into, caller }, steps);
     },
     replaceVolume: (request, { signal }) => replaceVolume(options, request, signal),
     async *snapshotVolume({ volume, name, during }, { signal, caller }) {

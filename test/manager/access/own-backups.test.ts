@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-
 import { describe, it } from 'node:test';
 import { resolveSubject } from '../../../daemon/audit/core/resolve-subject.ts';
 import { subjectOf } from '../../../daemon/audit/core/subjects.ts';
 import { limitedVolumes } from '../../../manager/calls/limited-volumes.ts';
 import { copyOwnerRule } from '../../../manager/rules/owners/volume-owners.ts';
 import { requireCluster } from '../../../manager/store/store.ts';
+import type { BackupReference, RestoreBackupRequest } from '../../../proto/backup-messages.ts';
 import { controlMethods } from '../../../proto/services.ts';
 import { ADMINISTRATOR, callBy, tokenCaller } from '../../samples/call.ts';
 import { SPEC } from '../operations/recovery/old-swarm.ts';
@@ -81,7 +81,7 @@ describe('the data of a deployer', () => {
     );
   });
 
-  it('is restored with a warning if the backup of the swarm is newer', async () => {
+  it('is restored from the newest backup that any of its storages lists', async () => {
     const { store, backups } = await openWithBackup();
     const last = { startedAtMs: 1, endedAtMs: 3, nodeId: 'm1', backupId: 'b', totalBytes: 1, fileCount: 1 };
     const ofSwarm = { spec: SPEC, environment: {}, last: { ...last, startedAtMs: 2 } };
@@ -91,23 +91,35 @@ describe('the data of a deployer', () => {
       { kind: 'put', object: { ...(backups()[0] ?? assert.fail()), last } },
       { kind: 'put', object: { ...(view.volumes.get('shop_data') ?? assert.fail()), nodeId: 'm1' } },
     ]);
-    const handlers = {
-      listStoredBackups: () => [{ backups: [{ id: 'b', origin: 'current' }] }],
-      restoreBackup: () => [],
-    };
-    const { restoreBackup } = limitedVolumes({
-      caller: DEPLOYER,
-      view: () => store.view(),
-      checked: () => handlers as never,
-    });
-    const warningFor = async (id: string) => {
+    const restored = async (inSwarm: object | Error, id = '', inOwn: object | Error = {}) => {
+      const handlers = {
+        listStoredBackups({ to }: BackupReference) {
+          const changes = to === '' ? inOwn : inSwarm;
+          if (changes instanceof Error) throw changes;
+          return [{ backups: [{ id: to ? 's' : 'b', origin: 'current', createdAtMs: 1, ...changes }] }];
+        },
+        restoreBackup: (asked: RestoreBackupRequest) => [{ backupId: `${asked.backup?.to}:${asked.id}` }],
+      };
+      const { restoreBackup } = limitedVolumes({
+        caller: DEPLOYER,
+        view: () => store.view(),
+        checked: () => handlers as never,
+      });
       const request = { backup: { volume: 'shop_data', to: '' }, id, into: '', stop: true, verify: false };
       const steps = restoreBackup?.({ ...request, node: '', secret: '', environment: {} }, callBy(DEPLOYER));
-      for await (const { warning } of steps ?? []) return warning ?? '';
-      return '';
+      let text = '';
+      for await (const { warning, backupId } of steps ?? []) text += warning ?? backupId;
+      return text;
     };
-    assert.match(await warningFor(''), /that of the swarm is newer/);
-    assert.equal(await warningFor('b'), '');
+    const newer = { createdAtMs: 2 };
+    const offline = new Error('offline');
+    assert.match(await restored(newer), /_swarm.volumes:s$/);
+    assert.equal(await restored(newer, 'b'), ':b');
+    for (const other of [{ createdAtMs: 0 }, { ...newer, isEmpty: true }, { ...newer, origin: 'earlier' }])
+      assert.equal(await restored(other), ':b');
+    assert.match(await restored(offline), /may have a newer backup.*offline:b$/);
+    assert.match(await restored(newer, '', offline), /:s$/);
+    await assert.rejects(restored({ createdAtMs: 0 }, '', offline), /offline/);
   });
 
   it("does not replace an admin's snapshot, unless a service runs on that", async () => {

@@ -3,6 +3,7 @@ import { it } from 'node:test';
 import { KEEP_ALL } from '../../../lib/backups/retention.ts';
 import type { Backup, FolderStamp } from '../../../lib/domain/objects.ts';
 import { notFound } from '../../../lib/errors.ts';
+import { chooseNewest } from '../../../manager/operations/volumes/newest-backup.ts';
 import { fromOwnOrSwarm } from '../../../manager/operations/volumes/reading-backups.ts';
 import { stateFromObjects, viewOfState } from '../../../manager/store/core/memory-state.ts';
 import { cluster } from '../api/cluster-samples.ts';
@@ -57,4 +58,26 @@ it('a volume is read where 0.4.0 stored it, until the swarm has a later backup o
   assert.equal(await read('/all/_swarm/volumes', []), ofNode);
   await assert.rejects(read('/own', [OWN]), /nothing there/);
   await assert.rejects(read('', [], [{ identity: 'data-on-h2', stampMs: 1 }]), /nothing there/);
+});
+
+it("the credentials of a restore reach only the volume's own storage", async () => {
+  const backups = [{ spec: { ...SETTINGS, to: '/all', volumes: {} }, environment: {} }];
+  const recovery = { backups, formerClusterIds: [], isHintDismissed: false };
+  const view = viewOfState(stateFromObjects([{ ...cluster(), recovery }, OWN], 1));
+  const access = { node: '', secret: 'keys', environment: { KEY: 'own' } };
+  const asked = {
+    ...access,
+    backup: { volume: 'data', to: '' },
+    id: '',
+    into: '',
+    stop: false,
+    verify: false,
+  };
+  const sent: unknown[] = [];
+  const { request } = await chooseNewest(view, asked, async ({ backup, secret, environment }) => {
+    if (!backup?.to) return [];
+    sent.push(secret, environment);
+    return [{ id: 's', createdAtMs: 1, nodeName: 'h1' }];
+  });
+  assert.deepEqual([request.id, request.secret, request.environment, ...sent], ['s', '', {}, '', {}]);
 });

@@ -36,12 +36,10 @@ import {
   volumeMounts,
 } from '../../../../lib/services/volume-mounts.ts';
 import { SNAPSHOT_LABEL } from '../../../../lib/text/labels.ts';
-import { formatAgo } from '../../../../lib/text/units.ts';
 import type { Omission, SwarmCoverage } from '../../../../proto/backup-messages.ts';
-import { hasUsedKeyOfSwarm, lastGoodOf, recoveryOf } from '../../../rules/swarm/recovery.ts';
+import { hasUsedKeyOfSwarm, lastGoodOf } from '../../../rules/swarm/recovery.ts';
 import { isOnStorage, mayBeShared } from '../../../rules/volumes/volume-places.ts';
 import type { ObjectTables } from '../../../store/core/indexes.ts';
-import type { StoreView } from '../../../store/store.ts';
 
 /** A volume that services mount. */
 export interface MountedVolume {
@@ -372,19 +370,4 @@ export function coverageOf(tables: ObjectTables, spec: SwarmBackupSpec): SwarmCo
     ],
     warnings: keyWarnings(tables, spec),
   };
-}
-
-/** Names a backup of the swarm that is newer than the volume's own, which a restore takes unless it is told otherwise. */
-export function newerBackupWarning(view: StoreView, volume: string, nowMs: number): string | undefined {
-  const own = [...view.backups.values()].find(({ spec }) => spec.volume === volume);
-  const ownAtMs = own && lastGoodOf(own)?.startedAtMs;
-  if (ownAtMs === undefined) return undefined;
-  const [newest] = recoveryOf(view)
-    .backups.filter(({ spec }) =>
-      volumeParts(view, spec).some(({ name, isBound }) => isBound && name === volume),
-    )
-    .map((backup) => ({ to: backup.spec.to, atMs: lastGoodOf(backup)?.startedAtMs ?? 0 }))
-    .sort((left, right) => right.atMs - left.atMs);
-  if (newest === undefined || newest.atMs <= ownAtMs) return undefined;
-  return `volume ${volume} had its own last backup ${formatAgo(ownAtMs, nowMs)}, but that of the swarm is newer; to use it, add --from ${newest.to}/_swarm/volumes`;
 }

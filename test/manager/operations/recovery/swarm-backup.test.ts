@@ -20,7 +20,7 @@ import {
   vanishedPaths,
   vanishedVolumes,
 } from '../../../../manager/operations/recovery/core/contents.ts';
-import { coverageOf, newerBackupWarning } from '../../../../manager/operations/recovery/core/coverage.ts';
+import { coverageOf } from '../../../../manager/operations/recovery/core/coverage.ts';
 import {
   backUpSwarmRule,
   requireFittingStorage,
@@ -357,17 +357,6 @@ describe('a backup of the swarm', () => {
     assert.equal(new Set([first.key, second.key, 'the-key-of-all']).size, 3);
     assert.deepEqual([own.to, own.path], ['/own', undefined]);
     assert.match(waysOut(view, bound('a', 'gone')), /^restore it with skep volume backup restore a/);
-  });
-
-  it('is named if it is newer than the own backup of a volume, also of a lost one', () => {
-    const warningFor = (ageMs: number, spec = SPEC) => {
-      const own = { ...ownBackup('data'), last: { ...GOOD, startedAtMs: NOW_MS - ageMs } };
-      const view = viewOf(backedUp({ spec, last: GOOD }), own, app('db', ['data']), bound('data', 'gone'));
-      return newerBackupWarning(view, 'data', NOW_MS);
-    };
-    assert.match(warningFor(3 * HOUR_MS) ?? '', /3 hours ago.*--from .backups._swarm.volumes$/);
-    assert.equal(warningFor(-HOUR_MS), undefined);
-    assert.equal(warningFor(HOUR_MS, { ...SPEC, volumes: { data: 'exclude' } }), undefined);
   });
 
   it('serves the volume that a node has for itself', () => {
