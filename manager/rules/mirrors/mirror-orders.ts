@@ -85,8 +85,10 @@ function withReport(
 }
 
 /** DRBD would only send such a copy the changes since it was lost. The call of a running node may be a minute late. */
-function hasGoneBack(before: MirrorReport, { ageMinutes, device, fileBytes }: MirrorReport): boolean {
-  return fileBytes > 0 && ageMinutes < before.ageMinutes - (device === undefined ? 0 : 1);
+function hasGoneBack(before: MirrorReport, { ageMinutes, generation, device, fileBytes }: MirrorReport): boolean {
+  if (fileBytes === 0) return false;
+  if (device !== undefined) return ageMinutes < before.ageMinutes - 1;
+  return ageMinutes < before.ageMinutes || (before.isTrusted && generation < before.generation);
 }
 
 export function reportCopiesRule(
@@ -111,8 +113,8 @@ function yieldsToPeer(view: StoreView, volume: MirroredVolume): boolean {
   const { isTrusted, device } = lastReportOf(mirror, primary) ?? {};
   if (phase !== 'in-sync' || !hasFilesInMirror(mirror.plan) || isTrusted === true || hasPeer(device))
     return false;
-  const hasStayed = isSound(lastReportOf(mirror, secondary)) && !isGone(view, secondary);
-  return hasStayed && whyBound(view, volume) === undefined;
+  // The kernel of a node that is down may still have its copy, and would let it be overwritten.
+  return isSound(lastReportOf(mirror, secondary)) && whyBound(view, volume) === undefined;
 }
 
 function detailsOf(view: StoreView, volume: MirroredVolume, copy: MirrorCopy, secret: string): MirrorDetails {

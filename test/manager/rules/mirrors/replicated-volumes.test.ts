@@ -262,6 +262,32 @@ describe('a replicated volume', () => {
     assert.notEqual(held('b').id, old.id);
   });
 
+  it('keeps a rebooted primary from overwriting a peer whose daemon is away', async () => {
+    const { tell, setNode, orderFor } = await openProtected();
+    const rebooted = { ...APART, role: 'secondary', disk: 'consistent' } as const;
+    await setNode('b', {}, 'down');
+    await tell('a', rebooted, { isTrusted: false });
+    assert.equal(orderFor('a')?.details?.link, undefined);
+    await setNode('b', {});
+    await tell('b', rebooted, { isTrusted: false });
+    assert.ok(orderFor('a')?.details?.link);
+  });
+
+  it('does not go on with an image from before the primary was alone, however young', async () => {
+    const { store, tell, setNode, held, orderFor, plan, volume, status } = await openProtected();
+    const image = held('a');
+    const { device: _, ...old } =
+      volume().mirror?.reports.find(({ copyId }) => copyId === image.id) ?? assert.fail();
+    await setNode('b', {}, 'down');
+    for (let round = 0; round < 3; round++) await tell('a', { ...APART, connection: 'standalone' });
+    assert.equal(plan().phase, 'alone');
+    await store.update((view) =>
+      reportCopiesRule(view, 'a', [{ ...image, report: { ...old, isTrusted: false } }]),
+    );
+    assert.equal(orderFor('a')?.action, 'park');
+    assert.match(status().reason, /a has returned with an older disk.*volume adopt/);
+  });
+
   it('does not fail over to a copy that has only told by itself that it has caught up', async () => {
     const { setNode, tell, volume } = await openProtected();
     await tell('b', { ...APART, disk: 'consistent' }, { isTrusted: false });

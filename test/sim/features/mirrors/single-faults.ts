@@ -10,6 +10,8 @@ import type { Machines } from './machines.ts';
 
 const HANG_LIMIT_MS = 120_000;
 const IMAGE_AGE_MS = 5_000;
+/** Long enough for a node to count as down, while its kernel still replicates. */
+const AWAY_MS = 30_000;
 
 interface Scene {
   readonly world: World;
@@ -46,9 +48,18 @@ export async function returnFromImage(scene: Scene): Promise<void> {
   const { chance, clock } = world.inputs;
   const machine = machineWith(scene, chance.pick(['primary', 'secondary']));
   if (machine === undefined) return;
+  const peer = machineWith(scene, 'secondary');
+  const away = peer !== machine && chance.happens(0.5) ? peer : undefined;
+  if (away !== undefined) {
+    killDaemon(world, away, false);
+    await pause(clock, AWAY_MS);
+  }
   const putBack = takeImage(machines.kernelOf(machine));
   await pause(clock, IMAGE_AGE_MS);
   killDaemon(world, machine, true);
   putBack();
   startDaemon(world, machine);
+  if (away === undefined) return;
+  await pause(clock, AWAY_MS);
+  startDaemon(world, away);
 }
