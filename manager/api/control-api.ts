@@ -348,11 +348,14 @@ function apiCalls(dependencies: ControlApiDependencies) {
       return store.view().nodes.get(node.id) ?? node;
     },
     removeNode: async ({ reference, force }) => {
-      const { node, lostVolumes } = await commit(store, (view) => removeNodeRule(view, reference, force));
+      const { node, lostVolumes, lostCopies } = await commit(store, (view) =>
+        removeNodeRule(view, reference, force, nowMs()),
+      );
       log('info', 'Removed a node.', { nodeId: node.id, force });
-      if (lostVolumes.length === 0) return {};
-      log('warn', 'Volumes were lost with a node.', { nodeId: node.id, volumes: lostVolumes.join(', ') });
-      return { lostVolumes };
+      const lost = [...lostVolumes, ...lostCopies];
+      if (lost.length === 0) return {};
+      log('warn', 'Volumes were lost with a node.', { nodeId: node.id, volumes: lost.join(', ') });
+      return { lostVolumes, lostCopies };
     },
     listStacks: async ({ withEmpty = false } = {}) => ({ stacks: listStacks(store.view(), withEmpty) }),
     listDeploys: async (request) => ({ deploys: listDeploys(store.view(), request) }),

@@ -1,7 +1,7 @@
 // How the calls for snapshots and backups answer all who are no admins, also the operators of the swarm.
 
 import { isLimited } from '../../lib/access/rights.ts';
-import { snapshotName } from '../../lib/backups/volume-reference.ts';
+import { snapshotName, splitVolume } from '../../lib/backups/volume-reference.ts';
 import { notFound } from '../../lib/errors.ts';
 import type { BackupReference, BackupState } from '../../proto/backup-messages.ts';
 import type { Caller } from '../../proto/messages.ts';
@@ -20,6 +20,7 @@ import {
 } from '../access/core/own-volumes.ts';
 import { chooseNewest } from '../operations/volumes/newest-backup.ts';
 import { NO_PROGRESS } from '../operations/volumes/restore-control.ts';
+import { volumeExists } from '../rules/owners/volume-owners.ts';
 import type { StoreView } from '../store/store.ts';
 
 type Control = Handlers<typeof controlMethods>;
@@ -50,7 +51,11 @@ function limitedSnapshots(limited: VolumeCall) {
       const { snapshots } = await checked().listSnapshots(request, call);
       return { snapshots: snapshots.filter(({ name }) => ownsVolume(view(), caller, name)) };
     },
-    restoreSnapshot: (request, call) => {
+    restoreSnapshot: (asked, call) => {
+      // The owner of a volume ends with it, so the new one gets that of the snapshot.
+      const isGone =
+        !volumeExists(view(), splitVolume(asked.volume).name) && !ownsVolume(view(), caller, asked.volume);
+      const request = isGone ? { ...asked, volume: asked.snapshot, into: asked.into || asked.volume } : asked;
       const { volume, snapshot, into } = request;
       requireOwnVolume(view(), caller, volume, 'restore');
       requireOwnVolume(view(), caller, snapshot, 'restore from');

@@ -72,7 +72,7 @@ function withDatabase(changes: Partial<ServiceSpec> = {}): Swarm {
 }
 
 function removeNode(swarm: Swarm, id: string, force: boolean): readonly string[] {
-  const { changes, result } = removeNodeRule(swarm.plane.view, id, force);
+  const { changes, result } = removeNodeRule(swarm.plane.view, id, force, 0);
   swarm.plane.apply(changes);
   swarm.agents.run(600_000);
   return result.lostVolumes;

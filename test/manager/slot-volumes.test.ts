@@ -85,8 +85,8 @@ describe('the volume of a slot', () => {
       swarm.wanted().map(({ nodeId }) => nodeId),
       HOMES,
     );
-    assert.throws(() => removeNodeRule(swarm.plane.view, 'h2', false), /only copy of volume data-2/);
-    swarm.plane.apply(removeNodeRule(swarm.plane.view, 'h2', true).changes);
+    assert.throws(() => removeNodeRule(swarm.plane.view, 'h2', false, 0), /only copy of volume data-2/);
+    swarm.plane.apply(removeNodeRule(swarm.plane.view, 'h2', true, 0).changes);
     swarm.agents.run(600_000);
     assert.deepEqual(swarm.nodes(), ['h1', 'h3']);
     assert.match(swarm.reasons(), /^volume data-2 is lost, because its node \S+ was removed/);
@@ -229,7 +229,7 @@ describe('the volume of a node', () => {
     const identity = onH2(swarm)?.id ?? '';
     swarm.setState('h2', 'down');
     const { plane } = swarm;
-    assert.throws(() => removeNodeRule(plane.view, 'h2', false), /only copy of volume data/);
+    assert.throws(() => removeNodeRule(plane.view, 'h2', false, 0), /only copy of volume data/);
     const release = (wasNamed: boolean) =>
       releaseVolumeRule(plane.view, 0, 'h2', { name: 'data', identity, wasNamed });
     assert.deepEqual(release(false), []);

@@ -75,8 +75,12 @@ export async function warnOfDrain(context: Context, nodeId: string, hasDeadline:
 export async function printLost(
   context: Context,
   node: string,
-  { lostVolumes = [] }: RemoveNodeResponse,
+  { lostVolumes = [], lostCopies = [] }: RemoveNodeResponse,
 ): Promise<void> {
+  if (lostCopies.length > 0)
+    context.terminal.writeError(
+      `Warning: snapshots and former data are lost with ${node}: ${lostCopies.join(', ')}\n`,
+    );
   if (lostVolumes.length === 0) return;
   // The names matter more than the advice, so they are printed even if the leader is gone now.
   const rows = await volumesOfCluster(context).catch(() => undefined);

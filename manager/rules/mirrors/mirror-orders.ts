@@ -85,7 +85,10 @@ function withReport(
 }
 
 /** DRBD would only send such a copy the changes since it was lost. The call of a running node may be a minute late. */
-function hasGoneBack(before: MirrorReport, { ageMinutes, generation, device, fileBytes }: MirrorReport): boolean {
+function hasGoneBack(
+  before: MirrorReport,
+  { ageMinutes, generation, device, fileBytes }: MirrorReport,
+): boolean {
   if (fileBytes === 0) return false;
   if (device !== undefined) return ageMinutes < before.ageMinutes - 1;
   return ageMinutes < before.ageMinutes || (before.isTrusted && generation < before.generation);

@@ -11,6 +11,7 @@ export type Ownership = Pick<Owner, 'stack' | 'maker' | 'isCommon' | 'isUnclaime
 
 /** Longer than a build or a copy takes. */
 export const EXPECTED_FOR_MS = DAY_MS;
+const AWAITED_FOR_MS = 30 * DAY_MS;
 const MAX_EXPECTED = 200;
 
 function idOf(of: Owner['of'], name: string): string {
@@ -32,8 +33,13 @@ export function newOwner(of: Owner['of'], name: string, ownership: Ownership, no
 /** Returns the change that stores the owner of something that a node is about to make. */
 export function expectedOwner({ owners }: StoreView, owner: Owner): Change {
   const { id, of, name, stack, maker, createdAtMs } = owner;
+  const untilMs = createdAtMs + EXPECTED_FOR_MS;
+  // Those that are awaited with a removed node do not count.
   const expected = [...owners.values()].filter(
-    (other) => other.expectedUntilMs !== undefined && other.id !== id && isSameStack(other.stack, stack),
+    (other) =>
+      (other.expectedUntilMs ?? Infinity) < untilMs + EXPECTED_FOR_MS &&
+      other.id !== id &&
+      isSameStack(other.stack, stack),
   );
   if (maker === 'deployer' && expected.length >= MAX_EXPECTED) {
     throw new SkepError(
@@ -42,5 +48,12 @@ export function expectedOwner({ owners }: StoreView, owner: Owner): Change {
       { help: 'use one of their names, or wait for a day' },
     );
   }
-  return { kind: 'put', object: { ...owner, expectedUntilMs: createdAtMs + EXPECTED_FOR_MS } };
+  return { kind: 'put', object: { ...owner, expectedUntilMs: untilMs } };
+}
+
+/** Keeps the owners of volumes on a removed node, whose machine may join again. */
+export function awaitedOwners(view: StoreView, names: readonly string[], nowMs: number): readonly Change[] {
+  return names
+    .flatMap((name) => recordedOwner(view, 'volume', name) ?? [])
+    .map((owner) => ({ kind: 'put', object: { ...owner, expectedUntilMs: nowMs + AWAITED_FOR_MS } }));
 }

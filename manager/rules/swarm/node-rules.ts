@@ -2,10 +2,12 @@ import { isSilent, nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Change, Node, NodeSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
 import { copiesOf, hasFilesInMirror } from '../../../lib/services/replicated-volumes.ts';
+import { isCopyName } from '../../../lib/services/volume-mounts.ts';
 import type { UpdateNodeRequest } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 import { checkedChanges } from '../check/check-write.ts';
 import { findNode, requireVersion } from '../find.ts';
+import { awaitedOwners, recordedOwner } from '../owners/records.ts';
 import type { Outcome } from '../rule.ts';
 import { holdersOf } from '../volumes/volume-places.ts';
 import { onlyCopies } from '../volumes/volume-rules.ts';
@@ -37,7 +39,12 @@ export function removeNodeRule(
   view: StoreView,
   reference: string,
   force: boolean,
-): Outcome<{ readonly node: Node; readonly lostVolumes: readonly string[] }> {
+  nowMs: number,
+): Outcome<{
+  readonly node: Node;
+  readonly lostVolumes: readonly string[];
+  readonly lostCopies: readonly string[];
+}> {
   const node = findNode(view, reference);
   if (node.spec.role === 'manager' || node.manager !== undefined) checkManagerRemoval(view, node, force);
   if (!isSilent(node) && !force) {
@@ -66,15 +73,29 @@ export function removeNodeRule(
         object: { ...volume, nodeId: node.id, removedNodeName: nodeName(node) },
       }),
     );
+  const lostCopies = (node.description?.volumes ?? []).filter(
+    (name) => isSavedCopy(view, name) && holdersOf(view, name).length === 1 && !lostVolumes.includes(name),
+  );
   return {
     changes: [
       { kind: 'remove', objectKind: 'node', id: node.id },
       ...abandoned,
+      ...awaitedOwners(view, lostCopies, nowMs),
       ...recordRemoval(view, node),
     ],
     // The other copy of a replicated volume takes over, or waits for a user.
-    result: { node, lostVolumes: lostVolumes.filter((name) => !hasCopyElsewhere(view, name, node)) },
+    result: {
+      node,
+      lostCopies,
+      lostVolumes: lostVolumes.filter((name) => !hasCopyElsewhere(view, name, node)),
+    },
   };
+}
+
+/** What a move leaves is also on the new node. */
+function isSavedCopy(view: StoreView, name: string): boolean {
+  if (isCopyName(name)) return !/_moved_[\d-]+$/.test(name);
+  return recordedOwner(view, 'volume', name)?.copyOf !== undefined;
 }
 
 /** A node that is only unknown keeps its tasks, because the managers may have gone back to an older state. */

@@ -2,12 +2,15 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { resolveSubject } from '../../../daemon/audit/core/resolve-subject.ts';
 import { subjectOf } from '../../../daemon/audit/core/subjects.ts';
+import { DAY_MS } from '../../../lib/text/units.ts';
 import { limitedVolumes } from '../../../manager/calls/limited-volumes.ts';
-import { copyOwnerRule } from '../../../manager/rules/owners/volume-owners.ts';
+import { newOwner } from '../../../manager/rules/owners/records.ts';
+import { copyOwnerRule, stackOfVolume } from '../../../manager/rules/owners/volume-owners.ts';
 import { requireCluster } from '../../../manager/store/store.ts';
 import type { BackupReference, RestoreBackupRequest } from '../../../proto/backup-messages.ts';
 import { controlMethods } from '../../../proto/services.ts';
 import { ADMINISTRATOR, callBy, tokenCaller } from '../../samples/call.ts';
+import { node } from '../api/cluster-samples.ts';
 import { SPEC } from '../operations/recovery/old-swarm.ts';
 import { BLOG_DEPLOYER, openOwnedSwarm } from './owned-swarm.ts';
 import { DEPLOYER } from './two-stacks.ts';
@@ -120,6 +123,43 @@ describe('the data of a deployer', () => {
     assert.match(await restored(offline), /may have a newer backup.*offline:b$/);
     assert.match(await restored(newer, '', offline), /:s$/);
     await assert.rejects(restored({ createdAtMs: 0 }, '', offline), /offline/);
+  });
+
+  it('comes back from a snapshot when its volume is gone', async () => {
+    const { store, report, refuses, skep } = await openWithBackup();
+    const object = newOwner('volume', 'shop_gone_a', { stack: 'shop', copyOf: 'shop_gone' }, 0);
+    await store.update(() => [{ kind: 'put', object }]);
+    await report({ volumes: ['shop_gone_a'] });
+    for (const to of ['', ' --to shop_gone'])
+      assert.doesNotMatch(
+        (await skep(DEPLOYER, `volume restore shop_gone shop_gone_a${to}`)).output,
+        /may not/,
+      );
+    await refuses(DEPLOYER, 'volume restore blog_gone shop_gone_a', /may not/);
+    await refuses(BLOG_DEPLOYER, 'volume restore blog_gone shop_gone_a', /may not/);
+  });
+
+  it('is named if it is lost with a node, and keeps its owner for the return of that machine', async () => {
+    const { store, report, admin, settle } = await openWithBackup();
+    const volumes = ['shop_a', 'shop_b', 'x_former_20270101-000000', 'shop_data_moved_20270101-000000'];
+    for (const name of ['shop_a', 'shop_b'])
+      await store.update((view) =>
+        copyOwnerRule(view, Date.now(), { copyOf: 'shop_data', name, isOfDeployer: true }),
+      );
+    const object = node('w9', { description: { volumes } });
+    await store.update(() => [{ kind: 'put', object }]);
+    await settle();
+    const output = await admin('node rm --force w9');
+    await settle(Date.now() + 7 * DAY_MS);
+    await report({ volumes: ['shop_a'] });
+    await settle(Date.now() + 31 * DAY_MS);
+    assert.deepEqual(
+      [
+        /lost with w9: (.*)/.exec(output)?.[1],
+        ...['shop_a', 'shop_b'].map((name) => stackOfVolume(store.view(), name)),
+      ],
+      ['shop_a, shop_b, x_former_20270101-000000', 'shop', undefined],
+    );
   });
 
   it("does not replace an admin's snapshot, unless a service runs on that", async () => {

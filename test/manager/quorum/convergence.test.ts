@@ -96,7 +96,7 @@ async function applyEvent(sim: Simulation, event: Event): Promise<void> {
       });
       return;
     case 'removed':
-      await store.update((view) => removeNodeRule(view, id, true).changes);
+      await store.update((view) => removeNodeRule(view, id, true, 0).changes);
       return;
     case 'down':
       goDown(sim, id);
