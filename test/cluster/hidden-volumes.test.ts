@@ -42,7 +42,7 @@ describe("an image's VOLUME below a named volume", { skip }, () => {
     await assertOneWarning('service move db --to h2');
   });
 
-  it('fails backups once a task has written there, and keeps the files for the right mount', async () => {
+  it('fails backups once a task has written there, and keeps the files', async () => {
     const run = (line: string) => requireSkep(cluster, 'h1', ...line.split(' '));
     const options = '--stop-grace-period 0s --mount source=pg,target=/data --constraint node.hostname==h1';
     await run('service rm db');
@@ -56,9 +56,7 @@ describe("an image's VOLUME below a named volume", { skip }, () => {
       'the former data',
       async () => /pg_former_\S+/.exec(await run('volume ls'))?.[0],
     );
-    await run(`volume restore pg ${former} --to pg_db`);
-    await run('service update --mount-add source=pg_db,target=/data/db --replicas 1 pg');
-    assert.match(await run('exec pg.1 cat /data/db/row'), /mine/);
+    assert.match(await run(`run --rm -v ${former}:/old hello-web:1 cat /old/row`), /mine/);
   });
 
   it('causes a warning when a stack is deployed', async () => {

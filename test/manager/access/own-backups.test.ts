@@ -10,7 +10,7 @@ import { requireCluster } from '../../../manager/store/store.ts';
 import type { BackupReference, RestoreBackupRequest } from '../../../proto/backup-messages.ts';
 import { controlMethods } from '../../../proto/services.ts';
 import { ADMINISTRATOR, callBy, tokenCaller } from '../../samples/call.ts';
-import { node } from '../api/cluster-samples.ts';
+import { NOW_MS, node } from '../api/cluster-samples.ts';
 import { SPEC } from '../operations/recovery/old-swarm.ts';
 import { BLOG_DEPLOYER, openOwnedSwarm } from './owned-swarm.ts';
 import { DEPLOYER } from './two-stacks.ts';
@@ -140,7 +140,7 @@ describe('the data of a deployer', () => {
   });
 
   it('is named if it is lost with a node, and keeps its owner for the return of that machine', async () => {
-    const { store, report, admin, settle } = await openWithBackup();
+    const { store, admin, settle } = await openWithBackup();
     const volumes = ['shop_a', 'shop_b', 'x_former_20270101-000000', 'shop_data_moved_20270101-000000'];
     for (const name of ['shop_a', 'shop_b'])
       await store.update((view) =>
@@ -150,9 +150,11 @@ describe('the data of a deployer', () => {
     await store.update(() => [{ kind: 'put', object }]);
     await settle();
     const output = await admin('node rm --force w9');
-    await settle(Date.now() + 7 * DAY_MS);
-    await report({ volumes: ['shop_a'] });
-    await settle(Date.now() + 31 * DAY_MS);
+    await settle(NOW_MS + 7 * DAY_MS);
+    await store.update(() => [
+      { kind: 'put', object: node('w10', { description: { volumes: ['shop_a'] } }) },
+    ]);
+    await settle(NOW_MS + 31 * DAY_MS);
     assert.deepEqual(
       [
         /lost with w9: (.*)/.exec(output)?.[1],

@@ -285,7 +285,8 @@ describe('a replicated volume', () => {
       reportCopiesRule(view, 'a', [{ ...image, report: { ...old, isTrusted: false } }]),
     );
     assert.equal(orderFor('a')?.action, 'park');
-    assert.match(status().reason, /a has returned with an older disk.*volume adopt/);
+    await setNode('b', {});
+    assert.match(status().reason, /a has returned with an older disk.*adopt shop_data --node b/);
   });
 
   it('does not fail over to a copy that has only told by itself that it has caught up', async () => {
