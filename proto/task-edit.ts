@@ -25,6 +25,7 @@ const FIELD_BITS: Readonly<Record<EditedField, number>> = {
   inPlace: 1 << 15,
   serviceLabels: 1 << 16,
   admission: 1 << 20,
+  unprovenImages: 1 << 21,
   awaitsRoom: 1 << 25,
   madeRoomFor: 1 << 26,
   files: 1 << 27,

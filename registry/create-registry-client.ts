@@ -98,9 +98,9 @@ async function resolveTag(
   reference: ImageReference,
   call: RegistryCall,
 ): Promise<string> {
-  if (reference.digest !== null) return reference.digest;
   const answer = await requestManifest(requester, 'HEAD', reference, call);
   await answer.discard();
+  if (reference.digest !== null) return reference.digest;
   const header = answer.header('docker-content-digest') ?? '';
   return isDigest(header) ? header : (await fetchManifest(requester, reference, call)).digest;
 }

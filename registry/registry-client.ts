@@ -62,7 +62,7 @@ export interface FoundRepository {
 export interface RegistryClient {
   /** Fetches a manifest by digest if the reference has one, otherwise by tag. */
   manifest(reference: ImageReference, request: RegistryCall): Promise<FetchedManifest>;
-  /** Returns the current digest of a tag, if possible without downloading the manifest. */
+  /** Returns the current digest of a tag, or confirms a digest, if possible without downloading the manifest. */
   resolve(reference: ImageReference, request: RegistryCall): Promise<string>;
   tags(reference: ImageReference, request: RegistryCall): Promise<readonly string[]>;
   blob(reference: ImageReference, blob: BlobDescriptor, request: BlobRequest): Promise<BlobDownload>;

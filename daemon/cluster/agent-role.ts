@@ -40,6 +40,7 @@ import { createVolumeMoves, type VolumeMoves } from '../../agent/volumes/volume-
 import { portOnAllAddresses } from '../../dashboard/server/tls-server.ts';
 import { type DiskFault, isTerminal, type Task } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
+import { parseReference } from '../../lib/images/image-reference.ts';
 import { platformsOfMachine } from '../../lib/images/platform.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
@@ -325,6 +326,8 @@ function createTaskImageSupply(
       if (answer.kind === 'failed') throw new SkepError('UNAVAILABLE', answer.reason);
       return answer.digest;
     },
+    prove: (reference, login, signal) =>
+      engine.registry.resolve(parseReference(reference), { login, signal }),
     loginOf: createLoginOf(broker, () => identities.current().keyPem),
     log,
   });

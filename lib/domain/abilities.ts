@@ -54,6 +54,7 @@ export const ABILITIES = {
   hostFolders: 9,
   imagePlatforms: 9,
   knownAddresses: 9,
+  imageProofs: 9,
   lateNodes: 9,
   nodeCopies: 9,
   owners: 9,

@@ -112,7 +112,7 @@ export function controlHandlers(options: ControlHandlersOptions): Control {
       : limitedVolumes(limitedCall(parts, call))[name];
     if (bounded !== undefined) return (bounded as AnyHandler)(request, call);
     if (!rule.changesState) return (plain[name] as AnyHandler)(request, call);
-    const ofCall = storeOfCall(store, call, new Set());
+    const ofCall = storeOfCall(store, call);
     const handlers = handlersOver({ ...parts, store: ofCall, api: options.api.over({ store: ofCall }) });
     return (handlers[name] as AnyHandler)(request, call);
   });
@@ -122,10 +122,22 @@ function limitedCall(parts: HandlerParts & ControlHandlersOptions, call: Call): 
   const { store, api } = parts;
   const { caller, signal } = call;
   const provenImages = new Set<string>();
+  const shown = new Set<string>();
+  const resolve: ImageResolver = async (...question) => {
+    const answer = await parts.resolve(...question);
+    if (answer.kind === 'digest') shown.add(repositoryOfImage(answer.reference) ?? '');
+    return answer;
+  };
   const checkPlan = (view: StoreView, changes: readonly Change[]) =>
     requireAllowedChanges(view, caller, changes, provenImages);
   const over = (ofCall: Store) =>
-    handlersOver({ ...parts, store: ofCall, api: api.over({ store: ofCall, checkPlan }), checkPlan });
+    handlersOver({
+      ...parts,
+      resolve,
+      store: ofCall,
+      api: api.over({ store: ofCall, checkPlan }),
+      checkPlan,
+    });
   return {
     caller,
     view: () => store.view(),
@@ -135,10 +147,10 @@ function limitedCall(parts: HandlerParts & ControlHandlersOptions, call: Call): 
         watch: (listener) => store.watch(listener),
         update: async () => assertNoChange(),
       }),
-    checked: () => over(storeOfCall(store, call, provenImages)),
+    checked: () => over(storeOfCall(store, call, provenImages, shown)),
     claimImage: (request) => claimImage(parts, request, call).then(() => ({})),
     proveImages: async (requests) => {
-      for (const image of await askForProof(store.view(), caller, requests, parts.resolve, signal))
+      for (const image of await askForProof(store.view(), caller, requests, resolve, signal))
         provenImages.add(image);
     },
   };

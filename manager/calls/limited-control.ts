@@ -63,8 +63,8 @@ export interface LimitedCall {
 type WithImages = Pick<UpdateServiceRequest, 'spec' | 'registryLogin'>;
 
 /**
- * Asks the registries, with the login of each request, for the images whose use by others could lead to a refusal.
- * Returns those that they have, each with its digest.
+ * Asks the registries, with the login of each request or its service, for the images whose use by others could lead to
+ * a refusal. Returns those that they have, each with its digest.
  */
 export async function askForProof(
   view: StoreView,
@@ -74,11 +74,14 @@ export async function askForProof(
   signal: AbortSignal,
 ): Promise<readonly string[]> {
   const asked = new Map<string, RegistryLogin | null>();
-  for (const { spec, registryLogin = null } of requests) {
+  for (const { spec, registryLogin } of requests) {
+    const own = view.servicesBy
+      .named(spec?.name ?? '')
+      .find((one) => may(caller, 'deploy', placeOfService(view, one)));
     for (const name of containerNamesOf(spec?.task)) {
       const container = containerNamed(spec?.task, name);
       if (container !== undefined && needsProof(view, caller, container))
-        asked.set(container.image, registryLogin);
+        asked.set(container.image, registryLogin ?? own?.registryLogin ?? null);
     }
   }
   const answers = await Promise.all([...asked].map(([image, login]) => resolve(image, login, signal)));

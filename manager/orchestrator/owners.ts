@@ -3,6 +3,7 @@ import type { Owner, Service } from '../../lib/domain/objects.ts';
 import { specsInUse } from '../../lib/services/references.ts';
 import { namedMounts } from '../../lib/services/volume-mounts.ts';
 import { stackOf } from '../../lib/text/labels.ts';
+import { withNewProofs } from '../access/core/image-proofs.ts';
 import { deployedImages, firstOwnerOfImage, localRepositories } from '../rules/owners/image-owners.ts';
 import { isSameStack } from '../rules/owners/places.ts';
 import { newOwner, recordedOwner } from '../rules/owners/records.ts';
@@ -80,6 +81,13 @@ function claimedImages(view: StoreView, services: readonly Service[]): Iterable<
   return claimed.values();
 }
 
+function recordProofs(pass: Pass, view: StoreView, services: readonly Service[]): void {
+  for (const service of services) {
+    const proven = withNewProofs(view, service);
+    if (proven !== service && !isFull(pass)) put(pass, proven);
+  }
+}
+
 /** Stores the owners of new volumes and images, and of those of earlier releases. Removes them with their objects. */
 export const decideOwners: Decide = (view, { nowMs }, focus) => {
   const pass = createPass();
@@ -99,5 +107,6 @@ export const decideOwners: Decide = (view, { nowMs }, focus) => {
   // Each change of an owner leads to another pass over all services.
   if (pass.budget.changes.length > 0) return toDecision(pass);
   for (const owner of claimedImages(view, services)) if (!isFull(pass)) put(pass, owner);
+  if (pass.budget.changes.length === 0) recordProofs(pass, view, services);
   return toDecision(pass);
 };

@@ -139,6 +139,7 @@ export function createTask(request: NewTask, context: DecisionContext): Task {
     ...(request.mustListen === true ? { mustListen: true } : {}),
     ...(files === undefined ? {} : { files }),
     ...(request.restarts === undefined ? {} : { restarts: request.restarts }),
+    ...(service.unprovenImages && { unprovenImages: service.unprovenImages }),
     ...labelsForTemplates(spec, service.spec.labels),
   };
 }

@@ -234,25 +234,21 @@ interface Pull {
 const REFUSALS = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'NOT_FOUND'] as const;
 
 /**
- * Many users also log in for public images. Docker's official ones, without a slash, are always public. Returns
- * undefined if the registry fails to answer.
+ * Many users also log in for public images. Docker's official ones, without a slash, are always public. If the
+ * registry fails to answer, a new image counts as private, and the result for another one is undefined.
  */
 async function needsLogin(
   { client }: PullDependencies,
   { reference, request, options }: Pull,
+  isNew: boolean,
 ): Promise<boolean | undefined> {
   if (request.login === null || !repositoryOf(reference).includes('/')) return false;
   try {
-    const call = { login: null, signal: options.signal };
-    // Resolving a digest sends no request.
-    await (reference.digest === null ? client.resolve(reference, call) : client.manifest(reference, call));
+    await client.resolve(reference, { login: null, signal: options.signal });
     return false;
   } catch (thrown) {
     throwIfCancelled(options.signal);
-    if (REFUSALS.some((code) => hasCode(thrown, code))) return true;
-    const message = `the registry did not say whether ${repositoryOf(reference)} is private; if it is, pull it again to keep it from deployers without a login`;
-    options.onProgress(imageMessage(message));
-    return undefined;
+    return isNew || REFUSALS.some((code) => hasCode(thrown, code)) ? true : undefined;
   }
 }
 
@@ -290,7 +286,9 @@ async function addImage(
     manifests: resolved.manifests.map(({ bytes }) => bytes),
     origin: 'registry',
     canBeFetchedAgain: true,
-    ...(request.checksPrivacy && { isPrivate: await needsLogin(dependencies, pull) }),
+    ...(request.checksPrivacy && {
+      isPrivate: await needsLogin(dependencies, pull, previous?.id !== resolved.image.config.digest),
+    }),
   });
   return { image, digest: resolved.digest, isNew: previous?.id !== image.id || missing.length > 0 };
 }

@@ -46,6 +46,8 @@ export interface SupplyDependencies {
   readonly platforms: () => readonly string[];
   readonly locate: Locate;
   readonly resolve: ResolveDigest;
+  /** Like `resolve`, but as patient as a pull. */
+  readonly prove: ResolveDigest;
   readonly loginOf: LoginOf;
   readonly clock: Clock;
   readonly log: Log;
@@ -206,6 +208,19 @@ async function newestDigest(dependencies: SupplyDependencies, attempt: Attempt):
   }
 }
 
+/** Throws unless the registry shows the image to the task's own login. */
+async function proveAccess(dependencies: SupplyDependencies, attempt: Attempt): Promise<void> {
+  const { request, onProgress, signal } = attempt;
+  const server = parseReference(request.reference).domain;
+  try {
+    onProgress(imageMessage(`asking ${server} for ${request.reference}`));
+    await dependencies.prove(request.reference, await loginFor(dependencies, server, attempt), signal);
+  } catch (thrown) {
+    if (signal.aborted) throw thrown;
+    throw supplyError(request, [{ kind: 'registry', error: toSkepError(thrown) }]);
+  }
+}
+
 async function takeStep(
   dependencies: SupplyDependencies,
   step: SupplyStep,
@@ -295,6 +310,7 @@ export function createImageSupply(dependencies: SupplyDependencies): ImageSupply
 
   return {
     async obtain(request, { onProgress, signal }) {
+      if (request.needsProof) await proveAccess(dependencies, { request, onProgress, signal });
       signal.throwIfAborted();
       const key = `${request.policy === 'always'} ${request.imageId ?? ''} ${request.reference}`;
       const activeFetch = activeFetches.get(key) ?? start(key, request);

@@ -5,6 +5,7 @@ import { describeError, hasCode, ignoreNotFound, SkepError, unreachable } from '
 import { isSidecar } from '../../../lib/services/sidecar-task.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
+import { isUnproven } from '../../../lib/services/unproven-images.ts';
 import { checkBinds } from '../../containers/executor/bind-sources.ts';
 import type { ContainerBind } from '../../containers/executor/executor.ts';
 import { startOrFind } from '../../containers/executor/executor-calls.ts';
@@ -365,6 +366,7 @@ async function obtainImage(context: WorkerContext, record: TaskRecord): Promise<
       policy: imagePolicy ?? 'pinned',
       taskId: assignedTask(record).id,
       startup: container,
+      ...(isUnproven(record.task, image) && { needsProof: true }),
       ...(imageId === undefined ? {} : { imageId }),
     } as const;
     const obtained = await context.supply.obtain(request, {

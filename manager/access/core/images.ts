@@ -6,6 +6,7 @@ import type { NodeImage, Service } from '../../../lib/domain/objects.ts';
 import type { SkepError } from '../../../lib/errors.ts';
 import { parseReferenceOrNull } from '../../../lib/images/image-reference.ts';
 import { containersOf, imagesOf } from '../../../lib/services/sidecars.ts';
+import { isUnproven } from '../../../lib/services/unproven-images.ts';
 import {
   localRepositories,
   ownerOfImage,
@@ -37,6 +38,10 @@ function servicesNaming({ services }: StoreView, repository: string): readonly S
   );
 }
 
+export function provenUsers(view: StoreView, repository: string): readonly Service[] {
+  return servicesNaming(view, repository).filter((service) => !isUnproven(service, repository));
+}
+
 /** Reports whether a user or a build has needed a login to pull an image with this name. */
 export function isPrivateBase(view: StoreView, repository: string): boolean {
   const isMarked = ({ privateRepositories, digests }: NodeImage) =>
@@ -55,17 +60,20 @@ function needsLoginOfOthers(
   { stack, isOwnService }: ImageUser,
   repository: string,
 ): boolean {
-  const users = servicesNaming(view, repository);
-  if (isShared(view, stack, 'image', repository) || users.some(isOwnService)) return false;
+  if (isShared(view, stack, 'image', repository) || provenUsers(view, repository).some(isOwnService))
+    return false;
   if (isPrivateBase(view, repository)) return true;
-  return users.some((service) => service.registryLogin !== undefined && !runsLocalImage(service, repository));
+  return servicesNaming(view, repository).some(
+    (service) =>
+      !isOwnService(service) && service.registryLogin !== undefined && !runsLocalImage(service, repository),
+  );
 }
 
 /** A stack keeps the images of others that an operator has given to its services. */
-function isImageOfOthers(view: StoreView, user: ImageUser, repository: string): boolean {
+export function isImageOfOthers(view: StoreView, user: ImageUser, repository: string): boolean {
   const { stack, stacks, isOwnService } = user;
   if (isShared(view, stack, 'image', repository)) return false;
-  const own = servicesNaming(view, repository).filter(isOwnService);
+  const own = provenUsers(view, repository).filter(isOwnService);
   const owner = ownerOfImage(view, repository);
   if (owner !== undefined && owner.isCommon !== true)
     return !isSameStack(owner.stack, stack) && !own.some((service) => runsLocalImage(service, repository));
@@ -80,7 +88,7 @@ function isImageOfOthers(view: StoreView, user: ImageUser, repository: string): 
   );
 }
 
-function imagesOfNodes({ nodes }: StoreView): readonly NodeImage[] {
+export function imagesOfNodes({ nodes }: StoreView): readonly NodeImage[] {
   return [...nodes.values()].flatMap(({ description }) => description?.images ?? []);
 }
 

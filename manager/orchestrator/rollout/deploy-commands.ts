@@ -146,7 +146,7 @@ function startCommand(
   const { nowMs, newId } = context;
   const { result, ...deployment } = service.deployment ?? { phase: 'before' };
   const isBefore = deployment.phase === 'before';
-  const { registryLogin, imagePlatforms } = service;
+  const { registryLogin, imagePlatforms, unprovenImages } = service;
   const id = job?.id ?? newId();
   const specVersion = (job?.specVersion ?? 0) + 1;
   const newObject = { kind: 'service', id, version: 0, createdAtMs: nowMs, updatedAtMs: nowMs } as const;
@@ -156,6 +156,7 @@ function startCommand(
     specVersion,
     deployment: { phase: 'job', ownerId: service.id },
     ...(registryLogin === undefined ? {} : { registryLogin }),
+    ...(unprovenImages && { unprovenImages }),
     ...(imagePlatforms === undefined ? {} : { imagePlatforms }),
   });
   const updateStatus: UpdateStatus = {

@@ -127,7 +127,7 @@ function recordedService(
   const before = change === 'unchanged' ? stored.spec : workingSpecOf(view, stored);
   if ((change === 'updated' || change === 'unchanged') && next !== undefined)
     return [{ name, change: 'updated', before, after: given.reduce(withoutDomain, next.spec) }];
-  const { registryLogin, hasSeparateVolumes, inheritedSites } = stored;
+  const { registryLogin, unprovenImages, hasSeparateVolumes, inheritedSites } = stored;
   const history = currentHistory(stored, view.tasksOfService(id));
   return [
     {
@@ -136,6 +136,7 @@ function recordedService(
       before,
       after: stored.spec,
       ...(registryLogin && { registryLogin }),
+      ...(unprovenImages && { unprovenImages }),
       ...(hasSeparateVolumes && { hasSeparateVolumes }),
       ...(inheritedSites && { inheritedSites }),
       ...(history && { history: { versions: history.versions } }),

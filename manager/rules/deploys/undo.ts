@@ -214,13 +214,14 @@ function recreate(
   { removed }: EarlierService,
 ): Outcome<ServiceResponse> {
   const container = resolveFiles(draft.view, `service "${spec.name}"`, mainContainerOf(spec.task));
-  const { registryLogin, hasSeparateVolumes, history } = removed ?? {};
+  const { registryLogin, unprovenImages, hasSeparateVolumes, history } = removed ?? {};
   const service: Service = {
     kind: 'service',
     ...newObject(context),
     spec: { ...spec, task: { ...spec.task, container } },
     specVersion: 1,
     ...(registryLogin && { registryLogin }),
+    ...(unprovenImages && { unprovenImages }),
     ...(hasSeparateVolumes && { hasSeparateVolumes }),
     ...(history && { history }),
   };

@@ -5,8 +5,11 @@ import { invalidArgument } from '../../../lib/errors.ts';
 import { isDigest, parseReference } from '../../../lib/images/image-reference.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { imagesOf } from '../../../lib/services/sidecars.ts';
+import { isUnproven } from '../../../lib/services/unproven-images.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
 import type { ServiceResponse } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
+import { isSameStack } from '../owners/places.ts';
 import type { Outcome } from '../rule.ts';
 
 /** Tokens of cloud registries have a few thousand characters. */
@@ -75,6 +78,8 @@ export function refreshLoginsRule(view: StoreView, sourceId: string): Outcome<nu
     const { registryLogin } = service;
     if (registryLogin?.server !== login.server || registryLogin.username !== login.username) continue;
     if (isSameData(registryLogin, login)) continue;
+    const mayHaveGuessed = imagesOf(service.spec.task).some((image) => isUnproven(service, image));
+    if (mayHaveGuessed && !isSameStack(stackOf(service), stackOf(source))) continue;
     const needed = repositoriesOf(service);
     if (needed.length === 0 || !needed.every((name) => readable.includes(name))) continue;
     if (isBudgetSpent(budget)) break;

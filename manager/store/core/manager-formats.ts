@@ -181,9 +181,10 @@ const FIFTH_FIELDS: FieldPaths = {
     ['previousSpec', 'updateGroup'],
     ['hasFailedRequests'],
     ['history'],
+    ['unprovenImages'],
   ],
   // Not `admission`, which only exists after `limitedStacks`. Without it, no task of those stacks would start.
-  task: [['status', 'container', 'wasNodeFull']],
+  task: [['status', 'container', 'wasNodeFull'], ['unprovenImages']],
   // Not those of replicated volumes, which earlier managers prevent. Without them, a volume would have one copy.
   volume: [['bindsSlots'], ['keptFor']],
   secret: [['restoredId'], ['isHeld']],

@@ -11,6 +11,8 @@ export interface SupplyRequest {
   readonly policy: ImagePolicy;
   /** The task whose service provides the registry login; empty to pull without a login. */
   readonly taskId: string;
+  /** True if the task only gets an image that the registry shows to it. */
+  readonly needsProof?: boolean;
   readonly startup?: Startup;
 }
 

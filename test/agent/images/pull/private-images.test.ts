@@ -61,13 +61,22 @@ describe('the private repositories of a pulled image', { skip: reasonToSkip() ||
   for (const status of [429, 503]) {
     it(`stay as they were if the registry answers ${status}`, async (test) => {
       const pull = await newPull(test);
+      await pull(open);
       failProbes(open, status);
-      assert.deepEqual(await pull(open), []);
+      assert.deepEqual(await pull(open, `@${sample.digest}`), []);
       await pull(closed);
       failProbes(closed, status);
       assert.deepEqual(await pull(closed), [`${closed.host}/base`]);
     });
   }
+
+  it('include that of a new image until the registry says that it is public', async (test) => {
+    const pull = await newPull(test);
+    failProbes(open, 503);
+    assert.deepEqual(await pull(open), [`${open.host}/base`]);
+    open.reset();
+    assert.deepEqual(await pull(open), []);
+  });
 
   it('do not depend on a public repository with the same image', async (test) => {
     const pull = await newPull(test);

@@ -69,6 +69,7 @@ function open({ images = [], sources = [], login = null, pull, fetch, newest, le
       if (newest === undefined) throw new SkepError('UNAVAILABLE', 'connection refused');
       return newest;
     },
+    prove: async () => newest ?? Promise.reject(new SkepError('UNAVAILABLE', 'connection refused')),
     loginOf: async (taskId) => {
       requests.push(['login', taskId]);
       if (login instanceof Error) throw login;
@@ -96,6 +97,19 @@ describe('the image of a task', () => {
     assert.equal(result.image.id, ID);
     assert.equal(result.origin, 'local');
     assert.deepEqual(requests, []);
+  });
+
+  it('comes from no node and no pull of others while its service has not proven its access', async () => {
+    const request = { ...PINNED, taskId: 't2', needsProof: true };
+    const stored = image({ digests: [`registry.example/web@${DIGEST}`] });
+    const get = async () => stored;
+    for (const setup of [{ images: [stored] }, { sources: [N2], fetch: get }, { pull: get }]) {
+      const { supply } = open(setup);
+      const ofOthers = supply.obtain(PINNED, listener().options);
+      await assert.rejects(supply.obtain(request, listener().options), /connection refused/);
+      await ofOthers;
+      await open({ ...setup, newest: DIGEST }).supply.obtain(request, listener().options);
+    }
   });
 
   it('is refused if it is for another processor, but not for its 32 bits', async () => {
