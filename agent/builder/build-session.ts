@@ -58,6 +58,7 @@ export interface BuilderTools {
 export interface BuildBounds {
   /** Only builds with the same scope share cached steps, cache mounts, and what is known about contexts. */
   readonly scope: string;
+  isFor(stack: string): boolean;
   /** For all RUN steps of the scope together; undefined = no limit. */
   readonly memoryBytes: number | undefined;
   /** Returns the error for something that leads to root. `asked` continues "may not". */

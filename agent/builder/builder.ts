@@ -37,7 +37,7 @@ export interface Builder {
   /**
    * Builds an image from a Dockerfile. A context is not read if the data cached for its key is enough. Throws
    * INVALID_ARGUMENT with file, line and column; FAILED_PRECONDITION with the failed instruction; CANCELLED when
-   * `signal` aborts.
+   * `signal` aborts. `chooseBase` returns the reference to use for one that the Dockerfile names.
    */
   build(
     header: BuildHeader,
@@ -45,6 +45,7 @@ export interface Builder {
     emit: Emit,
     signal: AbortSignal,
     bounds?: BuildBounds,
+    chooseBase?: (reference: string) => Promise<string>,
   ): Promise<Image>;
   /** Removes cached steps over the limits or last used before `untilMs`; all caches if `all` and `untilMs` is 0. */
   prune(all: boolean, untilMs: number): Promise<PrunedCache>;
@@ -254,7 +255,7 @@ export async function createBuilder(dependencies: BuildDependencies): Promise<Bu
     await tools.cache.sweep(() => builds === 0);
   };
   return {
-    async build(header, client, emit, signal, bounds) {
+    async build(header, client, emit, signal, bounds, chooseBase) {
       if (builds >= MAX_BUILDS) {
         const reason = `waiting for one of the ${MAX_BUILDS} builds that run on this node`;
         void emit({ totalSteps: 0, progress: [], warnings: [reason] });
@@ -265,9 +266,15 @@ export async function createBuilder(dependencies: BuildDependencies): Promise<Bu
         return await buildSlots.run(async () => {
           await mkdir(work, { mode: 0o700 });
           const call = { header, client, emit, signal, bounds };
-          if (bounds === undefined) return runBuild(dependencies, tools, call, work);
-          const supplyImage = boundedSupply(dependencies, bounds);
-          return runBuild({ ...dependencies, supplyImage }, scopedTools(tools, bounds), call, work);
+          const supply = bounds ? boundedSupply(dependencies, bounds) : dependencies.supplyImage;
+          const supplyImage: typeof supply = async (reference, options) =>
+            supply((await chooseBase?.(reference)) ?? reference, options);
+          return runBuild(
+            { ...dependencies, supplyImage },
+            bounds ? scopedTools(tools, bounds) : tools,
+            call,
+            work,
+          );
         }, signal);
       } catch (thrown) {
         throw signal.aborted

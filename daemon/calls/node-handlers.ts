@@ -20,7 +20,7 @@ import {
   HOLDINGS_LIMITS,
   NETWORK_LIMITS,
 } from '../../manager/calls/node-limits.ts';
-import { RESOLVE_TIMEOUT_MS } from '../../manager/operations/images/registry-answers.ts';
+import { createImageResolver, RESOLVE_TIMEOUT_MS } from '../../manager/operations/images/registry-answers.ts';
 import { guard, recorded } from '../../proto/gate.ts';
 import type { Handlers, MethodTable } from '../../proto/method.ts';
 import type { GuardedNode } from '../../proto/node-services.ts';
@@ -48,6 +48,7 @@ import { localHandlers } from './local-handlers.ts';
 import { auditHandlers } from './read-audit.ts';
 import { type ReadHistoryOptions, readHistory } from './read-history.ts';
 import { createImageReporting, type ImageReporting, reportImagesAfter } from './report-images.ts';
+import { askManagers, findStandIn, withoutStandIns } from './unverified-names.ts';
 
 export interface NodeHandlersOptions {
   readonly options: DaemonOptions;
@@ -93,6 +94,34 @@ function imageReportingOf({ engine, membership, clock }: NodeHandlersOptions): I
   return createImageReporting({ images: () => engine.images.list(), report, clock });
 }
 
+/** Returns the parts that take images by their names, and give names. */
+function imageUsersOf(parts: NodeHandlersOptions, reporting: ImageReporting) {
+  const { engine, membership, containers, clock } = parts;
+  const names = {
+    images: () => engine.images.list(),
+    stacksOf: askManagers(membership),
+    resolve: createImageResolver(engine.registry, clock),
+  };
+  const builder = withoutStandIns(parts.builder, names);
+  const all = containerHandlers(engine, containers.context);
+  const create: typeof all.create = async (request, call) => {
+    const container = request.spec?.container;
+    const standIn = await findStandIn(names, container?.imageId ?? container?.image ?? '', call.signal);
+    if (standIn !== undefined) throw standIn.refusal;
+    return all.create(request, call);
+  };
+  return {
+    builder,
+    localContainers: reportImagesAfter(reporting, containerMethods, { ...all, create }, ['commit']),
+    images: reportImagesAfter(
+      reporting,
+      imageMethods,
+      imageHandlers({ ...parts, builder }),
+      NAMING_OF_IMAGES,
+    ),
+  };
+}
+
 /** Connects all handlers of the node, and puts them behind the gate. */
 export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
   const { options, engine, membership, networks, containers, clock } = parts;
@@ -109,10 +138,7 @@ export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
       membership.active()?.manager ? control.events(request, call) : undefined,
     nowMs: clock.nowMs,
   });
-  const localContainers = reportImagesAfter(reporting, containerMethods, containerHandlers(engine, context), [
-    'commit',
-  ]);
-  const images = reportImagesAfter(reporting, imageMethods, imageHandlers(parts), NAMING_OF_IMAGES);
+  const { builder, localContainers, images } = imageUsersOf(parts, reporting);
   const nodeNetworks = networkHandlers({ engine, networks, containers: context });
   const localHoldings = holdingsHandlers({
     containers: localContainers,
@@ -137,7 +163,7 @@ export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
   const limiting = { replica: () => membership.active()?.manager?.replica, clock };
   const gate = <Table extends MethodTable>(table: Table, handlers: Handlers<Table>, limits?: Limits<Table>) =>
     recorded(table, guard(table, limitCallers(limiting, table, handlers, limits)), audit.recorders.users);
-  const imageLimits = createImageLimits({ ...parts, images: engine.images, control, reporting });
+  const imageLimits = createImageLimits({ builder, images: engine.images, control, reporting });
   const local = reportImagesAfter(
     reporting,
     localMethods,

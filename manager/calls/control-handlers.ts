@@ -163,12 +163,16 @@ async function claimImage(
   { caller, signal }: Call,
 ): Promise<void> {
   const { reference } = request;
-  const rule = (view: StoreView) => claimImageRule(view, caller, request, Date.now());
+  let isFree = false;
+  const rule = (view: StoreView) => claimImageRule(view, caller, request, Date.now(), isFree);
   const repository = repositoryOfImage(reference) ?? '';
-  if (rule(store.view()).length > 0 && ownerOfImage(store.view(), repository) === undefined) {
+  const owner = ownerOfImage(store.view(), repository);
+  if (rule(store.view()).length > 0 && owner?.maker !== 'deployer') {
     const names = new Set([reference, repository].map((name) => formatReference(parseReference(name))));
     const answers = await Promise.all([...names].map((name) => resolve(name, null, signal)));
-    if (answers.some(({ kind }) => kind === 'digest')) throw refusalOfPulledName(caller, reference);
+    if (owner === undefined && answers.some(({ kind }) => kind === 'digest'))
+      throw refusalOfPulledName(caller, reference);
+    isFree = answers.every((answer) => answer.kind === 'failed' && answer.isAbsent);
   }
   await store.update(rule);
 }

@@ -7,6 +7,7 @@ import { fileOfTask } from '../dispatcher/core/task-file.ts';
 import { locateImage } from '../images/locate-image.ts';
 import { standbyImages } from '../images/standby-images.ts';
 import { loginOfTask } from '../images/task-login.ts';
+import { stacksOfUnverifiedName } from '../rules/owners/image-owners.ts';
 import type { Store } from '../store/store.ts';
 import type { ToLeader } from './to-leader.ts';
 import { requireSession } from './to-leader.ts';
@@ -38,7 +39,9 @@ export function imageBrokerHandlers(
     locate: async ({ sessionId, digest, reference }, call) => {
       const { nodeId } = requireSession(toLeader, sessionId, call);
       const offset = Math.floor(random.fraction() * MAX_OFFSET);
-      return { sources: locateImage(store.view(), { digest, reference }, nodeId, offset) };
+      const sources = locateImage(store.view(), { digest, reference }, nodeId, offset);
+      const items = stacksOfUnverifiedName(store.view(), reference);
+      return { sources, ...(items && { onlyFor: { items } }) };
     },
     taskLogin: async ({ sessionId, taskId }, call) => {
       const { nodeId } = requireSession(toLeader, sessionId, call);

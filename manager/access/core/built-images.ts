@@ -24,32 +24,6 @@ import { createImageRule, isPinnedToRegistry, isPulled, isPulledOnAnyNode } from
 
 type Names = Pick<NodeImage, 'references' | 'digests' | 'localReferences'>;
 
-/**
- * A name without a slash means one of Docker's official images. These are the ones that look like the image of a stack.
- * The leader also asks the registry, but a swarm must be able to build while that is silent.
- */
-const OFFICIAL_IMAGES: ReadonlySet<string> = new Set([
-  'api-firewall',
-  'buildpack-deps',
-  'docker-dev',
-  'eclipse-mosquitto',
-  'eclipse-temurin',
-  'express-gateway',
-  'hello-seattle',
-  'hello-world',
-  'hola-mundo',
-  'ibm-semeru-runtimes',
-  'mongo-express',
-  'nats-streaming',
-  'open-liberty',
-  'php-zendserver',
-  'r-base',
-  'rakudo-star',
-  'ubuntu-debootstrap',
-  'ubuntu-upstart',
-  'websphere-liberty',
-]);
-
 /** Stands for all stacks; no stack can have this name. */
 export const ALL_STACKS = '*';
 
@@ -120,8 +94,6 @@ export function requireOwnImageName(
     const help = `choose another name, or an admin can run: skep share add image ${repository} --stack ${stack}`;
     throw denied(caller, `${asked}, which an operator has made`, 'a share', help);
   }
-  if (OFFICIAL_IMAGES.has(repository) && ownerOfImage(view, repository) === undefined)
-    throw refusalOfPulledName(caller, name);
   // Those who pull the name later do not take it from the stack.
   const isOwned = owner?.maker === 'deployer';
   if (
@@ -144,12 +116,16 @@ export function requireOwnImageName(
   return stack;
 }
 
-/** Records that a limited caller gives the name to an image. Throws like {@link requireOwnImageName}. */
+/**
+ * Records that a limited caller gives the name to an image. `isFree` is true if the registry has said that it has no
+ * such image. Throws like {@link requireOwnImageName}.
+ */
 export function claimImageRule(
   view: StoreView,
   caller: Holder,
   { reference, stack: asked }: ClaimImageRequest,
   nowMs: number,
+  isFree: boolean,
 ): readonly Change[] {
   const stack = requireOwnImageName(view, caller, reference, []);
   const repository = repositoryOfImage(reference) ?? '';
@@ -162,9 +138,11 @@ export function claimImageRule(
   const named = allowed.find((one) => isSameStack(one, asked));
   // Each possible stack takes an unclaimed image for its own, so the caller has to be a deployer of all.
   const isGuess = named === undefined && possible.length > 1 && allowed.length === possible.length;
+  const isUnverified = before?.maker === 'deployer' ? before.isUnverified : !isFree;
   const ownership: Ownership = {
     stack: named ?? stack,
     maker: 'deployer',
+    ...(isUnverified && { isUnverified }),
     ...(isGuess && { isUnclaimed: true }),
   };
   return [expectedOwner(view, newOwner('image', repository, ownership, nowMs))];

@@ -7,10 +7,10 @@ import { blankTaskSpec } from '../../../lib/services/blank-service.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import type { BuildHeader, Caller } from '../../../proto/messages.ts';
 import { findLimitedStack } from '../../rules/limits/limited-stacks.ts';
-import { repositoryOfImage } from '../../rules/owners/image-owners.ts';
+import { repositoryOfImage, stacksOfUnverifiedName } from '../../rules/owners/image-owners.ts';
 import { wayToHost } from '../../rules/services/ordinary-fields.ts';
 import type { StoreView } from '../../store/store.ts';
-import { createNameFilter, deployedStacks, requireOwnImageName } from './built-images.ts';
+import { ALL_STACKS, createNameFilter, deployedStacks, requireOwnImageName } from './built-images.ts';
 import { createImageRule, isPrivateBase, refusalOfImage, requireUsableImage } from './images.ts';
 
 /** Clients use an image without a name only right after its build. */
@@ -86,10 +86,12 @@ export function buildBoundsOf(
   if (special !== undefined) throw refusal(`build with ${special}`);
   return {
     scope: stacks.join(),
+    isFor: (stack: string) => stacks.includes(ALL_STACKS) || stacks.includes(stack.toLowerCase()),
     memoryBytes: memoryOfBuild(view(), stacks),
     refusal,
     needsOwnPull(reference: string, image?: NamedImage): boolean {
-      if (!isPrivateBase(view(), repositoryOfImage(reference) ?? '')) return false;
+      const isOriginal = reference.includes('@') && stacksOfUnverifiedName(view(), reference) !== undefined;
+      if (!isOriginal && !isPrivateBase(view(), repositoryOfImage(reference) ?? '')) return false;
       if (image === undefined) return !createImageRule(view(), caller)(reference);
       return image.digests.length > 0 && reader.filter(view(), caller)(image) === undefined;
     },

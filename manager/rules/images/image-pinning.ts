@@ -18,7 +18,7 @@ import { containerNamed, mapContainers } from '../../../lib/services/sidecars.ts
 import { withHistory } from '../../../lib/services/version-history.ts';
 import { counted } from '../../../lib/text/units.ts';
 import type { StoreView } from '../../store/store.ts';
-import { foreignOwnerOf, repositoryOfImage } from '../owners/image-owners.ts';
+import { foreignOwnerOf, repositoryOfImage, stacksOfUnverifiedName } from '../owners/image-owners.ts';
 import type { Ownership } from '../owners/records.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { replaceSpec, revisionChanges, triedSpecs } from '../versions/service-revisions.ts';
@@ -161,10 +161,15 @@ function canKeepPin(view: StoreView, container: ContainerSpec, { before, isForce
 function standInOwner(
   view: StoreView,
   { image }: ContainerSpec,
-  { stack, before }: PinningFacts,
+  { stack, before, answer }: PinningFacts,
 ): Ownership | undefined {
   const hasIt = before?.imageId !== undefined && repositoryOfImage(before.image) === repositoryOfImage(image);
-  return hasIt || localNames(view, image).length === 0 ? undefined : foreignOwnerOf(view, stack, image);
+  if (hasIt) return undefined;
+  if (localNames(view, image).length > 0) return foreignOwnerOf(view, stack, image);
+  // With an open digest, the tasks would get the result of a build that is still running.
+  const isSettled = answer?.kind === 'failed' && (answer.isAbsent || knownDigest(view, image) !== undefined);
+  const mayFollow = !isSettled && stacksOfUnverifiedName(view, image) !== undefined;
+  return mayFollow ? foreignOwnerOf(view, stack, image) : undefined;
 }
 
 /** Without a digest, nodes would run the image of the deployer. That is only right if nobody can pull the name. */

@@ -134,3 +134,13 @@ export function foreignOwnerOf(
     owner.isUnclaimed === true && stack !== undefined && isNamedAfter(stack, repository, IMAGE_SEPARATORS);
   return mayBeOwn ? undefined : owner;
 }
+
+/** Returns the owner of an unverified name, then the stacks with a share; undefined for other names. */
+export function stacksOfUnverifiedName(view: StoreView, image: string): readonly string[] | undefined {
+  const owner = recordedOwner(view, 'image', repositoryOfImage(image) ?? '');
+  if (owner?.isUnverified !== true || owner.stack === undefined) return undefined;
+  const shares = accessOf(view.cluster).shares.filter(
+    ({ kind, name }) => kind === 'image' && name === owner.name,
+  );
+  return [owner.stack, ...shares.map(({ stack }) => stack)];
+}

@@ -7,7 +7,10 @@ import { DAY_MS } from '../../../lib/text/units.ts';
 import type { StoreView } from '../../store/store.ts';
 import { isSameStack } from './places.ts';
 
-export type Ownership = Pick<Owner, 'stack' | 'maker' | 'isCommon' | 'isUnclaimed' | 'copyOf'>;
+export type Ownership = Pick<
+  Owner,
+  'stack' | 'maker' | 'isCommon' | 'isUnclaimed' | 'isUnverified' | 'copyOf'
+>;
 
 /** Longer than a build or a copy takes. */
 export const EXPECTED_FOR_MS = DAY_MS;

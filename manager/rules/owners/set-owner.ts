@@ -31,6 +31,7 @@ export function setOwnerRule(view: StoreView, request: OwnerRequest, nowMs: numb
     stack: _stack,
     isCommon: _common,
     isUnclaimed: _unclaimed,
+    isUnverified: _unverified,
     maker,
     ...kept
   }: Owner): Change => ({

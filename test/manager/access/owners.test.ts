@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-
 import { describe, it } from 'node:test';
 import { filtersOf } from '../../../docker-api/filters.ts';
 import { fileFilter } from '../../../docker-api/swarm/object-filters.ts';
@@ -8,6 +7,7 @@ import { DAY_MS } from '../../../lib/text/units.ts';
 import { requireOwnImageName } from '../../../manager/access/core/built-images.ts';
 import { requireUsableImage } from '../../../manager/access/core/images.ts';
 import { decideStacks } from '../../../manager/orchestrator/stacks.ts';
+import { stacksOfUnverifiedName } from '../../../manager/rules/owners/image-owners.ts';
 import { stackOfVolume } from '../../../manager/rules/owners/volume-owners.ts';
 import { ADMINISTRATOR, callBy, tokenCaller } from '../../samples/call.ts';
 import { counter, NOW_MS, nodeImage, task } from '../api/cluster-samples.ts';
@@ -228,12 +228,13 @@ describe('the owner of an image', () => {
     }
   });
 
-  it('is no deployer for the name of an official image, whatever the registry answers', async () => {
-    const { store } = await openOwnedSwarm();
-    const stackOf = (name: string) => requireOwnImageName(store.view(), deployerOf('mongo'), name, []);
-    for (const name of ['mongo-express', 'docker.io/library/mongo-express:1'])
-      assert.throws(() => stackOf(name), /comes from a registry/);
-    assert.equal(stackOf('mongo-web'), 'mongo');
+  it('has a name for itself alone, unless the registry has called it free', async () => {
+    const { control, store, admin } = await openOwnedSwarm();
+    for (const reference of ['shop-private', 'shop-private:2', 'shop-free', 'shop-free:2'])
+      await control.claimImage({ reference }, callBy(DEPLOYER));
+    await admin('share add image shop-private --stack blog');
+    assert.deepEqual(stacksOfUnverifiedName(store.view(), 'shop-private:3'), ['shop', 'blog']);
+    assert.equal(stacksOfUnverifiedName(store.view(), 'shop-free'), undefined);
   });
 
   it('is stored before a build, unless a registry has the name, and ends if no image follows', async () => {

@@ -21,10 +21,12 @@ export const IN_SHOP = '--label com.docker.stack.namespace=shop';
 const DIGEST = `sha256:${'d'.repeat(64)}`;
 
 /** A registry with public images, and with private ones for the password `right`. */
-const resolve: ImageResolver = async (reference, login) =>
-  reference.includes('private') && login?.password !== 'right'
+const resolve: ImageResolver = async (reference, login) => {
+  if (reference.includes('-free')) return { kind: 'failed', reference, reason: 'not found', isAbsent: true };
+  return reference.includes('private') && login?.password !== 'right'
     ? { kind: 'failed', reference, reason: 'denied' }
     : { kind: 'digest', reference, digest: DIGEST };
+};
 
 export const BLOG = `services:
   web:

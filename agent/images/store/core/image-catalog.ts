@@ -83,11 +83,13 @@ export function showImage(catalog: ImageCatalog, id: string): Image {
   const record = catalog.records.get(id);
   const names = namesOf(catalog, id);
   const localNames = names.filter(([, { origin }]) => origin === 'local');
+  const copiedReferences = localNames.flatMap(([name, { isCopy }]) => (isCopy ? name : []));
   return {
     ...image,
     references: names.map(([name]) => name),
     localReferences: localNames.map(([name]) => name),
     localNamedAtMs: localNames.map(([, { namedAtMs }]) => namedAtMs),
+    ...(copiedReferences.length > 0 && { copiedReferences }),
     digests: record?.digests ?? [],
     ...(record?.privateRepositories && { privateRepositories: record.privateRepositories }),
     lastUsedAtMs: record?.lastUsedAtMs ?? image.lastUsedAtMs,
@@ -109,7 +111,7 @@ export interface AddedImage {
   readonly image: Image;
   readonly references: readonly string[];
   readonly origin: ImageOrigin;
-  /** As in {@link NamedImage}; absent = now. */
+  /** As in {@link NamedImage}, for a copy from another node; absent = now. */
   readonly namedAtMs?: number | undefined;
   readonly digests: readonly string[];
   readonly manifests: readonly string[];
@@ -142,7 +144,10 @@ export function addImage(catalog: ImageCatalog, added: AddedImage, nowMs: number
     isIntermediate: added.isIntermediate && before?.isIntermediate !== false,
     ...(privateRepositories.length > 0 && { privateRepositories }),
   };
-  const names = added.references.map((name) => [name, { imageId: image.id, origin, namedAtMs }] as const);
+  const isCopy = origin === 'local' && added.namedAtMs !== undefined;
+  const names = added.references.map(
+    (name) => [name, { imageId: image.id, origin, namedAtMs, ...(isCopy && { isCopy }) }] as const,
+  );
   return {
     images: before === undefined ? new Map(catalog.images).set(image.id, image) : catalog.images,
     records: new Map(catalog.records).set(image.id, record),

@@ -29,6 +29,8 @@ export interface NamedImage {
   readonly origin: ImageOrigin;
   /** When a user tagged the image, on this node or on the node that it was copied from; 0 = unknown. */
   readonly namedAtMs: number;
+  /** True if a user gave the name on another node. */
+  readonly isCopy?: boolean;
 }
 
 /** The content of `references.json`, which defines the existing images. */
@@ -78,7 +80,12 @@ function readName(value: unknown): NamedImage {
   const record: JsonRecord = asRecord(value, 'a reference');
   const origin: ImageOrigin = record.origin === 'registry' ? 'registry' : 'local';
   const namedAtMs = countOrZero(record.namedAtMs, 'namedAtMs');
-  return { imageId: asText(record.imageId, 'imageId'), origin, namedAtMs };
+  return {
+    imageId: asText(record.imageId, 'imageId'),
+    origin,
+    namedAtMs,
+    ...(record.isCopy === true && { isCopy: true }),
+  };
 }
 
 /** Parses `references.json`; throws INVALID_ARGUMENT when it is damaged. */
