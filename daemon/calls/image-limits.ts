@@ -3,6 +3,8 @@
 import type { Builder } from '../../agent/builder/builder.ts';
 import { build } from '../../agent/handlers/build-handlers.ts';
 import type { ImageStore } from '../../agent/images/store/image-store.ts';
+import { invalidArgument } from '../../lib/errors.ts';
+import { parseReferenceOrNull } from '../../lib/images/image-reference.ts';
 import { requireOwnImageName } from '../../manager/access/core/built-images.ts';
 import {
   buildBoundsOf,
@@ -23,6 +25,17 @@ export interface ImageLimitsOptions {
   readonly builder: Builder;
   readonly control: Pick<Handlers<typeof controlMethods>, 'claimImage'>;
   readonly reporting: ImageReporting;
+}
+
+/** A login reaches only the addresses that a pull can reach, and no path of the caller's choice. */
+function requireRegistry(server: string): void {
+  if (parseReferenceOrNull(`${server}/image`)?.domain === server) return;
+  throw invalidArgument(
+    `cannot log in to ${JSON.stringify(server)}, which no image can name as its registry`,
+    {
+      help: 'use HOST:PORT, or a host name with a dot',
+    },
+  );
 }
 
 /** Returns the limits of the two services that have methods for images. */
@@ -60,6 +73,10 @@ export function createImageLimits(options: ImageLimitsOptions) {
         };
       }
       await untilReported();
+    },
+    checkLogin: async (request, call) => {
+      requireRegistry(request.login?.server ?? '');
+      return all.checkLogin(request, call);
     },
     tag: async ({ source, target }, call) => {
       requireOwnImageName(view(), call.caller, target, options.images.list());

@@ -125,7 +125,17 @@ describe('the builds and commits of a deployer', { skip: whyNoDocker() }, () => 
         `skopeo --insecure-policy copy -q --dest-tls-verify=false --dest-creds '${USERNAME}:${PASSWORD}' docker-archive:private.tar docker://${image}`,
         /^$/,
       ],
+      [`ci service create -d --name shop_early --replicas 0 --restart-condition none ${image}`, /./],
       [`skep pull ${image}`, /./],
+      [
+        `ci service create -d --name shop_copy --replicas 0 $(skep image inspect -f '{{index .RepoDigests 0}}' ${image})`,
+        /share add image/,
+        1,
+      ],
+      [
+        "ci service scale -d shop_early=1; until ci service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' shop_early | grep -E '^(Running|Rejected)'; do sleep 0.2; done",
+        /Rejected.*login/,
+      ],
       [`ci tag ${image} shop-copy`, OF_OTHERS, 1],
       [`skep rmi ${image}`, /./],
       [`build other 'FROM ${image}' -q && skep logout ${registry.host}`, /sha256/],
@@ -135,8 +145,39 @@ describe('the builds and commits of a deployer', { skip: whyNoDocker() }, () => 
       [`build other 'FROM ${image}' -q`, /sha256/],
       [`${logIn} && build ci 'FROM ${image}' -q`, /sha256/],
       [`ci service create -d --with-registry-auth --name shop_copy --replicas 0 ${image}`, /./],
-      [`skep service rm shop_copy && skep logout ${registry.host}`, /./],
+      [`skep service rm shop_copy shop_early && skep logout ${registry.host}`, /./],
     ]);
+  });
+
+  it('keeps a name that no registry has called free from the builds and containers of others', async () => {
+    const refused = /shop-web:latest on this node is the image of a deployer/;
+    const lines: readonly Line[] = [
+      ["build skep 'FROM shop-web'", refused, 1],
+      ['skep create shop-web', refused, 1],
+      ["build skep 'FROM shop-web' -q -t shop-derived && skep rmi shop-derived", /sha256/],
+    ];
+    for (const host of ['h2', 'h3']) await expect(host, lines);
+    await expect('h2', [
+      ["ci tag hello-web:1 shop-other && build other 'FROM shop-other'", OF_OTHERS, 1],
+      ['ci rmi shop-other && skep owner set image shop-web --stack shop', /./],
+    ]);
+    await expect('h3', [['skep rm $(skep create shop-web)', /./]]);
+  });
+
+  it('logs in to a registry', { skip: reasonToSkip() }, async (test) => {
+    const registry = await startRegistry('password', cluster.state);
+    test.after(() => registry.close());
+    const logIn = `login -u ${USERNAME} --password-stdin ${registry.host}`;
+    for (const [host, who] of [
+      ['h2', 'ci'],
+      [CLIENT_HOST, 'dev'],
+    ] as const) {
+      await expect(host, [
+        [`printf '${PASSWORD}' | ${who} ${logIn} && ${who} logout ${registry.host}`, /Login Succeeded/],
+        [`printf wrong | ${who} ${logIn}`, /log in to/, 1],
+        [`${who} login -u a -p b client`, /no image can name/, 1],
+      ]);
+    }
   });
 
   it('does not reach the host', () =>

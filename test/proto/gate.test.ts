@@ -64,7 +64,7 @@ const FOR_DEPLOYERS = [
   ),
   ...named('Details', 'InspectDistribution FindLocalImage'),
   ...named('Local', 'ListImages InspectImage RemoveImage'),
-  ...named('Images', 'Build Tag'),
+  ...named('Images', 'Build Tag CheckLogin'),
   ...named('Control', 'ClaimImage SnapshotVolume ListSnapshots RestoreSnapshot RemoveClusterVolume'),
   ...named('Control', 'BackUpVolume ListBackups ListStoredBackups RestoreBackup'),
   ...named('Audit', 'ReadAudit'),
