@@ -20,11 +20,11 @@ import {
   type PageAddress,
   type RequestHead,
 } from './core/request-rules.ts';
+import { limitConnections } from './limit-connections.ts';
 import { CONTINUE_PAGE, loginPage, PLAIN_POLICY, refusalPage } from './plain-pages.ts';
 import type { SignOns } from './sign-on.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
-const MAX_CONNECTIONS = 1_000;
 /** The limit for a message of a page, which may contain a service's specification. */
 const MAX_MESSAGE_BYTES = 4 * 1024 ** 2;
 const MAX_FORM_BYTES = 8_192;
@@ -289,7 +289,7 @@ function serveOn(server: Server | SecureServer, options: PageServerOptions): voi
     clientTracking: false,
     maxPayload: MAX_MESSAGE_BYTES,
   });
-  server.maxConnections = MAX_CONNECTIONS;
+  const keep = limitConnections(server);
   server.on('request', (request: IncomingMessage, response: ServerResponse) => {
     // The client is gone, so nobody needs an answer.
     request.on('error', () => undefined);
@@ -304,9 +304,11 @@ function serveOn(server: Server | SecureServer, options: PageServerOptions): voi
           request.headers.authorization,
           clientOf(options, request),
         );
+        keep(socket);
         return sockets.handleUpgrade(request, socket, head, receive);
       }
       gate.requireVisitor(request.headers.cookie);
+      keep(socket);
       sockets.handleUpgrade(request, socket, head, (opened) =>
         gate.receive(opened, request.headers.cookie, clientOf(options, request)),
       );
