@@ -35,6 +35,7 @@ import { needsProof } from '../access/core/images.ts';
 import { requireLimitedRepository, shownRepository } from '../access/core/repositories.ts';
 import { visiblePaths } from '../access/core/routes.ts';
 import { createVolumeFilter, ownsOrShares, visibleEvents, visibleView } from '../access/core/visible.ts';
+import { shownStack } from '../access/core/visible-stacks.ts';
 import { withVisibleWarnings } from '../access/core/visible-warnings.ts';
 import type { ImageResolver } from '../operations/images/registry-answers.ts';
 import { findTaskOfSlot } from '../plan/explain-task.ts';
@@ -191,14 +192,7 @@ function limitedReads({ caller, view, visible, checked }: LimitedCall, find: Fin
     },
     listStacks: async (request, call) => {
       const { stacks } = await visible().listStacks(request, call);
-      // The message of a repository can quote its files, and the output of a build.
-      return {
-        stacks: stacks.map((stack) =>
-          stack.repository === undefined || may(caller, 'deploy', { stack: stack.name })
-            ? stack
-            : { ...stack, repository: { ...stack.repository, message: '' } },
-        ),
-      };
+      return { stacks: stacks.map((stack) => shownStack(view(), caller, stack)) };
     },
     listStackLimits: async ({ stack }, call) => {
       if (stack !== '') requireAbility(caller, 'view', { stack }, `see the limits of ${stack}`);

@@ -26,10 +26,11 @@ export function shownStackRepository({ spec, status }: Repository): StackReposit
   };
 }
 
-/** Returns what a stack that is being removed still waits for. */
-function removalObstacle(
+/** Returns what a stack that is being removed still waits for. `anonymous` replaces the names of users. */
+export function removalObstacle(
   view: StoreView,
   { name, removing, leavingServices, leavingNetworks }: Stack,
+  anonymous?: string,
 ): string {
   if (!removing) return '';
   const tasks = leavingServices.flatMap((id) => view.tasksOfService(id));
@@ -43,11 +44,12 @@ function removalObstacle(
   for (const id of leavingNetworks) {
     const network = view.networks.get(id);
     const users = network === undefined ? '' : describeUsers(usersOfObject(view, network));
-    if (users !== '') return `the network "${network?.spec.name}" is in use by ${users}`;
+    if (users !== '') return `the network "${network?.spec.name}" is in use by ${anonymous ?? users}`;
   }
   for (const file of filesOfStack(view, name)) {
     const [user] = servicesUsing(view, file.kind, fileIdOf(file.id));
-    if (user !== undefined) return `the ${file.kind} "${file.spec.name}" is in use by service "${user.name}"`;
+    if (user !== undefined)
+      return `the ${file.kind} "${file.spec.name}" is in use by ${anonymous ?? `service "${user.name}"`}`;
   }
   return '';
 }

@@ -242,6 +242,7 @@ describe('the owner of an image', () => {
     const claim = async (reference: string) => control.claimImage({ reference }, callBy(DEPLOYER));
     await assert.rejects(claim('shop-express'), /comes from a registry/);
     for (const name of ['shop-private', 'shop-private-failed']) await claim(name);
+    await refuses(ADMINISTRATOR, 'service create -d --name tool shop-private', /no registry has confirmed/);
     await report({ images: [nodeImage(ID, 'shop-private:latest')] });
     await refuses(ADMINISTRATOR, 'service create -d --name tool shop-private', /no registry has confirmed/);
     await refuses(BLOG_DEPLOYER, `service update -d --image shop-private@${ID} blog_web`, /another stack/);
@@ -332,5 +333,15 @@ describe('a new object without a label', () => {
     assert.match(await must(DEPLOYER, 'stack services shop'), /shop_once/);
     await refuses(DEPLOYER, `service create -d --name once ${image}`, /begin its name with shop_/);
     await refuses(both, `service create -d --name once ${image}`, /outside of a stack/);
+  });
+});
+
+describe('the removal of a stack', () => {
+  it('tells a deployer what others still use, without their names', async () => {
+    const { must, admin, control } = await openOwnedSwarm();
+    await admin('service update -d --secret-add blog_key shop_web');
+    await must(BLOG_DEPLOYER, 'stack rm --detach blog');
+    const { stacks } = await control.listStacks({}, callBy(BLOG_DEPLOYER));
+    assert.equal(stacks[0]?.waitsFor, 'the secret "blog_key" is in use by others');
   });
 });
