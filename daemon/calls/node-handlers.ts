@@ -47,7 +47,12 @@ import { createImageLimits } from './image-limits.ts';
 import { localHandlers } from './local-handlers.ts';
 import { auditHandlers } from './read-audit.ts';
 import { type ReadHistoryOptions, readHistory } from './read-history.ts';
-import { createImageReporting, type ImageReporting, reportImagesAfter } from './report-images.ts';
+import {
+  createImageReporting,
+  type ImageReporting,
+  reportImagesAfter,
+  requireReported,
+} from './report-images.ts';
 import { askManagers, findStandIn, withoutStandIns } from './unverified-names.ts';
 
 export interface NodeHandlersOptions {
@@ -84,14 +89,22 @@ function holdingsOfSwarm(
   return { ...routeHoldings(parts), serviceHistory: (request, call) => readHistory(options, request, call) };
 }
 
-function imageReportingOf({ engine, membership, clock }: NodeHandlersOptions): ImageReporting {
+function imageReportingOf({ engine, membership, clock }: NodeHandlersOptions) {
   const report = async () => {
     const agent = membership.active()?.agent;
     // No swarm deploys the images of such a node.
     if (agent === undefined || membership.rejection() !== '') return true;
     return agent.receipts.confirm(agent.session);
   };
-  return createImageReporting({ images: () => engine.images.list(), report, clock });
+  const dependencies = { images: () => engine.images.list(), report, clock };
+  const described = async (wanted: readonly string[]) => {
+    const member = membership.active();
+    if (!member?.manager) return;
+    await member.agent.session.described();
+    const node = member.manager?.replica.store.view().nodes.get(member.state.nodeId);
+    await requireReported(dependencies, node?.description?.images ?? [], wanted);
+  };
+  return { reporting: createImageReporting(dependencies), described };
 }
 
 /** Returns the parts that take images by their names, and give names. */
@@ -110,9 +123,10 @@ function imageUsersOf(parts: NodeHandlersOptions, reporting: ImageReporting) {
     if (standIn !== undefined) throw standIn.refusal;
     return all.create(request, call);
   };
+  const checked: typeof all = { ...all, create };
   return {
     builder,
-    localContainers: reportImagesAfter(reporting, containerMethods, { ...all, create }, ['commit']),
+    localContainers: reportImagesAfter(reporting, containerMethods, checked, ['commit']),
     images: reportImagesAfter(
       reporting,
       imageMethods,
@@ -126,8 +140,7 @@ function imageUsersOf(parts: NodeHandlersOptions, reporting: ImageReporting) {
 export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
   const { options, engine, membership, networks, containers, clock } = parts;
   const { context } = containers;
-  const described = async () => membership.active()?.agent.session.described();
-  const reporting = imageReportingOf(parts);
+  const { reporting, described } = imageReportingOf(parts);
   const control = refuseLocalNetworkNames(controlOnNode(membership.requireManager, described), networks);
   const events = followNode({
     engine,

@@ -1,8 +1,11 @@
 // Managers pin the images of services by the names that the nodes report. So a call that changes a name only ends once
-// they know it: the next command of a script may deploy that name through another node.
+// they know it: the next command of a script may deploy that name through another node. If they do not answer, the
+// call succeeds, and a deploy of the name through this node waits instead.
 
 import type { Image } from '../../agent/images/store/image-store.ts';
+import type { NodeImage } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
+import { formatReference, parseReferenceOrNull } from '../../lib/images/image-reference.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
 import { handlersOf } from '../../proto/gate.ts';
@@ -14,7 +17,7 @@ export const REPORT_TIMEOUT_MS = 2_000;
 export const NAMING_TIMEOUT_MS = 15_000;
 const RETRY_MS = 250;
 
-type NamedImage = Pick<Image, 'id' | 'references' | 'localReferences' | 'localNamedAtMs'>;
+type NamedImage = Pick<Image, 'id' | 'localReferences' | 'localNamedAtMs'>;
 
 interface ReportDependencies {
   readonly images: () => readonly NamedImage[];
@@ -23,10 +26,7 @@ interface ReportDependencies {
   readonly clock: Clock;
 }
 
-/**
- * Called before a change. Its result is called afterwards, and throws UNAVAILABLE if the managers may still know
- * another image by a name that was given meanwhile.
- */
+/** Called before a change. Its result is called afterwards, and waits a limited time for the managers. */
 export type ImageReporting = () => () => Promise<void>;
 
 async function isReported({ report, clock }: ReportDependencies, isNaming: boolean): Promise<boolean> {
@@ -47,37 +47,47 @@ async function isReported({ report, clock }: ReportDependencies, isNaming: boole
 
 function namingsOf(images: readonly NamedImage[]) {
   return images.flatMap(({ id, localReferences, localNamedAtMs }) =>
-    localReferences.map((name, at) => ({ id, name, key: `${id} ${name} ${localNamedAtMs[at]}` })),
+    localReferences.map((name, at) => ({ name, key: `${id} ${name} ${localNamedAtMs[at]}` })),
   );
 }
 
+function namesGivenSince(before: readonly NamedImage[], now: readonly NamedImage[]): readonly string[] {
+  const keys = new Set(namingsOf(before).map(({ key }) => key));
+  return namingsOf(now).flatMap(({ name, key }) => (keys.has(key) ? [] : name));
+}
+
 export function createImageReporting(dependencies: ReportDependencies): ImageReporting {
-  /** The images before the first change that the managers have missed. */
-  let lastKnown: readonly NamedImage[] | undefined;
   return () => {
     const before = dependencies.images();
     return async () => {
-      const keys = new Set(namingsOf(before).map(({ key }) => key));
-      const given = namingsOf(dependencies.images()).filter(({ key }) => !keys.has(key));
-      if (await isReported(dependencies, given.length > 0)) {
-        lastKnown = undefined;
-        return;
-      }
-      lastKnown ??= before;
-      const known = [...lastKnown, ...before];
-      const moved = given.find(({ id, name }) =>
-        known.some((old) => old.id !== id && old.references.includes(name)),
-      );
-      if (moved === undefined) return;
-      throw new SkepError(
-        'UNAVAILABLE',
-        `${moved.name} names the new image on this node, but the managers do not answer, and a deploy could get the old one`,
-        {
-          help: 'containers of this node can use it; for a service, repeat the command when the managers answer, or use a new tag',
-        },
-      );
+      await isReported(dependencies, namesGivenSince(before, dependencies.images()).length > 0);
     };
   };
+}
+
+/**
+ * Waits until the managers know what the `wanted` names mean on this node. `stored` are its images in their state. Throws
+ * UNAVAILABLE.
+ */
+export async function requireReported(
+  dependencies: ReportDependencies,
+  stored: readonly NodeImage[],
+  wanted: readonly string[],
+): Promise<void> {
+  // Docker's clients put the ID in place of the digest.
+  const names = wanted
+    .flatMap((image) => parseReferenceOrNull(image.split('@')[0] ?? '') ?? [])
+    .map(formatReference);
+  const known = stored.map((image) => ({ ...image, id: image.imageId }));
+  const missed = namesGivenSince(known, dependencies.images()).find((name) => names.includes(name));
+  if (missed === undefined || (await isReported(dependencies, true))) return;
+  throw new SkepError(
+    'UNAVAILABLE',
+    `cannot deploy ${missed}: this node could not yet tell the managers which image has that name`,
+    {
+      help: 'try again when skep node ls shows this node as ready',
+    },
+  );
 }
 
 /** Returns the handlers, of which those in `naming` end after the node has reported its images. */

@@ -3,9 +3,17 @@
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../lib/domain/abilities.ts';
 import { SkepError } from '../../lib/errors.ts';
+import { containerNamed, containerNamesOf } from '../../lib/services/sidecars.ts';
 import { handlersOf } from '../../proto/gate.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
-import type { LogsMessage, LogsRequest, MethodRule } from '../../proto/messages.ts';
+import type {
+  DeployStackRequest,
+  LogsMessage,
+  LogsRequest,
+  MethodRule,
+  PlanRequest,
+  UpdateServiceRequest,
+} from '../../proto/messages.ts';
 import { type Call, type CallSettings, DEFAULT_CALL_TIMEOUT_MS, type Handlers } from '../../proto/rpc.ts';
 import { controlMethods } from '../../proto/services.ts';
 import { ConnectionError } from '../../proto/wire-error.ts';
@@ -35,13 +43,24 @@ export function controlOf(answer: ControlAnswer): Control {
   });
 }
 
+type WithImages = Partial<
+  Pick<UpdateServiceRequest, 'spec'> & Pick<DeployStackRequest, 'services'> & PlanRequest
+>;
+
+function imagesIn({ spec, services = [], createService, updateService }: WithImages): readonly string[] {
+  const tasks = [{ spec }, createService, updateService, ...services].map((one) => one?.spec?.task);
+  return tasks.flatMap((task) =>
+    containerNamesOf(task).flatMap((name) => containerNamed(task, name)?.image ?? []),
+  );
+}
+
 /** Returns the control API for the users of a node. `imagesReported` resolves when the managers know its images. */
 export function controlOnNode(
   localManager: () => { readonly answerControl: ControlAnswer },
-  imagesReported: () => Promise<void>,
+  imagesReported: (wanted: readonly string[]) => Promise<void>,
 ): Control {
   return controlOf(async (name, request, call) => {
-    if (ruleOf(name).namesImages === true) await imagesReported();
+    if (ruleOf(name).namesImages === true) await imagesReported(imagesIn(request as WithImages));
     return localManager().answerControl(name, request, call);
   });
 }

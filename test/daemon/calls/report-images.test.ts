@@ -6,9 +6,11 @@ import {
   NAMING_TIMEOUT_MS,
   REPORT_TIMEOUT_MS,
   reportImagesAfter,
+  requireReported,
 } from '../../../daemon/calls/report-images.ts';
 import { imageMethods } from '../../../proto/services.ts';
 import { fastClock } from '../../agent/swarm/session/fast-clock.ts';
+import { nodeImage } from '../../manager/api/cluster-samples.ts';
 
 const TAG = { source: 'web:1', target: 'web:2' };
 
@@ -102,11 +104,29 @@ describe('a name that is given while the managers are away', () => {
     };
   }
 
-  it('fails until they are back, if they know another image by it', async () => {
-    const name = namerUntil(2.5 * NAMING_TIMEOUT_MS);
-    for (const _attempt of [1, 2]) await assert.rejects(name('new', 'web:1'), /could get the old one/);
-    await name('new', 'web:1');
+  it('succeeds, whether it is new or has moved', async () => {
+    const name = namerUntil(Number.POSITIVE_INFINITY);
+    for (const reference of ['web:1', 'web:2']) await name('new', reference);
+  });
+});
+
+describe('a deploy through a node that cannot report its images', () => {
+  const named = (id: string) => ({ ...nodeImage(id, 'web:latest'), id });
+  function deploy(storedIds: readonly string[], image: string, backAtMs = Number.POSITIVE_INFINITY) {
+    const clock = fastClock();
+    const report = async () => clock.nowMs() >= backAtMs;
+    return requireReported({ images: () => [named('new')], report, clock }, storedIds.map(named), [image]);
+  }
+
+  it('waits for the report of a new or moved name, and fails without it', async () => {
+    for (const storedIds of [[], ['old']]) {
+      await assert.rejects(deploy(storedIds, 'web'), /cannot deploy web:latest/);
+      await deploy(storedIds, 'web', NAMING_TIMEOUT_MS / 2);
+    }
   });
 
-  it('succeeds if it is new', () => namerUntil(Number.POSITIVE_INFINITY)('new', 'web:2'));
+  it('goes on with names that the managers know, and with other images', async () => {
+    await deploy(['new'], 'web');
+    await deploy([], 'nginx');
+  });
 });

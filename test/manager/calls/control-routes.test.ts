@@ -142,11 +142,11 @@ describe('the control interface of a manager', () => {
     const { answerControl, steps } = await openManager();
     const control = controlOnNode(
       () => ({ answerControl }),
-      async () => void steps.push('described'),
+      async (wanted) => void steps.push(...wanted),
     );
     await control.listNetworks({}, LOCAL_CALL);
     await control.createService({ spec: serviceSpec() }, LOCAL_CALL);
-    assert.deepEqual(steps, ['read barrier', 'described', 'to the leader']);
+    assert.deepEqual(steps, ['read barrier', serviceSpec().task.container?.image, 'to the leader']);
   });
 
   it('refuses a change that a leader of an earlier version would partly ignore', async () => {
