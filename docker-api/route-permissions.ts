@@ -35,7 +35,7 @@ export const ROUTE_PERMISSIONS: ReadonlyMap<string, Permission> = new Map([
   ),
   ...each('deploy', 'DELETE', '/services/{id} /networks/{id} /secrets/{id} /configs/{id}'),
   ...each('deploy', 'GET', '/images/json /images/{name...}/json'),
-  ...each('deploy', 'POST', '/build /build/cancel /grpc /session /images/{name...}/tag'),
+  ...each('deploy', 'POST', '/auth /build /build/cancel /grpc /session /images/{name...}/tag'),
   ...each('deploy', 'DELETE', '/images/{name...}'),
   ...each('terminal', 'HEAD', '/containers/{id}/archive'),
   ...each('terminal', 'PUT', '/containers/{id}/archive'),
