@@ -2,7 +2,7 @@ import { isLimited } from '../../lib/access/rights.ts';
 import type { Call } from '../../proto/method.ts';
 import { requireCurrentRights } from '../access/core/callers.ts';
 import { requireAllowedChanges } from '../access/core/check-changes.ts';
-import { withUnprovenImages } from '../access/core/image-proofs.ts';
+import { withUnprovenImages } from '../rules/owners/image-proofs.ts';
 import { noticingStore } from '../store/noticing-store.ts';
 import type { Store } from '../store/store.ts';
 

@@ -7,6 +7,7 @@ import type { SkepError } from '../../../lib/errors.ts';
 import { containersOf } from '../../../lib/services/sidecars.ts';
 import type { ClaimImageRequest } from '../../../proto/messages.ts';
 import { ownerOfImage, repositoryOfImage } from '../../rules/owners/image-owners.ts';
+import { isPulled, isPulledOnAnyNode } from '../../rules/owners/image-users.ts';
 import {
   IMAGE_SEPARATORS,
   isNamedAfter,
@@ -20,7 +21,7 @@ import { expectedOwner, newOwner, type Ownership, recordedOwner } from '../../ru
 import { serviceWayToHost, versionsInPlay } from '../../rules/services/ordinary-fields.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
-import { createImageRule, isPinnedToRegistry, isPulled, isPulledOnAnyNode } from './images.ts';
+import { createImageRule, isPinnedToRegistry } from './images.ts';
 
 type Names = Pick<NodeImage, 'references' | 'digests' | 'localReferences'>;
 

@@ -8,10 +8,11 @@ import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import type { BuildHeader, Caller } from '../../../proto/messages.ts';
 import { findLimitedStack } from '../../rules/limits/limited-stacks.ts';
 import { repositoryOfImage, stacksOfUnverifiedName } from '../../rules/owners/image-owners.ts';
+import { isPrivateBase } from '../../rules/owners/image-users.ts';
 import { wayToHost } from '../../rules/services/ordinary-fields.ts';
 import type { StoreView } from '../../store/store.ts';
 import { ALL_STACKS, createNameFilter, deployedStacks, requireOwnImageName } from './built-images.ts';
-import { createImageRule, isPrivateBase, refusalOfImage, requireUsableImage } from './images.ts';
+import { createImageRule, refusalOfImage, requireUsableImage } from './images.ts';
 
 /** Clients use an image without a name only right after its build. */
 const MAX_REMEMBERED_BUILDS = 1_000;

@@ -66,10 +66,7 @@ export function needsShare(
 }
 
 /** Reports whether the caller's right for the candidate also covers the other service. */
-export function isOwn(
-  { view, service, stack }: Pick<Candidate, 'view' | 'service' | 'stack'>,
-  other: Service,
-): boolean {
+export function isOwn({ view, service, stack }: Candidate, other: Service): boolean {
   const isItself = other.id === service.id || other.deployment?.ownerId === service.id;
   return isItself || isSameStack(stack, placeOfService(view, other).stack);
 }

@@ -8,13 +8,12 @@ import { parseReference } from '../../../lib/images/image-reference.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { containersOf, imagesOf } from '../../../lib/services/sidecars.ts';
 import { isUnproven } from '../../../lib/services/unproven-images.ts';
-import { repositoryOfImage } from '../../rules/owners/image-owners.ts';
-import { isShared, knownStacks, placeOfService } from '../../rules/owners/places.ts';
-import { versionsInPlay } from '../../rules/services/ordinary-fields.ts';
-import { triedSpecs } from '../../rules/versions/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
-import { imagesOfNodes, isImageOfOthers, provenUsers } from './images.ts';
-import { isOwn } from './references.ts';
+import { versionsInPlay } from '../services/ordinary-fields.ts';
+import { triedSpecs } from '../versions/service-revisions.ts';
+import { repositoryOfImage } from './image-owners.ts';
+import { imagesOfNodes, isImageOfOthers, provenUsers } from './image-users.ts';
+import { isSameStack, isShared, knownStacks, placeOfService } from './places.ts';
 
 /** Leaves out Docker's official images, which need no login. */
 function repositoriesOf(task: TaskSpec): readonly string[] {
@@ -33,7 +32,10 @@ function isOnNodes(view: StoreView, { image, imageId }: ContainerSpec): boolean 
 /** Nodes report an image together with its privacy, so only one that they have is known to be open. */
 function hasAccess(view: StoreView, service: Service, repository: string): boolean {
   const { stack } = placeOfService(view, service);
-  const isOwnService = (other: Service) => isOwn({ view, service, stack }, other);
+  const isOwnService = (other: Service) =>
+    other.id === service.id ||
+    other.id === service.deployment?.ownerId ||
+    isSameStack(stack, placeOfService(view, other).stack);
   if (isShared(view, stack, 'image', repository) || provenUsers(view, repository).some(isOwnService))
     return true;
   return (
