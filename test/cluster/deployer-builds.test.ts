@@ -125,7 +125,10 @@ describe('the builds and commits of a deployer', { skip: whyNoDocker() }, () => 
         `skopeo --insecure-policy copy -q --dest-tls-verify=false --dest-creds '${USERNAME}:${PASSWORD}' docker-archive:private.tar docker://${image}`,
         /^$/,
       ],
-      [`ci service create -d --name shop_early --replicas 0 --restart-condition none ${image}`, /./],
+      [
+        `ci service create -d --name shop_early --replicas 0 --restart-condition none --constraint node.role==worker ${image}`,
+        /./,
+      ],
       [`skep pull ${image}`, /./],
       [
         `ci service create -d --name shop_copy --replicas 0 $(skep image inspect -f '{{index .RepoDigests 0}}' ${image})`,
