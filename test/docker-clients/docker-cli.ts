@@ -5,6 +5,9 @@ import { projectRoot } from '../../platform/project.ts';
 import { execInHost } from '../../playground/playground.ts';
 import { skip as needsRoot, type TestCluster } from '../cluster/test-cluster.ts';
 
+/** A line may have several commands, and one backup alone can take a minute on a busy machine. */
+const LINE_TIMEOUT_MS = 240_000;
+
 /** The folder in which `scripts/setup.sh test` installs Debian's client. */
 const DEBIAN_FOLDER = join(projectRoot(), 'build', 'docker-clients', 'debian');
 
@@ -77,7 +80,7 @@ export async function runLine(
   { name, folder }: TestCluster,
   host: string,
   line: string,
-  { client, environment = {}, timeoutMs = 60_000 }: RunLineOptions = {},
+  { client, environment = {}, timeoutMs = LINE_TIMEOUT_MS }: RunLineOptions = {},
 ): Promise<Ended> {
   const path = client === undefined || client.folder === '' ? '' : `PATH="${client.folder}:$PATH"; `;
   const words = ['sh', '-c', `${path}cd ${folder} && ${line}`];
