@@ -192,6 +192,14 @@ export const TRIALS: readonly Trial[] = [
     smallest: { kind: 'test', file: 'cluster/upgrade/rolling.test.js' },
   },
   {
+    name: 'upgrade-0.3.0',
+    purpose: 'a swarm of 0.3.0 with all its features is upgraded under load',
+    minutes: 3,
+    program: 'cluster/upgrade/all-features.test.js',
+    environment: { SKEP_TEST_RELEASE: '0.3.0' },
+    smallest: { kind: 'test', file: 'cluster/upgrade/all-features.test.js' },
+  },
+  {
     name: 'first-steps',
     purpose: "the README's commands on three empty servers, from a clone and from a published client",
     minutes: 6,

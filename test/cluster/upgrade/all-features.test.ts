@@ -20,12 +20,21 @@ import {
   tasksOf,
 } from '../test-cluster.ts';
 import { bringUpRelease, type MixedCluster } from './mixed-cluster.ts';
-import { buildRelease, isInHistory, PRESENT, type Release, THIRD_RELEASE } from './release.ts';
+import {
+  buildRelease,
+  FOURTH_RELEASE,
+  isInHistory,
+  PRESENT,
+  type Release,
+  THIRD_RELEASE,
+} from './release.ts';
 import { type Rolling, startRolling } from './rolling.ts';
 
-const noHistory = (await isInHistory(THIRD_RELEASE))
-  ? false
-  : 'the release is not in the history of this checkout';
+/** The trial `upgrade-0.3.0` names the earlier one. */
+const VERSION = process.env.SKEP_TEST_RELEASE === '0.3.0' ? '0.3.0' : '0.4.0';
+const COMMIT = VERSION === '0.3.0' ? THIRD_RELEASE : FOURTH_RELEASE;
+
+const noHistory = (await isInHistory(COMMIT)) ? false : 'the release is not in the history of this checkout';
 
 const SHOP = `
 x-common: &common {image: hello-web:1, stop_grace_period: 0s}
@@ -42,7 +51,7 @@ services:
     x-ingress: {domains: [shop.test:8080], auth: ['${USER.replaceAll('$', '$$$$')}']}
     x-sidecars: {helper: {image: hello-web:1, command: sleep 9999}}
   agent: {<<: *common, deploy: {mode: global}}
-  scaled: {<<: *common, x-autoscale: {min: 1, max: 3, cpu: 90%}, deploy: {resources: {reservations: {cpus: '0.5'}}}}
+  scaled: {<<: *common, deploy: {x-autoscale: {min: 1, max: 3, cpu: 90%}, resources: {reservations: {cpus: '0.5'}}}}
   report: {<<: *common, command: 'true', x-schedule: '* * * * *'}
 networks: {back: {}}
 secrets: {password: {file: ./password}}
@@ -68,6 +77,61 @@ const LISTS = [
   'stack ls',
   'swarm join-token -q worker',
 ];
+
+const FOURTH_LISTS = [
+  'token ls -q',
+  'grant ls',
+  'share ls',
+  'alert channel ls -q',
+  'ingress middleware ls',
+  'ingress ls',
+  'swarm backup ls -q',
+];
+
+const WIKI = `
+services:
+  web:
+    image: hello-web:1
+    stop_grace_period: 0s
+    volumes: [pages:/pages]
+    secrets: [common]
+    x-ingress: {domains: [wiki.test:8080]}
+volumes: {pages: {}}
+secrets: {common: {external: true}}
+`;
+const AS_DEPLOYER = 'SKEP_TOKEN=$(cat token) skep';
+
+/** What 0.4.0 added, apart from sign-on, and from encryption and NAT, which need other hosts. */
+const FOURTH_FEATURES = [
+  `skep token create ci --role deployer --stack wiki >token
+  echo a-long-password | skep user add linus --role deployer --stack wiki --terminal
+  echo sesame | skep secret create common -; skep share add secret common --stack wiki
+  skep share add domain wiki.test --stack wiki; skep share add image hello-web --stack wiki`,
+  `${AS_DEPLOYER} stack deploy -c wiki.yaml wiki; skep exec wiki_web.1 sh -c 'echo kept >/pages/home'`,
+  `skep ingress middleware add office ipallowlist.sourcerange=192.0.2.0/24
+  skep swarm update --trusted-proxy-add 192.0.2.1/32
+  skep service create -q --name staff --stop-grace-period 0s --publish 127.0.0.1:8091:8080 \\
+    --domain shop.test/staff:8080,allow=192.0.2.0/24 hello-web:1
+  skep service create -q --name office --stop-grace-period 0s -l traefik.enable=true \\
+    -l 'traefik.http.routers.office.rule=Host(\`office.test\`)' -l traefik.http.routers.office.middlewares=office@file \\
+    -l traefik.http.services.office.loadbalancer.server.port=8080 hello-web:1`,
+  'skep alert channel add ops --webhook http://127.0.0.1:9/; skep alert silence node/h2 --for 2h',
+  'mkdir storage; skep swarm backup --to "$PWD/storage" --schedule @yearly',
+];
+
+/** Logs the statuses of an open site, two closed ones and a private port, like VISIT. */
+const FOURTH_VISIT = `log=$1; shift
+status() { curl -sk -m 20 --noproxy '*' -o /dev/null -w '%{http_code}' --connect-to "::$node:" "$@"; }
+until [ -e "$log.stop" ]; do for node; do
+  echo $(status https://wiki.test/) $(status https://shop.test/staff) $(status http://office.test/) $(status -m 1 http://node:8091/) >>"$log"; sleep 0.3
+done; done`;
+
+/** Scripts of visitors, and the line that each has to log. */
+const VISITS = new Map([[VISIT, '200 401']]);
+if (VERSION === '0.4.0') {
+  LISTS.push(...FOURTH_LISTS);
+  VISITS.set(FOURTH_VISIT, '200 403 403 000');
+}
 
 async function followRepository(cluster: MixedCluster): Promise<void> {
   const ssh = await serveSsh(cluster, CLIENT_HOST);
@@ -105,7 +169,12 @@ git -c user.name=Test -c user.email=test@example.com commit -qm Change; git push
 
 async function useAllFeatures(cluster: MixedCluster, released: Release): Promise<void> {
   const run = (line: string, ...words: string[]) => cluster.run('h1', ...line.split(' '), ...words);
-  for (const [name, text] of Object.entries({ 'shop.yaml': SHOP, password: 'a password', settings: 'a = b' }))
+  for (const [name, text] of Object.entries({
+    'shop.yaml': SHOP,
+    'wiki.yaml': WIKI,
+    password: 'a password',
+    settings: 'a = b',
+  }))
     await writeFile(join(cluster.folder, name), text);
   await runScript(cluster, 'h1', released, ADD_CERTIFICATE);
   await run('node update --label-add disk=fast h4');
@@ -124,11 +193,12 @@ async function useAllFeatures(cluster: MixedCluster, released: Release): Promise
     'skep context export laptop',
     INIT_APPLICATION,
     pushNote('before'),
+    ...(VERSION === '0.4.0' ? FOURTH_FEATURES : []),
   ])
     await runScript(cluster, 'h1', released, script);
 }
 
-describe('a swarm of 0.3.0 with all its features in use', { skip: skip || noHistory }, () => {
+describe(`a swarm of ${VERSION} with all its features in use`, { skip: skip || noHistory }, () => {
   let cluster: MixedCluster;
   let released: Release;
   let rolling: Rolling;
@@ -159,7 +229,7 @@ describe('a swarm of 0.3.0 with all its features in use', { skip: skip || noHist
   };
 
   before(async () => {
-    released = await buildRelease(THIRD_RELEASE);
+    released = await buildRelease(COMMIT);
     cluster = await bringUpRelease('all', { managers: 3, workers: 1 }, released, [
       '--docker-tcp',
       '0.0.0.0:2376',
@@ -180,8 +250,11 @@ describe('a swarm of 0.3.0 with all its features in use', { skip: skip || noHist
     const nodes = cluster.state.hosts
       .filter(({ host }) => host !== CLIENT_HOST)
       .map(({ address }) => address);
-    const visitor = await spawnInHost(cluster.name, CLIENT_HOST, ['sh', '-c', VISIT, 'sh', log, ...nodes]);
-    const ended = once(visitor, 'exit');
+    const ends: Promise<unknown>[] = [];
+    for (const script of VISITS.keys()) {
+      const visitor = await spawnInHost(cluster.name, CLIENT_HOST, ['sh', '-c', script, 'sh', log, ...nodes]);
+      ends.push(once(visitor, 'exit'));
+    }
     for (const host of ['h4', 'h3', 'h2', 'h1']) await rolling.install(host, PRESENT);
     const upgradedAtMs = Date.now();
     await eventually('the schedule runs again', async () => {
@@ -191,14 +264,14 @@ describe('a swarm of 0.3.0 with all its features in use', { skip: skip || noHist
         : JSON.stringify(items);
     });
     await writeFile(`${log}.stop`, '');
-    await ended;
+    await Promise.all(ends);
     const visits = (await readFile(log, 'utf8')).trim().split('\n');
-    assert.deepEqual([...new Set(visits)], ['200 401']);
+    assert.deepEqual(new Set(visits), new Set(VISITS.values()));
     assert.deepEqual(await readState(), state);
     assert.ok((await countOn(cluster, 'h4')) > count);
   });
 
-  it('accepts the context and the repository that 0.3.0 made', async () => {
+  it(`accepts the context and the repository that ${VERSION} made`, async () => {
     const listNodes =
       'docker context import laptop laptop.dockercontext >&2; docker --context laptop node ls -q';
     assert.equal(await runScript(cluster, CLIENT_HOST, PRESENT, listNodes), await runReleased('node ls -q'));
@@ -206,7 +279,20 @@ describe('a swarm of 0.3.0 with all its features in use', { skip: skip || noHist
     assert.equal(await runReleased('exec pushed.1 cat /note'), 'after\n');
   });
 
-  it('still obeys the client of 0.3.0', async () => {
+  it('keeps the rights of a deployer, the audit log and the backup of the swarm', {
+    skip: VERSION === '0.3.0',
+  }, async () => {
+    const run = (script: string) => runScript(cluster, 'h1', released, script);
+    assert.match(await run('skep audit --user ci'), /wiki/);
+    await run(
+      `${AS_DEPLOYER} stack deploy -c wiki.yaml wiki; ${AS_DEPLOYER} service update -q --force wiki_web`,
+    );
+    assert.equal(await run(`${AS_DEPLOYER} service ls --format {{.Name}}`), 'wiki_web\n');
+    assert.equal(await runReleased('exec wiki_web.1 cat /pages/home /run/secrets/common'), 'kept\nsesame\n');
+    await runReleased('swarm backup verify');
+  });
+
+  it(`still obeys the client of ${VERSION}`, async () => {
     await runReleased('service promote --full tried');
     await runReleased('gitops sync blog');
     await runReleased('volume backup verify data');
