@@ -44,6 +44,8 @@ export function hasOwnDelay({ spec }: Task): boolean {
   return spec.restart.delayMs > DEFAULT_RESTART_POLICY.delayMs;
 }
 
+export const ENDS_AT_ONCE = 'the program ends at once, with the exit code 0';
+
 /** A server that puts itself into the background ends at once with the exit code 0, again and again. */
 export function endsAtOnce(task: Task, withinMs = AT_ONCE_MS): boolean {
   const ranMs = task.statusAppliedAtMs - (task.runningSinceMs ?? task.statusAppliedAtMs);

@@ -21,9 +21,9 @@ import { guardedUpdatesOf } from '../rules/deploys/separate-updates.ts';
 import { lastLabelChanges } from '../rules/deploys/shared-guards.ts';
 import {
   createStandings,
+  isAmended,
   isTakenBack,
   progressOfPart,
-  STABLE_MS,
   type Standings,
   startedAtMsOf,
   succeedingSites,
@@ -33,6 +33,7 @@ import { whyStopped } from '../rules/deploys/stopped-routes.ts';
 import { inheritanceEndings } from '../rules/deploys/successors.ts';
 import { replicationOf } from '../rules/mirrors/replication-status.ts';
 import { earlierRunLimitMs, earlierRunOf } from '../rules/versions/earlier-run.ts';
+import { STABLE_MS } from '../rules/versions/stable-tasks.ts';
 import { managersHave } from '../store/core/manager-formats.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
 import { addChanges, createPass, isFull, put, remove, toDecision, waitsUntil, wakeAt } from './pass.ts';
@@ -358,6 +359,7 @@ function end(scope: DeployPass, result: Pick<Deploy, 'state'> & Partial<Deploy>)
   const isCause = (part: DeployPart) =>
     ['failed', 'refused', 'returning'].includes(scope.standingOf(part).kind);
   const parts = deploy.parts.map((part): DeployPart => {
+    if (result.state === 'succeeded' && isAmended(view, deploy, part)) return { ...part, result: 'replaced' };
     if (awaited.has(part))
       return { ...part, result: resultOf(scope, part), ...(isCause(part) && { isCause: true }) };
     return result.state !== 'succeeded' && view.services.has(part.id) ? { ...part, result: 'old' } : part;

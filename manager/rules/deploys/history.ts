@@ -103,6 +103,11 @@ export function reportDeploy(view: StoreView, id: string): DeployReport {
   };
 }
 
+/** A deploy also succeeds if a later one keeps its changes, and adds what they needed to run. */
+function hasRunAsItWas({ state, parts }: Deploy): boolean {
+  return state === 'succeeded' && parts.every(({ result }) => result !== 'replaced');
+}
+
 /** Returns the number of the last success before the current version. After a user's rollback, it goes further back. */
 function defaultTarget(history: readonly Deploy[], isPast = false): number {
   const last = history.findLast((deploy) => hasChanges(deploy) || deploy.returnsTo !== undefined);
@@ -112,7 +117,7 @@ function defaultTarget(history: readonly Deploy[], isPast = false): number {
     // Docker's client prunes first, so the state before its next call was never meant to run.
     const isHalfway = (deploy: Deploy) => isRemoval(deploy) && isSameRun(deploy, last);
     const earlier = history.findLast(
-      (one) => one.number < last.number && one.state === 'succeeded' && !isHalfway(one),
+      (one) => one.number < last.number && hasRunAsItWas(one) && !isHalfway(one),
     );
     return earlier?.number ?? (history[0]?.number ?? 0) - 1;
   }

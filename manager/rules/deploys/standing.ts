@@ -13,16 +13,16 @@ import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { awaitsCompletion } from '../../../lib/services/dependencies.ts';
 import { awaitedParts, hasEnded } from '../../../lib/services/deploys.ts';
-import { hasFailed } from '../../../lib/services/restart-rule.ts';
+import { ENDS_AT_ONCE, endedByItself, endsAtOnce, hasFailed } from '../../../lib/services/restart-rule.ts';
 import { taskReason } from '../../../lib/services/task-reason.ts';
 import type { ServiceProgress } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 import { earlierRunOf } from '../versions/earlier-run.ts';
 import { isUnderWay, phaseOf } from '../versions/phase.ts';
 import { progressOfServices } from '../versions/service-progress.ts';
+import { revisionsOf } from '../versions/service-revisions.ts';
+import { isRunning, STABLE_MS, stableAtMsOf } from '../versions/stable-tasks.ts';
 
-/** A task counts once it has run for this long. */
-export const STABLE_MS = 1_000;
 /** The crashes in a row after which a new service no longer keeps a removed one away. */
 const MAX_SUCCESSOR_CRASHES = 4;
 
@@ -94,8 +94,14 @@ export function isTakenBack(service: Service, part: DeployPart): boolean {
   );
 }
 
-function isRunning(task: Task): boolean {
-  return isWanted(task) && task.status.state === 'RUNNING';
+/** Reports whether the version of a part has only run with the changes of a later deploy. */
+export function isAmended(view: StoreView, deploy: Deploy, part: DeployPart): boolean {
+  const service = view.services.get(part.id);
+  if (service === undefined || service.specVersion === part.specVersion || part.revision === undefined)
+    return false;
+  const nextNumber = part.revision + 1;
+  const next = revisionsOf(view, service).find(({ number }) => number === nextNumber);
+  return next?.formerOutcome !== 'ran' && view.deploysBy.ofService(service.id).at(-1)?.id !== deploy.id;
 }
 
 /** Answers without sorting the tasks into slots, because the leader asks after each report of a task. */
@@ -159,24 +165,16 @@ function crashOfSuccessor(
   tasks: readonly Task[],
 ): Task | undefined {
   if (action !== 'deploy' || part.change !== 'created') return undefined;
-  const isLooping = tasks.some(
-    (task) =>
-      isWanted(task) && !isRunning(task) && (task.restarts?.quickFailures ?? 0) >= MAX_SUCCESSOR_CRASHES,
-  );
+  const last = tasks.findLast(endedByItself);
+  const hasQuit = last !== undefined && endsAtOnce(last, STABLE_MS);
+  const isLooping = tasks
+    .filter((task) => isWanted(task) && !isRunning(task))
+    .some(
+      ({ restarts }) => ((hasQuit ? restarts?.count : restarts?.quickFailures) ?? 0) >= MAX_SUCCESSOR_CRASHES,
+    );
   return isLooping && parts.some(({ kind, change }) => kind === 'service' && change === 'removed')
-    ? tasks.findLast(hasFailed)
+    ? tasks.findLast((task) => hasFailed(task) || endsAtOnce(task, STABLE_MS))
     : undefined;
-}
-
-/** A task that follows a crash may only be on its way to the next one. */
-function stableAtMsOf({ spec }: Service, tasks: readonly Task[], isMonitored: boolean): number {
-  let atMs = 0;
-  if (jobOf(spec) !== undefined) return atMs;
-  for (const { runningSinceMs = 0, restarts } of tasks.filter(isRunning)) {
-    const watchMs = restarts?.failingSinceMs === undefined && !isMonitored ? 0 : spec.update.monitorMs;
-    atMs = Math.max(atMs, runningSinceMs + Math.max(STABLE_MS, watchMs));
-  }
-  return atMs;
 }
 
 /** A cache, because each part of a deploy asks. */
@@ -239,7 +237,11 @@ function standingOf(view: StoreView, deploy: Deploy, part: DeployPart): Standing
     return { kind: 'returning' };
   const crashed = crashSince(startedAtMsOf(deploy), service, tasks) ?? crashOfSuccessor(deploy, part, tasks);
   if (crashed !== undefined)
-    return { kind: 'failed', message: `task ${taskName(crashed)} failed: ${taskReason(crashed)}`, help: '' };
+    return {
+      kind: 'failed',
+      message: `task ${taskName(crashed)} failed: ${endsAtOnce(crashed) ? ENDS_AT_ONCE : taskReason(crashed)}`,
+      help: '',
+    };
   const { spec, release, deployment } = service;
   const isOneTime = jobOf(spec) !== undefined;
   if (outcome === 'waiting') {

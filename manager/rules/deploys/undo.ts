@@ -46,7 +46,7 @@ import { fitInOneEntry } from '../stacks/stack-rules.ts';
 import { servicesOfStack, sortByDependencies } from '../stacks/stack-services.ts';
 import { withoutTakenClaims } from '../versions/held-claims.ts';
 import { abortRelease, canAbort, contentWarnings } from '../versions/release-rules.ts';
-import { rollBackTo } from '../versions/rollback-rules.ts';
+import { removedVolumeWarnings, rollBackTo } from '../versions/rollback-rules.ts';
 import { replaceSpec } from '../versions/service-revisions.ts';
 import { withMoves } from '../web/domain-moves.ts';
 import { recordedServices } from '../web/past-sites.ts';
@@ -225,7 +225,8 @@ function recreate(
     ...(hasSeparateVolumes && { hasSeparateVolumes }),
     ...(history && { history }),
   };
-  return storeService(draft.view, context, undefined, { service: asReturned(service), warnings: [] });
+  const warnings = removedVolumeWarnings(draft.view, undefined, spec);
+  return storeService(draft.view, context, undefined, { service: asReturned(service), warnings });
 }
 
 /** Marks the version that the changes leave as failed, so that no rollback of the service returns to it. */

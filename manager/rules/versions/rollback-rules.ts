@@ -146,18 +146,18 @@ function endedDomainWarnings(current: ServiceSpec, restored: ServiceSpec): reado
 }
 
 /** A prune may have removed a volume that only the earlier version mounts. */
-function removedVolumeWarnings(
+export function removedVolumeWarnings(
   view: StoreView,
-  current: ServiceSpec,
+  current: ServiceSpec | undefined,
   restored: ServiceSpec,
 ): readonly string[] {
-  const mounted = new Set(volumeMounts(current.task).map(({ source }) => source));
+  const mounted = new Set(current && volumeMounts(current.task).map(({ source }) => source));
   const removed = volumeMounts(restored.task)
     .map(({ source }) => source)
     .filter((name) => name !== '' && !name.includes('{{') && !mounted.has(name))
     .filter((name) => !view.volumes.has(name) && holdersOf(view, name).length === 0);
   return removed.map(
-    (name) => `service "${current.name}": no node has its earlier volume ${name}, so it gets a new one`,
+    (name) => `service "${restored.name}": no node has its earlier volume ${name}, so it gets a new one`,
   );
 }
 

@@ -19,7 +19,7 @@ import { noPlatformReason } from '../../../lib/services/image-platforms.ts';
 import { keepsChanges } from '../../../lib/services/kept-changes.ts';
 import { canFallBack } from '../../../lib/services/previous-version.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
-import { mayRestart } from '../../../lib/services/restart-rule.ts';
+import { ENDS_AT_ONCE, endsAtOnce, mayRestart } from '../../../lib/services/restart-rule.ts';
 import { isJob, isLeftBehind, isPerNode, wantsNoTasks } from '../../../lib/services/service-mode.ts';
 import { imageProgress, taskReason } from '../../../lib/services/task-reason.ts';
 import type { ProgressQuestion, ServiceProgress, SlotProgress } from '../../../proto/messages.ts';
@@ -123,6 +123,7 @@ function reasonOf(task: Task, slotTasks: readonly Task[]): string {
   const ownReason = taskReason(task) || imageProgress(task);
   if (ownReason !== '') return ownReason;
   const before = slotTasks[slotTasks.indexOf(task) + 1];
+  if (before !== undefined && endsAtOnce(before)) return `restarting after: ${ENDS_AT_ONCE}`;
   const error = before !== undefined && isTerminal(before.status.state) ? (before.status.error ?? '') : '';
   return error === '' ? '' : `restarting after: ${error}`;
 }

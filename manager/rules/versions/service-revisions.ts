@@ -25,6 +25,7 @@ import { packSpec, unpackSpec } from '../../../proto/packed-spec.ts';
 import { managersHave } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { endedCourseOf } from './deploy-course.ts';
+import { hasNeverHeld, stableAtMsOf } from './stable-tasks.ts';
 
 /*
  * A revision is a stored specification of a service, to which a user can return. Each change of a specification adds a
@@ -60,11 +61,27 @@ export function outcomeOf(
   for (const task of tasksOfService(id)) {
     if (task.specVersion !== specVersion) continue;
     const { state } = task.status;
-    if (state === 'COMPLETE' || (!isUpdating && task.runningSinceMs !== undefined)) return 'ran';
-    if (state === 'FAILED' || state === 'REJECTED') outcome = 'failed';
+    if (hasNeverHeld(service, task)) outcome = 'failed';
+    else if (state === 'COMPLETE' || (!isUpdating && task.runningSinceMs !== undefined)) return 'ran';
+    else if (state === 'FAILED' || state === 'REJECTED') outcome = 'failed';
   }
   // The tasks that ran are removed when a service scales to zero.
   return outcome === 'untried' && !isUpdating && scaling !== undefined ? 'ran' : outcome;
+}
+
+/** No update watches a first version, whose tasks may be about to crash while its deploy still waits for them. */
+function finalOutcomeOf(view: StoreView, service: Service, nowMs: number): RevisionOutcome {
+  const { id, specVersion } = service;
+  const isFirstTry =
+    specVersion === 1 &&
+    view.deploysBy
+      .ofService(id)
+      .some(
+        ({ state, parts }) =>
+          state === 'running' && parts.some((part) => part.id === id && part.change === 'created'),
+      );
+  const isUnstable = isFirstTry && stableAtMsOf(service, view.tasksOfService(id), false) > nowMs;
+  return isUnstable ? 'untried' : outcomeOf(view, service);
 }
 
 function revisionOf({ id, spec }: Service, number: number, authorship: Authorship): Revision {
@@ -163,7 +180,8 @@ export function revisionChanges(
   if (!managersHave(view, 'revisions')) return [];
   const former = before === undefined ? [] : revisionsOf(view, before);
   const next = revisionOf(after, (former.at(-1)?.number ?? 0) + 1, authorship);
-  const formerOutcome = before === undefined ? undefined : (outcome ?? outcomeOf(view, before));
+  const formerOutcome =
+    before === undefined ? undefined : (outcome ?? finalOutcomeOf(view, before, authorship.nowMs));
   const formerCourse = before && endedCourseOf(view, before, after, former.at(-1)?.askedAtMs ?? 0);
   const all = [
     ...former,

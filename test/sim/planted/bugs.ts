@@ -177,6 +177,18 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...MIRROR_BUGS,
   ...LOSS_BUGS,
   {
+    name: 'takes a first version that crashed for one that ran',
+    features: ['edits'],
+    rule: 'success: ',
+    replacements: [
+      {
+        module: 'manager/rules/versions/service-revisions',
+        from: 'if (hasNeverHeld(',
+        to: 'if (!isPlanted && hasNeverHeld(',
+      },
+    ],
+  },
+  {
     name: 'goes on removing a stack that is deployed again',
     features: ['edits'],
     rule: 'removal: ',

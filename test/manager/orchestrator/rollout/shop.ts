@@ -50,7 +50,10 @@ export function shopSpec(
   return { ...blank, task, update: { ...blank.update, order: 'start-first', failureAction }, ...settings };
 }
 
-/** The tag says how a version behaves: `app:crash` ends at its start, the command of `app:unmigrated` fails, and that of `app:slow` never ends. */
+/**
+ * The tag says how a version behaves: `app:crash` fails at its start, `app:unset` too unless it has a variable, and
+ * `app:quits` ends with 0. The command of `app:unmigrated` fails, and that of `app:slow` never ends.
+ */
 function nextState({ spec: { container }, status, desiredState }: Task): TaskState | undefined {
   if (isTerminal(status.state) || !hasReached(status.state, 'ASSIGNED')) return undefined;
   if (hasReached(desiredState, 'SHUTDOWN')) return 'SHUTDOWN';
@@ -58,6 +61,8 @@ function nextState({ spec: { container }, status, desiredState }: Task): TaskSta
   if (status.state !== 'RUNNING') return undefined;
   if (container.args.length > 0 && container.image.includes('slow')) return undefined;
   if (container.args.length > 0) return container.image.includes('unmigrated') ? 'FAILED' : 'COMPLETE';
+  if (container.image.includes('quits')) return 'COMPLETE';
+  if (container.image.includes('unset') && container.env.length === 0) return 'FAILED';
   return container.image.includes('crash') ? 'FAILED' : undefined;
 }
 

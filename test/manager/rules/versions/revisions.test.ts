@@ -54,7 +54,7 @@ const currentArgs = async (api: ControlApi) =>
 async function report(store: ReplicatedStore, state: 'RUNNING' | 'FAILED'): Promise<void> {
   const [web] = store.view().services.values();
   assert.ok(web !== undefined);
-  const runningSinceMs = state === 'RUNNING' ? { runningSinceMs: NOW_MS } : {};
+  const runningSinceMs = state === 'RUNNING' ? { runningSinceMs: NOW_MS - 60_000 } : {};
   const { specVersion } = web;
   await store.update(() => [
     { kind: 'put', object: task(`t${specVersion}`, web.id, state, { specVersion, ...runningSinceMs }) },

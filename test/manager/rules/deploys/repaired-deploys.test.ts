@@ -1,0 +1,68 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { rollBackStackRule } from '../../../../manager/rules/deploys/history.ts';
+import { withDeploy } from '../../../../manager/rules/deploys/new-deploy.ts';
+import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
+import { OR_BACK, openApplication } from './application.ts';
+
+const web = { image: 'web:1' };
+
+describe('a deploy whose version has not run when the next one repairs it', () => {
+  for (const [image, repaired, result] of [
+    ['next:crash', { image: 'next:1' }, 'replaced'],
+    ['next:quits', { image: 'next:1' }, 'replaced'],
+    ['next:unset', { image: 'next:unset', environment: ['A=1'] }, 'succeeded'],
+  ] as const) {
+    it(`is no target of a rollback: ${image}`, async () => {
+      const app = openApplication();
+      await app.deploy({ services: { web } });
+      const { id, state } = await app.deploy({ services: { web, next: { image } } });
+      assert.equal(state, 'running');
+      assert.equal((await app.deploy({ services: { web, next: repaired } })).state, 'succeeded');
+      assert.equal(app.stateOf(id), result);
+      assert.equal(app.rollBack().returnsTo, 1);
+    });
+  }
+
+  it('is no target of a rollback either if the repair keeps its changes', async () => {
+    const app = openApplication();
+    await app.deploy({ services: { web } });
+    const { id, spec } = app.service('web');
+    for (const env of [[], ['A=1']]) {
+      const task = { ...spec.task, container: { ...spec.task.container, image: 'web:unset', env } };
+      const request = { reference: id, version: 0, rollback: false, spec: { ...spec, task } };
+      app.store((view, by) =>
+        withDeploy(view, by, updateServiceRule(view, by, request), { action: 'deploy' }),
+      );
+    }
+    app.wait();
+    assert.deepEqual([app.rollBack().returnsTo, app.running()], [1, ['web:1']]);
+  });
+});
+
+it('a renamed service that keeps ending with 0 is taken back', async () => {
+  const app = openApplication();
+  const ports = ['8090:80'];
+  await app.deploy({ services: { web: { ...web, ports } } });
+  const { id } = await app.deploy(
+    { services: { next: { image: 'next:quits', ports } } },
+    { prune: true, ...OR_BACK },
+  );
+  for (let round = 0; round < 3; round++) app.wait();
+  assert.deepEqual([app.stateOf(id), app.running()], ['failed', ['web:1']]);
+});
+
+it('a rollback warns if a service returns whose volume is gone', async () => {
+  const app = openApplication();
+  await app.deploy({
+    services: { web, db: { image: 'db:1', volumes: ['rows:/rows'] } },
+    volumes: { rows: {} },
+  });
+  await app.deploy({ services: { web } }, { prune: true });
+  app.store(() => ({
+    changes: [{ kind: 'remove', objectKind: 'volume', id: 'app_rows' }],
+    result: undefined,
+  }));
+  const { warnings } = app.ask((view, by) => rollBackStackRule(view, by, { name: 'app' }));
+  assert.match(warnings.join(), /no node has its earlier volume app_rows/);
+});
