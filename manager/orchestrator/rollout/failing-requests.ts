@@ -1,6 +1,7 @@
 // A rolling update has no limits of its own for requests, so only a clear contrast between the versions fails it.
 
 import type { Task } from '../../../lib/domain/objects.ts';
+import { groupBy } from '../../../lib/lists.ts';
 import {
   type Answers,
   isWatchedUpdate,
@@ -51,7 +52,12 @@ function hasWorked(window: LoadWindow, outdated: readonly Task[], sinceMs: numbe
   );
   const ofRunning = lastAnswersOf(window, outdated.filter(isRunning));
   const meanwhile = requestsSince(window, { sinceMs, specVersion });
-  return last.requests >= MIN_REQUESTS && [last, ofRunning, meanwhile].every(isWorking);
+  // A rollback gives the same version another number, and a version may have had few requests before the next one.
+  const workingRequests = [...groupBy(outdated, (task) => task.specVersion).values()]
+    .map((tasks) => lastAnswersOf(window, tasks))
+    .filter(isWorking)
+    .reduce((sum, { requests }) => sum + requests, 0);
+  return workingRequests >= MIN_REQUESTS && [last, ofRunning, meanwhile].every(isWorking);
 }
 
 /** Returns why the update has failed, if the new version fails nearly all requests and the old one did not. */

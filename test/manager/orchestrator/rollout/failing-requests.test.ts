@@ -18,6 +18,8 @@ interface Trial {
   readonly last?: Counts;
   readonly duringUpdate?: Counts;
   readonly afterMs?: number;
+  /** A task that restarts after a rollback has the same version under another number. */
+  readonly isRenumbered?: boolean;
   readonly replicas?: 1 | 2;
   readonly update?: Partial<UpdatePolicy>;
 }
@@ -27,7 +29,7 @@ function listOf(counts: Counts) {
 }
 
 function serviceAfter(
-  { last, duringUpdate = {}, afterMs = 5_000, replicas = 2, update }: Trial,
+  { last, duringUpdate = {}, afterMs = 5_000, replicas = 2, update, isRenumbered }: Trial,
   earlier?: Service,
 ): Service {
   const first =
@@ -45,6 +47,7 @@ function serviceAfter(
       ...task('replaced', first, { slot: 1, nodeId: 'n1', state: 'SHUTDOWN' }),
       runningSinceMs: 1,
       desiredState: 'SHUTDOWN',
+      ...(isRenumbered && { specVersion: 0 }),
     },
     ...(replicas === 1 ? [] : [{ ...task('old', first, { slot: 2, nodeId: 'n1' }), runningSinceMs: 1 }]),
     { ...task('new', web, { slot: 1, nodeId: 'n1' }), createdAtMs: START_MS, runningSinceMs: START_MS },
@@ -88,6 +91,10 @@ describe('a rolling update whose version fails requests', () => {
 
   it('fails also if it replaces a version that has failed so', () => {
     assert.equal(stateAfter({ last: { replaced: [10, 10] } }, serviceAfter({})), 'paused');
+  });
+
+  it('fails also if the newest of the old tasks has had few requests', () => {
+    assert.equal(stateAfter({ isRenumbered: true, last: { old: [0, 3] } }), 'paused');
   });
 
   it('is watched for longer while its few requests have all failed', () => {
