@@ -254,7 +254,11 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
   if (failed.wayBack === 'first') return staying('this is the first deploy');
   if (failed.wayBack !== 'recorded') return staying('the deploy is too large');
   const undone = withOvertaken(view, failed);
-  const replaced = failed.parts.filter(({ result }) => result === 'replaced');
+  // A new content is no deploy, so nobody would watch the version that it was added to.
+  const isOthers = (id: string) =>
+    !view.services.has(id) || view.deploysBy.ofService(id).at(-1)?.id !== failed.id;
+  const replaced = failed.parts.filter(({ id, result }) => result === 'replaced' && isOthers(id));
+  const kept = replaced.map(({ name }) => `service ${name} is not rolled back, because it was changed again`);
   const skipped = new Map<string, string | undefined>(
     replaced.map(({ name }) => [name.toLowerCase(), undefined]),
   );
@@ -265,7 +269,7 @@ export function automaticRollback(view: StoreView, context: RuleContext, failed:
     try {
       const { changes, result } = undoRule(view, { ...context, author: 'automatic rollback' }, undo);
       if (!fitsInEntry(view, changes)) return staying('the deploy is too large');
-      const warnings = [...failed.warnings, ...result.warnings.slice(0, MAX_SHOWN_SERVICES)];
+      const warnings = [...failed.warnings, ...[...kept, ...result.warnings].slice(0, MAX_SHOWN_SERVICES)];
       return { changes, result: { ...failed, rollbackId: result.deploy.id, warnings } };
     } catch (thrown) {
       if (!(thrown instanceof SkepError)) throw thrown;

@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { rollBackStackRule } from '../../../../manager/rules/deploys/history.ts';
 import { withDeploy } from '../../../../manager/rules/deploys/new-deploy.ts';
+import { updateFileRule } from '../../../../manager/rules/files/file-rules.ts';
 import { updateServiceRule } from '../../../../manager/rules/services/service-rules.ts';
+import { withImage } from '../../orchestrator/rollout/shop.ts';
 import { OR_BACK, openApplication } from './application.ts';
 
 const web = { image: 'web:1' };
@@ -65,4 +67,48 @@ it('a rollback warns if a service returns whose volume is gone', async () => {
   }));
   const { warnings } = app.ask((view, by) => rollBackStackRule(view, by, { name: 'app' }));
   assert.match(warnings.join(), /no node has its earlier volume app_rows/);
+});
+
+for (const file of ['one', 'two']) {
+  it(`a deploy with the secret "${file}" is taken back although that was rotated meanwhile`, async () => {
+    const app = openApplication();
+    const fileOf = (image: string, file: string) => ({
+      services: { web: { image, 'x-before-deploy': 'migrate', secrets: ['key'] } },
+      secrets: { key: { file } },
+    });
+    await app.deploy(fileOf('web:1', 'one'));
+    await app.deploy(fileOf('web:slow', file), { rollbackOnFailure: { timeoutMs: 100_000 } });
+    const data = Buffer.from('rotated');
+    app.ask((view, by) =>
+      updateFileRule(view, by, {
+        kind: 'secret',
+        reference: 'app_key',
+        addLabels: {},
+        removeLabels: [],
+        data,
+      }),
+    );
+    app.wait();
+    const { image, secrets } = app.service('web').spec.task.container;
+    const content = app.view.secrets.get(secrets?.items[0]?.id ?? '')?.data ?? [];
+    assert.deepEqual([image, Buffer.from(content).toString()], ['web:1', 'rotated']);
+  });
+}
+
+it('an automatic rollback names a service that keeps a later update', async () => {
+  const app = openApplication();
+  await app.deploy({ services: { web } });
+  const { id } = await app.deploy(
+    { services: { web: { image: 'web:slow', 'x-before-deploy': 'migrate' } } },
+    OR_BACK,
+  );
+  const request = {
+    reference: 'app_web',
+    version: 0,
+    rollback: false,
+    spec: withImage(app.service('web').spec, 'web:3'),
+  };
+  app.ask((view, by) => withDeploy(view, by, updateServiceRule(view, by, request), { action: 'deploy' }));
+  assert.equal(app.service('web').spec.task.container.image, 'web:3');
+  assert.match(app.view.deploys.get(id)?.warnings.join() ?? '', /app_web is not rolled back/);
 });
