@@ -13,7 +13,7 @@ import type { Membership } from '../cluster/membership.ts';
 const LEADER_TIMEOUT_MS = 2_000;
 
 export interface NameDependencies {
-  readonly images: () => readonly Pick<Image, 'id' | 'localReferences' | 'copiedReferences'>[];
+  readonly images: () => readonly Pick<Image, 'id' | 'localReferences' | 'unverifiedReferences'>[];
   /** Returns the only stacks that get the image by this name; undefined if all do. Rejects without the managers. */
   readonly stacksOf: (name: string, signal: AbortSignal) => Promise<readonly string[] | undefined>;
   readonly resolve: ImageResolver;
@@ -54,7 +54,7 @@ export async function findStandIn(
   if (image === undefined) return undefined;
   // Deployers do not build on workers, so only a copy can be theirs.
   const stacks = await stacksOf(name, signal).catch(() =>
-    image.copiedReferences?.includes(name) ? [] : undefined,
+    image.unverifiedReferences?.includes(name) ? [] : undefined,
   );
   if (stacks === undefined || stacks.some(isFor)) return undefined;
   const answer = await resolve(name, null, signal);

@@ -117,7 +117,7 @@ export async function startNodeTransfer(dependencies: NodeTransferOptions): Prom
   const fetcher = createImageFetcher({
     exchange: images,
     client,
-    locate: broker.locate,
+    locate: async (wanted) => (await broker.locate(wanted)).sources,
     compression: COMPRESSION,
     clock,
     random,

@@ -44,6 +44,7 @@ function prepareImage(core: StoreCore, received: ReceivedImage, nowMs: number): 
     references: received.references.map(completeName),
     origin: received.origin,
     namedAtMs: received.namedAtMs,
+    isUnverified: received.isUnverified,
     isPrivate: received.isPrivate,
     digests: received.digests.map(completeDigest),
     manifests: manifestFiles.map(({ digest }) => digest),

@@ -32,6 +32,8 @@ export interface ReceivedImage {
   readonly origin: ImageOrigin;
   /** When a user tagged the image on another node; absent = now. */
   readonly namedAtMs?: number;
+  /** True for a copy whose names the leader calls unverified. */
+  readonly isUnverified?: boolean | undefined;
   /** Whether the repositories of `digests` need a login; absent = as before. */
   readonly isPrivate?: boolean | undefined;
   /** True if the image can be fetched again. Its layers are then synced to disk later, and a crash may lose them. */

@@ -48,8 +48,8 @@ export interface Image extends Omit<ImageDocument, 'createdAtMs'> {
   readonly localNamedAtMs: readonly number[];
   /** The repositories from which a user or a build could pull it only with a login. */
   readonly privateRepositories?: readonly string[];
-  /** The local references that came with a copy from another node; absent = none. */
-  readonly copiedReferences?: readonly string[];
+  /** The local references that were unverified when they came with a copy from another node; absent = none. */
+  readonly unverifiedReferences?: readonly string[];
   /** When a task, a container or a build last used the image, or when it was added. */
   readonly lastUsedAtMs: number;
 }

@@ -13,7 +13,7 @@ import { pause } from '../../../platform/system-clock.ts';
 import { unlessCancelled } from '../../../registry/cancellation.ts';
 import type { ImagePuller } from '../pull/image-puller.ts';
 import type { Image, ImageStore } from '../store/image-store.ts';
-import type { ImageFetcher, ImageSource } from '../transfer/image-fetcher.ts';
+import type { ImageFetcher, LocatedImage } from '../transfer/image-fetcher.ts';
 import {
   imagesFor,
   nameToResolve,
@@ -26,7 +26,7 @@ import {
 export type Locate = (
   wanted: { readonly digest: string; readonly reference: string },
   signal: AbortSignal,
-) => Promise<readonly ImageSource[]>;
+) => Promise<LocatedImage>;
 /** Returns the current digest of a name in its registry, within a few seconds. */
 export type ResolveDigest = (
   reference: string,
@@ -97,7 +97,7 @@ async function findSources(
   { locate, clock }: SupplyDependencies,
   step: Extract<SupplyStep, { kind: 'nodes' }>,
   { request, signal }: Attempt,
-): Promise<readonly ImageSource[]> {
+): Promise<LocatedImage> {
   const deadlineMs = clock.nowMs() + LEADER_PATIENCE_MS;
   for (;;) {
     try {
@@ -120,12 +120,13 @@ async function fromNodes(
   const { fetcher } = dependencies;
   const { request, onProgress, signal } = attempt;
   if (fetcher === null) throw new SkepError('NOT_FOUND', 'this node does not get images from other nodes');
-  const sources = await findSources(dependencies, step, attempt);
+  const located = await findSources(dependencies, step, attempt);
+  const { sources } = located;
   if (sources.length === 0) throw new SkepError('NOT_FOUND', 'no other node has the image');
   const [first] = sources;
   const where = sources.length === 1 ? `node ${first?.hostname ?? ''}` : `${sources.length} nodes`;
   const reportProgress = underHeadline(`getting ${request.reference} from ${where}`, onProgress);
-  const wanted = { digest: step.digest, reference: step.name, sources, accepts };
+  const wanted = { ...located, digest: step.digest, reference: step.name, accepts };
   return fetcher.fetch(wanted, { onProgress: reportProgress, signal });
 }
 

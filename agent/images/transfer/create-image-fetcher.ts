@@ -156,6 +156,7 @@ async function fetchImage(
       manifests: image.manifests,
       origin: originOf(image, request),
       namedAtMs: namedAtMs(image, reference),
+      isUnverified: request.isUnverified,
       canBeFetchedAgain: true,
     });
   } catch (thrown) {

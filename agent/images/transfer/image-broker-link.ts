@@ -1,7 +1,7 @@
 import { SkepError } from '../../../lib/errors.ts';
 import type { RpcClient } from '../../../proto/rpc.ts';
 import type { imageBrokerMethods } from '../../../proto/services.ts';
-import type { ImageSource } from './image-fetcher.ts';
+import type { LocatedImage } from './image-fetcher.ts';
 
 /** A node's requests to the leader about images during a session. */
 export interface BrokerSession {
@@ -15,7 +15,7 @@ export interface ImageBrokerLink {
   locate(
     wanted: { readonly digest: string; readonly reference: string },
     signal?: AbortSignal,
-  ): Promise<readonly ImageSource[]>;
+  ): Promise<LocatedImage>;
   current(): BrokerSession | null;
   /** Starts using a session. The returned function detaches the session. */
   attach(session: BrokerSession): () => void;
@@ -34,7 +34,8 @@ export function createImageBrokerLink(): ImageBrokerLink {
       }
       const { calls, sessionId } = current;
       const settings = signal === undefined ? {} : { signal };
-      return (await calls.locate({ sessionId, digest, reference }, settings)).sources;
+      const { sources, onlyFor } = await calls.locate({ sessionId, digest, reference }, settings);
+      return { sources, isUnverified: onlyFor !== undefined };
     },
     current: () => current,
     attach(session) {

@@ -8,12 +8,18 @@ export interface ImageSource {
   readonly address: string;
 }
 
-export interface FetchRequest {
+/** What the leader knows about an image. */
+export interface LocatedImage {
+  readonly sources: readonly ImageSource[];
+  /** True if a deployer gave the name, and nobody has called it free. */
+  readonly isUnverified?: boolean;
+}
+
+export interface FetchRequest extends LocatedImage {
   /** The image ID, or the digest of one of its manifests or indexes. */
   readonly digest: string;
   /** The name for the new image; empty for none. */
   readonly reference: string;
-  readonly sources: readonly ImageSource[];
   /** Decides about each offered image before its layers are copied. Absent = any platform. */
   readonly accepts?: (platform: Platform) => boolean;
 }

@@ -83,13 +83,13 @@ export function showImage(catalog: ImageCatalog, id: string): Image {
   const record = catalog.records.get(id);
   const names = namesOf(catalog, id);
   const localNames = names.filter(([, { origin }]) => origin === 'local');
-  const copiedReferences = localNames.flatMap(([name, { isCopy }]) => (isCopy ? name : []));
+  const unverifiedReferences = localNames.flatMap(([name, { isUnverified }]) => (isUnverified ? name : []));
   return {
     ...image,
     references: names.map(([name]) => name),
     localReferences: localNames.map(([name]) => name),
     localNamedAtMs: localNames.map(([, { namedAtMs }]) => namedAtMs),
-    ...(copiedReferences.length > 0 && { copiedReferences }),
+    ...(unverifiedReferences.length > 0 && { unverifiedReferences }),
     digests: record?.digests ?? [],
     ...(record?.privateRepositories && { privateRepositories: record.privateRepositories }),
     lastUsedAtMs: record?.lastUsedAtMs ?? image.lastUsedAtMs,
@@ -113,6 +113,7 @@ export interface AddedImage {
   readonly origin: ImageOrigin;
   /** As in {@link NamedImage}, for a copy from another node; absent = now. */
   readonly namedAtMs?: number | undefined;
+  readonly isUnverified?: boolean | undefined;
   readonly digests: readonly string[];
   readonly manifests: readonly string[];
   readonly isIntermediate: boolean;
@@ -133,7 +134,7 @@ function privateAfter(before: readonly string[], { digests, isPrivate }: AddedIm
 }
 
 export function addImage(catalog: ImageCatalog, added: AddedImage, nowMs: number): ImageCatalog {
-  const { image, origin, namedAtMs = nowMs } = added;
+  const { image, origin, isUnverified, namedAtMs = nowMs } = added;
   const before = catalog.records.get(image.id);
   const privateRepositories = privateAfter(before?.privateRepositories ?? [], added);
   const record: ImageRecord = {
@@ -144,9 +145,9 @@ export function addImage(catalog: ImageCatalog, added: AddedImage, nowMs: number
     isIntermediate: added.isIntermediate && before?.isIntermediate !== false,
     ...(privateRepositories.length > 0 && { privateRepositories }),
   };
-  const isCopy = origin === 'local' && added.namedAtMs !== undefined;
   const names = added.references.map(
-    (name) => [name, { imageId: image.id, origin, namedAtMs, ...(isCopy && { isCopy }) }] as const,
+    (name) =>
+      [name, { imageId: image.id, origin, namedAtMs, ...(isUnverified && { isUnverified }) }] as const,
   );
   return {
     images: before === undefined ? new Map(catalog.images).set(image.id, image) : catalog.images,

@@ -29,8 +29,8 @@ export interface NamedImage {
   readonly origin: ImageOrigin;
   /** When a user tagged the image, on this node or on the node that it was copied from; 0 = unknown. */
   readonly namedAtMs: number;
-  /** True if a user gave the name on another node. */
-  readonly isCopy?: boolean;
+  /** True if the leader called the name unverified when the image was copied from another node. */
+  readonly isUnverified?: boolean;
 }
 
 /** The content of `references.json`, which defines the existing images. */
@@ -84,7 +84,7 @@ function readName(value: unknown): NamedImage {
     imageId: asText(record.imageId, 'imageId'),
     origin,
     namedAtMs,
-    ...(record.isCopy === true && { isCopy: true }),
+    ...(record.isUnverified === true && { isUnverified: true }),
   };
 }
 

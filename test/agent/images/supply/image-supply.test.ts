@@ -62,7 +62,7 @@ function open({ images = [], sources = [], login = null, pull, fetch, newest, le
     locate: async ({ digest, reference }) => {
       requests.push(['locate', digest || reference]);
       if (requests.length <= leaderless) throw new SkepError('UNAVAILABLE', 'no leader');
-      return sources;
+      return { sources };
     },
     resolve: async (reference, own) => {
       requests.push(['resolve', reference, own?.username ?? null]);

@@ -14,7 +14,7 @@ export function digestOf(bytes: Uint8Array): string {
   return `sha256:${createHash('sha256').update(bytes).digest('hex')}`;
 }
 
-/** An image with random layers, and the manifest and index of a registry. */
+/** An image with the manifest and index of a registry. */
 export interface SampleImage {
   readonly documents: ImageDocuments;
   readonly layers: ReadonlyMap<string, Uint8Array>;
@@ -23,12 +23,11 @@ export interface SampleImage {
 }
 
 export function sampleImage(...layerBytes: readonly number[]): SampleImage {
-  const layers = new Map(
-    layerBytes.map((length) => {
-      const bytes = randomBytes(length);
-      return [digestOf(bytes), bytes];
-    }),
-  );
+  return imageWithLayers(layerBytes.map((length) => randomBytes(length)));
+}
+
+export function imageWithLayers(tars: readonly Uint8Array[]): SampleImage {
+  const layers = new Map(tars.map((bytes) => [digestOf(bytes), bytes]));
   const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
   const diffIds = [...layers.keys()];
   const documentBytes = encode({
