@@ -15,6 +15,7 @@ import {
   containersOf,
   eventually,
   formatContainer,
+  formatTask,
   serviceOf,
   skip,
   tasksOf,
@@ -263,6 +264,12 @@ describe(`a swarm of ${VERSION} with all its features in use`, { skip: skip || n
         ? ''
         : JSON.stringify(items);
     });
+    await eventually('the stand-ins have gone', async () =>
+      (await tasksOf(cluster))
+        .filter(({ standsInFor }) => standsInFor !== undefined)
+        .map(formatTask)
+        .join(),
+    );
     await writeFile(`${log}.stop`, '');
     await Promise.all(ends);
     const visits = (await readFile(log, 'utf8')).trim().split('\n');

@@ -60,12 +60,14 @@ export async function startRolling(cluster: MixedCluster): Promise<Rolling> {
 function assertAnswered({ failures, answers, keptAnswers, tasks }: SteadyReport): void {
   assert.deepEqual(failures, []);
   assert.ok(answers > 0 && keptAnswers > 0);
-  assert.equal(Object.keys(tasks).length, STEADY_REPLICAS);
+  // While the daemon of a former leader starts, a stand-in may answer too.
+  assert.ok(Object.keys(tasks).length >= STEADY_REPLICAS);
 }
 
-/** Returns the containers of the service `web`, according to the kernel. */
+/** Returns the containers of the service `web` without its stand-ins, according to the kernel. */
 async function steadyContainers(cluster: MixedCluster): Promise<readonly string[]> {
-  const ids = new Set((await tasksOf(cluster, 'web')).map(({ id }) => id));
+  const tasks = await tasksOf(cluster, 'web');
+  const ids = new Set(tasks.filter(({ standsInFor }) => standsInFor === undefined).map(({ id }) => id));
   const containers = (await containersOf(cluster)).filter(({ id }) => ids.has(id));
   return containers.map(formatContainer).sort();
 }
