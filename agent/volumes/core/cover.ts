@@ -29,18 +29,21 @@ interface Covering {
 const KEPT_LONGEST = 3;
 const KEPT_LATEST = 2;
 
-/** Returns the former covers of the same place as `of` that would let a crash loop fill the disk. */
+/** Returns the former covers of the same place as `of` that would fill the disk. A crash loop pushes out no long run. */
 export function surplusCovers(records: readonly Covering[], of: Cover): readonly string[] {
-  return records
-    .flatMap(({ name, createdAtMs, cover }) => {
-      const { volume, service, slot, path, endedAtMs } = cover ?? {};
-      const isSame = volume === of.volume && service === of.service && slot === of.slot && path === of.path;
-      return isSame && endedAtMs !== undefined ? { name, endedAtMs, lifeMs: endedAtMs - createdAtMs } : [];
-    })
-    .filter(({ lifeMs }) => lifeMs >= 0 && lifeMs < HOUR_MS)
-    .sort((left, right) => right.endedAtMs - left.endedAtMs)
-    .slice(KEPT_LATEST)
-    .sort((left, right) => right.lifeMs - left.lifeMs)
-    .slice(KEPT_LONGEST)
-    .map(({ name }) => name);
+  const runs = records.flatMap(({ name, createdAtMs, cover }) => {
+    const { volume, service, slot, path, endedAtMs } = cover ?? {};
+    const isSame = volume === of.volume && service === of.service && slot === of.slot && path === of.path;
+    return isSame && endedAtMs !== undefined ? { name, endedAtMs, lifeMs: endedAtMs - createdAtMs } : [];
+  });
+  const short = runs.filter(({ lifeMs }) => lifeMs >= 0 && lifeMs < HOUR_MS);
+  const long = runs.filter(({ lifeMs }) => lifeMs >= HOUR_MS);
+  return [short, long].flatMap((group) =>
+    group
+      .sort((left, right) => right.endedAtMs - left.endedAtMs)
+      .slice(KEPT_LATEST)
+      .sort((left, right) => right.lifeMs - left.lifeMs)
+      .slice(KEPT_LONGEST)
+      .map(({ name }) => name),
+  );
 }

@@ -239,6 +239,7 @@ export async function copyVolumes(
       attempt.missing.push({
         what: `the files in ${copy.outsidePath} below volume ${part.name}`,
         reason: WHY_OUTSIDE,
+        isOutside: true,
       });
     if (copy.isLeftOut === true) {
       const { name, nodeId, isBound } = part;

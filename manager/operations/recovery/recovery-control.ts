@@ -147,7 +147,7 @@ async function* verify(
           );
     });
   }
-  if (!backup.isComplete)
+  if (!backup.isComplete || contents.missing.length > 0)
     throw failure(`lacks ${shortList(contents.missing.map(({ what }) => what))}; its other parts are good`);
   yield { ...step('done'), backup: shownBackup(backup) };
 }

@@ -283,7 +283,7 @@ async function makeBackup(
   const contents = { volumes, images, missing };
   const last = await compareWithLast(attempt, stored, contents, createNeedCheck(view, backup.spec));
   missing.push(...unreportedVolumes(view));
-  const isComplete = missing.length === 0;
+  const isComplete = missing.every(({ isOutside }) => isOutside);
   const known = await findParts(attempt, contents);
   const totalBytes = [...volumes, ...images].reduce((sum, part) => sum + part.totalBytes, 0);
   const apart = servicesOfSeveralMoments(mountedVolumes(view, services), volumes);
@@ -319,7 +319,11 @@ async function makeBackup(
     warnings.push(`old backups were not removed: ${describeError(thrown)}`);
   });
   const shown = warnings.slice(0, MAX_PROBLEMS_SHOWN);
-  return { ...outcome, ...(shown.length > 0 && { warning: shown.join('; ') }) };
+  return {
+    ...outcome,
+    ...(missing.length > 0 && { problem: describeMissing(missing) }),
+    ...(shown.length > 0 && { warning: shown.join('; ') }),
+  };
 }
 
 async function runBackup(context: StorageContext & SwarmBackupOptions, backup: SwarmBackup, run: BackupRun) {

@@ -182,14 +182,14 @@ async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun
       opensWithKeyOfSwarm(backup, run, nodeId),
     );
     const { backupId, totalBytes, fileCount, warning, lineage, stamp, outsidePath } = access.result;
-    if (outsidePath !== undefined)
-      throw failedPrecondition(
-        `backup ${backupId.slice(0, 8)} lacks the files in ${outsidePath}: ${WHY_OUTSIDE}`,
-      );
     const problem = await remove(access.storage, 'removing old backups').then(
       () => undefined,
       (thrown: unknown) => `old backups were not removed: ${describeError(thrown)}`,
     );
+    if (outsidePath !== undefined)
+      throw failedPrecondition(
+        `backup ${backupId.slice(0, 8)} lacks the files in ${outsidePath}: ${WHY_OUTSIDE}`,
+      );
     const hidden = hiddenInVolume(store.view(), volume);
     const warnings = [...plan.warnings, warning, ofKeys, ...hidden, problem]
       .filter((text) => text !== undefined)

@@ -73,6 +73,16 @@ describe("an image's VOLUME below a mount of a task", { skip: reasonToSkip() }, 
     assert.deepEqual(keptRows(restarted), ['mine']);
   });
 
+  it('does not fill the disk with the files of every deploy', async (test) => {
+    const { place, store, time, start, keptRows } = await openNode(test);
+    for (const [index, minutes] of [900, 60, 800, 700, 70, 60, 60].entries()) {
+      place.write(await start(`t${index}`), `${index}`);
+      time.nowMs += minutes * MINUTE_MS;
+      await store.releaseAndPrune(`t${index}`);
+    }
+    assert.equal(keptRows().sort().join(''), '02356');
+  });
+
   it('is thinned out in a crash loop, except for long runs and what was mounted since', async (test) => {
     const { place, store, time, start, keptRows } = await openNode(test);
     for (const [index, minutes] of [0, 60, 30, 0, 0, 2, 1, 0, 0, 0].entries()) {

@@ -39,6 +39,8 @@ export interface MissingPart extends Omission {
   readonly volume?: string;
   /** Set if the storage keeps its data in this folder. */
   readonly storage?: Pick<VolumePart, 'nodeId' | 'isBound'>;
+  /** True for files that are in no volume, and so in no earlier backup either. */
+  readonly isOutside?: boolean;
 }
 
 export interface Contents {

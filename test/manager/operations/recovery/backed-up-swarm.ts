@@ -28,6 +28,7 @@ export async function openBackedUpSwarm(test: TestContext, objects: readonly Sto
   const copies = new Map<string | undefined, Partial<NodeProgress>>();
   answer(swarmCopiesMethods.prepareRepository, () => DONE);
   answer(volumeCopiesMethods.prepareBackup, () => DONE);
+  answer(volumeCopiesMethods.removeBackups, () => DONE);
   answer(volumeCopiesMethods.makeBackup, ({ storage }) => ({ ...DONE, ...copies.get(storage?.path) }));
   answer(swarmCopiesMethods.listRepository, ({ path }) => ({
     snapshots: path === STATE_PATH ? states : [{ id: DONE.backupId, createdAtMs: 0, tags: [] }],
