@@ -9,7 +9,7 @@ import type { DeployStackRequest } from '../../../proto/messages.ts';
 import type { DesiredStack } from '../../../stack/desired/objects.ts';
 import { requireInCheckout } from '../../checkout.ts';
 import type { Context, Terminal } from '../../context.ts';
-import { type Flags, textFlag, wordFlag } from '../../flag-values.ts';
+import { booleanFlag, type Flags, textFlag, wordFlag } from '../../flag-values.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { stackFileIn, warnOfOtherStackFiles } from '../deploy/deploy.ts';
 import { withCommit } from '../git/with-commit.ts';
@@ -97,7 +97,12 @@ async function compare(context: CheckoutContext, name: string, flags: Flags): Pr
   const images = currentImages((await context.control().listServices({})).services, stack);
   // No registry has an image that is yet to be built.
   const resolveImage = images.size < stack.builds.length ? 'never' : 'changed';
-  const { changes, warnings } = await compareStack(context, { resolveImage }, withImages(stack, images));
+  const plan = (prune: boolean) => compareStack(context, { resolveImage, prune }, withImages(stack, images));
+  // Orphans are no differences, unless they are in the way.
+  const { changes, warnings } = await plan(false).catch((thrown: unknown) => {
+    if (booleanFlag(flags, 'prune') !== true) throw thrown;
+    return plan(true);
+  });
   for (const warning of warnings) context.onWarning?.(warning);
   const orphans = changes.filter(({ outcome }) => outcome === 'left');
   // Two stacks may define the same backups, and would then heal each other's settings without end.
@@ -177,7 +182,8 @@ export function addCompare(parent: SkepCommand, context: Context): void {
     .argument('<stack>')
     .option('--root <folder>', 'Folder with the files of the commit')
     .option('--path <path>', 'Stack file or its folder, relative to the files of the commit')
-    .option('--commit <id>', 'The commit');
+    .option('--commit <id>', 'The commit')
+    .option('--prune', 'The deploy will remove services that are no longer in the files');
   command.action((name: string, flags: Flags) =>
     printResult(context, flags, (inside) => compare(inside, name, flags)),
   );

@@ -270,6 +270,7 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
         await rm(paths.key, { force: true });
       }
       const args = ['--root', paths.files, '--path', spec.path, '--commit', commit];
+      if (spec.prune) args.push('--prune');
       const result = await runSkep(source, ['gitops', 'compare', ...args], COMPARE_TIMEOUT_MS, signal);
       const { file, errors: _, ...comparison } = result as GitopsResult & ComparedStack;
       stackFiles.set(id, file);

@@ -35,6 +35,7 @@ import { newestFiles } from '../files/file-users.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { phaseOf } from '../versions/phase.ts';
 import { isUnproven, outcomeOf } from '../versions/service-revisions.ts';
+import { requireNoCopyOfPending } from '../volumes/second-writers.ts';
 import { closureWarnings, narrowedEarlierCalls } from './predecessors.ts';
 import { isAwaitedCall } from './separate-updates.ts';
 import { withGuardsForStack } from './shared-guards.ts';
@@ -265,6 +266,7 @@ export function withDeploy(
     readonly stackCalls?: StackCalls | undefined;
   },
 ): Outcome<ServiceResponse> {
+  if (stackCalls !== undefined) requireNoCopyOfPending(view, outcome.result.service, stackCalls);
   if (!managersHave(view, 'deploys')) return outcome;
   const { changes, result } = outcome;
   const { service, revision } = result;

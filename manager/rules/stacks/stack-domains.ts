@@ -110,11 +110,15 @@ export function canRunBeside(
       ? ['network of the host']
       : []),
   ];
-  const shared = new Set(
-    requested.flatMap(({ name }) => servicesBy.named(name)).flatMap((one) => exclusiveParts(one.spec)),
-  );
-  const claims = new Set(claimsOf(spec).filter((claim) => !shared.has(claim)));
-  return !requested.flatMap(claimsOf).some((claim) => claims.has(claim));
+  const claims = new Set(claimsOf(spec));
+  return requested.every((next) => {
+    // What one service shares with it already says nothing about another, which may be its successor.
+    const shared = servicesBy
+      .named(next.name)
+      .filter((stored) => wantsTasks(stored.spec) || !wantsTasks(next))
+      .flatMap((stored) => exclusiveParts(stored.spec));
+    return claimsOf(next).every((claim) => !claims.has(claim) || shared.includes(claim));
+  });
 }
 
 /** Returns a pruned service that has to stay for the sites of its stack, and can; undefined if it ends at once. */

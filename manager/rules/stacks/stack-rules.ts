@@ -29,6 +29,7 @@ import { deployReplicas } from '../mirrors/mirror-rules.ts';
 import { createNetworkRule } from '../networks/network-rules.ts';
 import { decideAbout, type Outcome, type RuleContext, type SteppedOutcome, type Steps } from '../rule.ts';
 import { serviceRemoval } from '../services/service-rules.ts';
+import { requireNoSecondWriter } from '../volumes/second-writers.ts';
 import { type StackBackups, stackBackupsRule } from '../volumes/stack-backups.ts';
 import { outlastingPrune, requireFreeAfterPrune, stackMoveWarnings } from './stack-domains.ts';
 import {
@@ -303,6 +304,7 @@ export function* deployStackSteps(
     hintFor,
   });
   const checked = warningsOf(findings, warnings);
+  requireNoSecondWriter(view, deployed, remaining);
   const all = [...networks, ...files, ...parts, ...remaining, ...remainingFiles];
   const stored = managersHave(view, 'deploys')
     ? asDeploy(view, context, {

@@ -25,3 +25,14 @@ it('other backups in a commit cause a deploy, but other backups in the swarm are
     assert.notEqual(after.fingerprint, before.fingerprint);
     assert.equal(after.differences, '');
   }));
+
+it('a commit may rename a database only if the repository prunes', () =>
+  withWebSwarm({}, async ({ folder, run, skep }) => {
+    const file = join(folder, 'compose.yaml');
+    const compare = ['gitops', 'compare', '--root', folder, 'shop'];
+    await writeFile(file, stackKeeping(7));
+    await skep('stack', 'deploy', '--detach', '-c', file, 'shop');
+    await writeFile(file, stackKeeping(7).replace('db:', 'pg:'));
+    assert.match((await run(compare)).stdout, /would run the same program.*--prune/);
+    assert.match((await run([...compare, '--prune'])).stdout, /shop_pg: created.*shop_db: removed/);
+  }));

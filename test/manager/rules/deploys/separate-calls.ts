@@ -10,14 +10,19 @@ import { type openApplication, requestOf } from './application.ts';
 type Application = ReturnType<typeof openApplication>;
 
 /** Deploys like `docker stack deploy --prune`: removals first, then a call for each service, with long pauses. */
-export async function deployInCalls(app: Application, file: object, pauseMs = 0): Promise<void> {
+export async function deployInCalls(
+  app: Application,
+  file: object,
+  pauseMs = 0,
+  { prune = true } = {},
+): Promise<void> {
   const specs = (await requestOf(file)).services.map(({ spec }) => ({
     ...spec,
     task: { ...spec.task, networks: [] },
   }));
   const runId = randomUUID();
   for (const { id, spec } of [...app.view.services.values()])
-    if (specs.every(({ name }) => name !== spec.name))
+    if (prune && specs.every(({ name }) => name !== spec.name))
       app.ask((view, by) => withRemoval(view, by, removeServiceRule(view, id), runId));
   const sentIds: string[] = [];
   for (const spec of specs) {

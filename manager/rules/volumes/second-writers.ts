@@ -1,0 +1,123 @@
+// A service that is renamed without a prune would run twice on the same files, which destroys a database. Different
+// programs may share files, and so may all services that one file names.
+
+import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
+import type { Service, ServiceSpec, StackCalls } from '../../../lib/domain/objects.ts';
+import { failedPrecondition } from '../../../lib/errors.ts';
+import { parseReferenceOrNull } from '../../../lib/images/image-reference.ts';
+import { isSameData } from '../../../lib/same-data.ts';
+import { jobOf } from '../../../lib/schedules/schedule.ts';
+import { replicasOf, wantsNoTasks } from '../../../lib/services/service-mode.ts';
+import { containersOf } from '../../../lib/services/sidecars.ts';
+import { mounterOf, namingOf, taskVolumes } from '../../../lib/services/task-volumes.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
+import { isSameName } from '../../../lib/text/same-name.ts';
+import type { StackPart } from '../../../proto/messages.ts';
+import type { StoreView } from '../../store/store.ts';
+
+const SYSTEM_PATH = /^\/(dev|etc|proc|run|sys|var\/run)(\/|$)/;
+
+interface Writer {
+  readonly spec: ServiceSpec;
+  readonly container: ContainerSpec;
+  /** The name of a volume, or a path of the node. */
+  readonly source: string;
+  /** Equal for those that have the same files at the same path. */
+  readonly place: readonly string[];
+}
+
+/** Leaves out caches, and the files that the replicas of the service may share anyway. */
+function writersOf({ volumes }: StoreView, service: Service): readonly Writer[] {
+  const { spec } = service;
+  if (jobOf(spec) !== undefined || (wantsNoTasks(spec) && spec.autoscale === undefined)) return [];
+  const { constraints, maxReplicasPerNode } = spec.task.placement;
+  const isAlone = replicasOf(spec.mode) <= 1 || maxReplicasPerNode === 1;
+  const named = taskVolumes(mounterOf(service, 1));
+  return containersOf(spec.task).flatMap((container) =>
+    container.mounts.flatMap((mount) => {
+      if (mount.kind === 'tmpfs' || mount.readOnly || mount.source === '') return [];
+      const { name: source = mount.source, naming } = named.find((one) => one.mount === mount) ?? {};
+      if (SYSTEM_PATH.test(source) || volumes.get(source)?.spec.scope === 'each-node') return [];
+      if ((!isAlone && naming !== 'slot') || namingOf(source) === 'task') return [];
+      const within = mount.kind === 'volume' ? [mount.subpath ?? ''] : constraints;
+      return { spec, container, source, place: [source, mount.target, ...within] };
+    }),
+  );
+}
+
+/** Returns `postgres` for any tag and registry; empty for a built image, which is renamed with its service. */
+function imageNameOf({ spec, container: { image } }: Writer): string {
+  const name = parseReferenceOrNull(image)?.path.split('/').at(-1) ?? image;
+  return isSameName(name.replaceAll('-', '_'), spec.name.replaceAll('-', '_')) ? '' : name;
+}
+
+function commandOf({ container: { command, args } }: Writer): readonly string[] {
+  return [...command, ...args];
+}
+
+/** True without a command, for mere options, and for `redis-server --save 60` in the image `redis`. */
+function runsProgramOfImage(writer: Writer): boolean {
+  const [first = '-', second = '-'] = commandOf(writer);
+  const name = imageNameOf(writer);
+  return first.startsWith('-') || (name !== '' && first.startsWith(name) && second.startsWith('-'));
+}
+
+function isSameProgram(old: Writer, next: Writer): boolean {
+  if (imageNameOf(old) !== imageNameOf(next)) return false;
+  return isSameData(commandOf(old), commandOf(next)) || [old, next].every(runsProgramOfImage);
+}
+
+function isCopy(old: Writer, next: Writer): boolean {
+  const settingsOf = (one: Writer) => [imageNameOf(one), commandOf(one), [...one.container.env].sort()];
+  return isSameData(settingsOf(old), settingsOf(next));
+}
+
+/** Returns the writer among `others` that the service would join. What it writes already does not count. */
+function joinedWriter(
+  view: StoreView,
+  service: Service,
+  others: readonly Service[],
+  isSame: (old: Writer, next: Writer) => boolean,
+): Writer | undefined {
+  const stored = view.services.get(service.id);
+  const before = stored === undefined ? [] : writersOf(view, stored);
+  const added = writersOf(view, service).filter(
+    ({ place }) => !before.some((one) => isSameData(one.place, place)),
+  );
+  if (added.length === 0) return undefined;
+  return others
+    .flatMap((other) => writersOf(view, other))
+    .find((old) => added.some((next) => isSameData(old.place, next.place) && isSame(old, next)));
+}
+
+function refuse({ spec }: Service, { source, spec: old }: Writer, wayToShare: string): never {
+  throw failedPrecondition(
+    `service ${spec.name} would run the same program on the files in ${source} as ${old.name}, which can destroy them`,
+    {
+      help: `if it replaces ${old.name}, deploy with --prune or remove that first; to run both, ${wayToShare}`,
+    },
+  );
+}
+
+/** Throws FAILED_PRECONDITION if a deployed service doubles one that has left the file and is not pruned. */
+export function requireNoSecondWriter(
+  view: StoreView,
+  deployed: readonly Service[],
+  leftovers: readonly StackPart[],
+): void {
+  const left = leftovers.flatMap(({ id, outcome }) => (outcome === 'left' && view.services.get(id)) || []);
+  for (const service of left.length === 0 ? [] : deployed) {
+    const old = joinedWriter(view, service, left, isSameProgram);
+    if (old !== undefined) refuse(service, old, 'have both in the files of this deploy');
+  }
+}
+
+/** A service that Docker's client has not sent yet may still be in its file, so only a new copy of it is refused. */
+export function requireNoCopyOfPending(view: StoreView, service: Service, { pendingIds }: StackCalls): void {
+  if (view.services.has(service.id)) return;
+  const pending = pendingIds
+    .flatMap((id) => view.services.get(id) ?? [])
+    .filter((other) => stackOf(other) === stackOf(service));
+  const old = joinedWriter(view, service, pending, isCopy);
+  if (old !== undefined) refuse(service, old, 'let them differ in a variable, or use skep stack deploy');
+}

@@ -1,0 +1,77 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { openApplication } from '../deploys/application.ts';
+import { deployInCalls } from '../deploys/separate-calls.ts';
+
+const DB = { image: 'postgres:1', volumes: ['data:/data'] };
+const REFUSAL = { message: /service app_pg would run the same program .* as app_db/, help: /--prune/ };
+
+function fileOf(services: object, name = 'data') {
+  return { services, volumes: { data: { name } } };
+}
+
+describe('a service that is renamed without a prune', () => {
+  for (const [what, both, changes, name] of [
+    ['the same volume', {}, {}],
+    ['the same script', { command: ['sh', '-c', 'serve'] }, {}],
+    ['a new tag and options', {}, { image: 'postgres:2', command: 'postgres -c x=1' }],
+    ['an image that is named after it', { image: 'app_db:1' }, { image: 'app_pg:1' }],
+    ['the same bind mount', { volumes: ['/srv/db:/data'] }, {}],
+    ['the same volumes of replicas', { deploy: { replicas: 2 } }, {}, 'data-{{.Task.Slot}}'],
+  ] as const) {
+    it(`is refused with ${what}`, async () => {
+      const app = openApplication();
+      await app.deploy(fileOf({ db: { ...DB, ...both } }, name));
+      const renamed = fileOf({ pg: { ...DB, ...both, ...changes } }, name);
+      await assert.rejects(app.deploy(renamed), REFUSAL);
+      await app.deploy(renamed, { prune: true });
+      assert.deepEqual([...app.view.services.keys()], [app.service('pg').id]);
+    });
+  }
+
+  for (const [what, db, pg, name] of [
+    ['another command', {}, { command: 'work' }],
+    ['another image', {}, { image: 'backup:1' }],
+    ['a read-only mount', {}, { volumes: ['data:/data:ro'] }],
+    ['a stopped predecessor', { deploy: { replicas: 0 } }, {}],
+    ['files that replicas share', { deploy: { replicas: 2 } }, {}],
+    ['a volume that is named after it', {}, {}, '{{.Service.Name}}'],
+  ] as const) {
+    it(`is created with ${what}`, async () => {
+      const app = openApplication();
+      await app.deploy(fileOf({ db: { ...DB, ...db } }, name));
+      await app.deploy(fileOf({ pg: { ...DB, ...pg } }, name));
+      assert.equal(app.view.services.size, 2);
+    });
+  }
+
+  it('may share the volume once a file has named both', async () => {
+    const app = openApplication();
+    for (const services of [{ db: DB }, { db: DB, pg: DB }, { pg: DB }])
+      assert.equal((await app.deploy(fileOf(services))).state, 'succeeded');
+  });
+
+  it("is refused for Docker's client, unlike a worker that is sent first", async () => {
+    const app = openApplication();
+    await deployInCalls(app, fileOf({ db: DB }));
+    await assert.rejects(deployInCalls(app, fileOf({ pg: DB }), 0, { prune: false }), REFUSAL);
+    await deployInCalls(app, fileOf({ pg: DB }));
+    await deployInCalls(app, fileOf({ worker: { ...DB, environment: { ROLE: 'worker' } }, pg: DB }));
+    assert.equal(app.view.services.size, 2);
+  });
+});
+
+describe('a service that is renamed with a prune', () => {
+  for (const [what, others] of [
+    ['a third service shares the volume', { backup: { ...DB, image: 'backup:1' } }],
+    ['its successor exists without tasks', { pg: { ...DB, deploy: { replicas: 0 } } }],
+  ] as const) {
+    it(`ends before its successor starts if ${what}`, async () => {
+      const app = openApplication();
+      await app.deploy(fileOf({ ...others, db: DB }));
+      await app.deploy(fileOf({ ...others, pg: { ...DB, image: 'postgres:crash' } }), { prune: true });
+      assert.ok(app.starts.includes('postgres:crash'));
+      assert.ok(!app.running().includes(DB.image));
+    });
+  }
+});
