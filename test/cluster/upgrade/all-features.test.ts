@@ -124,7 +124,7 @@ const FOURTH_FEATURES = [
 const FOURTH_VISIT = `log=$1; shift
 status() { curl -sk -m 20 --noproxy '*' -o /dev/null -w '%{http_code}' --connect-to "::$node:" "$@"; }
 until [ -e "$log.stop" ]; do for node; do
-  echo $(status https://wiki.test/) $(status https://shop.test/staff) $(status http://office.test/) $(status -m 1 http://node:8091/) >>"$log"; sleep 0.3
+  echo $(status https://wiki.test/) $(status https://shop.test/staff) $(status https://office.test/) $(status -m 1 http://node:8091/) >>"$log"; sleep 0.3
 done; done`;
 
 /** Scripts of visitors, and the line that each has to log. */
