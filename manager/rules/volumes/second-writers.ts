@@ -2,11 +2,12 @@
 // programs may share files, and so may all services that one file names.
 
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
-import type { Service, ServiceSpec, StackCalls } from '../../../lib/domain/objects.ts';
+import { isTerminal, type Service, type ServiceSpec, type StackCalls } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
 import { parseReferenceOrNull } from '../../../lib/images/image-reference.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
+import { mayRestart } from '../../../lib/services/restart-rule.ts';
 import { replicasOf, wantsNoTasks } from '../../../lib/services/service-mode.ts';
 import { containersOf } from '../../../lib/services/sidecars.ts';
 import { mounterOf, namingOf, taskVolumes } from '../../../lib/services/task-volumes.ts';
@@ -48,6 +49,7 @@ function writersOf({ volumes }: StoreView, service: Service): readonly Writer[] 
 /** Returns `postgres` for any tag and registry; empty for a built image, which is renamed with its service. */
 function imageNameOf({ spec, container: { image } }: Writer): string {
   const name = parseReferenceOrNull(image)?.path.split('/').at(-1) ?? image;
+  if (image.includes('/')) return name;
   return isSameName(name.replaceAll('-', '_'), spec.name.replaceAll('-', '_')) ? '' : name;
 }
 
@@ -68,8 +70,20 @@ function isSameProgram(old: Writer, next: Writer): boolean {
 }
 
 function isCopy(old: Writer, next: Writer): boolean {
-  const settingsOf = (one: Writer) => [imageNameOf(one), commandOf(one), [...one.container.env].sort()];
+  const settingsOf = (one: Writer) => [
+    imageNameOf(one),
+    commandOf(one),
+    [...one.container.env].sort(),
+    one.spec.task.placement.constraints,
+  ];
   return isSameData(settingsOf(old), settingsOf(next));
+}
+
+function hasEndedForGood(view: StoreView, { id }: Service): boolean {
+  const tasks = view.tasksOfService(id);
+  return (
+    tasks.every(({ status }) => isTerminal(status.state)) && tasks.slice(-1).some((task) => !mayRestart(task))
+  );
 }
 
 /** Returns the writer among `others` that the service would join. What it writes already does not count. */
@@ -86,6 +100,7 @@ function joinedWriter(
   );
   if (added.length === 0) return undefined;
   return others
+    .filter((other) => !hasEndedForGood(view, other))
     .flatMap((other) => writersOf(view, other))
     .find((old) => added.some((next) => isSameData(old.place, next.place) && isSame(old, next)));
 }

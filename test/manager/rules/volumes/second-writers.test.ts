@@ -45,6 +45,25 @@ describe('a service that is renamed without a prune', () => {
     });
   }
 
+  it('is created if its predecessor has ended for good', async () => {
+    const app = openApplication();
+    const once = { ...DB, command: 'migrate', restart: 'no' };
+    for (const name of ['db', 'pg']) await app.deploy(fileOf({ [name]: once }));
+    assert.equal(app.view.services.size, 2);
+  });
+
+  const on = (node: string) => ({ ...DB, deploy: { placement: { constraints: [`node.id==${node}`] } } });
+  for (const [what, api, worker] of [
+    ['for another node', on('n1'), on('n2')],
+    ['with its own image', { ...DB, image: 'r.test/app-api' }, { ...DB, image: 'r.test/app-worker' }],
+  ] as const) {
+    it(`is not taken for a service ${what} that Docker's client sends first`, async () => {
+      const app = openApplication();
+      for (const services of [{ api }, { worker, api }]) await deployInCalls(app, fileOf(services));
+      assert.equal(app.view.services.size, 2);
+    });
+  }
+
   it('may share the volume once a file has named both', async () => {
     const app = openApplication();
     for (const services of [{ db: DB }, { db: DB, pg: DB }, { pg: DB }])
