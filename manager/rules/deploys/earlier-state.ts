@@ -52,19 +52,19 @@ function withoutChange(current: ServiceSpec, before: ServiceSpec, after: Service
   };
 }
 
-/** A secret returns only from content that never worked, and that nobody has replaced since. */
+/** A secret returns only from content that never worked. Only a user takes back a config that was replaced since. */
 function undoneFiles(
   before: ServiceSpec,
   after: ServiceSpec,
   current: ServiceSpec,
-  hasWorked: boolean,
+  { hasWorked, isByUser }: { readonly hasWorked: boolean; readonly isByUser: boolean },
 ): string[] {
   const secretIds = filesOfSpec(mainContainerOf(after.task), 'secret').map(({ id = '' }) => fileIdOf(id));
   const rotated = changedContents(after.task, current.task).filter((id) =>
     changedContents(before.task, current.task).includes(id),
   );
-  return changedContents(before.task, after.task).filter(
-    (id) => !secretIds.includes(id) || (!hasWorked && !rotated.includes(id)),
+  return changedContents(before.task, after.task).filter((id) =>
+    secretIds.includes(id) ? !hasWorked && !rotated.includes(id) : isByUser || !rotated.includes(id),
   );
 }
 
@@ -89,14 +89,14 @@ export function namesAfter(deploys: readonly Deploy[]): ReadonlySet<string> {
 
 /**
  * `undone` is sorted oldest first. `members` has the services of today, by their names in lowercase. Those that
- * `existed` before stay, even if they were removed by hand and deployed again. With `keepsSecrets`, only a
+ * `existed` before stay, even if they were removed by hand and deployed again. With `isByUser`, only a
  * service that has not run with the new content of a secret gets the old one.
  */
 export function earlierState(
   undone: readonly Deploy[],
   members: ReadonlyMap<string, Service>,
   existed: ReadonlySet<string>,
-  keepsSecrets: boolean,
+  isByUser: boolean,
 ): EarlierState {
   const services = new Map<string, EarlierService>();
   const recreated = new Set<string>();
@@ -104,7 +104,7 @@ export function earlierState(
   const working = new Set(
     undone
       .flatMap(({ parts }) => parts)
-      .flatMap(({ name, result }) => (keepsSecrets && result !== 'failed' && result !== 'old' ? name : [])),
+      .flatMap(({ name, result }) => (isByUser && result !== 'failed' && result !== 'old' ? name : [])),
   );
   for (const { packedRecord, parts } of undone.toReversed()) {
     const record = unpackRecord(packedRecord);
@@ -129,7 +129,7 @@ export function earlierState(
       else if (spec !== undefined && before !== undefined && after !== undefined) {
         const undoneFileIds = [
           ...later.undoneFileIds,
-          ...undoneFiles(before, after, spec, working.has(name)),
+          ...undoneFiles(before, after, spec, { hasWorked: working.has(name), isByUser }),
         ];
         services.set(key, { ...later, spec: withoutChange(spec, before, after), undoneFileIds });
       }

@@ -69,19 +69,24 @@ it('a rollback warns if a service returns whose volume is gone', async () => {
   assert.match(warnings.join(), /no node has its earlier volume app_rows/);
 });
 
-for (const file of ['one', 'two']) {
-  it(`a deploy with the secret "${file}" is taken back although that was rotated meanwhile`, async () => {
+for (const [kind, file] of [
+  ['secret', 'one'],
+  ['secret', 'two'],
+  ['config', 'two'],
+] as const) {
+  const key = `${kind}s` as const;
+  it(`a deploy with the ${kind} "${file}" is taken back although that was rotated meanwhile`, async () => {
     const app = openApplication();
     const fileOf = (image: string, file: string) => ({
-      services: { web: { image, 'x-before-deploy': 'migrate', secrets: ['key'] } },
-      secrets: { key: { file } },
+      services: { web: { image, 'x-before-deploy': 'migrate', [key]: ['key'] } },
+      [key]: { key: { file } },
     });
     await app.deploy(fileOf('web:1', 'one'));
     await app.deploy(fileOf('web:slow', file), { rollbackOnFailure: { timeoutMs: 100_000 } });
     const data = Buffer.from('rotated');
     app.ask((view, by) =>
       updateFileRule(view, by, {
-        kind: 'secret',
+        kind,
         reference: 'app_key',
         addLabels: {},
         removeLabels: [],
@@ -89,8 +94,8 @@ for (const file of ['one', 'two']) {
       }),
     );
     app.wait();
-    const { image, secrets } = app.service('web').spec.task.container;
-    const content = app.view.secrets.get(secrets?.items[0]?.id ?? '')?.data ?? [];
+    const { image, [key]: files } = app.service('web').spec.task.container;
+    const content = app.view[key].get(files?.items[0]?.id ?? '')?.data ?? [];
     assert.deepEqual([image, Buffer.from(content).toString()], ['web:1', 'rotated']);
   });
 }
