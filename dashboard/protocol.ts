@@ -66,7 +66,7 @@ export interface ServiceRow {
   readonly release?: { readonly kind: 'canary' | 'blue-green'; readonly share: number };
   /** Only with autoscaling. */
   readonly autoscale?: { readonly minReplicas: number; readonly maxReplicas: number };
-  /** Only for jobs. */
+  /** The replicas that have succeeded and do not run again; absent = none. */
   readonly completed?: number;
   /** As `service ls` shows them: `*:80->8080/tcp`. */
   readonly ports: readonly string[];

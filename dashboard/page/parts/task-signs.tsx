@@ -32,14 +32,15 @@ export function State({ of: { tone, text } }: { readonly of: Standing }) {
 
 /** Shows the running and the wanted tasks. Tasks beyond those, as during a canary, are counted apart. */
 export function Count({ of: service }: { readonly of: ServiceRow }) {
-  const { running, desired } = service;
+  const { running, desired, completed = 0 } = service;
   const shown = isJob(service) ? running : Math.min(running, desired);
   const tone = standingOf(service)?.tone;
   const hasProblem = problemsOfService(useLive().problems, service.id).some(
     ({ problem }) => problem.severity !== 'hint',
   );
   const markIfComplete = tone === 'starting' ? 'changing' : hasProblem ? 'troubled' : '';
-  const mark = tone === 'failed' ? 'troubled' : running < desired ? 'short' : markIfComplete;
+  const isShort = running + (isJob(service) ? 0 : completed) < desired;
+  const mark = tone === 'failed' ? 'troubled' : isShort ? 'short' : markIfComplete;
   return (
     <span class={`count ${mark}`}>
       <b>{shown}</b>

@@ -71,7 +71,9 @@ export function stackStandings(
     const standing = standingOf(service);
     if (standing?.tone === 'failed') add('failed', `${service.name}: ${standing.text}`);
   }
-  const short = services.filter((one) => one.running < one.desired && !isJob(one) && !isUpdating(one));
+  const short = services.filter(
+    (one) => one.running + (one.completed ?? 0) < one.desired && !isJob(one) && !isUpdating(one),
+  );
   if (short.length > 0) add('sick', `${counted(short.length, 'service')} with too few tasks`);
   if (repository?.suspended) add('waiting', 'suspended');
   if (repository?.state === 'out-of-sync') add('sick', 'differs from git');

@@ -16,6 +16,7 @@ import { scheduleSummary } from '../../../lib/schedules/run-text.ts';
 import { lastResult } from '../../../lib/schedules/runs.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { fileIdOf, versionOf } from '../../../lib/services/file-versions.ts';
+import { mayRestart } from '../../../lib/services/restart-rule.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { imageProgress, taskReason } from '../../../lib/services/task-reason.ts';
 import { slotsOf, taskVolumes } from '../../../lib/services/task-volumes.ts';
@@ -267,8 +268,23 @@ function scheduleOfRow(service: Service): Pick<ServiceRow, 'schedule'> {
   };
 }
 
+/** Counts those that have succeeded and are not restarted, such as a migration; undefined for none. */
+function finishedReplicas(view: StoreView, { id, specVersion }: Service): number | undefined {
+  const finished = view
+    .tasksOfService(id)
+    .filter(
+      (task) => task.specVersion === specVersion && task.status.state === 'COMPLETE' && !mayRestart(task),
+    );
+  return new Set(finished.map(({ slot, nodeId }) => slot || nodeId)).size || undefined;
+}
+
 function serviceRow(view: StoreView, service: Service): ServiceRow {
-  const { running, desired, completed, outdated } = serviceStatus(view, service);
+  const {
+    running,
+    desired,
+    completed = finishedReplicas(view, service),
+    outdated,
+  } = serviceStatus(view, service);
   const { id, version, spec, updateStatus, scaling } = service;
   return {
     id,

@@ -180,3 +180,16 @@ describe('the tables of the dashboard', () => {
       assert.ok(!text.includes(leak));
   });
 });
+
+it('a replica counts as completed only if it is not restarted', () => {
+  const completedWith = (condition: 'none' | 'any') => {
+    const [service, task] = [sampleService('a', 'a'), sampleTask('t', 'a', 'n')];
+    const spec = { ...task.spec, restart: { ...task.spec.restart, condition } };
+    const ended = { ...task, spec, status: { ...task.status, state: 'COMPLETE' } } as const;
+    const store = createState();
+    const changes = [service, ended].map((object): Change => ({ kind: 'put', object }));
+    applyTransaction(store, { changes, proposedAtMs: 0 }, 1);
+    return (allRows(viewOfState(store)).get('services a') as { completed?: number }).completed;
+  };
+  assert.deepEqual([completedWith('none'), completedWith('any')], [1, undefined]);
+});

@@ -53,6 +53,7 @@ describe('the state in lists', () => {
     assert.equal(stateOf({ suspended: true }), 'suspended');
     assert.equal(stateOf({ state: 'out-of-sync' }), 'differs from git');
     assert.equal(stateOf({}, { running: 0 }), '1 service with too few tasks');
+    assert.equal(stateOf({}, { running: 0, desired: 1, completed: 1 }), stateOf({}, {}));
     assert.equal(stateOf({}, {}, [problemRow('route-not-served', 'service/web')]), '1 problem');
     assert.equal(
       stateOf({ state: 'failed', failedCommit: 'b'.repeat(40) }, { setback: 'withdrawn' }),
