@@ -100,12 +100,25 @@ function endedSlotsOf(view: StoreView, service: Service): readonly EndedSlot[] {
     .map(({ id }) => ({ slot: 0, nodeId: id }));
 }
 
+/** Reports whether one deploy has changed both, and the job returns to what the dependent awaited before that. */
+function returnsToOlderVersions(view: StoreView, job: Service, { turn }: Service): boolean {
+  const part = view.deploys.get(turn?.deployId ?? '')?.parts.find(({ id }) => id === job.id);
+  if (part?.change !== 'updated' || part.specVersion !== job.specVersion - 1) return false;
+  return view
+    .tasksOfService(job.id)
+    .some(
+      ({ spec, specVersion }) =>
+        specVersion === job.specVersion - 2 && versionKey(spec) === versionKey(job.spec.task),
+    );
+}
+
 /** Returns the run that a rollback has left before it completed, with the versions that were waiting for it. */
 function withdrawnRun(
   view: StoreView,
-  { id, spec, specVersion, history }: Service,
+  job: Service,
   dependents: readonly Service[],
 ): VersionHistory['withdrawn'] {
+  const { id, spec, specVersion, history } = job;
   const earlier = history?.withdrawn?.key === versionKey(spec.task) ? undefined : history?.withdrawn;
   const key = history?.returned?.leftKey;
   const leftTasks = view.tasksOfService(id).filter((task) => task.specVersion === specVersion - 1);
@@ -114,7 +127,9 @@ function withdrawnRun(
     const tasks = view.tasksOfService(dependent.id);
     const current = dependent.spec.task;
     const returnsToo = dependent.updateStatus?.state === 'rollback_started' || hasJustReturned(dependent);
-    const versions = [current, ...tasks.filter(isWanted).map((task) => task.spec)];
+    const older =
+      earlier === undefined && returnsToOlderVersions(view, job, dependent) ? [] : tasks.filter(isWanted);
+    const versions = [current, ...older.map((task) => task.spec)];
     return [...new Map(versions.map((version) => [versionKey(version), version]))]
       .filter(([, version]) => !isCleared(dependent, tasks, version))
       .flatMap(([waiting]) => (returnsToo && waiting === versionKey(current) ? [] : waiting));

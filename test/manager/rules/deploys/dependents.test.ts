@@ -41,3 +41,18 @@ it('nothing waits for a global job on a node that it has left', async () => {
   app.ask(() => ({ changes: [{ kind: 'put', object }], result: undefined }));
   assert.deepEqual(app.running(), ['web:1']);
 });
+
+it('a version that has never run starts after its own migration, although the next one is rolled back', async () => {
+  const app = openApplication();
+  const shopOf = (tag: string) => ({
+    services: {
+      migrate: { ...fileOf(tag).services.migrate, deploy: { update_config: { failure_action: 'rollback' } } },
+      api: { image: `api:${tag}`, depends_on: fileOf(tag).services.report.depends_on },
+    },
+  });
+  await app.deploy(shopOf('slow'));
+  await app.deployBriefly(shopOf('unmigrated'), OR_BACK);
+  app.endTask('migrate', 'COMPLETE');
+  app.wait();
+  assert.deepEqual(app.running(), ['api:slow']);
+});
