@@ -225,7 +225,7 @@ describe(`a swarm of ${VERSION} with all its features in use`, { skip: skip || n
         .sort(),
       services: Object.fromEntries(services.map(({ spec, endpoint }) => [spec.name, { spec, endpoint }])),
       nodes: Object.fromEntries(nodes.map(({ id, spec }) => [id, spec])),
-      lists: await Promise.all(LISTS.map(runReleased)),
+      lists: (await Promise.all(LISTS.map(runReleased))).map((list) => list.replace(/(\w+ )+ago$/gm, '')),
     };
   };
 
