@@ -112,6 +112,19 @@ function returnsToOlderVersions(view: StoreView, job: Service, { turn }: Service
     );
 }
 
+/** The job waits for its last run to end, so the rollback of the dependent may be over by then. */
+function haveReturnedTogether(view: StoreView, job: Service, dependent: Service): boolean {
+  const deploy = view.deploysBy.ofService(job.id).at(-1);
+  return (
+    deploy?.action === 'rollback' &&
+    [job, dependent].every(({ id, specVersion }) =>
+      deploy.parts.some(
+        (part) => part.id === id && part.change === 'updated' && part.specVersion === specVersion,
+      ),
+    )
+  );
+}
+
 /** Returns the run that a rollback has left before it completed, with the versions that were waiting for it. */
 function withdrawnRun(
   view: StoreView,
@@ -126,7 +139,10 @@ function withdrawnRun(
   const dependentKeys = dependents.flatMap((dependent) => {
     const tasks = view.tasksOfService(dependent.id);
     const current = dependent.spec.task;
-    const returnsToo = dependent.updateStatus?.state === 'rollback_started' || hasJustReturned(dependent);
+    const returnsToo =
+      dependent.updateStatus?.state === 'rollback_started' ||
+      hasJustReturned(dependent) ||
+      haveReturnedTogether(view, job, dependent);
     const older =
       earlier === undefined && returnsToOlderVersions(view, job, dependent) ? [] : tasks.filter(isWanted);
     const versions = [current, ...older.map((task) => task.spec)];

@@ -56,3 +56,17 @@ it('a version that has never run starts after its own migration, although the ne
   app.wait();
   assert.deepEqual(app.running(), ['api:slow']);
 });
+
+it('such a version also starts if its rollback has ended before the next migration', async () => {
+  const app = openApplication();
+  const shopOf = (tag: string) => {
+    const { migrate, report } = fileOf(tag).services;
+    return { services: { migrate, api: { image: `api:${tag}`, depends_on: report.depends_on } } };
+  };
+  await app.deploy(shopOf('slow'));
+  await app.deployBriefly(shopOf('slower'), { rollbackOnFailure: { timeoutMs: 70_000 } });
+  app.endTask('migrate', 'COMPLETE');
+  app.wait();
+  app.endTask('migrate', 'FAILED');
+  assert.deepEqual(app.running(), ['api:slow']);
+});
