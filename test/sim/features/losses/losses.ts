@@ -86,12 +86,14 @@ async function loseServer(world: World, counts: Record<string, number>): Promise
   const before = findWorking(world);
   const bringBack = cutPowerOf(world, machine);
   const gapsMs = new Map<string, number>();
+  let wasHeld = false;
   for (let awayMs = 0; awayMs < AWAY_MS; awayMs += LOOK_MS) {
+    wasHeld ||= [...(world.view?.volumes.values() ?? [])].some(({ hold }) => hold !== undefined);
     const working = findWorking(world);
     for (const key of before.keys()) if (!working.has(key)) gapsMs.set(key, (gapsMs.get(key) ?? 0) + LOOK_MS);
     await pause(clock, LOOK_MS);
   }
-  checkVerdict(verdict, { before, after: findWorking(world), gapsMs });
+  checkVerdict(verdict, { before, after: findWorking(world), gapsMs, wasHeld });
   const cases = verdict.outages.map(({ kind, effect }) => `foreseen: ${kind} ${effect}`);
   if (verdict.mayFail) cases.push('lost nodes that may fail');
   for (const name of cases) counts[name] = (counts[name] ?? 0) + 1;

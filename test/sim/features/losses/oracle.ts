@@ -19,6 +19,8 @@ export interface Observed {
   readonly before: Working;
   readonly after: Working;
   readonly gapsMs: ReadonlyMap<string, number>;
+  /** True if a scheduled backup has stopped tasks meanwhile. */
+  readonly wasHeld: boolean;
 }
 
 function canWrite({ mounts }: Container): boolean {
@@ -50,7 +52,7 @@ export function findWorking(world: World): Working {
 
 export function checkVerdict(
   { node, mayFail, outages }: NodeVerdict,
-  { before, after, gapsMs }: Observed,
+  { before, after, gapsMs, wasHeld }: Observed,
 ): void {
   for (const [key, count] of before) {
     const listed = outages.filter(({ kind, name }) => `${kind} ${name}` === key);
@@ -64,7 +66,7 @@ export function checkVerdict(
     if (left === 0 || key === QUORUM) continue;
     const { downMs = 0 } = listed.find(({ effect }) => effect === 'interrupted') ?? {};
     const gapMs = gapsMs.get(key) ?? 0;
-    const isRight = downMs === 0 ? gapMs === 0 : Math.abs(gapMs - downMs) <= TOLERANCE_MS;
+    const isRight = downMs === 0 && !wasHeld ? gapMs === 0 : Math.abs(gapMs - downMs) <= TOLERANCE_MS;
     assert.ok(isRight, `losses: the check has the wrong time, which was ${gapMs} ms: ${facts}`);
   }
 }
