@@ -15,15 +15,26 @@ const DIGEST = String.raw`{ find "$@" ! -type d -size +0 -printf '%P %s %T@\0' |
 const NO_FILES = 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855';
 
 /** Returns a digest of the names, sizes and times of all files, or of those that were changed after `sinceMs`. */
-async function digestOfFiles({ disk }: VolumeTable, name: string, sinceMs?: number): Promise<string> {
+async function digestOfFiles(folder: string, sinceMs?: number): Promise<string> {
   const newer = sinceMs === undefined ? [] : ['-newermt', `@${sinceMs / 1000}`];
-  const args = ['-c', DIGEST, 'sh', disk.dataFolder(name), ...newer];
+  const args = ['-c', DIGEST, 'sh', folder, ...newer];
   return (await runProgram('sh', args, { timeoutMs: 10 * MINUTE_MS })).slice(0, NO_FILES.length);
+}
+
+export async function hasFiles(folder: string): Promise<boolean> {
+  const args = [folder, '!', '-type', 'd', '-size', '+0', '-print', '-quit'];
+  return (await runProgram('find', args, { timeoutMs: 10 * MINUTE_MS })) !== '';
+}
+
+/** Makes former data an ordinary volume, which is never surplus and enters no mount. */
+export async function keepForGood(table: VolumeTable, name: string): Promise<void> {
+  const { cover, ...ordinary } = find(table, name);
+  if (cover?.endedAtMs !== undefined) await replaceRecord(table, name, ordinary);
 }
 
 /** Notes the files that a cover has just got from the image. */
 export async function noteSeed(table: VolumeTable, name: string, cover: Cover): Promise<void> {
-  const seed = await digestOfFiles(table, name);
+  const seed = await digestOfFiles(table.disk.dataFolder(name));
   await replaceRecord(table, name, { ...find(table, name), cover: { ...cover, seed } });
 }
 
@@ -39,7 +50,7 @@ export function adoptCover(table: VolumeTable, name: string, cover: Cover): void
 
 /** Files that cannot be listed count as written. */
 function isWritten(table: VolumeTable, name: string, { seed }: Cover, sinceMs?: number): Promise<boolean> {
-  return digestOfFiles(table, name, sinceMs).then(
+  return digestOfFiles(table.disk.dataFolder(name), sinceMs).then(
     (digest) => digest !== NO_FILES && digest !== seed,
     () => true,
   );

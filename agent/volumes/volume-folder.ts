@@ -117,7 +117,7 @@ async function isStorageEmpty(path: string): Promise<boolean> {
   return (await runProgram('find', args, { timeoutMs: LIST_TIMEOUT_MS })) === '';
 }
 
-async function hasNoEntries(path: string): Promise<boolean> {
+export async function hasNoEntries(path: string): Promise<boolean> {
   const folder = await opendir(path);
   try {
     return (await folder.read()) === null;

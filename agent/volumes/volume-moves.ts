@@ -1,6 +1,7 @@
 import type { Duplex } from 'node:stream';
-import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
+import { describeError, failedPrecondition, hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
+import { WHY_OUTSIDE } from '../../lib/services/hidden-volumes.ts';
 import { formatByteSize } from '../../lib/text/units.ts';
 import { timeStamp } from '../../lib/time/stamp.ts';
 import { pause, untilAborted } from '../../platform/system-clock.ts';
@@ -173,6 +174,11 @@ export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
       });
     }
     if (!exclusive) await programs.requireCopyPrograms(nodeName);
+    const [outside] = exclusive ? [] : await volumes.pathsOutside(name);
+    if (outside !== undefined)
+      throw failedPrecondition(
+        `after a move, its service would lack the files in ${outside}: ${WHY_OUTSIDE}`,
+      );
     const reason = 'is being moved to another node';
     const { volume, end } = await volumes.startReading(name, { identity: request.identity, reason });
     const { mountpoint, labels, createdAtMs } = volume;

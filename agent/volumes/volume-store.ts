@@ -7,6 +7,7 @@ import { requireLabels, requireVolumeName } from '../../lib/text/names.ts';
 import { LOCAL_DRIVER, validateVolumeDriver } from '../../lib/validation/volume-driver.ts';
 import { systemRandom } from '../../platform/system-clock.ts';
 import { copyUp } from './copy-up.ts';
+import type { InnerFolder } from './core/cover.ts';
 import {
   hasStorage,
   isAnonymous,
@@ -15,8 +16,9 @@ import {
   type VolumeRecord,
 } from './core/volume-record.ts';
 import type { VolumeUser, WantedVolume } from './core/wanted-volume.ts';
-import { adoptCover, endCover, noteSeed, pathsOutside } from './covers.ts';
-import { finishRestores, replaceRecord, type VolumeContent, volumeContent } from './volume-content.ts';
+import { adoptCover, endCover, keepForGood, noteSeed, pathsOutside } from './covers.ts';
+import { uncoverFolders } from './inner-folders.ts';
+import { finishRestores, type VolumeContent, volumeContent } from './volume-content.ts';
 import { openVolumeFolder, type VolumeFolder } from './volume-folder.ts';
 import { recheck, recheckAll, requireData, requireDiskOfVolumes } from './volume-presence.ts';
 import {
@@ -87,6 +89,8 @@ export interface VolumeStore extends VolumeContent {
   dropOrphans(isKnown: (taskId: string) => boolean): Promise<void>;
   /** Returns the paths below a volume at which its tasks have written to a VOLUME of their image instead. */
   pathsOutside(name: string): Promise<readonly string[]>;
+  /** See {@link uncoverFolders}. */
+  uncover(folders: readonly InnerFolder[]): Promise<readonly string[]>;
   /** Notices the volumes and data that have vanished from the disks, or have come back. */
   recheck(): Promise<void>;
   /** Returns the users of a volume whose containers were told to stop, and have not ended yet. */
@@ -166,9 +170,7 @@ async function holdVolume(
       });
     if (cover !== undefined) await noteSeed(context, name, cover);
   }
-  // Former data that somebody mounts is never surplus.
-  const { cover: former, ...ordinary } = find(context, name);
-  if (former?.endedAtMs !== undefined) await replaceRecord(context, name, ordinary);
+  await keepForGood(context, name);
   addUser(context, name, user);
   return context.disk.dataFolder(name);
 }
@@ -311,6 +313,7 @@ function methods(context: StoreContext): VolumeStore {
       await removeAnonymous(context, ({ taskId, name }) => !isKnown(taskId) && !isUsed(context, name));
     },
     pathsOutside: (name) => pathsOutside(context, name),
+    uncover: (folders) => uncoverFolders(context, folders),
     recheck: () => recheckAll(context),
     stoppingUsers: (name) => usersOf(context, name).filter(({ isStopping }) => isStopping?.() === true),
     userIds: (name) => usersOf(context, name).map(({ taskId }) => taskId),

@@ -12,11 +12,12 @@ export function imageVolumeTargets(mounts: readonly Mount[], { volumes }: ImageV
   return [...new Set(volumes.map(normalizePath))].filter((path) => path !== '/' && !mounted.has(path));
 }
 
-/** A path that the image covers with an anonymous volume, although the mount around it is meant to keep files. */
+/** A VOLUME of the image below a mount that is meant to keep files. */
 interface HiddenPath {
   readonly path: string;
   /** The source of that mount; empty for a bind mount. */
   readonly volume: string;
+  readonly mount: Exclude<Mount, { kind: 'tmpfs' }>;
 }
 
 export function hiddenPaths(mounts: readonly Mount[], image: ImageVolumes): readonly HiddenPath[] {
@@ -26,7 +27,7 @@ export function hiddenPaths(mounts: readonly Mount[], image: ImageVolumes): read
   return imageVolumeTargets(mounts, image).flatMap((path) => {
     const mount = innermostFirst.find(({ prefix }) => path.startsWith(prefix))?.mount;
     if (mount === undefined || mount.kind === 'tmpfs' || mount.source === '' || mount.readOnly) return [];
-    return { path, volume: mount.kind === 'volume' ? mount.source : '' };
+    return { path, mount, volume: mount.kind === 'volume' ? mount.source : '' };
   });
 }
 

@@ -1,4 +1,5 @@
 import { hiddenPaths, imageVolumeTargets } from '../containers/anonymous-volumes.ts';
+import { nodeHas } from '../domain/abilities.ts';
 import type { ContainerSpec } from '../domain/container-spec.ts';
 import type { Node, NodeImage, Service, ServiceSpec, TaskSpec } from '../domain/objects.ts';
 import { tryOr } from '../errors.ts';
@@ -31,6 +32,11 @@ export function hasWritableMount(node: Node, task: TaskSpec): boolean {
   );
 }
 
+/** Reports whether all nodes keep a VOLUME below a mount in that mount, or else fail its backups. */
+export function keepInnerFolders(nodes: Iterable<Node>): boolean {
+  return [...nodes].every((node) => nodeHas(node, 'innerFolders'));
+}
+
 /**
  * Returns a warning for each VOLUME of an image that is below a named volume or a bind mount, or only below
  * `volumeName`. Images that no node has yet cause no warnings.
@@ -47,13 +53,16 @@ export function hiddenVolumeWarnings(
     .filter(({ volume }) => volumeName === undefined || volume === volumeName)
     .map(({ path, volume }) => {
       const source = `${volume && `${volume}_`}${lastName(path).replaceAll(/[^\w.-]/g, '_')}`;
-      return `the files in ${path} are not in ${volume ? `volume ${volume}` : 'the bind mount'}, because the image has VOLUME ${path}: they are not backed up or moved, and each task starts without them. Save them with skep cp, then mount a volume there: source=${source},target=${path}`;
+      const mount = volume ? `volume ${volume}` : 'the bind mount';
+      if (keepInnerFolders(allNodes))
+        return `the image has VOLUME ${path} below ${mount}: if the image itself has files there, each task starts with those, and its changes stay outside of ${mount}`;
+      return `the files in ${path} are not in ${mount}, because the image has VOLUME ${path}: they are not backed up or moved, and each task starts without them. Save them with skep cp, then mount a volume there: source=${source},target=${path}`;
     });
 }
 
 /** Continues a sentence about the files that a task has written to such paths. */
 export const WHY_OUTSIDE =
-  'the image has a VOLUME there; mount a named volume at that path, or one without a name if the files are temporary';
+  'the image has a VOLUME there. If the task is from before 0.5.0, replace it with skep service update --force; otherwise mount a named volume at that path, or one without a name if the files are temporary';
 
 /** Returns a warning for each VOLUME of an image that is in no named volume at all. A mount at the path itself is a choice. */
 function unkeptWarnings(nodes: readonly Node[], container: ContainerSpec): readonly string[] {
@@ -87,6 +96,7 @@ export function hiddenInVolume(
   cluster: { readonly nodes: ReadonlyMap<string, Node>; readonly services: ReadonlyMap<string, Service> },
   volumeName: string,
 ): readonly string[] {
+  if (keepInnerFolders(cluster.nodes.values())) return [];
   const warnings = [...cluster.services.values()].flatMap((service) =>
     slotsMounting(service, volumeName)
       .slice(0, 1)

@@ -28,28 +28,40 @@ describe("an image's VOLUME below a named volume", { skip }, () => {
     const { exitCode, stderr } = await skep(cluster, 'h1', ...line.split(' '));
     assert.equal(exitCode, 0, stderr);
     assert.equal(
-      stderr.match(/^Warning: .*the files in \/data\/db are not in volume/gm)?.length,
+      stderr.match(/^Warning: .*VOLUME \/data\/db below volume/gm)?.length,
       1,
       `${line}: ${stderr}`,
     );
   }
 
-  it('causes a warning when the service is created, updated, backed up and moved', async () => {
+  it('keeps its files through an update, a move and a restore', async () => {
+    const run = (line: string) => requireSkep(cluster, 'h1', ...line.split(' '));
     const options = '--stop-grace-period 0s --mount source=nest,target=/data --constraint node.hostname==h1';
-    await assertOneWarning(`service create --name db ${options} nested:1`);
-    await assertOneWarning(`volume backup nest --to ${KEPT}`);
-    await assertOneWarning('service update --detach --constraint-rm node.hostname==h1 db');
-    await assertOneWarning('service move db --to h2');
+    await run(`service create --name db ${options} nested:1`);
+    await requireSkep(cluster, 'h1', 'exec', 'db.1', 'sh', '-c', 'echo mine >/data/db/row');
+    await run('service update --force --constraint-rm node.hostname==h1 db');
+    assert.match(await run('exec db.1 cat /data/db/row'), /mine/);
+    await run(`volume backup nest --to ${KEPT}`);
+    await run('exec db.1 rm /data/db/row');
+    await run(`volume backup restore nest --from ${KEPT} --stop`);
+    await run('service move db --to h2');
+    assert.match(await run('exec db.1 cat /data/db/row'), /mine/);
   });
 
-  it('fails backups once a task has written there, and keeps the files', async () => {
+  it('fails backups and moves once a task has written among files of the image, and keeps them', async () => {
     const run = (line: string) => requireSkep(cluster, 'h1', ...line.split(' '));
     const options = '--stop-grace-period 0s --mount source=pg,target=/data --constraint node.hostname==h1';
     await run('service rm db');
-    await run(`service create --name pg ${options} nested:1`);
+    const folder = join(cluster.folder, 'seeded');
+    mkdirSync(folder);
+    writeFileSync(join(folder, 'Dockerfile'), 'FROM nested:1\nCOPY Dockerfile /data/db/\n');
+    await run(`build -t seeded:1 ${folder}`);
+    await assertOneWarning(`service create --name pg ${options} seeded:1`);
     await requireSkep(cluster, 'h1', 'exec', 'pg.1', 'sh', '-c', 'echo mine >/data/db/row');
     for (const backup of ['swarm backup', 'volume backup pg', 'volume backup pg --stop'])
       await assert.rejects(run(`${backup} --to ${KEPT}`), /the files in \/data\/db/);
+    await run('service update --constraint-rm node.hostname==h1 pg');
+    await assert.rejects(run('service move pg --to h2'), /the files in \/data\/db/);
     assert.match(await run('exec pg.1 cat /data/db/row'), /mine/);
     await run('service scale pg=0');
     const former = await eventually(

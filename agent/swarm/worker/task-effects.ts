@@ -6,6 +6,7 @@ import { isSidecar } from '../../../lib/services/sidecar-task.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
 import { isUnproven } from '../../../lib/services/unproven-images.ts';
+import { normalizePath } from '../../../lib/text/normalize-path.ts';
 import { checkBinds } from '../../containers/executor/bind-sources.ts';
 import type { ContainerBind } from '../../containers/executor/executor.ts';
 import { startOrFind } from '../../containers/executor/executor-calls.ts';
@@ -21,6 +22,7 @@ import { beginStop, MAX_WITHDRAWAL_WAIT_MS } from './core/drain-step.ts';
 import {
   firstVolumeWait,
   imageOf,
+  innerFoldersOf,
   isWanted,
   type SidecarStep,
   type TaskRecord,
@@ -147,14 +149,36 @@ async function prepare(context: WorkerContext, record: TaskRecord): Promise<void
   return setStatus(context, record, { state: 'READY', timestampMs, message: 'prepared' });
 }
 
+/** Returns the image without the VOLUMEs at which the task gets a folder of its own mounts. */
+async function withoutInnerVolumes(
+  { volumes, records, facts }: WorkerContext,
+  { task }: TaskRecord,
+  resolved: ResolvedImage,
+): Promise<ResolvedImage> {
+  const { image } = resolved;
+  const folders = innerFoldersOf(task, facts.hostname, image.config);
+  if (folders.length === 0) return resolved;
+  // The previous task may have ended just now, with its files still in a cover.
+  for (const other of [...records.values()]) {
+    const hasEnded =
+      other.container === undefined ? isTerminal(other.status.state) : other.container.exit !== null;
+    if (hasEnded && other.task.serviceId === task.serviceId && !isWanted(other.sidecar?.main ?? other))
+      await volumes.releaseAndPrune(other.task.id);
+  }
+  const uncovered = await volumes.uncover(folders);
+  const left = image.config.volumes.filter((path) => !uncovered.includes(normalizePath(path)));
+  return { ...resolved, image: { ...image, config: { ...image.config, volumes: left } } };
+}
+
 async function startContainer(
   context: WorkerContext,
   record: TaskRecord,
   secretFiles: readonly ContainerBind[],
 ): Promise<void> {
   const { task } = record;
-  const image = context.images.resolve(imageOf(record));
-  const volumeFolders = await holdVolumes(context, record, image);
+  const resolved = context.images.resolve(imageOf(record));
+  const volumeFolders = await holdVolumes(context, record, resolved);
+  const image = await withoutInnerVolumes(context, record, resolved);
   const logPath = taskLogPath(context.folder, task.id);
   const facts = { ...context.facts, logPath, volumeFolders, secretFiles };
   // This can fail while the network is not ready yet, so it comes before `startTried`.

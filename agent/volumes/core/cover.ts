@@ -13,6 +13,23 @@ export interface Cover {
   readonly seed?: string;
   /** When it became former data. */
   readonly endedAtMs?: number;
+  /** True once its files have begun to enter the mount, so that a crash does not leave half of them. */
+  readonly isEntering?: boolean;
+}
+
+/** The folder of a mount that a cover would hide. */
+export interface InnerFolder {
+  readonly coverName: string;
+  readonly cover: Cover;
+  /** The name of the volume, or the path on the node. */
+  readonly source: string;
+  readonly subpath: string;
+  /** The path from the mount to the folder. */
+  readonly below: string;
+}
+
+export function isSamePlace({ volume, service, slot, path }: Cover, other: Cover): boolean {
+  return volume === other.volume && service === other.service && slot === other.slot && path === other.path;
 }
 
 export function isCover(value: unknown): value is Cover {
@@ -32,9 +49,8 @@ const KEPT_LATEST = 2;
 /** Returns the former covers of the same place as `of` that would fill the disk. A crash loop pushes out no long run. */
 export function surplusCovers(records: readonly Covering[], of: Cover): readonly string[] {
   const runs = records.flatMap(({ name, createdAtMs, cover }) => {
-    const { volume, service, slot, path, endedAtMs } = cover ?? {};
-    const isSame = volume === of.volume && service === of.service && slot === of.slot && path === of.path;
-    return isSame && endedAtMs !== undefined ? { name, endedAtMs, lifeMs: endedAtMs - createdAtMs } : [];
+    if (cover?.endedAtMs === undefined || !isSamePlace(cover, of)) return [];
+    return { name, endedAtMs: cover.endedAtMs, lifeMs: cover.endedAtMs - createdAtMs };
   });
   const short = runs.filter(({ lifeMs }) => lifeMs >= 0 && lifeMs < HOUR_MS);
   const long = runs.filter(({ lifeMs }) => lifeMs >= HOUR_MS);

@@ -1,7 +1,16 @@
 import assert from 'node:assert/strict';
-import { readFileSync, utimesSync } from 'node:fs';
+import {
+  chownSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  utimesSync,
+} from 'node:fs';
 import { describe, it, type TestContext } from 'node:test';
-import { volumesOf } from '../../../agent/swarm/worker/core/task-record.ts';
+import { innerFoldersOf, volumesOf } from '../../../agent/swarm/worker/core/task-record.ts';
 import type { VolumeStore } from '../../../agent/volumes/volume-store.ts';
 import type { Mount } from '../../../lib/domain/container-spec.ts';
 import { MINUTE_MS } from '../../../lib/text/units.ts';
@@ -94,5 +103,79 @@ describe("an image's VOLUME below a mount of a task", { skip: reasonToSkip() }, 
       await store.releaseAndPrune('reader');
     }
     assert.equal(keptRows().sort().join(''), '0125689');
+  });
+});
+
+describe('a VOLUME without files below a mount of a task', { skip: reasonToSkip() }, () => {
+  async function openEmpty(test: TestContext) {
+    const node = await openNode(test);
+    const { place, store } = node;
+    const layers = [await place.layer('empty', [{ name: 'data/db/sub/.keep', data: '' }])];
+    const spec = taskSpec({ container: { ...taskSpec().container, mounts: [NEST] } });
+    const hold = async (id: string) =>
+      (await store.hold(user(id), volumesOfTask(id), layers)).get('/data/db');
+    const uncover = (id: string, of = store) =>
+      of.uncover(innerFoldersOf(task(id, 'db', 'RUNNING', { spec }), 'h1', { volumes: ['/data/db'] }));
+    return {
+      ...node,
+      hold,
+      uncover,
+      row: place.data('nest', 'db/row'),
+      begin: (id: string) => hold(id).then(() => uncover(id)),
+      async runEarlierRelease(id: string) {
+        const folder = await hold(id);
+        chownSync(`${folder}`, 70, 70);
+        place.write(`${folder}/row`, id);
+        await store.releaseAndPrune(id);
+      },
+    };
+  }
+
+  it('goes on with the files of an earlier release, once', async (test) => {
+    const { place, row, begin, runEarlierRelease, keptRows } = await openEmpty(test);
+    await runEarlierRelease('old');
+    assert.deepEqual(await begin('t1'), ['/data/db']);
+    assert.deepEqual([readFileSync(row, 'utf8'), statSync(place.data('nest', 'db')).uid], ['old', 70]);
+    rmSync(place.data('nest', 'db'), { recursive: true });
+    await begin('t2');
+    assert.deepEqual([readdirSync(place.data('nest', 'db')), keptRows()], [['sub'], ['old']]);
+  });
+
+  it('sets aside what the cover of that release has hidden', async (test) => {
+    const { place, row, begin, runEarlierRelease } = await openEmpty(test);
+    await runEarlierRelease('old');
+    place.write(row, 'hidden');
+    await begin('t1');
+    const aside = readdirSync(place.data('nest', '')).find((name) => name.startsWith('db_former_'));
+    assert.equal(readFileSync(row, 'utf8'), 'old');
+    assert.equal(readFileSync(place.data('nest', `${aside}/row`), 'utf8'), 'hidden');
+  });
+
+  it('leaves alone the files that another task uses', async (test) => {
+    const { place, row, begin, runEarlierRelease } = await openEmpty(test);
+    await begin('t1');
+    place.write(row, 'live');
+    await runEarlierRelease('old');
+    await begin('t2');
+    assert.equal(readFileSync(row, 'utf8'), 'live');
+  });
+
+  it('is not hidden by a later image with files, unless it has no data', async (test) => {
+    const { place, row, begin, start, uncover } = await openEmpty(test);
+    await begin('t1');
+    await start('t2');
+    assert.deepEqual(await uncover('t2'), []);
+    place.write(row, 'mine');
+    assert.deepEqual(await uncover('t2'), ['/data/db']);
+  });
+
+  it('follows no link out of the mount', async (test) => {
+    const { place, begin, runEarlierRelease } = await openEmpty(test);
+    await runEarlierRelease('old');
+    const outside = place.data('nest', '../outside');
+    mkdirSync(outside);
+    rmSync(place.data('nest', 'db'), { recursive: true });
+    symlinkSync(outside, place.data('nest', 'db'));
+    assert.deepEqual([await begin('t1'), readdirSync(outside)], [[], []]);
   });
 });

@@ -9,10 +9,12 @@ import {
 import { taskName } from '../../../../lib/identifiers.ts';
 import { mainContainerOf } from '../../../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../../../lib/services/task-template.ts';
+import { normalizePath } from '../../../../lib/text/normalize-path.ts';
 import { containerVolumes } from '../../../launch/request/container-request.ts';
 import { changedFiles, versionsWanted } from '../../../launch/secrets/wanted-files.ts';
 import { taskHealthOf } from '../../../launch/supervisor/core/health.ts';
 import { type SupervisedRecord, supervisionOf } from '../../../launch/supervisor/core/supervised-record.ts';
+import type { InnerFolder } from '../../../volumes/core/cover.ts';
 import type { VolumeUser, VolumeWait, WantedVolume } from '../../../volumes/core/wanted-volume.ts';
 import type { StopProgress } from './drain-step.ts';
 import type { PortsCheck } from './listen-step.ts';
@@ -181,6 +183,25 @@ export function volumesOf(task: Task, nodeHostname: string, image: ImageVolumes)
     return {
       ...wanted,
       cover: { path: found.path, volume: nameOf(found.volume), service: task.serviceName, slot: task.slot },
+    };
+  });
+}
+
+export function innerFoldersOf(
+  task: Task,
+  nodeHostname: string,
+  image: ImageVolumes,
+): readonly InnerFolder[] {
+  const wanted = volumesOf(task, nodeHostname, image);
+  return hiddenPaths(mainContainerOf(task.spec).mounts, image).flatMap(({ path, mount }) => {
+    const found = wanted.find(({ target }) => target === path);
+    if (found?.cover === undefined) return [];
+    return {
+      coverName: found.name,
+      cover: found.cover,
+      source: expandTemplate(mount.source, { task, nodeHostname }),
+      subpath: mount.kind === 'volume' ? (mount.subpath ?? '') : '',
+      below: path.slice(normalizePath(mount.target).length),
     };
   });
 }

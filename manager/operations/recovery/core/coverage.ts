@@ -2,7 +2,7 @@
 
 import { volumePath } from '../../../../lib/backups/snapshots.ts';
 import { nodeName } from '../../../../lib/cluster/nodes.ts';
-import { imageVolumeTargets } from '../../../../lib/containers/anonymous-volumes.ts';
+import { hiddenPaths, imageVolumeTargets } from '../../../../lib/containers/anonymous-volumes.ts';
 import { MAX_REPORTED_VOLUMES } from '../../../../lib/defaults.ts';
 import { nodeHas } from '../../../../lib/domain/abilities.ts';
 import type { ContainerSpec } from '../../../../lib/domain/container-spec.ts';
@@ -18,7 +18,7 @@ import { isDigest } from '../../../../lib/images/image-reference.ts';
 import { groupBy } from '../../../../lib/lists.ts';
 import { ownEntry } from '../../../../lib/same-data.ts';
 import { isCommandJob } from '../../../../lib/services/deploy-commands.ts';
-import { imageTest } from '../../../../lib/services/hidden-volumes.ts';
+import { imageTest, keepInnerFolders } from '../../../../lib/services/hidden-volumes.ts';
 import { specBefore } from '../../../../lib/services/previous-version.ts';
 import { mayServePrevious } from '../../../../lib/services/release.ts';
 import { isPerNode } from '../../../../lib/services/service-mode.ts';
@@ -309,11 +309,15 @@ export function serviceOmissions(tables: ObjectTables, services: readonly Servic
     ),
     ...containersOf(task).flatMap((container) => {
       const [held] = find(container);
+      const declared = { volumes: held?.image.volumes ?? [] };
+      const inner = keepInnerFolders(tables.nodes.values()) ? hiddenPaths(container.mounts, declared) : [];
       const anonymous = [
         ...container.mounts.flatMap((mount) =>
           mount.kind === 'volume' && mount.source === '' ? [mount.target] : [],
         ),
-        ...imageVolumeTargets(container.mounts, { volumes: held?.image.volumes ?? [] }),
+        ...imageVolumeTargets(container.mounts, declared).filter(
+          (target) => !inner.some(({ path }) => path === target),
+        ),
       ].map((path) => ({
         what: `${path} in service ${name}`,
         reason: 'it is an anonymous volume, which ends with its task',
