@@ -1,5 +1,5 @@
-// A service that is renamed without a prune would run twice on the same files, which destroys a database. Different
-// programs may share files, and so may all services that one file names.
+// A service that is renamed without a prune would run twice on the same files, which destroys a database. All
+// services that one file names may share files, and so may different programs from separate files.
 
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import { isTerminal, type Service, type ServiceSpec, type StackCalls } from '../../../lib/domain/objects.ts';
@@ -19,11 +19,13 @@ import type { StoreView } from '../../store/store.ts';
 const SYSTEM_PATH = /^\/(dev|etc|proc|run|sys|var\/run)(\/|$)/;
 
 interface Writer {
+  readonly serviceId: string;
   readonly spec: ServiceSpec;
   readonly container: ContainerSpec;
   /** The name of a volume, or a path of the node. */
   readonly source: string;
-  /** Equal for those that have the same files at the same path. */
+  readonly target: string;
+  /** Equal for those that have the same files. */
   readonly place: readonly string[];
 }
 
@@ -41,7 +43,14 @@ function writersOf({ volumes }: StoreView, service: Service): readonly Writer[] 
       if (SYSTEM_PATH.test(source) || volumes.get(source)?.spec.scope === 'each-node') return [];
       if ((!isAlone && naming !== 'slot') || namingOf(source) === 'task') return [];
       const within = mount.kind === 'volume' ? [mount.subpath ?? ''] : constraints;
-      return { spec, container, source, place: [source, mount.target, ...within] };
+      return {
+        serviceId: service.id,
+        spec,
+        container,
+        source,
+        target: mount.target,
+        place: [source, ...within],
+      };
     }),
   );
 }
@@ -74,6 +83,7 @@ function isCopy(old: Writer, next: Writer): boolean {
     imageNameOf(one),
     commandOf(one),
     [...one.container.env].sort(),
+    one.target,
     one.spec.task.placement.constraints,
   ];
   return isSameData(settingsOf(old), settingsOf(next));
@@ -107,11 +117,19 @@ function joinedWriter(
 
 function refuse({ spec }: Service, { source, spec: old }: Writer, wayToShare: string): never {
   throw failedPrecondition(
-    `service ${spec.name} would run the same program on the files in ${source} as ${old.name}, which can destroy them`,
+    `service ${spec.name} would write to the files in ${source} beside ${old.name}, which can destroy them`,
     {
       help: `if it replaces ${old.name}, deploy with --prune or remove that first; to run both, ${wayToShare}`,
     },
   );
+}
+
+/** Reports whether the last file with the service also had one of `deployed`, and so was an earlier version of theirs. */
+function hasLeftFileOf(view: StoreView, { serviceId }: Writer, deployed: readonly Service[]): boolean {
+  const last = view.deploysBy
+    .ofService(serviceId)
+    .findLast(({ scope, action }) => scope === 'stack' && action === 'deploy');
+  return deployed.some(({ id }) => last?.parts.some((part) => part.id === id));
 }
 
 /** Throws FAILED_PRECONDITION if a deployed service doubles one that has left the file and is not pruned. */
@@ -122,7 +140,12 @@ export function requireNoSecondWriter(
 ): void {
   const left = leftovers.flatMap(({ id, outcome }) => (outcome === 'left' && view.services.get(id)) || []);
   for (const service of left.length === 0 ? [] : deployed) {
-    const old = joinedWriter(view, service, left, isSameProgram);
+    const old = joinedWriter(
+      view,
+      service,
+      left,
+      (one, next) => isSameProgram(one, next) || hasLeftFileOf(view, one, deployed),
+    );
     if (old !== undefined) refuse(service, old, 'have both in the files of this deploy');
   }
 }

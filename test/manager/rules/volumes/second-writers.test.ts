@@ -4,7 +4,7 @@ import { openApplication } from '../deploys/application.ts';
 import { deployInCalls } from '../deploys/separate-calls.ts';
 
 const DB = { image: 'postgres:1', volumes: ['data:/data'] };
-const REFUSAL = { message: /service app_pg would run the same program .* as app_db/, help: /--prune/ };
+const REFUSAL = { message: /service app_pg would write to .* beside app_db/, help: /--prune/ };
 
 function fileOf(services: object, name = 'data') {
   return { services, volumes: { data: { name } } };
@@ -44,6 +44,14 @@ describe('a service that is renamed without a prune', () => {
       assert.equal(app.view.services.size, 2);
     });
   }
+
+  it('is refused with any program and path if it takes the place of the old one in its file', async () => {
+    const app = openApplication();
+    const web = { image: 'web:1' };
+    const pg = { image: 'postgis:1', command: 'serve', volumes: ['data:/srv'] };
+    await app.deploy(fileOf({ web, db: DB }));
+    await assert.rejects(app.deploy(fileOf({ web, pg })), REFUSAL);
+  });
 
   it('is created if its predecessor has ended for good', async () => {
     const app = openApplication();
