@@ -48,7 +48,7 @@ export interface SwarmAgent {
   readonly volumeClaims: VolumeClaims;
   readonly mirrors: Pick<Mirrors, 'leave'>;
   readonly addresses: Pick<NodeAddresses, 'handOver'>;
-  readonly standbyImages: Pick<StandbyImages, 'has'>;
+  readonly standbyImages: Pick<StandbyImages, 'has' | 'mayBeDeployed'>;
 }
 
 /** Finds these components, which come and go as the node joins and leaves. */

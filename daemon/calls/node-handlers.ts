@@ -104,7 +104,9 @@ function imageReportingOf({ engine, membership, clock }: NodeHandlersOptions) {
     const node = member.manager?.replica.store.view().nodes.get(member.state.nodeId);
     await requireReported(dependencies, node?.description?.images ?? [], wanted);
   };
-  return { reporting: createImageReporting(dependencies), described };
+  const mayBeDeployed = (name: string) =>
+    membership.active()?.agent.standbyImages.mayBeDeployed(name) === true;
+  return { reporting: createImageReporting({ ...dependencies, mayBeDeployed }), described };
 }
 
 /** Returns the parts that take images by their names, and give names. */

@@ -1,6 +1,6 @@
 // Managers pin the images of services by the names that the nodes report. So a call that changes a name only ends once
 // they know it: the next command of a script may deploy that name through another node. If they do not answer, the
-// call succeeds, and a deploy of the name through this node waits instead.
+// call fails for the name of a service's image. For other names, a deploy through this node waits instead.
 
 import type { Image } from '../../agent/images/store/image-store.ts';
 import type { NodeImage } from '../../lib/domain/objects.ts';
@@ -56,11 +56,21 @@ function namesGivenSince(before: readonly NamedImage[], now: readonly NamedImage
   return namingsOf(now).flatMap(({ name, key }) => (keys.has(key) ? [] : name));
 }
 
-export function createImageReporting(dependencies: ReportDependencies): ImageReporting {
+export function createImageReporting(
+  dependencies: ReportDependencies & { readonly mayBeDeployed: (name: string) => boolean },
+): ImageReporting {
   return () => {
     const before = dependencies.images();
     return async () => {
-      await isReported(dependencies, namesGivenSince(before, dependencies.images()).length > 0);
+      const given = namesGivenSince(before, dependencies.images());
+      if (await isReported(dependencies, given.length > 0)) return;
+      const name = given.find(dependencies.mayBeDeployed);
+      if (name === undefined) return;
+      throw new SkepError(
+        'UNAVAILABLE',
+        `this node has ${name} now, but cannot tell the managers, so a deploy could get an older image`,
+        { help: 'deploy it when skep node ls shows this node as ready' },
+      );
     };
   };
 }

@@ -5,7 +5,7 @@ import { sealLogin } from '../../proto/sealed-login.ts';
 import type { imageBrokerMethods } from '../../proto/services.ts';
 import { fileOfTask } from '../dispatcher/core/task-file.ts';
 import { locateImage } from '../images/locate-image.ts';
-import { standbyImages } from '../images/standby-images.ts';
+import { deployedNames, standbyImages } from '../images/standby-images.ts';
 import { loginOfTask } from '../images/task-login.ts';
 import { stacksOfUnverifiedName } from '../rules/owners/image-owners.ts';
 import type { Store } from '../store/store.ts';
@@ -26,15 +26,17 @@ export function imageBrokerHandlers(
   toLeader: ToLeader,
   { store, random }: ImageBrokerOptions,
 ): Handlers<typeof imageBrokerMethods> {
-  let standby: { index: number; atMs: number; byNode: ReturnType<typeof standbyImages> } | undefined;
+  let standby:
+    | { index: number; atMs: number; byNode: ReturnType<typeof standbyImages>; names: readonly string[] }
+    | undefined;
   return {
     listStandbyImages: async ({ sessionId }, call) => {
       const { nodeId } = requireSession(toLeader, sessionId, call);
       const view = store.view();
       const atMs = performance.now();
       if (standby === undefined || (standby.index !== view.index && atMs > standby.atMs + STANDBY_CACHE_MS))
-        standby = { index: view.index, atMs, byNode: standbyImages(view) };
-      return { images: standby.byNode.get(nodeId) ?? [] };
+        standby = { index: view.index, atMs, byNode: standbyImages(view), names: deployedNames(view) };
+      return { images: standby.byNode.get(nodeId) ?? [], deployedNames: standby.names };
     },
     locate: async ({ sessionId, digest, reference }, call) => {
       const { nodeId } = requireSession(toLeader, sessionId, call);

@@ -3,6 +3,7 @@
 import { hasDiskFault } from '../../lib/cluster/nodes.ts';
 import { nodeHas } from '../../lib/domain/abilities.ts';
 import { isWanted, type Node, type Service, type TaskSpec } from '../../lib/domain/objects.ts';
+import { formatReference, parseReferenceOrNull } from '../../lib/images/image-reference.ts';
 import { addValue, type Multimap } from '../../lib/lists.ts';
 import { createPlacementCheck, mayRunOn, type PlacementCheck } from '../../lib/placement/placement-check.ts';
 import { platformNeeds, unmetNeed } from '../../lib/services/image-platforms.ts';
@@ -46,6 +47,14 @@ export function localImagesInUse(view: StoreView): readonly LocalImage[] {
           found.set(imageId, { image, imageId, service, spec, holders: holders.get(imageId) ?? [] });
     return [...found.values()];
   });
+}
+
+export function deployedNames({ services }: StoreView): readonly string[] {
+  const names = [...services.values()]
+    .flatMap(({ spec }) => containersOf(spec.task))
+    .filter(({ imageId }) => imageId !== undefined)
+    .flatMap(({ image }) => parseReferenceOrNull(image.split('@')[0] ?? '') ?? []);
+  return [...new Set(names.map(formatReference))];
 }
 
 function takesCopies(node: Node): boolean {

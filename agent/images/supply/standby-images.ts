@@ -14,6 +14,8 @@ export interface StandbyImages {
   /** Follows the leader of a session, until the returned function is called. */
   open(session: BrokerSession): () => void;
   has(imageId: string): boolean;
+  /** Reports whether a service runs an image that a user has given this name. True until a leader has answered. */
+  mayBeDeployed(name: string): boolean;
   close(): void;
 }
 
@@ -29,6 +31,7 @@ export function createStandbyImages(
   { clock, log }: { readonly clock: Clock; readonly log: Log },
 ): StandbyImages {
   const fetches = new Map<string, Fetch>();
+  let names: readonly string[] | undefined;
 
   async function obtain({ image: reference, imageId }: StandbyImage, fetch: Fetch): Promise<void> {
     fetch.dueAtMs = Number.POSITIVE_INFINITY;
@@ -64,8 +67,10 @@ export function createStandbyImages(
       let isOpen = true;
       const ask = async (): Promise<void> => {
         try {
-          const { images } = await calls.listStandbyImages({ sessionId });
-          if (isOpen) keep(images);
+          const { images, deployedNames = [] } = await calls.listStandbyImages({ sessionId });
+          if (!isOpen) return;
+          names = deployedNames;
+          keep(images);
         } catch (thrown) {
           log('debug', 'Cannot ask which images to keep.', { error: describeError(thrown) });
         }
@@ -78,6 +83,7 @@ export function createStandbyImages(
       };
     },
     has: (id) => [...fetches.values()].some(({ imageId }) => imageId === id),
+    mayBeDeployed: (name) => names?.includes(name) ?? true,
     close: () => keep([]),
   };
 }

@@ -27,6 +27,7 @@ function setUp() {
   const handlers = reportImagesAfter(
     createImageReporting({
       images: () => [],
+      mayBeDeployed: () => true,
       report: () => new Promise((resolve) => reports.push(() => resolve(true))),
       clock,
     }),
@@ -94,6 +95,7 @@ describe('a name that is given while the managers are away', () => {
     let image = imageOf('old', 'web:1');
     const reporting = createImageReporting({
       images: () => [image],
+      mayBeDeployed: (name) => name === 'shop:1',
       report: async () => clock.nowMs() >= backAtMs,
       clock,
     });
@@ -103,6 +105,11 @@ describe('a name that is given while the managers are away', () => {
       return untilReported();
     };
   }
+
+  it('fails if a service has it, because other managers would deploy the old image', async () => {
+    await assert.rejects(namerUntil(Number.POSITIVE_INFINITY)('new', 'shop:1'), /shop:1 .* older image/);
+    await namerUntil(NAMING_TIMEOUT_MS / 2)('new', 'shop:1');
+  });
 
   it('succeeds, whether it is new or has moved', async () => {
     const name = namerUntil(Number.POSITIVE_INFINITY);
