@@ -52,10 +52,7 @@ async function getBaseImage(
     return localImage;
   const { domain } = parseReference(reference);
   const login = (await findLogin(domain)) ?? null;
-  const pulled = await engine.puller.pull(
-    { reference, login, platform, checksPrivacy: true },
-    { onProgress, signal },
-  );
+  const pulled = await engine.puller.pull({ reference, login, platform }, { onProgress, signal });
   return pulled.image;
 }
 

@@ -34,7 +34,6 @@ function pull(
     reference: request.reference,
     login,
     platform: request.platform ?? null,
-    checksPrivacy: true,
   };
   const work = async (options: TransferOptions) => {
     const reference = formatReference(parseReference(request.reference));

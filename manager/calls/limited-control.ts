@@ -11,7 +11,7 @@ import {
 } from '../../lib/access/rights.ts';
 import type { RegistryLogin } from '../../lib/domain/image.ts';
 import { hasCode, notFound, tryOr } from '../../lib/errors.ts';
-import { formatReference, parseReference } from '../../lib/images/image-reference.ts';
+import { formatReference, parseReference, repositoryOf } from '../../lib/images/image-reference.ts';
 import { fileIdOf } from '../../lib/services/file-versions.ts';
 import { hasHiddenPasswords } from '../../lib/services/hidden-passwords.ts';
 import { hasVolumeOptions, withoutPasswords, withPasswords } from '../../lib/services/masked-passwords.ts';
@@ -31,7 +31,7 @@ import type { Call, Handlers } from '../../proto/method.ts';
 import { controlMethods } from '../../proto/services.ts';
 import { requireDeployer } from '../access/core/check-changes.ts';
 import { withDefaultStack } from '../access/core/default-stack.ts';
-import { needsProof } from '../access/core/images.ts';
+import { isDisguised, needsProof } from '../access/core/images.ts';
 import { requireLimitedRepository, shownRepository } from '../access/core/repositories.ts';
 import { visiblePaths } from '../access/core/routes.ts';
 import { createVolumeFilter, ownsOrShares, visibleEvents, visibleView } from '../access/core/visible.ts';
@@ -89,7 +89,10 @@ export async function askForProof(
   return answers.flatMap((answer) => {
     if (answer.kind !== 'digest') return [];
     const reference = parseReference(answer.reference);
-    return [formatReference(reference), formatReference({ ...reference, digest: answer.digest })];
+    const image = formatReference({ ...reference, digest: answer.digest });
+    // Any registry can claim a digest. Only the platforms show that it has the manifest.
+    if (answer.platforms === undefined && isDisguised(view, { image }, repositoryOf(reference))) return [];
+    return [formatReference(reference), image];
   });
 }
 

@@ -9,8 +9,6 @@ export interface PullRequest {
   readonly platform: Platform | null;
   /** For a task: all platforms that the node runs, best first. */
   readonly runnable?: readonly string[];
-  /** True to update `Image.privateRepositories`, where no service shows the managers that the image needs a login. */
-  readonly checksPrivacy?: boolean;
 }
 
 export interface TransferOptions {

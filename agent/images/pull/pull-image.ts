@@ -263,9 +263,10 @@ async function addImage(
   const { reference, request, options } = pull;
   const what = formatReference(reference);
   const stored = await exchange.documents(resolved.image.config.digest).catch(ignoreNotFound);
-  const documentBytes =
-    stored?.documentBytes ??
-    (await fetchDocument(dependencies, reference, resolved.image.config, request, options));
+  // Anyone who knows the ID of an image can name it in a manifest, so each repository has to show that it has it.
+  const documentBytes = stored?.digests.some((known) => known.startsWith(`${repositoryOf(reference)}@`))
+    ? stored.documentBytes
+    : await fetchDocument(dependencies, reference, resolved.image.config, request, options);
   const document = parseImageDocument(documentBytes);
   const warning = checkPlatform(document, request.platform ?? machine, {
     isExplicit: request.platform !== null,
@@ -286,9 +287,7 @@ async function addImage(
     manifests: resolved.manifests.map(({ bytes }) => bytes),
     origin: 'registry',
     canBeFetchedAgain: true,
-    ...(request.checksPrivacy && {
-      isPrivate: await needsLogin(dependencies, pull, previous?.id !== resolved.image.config.digest),
-    }),
+    isPrivate: await needsLogin(dependencies, pull, previous?.id !== resolved.image.config.digest),
   });
   return { image, digest: resolved.digest, isNew: previous?.id !== image.id || missing.length > 0 };
 }

@@ -46,6 +46,7 @@ function prepareImage(core: StoreCore, received: ReceivedImage, nowMs: number): 
     namedAtMs: received.namedAtMs,
     isUnverified: received.isUnverified,
     isPrivate: received.isPrivate,
+    privateRepositories: received.privateRepositories,
     digests: received.digests.map(completeDigest),
     manifests: manifestFiles.map(({ digest }) => digest),
     isIntermediate: received.isIntermediate === true,

@@ -36,6 +36,8 @@ export interface ReceivedImage {
   readonly isUnverified?: boolean | undefined;
   /** Whether the repositories of `digests` need a login; absent = as before. */
   readonly isPrivate?: boolean | undefined;
+  /** Those of the original, for a copy from another node. */
+  readonly privateRepositories?: readonly string[] | undefined;
   /** True if the image can be fetched again. Its layers are then synced to disk later, and a crash may lose them. */
   readonly canBeFetchedAgain?: boolean;
   /**

@@ -15,8 +15,10 @@ import type { ImagePuller } from '../pull/image-puller.ts';
 import type { Image, ImageStore } from '../store/image-store.ts';
 import type { ImageFetcher, LocatedImage } from '../transfer/image-fetcher.ts';
 import {
+  digestTest,
   imagesFor,
   nameToResolve,
+  pinnedIdOf,
   planSupply,
   type SupplyRequest,
   type SupplyStep,
@@ -126,7 +128,14 @@ async function fromNodes(
   const [first] = sources;
   const where = sources.length === 1 ? `node ${first?.hostname ?? ''}` : `${sources.length} nodes`;
   const reportProgress = underHeadline(`getting ${request.reference} from ${where}`, onProgress);
-  const wanted = { ...located, digest: step.digest, reference: step.name, accepts };
+  const isByDigest = step.digest !== '' && pinnedIdOf(request) === undefined;
+  const wanted = {
+    ...located,
+    digest: step.digest,
+    reference: step.name,
+    accepts,
+    ...(isByDigest && { isMeant: digestTest(request, step.digest) }),
+  };
   return fetcher.fetch(wanted, { onProgress: reportProgress, signal });
 }
 

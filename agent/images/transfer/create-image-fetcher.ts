@@ -47,7 +47,7 @@ interface Refusal {
 /** Asks the sources in turn until one has the image; otherwise returns the error of each source. */
 async function findOffer(
   client: PeerClient,
-  { sources, accepts }: FetchRequest,
+  { sources, accepts, isMeant }: FetchRequest,
   wanted: string,
   signal: AbortSignal,
 ): Promise<Offer | readonly Refusal[]> {
@@ -56,6 +56,7 @@ async function findOffer(
     signal.throwIfAborted();
     try {
       const image = readAnswer(await client.image(source, wanted, signal), wanted);
+      if (isMeant?.(image) === false) throw new SkepError('NOT_FOUND', 'its copy is from another repository');
       const document = parseImageDocument(image.documentBytes);
       if (accepts?.(document) === false)
         throw new SkepError('FAILED_PRECONDITION', `its copy is for ${formatPlatform(document)}`);
@@ -154,6 +155,7 @@ async function fetchImage(
       references: reference === '' ? [] : [reference],
       digests: image.digests,
       manifests: image.manifests,
+      privateRepositories: image.privateRepositories,
       origin: originOf(image, request),
       namedAtMs: namedAtMs(image, reference),
       isUnverified: request.isUnverified,

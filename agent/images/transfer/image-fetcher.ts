@@ -20,6 +20,8 @@ export interface FetchRequest extends LocatedImage {
   readonly digest: string;
   /** The name for the new image; empty for none. */
   readonly reference: string;
+  /** Reports whether an offered image is the one that `digest` stands for. Absent = any that has it. */
+  readonly isMeant?: (image: Pick<Image, 'digests' | 'privateRepositories'>) => boolean;
   /** Decides about each offered image before its layers are copied. Absent = any platform. */
   readonly accepts?: (platform: Platform) => boolean;
 }

@@ -30,7 +30,11 @@ export function isPinnedToRegistry(view: StoreView, { image, imageId }: Containe
 }
 
 /** Reports whether an ID or digest, which decides what runs, is that of an image with only other names. */
-function isDisguised(view: StoreView, { image, imageId }: ContainerSpec, repository: string): boolean {
+export function isDisguised(
+  view: StoreView,
+  { image, imageId }: Pick<ContainerSpec, 'image' | 'imageId'>,
+  repository: string,
+): boolean {
   const digest = parseReferenceOrNull(image)?.digest ?? undefined;
   const all = imagesOfNodes(view);
   const isNamed = ({ references, digests }: NodeImage) =>

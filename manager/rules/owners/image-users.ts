@@ -26,7 +26,7 @@ export function provenUsers(view: StoreView, repository: string): readonly Servi
   return servicesNaming(view, repository).filter((service) => !isUnproven(service, repository));
 }
 
-/** Reports whether a user or a build has needed a login to pull an image with this name. */
+/** Reports whether a node has needed a login to pull an image with this name. */
 export function isPrivateBase(view: StoreView, repository: string): boolean {
   const isMarked = ({ privateRepositories, digests }: NodeImage) =>
     privateRepositories?.items.includes(repository) === true &&

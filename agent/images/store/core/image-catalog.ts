@@ -119,14 +119,19 @@ export interface AddedImage {
   readonly isIntermediate: boolean;
   /** Whether the repositories of `digests` need a login; absent = as before. */
   readonly isPrivate?: boolean | undefined;
+  /** Those of the original, for a copy from another node. */
+  readonly privateRepositories?: readonly string[] | undefined;
 }
 
 function appendUnique(before: readonly string[], added: readonly string[], limit: number): readonly string[] {
   return [...before.filter((text) => !added.includes(text)), ...new Set(added)].slice(-limit);
 }
 
-function privateAfter(before: readonly string[], { digests, isPrivate }: AddedImage): readonly string[] {
-  if (isPrivate === undefined) return before;
+function privateAfter(
+  before: readonly string[],
+  { digests, isPrivate, privateRepositories = [] }: AddedImage,
+): readonly string[] {
+  if (isPrivate === undefined) return appendUnique(before, privateRepositories, MAX_DIGESTS);
   const checked = digests.map(repositoryOfName);
   return isPrivate
     ? appendUnique(before, checked, MAX_DIGESTS)

@@ -1,5 +1,10 @@
 import type { ImagePolicy } from '../../../../lib/domain/image.ts';
-import { formatReference, isDigest, parseReference } from '../../../../lib/images/image-reference.ts';
+import {
+  formatReference,
+  isDigest,
+  parseReference,
+  repositoryOf,
+} from '../../../../lib/images/image-reference.ts';
 import type { Image, Startup } from '../../store/image-store.ts';
 
 /** The image for a task or container. */
@@ -47,8 +52,20 @@ function registryStep(reference: string): SupplyStep {
   return { kind: 'registry', reference, server: parseReference(reference).domain };
 }
 
-function findByDigest(images: readonly Image[], digest: string): Image | undefined {
-  return images.find(({ digests }) => digests.some((known) => known.endsWith(`@${digest}`)));
+/**
+ * Returns a test for the images that a digest stands for. Any registry can claim a digest, so it only leads to an image
+ * from another repository if that is open, and the managers have checked the digest with the service.
+ */
+export function digestTest({ reference, policy, needsProof }: SupplyRequest, digest: string) {
+  const parsed = parseReference(reference);
+  const isChecked = parsed.digest !== null && policy === 'pinned' && needsProof !== true;
+  return ({ digests, privateRepositories = [] }: Pick<Image, 'digests' | 'privateRepositories'>): boolean =>
+    digests.includes(`${repositoryOf(parsed)}@${digest}`) ||
+    (isChecked && privateRepositories.length === 0 && digests.some((known) => known.endsWith(`@${digest}`)));
+}
+
+export function pinnedIdOf({ imageId, reference }: SupplyRequest): string | undefined {
+  return imageId ?? (isDigest(reference) ? reference : undefined);
 }
 
 /** Returns the name of a request without an ID or digest; undefined for others. */
@@ -70,6 +87,7 @@ export function nameToResolve(request: SupplyRequest, images: readonly Image[]):
 
 /** `newest` is the tag's current digest in the registry. If it is unknown, an image on this node is preferred. */
 function planUnpinned(
+  request: SupplyRequest,
   name: string,
   images: readonly Image[],
   newest: string | undefined,
@@ -78,7 +96,7 @@ function planUnpinned(
   const useNamed: readonly SupplyStep[] = named === undefined ? [] : [{ kind: 'here', imageId: named.id }];
   if (newest === undefined)
     return named === undefined ? [{ kind: 'nodes', digest: '', name }, registryStep(name)] : useNamed;
-  const current = findByDigest(images, newest);
+  const current = images.find(digestTest(request, newest));
   if (current !== undefined) return [{ kind: 'here', imageId: current.id }];
   return [{ kind: 'nodes', digest: newest, name }, registryStep(name), ...useNamed];
 }
@@ -94,7 +112,7 @@ export function planSupply(
   newest?: string,
 ): readonly SupplyStep[] {
   const { reference, policy } = request;
-  const pinnedId = request.imageId ?? (isDigest(reference) ? reference : undefined);
+  const pinnedId = pinnedIdOf(request);
   if (pinnedId !== undefined) {
     const localImage = images.find(({ id }) => id === pinnedId);
     if (localImage !== undefined) return [{ kind: 'here', imageId: localImage.id }];
@@ -102,11 +120,11 @@ export function planSupply(
     return [nodesStep(pinnedId, reference.includes('@') ? '' : reference, images)];
   }
   const unpinned = unpinnedName(request);
-  if (unpinned !== undefined) return planUnpinned(unpinned, images, newest);
+  if (unpinned !== undefined) return planUnpinned(request, unpinned, images, newest);
   const parsed = parseReference(reference);
   const name = formatReference({ ...parsed, digest: null });
   if (parsed.digest === null || (policy === 'always' && parsed.tag !== null)) return [registryStep(name)];
-  const localImage = findByDigest(images, parsed.digest);
+  const localImage = images.find(digestTest(request, parsed.digest));
   if (localImage !== undefined) return [{ kind: 'here', imageId: localImage.id }];
   return [nodesStep(parsed.digest, parsed.tag === null ? '' : name, images), registryStep(reference)];
 }

@@ -251,13 +251,18 @@ export interface OfferedImage extends Omit<ImageDocuments, 'diffIds'> {
   readonly localReferences: readonly string[];
   /** When each of `localReferences` was created; empty when the node runs an earlier version of Skep. */
   readonly localNamedAtMs: readonly number[];
+  readonly privateRepositories?: readonly string[];
   readonly layers: readonly OfferedLayer[];
 }
 
 export function writeAnswer(
   { documentBytes, manifests, digests }: ImageDocuments,
   layers: readonly OfferedLayer[],
-  { localReferences, localNamedAtMs }: Pick<OfferedImage, 'localReferences' | 'localNamedAtMs'>,
+  {
+    localReferences,
+    localNamedAtMs,
+    privateRepositories,
+  }: Pick<OfferedImage, 'localReferences' | 'localNamedAtMs' | 'privateRepositories'>,
 ): Uint8Array {
   const base64 = (bytes: Uint8Array) => Buffer.from(bytes).toString('base64');
   const answer = {
@@ -266,6 +271,7 @@ export function writeAnswer(
     digests,
     localReferences,
     localNamedAtMs,
+    privateRepositories,
     layers,
   };
   return new TextEncoder().encode(JSON.stringify(answer));
@@ -383,6 +389,7 @@ export function readAnswer(bytes: Uint8Array, wanted: string): OfferedImage {
     ),
     localReferences: readTexts(answer.localReferences, 'names', MAX_DIGESTS),
     localNamedAtMs: readTimes(answer.localNamedAtMs),
+    privateRepositories: readTexts(answer.privateRepositories ?? [], 'repositories', MAX_DIGESTS),
     layers: offered,
   };
 }

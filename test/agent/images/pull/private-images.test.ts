@@ -44,7 +44,7 @@ describe('the private repositories of a pulled image', { skip: reasonToSkip() ||
     return async ({ host }: FaultProxy, version = ':1') => {
       const login = { server: host, username: USERNAME, password: PASSWORD, identityToken: '' };
       const { image } = await puller.pull(
-        { reference: `${host}/base${version}`, login, platform: null, checksPrivacy: true },
+        { reference: `${host}/base${version}`, login, platform: null },
         { onProgress: () => undefined, signal: forever() },
       );
       return image.privateRepositories ?? [];
@@ -83,6 +83,13 @@ describe('the private repositories of a pulled image', { skip: reasonToSkip() ||
     await pull(open);
     assert.deepEqual(await pull(closed), [`${closed.host}/base`]);
     assert.deepEqual(await pull(open), [`${closed.host}/base`]);
+  });
+
+  it('keep the image from a registry that only knows its ID', async (test) => {
+    const pull = await newPull(test);
+    await pull(closed);
+    open.decide = ({ url }) => (url.includes('/blobs/') ? { kind: 'answer', status: 404 } : { kind: 'none' });
+    await assert.rejects(pull(open), { code: 'NOT_FOUND' });
   });
 
   it('include that of a digest', async (test) => {

@@ -86,6 +86,16 @@ const ROWS: readonly (readonly [string, SupplyRequest, readonly ReturnType<typeo
 ];
 
 describe('the sources of an image', () => {
+  it('finds a private image by its digest only in its own repository', () => {
+    const closed = { ...PULLED, privateRepositories: ['registry.example/db'] };
+    const first = (...args: Parameters<typeof planSupply>) => planSupply(...args)[0]?.kind;
+    assert.equal(first(request(`registry.example/db@${DIGEST}`), [closed]), 'here');
+    assert.equal(first(request(`other.example/db@${DIGEST}`), [PULLED]), 'here');
+    assert.equal(first(request(`other.example/db@${DIGEST}`), [closed]), 'nodes');
+    assert.equal(first(request(`other.example/db:1@${DIGEST}`, { policy: 'track' }), [PULLED]), 'nodes');
+    assert.equal(first(request('other.example/db:1'), [PULLED], DIGEST), 'nodes');
+  });
+
   for (const [title, asked, images, steps] of ROWS) {
     it(title, () => assert.deepEqual(planSupply(asked, images), steps));
   }
