@@ -8,8 +8,11 @@ export const WORK = 'work';
 export const MIGRATION_MS = 1_500;
 const CRASH_MS = 400;
 
-/** `crashes`: its tasks end soon after their start. `unmigratable`: its command before the deploy fails. */
-export type Flaw = 'none' | 'crashes' | 'unmigratable';
+/**
+ * `crashes`: its tasks end soon after their start. `unmigratable`: its command before the deploy fails. `errs`: it
+ * answers every request with 500.
+ */
+export type Flaw = 'none' | 'crashes' | 'unmigratable' | 'errs';
 
 /** Versions are numbers, and each belongs to one service. The number is the digest of the image. */
 export function digestOf(version: number): string {

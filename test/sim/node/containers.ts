@@ -45,7 +45,8 @@ export function loadOf({ keeper }: NodeMachine, serviceId: string, nowMs: number
       taskId: state.id,
       usage: { cpuTimeMs: cpuTimeMs(state.startedAtMs, nowMs), memoryBytes: 0 },
     }));
-  return { serviceId, tasks };
+  const items = [...keeper.answers.values()].filter((one) => one.serviceId === serviceId);
+  return { serviceId, tasks, ...(items.length > 0 && { lastAnswers: { items } }) };
 }
 
 /** Writes the files in which the worker finds the sockets of a program. Half of the programs have a client. */

@@ -9,6 +9,7 @@ import type { VolumeStore } from '../../../agent/volumes/volume-store.ts';
 import type { IngressState } from '../../../lib/domain/assignment.ts';
 import type { NodeImage, Task } from '../../../lib/domain/objects.ts';
 import type { Listeners } from '../../../lib/listeners.ts';
+import type { TaskAnswers } from '../../../proto/messages.ts';
 import type { Endpoint } from '../world/rpc.ts';
 import type { SimProcess } from '../world/schedule.ts';
 import type { Content, VolumeDisk } from './folders.ts';
@@ -68,12 +69,14 @@ export interface Container {
 export interface Keeper {
   readonly instance: string;
   readonly containers: Map<string, Container>;
+  /** The web requests that its containers have answered, by task. They outlast the containers. */
+  readonly answers: Map<string, TaskAnswers & { readonly serviceId: string }>;
   /** The connection of the current daemon. */
   link: { readonly process: SimProcess; readonly exits: Listeners<[ContainerState]> } | undefined;
 }
 
 export function createKeeper(instance: string): Keeper {
-  return { instance, containers: new Map(), link: undefined };
+  return { instance, containers: new Map(), answers: new Map(), link: undefined };
 }
 
 export function runningContainers({ containers }: Keeper): readonly Container[] {

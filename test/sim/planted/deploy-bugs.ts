@@ -167,4 +167,28 @@ export const DEPLOY_BUGS: readonly PlantedBug[] = [
       },
     ],
   },
+  {
+    name: 'compares a failing version only with the last one',
+    features: ['edits'],
+    rule: 'way back: ',
+    replacements: [
+      {
+        module: 'manager/orchestrator/rollout/failing-requests',
+        from: 'return workingRequests >=',
+        to: 'return (isPlanted ? last.requests : workingRequests) >=',
+      },
+    ],
+  },
+  {
+    name: 'runs a renamed writer with another command twice',
+    features: ['edits'],
+    rule: 'one writer: ',
+    replacements: [
+      {
+        module: 'manager/rules/volumes/second-writers',
+        from: 'return deployed.some(',
+        to: 'return !isPlanted && deployed.some(',
+      },
+    ],
+  },
 ];

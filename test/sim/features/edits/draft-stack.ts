@@ -1,25 +1,32 @@
 import assert from 'node:assert/strict';
 import type { Context } from '../../../../cli/context.ts';
+import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
+import { isSameData } from '../../../../lib/same-data.ts';
 import { blankServiceSpec } from '../../../../lib/services/blank-service.ts';
 import { STACK_LABEL } from '../../../../lib/text/labels.ts';
 import { pause } from '../../../../platform/system-clock.ts';
 import type { DeployStackRequest } from '../../../../proto/messages.ts';
 import { withContainer } from '../../cluster/applications.ts';
 import { runClient } from '../../cluster/command-line.ts';
-import { type Flaw, TAG, withVersion } from '../../cluster/versions.ts';
-import type { World } from '../../cluster/world.ts';
+import { type Flaw, TAG, versionOf, withVersion } from '../../cluster/versions.ts';
+import { members, serviceNamed, type World } from '../../cluster/world.ts';
+import { runningContainers } from '../../node/machine.ts';
+import { deployAndWait } from '../stacks/deploys.ts';
+import { withAddresses } from '../stacks/stack-file.ts';
 
 const STACK = 'draft';
 const LABELS = { [STACK_LABEL]: STACK };
 const MAX_PAUSE_MS = 1_500;
 const ROLLOUT_MS = 12_000;
+const SITE = 'draft_site';
+const VISIT_PERIOD_MS = 500;
 
 function secretOf(name: string) {
   return { kind: 'secret', spec: { name, labels: LABELS }, data: Uint8Array.of(1) } as const;
 }
 
 function requestOf({ versions }: World, secretName: string, flaw: Flaw = 'none'): DeployStackRequest {
-  const blank = blankServiceSpec('draft_site', { kind: 'replicated', replicas: 1 }, TAG);
+  const blank = blankServiceSpec(SITE, { kind: 'replicated', replicas: 1 }, TAG);
   const secrets = { items: [{ name: secretName, target: 'key', uid: '0', gid: '0', mode: 0o444 }] };
   const spec = withContainer({ ...blank, labels: LABELS }, { secrets, stopGracePeriodMs: 500 });
   return {
@@ -68,4 +75,96 @@ export function repairNewService(world: World): Promise<unknown> {
     assert.ok(!isTarget, 'success: a rollback would return to a version that only crashed');
     await control().removeStack({ reference: STACK });
   });
+}
+
+function edited(
+  request: DeployStackRequest,
+  edit: (spec: ServiceSpec) => readonly ServiceSpec[],
+): DeployStackRequest {
+  return {
+    ...request,
+    services: request.services.flatMap((one) => edit(one.spec)).map((spec) => ({ spec })),
+  };
+}
+
+/** Sends `count` requests to each container of the site. */
+function visit(world: World, count: number): void {
+  for (const { keeper } of members(world)) {
+    for (const { task } of runningContainers(keeper).filter((one) => one.task.serviceName === SITE)) {
+      const requests = (keeper.answers.get(task.id)?.requests ?? 0) + count;
+      const errors = world.versions.flawOf(task.spec) === 'errs' ? requests : 0;
+      keeper.answers.set(task.id, { serviceId: task.serviceId, taskId: task.id, requests, errors });
+    }
+  }
+}
+
+/** Deploys a bad version over one with visitors, and may rotate its secret meanwhile. The good one has to return. */
+export async function breakWorkingSite(world: World): Promise<void> {
+  const { chance, clock } = world.inputs;
+  const siteWith = (flaw: Flaw) =>
+    edited(requestOf(world, 'draft_key', flaw), (spec) => [
+      withAddresses(spec, [{ host: 'draft.test', path: '' }]),
+    ]);
+  const versionNow = () => versionOf(serviceNamed(world, SITE)?.spec.task ?? assert.fail(`${SITE} is gone`));
+  await runClient(world, `stack deploy --rollback-on-failure ${STACK}`, async (context) => {
+    const { control } = context;
+    for (const count of chance.pick([[20], [20, 3]])) {
+      await deployAndWait(context, siteWith('none'));
+      visit(world, count);
+    }
+    const good = versionNow();
+    const bad = siteWith(chance.pick(['crashes', 'errs']));
+    const { deployId = '' } = await control().deployStack({
+      ...bad,
+      rollbackOnFailure: { timeoutMs: 60_000 },
+    });
+    if (chance.happens(0.5)) {
+      await pause(clock, chance.below(MAX_PAUSE_MS));
+      const data = Uint8Array.of(2);
+      await control().updateFile({
+        kind: 'secret',
+        reference: 'draft_key',
+        data,
+        addLabels: {},
+        removeLabels: [],
+      });
+    }
+    do {
+      visit(world, 2);
+      await pause(clock, VISIT_PERIOD_MS);
+    } while (world.view?.deploys.get(deployId)?.state === 'running');
+    assert.equal(versionNow(), good, `way back: ${SITE} keeps a version that does not work`);
+  });
+  await removeDraft(world);
+}
+
+function removeDraft(world: World): Promise<unknown> {
+  return runClient(world, `stack rm ${STACK}`, ({ control }) => control().removeStack({ reference: STACK }));
+}
+
+/** Renames a service that writes to a folder, with or without a prune and another command. */
+export async function renameWriter(world: World): Promise<void> {
+  const { chance, clock } = world.inputs;
+  const mounts = [{ kind: 'bind', source: '/srv/draft', target: '/data', readOnly: false }] as const;
+  const site = requestOf(world, 'draft_key');
+  const fileWith = (name: string) =>
+    edited(site, (spec) => [
+      spec,
+      withVersion(
+        withContainer({ ...spec, name }, { mounts, args: [chance.pick(['serve', name])] }),
+        world.versions.add('none'),
+      ),
+    ]);
+  await runClient(world, `stack deploy ${STACK}, with a renamed writer`, async (context) => {
+    await deployAndWait(context, fileWith('draft_db'));
+    await context.control().deployStack({ ...fileWith('draft_pg'), prune: chance.happens(0.5) });
+    for (let waitedMs = 0; waitedMs < ROLLOUT_MS; waitedMs += VISIT_PERIOD_MS) {
+      await pause(clock, VISIT_PERIOD_MS);
+      const writers = members(world)
+        .flatMap(({ keeper }) => runningContainers(keeper))
+        .filter(({ task, isToldToStop }) => !isToldToStop && isSameData(task.spec.container.mounts, mounts));
+      assert.ok(writers.length <= 1, 'one writer: a renamed service runs twice');
+    }
+  });
+  await removeDraft(world);
 }

@@ -18,7 +18,7 @@ import { pickByWeight } from '../../cluster/users.ts';
 import { versionOf, WORK, withVersion } from '../../cluster/versions.ts';
 import type { Feature, World } from '../../cluster/world.ts';
 import { servicesOf } from '../../cluster/world.ts';
-import { removeAndDeployAgain, repairNewService } from './draft-stack.ts';
+import { breakWorkingSite, removeAndDeployAgain, renameWriter, repairNewService } from './draft-stack.ts';
 import { DELAY_MS, FILES, policy, SETTINGS } from './settings.ts';
 
 /** A service, not a job, whose program ends and is not restarted. */
@@ -133,7 +133,10 @@ export const EDITS: Feature = {
         { meanPauseMs: 1_200, commands: [[1, () => edit(world, counts)]] },
         { meanPauseMs: 4_000, commands: [[1, () => removeAnyFile(world, counts)]] },
       ],
-      calmCommands: [() => removeAndDeployAgain(world), () => repairNewService(world)],
+      calmCommands: [
+        () => removeAndDeployAgain(world),
+        () => world.inputs.chance.pick([repairNewService, breakWorkingSite, renameWriter])(world),
+      ],
       onEntry: checkReferences,
       onStart(_machine, { task }) {
         if (task.serviceName !== RUN_ONCE) return;
