@@ -125,6 +125,17 @@ async function withProvider<Result>(
   }
 }
 
+/** The ID token wins. `email_verified` only vouches for the `email` of its own source. */
+export function mergeClaims(ofToken: JsonRecord, ofUserInfo: JsonRecord): JsonRecord {
+  const all = { ...ofUserInfo, ...ofToken };
+  const valid = (source: JsonRecord) =>
+    Object.entries(source).filter(([name]) => {
+      const subject = name.replace(/_verified$/, '');
+      return source[subject] === all[subject];
+    });
+  return Object.fromEntries([...valid(ofUserInfo), ...valid(ofToken)]);
+}
+
 /** Some providers put only the subject into the ID token, and tell the rest when they are asked. */
 async function claimsOf(
   library: typeof OpenId,
@@ -135,7 +146,7 @@ async function claimsOf(
   const claims = tokens.claims();
   if (claims === undefined) throw new SkepError('UNAUTHENTICATED', 'the provider sent no ID token');
   if (isComplete(claims) || configuration.serverMetadata().userinfo_endpoint === undefined) return claims;
-  return { ...(await library.fetchUserInfo(configuration, tokens.access_token, claims.sub)), ...claims };
+  return mergeClaims(claims, await library.fetchUserInfo(configuration, tokens.access_token, claims.sub));
 }
 
 /** Throws unless the provider describes itself under its address, and has a signature that Skep can check. */

@@ -14,6 +14,7 @@ import {
   withoutSignOn,
   withSignOn,
 } from '../../../manager/access/core/sign-on-rules.ts';
+import { mergeClaims } from '../../../platform/openid-provider.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { clusterSample } from '../../samples/cluster.ts';
 
@@ -145,4 +146,11 @@ describe('the claims of a provider', () => {
     );
     assert.throws(() => nameOf({ sub: '' }), refusal('UNAUTHENTICATED'));
   });
+});
+
+it('one source of claims does not vouch for the address in the other', () => {
+  const verified = { email: 'a', email_verified: true };
+  assert.deepEqual(mergeClaims({ email_verified: true }, { email: 'b' }), { email: 'b' });
+  assert.deepEqual(mergeClaims({ email: 'b' }, verified), { email: 'b' });
+  assert.deepEqual(mergeClaims({ email: 'a' }, verified), verified);
 });
