@@ -6,6 +6,7 @@ import {
   MAX_CHANGES_PER_PASS,
   putWithin,
 } from '../../lib/cluster/change-budget.ts';
+import { isAbsent } from '../../lib/cluster/nodes.ts';
 import { INGRESS_PORT_FIRST, INGRESS_PORT_LAST } from '../../lib/defaults.ts';
 import {
   type Cluster,
@@ -25,7 +26,7 @@ import {
 } from '../../lib/network/ip-address.ts';
 import { hasListener } from '../../lib/network/listening-ports.ts';
 import type { DecisionContext, StoreView } from '../store/store.ts';
-import { isAway, knownSpans } from './known-addresses.ts';
+import { knownSpans } from './known-addresses.ts';
 import {
   type AddressSpace,
   type AssignedNumber,
@@ -101,7 +102,7 @@ export function beginPass(view: StoreView, context: DecisionContext, cluster: Cl
       known ??= knownSpans(view.nodes.values());
       for (const space of created) avoidSpans(space, known);
       // No node has a record under earlier managers, nor of tasks that were removed before it was missed.
-      if ([...view.nodes.values()].some(isAway))
+      if ([...view.nodes.values()].some(isAbsent))
         for (const space of created) skipAddresses(space, view.index);
       spaces.set(network.id, created);
       return created;

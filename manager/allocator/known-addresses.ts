@@ -1,15 +1,12 @@
 // A node that is away keeps its last rules, and goes on sending to the addresses of tasks that have ended since. The
 // store forgets those tasks, so each such node records the addresses, and nobody else gets them before it returns.
 
+import { isAbsent } from '../../lib/cluster/nodes.ts';
 import type { Node } from '../../lib/domain/objects.ts';
 import type { Span } from './subnets.ts';
 
 /** Bounds the size of a node's object. */
 const MAX_SPANS = 500;
-
-export function isAway({ status }: Node): boolean {
-  return status.state === 'down' || status.state === 'disconnected';
-}
 
 /** Returns the fewest sorted spans that contain the given ones and their gaps of up to `maxGap` numbers. */
 function joined(spans: readonly Span[], maxGap: number): readonly Span[] {
@@ -39,7 +36,7 @@ export function withKnownAddresses(
   let items: readonly Span[] | undefined;
   return [...nodes].flatMap(({ knownAddresses, ...node }) => {
     if (knownAddresses !== undefined) return node.status.state === 'ready' ? node : [];
-    if (!isAway(node) || node.routerAddress === '') return [];
+    if (!isAbsent(node) || node.routerAddress === '') return [];
     items ??= spansAround(assigned());
     return { ...node, knownAddresses: { items } };
   });

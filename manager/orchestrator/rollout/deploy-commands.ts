@@ -150,8 +150,9 @@ function startCommand(
   const id = job?.id ?? newId();
   const specVersion = (job?.specVersion ?? 0) + 1;
   const newObject = { kind: 'service', id, version: 0, createdAtMs: nowMs, updatedAtMs: nowMs } as const;
+  const { unprovenImages: _, ...earlier } = job ?? { ...newObject, unprovenImages };
   put(pass, {
-    ...(job ?? newObject),
+    ...earlier,
     spec: commandSpec(service.spec, command),
     specVersion,
     deployment: { phase: 'job', ownerId: service.id },
