@@ -137,7 +137,7 @@ export function packetProblem(
     return {
       state: 'fails',
       text: `the overlay reaches ${peer.hostname}, but its tasks do not answer ${origin.hostname}: their services only work on that node, unless the tasks themselves ignore ping`,
-      remedy: `on ${peer.hostname}, run skep system check for its firewall, and ip rule for the rules of a VPN; beside Tailscale, it needs a later Skep than 0.4.0`,
+      remedy: `on ${peer.hostname}, run skep system check for its firewall, and ip rule for the rules of a VPN; beside Tailscale, it needs Skep 0.5.0 or later`,
     };
   }
   if (peer.largePacket !== false) return undefined;
