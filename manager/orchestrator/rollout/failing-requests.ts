@@ -31,21 +31,34 @@ function isWorking({ requests, errors }: Answers): boolean {
   return errors <= requests * WORKING_SHARE;
 }
 
-function lastAnswersOf({ lastAnswers }: LoadWindow, tasks: readonly Task[]): Answers {
-  const ids = new Set(tasks.map(({ id }) => id));
+function answersWhere({ lastAnswers }: LoadWindow, isCounted: (taskId: string) => boolean): Answers {
   const sum = { requests: 0, errors: 0 };
   for (const { taskId, requests, errors } of [...(lastAnswers?.values() ?? [])].flat()) {
-    if (!ids.has(taskId)) continue;
+    if (!isCounted(taskId)) continue;
     sum.requests += requests;
     sum.errors += errors;
   }
   return sum;
 }
 
+function lastAnswersOf(window: LoadWindow, tasks: readonly Task[]): Answers {
+  const ids = new Set(tasks.map(({ id }) => id));
+  return answersWhere(window, (id) => ids.has(id));
+}
+
 /** Old tasks that still run count by themselves, because they share a fault that began during the update. */
-function hasWorked(window: LoadWindow, outdated: readonly Task[], sinceMs: number): boolean {
+function hasWorked(
+  window: LoadWindow,
+  tasks: readonly Task[],
+  isOutdated: OutdatedCheck,
+  sinceMs: number,
+): boolean {
+  const outdated = tasks.filter(isOutdated);
+  const stored = new Set(tasks.map(({ id }) => id));
+  // The limit of the task history may have removed the old tasks.
+  const forgotten = answersWhere(window, (id) => !stored.has(id));
   const specVersion = outdated.findLast(({ runningSinceMs }) => runningSinceMs !== undefined)?.specVersion;
-  if (specVersion === undefined) return false;
+  if (specVersion === undefined) return forgotten.requests >= MIN_REQUESTS && isWorking(forgotten);
   const last = lastAnswersOf(
     window,
     outdated.filter((task) => task.specVersion === specVersion),
@@ -54,7 +67,8 @@ function hasWorked(window: LoadWindow, outdated: readonly Task[], sinceMs: numbe
   const meanwhile = requestsSince(window, { sinceMs, specVersion });
   // A rollback gives the same version another number, and a version may have had few requests before the next one.
   const workingRequests = [...groupBy(outdated, (task) => task.specVersion).values()]
-    .map((tasks) => lastAnswersOf(window, tasks))
+    .map((ofVersion) => lastAnswersOf(window, ofVersion))
+    .concat(forgotten)
     .filter(isWorking)
     .reduce((sum, { requests }) => sum + requests, 0);
   return workingRequests >= MIN_REQUESTS && [last, ofRunning, meanwhile].every(isWorking);
@@ -81,8 +95,7 @@ export function judgeRequests(
   const last = lastAnswersOf(window, warm);
   const all = requestsSince(window, { sinceMs: 0, specVersion });
   if (last.requests < MIN_REQUESTS || !isFailing(last) || !isFailing(all)) return undefined;
-  if (service.hasFailedRequests !== true && !hasWorked(window, tasks.filter(isOutdated), sinceMs))
-    return undefined;
+  if (service.hasFailedRequests !== true && !hasWorked(window, tasks, isOutdated, sinceMs)) return undefined;
   return `the new version failed ${last.errors} of its last ${last.requests} requests, and the old one did not`;
 }
 
@@ -109,7 +122,7 @@ export function needsMoreRequests(
   )
     return false;
   wakeAt(pass, nowMs + CHECK_PERIOD_MS);
-  return service.hasFailedRequests === true || hasWorked(window, tasks.filter(isOutdated), doneAtMs);
+  return service.hasFailedRequests === true || hasWorked(window, tasks, isOutdated, doneAtMs);
 }
 
 /** Watches a site for its monitor time from `sinceMs` on, without an old version to compare it with. */

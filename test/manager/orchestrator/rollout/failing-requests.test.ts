@@ -93,6 +93,10 @@ describe('a rolling update whose version fails requests', () => {
     assert.equal(stateAfter({ last: { replaced: [10, 10] } }, serviceAfter({})), 'paused');
   });
 
+  it('fails also if the history has lost the old task that had the requests', () => {
+    assert.equal(stateAfter({ last: { replaced: [0, 0], removed: [0, 10] } }), 'paused');
+  });
+
   it('fails also if the newest of the old tasks has had few requests', () => {
     assert.equal(stateAfter({ isRenumbered: true, last: { old: [0, 3] } }), 'paused');
   });

@@ -133,7 +133,12 @@ export async function breakWorkingSite(world: World): Promise<void> {
       visit(world, 2);
       await pause(clock, VISIT_PERIOD_MS);
     } while (world.view?.deploys.get(deployId)?.state === 'running');
-    assert.equal(versionNow(), good, `way back: ${SITE} keeps a version that does not work`);
+    const { state, message } = world.view?.deploys.get(deployId) ?? {};
+    assert.equal(
+      versionNow(),
+      good,
+      `way back: ${SITE} keeps a bad version; its deploy is ${state}: ${message}`,
+    );
   });
   await removeDraft(world);
 }
@@ -145,7 +150,7 @@ function removeDraft(world: World): Promise<unknown> {
 /** Renames a service that writes to a folder, with or without a prune and another command. */
 export async function renameWriter(world: World): Promise<void> {
   const { chance, clock } = world.inputs;
-  const mounts = [{ kind: 'bind', source: '/srv/draft', target: '/data', readOnly: false }] as const;
+  const mounts = [{ kind: 'volume', source: 'draft_data', target: '/data', readOnly: false }] as const;
   const site = requestOf(world, 'draft_key');
   const fileWith = (name: string) =>
     edited(site, (spec) => [
