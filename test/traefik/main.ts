@@ -30,7 +30,8 @@ import {
 const program = traefikProgram();
 const files = process.argv.slice(2);
 const SKEP_PORTS = { http: 80, https: 443 };
-const REQUIRED_SHARE = 0.95;
+/** The figure in docs/run/traefik.md. Skep takes no password over plain HTTP, and always passes the Host on. */
+const REQUIRED_SHARE = 22 / 24;
 
 if (process.env.SKEP_IN_NAMESPACE === undefined) {
   // All addresses are local in the namespace, so that clients can have any.
