@@ -43,7 +43,7 @@ function stateOf(
       state: 'moving',
       reason: `waiting for ${spec.provider || shortList(chosen.map(({ node }) => nodeName(node))) || 'a node'}`,
     };
-  if (chosen.some(({ rank }) => rank <= RANKS.impaired))
+  if (chosen.some(({ rank }) => rank <= RANKS.missesPeers))
     return { state: 'at-risk', reason: `no node is better than ${listReasons(chosen)}` };
   if (able.filter(({ rank }) => rank > RANKS.impaired).length > 1) return { state: 'ready', reason: '' };
   const others = candidates.filter((candidate) => !chosen.includes(candidate));

@@ -1,5 +1,6 @@
 // Which nodes can have an address, and which of them should.
 
+import { isNodeCutOff, misses } from '../../../lib/cluster/cut-off.ts';
 import { isAbsent, isSilent, nodeName } from '../../../lib/cluster/nodes.ts';
 import { hasRebootMark } from '../../../lib/cluster/reboot-mark.ts';
 import { nodeHas } from '../../../lib/domain/abilities.ts';
@@ -16,7 +17,15 @@ export const PUBLIC_ADDRESS_LABEL = 'skep.public-address';
 const LATE_MS = 2_000;
 
 /** An address goes to a node of the highest rank, so a poor node is still better than none. */
-export const RANKS = { unable: 0, impairedAndDrained: 1, impaired: 2, drained: 3, fit: 4 } as const;
+export const RANKS = {
+  unable: 0,
+  impairedAndDrained: 1,
+  impaired: 2,
+  drainedAndMissesPeers: 3,
+  missesPeers: 4,
+  drained: 5,
+  fit: 6,
+} as const;
 
 export interface Candidate {
   readonly node: Node;
@@ -91,6 +100,17 @@ function impairmentOf({ nodes }: AddressView, { id, description, behindSinceMs }
   return description?.addressReports?.webFault || undefined;
 }
 
+/** Returns the nodes whose tasks visitors would reach through another node, but not through this one. */
+function missedPeers({ nodes }: AddressView, { spec }: SwarmAddress, node: Node): readonly Node[] {
+  const isReached = (peer: Node) =>
+    [...nodes.values()].some((other) => other.id !== peer.id && !isAbsent(other) && !misses(peer, other));
+  // One bad node must not cost a name most of its records.
+  const counts = (peer: Node) => spec.way !== 'dns' || !isNodeCutOff(nodes, peer);
+  return (node.description?.unreached?.nodes ?? [])
+    .flatMap(({ id }) => nodes.get(id) ?? [])
+    .filter((peer) => !isAbsent(peer) && misses(peer, node) && counts(peer) && isReached(peer));
+}
+
 function judge(view: AddressView, address: SwarmAddress, node: Node, nowMs: number): Candidate {
   const obstacle = exclusionOf(address, node) ?? obstacleOf(address, node, nowMs);
   if (obstacle !== undefined) return { node, rank: RANKS.unable, reason: obstacle };
@@ -99,6 +119,11 @@ function judge(view: AddressView, address: SwarmAddress, node: Node, nowMs: numb
   const isDrained = isRebooted || node.spec.availability === 'drain';
   if (impairment !== undefined)
     return { node, rank: isDrained ? RANKS.impairedAndDrained : RANKS.impaired, reason: impairment };
+  const missed = missedPeers(view, address, node);
+  if (missed.length > 0) {
+    const reason = `it does not reach ${shortList(missed.map(nodeName))} through the overlay`;
+    return { node, rank: isDrained ? RANKS.drainedAndMissesPeers : RANKS.missesPeers, reason };
+  }
   return isDrained
     ? { node, rank: RANKS.drained, reason: isRebooted ? 'it is being rebooted' : 'it is drained' }
     : { node, rank: RANKS.fit, reason: '' };

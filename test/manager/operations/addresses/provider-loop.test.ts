@@ -31,7 +31,11 @@ const SAMPLE = UPGRADED_CLUSTER.find((object) => object.kind === 'node') as Node
 function edge(
   id: string,
   name: string,
-  { webFault = '', availability = 'active' as Node['spec']['availability'] } = {},
+  {
+    webFault = '',
+    missed = [] as readonly string[],
+    availability = 'active' as Node['spec']['availability'],
+  } = {},
 ): Node {
   const { manager: _, description = assert.fail(), ...node } = SAMPLE;
   const addressReports = { items: [{ name, generation: 0, obstacle: '' }], webFault };
@@ -42,6 +46,7 @@ function edge(
       ...description,
       hostname: id,
       addressReports,
+      unreached: { nodes: missed.map((peer) => ({ id: peer, sinceMs: 0 })), tasks: [] },
       publicAddress: `198.51.100.${id.charCodeAt(0)}`,
     },
   };
@@ -97,6 +102,23 @@ describe('an address with a provider', () => {
     await change('b', {});
     await change('a', {});
     assert.equal(await after(10), 'b');
+  });
+
+  it('leaves both ends of a broken link', async () => {
+    const { after, change } = await open();
+    await change('a', { missed: ['b'] });
+    assert.equal(await after(10), 'a', 'one end alone may have old news');
+    await change('b', { missed: ['a'] });
+    assert.equal(await after(10), 'c');
+    await change('c', { webFault: 'it has no HAProxy' });
+    assert.equal(await after(10), 'a');
+  });
+
+  it('stays on a node that misses one which nobody reaches', async () => {
+    const { swarm, after, change } = await open();
+    await change('b', { missed: [...swarm.store.view().nodes.keys()].filter((id) => id !== 'b') });
+    await change('a', { missed: ['b'] });
+    assert.equal(await after(10), 'a');
   });
 
   it('stays on a node that is late for a new leader', async () => {
