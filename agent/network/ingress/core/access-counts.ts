@@ -32,6 +32,8 @@ export interface RequestsByTask {
 const BOUNDS_SECONDS = RESPONSE_BOUNDS_MS.map((boundMs) => boundMs / MS_PER_SECOND);
 /** The name of the task in the log when HAProxy selected none. */
 const NO_TASK = '<NOSRV>';
+/** Its name when the client got the answer of a login service, or HAProxy's own for one that is down. */
+const LOGIN_ANSWER = '<lua.login_answer>';
 const NO_SERVICE = '-';
 const ABSENT = '-1';
 const RECORD =
@@ -198,6 +200,7 @@ export function createAccessCounts() {
         rememberAnswer(lastFailures, record);
         if (isForTask(record) && error !== 'client')
           outcomes[isFailure(record) ? 'failures' : 'successes'] += 1;
+        if (task === LOGIN_ANSWER && record.status >= 500) outcomes.failures += 1;
         if (tasks !== undefined) countTask(tasks, record);
       }
     },

@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import { after, before, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { createAccessCounts } from '../../../../agent/network/ingress/core/access-counts.ts';
-import type { WebStep, WebTarget } from '../../../../lib/domain/objects.ts';
+import type { LoginStep, WebStep, WebTarget } from '../../../../lib/domain/objects.ts';
 import { eventually } from '../../../cluster/test-cluster.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 import { type IngressHost, startIngressHost } from './ingress-namespace.ts';
@@ -20,11 +20,21 @@ function site(name: string, target: Partial<WebTarget> = {}, steps: readonly Web
   return { [name]: [{ matches, steps, target: { port: 8080, protocol: 'http' as const, ...target } }] };
 }
 
+const DEAD_LOGIN: LoginStep = {
+  serviceId: 'login',
+  target: { port: 8080, protocol: 'http' },
+  host: '',
+  path: '/',
+  requestHeaders: [],
+  responseHeaders: [],
+  cookies: [],
+};
 const SITES = routedState({
   ...site('pay'),
   ...site('filtered', {}, [{ compress: true }, { maxBodyBytes: 1e9 }]),
   ...site('hasty', { responseTimeoutMs: 200 }),
   ...site('left'),
+  ...site('locked', {}, [{ login: DEAD_LOGIN }]),
   ...site('early'),
   ...site('reused'),
   ...site('upload'),
@@ -106,6 +116,19 @@ describe('a request that its task fails', { skip }, () => {
     const client = host.run('sh', '-c', script, 'sh', ...common, 'https://127.0.0.1/', '--next', ...second);
     return `${await text(client.stdout ?? assert.fail())} ${await received()}`;
   }
+
+  it('includes one whose login service fails, for alerts but not for the tasks', async () => {
+    assert.equal(await post('locked', '/', []), '503 0');
+    await counted('locked', 1);
+    const counts = createAccessCounts();
+    counts.countTasks(['locked'], 0);
+    counts.add(readFileSync(join(folder, 'access.log'), 'utf8'));
+    assert.deepEqual(counts.read().find(({ service }) => service === 'locked')?.outcomes, {
+      failures: 2,
+      successes: 0,
+    });
+    assert.equal(counts.readTasks(() => true).get('locked')?.tasks.size, 0);
+  });
 
   it('does not take the next request for the rest of its body after an early answer', async () => {
     const upload = ['--limit-rate', '500k', '--data-binary', `@${large}`];
