@@ -6,6 +6,7 @@ import { guardedHandovers } from '../ingress/guarded-requests.ts';
 import { admitsMore, GUARDS, isProtected, withGuardsOf } from '../ingress/guards.ts';
 import { webSettingsOf } from '../ingress/ingress.ts';
 import { newestLists } from '../ingress/kept-access.ts';
+import { withNewConditions } from '../ingress/kept-conditions.ts';
 import { covers, isSameAddress, siteOf } from '../ingress/matches.ts';
 import { withoutHosts } from '../ingress/mixed-routes.ts';
 import { hostsCovering } from '../ingress/priorities.ts';
@@ -31,10 +32,11 @@ function isStricter(route: WebRoute, old: readonly WebRoute[], dropped: readonly
   });
 }
 
-/** A new condition or a refusal may be meant to keep clients out, and is no guard that another route could get. */
-function mayHideGuard({ refusal, matches }: WebRoute, old: readonly WebRoute[]): boolean {
+/** A refusal, or a new condition that leads to no tasks, is no guard that another route could get. */
+function mayHideGuard(route: WebRoute, old: readonly WebRoute[]): boolean {
+  const { refusal, target, matches } = route;
   const isNew = (match: WebMatch) => match.conditions.length > 0 && routesAt(old, match).length === 0;
-  return refusal !== undefined || matches.some(isNew);
+  return refusal !== undefined || (target === undefined && isProtected(route) && matches.some(isNew));
 }
 
 function guardedAlsoLike(route: WebRoute, model: WebRoute): WebRoute {
@@ -64,10 +66,16 @@ function withRoutesFrom(earlier: RouteTable, table: RouteTable, id: string): Rou
   if (dropped.length === 0 || current.some((route) => mayHideGuard(route, old))) return table;
   const stricter = current.filter((route) => isStricter(route, old, dropped));
   const rules = new Map(entry.rules);
-  const kept = dropped.map((route) => {
+  const change = {
+    current,
+    added: current.flatMap(({ matches }) => matches.filter((match) => routesAt(old, match).length === 0)),
+    dropped: dropped.flatMap(({ matches }) => matches),
+  };
+  const kept = dropped.flatMap((route) => {
     const [name, rule] = [`${route.name} (previous)`, previous.rules.get(route.name)];
     if (rule !== undefined) rules.set(name, rule);
-    return stricter.reduce(guardedAlsoLike, { ...route, name });
+    const limited = withNewConditions(stricter.reduce(guardedAlsoLike, { ...route, name }), change);
+    return limited.matches.length === 0 ? [] : limited;
   });
   const web = { ...entry.web, routes: [...current, ...kept] };
   const result = new Map(table).set(id, { ...entry, web, rules });

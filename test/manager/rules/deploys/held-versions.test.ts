@@ -52,7 +52,12 @@ function openStack(hold: object) {
         const guards = steps.flatMap(
           ({ password, allow }) => password?.users.map(({ name }) => name) ?? allow?.blocks ?? [],
         );
-        return matches.map((match) => [siteOf(match), ...(target ? guards : ['closed'])].join(' '));
+        return matches.map((match) => {
+          const conditions = match.conditions.map(
+            ({ isNegated, value }) => `${isNegated ? 'unless' : 'if'} ${value}`,
+          );
+          return [siteOf(match), ...conditions, ...(target ? guards : ['closed'])].join(' ');
+        });
       });
     const certified = [...app.view.certificates.values()].flatMap(({ names }) => names);
     return { ports: ports.sort(), sites: [...new Set(sites)].sort(), certified: certified.sort() };
@@ -118,6 +123,8 @@ describe('what a previous version keeps', () => {
     return { deploy: { labels } };
   };
   const [A, B, ADMIN] = ['Host(`a.test`)', 'Host(`b.test`)', ' && PathPrefix(`/admin`)'];
+  const [GET, CLIENT] = [' && Method(`GET`)', ' && ClientIP(`10.2.0.0/16`)'];
+  const below = (path: string, not = '') => ` && ${not}PathPrefix(\`${path}\`)`;
   for (const [what, old, asked, kept] of [
     ['has a guard that is dropped', routers([], [A]), routers([B]), ['a.test 10.1.0.0/16']],
     ['gets a new guard in another form', site('a.test'), routers([], [B]), ['a.test 10.1.0.0/16']],
@@ -128,7 +135,63 @@ describe('what a previous version keeps', () => {
       routers([B], [B + ADMIN]),
       ['a.test', 'a.test/admin 10.1.0.0/16'],
     ],
-    ['is nothing beside a new condition', routers([A]), routers([`${B} && ClientIP(\`10.1.0.1\`)`]), []],
+    ['has its condition', routers([A + GET]), routers([B + GET]), ['a.test if GET']],
+    [
+      'has its condition and guard',
+      routers([], [A + GET]),
+      routers([B + GET]),
+      ['a.test if GET 10.1.0.0/16'],
+    ],
+    [
+      'is closed where a condition would lead past a guard',
+      routers([A], [A + ADMIN]),
+      routers([B], [`Host(\`c.test\`)${ADMIN}${GET}`]),
+      ['a.test 10.1.0.0/16', 'a.test/admin closed', 'a.test/admin if GET 10.1.0.0/16'],
+    ],
+    ['gets a new condition', routers([A]), routers([B + CLIENT]), ['a.test if 10.2.0.0/16']],
+    [
+      'gets it at each path',
+      routers([A, A + ADMIN]),
+      routers([B + GET]),
+      ['a.test if GET', 'a.test/admin if GET'],
+    ],
+    [
+      'has a replaced condition too',
+      routers([A + CLIENT]),
+      routers([B + GET]),
+      ['a.test if 10.2.0.0/16 if GET'],
+    ],
+    [
+      'gets each alternative',
+      routers([A]),
+      routers([B + GET, B + CLIENT]),
+      ['a.test if 10.2.0.0/16', 'a.test if GET'],
+    ],
+    ['gets no condition that keeps nobody out', routers([A]), routers([B, B + ADMIN + GET]), ['a.test']],
+    [
+      'has its way around a guard',
+      routers([A + CLIENT], [A]),
+      routers([B + CLIENT], [B]),
+      ['a.test 10.1.0.0/16', 'a.test if 10.2.0.0/16'],
+    ],
+    [
+      'gets the condition of a way around a guard',
+      routers([A + ADMIN], [A]),
+      routers([B + ADMIN + GET], [B]),
+      ['a.test 10.1.0.0/16', 'a.test/admin if GET'],
+    ],
+    [
+      'excludes a page below its own path',
+      routers([A + below('/v1')]),
+      routers([B + below('/v2') + below('/v2/admin', '!')]),
+      ['a.test/v1 unless /v1/admin unless /v2/admin'],
+    ],
+    [
+      'is nothing beside a new pattern for another path',
+      routers([A + below('/v1')]),
+      routers([`${B}${below('/v2')} && !PathRegexp(\`^/v2/a.+n\`)`]),
+      [],
+    ],
   ] as const) {
     it(what, async () => {
       const deploy = openStack(COMMAND);
